@@ -1,7 +1,7 @@
 //! Whether a port of which nobody said what it speaks is worth looking into.
 
 use rialto_types::id::ServiceName;
-use rialto_types::snapshot::{Snapshot, TrafficEntry};
+use rialto_types::snapshot::{LimitEntry, Snapshot, TrafficEntry};
 
 use crate::{authorize, choose};
 
@@ -16,7 +16,9 @@ fn treats_requests(policies: &TrafficEntry) -> bool {
     let TrafficEntry { breaker, limits, faults, fallback, balancing, .. } = policies;
     let bounds_requests = breaker.as_ref().is_some_and(|stated| stated.says.max_requests.is_some());
     let balances = balancing.as_ref().is_some_and(|stated| stated.says.looks_at_requests());
-    let states_more = limits.is_some() || faults.is_some() || fallback.is_some();
+    let limits = limits.iter().flat_map(|stated| &stated.says).any(LimitEntry::looks_at_requests);
+    let times = policies.ejection.as_ref().is_some_and(|stated| stated.says.latency.is_some());
+    let states_more = limits || times || faults.is_some() || fallback.is_some();
     let bounds_load = policies.capacity.is_some() || policies.adaptive.is_some();
     bounds_requests || bounds_load || states_more || balances
 }

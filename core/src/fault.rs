@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use rialto_types::id::{ServiceName, Timestamp};
+use rialto_types::limits::FAULT_DELAY_MAX;
 use rialto_types::snapshot::{FaultEntry, Snapshot, TrafficEntry};
 
 use crate::authorize::{Caller, comes_from};
@@ -25,6 +26,8 @@ pub enum End {
         text: String,
     },
     Reset,
+    /// The same, unless the caller has given up during the delay.
+    Lost,
 }
 
 /// The first fault that meets a call of `service` that `backend` is to serve. Each draws for
@@ -41,8 +44,9 @@ pub fn drawn(
         return None;
     }
     let (_, entry, fault) = that_meet(snapshot, service, backend, caller, now)
-        .find(|(number, _, fault)| mix(draw, *number) % 100 < u64::from(fault.percent))?;
-    Some(Drawn { delay: fault.delay.unwrap_or_default(), end: end(entry, fault) })
+        .find(|(number, _, fault)| hits(fault, mix(draw, *number)))?;
+    let delay = if fault.loss { FAULT_DELAY_MAX } else { fault.delay.unwrap_or_default() };
+    Some(Drawn { delay, end: end(entry, fault) })
 }
 
 /// The faults that such calls of the caller may meet, each with the number by which it draws.
@@ -64,7 +68,26 @@ pub fn that_meet<'a>(
     numbered.filter(move |(_, _, fault)| now < fault.until && comes_from(&fault.from, caller))
 }
 
+/// Whether a caller's datagram is lost on demand. It meets no other fault.
+pub fn loses(
+    snapshot: &Snapshot,
+    (service, backend): (&ServiceName, &ServiceName),
+    caller: &Caller,
+    now: Timestamp,
+    draw: u64,
+) -> bool {
+    that_meet(snapshot, service, backend, caller, now)
+        .any(|(number, _, fault)| fault.loss && hits(fault, mix(draw, number)))
+}
+
+fn hits(fault: &FaultEntry, draw: u64) -> bool {
+    draw % 100 < u64::from(fault.percent)
+}
+
 fn end(entry: &TrafficEntry, fault: &FaultEntry) -> Option<End> {
+    if fault.loss {
+        return Some(End::Lost);
+    }
     if fault.reset {
         return Some(End::Reset);
     }

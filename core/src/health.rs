@@ -22,9 +22,10 @@ pub mod check;
 mod outlier;
 mod outliers;
 mod peer;
+mod sample;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use crate::limits;
@@ -40,7 +41,9 @@ pub use outliers::Outliers;
 pub use peer::GatewayState;
 
 use arrivals::Arrivals;
+use outliers::Failed;
 use peer::Peer;
+use sample::Sampled;
 
 /// One gateway's view of endpoints and peers.
 #[derive(Debug, Clone, Default)]
@@ -54,7 +57,7 @@ pub struct Health {
     came_back: Option<Instant>,
     /// Of the endpoints of services whose policies say when to eject. One of several such services
     /// is judged as the first of them says.
-    ejections: BTreeMap<IpAddr, Ejection>,
+    ejections: BTreeMap<(Transport, SocketAddr), Sampled>,
     notices: VecDeque<Notice>,
     /// No later than the first moment at which `handle_timeout` has something to do.
     next: Option<Instant>,
@@ -65,6 +68,8 @@ pub struct Health {
 pub enum Event<'a> {
     /// How a request or connection to a local endpoint ended.
     Endpoint { transport: Transport, address: SocketAddr, outcome: Outcome },
+    /// How long a local endpoint let a request wait for its answer.
+    Answered { address: SocketAddr, took: Duration },
     /// Another worker of this gateway has ejected an endpoint for so long.
     EjectedElsewhere { transport: Transport, address: SocketAddr, duration: Duration },
     /// The first connection to a peer gateway stands, or a new one after it had announced its end.
@@ -134,6 +139,9 @@ impl Health {
             Event::Endpoint { transport, address, outcome } => {
                 self.observe_endpoint(transport, address, outcome, now);
             }
+            Event::Answered { address, took } => {
+                self.sample(Transport::Tcp, address, now, |sampled| sampled.is_slow(took));
+            }
             Event::EjectedElsewhere { transport, address, duration } => {
                 let endpoints = self.endpoints_mut(transport);
                 if let Some(next) = endpoints.take_ejection(address, duration, now) {
@@ -195,11 +203,13 @@ impl Health {
 
     /// Takes in what policies say of the own cluster's endpoints.
     pub fn handle_policies(&mut self, snapshot: &Snapshot, table: &LocalTable) {
-        self.ejections.clear();
+        let mut before = std::mem::take(&mut self.ejections);
         for (service, entry) in &snapshot.traffic {
             let Some(ejection) = &entry.ejection else { continue };
-            for endpoint in table.services.get(service).into_iter().flat_map(|held| &**held) {
-                self.ejections.entry(endpoint.address).or_insert(ejection.says);
+            let endpoints = table.services.get(service).into_iter().flat_map(|held| &**held);
+            for target in endpoints.flat_map(Endpoint::targets) {
+                let kept = before.remove(&target).filter(|kept| kept.rules == ejection.says);
+                self.ejections.entry(target).or_insert(kept.unwrap_or(Sampled::new(ejection.says)));
             }
         }
     }
@@ -376,9 +386,39 @@ impl Health {
         outcome: Outcome,
         now: Instant,
     ) {
-        let rules = self.ejections.get(&address.ip()).copied().unwrap_or_default();
-        let endpoints = self.endpoints_mut(transport);
-        let Some(failed) = endpoints.observe(address, outcome, &rules, now) else { return };
+        let stated = self.ejections.get(&(transport, address));
+        let rules = stated.map_or(Ejection::DEFAULT, |stated| stated.rules);
+        if let Some(failed) = self.endpoints_mut(transport).observe(address, outcome, &rules, now) {
+            self.tell(transport, address, &failed);
+        }
+        self.sample(transport, address, now, |sampled| sampled.fails_often(outcome));
+    }
+
+    fn sample(
+        &mut self,
+        transport: Transport,
+        address: SocketAddr,
+        now: Instant,
+        is_bad: impl FnOnce(&mut Sampled) -> bool,
+    ) {
+        // What was sent before the ejection says nothing new.
+        let is_out = self.endpoints(transport).ejected_until(address, now).is_some();
+        let Some(sampled) = self.ejections.get_mut(&(transport, address)) else { return };
+        let rules = sampled.rules;
+        if !is_out
+            && is_bad(sampled)
+            && let Some(failed) = self.endpoints_mut(transport).eject(address, &rules, now)
+        {
+            self.tell(transport, address, &failed);
+        }
+    }
+
+    fn tell(&mut self, transport: Transport, address: SocketAddr, failed: &Failed) {
+        if let Some(sampled) = self.ejections.get_mut(&(transport, address))
+            && failed.ejected_for.is_some()
+        {
+            *sampled = Sampled::new(sampled.rules);
+        }
         self.wake_at(failed.next);
         if let Some(duration) = failed.ejected_for {
             self.notify(Notice::EndpointEjected { transport, address, duration });

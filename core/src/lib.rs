@@ -23,6 +23,7 @@ pub mod adapt;
 pub mod answer;
 pub mod authorize;
 pub mod breaker;
+pub mod budget;
 pub mod capacity;
 pub mod choose;
 pub mod compile;

@@ -129,6 +129,11 @@ pub(crate) const DNS_TTL_S: u32 = 5;
 
 // health and choice
 
+/// The time of a limit of bytes that one stream books at once: shorter turns cost more timers.
+pub(crate) const BYTES_TURN: Duration = Duration::from_millis(10);
+/// While turns are booked further ahead, by some 200 streams, new calls are refused.
+pub(crate) const BYTES_WAIT_MAX: Duration = Duration::from_secs(2);
+
 /// An endpoint that comes back gets its full share after this time.
 pub(crate) const EJECTION_RETURN_RAMP: Duration = Duration::from_secs(10);
 /// An endpoint that served this long after its return has its record wiped.

@@ -1,10 +1,11 @@
-//! Whether a request is within the limits of its service (GCRA).
+//! Whether a call is within the limits of its service (GCRA).
 //!
 //! Requests of a limit may come evenly, each one interval behind the other, and `burst` of them
 //! early. Each gateway of the cluster that serves has an equal part of the limit, as the snapshot
 //! names them, and its share of a limit of the whole federation (`quota`). A request that came by a
 //! route is judged for the service dialled and for the backend. Who is refused by one limit spends
 //! nothing of the others. A limit for busy endpoints holds while the agent says that they are.
+//! Connections count as requests do; [`bytes`] says what becomes of too many bytes.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::{Duration, Instant};
@@ -13,101 +14,169 @@ use rialto_types::duration;
 use rialto_types::error::Code;
 use rialto_types::id::ServiceName;
 use rialto_types::local::{EndpointHealth, LocalTable};
+use rialto_types::policy::Unit;
 use rialto_types::quota::WHOLE;
 use rialto_types::snapshot::{Balance, LimitEntry, LimitKey, Snapshot, TrafficEntry};
 use rialto_types::usage::Usage;
 
 use crate::authorize::{Caller, Operation, comes_from, is_path_within, namespace_of};
-use crate::choose::{HttpRequest, Refusal};
+use crate::choose::Refusal;
 use crate::limits;
 
-/// Why a request is refused, and when it may come again.
+pub mod bytes;
+
+/// Why a call is refused, and when it may come again.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Exceeded {
     pub refusal: Refusal,
     pub wait: Duration,
 }
 
-/// Lets a request through that the own cluster is to serve, or says how long to wait. `header`
-/// gives the value of a header by its name. Nothing is spent if `enter` finds no room for it.
-pub fn take<'s, 'a, R, E: From<Exceeded>>(
-    snapshot: &'s Snapshot,
+/// A call that the own cluster is to serve, as limits see it.
+#[derive(Clone, Copy)]
+pub struct Metered<'a> {
+    pub caller: &'a Caller,
+    pub operation: Operation<'a>,
+    pub headers: Option<&'a dyn Headers>,
+}
+
+/// The headers of a request.
+pub trait Headers {
+    fn value(&self, name: &str) -> Option<&[u8]>;
+}
+
+impl std::fmt::Debug for Metered<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Metered").field("operation", &self.operation).finish_non_exhaustive()
+    }
+}
+
+/// Lets a request or connection through, or says how long to wait. Nothing is spent if `enter`
+/// finds no room for it.
+pub fn take<R, E: From<Exceeded>>(
+    snapshot: &Snapshot,
     local: &LocalTable,
-    caller: &Caller,
-    operation: &Operation<'_>,
-    header: impl Fn(&str) -> Option<&'a [u8]>,
+    call: &Metered<'_>,
     now: Instant,
     enter: impl FnOnce() -> Result<R, E>,
 ) -> Result<R, E> {
-    let Some(http) = operation.http.as_ref().filter(|_| !snapshot.traffic.is_empty()) else {
+    if snapshot.traffic.is_empty() {
         return enter();
-    };
-    let is_routed = operation.service != operation.backend;
-    let names = [Some(operation.backend), is_routed.then_some(operation.service)];
-    let entries = || names.into_iter().flatten().filter_map(|name| snapshot.traffic.get(name));
-    let gateways =
-        snapshot.clusters.get(&local.cluster).map_or(1, |entry| entry.gateways.len().max(1));
-    let gateways = u64::try_from(gateways).unwrap_or(1);
-    let fitting = || {
-        entries().flat_map(|entry| {
-            let limits = entry.limits.iter().flat_map(|limits| &limits.says);
-            let usage = local.usage.get(&entry.service);
-            let fitting = limits.filter(move |limit| fits(limit, caller, http));
-            let fitting = fitting.filter(move |limit| holds(limit, usage, now));
-            fitting.map(move |limit| (entry, limit))
-        })
-    };
-    let balance = |limit: &'s LimitEntry| limit.balance(key(limit, caller, &header), now);
-    let count = || {
-        let shared = fitting().filter(|(_, limit)| !limit.scope.is_cluster());
-        shared.for_each(|(_, limit)| limit.shared.count());
-    };
-    let rate = |entry: &TrafficEntry, limit: &LimitEntry| {
-        let is_of_each = limit.each == Some(LimitKey::Endpoint);
-        Rate::of(limit, gateways, if is_of_each { endpoints(local, &entry.service) } else { 1 })
-    };
-    for (entry, limit) in fitting() {
-        if let Some(wait) = rate(entry, limit).wait(&balance(limit)) {
-            count();
-            return Err(Exceeded { refusal: refusal(entry, limit), wait }.into());
-        }
+    }
+    bytes::has_room(snapshot, local, call, now)?;
+    let unit = if call.operation.http.is_some() { Unit::Requests } else { Unit::Connections };
+    let rates = || rates(snapshot, local, call, unit, now);
+    if let Some(rate) = rates().find(|rate| !rate.wait(1).is_zero()) {
+        rates().for_each(|rate| rate.ask(1));
+        return Err(rate.exceeded(rate.wait(1)).into());
     }
     let entered = enter()?;
-    count();
-    for (entry, limit) in fitting() {
-        balance(limit).spend(rate(entry, limit).interval_ns);
+    for rate in rates() {
+        rate.ask(1);
+        rate.spend(1);
     }
     Ok(entered)
 }
 
-/// One gateway's part of a limit.
-struct Rate {
-    interval_ns: u64,
-    /// How much may be spent ahead.
-    ahead_ns: u64,
+/// The limits of a unit that are about a call.
+fn fitting<'a>(
+    snapshot: &'a Snapshot,
+    call: &'a Metered<'_>,
+    unit: Unit,
+) -> impl Iterator<Item = (&'a TrafficEntry, &'a LimitEntry)> {
+    let Operation { service, backend, http } = call.operation;
+    let (caller, path): (&'a Caller, Option<&'a str>) = (call.caller, http.map(|http| http.path));
+    let fits = move |limit: &&LimitEntry| {
+        limit.unit == unit
+            && comes_from(&limit.from, caller)
+            && path.map_or(!limit.looks_at_requests(), |path| is_path_within(&limit.paths, path))
+    };
+    let names = [Some(backend), (service != backend).then_some(service)];
+    let entries = names.map(|name| snapshot.traffic.get(name?));
+    entries.into_iter().flatten().flat_map(move |entry| {
+        let limits = entry.limits.iter().flat_map(|limits| &limits.says);
+        limits.filter(fits).map(move |limit| (entry, limit))
+    })
 }
 
-impl Rate {
-    /// The limit is so many times as large.
-    fn of(limit: &LimitEntry, gateways: u64, times: u64) -> Self {
-        let per_ns = u64::try_from(limit.per.as_nanos()).unwrap_or(u64::MAX);
-        let requests = u64::from(limit.requests.get()).saturating_mul(times);
+/// This gateway's part of each of those that hold now.
+fn rates<'a>(
+    snapshot: &'a Snapshot,
+    local: &'a LocalTable,
+    call: &'a Metered<'_>,
+    unit: Unit,
+    now: Instant,
+) -> impl Iterator<Item = Rate<'a>> {
+    let fitting = fitting(snapshot, call, unit);
+    let holding =
+        fitting.filter(move |(it, limit)| holds(limit, local.usage.get(&it.service), now));
+    holding.map(move |(entry, limit)| {
+        let gateways = snapshot.clusters.get(&local.cluster).map_or(1, |it| it.gateways.len());
         let part = if limit.scope.is_cluster() { None } else { limit.shared.part() };
-        let (parts, of) = part.map_or((1, gateways), |part| (part.get().into(), WHOLE.into()));
-        let interval_ns = (per_ns.saturating_mul(of) / requests / parts).max(1);
-        let burst = (u64::from(limit.burst.get()).saturating_mul(times) * parts).div_ceil(of);
-        Self { interval_ns, ahead_ns: interval_ns.saturating_mul(burst - 1) }
+        let equal = (1, gateways.max(1) as u128);
+        let (mut parts, of) = part.map_or(equal, |part| (part.get().into(), WHOLE.into()));
+        if limit.each == Some(LimitKey::Endpoint) {
+            parts *= u128::from(endpoints(local, &entry.service));
+        }
+        Rate {
+            entry,
+            limit,
+            balance: limit.balance(key(limit, call), now),
+            amount: u128::from(limit.amount.get()) * parts,
+            per_ns: (limit.per.as_nanos() * of).max(1),
+            burst: capped((u128::from(limit.burst.get()) * parts).div_ceil(of)),
+        }
+    })
+}
+
+/// One gateway's part of a limit, with what a caller has spent of it.
+struct Rate<'a> {
+    entry: &'a TrafficEntry,
+    limit: &'a LimitEntry,
+    balance: Balance<'a>,
+    /// So much in so long: the time of a single byte may be less than a nanosecond.
+    amount: u128,
+    per_ns: u128,
+    burst: u64,
+}
+
+impl Rate<'_> {
+    fn time_ns(&self, amount: u64) -> u64 {
+        capped(self.per_ns.saturating_mul(amount.into()) / self.amount)
     }
 
-    /// `None` if the next request may come.
-    fn wait(&self, balance: &Balance<'_>) -> Option<Duration> {
-        let ahead = balance.whole_at_ns() - balance.now_ns;
-        (ahead > self.ahead_ns).then(|| Duration::from_nanos(ahead - self.ahead_ns))
+    fn amount_in(&self, time_ns: u128) -> u64 {
+        capped(self.amount.saturating_mul(time_ns) / self.per_ns)
+    }
+
+    fn spent_ns(&self) -> u64 {
+        self.balance.whole_at_ns() - self.balance.now_ns
+    }
+
+    /// Until so much more may pass.
+    fn wait(&self, amount: u64) -> Duration {
+        let spent_ns = self.spent_ns().saturating_add(self.time_ns(amount));
+        Duration::from_nanos(spent_ns.saturating_sub(self.time_ns(self.burst)))
+    }
+
+    fn spend(&self, amount: u64) {
+        self.balance.spend(self.time_ns(amount).max(1));
+    }
+
+    /// Shares of a limit of the whole federation follow what is asked for.
+    fn ask(&self, amount: u64) {
+        if !self.limit.scope.is_cluster() {
+            self.limit.shared.count(amount);
+        }
+    }
+
+    fn exceeded(&self, wait: Duration) -> Exceeded {
+        Exceeded { refusal: refusal(self.entry, self.limit), wait }
     }
 }
 
-fn fits(limit: &LimitEntry, caller: &Caller, http: &HttpRequest<'_>) -> bool {
-    comes_from(&limit.from, caller) && is_path_within(&limit.paths, http.path)
+fn capped(number: u128) -> u64 {
+    u64::try_from(number).unwrap_or(u64::MAX)
 }
 
 /// Whether a limit for busy endpoints holds now. It goes on for a while after they were busy last,
@@ -147,7 +216,7 @@ pub fn unmeasured<'a>(
 }
 
 /// Stands for those with whom the caller shares the limit.
-fn key<'a>(limit: &LimitEntry, caller: &Caller, header: impl Fn(&str) -> Option<&'a [u8]>) -> u64 {
+fn key(limit: &LimitEntry, Metered { caller, headers, .. }: &Metered<'_>) -> u64 {
     let Some(each) = &limit.each else { return 0 };
     let mut hasher = DefaultHasher::new();
     match each {
@@ -158,14 +227,15 @@ fn key<'a>(limit: &LimitEntry, caller: &Caller, header: impl Fn(&str) -> Option<
             let namespace = caller.identity.as_ref().and_then(namespace_of);
             namespace.and_then(|namespace| owners.get(namespace)).hash(&mut hasher);
         }
-        LimitKey::Header(name) => header(name).hash(&mut hasher),
+        LimitKey::Header(name) => headers.and_then(|it| it.value(name)).hash(&mut hasher),
         LimitKey::Endpoint => return 0,
     }
     hasher.finish()
 }
 
 fn refusal(entry: &TrafficEntry, limit: &LimitEntry) -> Refusal {
-    let (service, requests, per) = (&entry.service, limit.requests, duration::format(limit.per));
+    let (service, amount, per) = (&entry.service, limit.amount, duration::format(limit.per));
+    let unit = limit.unit.as_str();
     let who = match &limit.each {
         None if !limit.scope.is_cluster() => "of all its callers in all clusters together",
         None => "of all its callers together",
@@ -180,7 +250,7 @@ fn refusal(entry: &TrafficEntry, limit: &LimitEntry) -> Refusal {
     let policy = policy.map(|name| format!(" (TrafficPolicy `{}/{name}`)", service.namespace));
     let policy = policy.unwrap_or_default();
     let text = format!(
-        "`{service}` takes {requests} requests in {per} {who}{busy}{policy}; try again after the \
+        "`{service}` takes {amount} {unit} in {per} {who}{busy}{policy}; try again after the \
          time in `Retry-After`"
     );
     Refusal::new(Code::LimitReached, text)

@@ -16,17 +16,17 @@
 //! All messages have the form of HTTP/1.1; what speaks HTTP/2 is translated at its end. Only
 //! `side`, `http2`, `origin`, `near` and `far` touch sockets and streams.
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 
 use crate::limits;
 use crate::shared::Shared;
 use bytes::Bytes;
+use rialto_core::budget;
 
 mod admission;
 mod alarm;
 mod answer;
 mod body;
-mod budget;
 mod chunks;
 mod client;
 mod collect;
@@ -87,7 +87,7 @@ pub(crate) struct Http {
     pub(crate) shared: Shared,
     origins: origin::Origins,
     pub(crate) streams: kept::Streams,
-    budget: RefCell<budget::Budget>,
+    budget: budget::Common,
     /// Copies of requests that are under way.
     copies: Cell<usize>,
     /// Shorter in tests.
@@ -101,7 +101,7 @@ impl Http {
             shared,
             origins: origin::Origins::default(),
             streams: kept::Streams::default(),
-            budget: RefCell::new(budget::Budget::of_one_in(workers)),
+            budget: budget::Common::of_one_in(workers),
             copies: Cell::default(),
             timeouts: Cell::default(),
         }

@@ -8,8 +8,8 @@
 //!                           └──> shared: what they need; tables, choice, streams, counters
 //! ```
 //!
-//! Modules use what stands below them only: `worker`, then `tcp` and `http`, then `admission` and
-//! `observe`, then `shared`, then `tunnel`.
+//! Modules use what stands below them only: `worker`, then `tcp` and `http`, then `admission`,
+//! `throttle` and `observe`, then `shared`, then `tunnel`.
 
 pub mod access_log;
 mod admission;
@@ -27,6 +27,7 @@ mod scratch;
 mod shared;
 mod socket;
 mod tcp;
+mod throttle;
 pub mod trace;
 mod traffic;
 pub mod tunnel;

@@ -87,12 +87,8 @@ pub(crate) const REPLAY_BYTES_MAX: usize = 64 * 1024;
 /// Attempts at one request, the first included. Most that fail add no load: the budget bounds those
 /// that do.
 pub(crate) const HTTP_ATTEMPTS_MAX: u32 = 8;
-/// Share of the requests, in percent, that may be sent again after they may have been delivered:
-/// a service that fails for everyone must not get a multiple of its load. What was certainly not
-/// delivered is tried elsewhere without counting, because that adds no load.
-pub(crate) const RETRY_BUDGET_PERCENT: u32 = 20;
-/// Such retries that may come at once: a busy minute of a small service.
-pub(crate) const RETRY_BUDGET_BURST: u32 = 50;
+/// How often it is looked whether the client of a request that is held back still waits.
+pub(crate) const HTTP_HELD_LOOK_EVERY: Duration = Duration::from_millis(250);
 /// Copies of requests for a mirror that one worker has under way: they share its time with the
 /// requests themselves. The content of one is what is kept to be sent again.
 pub(crate) const MIRRORED_REQUESTS_MAX: usize = 256;

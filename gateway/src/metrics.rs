@@ -84,6 +84,7 @@ pub struct Metrics {
     pub open_flows: Family<SideLabel, Gauge>,
     pub peer_events: Family<PeerEvent, Counter>,
     pub ejections: Counter,
+    pub throttled_bytes: Counter,
     pub listener_failures: Counter,
     pub panics: Counter,
     pub snapshot_index: Gauge,
@@ -155,6 +156,8 @@ impl Metrics {
         registry.register("mirrored", "copies of requests, by what became of them", mirrored);
         registry.register("relayed_bytes", "payload passed on", self.bytes.clone());
         registry.register("open_flows", "flows open", self.open_flows.clone());
+        let help = "bytes that a limit held back, or dropped as datagrams";
+        registry.register("throttled_bytes", help, self.throttled_bytes.clone());
         registry.register("ejections", "endpoints ejected", self.ejections.clone());
         let failures = self.listener_failures.clone();
         registry.register("listener_failures", "listeners that could not be opened", failures);

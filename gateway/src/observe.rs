@@ -1,12 +1,14 @@
 //! What a flow or request showed: its line in the access log and its counters, when it ends.
 
+use std::cell::Cell;
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 
 use rialto_core::adapt::Awaited;
-use rialto_core::authorize::Caller;
+use rialto_core::authorize::{Caller, Operation};
 use rialto_core::choose::{self, Serving, affinity};
 use rialto_core::health::Outcome;
+use rialto_core::rate::Metered;
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, ServiceName, Timestamp};
 use rialto_types::service::Transport;
@@ -34,18 +36,22 @@ pub(crate) struct Bytes {
 pub(crate) struct Observer<'a> {
     awaited: Option<&'a Awaited>,
     serving: Option<&'a Serving>,
+    sent: Cell<Option<std::time::Instant>>,
+    answered: Cell<Option<std::time::Instant>>,
 }
 
 impl Observer<'_> {
     /// The endpoint has the whole request.
     pub(crate) fn sent(&self) {
         let now = std::time::Instant::now();
+        self.sent.set(Some(now));
         self.awaited.inspect(|awaited| awaited.sent(now));
         self.serving.inspect(|serving| serving.sent(now));
     }
 
     pub(crate) fn answered(&self, status: u16) {
         let now = std::time::Instant::now();
+        self.answered.set(Some(now));
         self.serving.inspect(|serving| serving.answered(now));
         match self.awaited {
             Some(awaited) if status >= 500 => awaited.failed(now),
@@ -54,9 +60,13 @@ impl Observer<'_> {
         }
     }
 
+    /// From the end of the request until the answer began, or until now.
+    pub(crate) fn waited(&self, now: std::time::Instant) -> Option<std::time::Duration> {
+        Some(self.answered.get().unwrap_or(now).saturating_duration_since(self.sent.get()?))
+    }
+
     /// Nothing more comes; `None` if nobody waited for it.
-    pub(crate) fn ended(&self, outcome: Option<Outcome>) {
-        let now = std::time::Instant::now();
+    pub(crate) fn ended(&self, outcome: Option<Outcome>, now: std::time::Instant) {
         match (self.awaited, outcome) {
             (Some(awaited), Some(Outcome::Success)) => awaited.answered(now),
             (Some(awaited), _) => awaited.failed(now),
@@ -158,6 +168,13 @@ impl Flow {
         &self.caller
     }
 
+    /// As limits see it, if it is no request.
+    pub(crate) fn metered(&self) -> Metered<'_> {
+        let backend = self.backend.as_ref().unwrap_or(&self.service);
+        let operation = Operation { service: &self.service, backend, http: None };
+        Metered { caller: &self.caller, operation, headers: None }
+    }
+
     /// What a peer gateway is told of the flow that it is to serve.
     pub(crate) fn header(&self, mode: Mode, chosen: &Chosen) -> Open {
         let is_routed = chosen.backend != self.service || chosen.port != self.port;
@@ -206,7 +223,8 @@ impl Flow {
 
     /// Measures the endpoint that was tried last.
     pub(crate) fn observer<'a>(&'a self, awaited: Option<&'a Awaited>) -> Observer<'a> {
-        Observer { awaited, serving: self.serving.as_ref() }
+        let (sent, answered) = Default::default();
+        Observer { awaited, serving: self.serving.as_ref(), sent, answered }
     }
 
     /// Where it was tried last.

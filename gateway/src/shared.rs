@@ -186,6 +186,11 @@ impl Shared {
         self.inner.tables.borrow().clone()
     }
 
+    /// The same for a glance, without touching counts that all workers share.
+    pub(crate) fn look<T>(&self, at: impl FnOnce(&Tables) -> T) -> T {
+        at(&self.inner.tables.borrow())
+    }
+
     /// Has every new flow decided by these; returns those before.
     pub(crate) fn replace_tables(&self, tables: Tables) -> Tables {
         let before = self.inner.tables.replace(tables);

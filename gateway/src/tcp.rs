@@ -7,18 +7,33 @@
 use std::net::SocketAddr;
 
 use crate::limits;
+use rialto_core::breaker::{self, Entered};
+use rialto_core::choose::Refusal;
 use rialto_core::health::Outcome;
+use rialto_core::rate::{self, Exceeded};
 use rialto_types::service::Transport;
+use rialto_types::snapshot::Call;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::shared::Shared;
+use crate::observe::Flow;
+use crate::shared::{Shared, Tables};
 use crate::socket::prepare;
 
 mod copy;
 pub(crate) mod far;
 pub(crate) mod near;
 mod server_name;
+
+/// Counts a connection in that is allowed, or says why not, with the reason to count.
+fn enter(tables: &Tables, flow: &Flow) -> Result<Entered, (Refusal, &'static str)> {
+    let (Tables { snapshot, local }, call) = (tables, flow.metered());
+    let (service, backend) = (call.operation.service, call.operation.backend);
+    let entered = breaker::enter(snapshot, service, backend, Call::Connection);
+    let entered = entered.map_err(|refusal| (refusal, "breaker"))?;
+    let taken = rate::take(snapshot, local, &call, std::time::Instant::now(), || Ok(entered));
+    taken.map_err(|exceeded: Exceeded| (exceeded.refusal, "limit"))
+}
 
 /// Connects to an endpoint and tells health how it went.
 async fn connect(shared: &Shared, endpoint: SocketAddr) -> Option<TcpStream> {

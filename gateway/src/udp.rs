@@ -14,6 +14,7 @@ mod client;
 mod endpoint;
 mod life;
 mod relay;
+mod sieve;
 mod stream;
 
 pub(crate) use client::Port;

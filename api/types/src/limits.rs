@@ -77,6 +77,21 @@ pub const OUTLIER_BREAKS_DEFAULT: u32 = 2;
 pub const OUTLIER_FAILURES_MAX: u32 = 1_000;
 /// The longest idle time of connections that a policy states: who keeps them for longer keeps them.
 pub const IDLE_MAX: Duration = Duration::from_secs(7 * 24 * 3_600);
+/// Calls of an endpoint that are judged together: of fewer, chance would eject good ones.
+pub const EJECTION_SAMPLE_DEFAULT: u32 = 50;
+/// Requests that may wait for one service in a gateway: each holds one of its flows.
+pub const PENDING_MAX: u32 = 10_000;
+/// How long they wait, unless a policy says it: a peak passes, an overload does not.
+pub const PENDING_TIME_DEFAULT: Duration = Duration::from_secs(1);
+/// And at most: longer than most clients bear.
+pub const PENDING_TIME_MAX: Duration = Duration::from_secs(60);
+/// Share of the requests that may be sent again after they may have been delivered: a service that
+/// fails for everyone must not get a multiple of its load.
+pub const RETRY_PERCENT_DEFAULT: u32 = 20;
+/// Such retries that may come at once: a busy minute of a small service.
+pub const RETRY_BURST_DEFAULT: u32 = 50;
+/// The most that a policy may say: more would bound nothing.
+pub const RETRY_BURST_MAX: u32 = 100_000;
 /// The first ejection; each further one is twice as long.
 pub const EJECTION_DEFAULT: Duration = Duration::from_secs(5);
 /// The longest ejection (Envoy's `max_ejection_time`).

@@ -155,6 +155,13 @@ impl Endpoint {
         };
         Some(SocketAddr::new(self.address, *ports.get(&port)?))
     }
+
+    /// The same of all its ports.
+    pub fn targets(&self) -> impl Iterator<Item = (Transport, SocketAddr)> {
+        let tcp = self.ports.values().map(|port| (Transport::Tcp, *port));
+        let udp = self.udp_ports.values().map(|port| (Transport::Udp, *port));
+        tcp.chain(udp).map(|(transport, port)| (transport, SocketAddr::new(self.address, port)))
+    }
 }
 
 /// What the agent's active checks say. Nothing is healthy by default.

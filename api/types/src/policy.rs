@@ -11,6 +11,7 @@ use crate::route::{RefGroup, RefKind, check_count, check_method, is_normal_path}
 
 mod adaptive;
 mod balancing;
+mod breaker;
 mod fallback;
 mod fault;
 mod limit;
@@ -18,10 +19,11 @@ mod traffic;
 
 pub use adaptive::{Adaptive, Class, Importance};
 pub use balancing::{Algorithm, Balancing, Capacity};
+pub use breaker::{Breaker, Ejection, RetryBudget};
 pub use fallback::{Fallback, StatedAnswer};
 pub use fault::FaultOnDemand;
-pub use limit::{Each, RateLimit, Scope};
-pub use traffic::{Breaker, Ejection, TrafficPolicySpec};
+pub use limit::{Each, RateLimit, Scope, Unit};
+pub use traffic::TrafficPolicySpec;
 
 /// A team's part of the federation: the namespaces that it owns.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -25,16 +25,16 @@ use crate::route::{self, HttpFilter, HttpMatch, HttpRetry, Patterns, SessionPers
 use crate::service::{self, ServicePort};
 
 mod limit;
+mod load;
 mod pace;
 mod seats;
 mod traffic;
 
 pub use limit::{Balance, LimitEntry, LimitKey, Shared, Spent};
+pub use load::{Call, InLine, Load, UnderWay};
 pub use pace::{Course, Pace, Waiting};
 pub use seats::{Room, Seat, Seated};
-pub use traffic::{
-    Call, FallbackEntry, FaultEntry, ImportanceEntry, Load, Stated, TrafficEntry, UnderWay,
-};
+pub use traffic::{FallbackEntry, FaultEntry, ImportanceEntry, Stated, TrafficEntry};
 
 /// One entry, by what it is about. The name is the entry's identity in deltas.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

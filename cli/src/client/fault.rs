@@ -118,6 +118,7 @@ fn policy(arguments: &Arguments, now: Timestamp) -> Result<Resource, Failure> {
         delay: *delay,
         abort: *abort,
         reset: *reset,
+        loss: false,
     };
     let spec = TrafficPolicySpec { faults: vec![fault], ..TrafficPolicySpec::of(&service.name) };
     let metadata = Metadata::new(Some(service.namespace.clone()), name);

@@ -1,3 +1,7 @@
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Wake;
+
 use rialto_types::snapshot::{Entry, Stated};
 use serde_json::json;
 
@@ -53,4 +57,56 @@ fn a_changed_policy_goes_on_with_what_is_under_way() {
     let _held = enter(&snapshot, &service, &service, Call::Connection).expect("room");
     snapshot.insert(bounded("b/reviews", json!({ "maxConnections": 1 })));
     enter(&snapshot, &service, &service, Call::Connection).expect_err("no room");
+}
+
+#[test]
+fn requests_wait_in_line_as_they_came_and_the_important_ones_in_front() {
+    let breaker = json!({ "maxRequests": 1, "maxPending": 4 });
+    let snapshot = Snapshot::from_entries(Default::default(), [bounded("b/reviews", breaker)]);
+    let service = parse("b/reviews");
+    let ask = |percent| enter_part(&snapshot, (&service, &service), Call::Request, |_| percent);
+    let served = ask(50).expect("room");
+    let [mut first, mut second] = [ask(50), ask(50)].map(Waiter::of);
+    ask(50).expect_err("what matters little fills half of the line");
+    let mut important = Waiter::of(ask(100));
+    drop(served);
+    let mut late = Waiter::of(ask(100));
+    ask(100).expect_err("the line is full");
+
+    assert!(first.turn().is_none() && late.turn().is_none());
+    let served = important.turn().expect("it goes first");
+    assert!(late.turn().is_none(), "one at a time");
+    drop(served);
+    // Who leaves passes its turn on.
+    drop(late);
+    assert!(second.turn().is_none());
+    drop(first.turn().expect("its turn"));
+    drop(second.turn().expect("its turn"));
+    assert!(matches!(ask(50), Ok(Room::Taken(_))));
+}
+
+/// Asks only when it was woken, as a task does.
+struct Waiter<'a>(Box<Pending<'a>>, Arc<Woken>);
+
+struct Woken(AtomicBool);
+
+impl Wake for Woken {
+    fn wake(self: Arc<Self>) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+impl<'a> Waiter<'a> {
+    fn of(room: Result<Room<'a>, Refusal>) -> Self {
+        let Ok(Room::Pending(pending)) = room else { panic!("{room:?}") };
+        let mut waiter = Self(pending, Arc::new(Woken(true.into())));
+        assert!(waiter.turn().is_none());
+        waiter
+    }
+
+    fn turn(&mut self) -> Option<Entered> {
+        self.1.0.swap(false, Ordering::Relaxed).then_some(())?;
+        let Poll::Ready(entered) = self.0.poll(&Arc::clone(&self.1).into()) else { return None };
+        Some(entered.expect("room"))
+    }
 }

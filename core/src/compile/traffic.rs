@@ -34,10 +34,11 @@ pub(super) fn compile(
         let mut part = Part { resource, service, problems };
         part.take(&mut entry.breaker, "breaker", spec.breaker.as_ref());
         part.take(&mut entry.ejection, "ejection", spec.ejection.as_ref());
+        part.take(&mut entry.retry_budget, "retryBudget", spec.retry_budget.as_ref());
         part.take(&mut entry.balancing, "balancing", spec.balancing.as_ref());
         let capacity = Some(&spec.capacity).filter(|it| !it.is_empty());
         part.take(&mut entry.capacity, "capacity", capacity);
-        let limits: Vec<LimitEntry> = spec.limits.iter().map(|it| limit(state, it)).collect();
+        let limits: Vec<_> = spec.limits.iter().filter_map(|it| limit(state, it)).collect();
         let stands_in = spec.fallback.as_ref().and_then(|it| fallback(it, &service.namespace));
         part.take(&mut entry.fallback, "fallback", stands_in.as_ref());
         let faults: Vec<FaultEntry> = spec.faults.iter().map(|it| fault(state, it)).collect();
@@ -50,7 +51,8 @@ pub(super) fn compile(
     (entry != TrafficEntry::new(service.clone())).then_some(entry)
 }
 
-fn limit(state: &State, limit: &RateLimit) -> LimitEntry {
+fn limit(state: &State, limit: &RateLimit) -> Option<LimitEntry> {
+    let (amount, unit) = limit.amount()?;
     let each = limit.each.map(|each| match each {
         Each::Identity => LimitKey::Identity,
         Each::Cluster => LimitKey::Cluster,
@@ -58,10 +60,11 @@ fn limit(state: &State, limit: &RateLimit) -> LimitEntry {
         Each::Header => LimitKey::Header(limit.header.clone().unwrap_or_default()),
         Each::Endpoint => LimitKey::Endpoint,
     });
-    LimitEntry {
-        requests: limit.requests,
+    Some(LimitEntry {
+        amount,
+        unit,
         per: limit.per,
-        burst: limit.burst.unwrap_or(limit.requests),
+        burst: limit.burst.unwrap_or(amount),
         each,
         from: limit.from.iter().map(|source| access::compiled_source(source, state)).collect(),
         paths: limit.paths.clone(),
@@ -69,7 +72,7 @@ fn limit(state: &State, limit: &RateLimit) -> LimitEntry {
         above: limit.above,
         spent: Spent::default(),
         shared: Shared::default(),
-    }
+    })
 }
 
 fn importance(state: &State, rule: &Importance) -> ImportanceEntry {
@@ -89,6 +92,7 @@ fn fault(state: &State, fault: &FaultOnDemand) -> FaultEntry {
         delay: fault.delay,
         abort: fault.abort,
         reset: fault.reset,
+        loss: fault.loss,
     }
 }
 
@@ -149,7 +153,7 @@ pub(super) fn uses_of(state: &State, resource: &Resource, problems: &mut Vec<Pro
     balancing::uses_of(state, (resource, spec), namespace, problems);
     for (service, ports) in targets(state, spec, namespace) {
         let has_http = ports.iter().any(|port| port.app_protocol.is_http());
-        let has_tcp = ports.iter().any(|port| !port.app_protocol.is_http());
+        let has_tcp = ports.iter().any(|port| !port.app_protocol.is_stated_http());
         let mut tell = |is_idle: bool, field: &str, lack: &str, hint: &str| {
             if is_idle {
                 let problem = Problem::new(Code::Ineffective, format!("{service} has {lack}"));
@@ -161,7 +165,11 @@ pub(super) fn uses_of(state: &State, resource: &Resource, problems: &mut Vec<Pro
         let no_http = "no port that is carried as HTTP, and only there requests are seen";
         let is_idle = breaker.max_requests.is_some() && !has_http;
         tell(is_idle, "spec.breaker.maxRequests", no_http, HTTP);
-        tell(!spec.limits.is_empty() && !has_http, "spec.limits", no_http, HTTP);
+        let is_idle = spec.limits.iter().any(RateLimit::looks_at_requests) && !has_http;
+        tell(is_idle, "spec.limits", no_http, HTTP);
+        tell(spec.retry_budget.is_some() && !has_http, "spec.retryBudget", no_http, HTTP);
+        let is_idle = spec.ejection.is_some_and(|it| it.latency.is_some()) && !has_http;
+        tell(is_idle, "spec.ejection.latency", no_http, HTTP);
         tell(spec.adaptive.is_some() && !has_http, "spec.adaptive", no_http, HTTP);
         tell(!spec.importance.is_empty() && !has_http, "spec.importance", no_http, HTTP);
         let has_bound = spec.adaptive.is_some() || breaker.max_requests.is_some();
@@ -172,6 +180,8 @@ pub(super) fn uses_of(state: &State, resource: &Resource, problems: &mut Vec<Pro
         let no_tcp = "no port that is carried as TCP, and only there connections are bounded";
         let is_idle = breaker.max_connections.is_some() && !has_tcp;
         tell(is_idle, "spec.breaker.maxConnections", no_tcp, "state `maxRequests`");
+        let is_idle = spec.limits.iter().any(|limit| limit.connections.is_some()) && !has_tcp;
+        tell(is_idle, "spec.limits", no_tcp, "limit `requests`");
     }
 }
 

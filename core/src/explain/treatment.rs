@@ -21,8 +21,8 @@ pub(super) fn faults(
 ) -> Option<Refusal> {
     let (service, backend) = (operation.service, operation.backend);
     let met = fault::that_meet(snapshot, service, backend, caller, time);
-    // Datagrams meet none.
-    for (_, entry, fault) in met.filter(|_| protocol != AppProtocol::Udp) {
+    // Datagrams can only be lost.
+    for (_, entry, fault) in met.filter(|(_, _, it)| it.loss || protocol != AppProtocol::Udp) {
         let (service, until) = (&entry.service, fault.until);
         let text = format!(
             "{} % of such calls {} on demand until {until}; `rialto fault {service} --stop` ends \
@@ -33,7 +33,7 @@ pub(super) fn faults(
         steps.step(Stage::Fault, format_args!("{text}"));
         // It is the first that counts.
         if fault.percent >= 100 {
-            let ends = fault.reset || fault.abort.is_some();
+            let ends = fault.loss || fault.reset || fault.abort.is_some();
             return ends.then(|| Refusal::new(Code::FaultOnDemand, text));
         }
     }
@@ -41,6 +41,9 @@ pub(super) fn faults(
 }
 
 fn what(fault: &FaultEntry, is_http: bool) -> String {
+    if fault.loss {
+        return "are lost".into();
+    }
     let delay = fault.delay.map(|delay| format!("wait {}", duration::format(delay)));
     let end = match fault.abort {
         Some(status) if is_http && !fault.reset => Some(format!("get {status}")),

@@ -62,3 +62,17 @@ fn a_fault_meets_its_share_of_those_whom_it_is_about() {
     let (delays, resets) = calls("b");
     assert!(delays == 0 && (4_800..5_200).contains(&resets), "{delays} {resets}");
 }
+
+#[test]
+fn a_share_of_datagrams_is_lost_and_they_meet_no_other_fault() {
+    let reset = json!({ "until": UNTIL, "percent": 100, "reset": true });
+    let loss = json!({ "until": UNTIL, "percent": 30, "loss": true });
+    let (snapshot, service) = (snapshot("b/reviews", json!([reset, loss])), parse("b/reviews"));
+    let caller = Caller { identity: None, cluster: parse("east"), address: None };
+    let lost = |now_ms| {
+        let (names, now) = ((&service, &service), Timestamp::from_unix_ms(now_ms));
+        (0..10_000).filter(|number| loses(&snapshot, names, &caller, now, mix(7, *number))).count()
+    };
+    assert!((2_800..3_200).contains(&lost(0)), "{}", lost(0));
+    assert_eq!(lost(300_000), 0);
+}

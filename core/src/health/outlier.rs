@@ -49,12 +49,22 @@ impl Outlier {
             Outcome::ServerError => self.errors += 1,
             Outcome::ConnectFailure | Outcome::Reset => self.breaks += 1,
         }
-        if rules.max_percent == 0 {
-            return None;
-        }
         let is_returning = self.share_percent(now) < 100;
         let breaks_max = if is_returning { 1 } else { rules.breaks };
         if self.errors < rules.errors && self.breaks < breaks_max {
+            return None;
+        }
+        self.eject_by(rules, sequence, now)
+    }
+
+    /// For as long as the rules say of one that was ejected so often, unless they eject none.
+    pub(super) fn eject_by(
+        &mut self,
+        rules: &policy::Ejection,
+        sequence: u64,
+        now: Instant,
+    ) -> Option<Duration> {
+        if rules.max_percent == 0 {
             return None;
         }
         let factor = 1_u32.checked_shl(self.ejections).unwrap_or(u32::MAX);

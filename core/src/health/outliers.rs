@@ -61,9 +61,28 @@ impl Outliers {
             }
             return None;
         }
+        self.judge(address, now, |outlier, sequence| outlier.fail(outcome, sequence, rules, now))
+    }
+
+    /// A sample of its calls was bad.
+    pub(super) fn eject(
+        &mut self,
+        address: SocketAddr,
+        rules: &Ejection,
+        now: Instant,
+    ) -> Option<Failed> {
+        self.judge(address, now, |outlier, sequence| outlier.eject_by(rules, sequence, now))
+    }
+
+    fn judge(
+        &mut self,
+        address: SocketAddr,
+        now: Instant,
+        judge: impl FnOnce(&mut Outlier, u64) -> Option<Duration>,
+    ) -> Option<Failed> {
         let sequence = self.ejections;
         let outlier = self.outlier_mut(address, now)?;
-        let ejected_for = outlier.fail(outcome, sequence, rules, now);
+        let ejected_for = judge(outlier, sequence);
         let next = outlier.next();
         self.ejections += u64::from(ejected_for.is_some());
         Some(Failed { next, ejected_for })

@@ -4,6 +4,7 @@ use rialto_types::snapshot::Entry;
 use serde_json::{Value, json};
 
 use super::*;
+use crate::choose::HttpRequest;
 use crate::testing::world::{World, parse};
 
 /// Clusters `east` with so many gateways and `west`; `b/reviews` has these limits.
@@ -20,6 +21,14 @@ fn limited(gateways: &str, limits: Value) -> World {
     world
 }
 
+struct Key<'a>(&'a str);
+
+impl Headers for Key<'_> {
+    fn value(&self, name: &str) -> Option<&[u8]> {
+        (name == "x-key").then_some(self.0.as_bytes())
+    }
+}
+
 /// How long who calls so at this time has to wait, in milliseconds; `None` if it is served.
 fn ask(world: &World, caller: &str, path: &str, ms: u64) -> Option<u128> {
     let (cluster, account) = caller.split_once('/').expect("CLUSTER/ACCOUNT");
@@ -30,10 +39,10 @@ fn ask(world: &World, caller: &str, path: &str, ms: u64) -> Option<u128> {
     let service = parse("b/reviews");
     let http = HttpRequest { method: "GET", path, query: None, headers: &[] };
     let operation = Operation { service: &service, backend: &service, http: Some(http) };
-    let header = |name: &str| (name == "x-key").then_some(account.as_bytes());
+    let call = Metered { caller: &caller, operation, headers: Some(&Key(account)) };
     let now = world.now + Duration::from_millis(ms);
     let room = || Ok::<_, Exceeded>(());
-    let taken = take(&world.snapshot, &world.table, &caller, &operation, header, now, room);
+    let taken = take(&world.snapshot, &world.table, &call, now, room);
     taken.err().map(|exceeded| exceeded.wait.as_millis())
 }
 

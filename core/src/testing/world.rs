@@ -271,12 +271,16 @@ impl World {
         }
     }
 
-    /// `ejects NS/NAME [errors=N] [breaks=N] [for=T] [percent=N]`, after the service's endpoints
+    /// `ejects NS/NAME [errors=N] [breaks=N] [for=T] [percent=N] [success=N] [latency=T]
+    /// [sample=N]`, after the service's endpoints
     fn ejects(&mut self, words: &mut Words<'_>) {
         let usual = Ejection::DEFAULT;
         let says = Ejection {
             errors: words.option("errors").map_or(usual.errors, parse),
             breaks: words.option("breaks").map_or(usual.breaks, parse),
+            success_percent: words.option("success").map(parse),
+            latency: words.option("latency").map(duration),
+            sample: words.option("sample").map(parse),
             duration: words.option("for").map_or(usual.duration, duration),
             max_percent: words.option("percent").map_or(usual.max_percent, parse),
         };
@@ -324,7 +328,7 @@ impl World {
         self.health.observe(event, self.now);
     }
 
-    /// `outcome ADDRESS ok|5xx|refused|reset [times=N] [udp]`
+    /// `outcome ADDRESS ok|5xx|refused|reset [times=N] [took=T] [udp]`
     fn outcome(&mut self, words: &mut Words<'_>) {
         let transport = if words.flag("udp") { Transport::Udp } else { Transport::Tcp };
         let address = parse(words.next());
@@ -335,7 +339,11 @@ impl World {
             "reset" => Outcome::Reset,
             other => panic!("`{other}` is no outcome"),
         };
+        let took = words.option("took").map(duration);
         for _ in 0..words.option("times").map_or(1, parse) {
+            if let Some(took) = took {
+                self.health.observe(Event::Answered { address, took }, self.now);
+            }
             self.health.observe(Event::Endpoint { transport, address, outcome }, self.now);
         }
     }

@@ -1,15 +1,20 @@
 //! What the policies of a service have requests pass that this gateway takes to an endpoint.
 
+use std::future::poll_fn;
 use std::time::{Duration, Instant};
 
 use rialto_core::adapt::Awaited;
-use rialto_core::authorize::{Caller, Operation};
+use rialto_core::authorize::Operation;
+use rialto_core::breaker::{Pending, Room};
 use rialto_core::capacity::{self, Rooms};
-use rialto_core::rate::{self, Exceeded};
+use rialto_core::choose::HttpRequest;
+use rialto_core::rate::{self, Exceeded, Headers, Metered};
 use rialto_core::{adapt, breaker, choose};
+use tokio::time::timeout;
 
 use super::answer::Answer;
 use super::head::RequestHead;
+use crate::observe::Flow;
 use crate::shared::Tables;
 use crate::tunnel::header::{Refusal, RefusalCode};
 
@@ -52,30 +57,33 @@ impl Entered {
     }
 }
 
-/// Counts a request in that is allowed, or says why not. One that comes `again` has spent what it
-/// takes of limits.
+/// Asks the breakers for room for a request that is allowed.
+pub(super) fn ask_room<'a>(tables: &'a Tables, call: &Metered<'_>) -> Result<Room<'a>, Answer> {
+    let header = |name: &str| call.headers?.value(name);
+    let room = breaker::enter_request(&tables.snapshot, call.caller, &call.operation, header);
+    room.map_err(|refusal| answer(refusal, "breaker"))
+}
+
+/// Waits in line, for as long as the policy allows.
+pub(super) async fn wait(mut pending: Box<Pending<'_>>) -> Result<breaker::Entered, Answer> {
+    let time_max = pending.time_max();
+    match timeout(time_max, poll_fn(|context| pending.poll(context.waker()))).await {
+        Ok(entered) => entered.map_err(|refusal| answer(refusal, "breaker")),
+        Err(_) => Err(answer(pending.refusal(), "pending")),
+    }
+}
+
+/// Counts a request in for which the breakers have room, or says why not. One that comes `again`
+/// has spent what it takes of limits.
 pub(super) fn enter_request(
     again: bool,
-    tables: &Tables,
-    caller: &Caller,
-    operation: &Operation<'_>,
-    head: &RequestHead,
+    Tables { snapshot, local }: &Tables,
+    call: &Metered<'_>,
+    under_way: breaker::Entered,
 ) -> Result<Entered, Denied> {
-    let Tables { snapshot, local } = tables;
-    let header = |wanted: &str| {
-        let mut fields = head.fields().end_to_end();
-        fields.find(|(name, _)| name.eq_ignore_ascii_case(wanted)).map(|(_, value)| value)
-    };
-    let refuse = |reason| {
-        move |refusal: choose::Refusal| {
-            Denied::Answered(Answer::new(refusal.code, reason, refusal.text))
-        }
-    };
-    let now = Instant::now();
-    let under_way =
-        breaker::enter_request(snapshot, caller, operation, header).map_err(refuse("breaker"))?;
-    let awaited =
-        adapt::enter(snapshot, caller, operation, header, now).map_err(refuse("adaptive"))?;
+    let (caller, operation, now) = (call.caller, &call.operation, Instant::now());
+    let awaited = adapt::enter(snapshot, caller, operation, |name| call.headers?.value(name), now);
+    let awaited = awaited.map_err(|refusal| Denied::Answered(answer(refusal, "adaptive")))?;
     let (between, clusters) =
         ((operation.service, operation.backend), (&local.cluster, &caller.cluster));
     let enter = || {
@@ -84,7 +92,33 @@ pub(super) fn enter_request(
     };
     let rooms = match again {
         true => enter()?,
-        false => rate::take(snapshot, local, caller, operation, header, now, enter)?,
+        false => rate::take(snapshot, local, call, now, enter)?,
     };
     Ok(Entered { under_way, awaited, _rooms: rooms, has_left: false })
+}
+
+fn answer(refusal: choose::Refusal, reason: &'static str) -> Answer {
+    Answer::new(refusal.code, reason, refusal.text)
+}
+
+/// A request as policies see it.
+pub(super) fn metered<'a>(flow: &'a Flow, head: &'a RequestHead) -> Metered<'a> {
+    let Metered { caller, operation, .. } = flow.metered();
+    let operation = Operation { http: Some(http_request(head, &[])), ..operation };
+    Metered { caller, operation, headers: Some(head) }
+}
+
+impl Headers for RequestHead {
+    fn value(&self, wanted: &str) -> Option<&[u8]> {
+        let mut fields = self.fields().end_to_end();
+        fields.find(|(name, _)| name.eq_ignore_ascii_case(wanted)).map(|(_, value)| value)
+    }
+}
+
+/// A head as `core` looks at it.
+pub(super) fn http_request<'a>(
+    head: &'a RequestHead,
+    headers: &'a [(&'a str, &'a [u8])],
+) -> HttpRequest<'a> {
+    HttpRequest { method: head.method(), path: head.path(), query: head.query(), headers }
 }

@@ -12,13 +12,14 @@ use std::rc::Rc;
 
 use bytes::BytesMut;
 use rialto_core::authorize::{self, Caller};
-use rialto_core::choose::{Changes, HttpRequest};
+use rialto_core::choose::Changes;
 use rialto_types::error::Code;
 use rialto_types::id::ServiceName;
 use rialto_types::snapshot::Snapshot;
 use rialto_wire::identity;
 use tokio::time::{Instant, timeout};
 
+use super::admission::http_request;
 use super::alarm::Alarm;
 use super::answer::Answer;
 use super::chunks::Chunks;
@@ -112,7 +113,7 @@ impl<'a, R: Source, W: Sink> Client<'a, R, W> {
         alarm: &mut Alarm<'_>,
     ) -> Option<Ending> {
         let (tables, mut flow) = self.flow(Some(head));
-        self.http.budget.borrow_mut().deposit();
+        self.http.budget.of(&tables.snapshot, self.dialler.service).deposit();
         let asked = head;
         let headers = headers_for_routes(&tables, self.dialler.service, asked);
         let http = http_request(asked, &headers);
@@ -304,12 +305,4 @@ fn headers_for_routes<'a>(
         return Vec::new();
     }
     head.fields().end_to_end().collect()
-}
-
-/// A head as `core` looks at it.
-pub(super) fn http_request<'a>(
-    head: &'a RequestHead,
-    headers: &'a [(&'a str, &'a [u8])],
-) -> HttpRequest<'a> {
-    HttpRequest { method: head.method(), path: head.path(), query: head.query(), headers }
 }

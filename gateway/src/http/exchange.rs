@@ -14,7 +14,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use crate::limits;
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Buf, BytesMut};
 use futures::FutureExt;
 use rialto_types::route::HeaderModifier;
 use tokio::time::Instant;
@@ -30,119 +30,22 @@ use super::replay::Replay;
 use super::side::{NotAccepted, Sink, Source};
 use crate::observe::Observer;
 use crate::shared::Shared;
+use crate::throttle::Throttle;
 use crate::tunnel::header::Refusal;
 
 mod content;
 mod progress;
+mod request;
+mod throttled;
 mod traced;
 mod watch;
 mod websocket;
 
 use content::{Content, read_served};
 use progress::Progress;
+pub(crate) use request::{Request, read_request_head};
+use throttled::Throttled;
 use watch::watch;
-
-/// A request on its way; lives over all attempts at it.
-#[derive(Debug)]
-pub(crate) struct Request<'a, C> {
-    source: &'a mut C,
-    /// As it is sent on.
-    head: Bytes,
-    is_traced: bool,
-    body: Body,
-    replay: Replay,
-    content_bytes: u64,
-    /// Whether its connection carries a WebSocket from here on.
-    has_switched: bool,
-}
-
-impl<'a, C: Source> Request<'a, C> {
-    /// `source` stands behind the head.
-    pub(crate) fn new(source: &'a mut C, head: Bytes, framing: Framing) -> Self {
-        let body = Body::new(framing, ChunkedOutput::AsReceived);
-        Self {
-            source,
-            head,
-            is_traced: false,
-            body,
-            replay: Replay::default(),
-            content_bytes: 0,
-            has_switched: false,
-        }
-    }
-
-    /// Whether all of it can be sent again.
-    pub(crate) fn can_repeat(&self) -> bool {
-        self.replay.is_whole()
-    }
-
-    /// Whether `source` stands at the next request.
-    pub(crate) fn is_consumed(&self) -> bool {
-        self.body.is_complete() && !self.has_switched
-    }
-
-    /// Head and content, if all of it came and is kept.
-    pub(crate) fn copy(&self) -> Option<(Bytes, Vec<Bytes>)> {
-        let content = self.replay.chunks().filter(|_| self.is_consumed())?;
-        Some((self.head.clone(), content.to_vec()))
-    }
-
-    /// Bytes of content read so far.
-    pub(crate) fn content_bytes(&self) -> u64 {
-        self.content_bytes
-    }
-
-    /// Takes content that has been read already, so that an answer of our own to a small request
-    /// need not end the connection.
-    pub(crate) async fn consume_unread(&mut self) {
-        let mut inbox = Chunks::default();
-        let mut nowhere = Chunks::default();
-        while !self.body.is_complete() && self.source.has_unread() {
-            // Content that breaks the rules is not complete, and so ends the connection.
-            let is_valid = matches!(self.source.read(&mut inbox).await, Ok(true))
-                && self.take(&mut inbox, &mut nowhere).is_ok();
-            if !is_valid {
-                return;
-            }
-        }
-    }
-
-    fn take(&mut self, inbox: &mut Chunks, out: &mut Chunks) -> Result<(), Defect> {
-        while let Some(mut chunk) = inbox.pop() {
-            while !chunk.is_empty() && !self.body.is_complete() {
-                let piece = self.body.take(&mut chunk)?;
-                self.content_bytes += piece.len() as u64;
-                self.replay.record(&piece);
-                out.push(piece);
-            }
-            self.source.unread(chunk);
-        }
-        Ok(())
-    }
-}
-
-/// Reads a request's head; content stays in `source`. `None` if the sender ended before it began.
-pub(crate) async fn read_request_head(
-    source: &mut impl Source,
-    inbox: &mut Chunks,
-) -> Result<Option<RequestHead>, Defect> {
-    let mut collector = Collector::for_request();
-    loop {
-        while let Some(mut chunk) = inbox.pop() {
-            let Some(head) = collector.push(&mut chunk)? else { continue };
-            source.unread(chunk);
-            while let Some(chunk) = inbox.pop() {
-                source.unread(chunk);
-            }
-            return RequestHead::parse(head).map(Some);
-        }
-        match source.read(inbox).await {
-            Ok(true) => {}
-            Ok(false) | Err(_) if collector.is_idle() => return Ok(None),
-            Ok(false) | Err(_) => return Err(Defect::Truncated),
-        }
-    }
-}
 
 /// What the attempt must keep to.
 #[derive(Clone, Copy)]
@@ -168,6 +71,8 @@ pub(crate) struct Terms<'a> {
     pub(crate) leaves: Option<&'a dyn Fn(u16) -> bool>,
     /// Told when the response begins.
     pub(crate) observer: Option<&'a Observer<'a>>,
+    /// Only next to the endpoint.
+    pub(crate) throttle: Option<&'a Throttle<'a>>,
     /// When the response must be whole.
     pub(crate) deadline: Option<Instant>,
     /// Whether the client is still to be told that the request was taken on.
@@ -200,6 +105,7 @@ impl Terms<'_> {
             changes: None,
             leaves: None,
             observer: None,
+            throttle: None,
             deadline: None,
             is_acceptance_held: false,
             timeouts,
@@ -304,6 +210,8 @@ pub(crate) async fn run<C: Source, U: Source>(
     let progress = Progress::default();
     progress.can_repeat.set(request.can_repeat());
     let (source, sink) = upstream;
+    let sink = &mut Throttled { sink, throttle: terms.throttle, progress: &progress };
+    let client = &mut Throttled { sink: client, throttle: terms.throttle, progress: &progress };
     let result = {
         let mut upload = pin!(upload(request, sink, &progress, terms));
         let mut download = pin!(download(source, client, &progress, terms));

@@ -8,27 +8,29 @@ use std::time::Duration;
 
 use crate::limits;
 use bytes::BytesMut;
-use rialto_core::authorize::{self, Caller, Operation};
+use rialto_core::authorize::{self, Caller};
+use rialto_core::breaker::{self, Pending, Room};
 use rialto_core::choose;
 use rialto_core::health::Outcome;
 use rialto_types::error::{Chain, Code};
 use rialto_types::service::Transport;
 use tokio::time::{Instant, timeout};
 
-use super::admission::{Denied, Entered, enter_request};
+use super::admission::{Denied, Entered, ask_room, enter_request, metered, wait};
 use super::alarm::Alarm;
 use super::answer::Answer;
 use super::chunks::Chunks;
-use super::client::{http_request, record_of};
+use super::client::record_of;
 use super::exchange::{self, Failure, Gap, Request, Response, Terms, Timeouts};
 use super::head::{Framing, RequestHead};
 use super::hop::{self, ClientConnection, RequestChanges};
 use super::origin::{self, Connection};
-use super::side::{Sink, TunnelSink, TunnelSource};
+use super::side::{Sink, TunnelSink, TunnelSource, given_up};
 use super::{Http, Status, traced};
 use crate::admission::{self, Admitted};
 use crate::observe::Flow;
 use crate::shared::{FlowGuard, Tables, Tried};
+use crate::throttle::Throttle;
 use crate::tunnel::header::{self, Mode, Next, Open, Refusal, RefusalCode};
 use crate::tunnel::pool::PeerId;
 use crate::tunnel::{RecvStream, ResetCode, SendStream};
@@ -53,6 +55,7 @@ pub(crate) async fn serve(
         sink: TunnelSink::new(send),
         alarm: Alarm::new(timer),
         timeouts,
+        is_accepted: false,
     };
     let mut draining = pin!(http.shared.draining());
     let mut guard = Some(guard);
@@ -101,6 +104,8 @@ struct Stream<'a> {
     sink: TunnelSink,
     alarm: Alarm<'a>,
     timeouts: Timeouts,
+    /// Whether the present request was taken on: it can only be answered then.
+    is_accepted: bool,
 }
 
 impl Stream<'_> {
@@ -117,31 +122,18 @@ impl Stream<'_> {
     }
 
     async fn serve_request(&mut self) -> Then {
-        let Self { http, open, source, sink, timeouts, caller, .. } = self;
-        let mut flow = Flow::far(caller.clone(), open);
+        self.is_accepted = false;
+        let mut flow = Flow::far(self.caller.clone(), &self.open);
         let mut inbox = Chunks::default();
-        let head = exchange::read_request_head(source, &mut inbox);
-        let refusal = match timeout(timeouts.head, head).await {
+        let head = exchange::read_request_head(&mut self.source, &mut inbox);
+        let refusal = match timeout(self.timeouts.head, head).await {
             Ok(Ok(Some(head))) => {
-                traced::begin(&http.shared, &mut flow, Some(&head));
-                let tables = http.shared.tables();
-                let denial = match judge(&tables, &flow, open, &head) {
-                    Ok(entered) => {
-                        let tried = &mut Vec::new();
-                        match connect(http, &tables, &mut flow, open, &head, tried).await {
-                            Ok(connection) => {
-                                return self.relay(flow, head, connection, &entered).await;
-                            }
-                            Err(refusal) => Denial::Refused(refusal),
-                        }
+                traced::begin(&self.http.shared, &mut flow, Some(&head));
+                match self.take_on(&mut flow, &head).await {
+                    Ok((connection, entered)) => {
+                        return self.relay(flow, head, connection, &entered).await;
                     }
-                    Err(denial) => denial,
-                };
-                match denial {
-                    Denial::Refused(refusal) => {
-                        refuse(http, flow, Some(&head), source, sink, refusal).await;
-                    }
-                    Denial::Answered(said) => answer(http, flow, &head, source, sink, said).await,
+                    Err(denial) => self.deny(flow, &head, denial).await,
                 }
                 return Then::End;
             }
@@ -149,8 +141,74 @@ impl Stream<'_> {
             Ok(Err(defect)) => Refusal::new(RefusalCode::BadHeader, defect.to_string()),
             Err(_) => Refusal::new(RefusalCode::BadHeader, "no head came in time"),
         };
-        refuse(http, flow, None, source, sink, refusal).await;
+        refuse(self.http, flow, None, &mut self.source, &mut self.sink, refusal).await;
         Then::End
+    }
+
+    /// Whether the caller may do this; the endpoint, and the room that it takes of the service.
+    async fn take_on(
+        &mut self,
+        flow: &mut Flow,
+        head: &RequestHead,
+    ) -> Result<(Connection, Entered), Denial> {
+        let (tables, call) = (self.http.shared.tables(), metered(flow, head));
+        let verdict = authorize::authorize(&tables.snapshot, call.caller, &call.operation);
+        if let Some(refusal) = verdict.refusal(call.caller) {
+            return Err(Denial::Refused(admission::convert(&refusal)));
+        }
+        let room = match ask_room(&tables, &call).map_err(Denied::Answered)? {
+            Room::Taken(room) => room,
+            Room::Pending(pending) => Box::pin(self.wait_in_line(pending)).await?,
+        };
+        let entered = enter_request(false, &tables, &call, room)?;
+        let connected = connect(self.http, &tables, flow, &self.open, head, &mut Vec::new()).await;
+        Ok((connected.map_err(Denial::Refused)?, entered))
+    }
+
+    async fn wait_in_line(
+        &mut self,
+        pending: Box<Pending<'_>>,
+    ) -> Result<breaker::Entered, Denial> {
+        // The peer would take the wait for the silence of a dead gateway.
+        self.accept();
+        self.sink.release().await.map_err(|_| Denial::GivenUp)?;
+        tokio::select! {
+            biased;
+            () = given_up(&mut self.source, &mut self.sink) => Err(Denial::GivenUp),
+            room = wait(pending) => room.map_err(Denial::Answered),
+        }
+    }
+
+    /// Has the next write tell the peer that the request was taken on, unless it knows.
+    fn accept(&mut self) {
+        if !std::mem::replace(&mut self.is_accepted, true) {
+            let is_kept = self.open.mode == Mode::HttpKept;
+            let word = if is_kept { header::Answer::Kept } else { header::Answer::Accepted };
+            self.sink.hold(word.encode());
+        }
+    }
+
+    async fn deny(&mut self, mut flow: Flow, head: &RequestHead, denial: Denial) {
+        let said = match denial {
+            Denial::Answered(said) => said,
+            Denial::Refused(Refusal { code, reason }) if self.is_accepted => {
+                Answer::new(code.code(), code.label(), reason)
+            }
+            Denial::Refused(refusal) => {
+                let Self { http, source, sink, .. } = self;
+                return refuse(http, flow, Some(head), source, sink, refusal).await;
+            }
+            Denial::GivenUp => {
+                flow.fail(Code::RequestMalformed, "client_gone");
+                return end(self.http, flow, Some(head), Status::default());
+            }
+        };
+        if !self.is_accepted {
+            self.sink.hold(header::Answer::Accepted.encode());
+        }
+        self.source.stop(ResetCode::Cancelled);
+        let status = answer(&mut flow, head, &mut self.sink, &said).await;
+        end(self.http, flow, Some(head), status);
     }
 
     async fn relay(
@@ -160,11 +218,10 @@ impl Stream<'_> {
         connection: Connection,
         entered: &Entered,
     ) -> Then {
+        self.accept();
         let Self { http, open, source, sink, alarm, timeouts, .. } = self;
-        let is_kept = open.mode == Mode::HttpKept;
-        sink.hold(if is_kept { header::Answer::Kept } else { header::Answer::Accepted }.encode());
         let mut terms = Terms::of(&head, *timeouts);
-        terms.client_stays &= is_kept;
+        terms.client_stays &= open.mode == Mode::HttpKept;
         terms.shared = Some(&http.shared);
         terms.idle_max = entered.idle_max();
         terms.is_acceptance_held = is_small(&head) && connection.is_reused();
@@ -191,7 +248,8 @@ impl Stream<'_> {
             let endpoint = connection.endpoint();
             let asked = (&head, &mut request);
             let observer = flow.observer(Some(&entered.awaited));
-            let terms = (&Terms { observer: Some(&observer), ..terms }, &mut *alarm);
+            let throttle = Some(&Throttle { shared: &http.shared, call: metered(&flow, &head) });
+            let terms = (&Terms { observer: Some(&observer), throttle, ..terms }, &mut *alarm);
             let served = origin::serve(origins, connection, asked, sink, terms, scratch);
             let result = served.await;
             origin::learn(&http.shared, &observer, endpoint, &result, &head);
@@ -243,23 +301,20 @@ enum Denial {
     Refused(Refusal),
     /// Nobody else would say anything else.
     Answered(Answer),
+    /// Nobody waits for it any more.
+    GivenUp,
 }
 
-/// Whether the caller may do this, and the room that it takes of the service.
-fn judge(tables: &Tables, flow: &Flow, open: &Open, head: &RequestHead) -> Result<Entered, Denial> {
-    let (service, (backend, _)) = (&open.service, open.target());
-    let operation = Operation { service, backend, http: Some(http_request(head, &[])) };
-    let verdict = authorize::authorize(&tables.snapshot, flow.caller(), &operation);
-    if let Some(refusal) = verdict.refusal(flow.caller()) {
-        return Err(Denial::Refused(admission::convert(&refusal)));
-    }
-    enter_request(false, tables, flow.caller(), &operation, head).map_err(|denied| match denied {
-        Denied::AtCapacity(refusal) => Denial::Refused(refusal),
-        Denied::Answered(answer) if answer.code == Code::LimitReached => Denial::Answered(answer),
-        Denied::Answered(answer) => {
-            Denial::Refused(Refusal::new(RefusalCode::of(answer.code), answer.text))
+impl From<Denied> for Denial {
+    fn from(denied: Denied) -> Self {
+        match denied {
+            Denied::AtCapacity(refusal) => Self::Refused(refusal),
+            Denied::Answered(answer) if answer.code == Code::LimitReached => Self::Answered(answer),
+            Denied::Answered(answer) => {
+                Self::Refused(Refusal::new(RefusalCode::of(answer.code), answer.text))
+            }
         }
-    })
+    }
 }
 
 /// Connects the request to an endpoint.
@@ -312,7 +367,7 @@ async fn conclude(
         Err(failure) => failure,
     };
     source.stop(ResetCode::Cancelled);
-    let answer = match failure {
+    let said = match failure {
         Failure::TimedOut => {
             let text = "the service did not answer in time; is it overloaded?";
             Answer::new(Code::UpstreamTimeout, "timed_out", text)
@@ -356,6 +411,16 @@ async fn conclude(
             return Status::default();
         }
     };
+    answer(flow, head, sink, &said).await
+}
+
+/// Answers in the service's place.
+async fn answer(
+    flow: &mut Flow,
+    head: &RequestHead,
+    sink: &mut TunnelSink,
+    answer: &Answer,
+) -> Status {
     flow.fail(answer.code, answer.reason);
     let mut out = Chunks::default();
     out.push(answer.encode(ClientConnection::Closes, Some(head)));
@@ -364,28 +429,6 @@ async fn conclude(
     }
     sink.finish();
     answer.status.into()
-}
-
-/// Answers in the service's place.
-async fn answer(
-    http: &Http,
-    mut flow: Flow,
-    head: &RequestHead,
-    source: &mut TunnelSource,
-    sink: &mut TunnelSink,
-    answer: Answer,
-) {
-    flow.fail(answer.code, answer.reason);
-    source.stop(ResetCode::Cancelled);
-    let mut out = Chunks::default();
-    out.push(header::Answer::Accepted.encode());
-    out.push(answer.encode(ClientConnection::Closes, Some(head)));
-    let is_sent = sink.write(&mut out).await.is_ok();
-    if is_sent {
-        sink.finish();
-    }
-    let status = if is_sent { answer.status.into() } else { Status::default() };
-    end(http, flow, Some(head), status);
 }
 
 async fn refuse(

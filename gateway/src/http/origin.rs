@@ -9,7 +9,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use rialto_core::health::Outcome;
+use rialto_core::health::{Event, Outcome};
 use rialto_types::service::{AppProtocol, Transport};
 use socket2::SockRef;
 use tokio::net::TcpStream;
@@ -173,7 +173,12 @@ pub(crate) fn learn(
 ) {
     let outcome = outcome_of(result, request);
     if *result != Err(Failure::NotSent) {
-        observer.ended(outcome);
+        let now = std::time::Instant::now();
+        observer.ended(outcome, now);
+        if let Some(took) = observer.waited(now) {
+            shared.health().borrow_mut().observe(Event::Answered { address: endpoint, took }, now);
+            shared.tell_notices();
+        }
     }
     if let Some(outcome) = outcome {
         shared.observe_endpoint(Transport::Tcp, endpoint, outcome);

@@ -75,6 +75,22 @@ pub(crate) trait Sink {
     }
 }
 
+/// Resolves when who sent a request that is held back wants no answer any more.
+pub(crate) async fn given_up(source: &mut impl Source, sink: &mut impl Sink) {
+    let abandoned = async {
+        loop {
+            tokio::time::sleep(limits::HTTP_HELD_LOOK_EVERY).await;
+            if sink.is_abandoned() {
+                return;
+            }
+        }
+    };
+    tokio::select! {
+        () = source.broken_off() => {}
+        () = abandoned => {}
+    }
+}
+
 /// The reading half of a TCP connection.
 #[derive(Debug)]
 pub(crate) struct TcpSource<'a> {

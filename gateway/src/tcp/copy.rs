@@ -15,6 +15,7 @@ use tokio::net::tcp::{ReadHalf, WriteHalf};
 
 use crate::scratch::Scratch;
 use crate::socket::reset;
+use crate::throttle::Throttle;
 use crate::tunnel::{CHUNKS_PER_READ, RecvStream, ResetCode, SendStream, StreamError};
 
 /// Payload bytes, as seen from the socket that is named first.
@@ -24,9 +25,28 @@ pub(crate) struct Counts<'a> {
     pub(crate) written: Passed<'a>,
     /// After how long without a byte the flow ends.
     pub(crate) idle_max: Option<Duration>,
+    /// Only next to the endpoint.
+    pub(crate) throttle: Option<Throttle<'a>>,
 }
 
 impl Counts<'_> {
+    fn throttle(&self) -> Option<&Throttle<'_>> {
+        self.throttle.as_ref().filter(|throttle| throttle.is_on())
+    }
+
+    /// Takes of `chunk` what may pass next, and counts it for a direction; `None` at its end.
+    async fn next_of(&self, chunk: &mut Bytes, direction: &Passed<'_>) -> Option<Bytes> {
+        if chunk.is_empty() {
+            return None;
+        }
+        let piece = match self.throttle() {
+            Some(throttle) => chunk.split_to(throttle.turn(chunk.len()).await),
+            None => std::mem::take(chunk),
+        };
+        direction.add(piece.len());
+        Some(piece)
+    }
+
     /// Resolves once nothing has passed for so long, or for up to twice as long.
     async fn quiet(&self) -> Broken {
         let Some(idle_max) = self.idle_max else { return std::future::pending().await };
@@ -111,12 +131,12 @@ pub(crate) async fn through(
     let both = async {
         tokio::try_join!(
             async {
-                to_tunnel(scratch, &mut read, send, &counts.read).await?;
+                to_tunnel(scratch, &mut read, send, counts).await?;
                 socket_ended.set(true);
                 Ok::<_, Broken>(())
             },
             async {
-                to_socket(recv, &mut write, &counts.written).await?;
+                to_socket(recv, &mut write, counts).await?;
                 tunnel_ended.set(true);
                 Ok(())
             },
@@ -149,8 +169,8 @@ pub(crate) async fn between(
     let (mut endpoint_read, mut endpoint_write) = endpoint.split();
     let both = async {
         tokio::try_join!(
-            pass(scratch, &mut client_read, &mut endpoint_write, &counts.read),
-            pass(scratch, &mut endpoint_read, &mut client_write, &counts.written),
+            pass(scratch, &mut client_read, &mut endpoint_write, counts, &counts.read),
+            pass(scratch, &mut endpoint_read, &mut client_write, counts, &counts.written),
         )
     };
     let outcome = tokio::select! {
@@ -168,30 +188,39 @@ async fn to_tunnel(
     scratch: &Scratch,
     socket: &mut ReadHalf<'_>,
     send: &mut SendStream,
-    count: &Passed<'_>,
+    counts: &Counts<'_>,
 ) -> Result<(), Broken> {
     loop {
         let read = scratch.read(socket, limits::RELAY_READ_BYTES_MAX).await;
-        let chunk = read.map_err(Broken::Socket)?;
+        let mut chunk = read.map_err(Broken::Socket)?;
         if chunk.is_empty() {
             return send.finish().map_err(Broken::Tunnel);
         }
-        count.add(chunk.len());
-        send.write_chunk(chunk).await.map_err(Broken::Tunnel)?;
+        while let Some(piece) = counts.next_of(&mut chunk, &counts.read).await {
+            send.write_chunk(piece).await.map_err(Broken::Tunnel)?;
+        }
     }
 }
 
 async fn to_socket(
     recv: &mut RecvStream,
     socket: &mut WriteHalf<'_>,
-    count: &Passed<'_>,
+    counts: &Counts<'_>,
 ) -> Result<(), Broken> {
     // Most flows wait most of the time, with little; there is more room where they come in bulk.
     let mut room = vec![Bytes::new(); 4];
     while let Some(taken) = recv.read_chunks(&mut room).await.map_err(Broken::Tunnel)? {
         let chunks = &mut room[..taken];
-        count.add(chunks.iter().map(Bytes::len).sum());
-        write_all(socket, chunks).await.map_err(Broken::Socket)?;
+        if counts.throttle().is_some() {
+            let mut all = Bytes::from(chunks.concat());
+            chunks.fill(Bytes::new());
+            while let Some(piece) = counts.next_of(&mut all, &counts.written).await {
+                socket.write_all(&piece).await.map_err(Broken::Socket)?;
+            }
+        } else {
+            counts.written.add(chunks.iter().map(Bytes::len).sum());
+            write_all(socket, chunks).await.map_err(Broken::Socket)?;
+        }
         if taken == room.len() && taken < CHUNKS_PER_READ {
             room.resize(2 * taken, Bytes::new());
         }
@@ -232,14 +261,16 @@ async fn pass(
     scratch: &Scratch,
     from: &mut ReadHalf<'_>,
     to: &mut WriteHalf<'_>,
-    count: &Passed<'_>,
+    counts: &Counts<'_>,
+    direction: &Passed<'_>,
 ) -> io::Result<()> {
     loop {
-        let chunk = scratch.read(from, limits::RELAY_READ_BYTES_MAX).await?;
+        let mut chunk = scratch.read(from, limits::RELAY_READ_BYTES_MAX).await?;
         if chunk.is_empty() {
             return to.shutdown().await;
         }
-        count.add(chunk.len());
-        to.write_all(&chunk).await?;
+        while let Some(piece) = counts.next_of(&mut chunk, direction).await {
+            to.write_all(&piece).await?;
+        }
     }
 }

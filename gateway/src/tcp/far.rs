@@ -2,16 +2,16 @@
 
 use crate::limits;
 use rialto_core::authorize::{self, Operation};
-use rialto_core::breaker::{self, Entered};
+use rialto_core::breaker::Entered;
 use rialto_types::error::{Chain, Code};
-use rialto_types::snapshot::Call;
 use tokio::net::TcpStream;
 
-use super::connect;
 use super::copy::{self, Counts};
+use super::{connect, enter};
 use crate::admission::{self, Admitted};
 use crate::observe::{Bytes, Flow};
 use crate::shared::{Shared, Tried};
+use crate::throttle::Throttle;
 use crate::tunnel::header::{Answer, Open, Refusal, RefusalCode};
 use crate::tunnel::{RecvStream, SendStream};
 
@@ -26,7 +26,8 @@ pub(crate) async fn serve(
     let mut flow = Flow::far(caller, &open);
     match connect_for(shared, &mut flow, &open).await {
         Ok((mut endpoint, entered)) => {
-            let counts = Counts { idle_max: entered.idle_max, ..Counts::default() };
+            let throttle = Some(Throttle { shared, call: flow.metered() });
+            let counts = Counts { idle_max: entered.idle_max, throttle, ..Counts::default() };
             let outcome = match send.write_chunk(Answer::Accepted.encode()).await {
                 Ok(()) => {
                     let (send, recv) = (&mut send, &mut recv);
@@ -34,12 +35,12 @@ pub(crate) async fn serve(
                 }
                 Err(error) => Err(copy::Broken::Tunnel(error)),
             };
+            flow.bytes =
+                Bytes { from_client: counts.written.total(), to_client: counts.read.total() };
             if let Err(broken) = outcome {
                 tracing::debug!(error = %Chain(&broken), "flow broke off");
                 flow.fail(Code::UpstreamFailed, broken.label());
             }
-            flow.bytes =
-                Bytes { from_client: counts.written.total(), to_client: counts.read.total() };
         }
         Err(refusal) => {
             flow.fail(refusal.code.code(), refusal.code.label());
@@ -62,8 +63,7 @@ async fn connect_for(
     if let Some(refusal) = verdict.refusal(flow.caller()) {
         return Err(admission::convert(&refusal));
     }
-    let entered = breaker::enter(&tables.snapshot, &open.service, backend, Call::Connection)
-        .map_err(|refusal| admission::convert(&refusal))?;
+    let entered = enter(&tables, flow).map_err(|(refusal, _)| admission::convert(&refusal))?;
     let draw = rand::random();
     let mut tried = Vec::new();
     for _ in 0..limits::ENDPOINT_ATTEMPTS_MAX {

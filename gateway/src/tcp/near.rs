@@ -5,23 +5,23 @@ use std::net::{IpAddr, SocketAddr};
 
 use crate::limits;
 use rialto_core::authorize::{self, Operation};
-use rialto_core::breaker::{self, Entered};
+use rialto_core::breaker::Entered;
 use rialto_core::choose;
-use rialto_core::fault::{self, Drawn};
+use rialto_core::fault::{self, Drawn, End};
 use rialto_types::error::{Chain, Code};
 use rialto_types::id::ServiceName;
-use rialto_types::snapshot::Call;
 use rialto_wire::identity;
 use tokio::net::TcpStream;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
-use super::connect;
 use super::copy::{self, Counts, Passed};
 use super::server_name::Asked;
+use super::{connect, enter};
 use crate::ingress::Near;
 use crate::observe::{Bytes, Flow};
 use crate::shared::{Ask, Attempts, Chosen, Shared, Tables, Target, Tried};
 use crate::socket::reset;
+use crate::throttle::Throttle;
 use crate::tunnel::header::{self, Answer, Mode, Retry};
 use crate::tunnel::pool::{Opened, PeerId};
 
@@ -47,7 +47,7 @@ pub(crate) async fn serve(shared: Shared, near: Near) {
         deadline: Instant::now() + limits::FLOW_OPEN_TIME_MAX,
         entered: None,
     };
-    let placed = attempt.place().await;
+    let placed = attempt.place(&mut stream).await;
     let (mut flow, entered) = (attempt.flow, attempt.entered);
     let counter = flow.counter(shared.traffic());
     let (read, written) = counter.bytes();
@@ -55,6 +55,8 @@ pub(crate) async fn serve(shared: Shared, near: Near) {
         read: Passed::told_to(read),
         written: Passed::told_to(written),
         idle_max: entered.as_ref().and_then(|entered| entered.idle_max),
+        throttle: matches!(placed, Some(Placed::Endpoint(_)))
+            .then(|| Throttle { shared: &shared, call: flow.metered() }),
     };
     let outcome = match placed {
         Some(Placed::Endpoint(mut endpoint)) => match asked.repeat(&mut endpoint).await {
@@ -75,11 +77,11 @@ pub(crate) async fn serve(shared: Shared, near: Near) {
             Ok(())
         }
     };
+    flow.bytes = Bytes { from_client: counts.read.total(), to_client: counts.written.total() };
     if let Err(broken) = outcome {
         tracing::debug!(error = %Chain(&broken), "flow broke off");
         flow.fail(Code::UpstreamFailed, broken.label());
     }
-    flow.bytes = Bytes { from_client: counts.read.total(), to_client: counts.written.total() };
     flow.end(&shared);
 }
 
@@ -107,7 +109,7 @@ struct Attempt<'a> {
 }
 
 impl Attempt<'_> {
-    async fn place(&mut self) -> Option<Placed> {
+    async fn place(&mut self, client: &mut TcpStream) -> Option<Placed> {
         // The last stream that met silence, kept in case that nobody else can serve.
         let mut silent: Option<(Opened, PeerId)> = None;
         let mut is_disturbed = false;
@@ -129,7 +131,9 @@ impl Attempt<'_> {
                     return None;
                 }
             };
-            if !std::mem::replace(&mut is_disturbed, true) && self.disturb(&tables, &chosen).await {
+            if !std::mem::replace(&mut is_disturbed, true)
+                && self.disturb(&tables, &chosen, client).await
+            {
                 return None;
             }
             match &chosen.target {
@@ -158,12 +162,16 @@ impl Attempt<'_> {
     }
 
     /// Lets the flow wait on demand; whether it ends here.
-    async fn disturb(&mut self, tables: &Tables, chosen: &Chosen) -> bool {
+    async fn disturb(&mut self, tables: &Tables, chosen: &Chosen, client: &mut TcpStream) -> bool {
         let (snapshot, backend, now) = (&tables.snapshot, &chosen.backend, identity::now());
         let (caller, draw) = (self.flow.caller(), rand::random());
         let drawn = fault::drawn(snapshot, self.service, backend, caller, now, draw);
         let Some(Drawn { delay, end }) = drawn else { return false };
-        tokio::time::sleep(delay).await;
+        if end == Some(End::Lost) {
+            let _ = timeout(delay, tokio::io::copy(client, &mut tokio::io::sink())).await;
+        } else {
+            tokio::time::sleep(delay).await;
+        }
         self.deadline += delay;
         if end.is_some() {
             self.flow.fail(Code::FaultOnDemand, "fault");
@@ -205,11 +213,10 @@ impl Attempt<'_> {
             return None;
         }
         if self.entered.is_none() {
-            let (snapshot, backend) = (&tables.snapshot, &chosen.backend);
-            match breaker::enter(snapshot, self.service, backend, Call::Connection) {
+            match enter(tables, &self.flow) {
                 Ok(entered) => self.entered = Some(entered),
-                Err(refusal) => {
-                    self.flow.fail(refusal.code, "breaker");
+                Err((refusal, reason)) => {
+                    self.flow.fail(refusal.code, reason);
                     return None;
                 }
             }

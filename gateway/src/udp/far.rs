@@ -11,6 +11,7 @@ use tokio::time::sleep;
 use super::endpoint::Endpoint;
 use super::life::Life;
 use super::relay::{Ended, relay};
+use super::sieve::{Between, Sieve};
 use super::stream::Stream;
 use crate::admission::{self, Admitted};
 use crate::limits;
@@ -52,8 +53,9 @@ pub(crate) async fn serve(
                     || (choose::is_endpoint(&now.local, backend, port, address)
                         && is_allowed(&now, &flow, &open))
             };
+            let sieve = Sieve::new(shared, &flow, Between::PeerAndEndpoint);
             let ended = tokio::select! {
-                ended = relay(&mut stream, &mut endpoint, &mut life, is_current) => ended,
+                ended = relay(&mut stream, &mut endpoint, &mut life, &sieve, is_current) => ended,
                 () = leaving(shared) => Ended::Silent,
             };
             if !matches!(ended, Ended::Service(_)) || life.unheard.is_empty() {

@@ -17,6 +17,7 @@ use super::client::Client;
 use super::endpoint::Endpoint;
 use super::life::Life;
 use super::relay::{End, Ended, relay};
+use super::sieve::{Between, Sieve};
 use super::stream::Stream;
 use crate::limits;
 use crate::observe::Flow;
@@ -54,10 +55,12 @@ pub(crate) async fn serve(shared: Shared, mut client: Client) {
             Placed::Endpoint(mut endpoint, place) => {
                 let (caller, dialled) = (placing.flow.caller(), client.service.clone());
                 let is_current = || place.is_in(&shared.tables(), caller, &dialled);
-                relay(&mut client, &mut endpoint, &mut life, is_current).await
+                let sieve = Sieve::new(&shared, &placing.flow, Between::ClientAndEndpoint);
+                relay(&mut client, &mut endpoint, &mut life, &sieve, is_current).await
             }
             Placed::Peer(mut stream) => {
-                let ended = relay(&mut client, &mut stream, &mut life, || true).await;
+                let sieve = Sieve::new(&shared, &placing.flow, Between::ClientAndPeer);
+                let ended = relay(&mut client, &mut stream, &mut life, &sieve, || true).await;
                 stream.finish();
                 ended
             }
@@ -165,7 +168,7 @@ impl Placing<'_> {
         &mut self,
         client: &Client,
         place: &Place,
-        life: &Life,
+        life: &mut Life,
     ) -> Option<Option<Endpoint>> {
         let Place { tables, chosen, address } = place;
         self.flow.tries_endpoint(tables, chosen.port, *address);
@@ -176,6 +179,7 @@ impl Placing<'_> {
             self.flow.fail(code, verdict.reason.label());
             return None;
         }
+        self.sift_first(life, Between::ClientAndEndpoint);
         let connected = Endpoint::connect(self.shared, *address, &life.unheard);
         if let Err(error) = &connected {
             tracing::debug!(%address, %error, "an endpoint takes no datagrams");
@@ -189,9 +193,10 @@ impl Placing<'_> {
         &mut self,
         chosen: &Chosen,
         peer: &PeerId,
-        life: &Life,
+        life: &mut Life,
     ) -> Option<Option<Stream>> {
         self.flow.tries_peer(peer);
+        self.sift_first(life, Between::ClientAndPeer);
         if !self.shared.pool().reads(peer, Format::FIFTH) {
             self.shared.count_retry("peer_too_old");
             self.attempts.exclude(Tried::Gateway(peer.clone()));
@@ -235,6 +240,13 @@ impl Placing<'_> {
                 Some(None)
             }
             Err(_) => self.pass_over(peer, "broken"),
+        }
+    }
+
+    /// The datagrams that began the flow meet the policies once, as later ones do in the relay.
+    fn sift_first(&self, life: &mut Life, between: Between) {
+        if self.flow.attempts == 1 {
+            Sieve::new(self.shared, &self.flow, between).questions(&mut life.unheard);
         }
     }
 

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use tokio::time::{Instant, sleep_until};
 
 use super::life::Life;
+use super::sieve::Sieve;
 use crate::limits;
 use crate::tunnel::StreamError;
 
@@ -56,6 +57,7 @@ pub(super) async fn relay(
     client: &mut impl End,
     service: &mut impl End,
     life: &mut Life,
+    sieve: &Sieve<'_>,
     is_current: impl Fn() -> bool,
 ) -> Ended {
     let mut batch = Vec::new();
@@ -63,7 +65,7 @@ pub(super) async fn relay(
     poll_fn(|context| {
         let mut turns = 0;
         loop {
-            let turn = match turn(client, service, life, &is_current, &mut batch, context) {
+            let turn = match turn(client, service, life, sieve, &is_current, &mut batch, context) {
                 Ok(turn) => turn,
                 Err(ended) => return Poll::Ready(ended),
             };
@@ -103,6 +105,7 @@ fn turn(
     client: &mut impl End,
     service: &mut impl End,
     life: &mut Life,
+    sieve: &Sieve<'_>,
     is_current: &impl Fn() -> bool,
     batch: &mut Vec<Bytes>,
     context: &mut Context<'_>,
@@ -110,6 +113,7 @@ fn turn(
     let mut turn = Poll::Pending;
     match client.poll_receive(context, batch) {
         Poll::Ready(Ok(is_open)) => {
+            sieve.questions(batch);
             if !batch.is_empty() {
                 life.ask(batch);
                 if !is_current() {
@@ -128,6 +132,7 @@ fn turn(
     }
     match service.poll_receive(context, batch) {
         Poll::Ready(Ok(is_open)) => {
+            sieve.answers(batch);
             life.answer(batch);
             let sent = client.send(context, batch);
             batch.clear();

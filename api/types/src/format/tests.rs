@@ -143,3 +143,22 @@ fn an_older_gateway_gets_no_limit_for_busy_endpoints_and_no_importance_by_header
     let lone = entry(serde_json::json!([busy]), serde_json::json!([by_header]));
     assert_eq!(lone.for_reader(Format::SIXTH), None);
 }
+
+#[test]
+fn an_older_gateway_keeps_what_it_knows_of_breakers_and_takes_no_bytes_for_requests() {
+    let entry = |part: &str, says: &str| {
+        let json = format!(r#"{{"service":"b/a","{part}":{{"policy":"a","says":{says}}}}}"#);
+        Entry::Traffic(serde_json::from_str(&json).expect("an entry"))
+    };
+    let cases = [
+        ("breaker", r#"{"maxRequests":2,"maxPending":9}"#, Some(r#"{"maxRequests":2}"#)),
+        ("ejection", r#"{"errors":3,"latency":"1s","sample":9}"#, Some(r#"{"errors":3}"#)),
+        ("retryBudget", "{}", None),
+        ("limits", r#"[{"requests":9,"unit":"bytes","per":"1s","burst":9}]"#, None),
+        ("faults", r#"[{"until":"2026-01-01T00:00:00.000Z","percent":9,"loss":true}]"#, None),
+    ];
+    for (part, newest, older) in cases {
+        let older = older.map(|says| entry(part, says));
+        assert_eq!(entry(part, newest).for_reader(Format::SIXTH), older, "{part}");
+    }
+}

@@ -33,6 +33,10 @@ pub struct FaultOnDemand {
     /// The caller's connection is reset.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub reset: bool,
+    /// The call gets no answer, as if the network had lost it. On a port of UDP this share of the
+    /// callers' datagrams is dropped.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub loss: bool,
 }
 
 fn all() -> u32 {
@@ -46,14 +50,19 @@ impl FaultOnDemand {
         if let Some(delay) = self.delay {
             check_duration(&format!("{field}.delay"), delay, limits::FAULT_DELAY_MAX)?;
         }
+        if self.loss && (self.delay.is_some() || self.abort.is_some() || self.reset) {
+            let reason = "does not go with `delay`, `abort` or `reset`; make it a fault of its own";
+            return Err((format!("{field}.loss"), reason.into()));
+        }
         match (self.abort, self.reset) {
             (Some(_), true) => Err((format!("{field}.reset"), "does not go with `abort`".into())),
             (Some(status), false) => {
                 check_number(&format!("{field}.abort"), status.into(), 400, 599)
             }
-            (None, false) if self.delay.is_none() => {
-                Err((field.into(), "does nothing; state `delay`, `abort` or `reset`".into()))
-            }
+            (None, false) if self.delay.is_none() && !self.loss => Err((
+                field.into(),
+                "does nothing; state `delay`, `abort`, `reset` or `loss`".into(),
+            )),
             (None, _) => Ok(()),
         }
     }

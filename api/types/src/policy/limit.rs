@@ -1,4 +1,4 @@
-//! How many requests a service takes in a time.
+//! How many requests, connections or bytes a service takes in a time.
 
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -13,16 +13,24 @@ use crate::route::check_count;
 use crate::usage::Usage;
 use crate::{duration, limits};
 
-/// So many requests in a time; what comes beyond is refused with the time to wait.
+/// So many requests, connections or bytes in a time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RateLimit {
-    pub requests: NonZeroU32,
+    /// HTTP requests; those beyond are refused with the time to wait.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub requests: Option<NonZeroU32>,
+    /// New connections on ports that are carried as TCP; those beyond are reset.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub connections: Option<NonZeroU32>,
+    /// Bytes of both directions together; streams are slowed down, datagrams dropped.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bytes: Option<NonZeroU32>,
     /// The time in which they may come, evenly: a second by default, at most an hour.
     #[serde(default = "second", with = "duration")]
     #[schemars(with = "duration::Text")]
     pub per: Duration,
-    /// How many may come at once after a pause; as many as `requests` by default.
+    /// How many may come at once after a pause; by default as many as in `per`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub burst: Option<NonZeroU32>,
     /// Where all that is served counts together: in each cluster by default.
@@ -48,6 +56,31 @@ pub struct RateLimit {
 
 fn second() -> Duration {
     Duration::from_secs(1)
+}
+
+/// What a limit counts.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Unit {
+    #[default]
+    Requests,
+    Connections,
+    Bytes,
+}
+
+impl Unit {
+    pub fn is_requests(&self) -> bool {
+        *self == Self::Requests
+    }
+
+    /// The field of a limit that states it.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Requests => "requests",
+            Self::Connections => "connections",
+            Self::Bytes => "bytes",
+        }
+    }
 }
 
 /// Where all that is served counts together.
@@ -78,15 +111,38 @@ pub enum Each {
 }
 
 impl RateLimit {
+    /// How much of what; `None` unless it states exactly one.
+    pub fn amount(&self) -> Option<(NonZeroU32, Unit)> {
+        match (self.requests, self.connections, self.bytes) {
+            (Some(amount), None, None) => Some((amount, Unit::Requests)),
+            (None, Some(amount), None) => Some((amount, Unit::Connections)),
+            (None, None, Some(amount)) => Some((amount, Unit::Bytes)),
+            _ => None,
+        }
+    }
+
+    /// Whether it is about nothing where bytes are not taken for HTTP.
+    pub fn looks_at_requests(&self) -> bool {
+        self.requests.is_some() || self.header.is_some() || !self.paths.is_empty()
+    }
+
     /// The least format that knows it.
     pub(super) fn format(&self) -> Format {
-        if self.above.is_some() || self.each == Some(Each::Endpoint) {
+        if self.requests.is_none() || self.above.is_some() || self.each == Some(Each::Endpoint) {
             return Format::SEVENTH;
         }
         if self.scope.is_cluster() { Format::FIFTH } else { Format::SIXTH }
     }
 
     pub(super) fn check(&self, field: &str) -> Result<(), Fault> {
+        if self.amount().is_none() {
+            let reason = "needs exactly one of `requests`, `connections` and `bytes`";
+            return Err((field.into(), reason.into()));
+        }
+        if self.connections.is_some() && self.looks_at_requests() {
+            let reason = "have neither `paths` nor a `header`; limit `requests` instead";
+            return Err((format!("{field}.connections"), reason.into()));
+        }
         check_duration(&format!("{field}.per"), self.per, limits::RATE_TIME_MAX)?;
         let most = limits::POLICY_RULES_MAX;
         check_count(&format!("{field}.from"), self.from.len(), 0, most)?;

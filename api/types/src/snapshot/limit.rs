@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::CompiledSource;
 use crate::format::Format;
 use crate::id::{Namespace, ResourceName};
-use crate::policy::Scope;
+use crate::policy::{Scope, Unit};
 use crate::quota::WHOLE;
 use crate::usage::Usage;
 use crate::{duration, limits};
@@ -20,7 +20,10 @@ use crate::{duration, limits};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct LimitEntry {
-    pub requests: NonZeroU32,
+    #[serde(rename = "requests")]
+    pub amount: NonZeroU32,
+    #[serde(default, skip_serializing_if = "Unit::is_requests")]
+    pub unit: Unit,
     #[serde(with = "duration")]
     pub per: Duration,
     pub burst: NonZeroU32,
@@ -108,12 +111,12 @@ impl Shared {
         last_ms > 0 && u128::from(now_ms.saturating_sub(last_ms)) < within.as_millis()
     }
 
-    /// One more request came, whatever becomes of it.
-    pub fn count(&self) {
-        self.0.asked.fetch_add(1, Ordering::Relaxed);
+    /// So much more was asked for, whatever becomes of it.
+    pub fn count(&self, amount: u64) {
+        self.0.asked.fetch_add(amount, Ordering::Relaxed);
     }
 
-    /// The requests that came since this was asked last.
+    /// What was asked for since this was read last.
     pub fn take_asked(&self) -> u64 {
         self.0.asked.swap(0, Ordering::Relaxed)
     }
@@ -143,10 +146,17 @@ pub struct Balance<'a> {
 impl LimitEntry {
     /// The least format that reads it.
     pub(super) fn format(&self) -> Format {
-        if self.above.is_some() || self.each == Some(LimitKey::Endpoint) {
+        if !self.unit.is_requests() || self.above.is_some() || self.each == Some(LimitKey::Endpoint)
+        {
             return Format::SEVENTH;
         }
         if self.scope.is_cluster() { Format::FIFTH } else { Format::SIXTH }
+    }
+
+    /// Whether it is about nothing where bytes are not taken for HTTP.
+    pub fn looks_at_requests(&self) -> bool {
+        let has_header = matches!(self.each, Some(LimitKey::Header(_)));
+        self.unit.is_requests() || has_header || !self.paths.is_empty()
     }
 
     /// Has this gateway let through another part of the limit. A greater one gives no burst, and
@@ -156,9 +166,8 @@ impl LimitEntry {
         if before == 0 || part <= before {
             return;
         }
-        let per_ns = u64::try_from(self.per.as_nanos()).unwrap_or(u64::MAX);
-        let interval_ns = per_ns / u64::from(self.requests.get());
-        let full_ns = interval_ns.saturating_mul(self.burst.get().into());
+        let full_ns = self.per.as_nanos() * u128::from(self.burst.get());
+        let full_ns = u64::try_from(full_ns / u128::from(self.amount.get())).unwrap_or(u64::MAX);
         let scaled = |ns: u64| {
             let scaled = u128::from(ns) * u128::from(before) / u128::from(part);
             u64::try_from(scaled).unwrap_or(u64::MAX)
@@ -179,10 +188,10 @@ impl LimitEntry {
         }
     }
 
-    /// The part of the limit that so many requests in a time are.
-    pub fn part_of(&self, requests: u64, time: Duration) -> u32 {
-        let asked = u128::from(requests) * self.per.as_nanos() * u128::from(WHOLE);
-        let whole = u128::from(self.requests.get()) * time.as_nanos().max(1);
+    /// The part of the limit that so much in a time is.
+    pub fn part_of(&self, amount: u64, time: Duration) -> u32 {
+        let asked = u128::from(amount) * self.per.as_nanos() * u128::from(WHOLE);
+        let whole = u128::from(self.amount.get()) * time.as_nanos().max(1);
         u32::try_from(asked / whole).unwrap_or(u32::MAX)
     }
 
@@ -236,7 +245,7 @@ impl Balance<'_> {
         let _ = self.account.whole_at.fetch_update(Ordering::Relaxed, Ordering::Relaxed, change);
     }
 
-    /// One more request, after which the limit takes so much longer to be whole.
+    /// Has the limit take so much longer to be whole.
     pub fn spend(&self, interval_ns: u64) {
         let add = |at: u64| Some(at.max(self.now_ns).saturating_add(interval_ns));
         let _ = self.account.whole_at.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);

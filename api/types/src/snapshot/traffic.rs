@@ -1,8 +1,6 @@
 //! How gateways treat the calls of one service.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -10,11 +8,12 @@ use serde::{Deserialize, Serialize};
 use crate::duration;
 use crate::format::Format;
 use crate::id::{ClusterName, ResourceName, ServiceName, Timestamp};
-use crate::policy::{Adaptive, Balancing, Breaker, Capacity, Class, Ejection, Scope, StatedAnswer};
+use crate::policy::{
+    Adaptive, Balancing, Breaker, Capacity, Class, Ejection, RetryBudget, Scope, StatedAnswer,
+};
 use crate::route::HeaderMatch;
 
-use super::seats::{Seats, Used};
-use super::{CompiledSource, LimitEntry, Pace};
+use super::{CompiledSource, LimitEntry, Load, Pace};
 
 /// What the TrafficPolicies of a service say.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,6 +24,8 @@ pub struct TrafficEntry {
     pub breaker: Option<Stated<Breaker>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ejection: Option<Stated<Ejection>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retry_budget: Option<Stated<RetryBudget>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<Stated<Vec<LimitEntry>>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -72,6 +73,8 @@ pub struct FaultEntry {
     pub abort: Option<u16>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub reset: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub loss: bool,
 }
 
 /// What stands in for the service.
@@ -103,6 +106,7 @@ impl TrafficEntry {
             service,
             breaker: None,
             ejection: None,
+            retry_budget: None,
             limits: None,
             adaptive: None,
             importance: None,
@@ -117,9 +121,13 @@ impl TrafficEntry {
 
     /// The least format that reads it.
     pub(super) fn format(&self) -> Format {
-        let breaker = self.breaker.as_ref();
-        let is_new = breaker.is_some_and(|stated| stated.says.idle_timeout.is_some())
-            || self.adaptive.is_some()
+        if self.retry_budget.is_some()
+            || self.ejection.as_ref().is_some_and(|stated| stated.says.takes_samples())
+            || self.faults.iter().flat_map(|stated| &stated.says).any(|fault| fault.loss)
+        {
+            return Format::SEVENTH;
+        }
+        let is_new = self.adaptive.is_some()
             || self.importance.is_some()
             || self.balancing.is_some()
             || self.capacity.is_some();
@@ -128,25 +136,33 @@ impl TrafficEntry {
         let of_parts =
             limits.map(LimitEntry::format).chain(importance.map(ImportanceEntry::format));
         let least = if is_new { Format::SIXTH } else { Format::FIFTH };
-        of_parts.max().map_or(least, |of_parts| of_parts.max(least))
+        of_parts.chain(self.breaker.iter().map(|it| it.says.format())).fold(least, Format::max)
     }
 
     /// As an older gateway gets it, which does what it can; `None` if it knows nothing of it.
     pub(super) fn for_reader(&self, reader: Format) -> Option<Self> {
-        let mut entry = self.clone();
-        if let Some(limits) = &mut entry.limits {
-            limits.says.retain(|limit| limit.format() < Format::SEVENTH);
-        }
-        if let Some(importance) = &mut entry.importance {
-            importance.says.retain(|rule| rule.format() < Format::SEVENTH);
-        }
-        entry.limits = entry.limits.filter(|stated| !stated.says.is_empty());
-        entry.importance = entry.importance.filter(|stated| !stated.says.is_empty());
+        let mut entry = self.clone().for_sixth();
         if reader < Format::SIXTH {
             entry = entry.for_fifth();
         }
         let states_something = entry != Self::new(self.service.clone());
         (states_something && entry.format() <= reader).then_some(entry)
+    }
+
+    fn for_sixth(mut self) -> Self {
+        if let Some(Stated { says, .. }) = &mut self.breaker {
+            (says.max_pending, says.pending_timeout) = (None, None);
+        }
+        if let Some(Stated { says, .. }) = &mut self.ejection {
+            (says.success_percent, says.latency, says.sample) = (None, None, None);
+        }
+        Self {
+            limits: only(self.limits, |limit| limit.format() < Format::SEVENTH),
+            importance: only(self.importance, |rule| rule.format() < Format::SEVENTH),
+            faults: only(self.faults, |fault| !fault.loss),
+            retry_budget: None,
+            ..self
+        }
     }
 
     fn for_fifth(mut self) -> Self {
@@ -169,69 +185,8 @@ impl TrafficEntry {
     }
 }
 
-/// What of a service is under way in this process: all workers of a gateway hold the same snapshot,
-/// and so count together. It says nothing that a policy does, so that all are equal.
-#[derive(Debug, Clone, Default)]
-pub struct Load(Arc<Counts>);
-
-#[derive(Debug, Default)]
-struct Counts {
-    requests: AtomicU32,
-    connections: AtomicU32,
-    seats: Seats,
-    used: Used,
-}
-
-impl PartialEq for Load {
-    fn eq(&self, _: &Self) -> bool {
-        true
-    }
-}
-
-impl Eq for Load {}
-
-/// What a service is asked for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Call {
-    /// Of HTTP.
-    Request,
-    /// Carried as TCP.
-    Connection,
-}
-
-/// A call that counts as under way for as long as this lives.
-#[derive(Debug)]
-pub struct UnderWay {
-    load: Load,
-    call: Call,
-}
-
-impl Load {
-    /// Counts a call in, unless as many as `most` are under way.
-    pub fn enter(&self, call: Call, most: u32) -> Option<UnderWay> {
-        let take = |held: u32| (held < most).then(|| held + 1);
-        let taken = self.count(call).fetch_update(Ordering::Relaxed, Ordering::Relaxed, take);
-        taken.is_ok().then(|| UnderWay { load: self.clone(), call })
-    }
-
-    pub(super) fn seats(&self) -> &Seats {
-        &self.0.seats
-    }
-
-    pub(super) fn used(&self) -> &Used {
-        &self.0.used
-    }
-
-    fn count(&self, call: Call) -> &AtomicU32 {
-        match call {
-            Call::Request => &self.0.requests,
-            Call::Connection => &self.0.connections,
-        }
-    }
-}
-
-impl Drop for UnderWay {
-    fn drop(&mut self) {
-        self.load.count(self.call).fetch_sub(1, Ordering::Relaxed);
-    }
+fn only<T>(list: Option<Stated<Vec<T>>>, stays: impl Fn(&T) -> bool) -> Option<Stated<Vec<T>>> {
+    let mut list = list?;
+    list.says.retain(stays);
+    (!list.says.is_empty()).then_some(list)
 }

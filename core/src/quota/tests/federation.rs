@@ -229,12 +229,12 @@ impl Federation {
             let caller = Caller { identity: None, cluster: cluster(name), address: None };
             let http = HttpRequest { method: "GET", path: "/", query: None, headers: &[] };
             let operation = Operation { service: &service, backend: &service, http: Some(http) };
+            let metered = rate::Metered { caller: &caller, operation, headers: None };
             let room = || Ok::<_, rate::Exceeded>(());
             let local = LocalTable { cluster: cluster(name), ..self.world.table.clone() };
             for call in 0..calls {
                 let now = now + STEP * call / calls;
-                let taken =
-                    rate::take(&member.snapshot, &local, &caller, &operation, |_| None, now, room);
+                let taken = rate::take(&member.snapshot, &local, &metered, now, room);
                 let count = if taken.is_ok() { &mut member.served } else { &mut member.refused };
                 *count += 1;
             }

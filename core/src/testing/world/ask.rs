@@ -56,6 +56,7 @@ impl World {
             "begins" => self.tell_calls(words, Serving::answered),
             "answered" => self.answered(words),
             "offer" => self.offer(words),
+            "stream" => self.stream(words),
             "gateways" => self.gateways(),
             "summaries" => self.summaries(),
             "check" => self.check(words),

@@ -1,4 +1,4 @@
-//! The words about balancing and capacity: they state policies, and play who connects to endpoints.
+//! The words about balancing and bounds: they state policies, and play who connects to endpoints.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -12,9 +12,11 @@ use serde_json::Value;
 
 use super::words::Words;
 use super::{World, duration, parse};
+use crate::authorize::{Caller, Operation};
 use crate::capacity::{self, Rooms};
 use crate::choose::{self, Serving};
 use crate::health::Outcome;
+use crate::rate::{self, Exceeded, Metered};
 
 #[derive(Default)]
 pub(super) struct Held {
@@ -123,6 +125,39 @@ impl World {
             *at != address
         });
         String::new()
+    }
+
+    /// `stream NS/NAME COUNT T`: so many connections open and send all that they may for so long.
+    pub(super) fn stream(&mut self, words: &mut Words<'_>) -> String {
+        let (service, count): (ServiceName, usize) = (parse(words.next()), parse(words.next()));
+        let end = self.now + duration(words.next());
+        words.end();
+        let caller = Caller { identity: None, cluster: self.table.cluster.clone(), address: None };
+        let operation = Operation { service: &service, backend: &service, http: None };
+        let call = Metered { caller: &caller, operation, headers: None };
+        let (snapshot, table) = (&self.snapshot, &self.table);
+        let (mut streams, mut refusal) = (Vec::new(), String::new());
+        for _ in 0..count {
+            match rate::take(snapshot, table, &call, self.now, || Ok(())) {
+                Ok(()) => streams.push((self.now, 0)),
+                Err(Exceeded { refusal: said, .. }) => refusal = format!("\n{} {said}", said.code),
+            }
+        }
+        let opened = format!("{} of {count} open", streams.len());
+        if !rate::bytes::are_limited(snapshot, &call) {
+            streams.clear();
+        }
+        while let Some((at, sent)) = streams.iter_mut().min().filter(|(at, _)| *at < end) {
+            let turn = rate::bytes::turn(snapshot, table, &call, 65_536, *at);
+            *at += turn.wait;
+            *sent += if *at <= end { turn.bytes } else { 0 };
+        }
+        self.now = end;
+        let sent = || streams.iter().map(|(_, sent)| *sent);
+        let bytes = sent().min().zip(sent().max()).map(|(least, most)| {
+            format!(", {} bytes, each {least} to {most}", sent().sum::<usize>())
+        });
+        format!("{opened}{}{refusal}", bytes.unwrap_or_default())
     }
 
     /// `offer NS/NAME CLUSTER COUNT [over=T] [end]`: as many requests of a caller there, evenly over

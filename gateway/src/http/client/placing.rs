@@ -6,18 +6,16 @@ use std::time::Duration;
 
 use crate::limits;
 use bytes::Bytes;
-use rialto_core::authorize::{self, Operation};
+use rialto_core::budget::Budget;
 use rialto_core::choose::{self, Changes, Flow as Asked, Repeats, affinity::Key};
-use rialto_core::fault::{self, Drawn, End};
 use rialto_core::health::Outcome;
 use rialto_types::error::{Chain, Code};
 use rialto_types::service::Transport;
-use rialto_wire::identity;
 use tokio::time::Instant;
 
 use super::{Dialler, http_request};
 use crate::http::Http;
-use crate::http::admission::{self, Denied, Entered};
+use crate::http::admission::{self, Entered};
 use crate::http::alarm::Alarm;
 use crate::http::answer::Answer;
 use crate::http::exchange::{self, Failure, Gap, Request, Response, Silence, Terms};
@@ -28,8 +26,11 @@ use crate::http::side::{Sink, Source, TunnelSink, TunnelSource};
 use crate::http::traced;
 use crate::observe::Flow;
 use crate::shared::{Ask, Attempts, Chosen, Shared, Tables, Target, Tried};
-use crate::tunnel::header::{Mode, Next, Open, Refusal, RefusalCode, Retry};
+use crate::throttle::Throttle;
+use crate::tunnel::header::{Mode, Next, Open, RefusalCode, Retry};
 use crate::tunnel::pool::{Opened, PeerId};
+
+mod held;
 
 /// Why a request ends without a whole response of the service.
 pub(super) enum Ended {
@@ -113,10 +114,10 @@ impl Placing<'_> {
             self.flow.backend = Some(chosen.backend.clone());
             self.bound(chosen.timeout);
             if !std::mem::replace(&mut self.is_disturbed, true) {
-                self.disturb(&chosen, alarm).await?;
+                self.disturb(&chosen, request, client, alarm).await?;
             }
             let result = match &chosen.target {
-                Target::Local(endpoint) => match self.admit(&chosen)? {
+                Target::Local(endpoint) => match self.admit(request, client).await? {
                     Ok(()) => self.try_endpoint(&chosen, *endpoint, request, client, alarm).await,
                     Err(refusal) => Err(Failure::Refused(refusal)),
                 },
@@ -156,31 +157,6 @@ impl Placing<'_> {
         Ok(())
     }
 
-    /// What is wrong with this request on demand.
-    async fn disturb(&mut self, chosen: &Chosen, alarm: &mut Alarm<'_>) -> Result<(), Ended> {
-        let (snapshot, service) = (&self.tables.snapshot, self.dialler.service);
-        let (caller, now) = (self.flow.caller(), identity::now());
-        let drawn = fault::drawn(snapshot, service, &chosen.backend, caller, now, rand::random());
-        let Some(Drawn { delay, end }) = drawn else { return Ok(()) };
-        if !delay.is_zero() {
-            let end = Instant::now() + delay;
-            let deadline = self.terms.deadline.filter(|deadline| *deadline < end);
-            alarm.until(deadline.unwrap_or(end)).await;
-            if deadline.is_some() {
-                let text = "the request waits on demand, longer than its route or caller allows";
-                return Err(Ended::answer(Code::UpstreamTimeout, "fault", text));
-            }
-        }
-        match end {
-            None => Ok(()),
-            Some(End::Reset) => Err(Ended::Reset),
-            Some(End::Answer { status, text }) => {
-                let answer = Answer::new(Code::FaultOnDemand, "fault", text);
-                Err(Ended::Answer(Answer { status, ..answer }))
-            }
-        }
-    }
-
     /// Sets the end of the next attempt.
     fn bound(&mut self, time_max: Option<Duration>) {
         let time_max = time_max.into_iter().chain(self.head.time_max()).min();
@@ -217,30 +193,6 @@ impl Placing<'_> {
         }
     }
 
-    /// Whoever connects to the endpoint enforces. Inside, another cluster may have room.
-    fn admit(&mut self, chosen: &Chosen) -> Result<Result<(), Refusal>, Ended> {
-        let operation = Operation {
-            service: self.flow.service(),
-            backend: &chosen.backend,
-            http: Some(http_request(self.head, &[])),
-        };
-        let (tables, caller) = (self.tables, self.flow.caller());
-        let verdict = authorize::authorize(&tables.snapshot, caller, &operation);
-        if let Some(refusal) = verdict.refusal(caller) {
-            return Err(Ended::answer(refusal.code, verdict.reason.label(), refusal.text));
-        }
-        // Once for all attempts: the backend stays the same.
-        let again = self.entered.is_some();
-        if self.entered.as_ref().is_none_or(Entered::has_left) {
-            match admission::enter_request(again, tables, caller, &operation, self.head) {
-                Ok(entered) => self.entered = Some(entered),
-                Err(Denied::Answered(answer)) => return Err(Ended::Answer(answer)),
-                Err(Denied::AtCapacity(refusal)) => return Ok(Err(refusal)),
-            }
-        }
-        Ok(Ok(()))
-    }
-
     async fn try_endpoint(
         &mut self,
         chosen: &Chosen,
@@ -264,7 +216,9 @@ impl Placing<'_> {
         let observer = self.flow.observer(self.entered.as_ref().map(|entered| &entered.awaited));
         let idle_max = self.entered.as_ref().and_then(Entered::idle_max);
         let (leaves, observed) = (Some(&leaves as &dyn Fn(u16) -> bool), Some(&observer));
-        let terms = Terms { leaves, observer: observed, idle_max, ..self.terms };
+        let call = admission::metered(self.flow, self.head);
+        let throttle = Some(&Throttle { shared: &self.http.shared, call });
+        let terms = Terms { leaves, observer: observed, idle_max, throttle, ..self.terms };
         let (terms, scratch) = ((&terms, alarm), self.http.shared.scratch());
         let request = (self.head, request);
         let served = origin::serve(origins, connection, request, client, terms, scratch);
@@ -369,15 +323,14 @@ impl Placing<'_> {
     /// Whether an answer with this status is left for another attempt, for which there must be
     /// time. It counts, because the service had its work.
     fn leaves(&self) -> impl Fn(u16) -> bool + use<'_> {
-        let (budget, repeats, deadline) =
-            (&self.http.budget, self.pace.repeats, self.pace.deadline);
+        let (repeats, deadline) = (self.pace.repeats, self.pace.deadline);
         let pause = repeats.pause(self.draw);
         let is_last = self.flow.attempts >= limits::HTTP_ATTEMPTS_MAX;
         move |status| {
             !is_last
                 && repeats.follows(status)
                 && deadline.is_none_or(|deadline| Instant::now() + pause < deadline)
-                && budget.borrow_mut().withdraw()
+                && self.budget().withdraw()
         }
     }
 
@@ -454,6 +407,10 @@ impl Placing<'_> {
         Ok(())
     }
 
+    fn budget(&self) -> Budget<'_> {
+        self.http.budget.of(&self.tables.snapshot, self.flow.service())
+    }
+
     fn cluster_of(&self, target: &Target) -> Tried {
         Tried::Cluster(match target {
             Target::Remote(peer) => peer.cluster.clone(),
@@ -463,7 +420,7 @@ impl Placing<'_> {
 
     /// Whether the route and the budget allow another attempt, which then counts.
     fn may_follow(&self) -> bool {
-        self.pace.repeats.has_left() && self.http.budget.borrow_mut().withdraw()
+        self.pace.repeats.has_left() && self.budget().withdraw()
     }
 
     /// The same behind an attempt whose time was up: only a route that says so has others.

@@ -2,6 +2,8 @@ use std::cell::Cell;
 use std::collections::VecDeque;
 use std::io;
 
+use bytes::Bytes;
+
 use super::*;
 use crate::tunnel::header::RefusalCode;
 

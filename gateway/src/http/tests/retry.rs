@@ -69,7 +69,7 @@ async fn repeats_end_with_the_budget_and_with_what_is_kept() {
             assert_eq!(client.answer().await, (503, "busy".into()));
         }
         let repeated = server.request_count() - 1 - count;
-        let burst = crate::limits::RETRY_BUDGET_BURST as usize;
+        let burst = rialto_types::limits::RETRY_BURST_DEFAULT as usize;
         assert!(repeated <= burst + count / 5, "{repeated} of {count}");
     })
     .await;

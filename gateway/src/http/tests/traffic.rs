@@ -247,3 +247,91 @@ async fn another_service_stands_in_for_one_that_nobody_can_serve() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn a_request_waits_for_room_until_it_is_served_or_its_time_is_up() {
+    local(async {
+        for cluster in ["east", "west"] {
+            let (server, gate) = slow_server().await;
+            let breaker = |time| {
+                let says = json!({ "maxRequests": 1, "maxPending": 1, "pendingTimeout": time });
+                json!({ "breaker": stated(says) })
+            };
+            for (time, status) in [("300ms", 503), ("1m", 200)] {
+                let (world, before) =
+                    (world(cluster, &server, breaker(time)).await, server.request_count());
+                let mut slow = Client::of(&world).await;
+                slow.send(&GET.replace("/reviews/1", "/slow")).await;
+                while server.request_count() == before {
+                    tokio::task::yield_now().await;
+                }
+                let (mut one, mut other) = (Client::of(&world).await, Client::of(&world).await);
+                one.send(POST).await;
+                other.send(POST).await;
+                let both =
+                    futures::future::select(Box::pin(one.answer()), Box::pin(other.answer()));
+                let (refused, waiting) = both.await.factor_first();
+                assert_eq!(refused.0, 503, "{cluster}: the line has one place");
+                if status == 200 {
+                    gate.notify_waiters();
+                }
+                assert_eq!(waiting.await.0, status, "{cluster} {time}");
+                assert_eq!(server.request_count() - before, 1 + usize::from(status == 200));
+            }
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn an_answer_comes_whole_and_no_faster_than_a_limit_of_bytes_allows() {
+    local(async {
+        for cluster in ["east", "west"] {
+            let server = Server::start(|_| text(&"0123456789".repeat(3_000))).await;
+            let limit = json!({ "requests": 100_000, "unit": "bytes", "per": "1s", "burst": 10 });
+            let world = world(cluster, &server, json!({ "limits": stated(json!([limit])) })).await;
+            let (mut client, began) = (Client::of(&world).await, Instant::now());
+            client.send(POST).await;
+            assert_eq!(client.answer().await, (200, "0123456789".repeat(3_000)), "{cluster}");
+            assert!(began.elapsed() >= Duration::from_millis(300), "{cluster}");
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_request_that_is_lost_on_demand_gets_nothing_until_its_client_gives_up() {
+    local(async {
+        let (server, _gate) = slow_server().await;
+        let lost = fault(json!({ "loss": true }), Duration::from_secs(3_600));
+        let world = world("west", &server, lost).await;
+        let mut client = Client::of(&world).await;
+        client.send(GET).await;
+        client.stream.shutdown().await.expect("gives up");
+        client.stream.read_u8().await.expect_err("no answer");
+        assert_eq!(server.request_count(), 0);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn an_endpoint_that_lets_its_callers_wait_is_ejected() {
+    local(async {
+        let (server, _gate) = slow_server().await;
+        let ejection = stated(json!({ "latency": "1ms", "sample": 1, "breaks": 1_000 }));
+        let mut world = world("east", &server, json!({ "ejection": ejection })).await;
+        world.rules = vec![RouteRule {
+            timeout: Some(Duration::from_millis(500)),
+            condition: None,
+            ..route()
+        }];
+        world.apply();
+        let mut client = Client::of(&world).await;
+        client.send(&GET.replace("/reviews/1", "/slow")).await;
+        assert_eq!(client.answer().await.0, 504);
+        while world.gateways["east"].metrics.ejections.get() == 0 {
+            tokio::task::yield_now().await;
+        }
+    })
+    .await;
+}

@@ -29,6 +29,8 @@ pub enum RefusalCode {
     Loop,
     /// The cluster takes no more of the service's requests.
     AtCapacity,
+    /// The service takes no more of this caller for now.
+    Limit,
     /// A code of a newer peer.
     Other(u16),
 }
@@ -58,6 +60,7 @@ impl RefusalCode {
             Self::Overloaded => 9,
             Self::Loop => 10,
             Self::AtCapacity => 11,
+            Self::Limit => 12,
             Self::Other(number) => number,
         }
     }
@@ -75,6 +78,7 @@ impl RefusalCode {
             9 => Self::Overloaded,
             10 => Self::Loop,
             11 => Self::AtCapacity,
+            12 => Self::Limit,
             other => Self::Other(other),
         }
     }
@@ -93,6 +97,7 @@ impl RefusalCode {
             Self::Overloaded => "overloaded",
             Self::Loop => "loop",
             Self::AtCapacity => "at_capacity",
+            Self::Limit => "limit",
             Self::Other(_) => "other",
         }
     }
@@ -108,6 +113,7 @@ impl RefusalCode {
             Self::NoEndpoint | Self::ConnectFailed => Code::NoHealthyEndpoint,
             Self::Draining => Code::Draining,
             Self::Overloaded | Self::AtCapacity => Code::Overloaded,
+            Self::Limit => Code::LimitReached,
             Self::Other(_) => Code::UpstreamFailed,
         }
     }
@@ -122,6 +128,7 @@ impl RefusalCode {
             Code::NoHealthyEndpoint => Self::NoEndpoint,
             Code::Draining => Self::Draining,
             Code::Overloaded => Self::Overloaded,
+            Code::LimitReached => Self::Limit,
             Code::NotSupported => Self::NotUnderstood,
             Code::RequestMalformed => Self::BadHeader,
             other => Self::Other(other.number()),
@@ -136,7 +143,9 @@ impl RefusalCode {
             | Self::ConnectFailed
             | Self::AtCapacity
             | Self::Other(_) => Retry::OtherCluster,
-            Self::BadHeader | Self::Denied | Self::BadCaller | Self::Loop => Retry::Never,
+            Self::BadHeader | Self::Denied | Self::BadCaller | Self::Loop | Self::Limit => {
+                Retry::Never
+            }
         }
     }
 }
@@ -146,6 +155,7 @@ impl fmt::Display for RefusalCode {
         match self {
             Self::Other(number) => write!(f, "code {number}"),
             Self::BadHeader
+            | Self::Limit
             | Self::NotUnderstood
             | Self::NotExported
             | Self::Denied

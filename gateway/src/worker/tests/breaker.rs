@@ -53,3 +53,28 @@ async fn connections_on_which_nothing_passes_end() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn connections_and_their_bytes_keep_to_limits() {
+    local(async {
+        for cluster in ["east", "west"] {
+            let mut world = World::new(&["east", "west"]);
+            let echo = Origin::echo().await;
+            world.serve(cluster, &echo);
+            let says = json!([
+                { "requests": 1, "unit": "connections", "per": "1h", "burst": 1 },
+                { "requests": 100_000, "unit": "bytes", "per": "1s", "burst": 1 },
+            ]);
+            world.traffic = json!({ "limits": { "policy": "reviews", "says": says } });
+            world.start().await;
+            let (began, sent) = (Instant::now(), b"0123456789".repeat(1_500));
+            let mut first = world.connect("east").await;
+            first.write_all(&sent).await.expect("writes");
+            first.shutdown().await.expect("half-closes");
+            assert_eq!(read_all(&mut first).await.expect("an echo"), sent);
+            assert!(began.elapsed() >= Duration::from_millis(299), "both directions count");
+            world.connect("east").await.read_u8().await.expect_err("refused");
+        }
+    })
+    .await;
+}

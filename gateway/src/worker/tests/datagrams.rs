@@ -2,6 +2,7 @@
 
 use std::io;
 
+use serde_json::json;
 use tokio::net::UdpSocket;
 
 use super::*;
@@ -163,4 +164,38 @@ async fn callers_that_no_policy_allows_get_no_answer_and_are_counted() {
         }
     })
     .await;
+}
+
+#[tokio::test]
+async fn datagrams_are_dropped_on_demand_and_beyond_a_limit_until_the_policy_goes() {
+    local(async {
+        let until = rialto_wire::identity::now().plus(Duration::from_secs(3_600));
+        let loss = json!({ "until": until, "percent": 100, "loss": true });
+        // The question overdraws it, so that the answer finds no room.
+        let limit = json!({ "requests": 1, "unit": "bytes", "per": "1h", "burst": 1 });
+        for cluster in ["east", "west"] {
+            for (part, says) in [("faults", &loss), ("limits", &limit)] {
+                let mut world = World::new(&["east", "west"]);
+                world.protocol = AppProtocol::Udp;
+                world.serve(cluster, &Server::start("one").await.origin);
+                world.traffic = json!({ part: { "policy": "reviews", "says": [says] } });
+                world.start().await;
+                let client = client(open(&world, "east")).await;
+                client.send(b"dropped").await.expect("sends");
+                let throttled = &world.gateways[cluster].metrics.throttled_bytes;
+                while refused(&world, "fault") + throttled.get() == 0 {
+                    tokio::task::yield_now().await;
+                }
+                world.traffic = json!({});
+                world.apply();
+                assert_eq!(ask(&client, b"who").await.expect("answered"), "one");
+            }
+        }
+    })
+    .await;
+}
+
+fn refused(world: &World, reason: &'static str) -> u64 {
+    let labels = SideReason { side: Side::Near, reason };
+    world.gateways["east"].metrics.refusals.get_or_create(&labels).get()
 }

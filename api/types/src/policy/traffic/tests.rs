@@ -64,6 +64,16 @@ fn only_a_policy_with_newer_parts_needs_the_newest_members() {
         json!({ "importance": [{ "class": "Low" }] }),
     ];
     newer.into_iter().for_each(|spec| assert_eq!(format(spec.clone()), Format::SIXTH, "{spec}"));
+    let newest = [
+        json!({ "limits": [{ "connections": 1 }] }),
+        json!({ "limits": [{ "bytes": 1 }] }),
+        json!({ "breaker": { "maxRequests": 1, "maxPending": 1 } }),
+        json!({ "ejection": { "successPercent": 90 } }),
+        json!({ "ejection": { "latency": "1s" } }),
+        json!({ "retryBudget": {} }),
+        json!({ "faults": [{ "until": UNTIL, "loss": true }] }),
+    ];
+    newest.into_iter().for_each(|spec| assert_eq!(format(spec.clone()), Format::SEVENTH, "{spec}"));
 }
 
 #[test]
@@ -137,5 +147,23 @@ fn a_value_out_of_bounds_is_told_by_its_field() {
     for (spec, field) in cases {
         let error = policy(spec.clone()).expect_err("out of bounds");
         assert_eq!(error.field(), Some(field), "{spec} {error}");
+    }
+}
+
+#[test]
+fn fields_that_do_not_go_together_or_do_nothing_alone_are_refused() {
+    let fault = json!({ "until": UNTIL, "loss": true, "reset": true });
+    let cases = [
+        (json!({ "limits": [{ "per": "1s" }] }), "spec.limits[0]"),
+        (json!({ "limits": [{ "requests": 1, "bytes": 1 }] }), "spec.limits[0]"),
+        (json!({ "limits": [{ "connections": 1, "paths": ["/"] }] }), "spec.limits[0].connections"),
+        (json!({ "breaker": { "maxPending": 1 } }), "spec.breaker.maxPending"),
+        (json!({ "breaker": { "pendingTimeout": "1s" } }), "spec.breaker.pendingTimeout"),
+        (json!({ "ejection": { "sample": 10 } }), "spec.ejection.sample"),
+        (json!({ "retryBudget": { "percent": 0 } }), "spec.retryBudget.percent"),
+        (json!({ "faults": [fault] }), "spec.faults[0].loss"),
+    ];
+    for (spec, field) in cases {
+        assert_eq!(policy(spec.clone()).expect_err("refused").field(), Some(field), "{spec}");
     }
 }

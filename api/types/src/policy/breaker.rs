@@ -1,0 +1,162 @@
+//! What keeps a service that is slow or fails from getting ever more calls.
+
+use std::num::NonZeroU32;
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::Fault;
+use super::traffic::{check_duration, check_number};
+use crate::format::Format;
+use crate::{duration, limits};
+
+/// How much of a service may be under way at once, in each gateway that connects to its endpoints.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct Breaker {
+    /// HTTP requests, from the head to the end of the answer; no bound by default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_requests: Option<NonZeroU32>,
+    /// Requests beyond `maxRequests` that may wait for their turn; none by default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_pending: Option<NonZeroU32>,
+    /// How long each of them waits at most: a second by default, at most a minute.
+    #[serde(skip_serializing_if = "Option::is_none", with = "duration::option")]
+    #[schemars(with = "Option<duration::Text>")]
+    pub pending_timeout: Option<Duration>,
+    /// Connections on ports that are carried as TCP; no bound by default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_connections: Option<NonZeroU32>,
+    /// A connection carried as TCP, or a WebSocket, ends after so long in which nothing passed, or
+    /// up to twice as long; never by default.
+    #[serde(skip_serializing_if = "Option::is_none", with = "duration::option")]
+    #[schemars(with = "Option<duration::Text>")]
+    pub idle_timeout: Option<Duration>,
+}
+
+impl Breaker {
+    /// The least format that reads it.
+    pub(crate) fn format(&self) -> Format {
+        match (self.max_pending, self.idle_timeout) {
+            (Some(_), _) => Format::SEVENTH,
+            (None, Some(_)) => Format::SIXTH,
+            (None, None) => Format::FIFTH,
+        }
+    }
+
+    pub(super) fn check(&self) -> Result<(), Fault> {
+        if *self == Self::default() {
+            let reason = "bounds nothing; state `maxRequests`, `maxConnections` or `idleTimeout`";
+            return Err(("spec.breaker".into(), reason.into()));
+        }
+        if let Some(pending) = self.max_pending {
+            let field = "spec.breaker.maxPending";
+            needs(field, "`maxRequests`", self.max_requests.is_some())?;
+            check_number(field, pending.get(), 1, limits::PENDING_MAX)?;
+        }
+        if let Some(time) = self.pending_timeout {
+            let field = "spec.breaker.pendingTimeout";
+            needs(field, "`maxPending`", self.max_pending.is_some())?;
+            check_duration(field, time, limits::PENDING_TIME_MAX)?;
+        }
+        let check = |idle| check_duration("spec.breaker.idleTimeout", idle, limits::IDLE_MAX);
+        self.idle_timeout.map_or(Ok(()), check)
+    }
+}
+
+/// When an endpoint that fails gets no calls for a while.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct Ejection {
+    /// Answers of status 5xx in a row.
+    pub errors: u32,
+    /// Refused, broken or timed-out connections in a row.
+    pub breaks: u32,
+    /// The least share of its calls that has to succeed, 1 to 100; any by default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub success_percent: Option<u32>,
+    /// The time in which at least half of its answers have to begin; any by default.
+    #[serde(skip_serializing_if = "Option::is_none", with = "duration::option")]
+    #[schemars(with = "Option<duration::Text>")]
+    pub latency: Option<Duration>,
+    /// How many calls are judged together by `successPercent` and `latency`: 50 by default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sample: Option<u32>,
+    /// The first time; each further one is twice as long, up to five minutes.
+    #[serde(with = "duration")]
+    #[schemars(with = "duration::Text")]
+    pub duration: Duration,
+    /// Of the service's endpoints in one cluster, at most this share is ejected at once; `0` ejects
+    /// none.
+    pub max_percent: u32,
+}
+
+impl Default for Ejection {
+    fn default() -> Self {
+        Self::DEFAULT
+    }
+}
+
+impl Ejection {
+    pub const DEFAULT: Self = Self {
+        errors: limits::OUTLIER_ERRORS_DEFAULT,
+        breaks: limits::OUTLIER_BREAKS_DEFAULT,
+        success_percent: None,
+        latency: None,
+        sample: None,
+        duration: limits::EJECTION_DEFAULT,
+        max_percent: limits::EJECTED_PERCENT_DEFAULT,
+    };
+
+    /// Whether it judges by samples, and not only by failures in a row.
+    pub fn takes_samples(&self) -> bool {
+        self.success_percent.is_some() || self.latency.is_some()
+    }
+
+    pub(super) fn check(&self) -> Result<(), Fault> {
+        let most = limits::OUTLIER_FAILURES_MAX;
+        check_number("spec.ejection.errors", self.errors, 1, most)?;
+        check_number("spec.ejection.breaks", self.breaks, 1, most)?;
+        if let Some(percent) = self.success_percent {
+            check_number("spec.ejection.successPercent", percent, 1, 100)?;
+        }
+        if let Some(latency) = self.latency {
+            check_duration("spec.ejection.latency", latency, limits::EJECTION_MAX)?;
+        }
+        if let Some(sample) = self.sample {
+            needs("spec.ejection.sample", "`successPercent` or `latency`", self.takes_samples())?;
+            check_number("spec.ejection.sample", sample, 1, most)?;
+        }
+        check_number("spec.ejection.maxPercent", self.max_percent, 0, 100)?;
+        check_duration("spec.ejection.duration", self.duration, limits::EJECTION_MAX)
+    }
+}
+
+/// How many requests a gateway near the callers may send again although the service may have got
+/// them. What was certainly not delivered is tried elsewhere without counting.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct RetryBudget {
+    /// Retries for every hundred requests: 1 to 100.
+    pub percent: u32,
+    /// How many may come at once after a time without any; `0` allows none at all.
+    pub burst: u32,
+}
+
+impl Default for RetryBudget {
+    fn default() -> Self {
+        Self { percent: limits::RETRY_PERCENT_DEFAULT, burst: limits::RETRY_BURST_DEFAULT }
+    }
+}
+
+impl RetryBudget {
+    pub(super) fn check(&self) -> Result<(), Fault> {
+        check_number("spec.retryBudget.percent", self.percent, 1, 100)?;
+        check_number("spec.retryBudget.burst", self.burst, 0, limits::RETRY_BURST_MAX)
+    }
+}
+
+fn needs(field: &str, other: &str, is_stated: bool) -> Result<(), Fault> {
+    if is_stated { Ok(()) } else { Err((field.into(), format!("does nothing without {other}"))) }
+}

@@ -1,0 +1,82 @@
+//! Limits of bytes: streams take turns, and datagrams that find no room are dropped.
+//!
+//! A stream books one short turn at a time. So all get an equal part, one that ends wastes little,
+//! and a changed policy counts for streams that are open.
+
+use std::time::{Duration, Instant};
+
+use rialto_types::local::LocalTable;
+use rialto_types::policy::Unit;
+use rialto_types::snapshot::Snapshot;
+
+use super::{Exceeded, Metered, Rate, fitting, rates};
+use crate::limits;
+
+/// So many bytes may pass after so long.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Turn {
+    pub bytes: usize,
+    pub wait: Duration,
+}
+
+/// Whether any limit is about the bytes of a call.
+pub fn are_limited(snapshot: &Snapshot, call: &Metered<'_>) -> bool {
+    !snapshot.traffic.is_empty() && fitting(snapshot, call, Unit::Bytes).next().is_some()
+}
+
+/// Books the next turn of a stream that has so many bytes ready.
+pub fn turn(
+    snapshot: &Snapshot,
+    local: &LocalTable,
+    call: &Metered<'_>,
+    ready: usize,
+    now: Instant,
+) -> Turn {
+    let rates = || rates(snapshot, local, call, Unit::Bytes, now);
+    let most = |rate: Rate<'_>| {
+        let left_ns = rate.time_ns(rate.burst).saturating_sub(rate.spent_ns());
+        rate.amount_in(limits::BYTES_TURN.as_nanos().max(left_ns.into())).max(1)
+    };
+    let bytes = rates().map(most).fold(ready as u64, u64::min);
+    let mut wait = Duration::ZERO;
+    for rate in rates() {
+        let own = rate.wait(bytes);
+        // Who is held back cannot show how much more it would send.
+        rate.ask(if own.is_zero() { bytes } else { 2 * bytes });
+        rate.spend(bytes);
+        wait = wait.max(own);
+    }
+    Turn { bytes: usize::try_from(bytes).unwrap_or(ready), wait }
+}
+
+/// Whether a datagram passes, which then counts. It may overdraw a limit, so that one larger than
+/// the burst has its chance.
+pub fn pass_datagram(
+    snapshot: &Snapshot,
+    local: &LocalTable,
+    call: &Metered<'_>,
+    bytes: usize,
+    now: Instant,
+) -> bool {
+    let rates = || rates(snapshot, local, call, Unit::Bytes, now);
+    let passes = rates().all(|rate| rate.wait(1).is_zero());
+    for rate in rates() {
+        rate.ask(bytes as u64);
+        if passes {
+            rate.spend(bytes as u64);
+        }
+    }
+    passes
+}
+
+/// New calls are refused while those under way wait long for their turns.
+pub(super) fn has_room(
+    snapshot: &Snapshot,
+    local: &LocalTable,
+    call: &Metered<'_>,
+    now: Instant,
+) -> Result<(), Exceeded> {
+    let mut rates = rates(snapshot, local, call, Unit::Bytes, now);
+    let full = rates.find(|rate| rate.wait(0) > limits::BYTES_WAIT_MAX);
+    full.map_or(Ok(()), |rate| Err(rate.exceeded(rate.wait(0))))
+}

@@ -1,0 +1,118 @@
+//! A request as it is read from its client, and kept to be sent again.
+
+use bytes::Bytes;
+
+use crate::http::body::{Body, ChunkedOutput};
+use crate::http::chunks::Chunks;
+use crate::http::collect::Collector;
+use crate::http::defect::Defect;
+use crate::http::head::{Framing, RequestHead};
+use crate::http::replay::Replay;
+use crate::http::side::{Sink, Source, given_up};
+
+/// A request on its way; lives over all attempts at it.
+#[derive(Debug)]
+pub(crate) struct Request<'a, C> {
+    pub(super) source: &'a mut C,
+    /// As it is sent on.
+    pub(super) head: Bytes,
+    pub(super) is_traced: bool,
+    pub(super) body: Body,
+    pub(super) replay: Replay,
+    pub(super) content_bytes: u64,
+    /// Whether its connection carries a WebSocket from here on.
+    pub(super) has_switched: bool,
+}
+
+impl<'a, C: Source> Request<'a, C> {
+    /// `source` stands behind the head.
+    pub(crate) fn new(source: &'a mut C, head: Bytes, framing: Framing) -> Self {
+        let body = Body::new(framing, ChunkedOutput::AsReceived);
+        Self {
+            source,
+            head,
+            is_traced: false,
+            body,
+            replay: Replay::default(),
+            content_bytes: 0,
+            has_switched: false,
+        }
+    }
+
+    /// Whether all of it can be sent again.
+    pub(crate) fn can_repeat(&self) -> bool {
+        self.replay.is_whole()
+    }
+
+    /// Whether `source` stands at the next request.
+    pub(crate) fn is_consumed(&self) -> bool {
+        self.body.is_complete() && !self.has_switched
+    }
+
+    /// Head and content, if all of it came and is kept.
+    pub(crate) fn copy(&self) -> Option<(Bytes, Vec<Bytes>)> {
+        let content = self.replay.chunks().filter(|_| self.is_consumed())?;
+        Some((self.head.clone(), content.to_vec()))
+    }
+
+    /// Bytes of content read so far.
+    pub(crate) fn content_bytes(&self) -> u64 {
+        self.content_bytes
+    }
+
+    /// Takes content that has been read already, so that an answer of our own to a small request
+    /// need not end the connection.
+    pub(crate) async fn consume_unread(&mut self) {
+        let mut inbox = Chunks::default();
+        let mut nowhere = Chunks::default();
+        while !self.body.is_complete() && self.source.has_unread() {
+            // Content that breaks the rules is not complete, and so ends the connection.
+            let is_valid = matches!(self.source.read(&mut inbox).await, Ok(true))
+                && self.take(&mut inbox, &mut nowhere).is_ok();
+            if !is_valid {
+                return;
+            }
+        }
+    }
+
+    /// Resolves when its client wants no answer any more.
+    pub(crate) async fn given_up(&mut self, client: &mut impl Sink) {
+        given_up(self.source, client).await;
+    }
+
+    pub(super) fn take(&mut self, inbox: &mut Chunks, out: &mut Chunks) -> Result<(), Defect> {
+        while let Some(mut chunk) = inbox.pop() {
+            while !chunk.is_empty() && !self.body.is_complete() {
+                let piece = self.body.take(&mut chunk)?;
+                self.content_bytes += piece.len() as u64;
+                self.replay.record(&piece);
+                out.push(piece);
+            }
+            self.source.unread(chunk);
+        }
+        Ok(())
+    }
+}
+
+/// Reads a request's head; content stays in `source`. `None` if the sender ended before it began.
+pub(crate) async fn read_request_head(
+    source: &mut impl Source,
+    inbox: &mut Chunks,
+) -> Result<Option<RequestHead>, Defect> {
+    let mut collector = Collector::for_request();
+    loop {
+        while let Some(mut chunk) = inbox.pop() {
+            let Some(head) = collector.push(&mut chunk)? else { continue };
+            source.unread(chunk);
+            while let Some(chunk) = inbox.pop() {
+                source.unread(chunk);
+            }
+            return RequestHead::parse(head).map(Some);
+        }
+        match source.read(inbox).await {
+            Ok(true) => {}
+            Ok(false) | Err(_) if collector.is_idle() => return Ok(None),
+            Ok(false) | Err(_) => return Err(Defect::Truncated),
+        }
+    }
+}

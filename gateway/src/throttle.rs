@@ -1,0 +1,50 @@
+//! Keeps the bytes of one flow within the limits of its service, next to the endpoint.
+
+use std::time::Instant;
+
+use bytes::Bytes;
+use rialto_core::rate::Metered;
+use rialto_core::rate::bytes::{self as limit, Turn};
+
+use crate::shared::{Shared, Tables};
+
+/// Goes by the policies of the moment: a flow may go on for days.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Throttle<'a> {
+    pub(crate) shared: &'a Shared,
+    pub(crate) call: Metered<'a>,
+}
+
+impl Throttle<'_> {
+    pub(crate) fn is_on(&self) -> bool {
+        self.shared.look(|tables| limit::are_limited(&tables.snapshot, &self.call))
+    }
+
+    /// Waits for the flow's turn; how many of the bytes that are ready may pass then.
+    pub(crate) async fn turn(&self, ready: usize) -> usize {
+        let Turn { bytes, wait } = self.shared.look(|Tables { snapshot, local }| {
+            limit::turn(snapshot, local, &self.call, ready, Instant::now())
+        });
+        if !wait.is_zero() {
+            self.shared.metrics().throttled_bytes.inc_by(bytes as u64);
+            // On the heap, so that flows without a limit have no room for a timer.
+            Box::pin(tokio::time::sleep(wait)).await;
+        }
+        bytes
+    }
+
+    /// Takes out the datagrams for which there is no room.
+    pub(crate) fn police(&self, datagrams: &mut Vec<Bytes>) {
+        if !self.is_on() {
+            return;
+        }
+        let (Tables { snapshot, local }, now) = (self.shared.tables(), Instant::now());
+        datagrams.retain(|datagram| {
+            let passes = limit::pass_datagram(&snapshot, &local, &self.call, datagram.len(), now);
+            if !passes {
+                self.shared.metrics().throttled_bytes.inc_by(datagram.len() as u64);
+            }
+            passes
+        });
+    }
+}
