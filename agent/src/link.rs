@@ -261,6 +261,7 @@ async fn tell(sender: &Sender, sources: &mut Sources) -> Result<(), String> {
 async fn tell_findings(sender: &Sender, sources: &mut Sources) -> Result<(), String> {
     let mut findings = sources.findings.all();
     findings.extend(sources.identity.warning(identity::now()));
+    findings.extend(sources.identity.unkept().finding());
     let version = env!("CARGO_PKG_VERSION").to_owned();
     let told = Examination { version, at: identity::now(), findings };
     let bytes = serde_json::to_vec(&told).expect("findings are JSON");

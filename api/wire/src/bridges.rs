@@ -45,6 +45,10 @@ impl Bridges {
         Self { shared: Arc::new(Shared { identity, folder, current }) }
     }
 
+    pub(crate) fn identity(&self) -> &Identity {
+        &self.shared.identity
+    }
+
     fn current(&self) -> MutexGuard<'_, Current> {
         self.shared.current.lock().unwrap_or_else(PoisonError::into_inner)
     }

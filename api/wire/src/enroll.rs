@@ -171,8 +171,12 @@ impl Folder {
         let make = |source| file::Error::Write { path: self.path.clone(), source };
         std::fs::create_dir_all(&self.path).map_err(make).map_err(Error::Folder)?;
         self.store_contacts(&enrolled.contacts)?;
-        enrolled.bundle.store(&self.file("anchors.pem")).map_err(Error::Anchor)?;
-        enrolled.svid.store(&self.file("identity.pem")).map_err(Error::Svid)
+        self.store_keys(&enrolled.svid, &enrolled.bundle)
+    }
+
+    fn store_keys(&self, svid: &Svid, bundle: &TrustBundle) -> Result<(), Error> {
+        bundle.store(&self.file("anchors.pem")).map_err(Error::Anchor)?;
+        svid.store(&self.file("identity.pem")).map_err(Error::Svid)
     }
 
     /// Keeps where the counterparts are.
@@ -321,6 +325,8 @@ pub async fn renew_at_agent(channel: Channel, csr: Vec<u8>) -> Result<Credential
     renewed.map(tonic::Response::into_inner).map_err(|status| status_problem(&status))
 }
 
+const CERTIFICATE: &str = "certificate";
+
 /// Renews at half of each certificate's life until dropped; `issue` sends one certificate request.
 /// What fails is tried again with backoff: half a life is left for it.
 pub async fn keep_renewed<I, F>(identity: Identity, folder: Folder, contacts: Contacts, issue: I)
@@ -330,14 +336,22 @@ where
 {
     let mut backoff = Backoff::default();
     loop {
+        if identity.unkept().has(CERTIFICATE) {
+            let stored = folder.store_keys(&identity.svid(), &identity.bundle());
+            identity.unkept().note(CERTIFICATE, &stored);
+        }
         let wait = identity::now().age(identity.svid().renew_at());
         if !wait.is_zero() {
             // In steps, so that a machine that slept or whose clock was set is not late for long.
             tokio::time::sleep(wait.min(limits::RENEWAL_LOOK)).await;
             continue;
         }
-        match renew(&identity, &folder, &contacts, &issue).await {
-            Ok(()) => {
+        match renew(&identity, &contacts, &issue).await {
+            Ok(enrolled) => {
+                // A full disk must not let the certificate run out.
+                identity.unkept().note(CERTIFICATE, &folder.store(&enrolled));
+                identity.set_bundle(enrolled.bundle);
+                identity.rotate(enrolled.svid);
                 backoff.reset();
                 tracing::info!(not_after = %identity.svid().not_after(), "certificate renewed");
                 tokio::time::sleep(limits::RENEWAL_PAUSE).await;
@@ -352,12 +366,7 @@ where
     }
 }
 
-async fn renew<I, F>(
-    identity: &Identity,
-    folder: &Folder,
-    contacts: &Contacts,
-    issue: &I,
-) -> Result<(), Error>
+async fn renew<I, F>(identity: &Identity, contacts: &Contacts, issue: &I) -> Result<Enrolled, Error>
 where
     I: Fn(Vec<u8>) -> F,
     F: Future<Output = Result<Credentials, Problem>>,
@@ -369,10 +378,7 @@ where
     if *enrolled.svid.id() != identity.id() {
         return Err(Error::Foreign(enrolled.svid.id().to_string()));
     }
-    folder.store(&enrolled)?;
-    identity.set_bundle(enrolled.bundle);
-    identity.rotate(enrolled.svid);
-    Ok(())
+    Ok(enrolled)
 }
 
 /// Joins a key with what was issued for it.

@@ -34,6 +34,7 @@ mod pem;
 pub mod svid;
 pub mod tls;
 pub mod token;
+mod unkept;
 mod x509;
 
 use std::collections::BTreeMap;
@@ -57,6 +58,7 @@ pub use key::KeyRequest;
 pub use named::CertificateFiles;
 pub use svid::Svid;
 pub use tls::Clients;
+pub use unkept::Unkept;
 
 /// The wall clock, which decides whether a certificate is valid.
 pub fn now() -> Timestamp {
@@ -116,6 +118,7 @@ struct Shared {
     grace: AtomicU64,
     changes: watch::Sender<()>,
     refusals: Mutex<BTreeMap<&'static str, u64>>,
+    unkept: Unkept,
 }
 
 impl Identity {
@@ -126,6 +129,7 @@ impl Identity {
             grace: AtomicU64::new(0),
             changes: watch::Sender::new(()),
             refusals: Mutex::default(),
+            unkept: Unkept::default(),
         };
         Self { shared: Arc::new(shared) }
     }
@@ -175,6 +179,11 @@ impl Identity {
         };
         let fix = "can it reach the control plane? its log says why the renewal fails";
         Some(Finding::new("certificate", level, text).with_fix(fix))
+    }
+
+    /// What the part with this identity could not write.
+    pub fn unkept(&self) -> &Unkept {
+        &self.shared.unkept
     }
 
     pub fn id(&self) -> SpiffeId {

@@ -154,3 +154,29 @@ fn who_is_refused_is_told_what_to_do() {
                     RIA6002: member bridge-3 has the Raft id 3, not 4";
     assert_eq!(told, expected);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_disk_that_takes_nothing_stops_no_renewal_and_is_told_until_it_does() {
+    let parent = tempfile::tempdir().expect("a folder");
+    let path = parent.path().join("data");
+    let (folder, issuer) = (Folder::new(&path), issuer());
+    let old = enrolled_from(&issuer, Duration::from_secs(60), ago(Duration::from_secs(40)));
+    folder.store(&old).expect("kept");
+    let aside = path.join("identity.pem.new");
+    std::fs::create_dir(&aside).expect("a folder where the next one is written");
+    let (before, identity) = (old.svid.not_after(), Identity::new(old.svid, old.bundle));
+    let issue = |csr: Vec<u8>| {
+        std::future::ready(Ok(credentials(&issuer, &csr, ID, limits::CERTIFICATE_TTL)))
+    };
+    let mut renewing =
+        Box::pin(keep_renewed(identity.clone(), folder.clone(), old.contacts, issue));
+    tokio::time::timeout(limits::RENEWAL_LOOK, &mut renewing).await.expect_err("it goes on");
+    assert!(identity.svid().not_after() > before);
+    assert_eq!(identity.unkept().finding().expect("told").about, "disk");
+
+    std::fs::remove_dir(&aside).expect("room");
+    tokio::time::timeout(2 * limits::RENEWAL_LOOK, renewing).await.expect_err("it goes on");
+    assert_eq!(identity.unkept().finding(), None);
+    let kept = folder.load().expect("readable").expect("kept");
+    assert_eq!(kept.svid.not_after(), identity.svid().not_after());
+}

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use crate::limits;
 use futures::future::BoxFuture;
 use prost::Message;
-use rialto_types::error::{Chain, Code, Problem};
+use rialto_types::error::{Code, Problem};
 use rialto_types::format::Format;
 use rialto_types::id::Revision;
 use tokio::sync::{mpsc, watch};
@@ -25,6 +25,8 @@ use crate::grpc::{
     BridgeMessage, Delta, ExplainAnswer, Heartbeat, SnapshotRefused, SubscriberHello,
     SubscriberMessage,
 };
+
+const SNAPSHOT: &str = "snapshot";
 
 /// Makes one connection to some bridge member, mutually authenticated.
 pub type Dial = Arc<dyn Fn() -> BoxFuture<'static, Result<Channel, Problem>> + Send + Sync>;
@@ -202,7 +204,7 @@ impl<R: Receiver> Session<'_, R> {
                 Some(FromBridge::Heartbeat(heartbeat)) => {
                     takes_traffic = heartbeat.takes_traffic;
                     bridge_reads = heartbeat.format.into();
-                    self.bridges.learn(&heartbeat.bridges);
+                    self.take_heartbeat(&heartbeat, assembly).await;
                     Ok(())
                 }
                 // A newer bridge says something that this release does not know.
@@ -251,16 +253,7 @@ impl<R: Receiver> Session<'_, R> {
     async fn serve(&mut self, assembled: Assembled, assembly: &Assembly) -> Result<(), String> {
         let revision = assembled.snapshot.revision;
         self.receiver.apply(Arc::new(assembled.snapshot)).await?;
-        let (journal, whole) = (self.journal.clone(), assembly.whole());
-        let delta = assembled.delta.encode_to_vec();
-        let stored = tokio::task::spawn_blocking(move || {
-            lock(&journal).store(&delta, || Delta::from(whole).encode_to_vec())
-        });
-        let stored = stored.await;
-        if let Ok(Err(error)) = stored {
-            let error = Chain(&error);
-            tracing::warn!(%error, "the snapshot is in service but could not be kept on disk");
-        }
+        self.keep(assembled.delta.encode_to_vec(), assembly).await;
         self.state.send_modify(|state| {
             state.revision = Some(revision);
             state.from_disk = false;
@@ -272,6 +265,23 @@ impl<R: Receiver> Session<'_, R> {
                 "{} access entries cannot be read, their services are denied: {first}; upgrade",
                 assembled.unreadable.len()
             )),
+        }
+    }
+
+    async fn keep(&self, delta: Vec<u8>, assembly: &Assembly) {
+        let (journal, whole) = (self.journal.clone(), assembly.whole());
+        let store = move || lock(&journal).store(&delta, || Delta::from(whole).encode_to_vec());
+        if let Ok(stored) = tokio::task::spawn_blocking(store).await {
+            self.bridges.identity().unkept().note(SNAPSHOT, &stored);
+        }
+    }
+
+    async fn take_heartbeat(&self, heartbeat: &Heartbeat, assembly: &Assembly) {
+        self.bridges.learn(&heartbeat.bridges);
+        let is_served = self.state.borrow().revision == Some(assembly.revision());
+        if is_served && self.bridges.identity().unkept().has(SNAPSHOT) {
+            // After a failure the journal takes the whole, and no delta.
+            self.keep(Vec::new(), assembly).await;
         }
     }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::limits;
 use prost::Message;
 use rialto_types::error::Chain;
-use rialto_types::finding::{Finding, FindingLevel};
+use rialto_types::finding::Finding;
 use rialto_types::format::Format;
 use rialto_types::local::LocalTable;
 use tokio::sync::{mpsc, watch};
@@ -15,7 +15,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 
 use super::snapshot::Dial;
-use super::{Backoff, Disk, Receiver, disk};
+use super::{Backoff, Disk, Receiver};
 use crate::beat::{Beat, Due};
 use crate::grpc::local_client::LocalClient;
 use crate::grpc::local_message::Message as ToAgent;
@@ -54,9 +54,8 @@ pub async fn follow_table<R: Receiver>(
 ) {
     let disk = Disk::new(&config.folder, "local");
     let (kept, keeping) = watch::channel(None);
-    let (unkept, warnings) = watch::channel(None);
-    let following = follow(&config, receiver, connected, held, (kept, warnings));
-    tokio::join!(following, keep(disk, keeping, unkept));
+    let following = follow(&config, receiver, connected, held, kept);
+    tokio::join!(following, keep(disk, keeping, config.identity.unkept()));
 }
 
 async fn follow<R: Receiver>(
@@ -64,7 +63,7 @@ async fn follow<R: Receiver>(
     receiver: Arc<R>,
     connected: watch::Sender<bool>,
     mut held: Held,
-    (kept, unkept): (watch::Sender<Held>, watch::Receiver<Option<Finding>>),
+    kept: watch::Sender<Held>,
 ) {
     let mut backoff = Backoff::default();
     loop {
@@ -73,7 +72,6 @@ async fn follow<R: Receiver>(
                 let mut session = Session {
                     config,
                     kept: &kept,
-                    unkept: &unkept,
                     receiver: &receiver,
                     connected: &connected,
                     backoff: &mut backoff,
@@ -112,45 +110,24 @@ pub async fn restore_table<R: Receiver>(folder: &Path, receiver: &R) -> Option<A
 }
 
 /// Keeps the newest table on disk, the first one at once; says if it cannot.
-async fn keep(
-    disk: Disk,
-    mut tables: watch::Receiver<Held>,
-    unkept: watch::Sender<Option<Finding>>,
-) {
+async fn keep(disk: Disk, mut tables: watch::Receiver<Held>, unkept: &identity::Unkept) {
     while tables.changed().await.is_ok() {
         let Some(table) = tables.borrow_and_update().clone() else { continue };
         let disk = disk.clone();
         let store = move || disk.store(&Table::of(&table.to_keep()).encode_to_vec());
         let stored = tokio::task::spawn_blocking(store).await.unwrap_or(Ok(()));
-        if let Err(error) = &stored {
-            if unkept.borrow().is_none() {
-                let error = Chain(error);
-                let text = "the local table is in service but could not be kept on disk";
-                tracing::warn!(%error, "{text}");
-            }
+        unkept.note("local table", &stored);
+        if stored.is_err() {
             tables.mark_changed();
         }
-        unkept.send_replace(stored.err().map(|error| cannot_keep(&error)));
         tokio::time::sleep(limits::LOCAL_TABLE_KEEP).await;
     }
-}
-
-fn cannot_keep(error: &disk::Error) -> Finding {
-    let text = format!(
-        "what a part of this cluster serves cannot be kept on its disk, and is lost if it starts \
-         again without a bridge: {}",
-        Chain(error)
-    );
-    Finding::new("disk", FindingLevel::Failed, text)
-        .with_fix("make room on the disk with its `dataFolder`, and let it write there")
 }
 
 struct Session<'a, R> {
     config: &'a TableConfig,
     /// What is to be kept on disk.
     kept: &'a watch::Sender<Held>,
-    /// Why that fails, if it does.
-    unkept: &'a watch::Receiver<Option<Finding>>,
     receiver: &'a Arc<R>,
     connected: &'a watch::Sender<bool>,
     backoff: &'a mut Backoff,
@@ -160,7 +137,7 @@ impl<R: Receiver> Session<'_, R> {
     /// Of the part's certificate and disk.
     fn warnings(&self) -> Vec<Finding> {
         let of_identity = self.config.identity.warning(identity::now());
-        of_identity.into_iter().chain(self.unkept.borrow().clone()).collect()
+        of_identity.into_iter().chain(self.config.identity.unkept().finding()).collect()
     }
 
     async fn run(&mut self, channel: Channel, held: &mut Held) -> String {
