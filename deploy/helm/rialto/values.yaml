@@ -24,6 +24,10 @@ imagePullSecrets: []
 # chart is rendered without the cluster.
 ipFamily: ""
 
+# How long certificates are believed after their end while the control plane is away: `168h` by
+# default, `0s` for not at all. Alike in the whole federation.
+certificateGrace: ""
+
 # What is logged: a level, or directives such as `info,rialto_gateway=debug`.
 log: info
 

@@ -1,5 +1,8 @@
 {{- define "rialto.agentConfig" -}}
 dataFolder: /var/lib/rialto
+{{- with .Values.certificateGrace }}
+certificateGrace: {{ quote . }}
+{{- end }}
 registry:
   kubernetes:
     namespace: {{ .Release.Namespace }}

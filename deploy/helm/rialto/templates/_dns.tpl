@@ -1,5 +1,8 @@
 {{- define "rialto.dnsConfig" -}}
 dataFolder: /var/lib/rialto
+{{- with .Values.certificateGrace }}
+certificateGrace: {{ quote . }}
+{{- end }}
 agent:
   {{- include "rialto.introduction" . | nindent 2 }}
 listen: [{{ include "rialto.any" . }}:5353"]

@@ -5,6 +5,9 @@
 
 {{- define "rialto.gatewayConfig" -}}
 dataFolder: /var/lib/rialto
+{{- with .Values.certificateGrace }}
+certificateGrace: {{ quote . }}
+{{- end }}
 agent:
   {{- include "rialto.introduction" . | nindent 2 }}
 tunnel:
