@@ -5,7 +5,7 @@ use std::time::Duration;
 
 const OK: u16 = 0;
 const UNKNOWN: u16 = 2;
-const DEADLINE_EXCEEDED: u16 = 4;
+pub(crate) const DEADLINE_EXCEEDED: u16 = 4;
 const PERMISSION_DENIED: u16 = 7;
 const RESOURCE_EXHAUSTED: u16 = 8;
 const UNIMPLEMENTED: u16 = 12;

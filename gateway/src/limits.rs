@@ -43,8 +43,11 @@ pub(crate) const WEBSOCKET_FAREWELL_TIME_MAX: Duration = Duration::from_secs(5);
 /// have lost power, and no route need bound the time of an answer.
 pub(crate) const ENDPOINT_UNHEARD_MAX: Duration = Duration::from_secs(60);
 /// The same on a connection of HTTP/2, which many requests share and none replaces by a new one.
-/// Pings would tell sooner, but servers of gRPC end connections that ping more than every 5 min.
 pub(crate) const HTTP2_UNHEARD_MAX: Duration = Duration::from_secs(5);
+/// Between two pings of HTTP/2: servers of gRPC end connections that ping more than every 5 min.
+pub(crate) const HTTP2_PING_EVERY: Duration = Duration::from_secs(310);
+/// For the answer to one, which may wait behind content.
+pub(crate) const HTTP2_PING_TIME_MAX: Duration = Duration::from_secs(60);
 /// Idle connections kept to one endpoint, and to all endpoints of a worker.
 pub(crate) const HTTP_ORIGIN_IDLE_PER_ENDPOINT_MAX: usize = 256;
 pub(crate) const HTTP_ORIGIN_IDLE_MAX: usize = 4_096;

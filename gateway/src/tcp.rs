@@ -22,8 +22,11 @@ use crate::socket::prepare;
 
 mod copy;
 pub(crate) mod far;
+mod greeting;
 pub(crate) mod near;
 mod server_name;
+
+pub(crate) use greeting::Greeting;
 
 /// Counts a connection in that is allowed, or says why not, with the reason to count.
 fn enter(tables: &Tables, flow: &Flow) -> Result<Entered, (Refusal, &'static str)> {

@@ -30,6 +30,7 @@ use super::kept::Lane;
 use super::side::{Sink, Source};
 use super::{Http, Status, traced};
 use crate::access_log::HttpRecord;
+use crate::grpc;
 use crate::observe::Flow;
 use crate::shared::{Attempts, Shared, Tables};
 
@@ -67,6 +68,7 @@ pub(super) struct Dialler<'a> {
     pub(super) address: IpAddr,
     pub(super) service: &'a ServiceName,
     pub(super) port: u16,
+    pub(super) is_http2: bool,
 }
 
 /// The same, with where its requests come from and their answers go.
@@ -254,7 +256,7 @@ impl<'a, R: Source, W: Sink> Client<'a, R, W> {
                 authorize::local_caller(&tables.snapshot, &tables.local, self.dialler.address);
             self.tables = tables.clone();
         }
-        let Dialler { address, service, port } = self.dialler;
+        let Dialler { address, service, port, .. } = self.dialler;
         let caller = self.caller.clone();
         let mut flow = Flow::near(caller, address, service.clone(), port, rand::random());
         traced::begin(&self.http.shared, &mut flow, head);
@@ -276,12 +278,13 @@ impl<'a, R: Source, W: Sink> Client<'a, R, W> {
 }
 
 pub(super) fn record_of(head: &RequestHead, status: Status) -> HttpRecord<'_> {
+    let refused = status.http.filter(|http| *http != 200 && head.is_grpc());
     HttpRecord {
         method: head.method(),
         path: head.path(),
         status: status.http,
         traceparent: head.trace_parent(),
-        grpc_status: status.grpc,
+        grpc_status: status.grpc.or(refused.map(grpc::status_of)),
     }
 }
 

@@ -10,7 +10,7 @@ use crate::limits;
 use bytes::BytesMut;
 use rialto_core::authorize::{self, Caller};
 use rialto_core::breaker::{self, Pending, Room};
-use rialto_core::choose;
+use rialto_core::detect::{self, Spoken};
 use rialto_core::health::Outcome;
 use rialto_types::error::{Chain, Code};
 use rialto_types::service::Transport;
@@ -182,7 +182,7 @@ impl Stream<'_> {
     /// Has the next write tell the peer that the request was taken on, unless it knows.
     fn accept(&mut self) {
         if !std::mem::replace(&mut self.is_accepted, true) {
-            let is_kept = self.open.mode == Mode::HttpKept;
+            let is_kept = self.open.mode.is_kept();
             let word = if is_kept { header::Answer::Kept } else { header::Answer::Accepted };
             self.sink.hold(word.encode());
         }
@@ -221,7 +221,7 @@ impl Stream<'_> {
         self.accept();
         let Self { http, open, source, sink, alarm, timeouts, .. } = self;
         let mut terms = Terms::of(&head, *timeouts);
-        terms.client_stays &= open.mode == Mode::HttpKept;
+        terms.client_stays &= open.mode.is_kept();
         terms.shared = Some(&http.shared);
         terms.idle_max = entered.idle_max();
         terms.is_acceptance_held = is_small(&head) && connection.is_reused();
@@ -242,6 +242,7 @@ impl Stream<'_> {
         traced::tell(&mut flow, &mut request);
         terms.deadline =
             open.deadline_ms.map(|left| Instant::now() + Duration::from_millis(left.into()));
+        let (spoken, deadline) = (spoken(&self.tables, open, &head), terms.deadline);
         let (origins, scratch) = (&http.origins, http.shared.scratch());
         let (mut connection, mut tried) = (connection, Vec::new());
         let result = loop {
@@ -252,7 +253,8 @@ impl Stream<'_> {
             let terms = (&Terms { observer: Some(&observer), throttle, ..terms }, &mut *alarm);
             let served = origin::serve(origins, connection, asked, sink, terms, scratch);
             let result = served.await;
-            origin::learn(&http.shared, &observer, endpoint, &result, &head);
+            let outcome = origin::outcome_of(&result, &head, spoken, deadline);
+            origin::learn(&http.shared, &observer, endpoint, &result, outcome);
             if result != Err(Failure::NotSent) || !request.can_repeat() {
                 break result;
             }
@@ -317,6 +319,11 @@ impl From<Denied> for Denial {
     }
 }
 
+fn spoken(tables: &Tables, open: &Open, head: &RequestHead) -> Spoken {
+    let ((backend, port), is_http2) = (open.target(), open.mode == Mode::Http2Kept);
+    detect::spoken(&tables.snapshot, backend, port, origin::sent(head, is_http2))
+}
+
 /// Connects the request to an endpoint.
 async fn connect(
     http: &Http,
@@ -327,7 +334,7 @@ async fn connect(
     tried: &mut Vec<Tried>,
 ) -> Result<Connection, Refusal> {
     let (backend, port) = open.target();
-    let protocol = choose::protocol(&tables.snapshot, backend, port).unwrap_or_default();
+    let protocol = spoken(tables, open, head).protocol;
     let draw = rand::random();
     let connect_time_max = http.timeouts.get().connect;
     while tried.len() < limits::ENDPOINT_ATTEMPTS_MAX {

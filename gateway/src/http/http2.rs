@@ -12,6 +12,7 @@
 use std::io;
 
 mod convert;
+mod keep_alive;
 mod message;
 pub(crate) mod near;
 pub(crate) mod origin;

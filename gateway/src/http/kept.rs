@@ -23,6 +23,7 @@ pub(super) struct Way {
     pub(super) backend_port: u16,
     pub(super) caller: Option<SpiffeId>,
     pub(super) affinity: Option<u64>,
+    pub(super) is_http2: bool,
 }
 
 /// The streams of one worker that go the same way.

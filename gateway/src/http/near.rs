@@ -33,7 +33,7 @@ pub(crate) async fn serve(http: Rc<Http>, mut near: Near) {
         let (reader, writer) = near.stream.split();
         let source = TcpSource::new(reader, http.shared.scratch());
         let (address, service, port) = (near.source.ip(), &near.service, near.port);
-        let dialler = Dialler { address, service, port };
+        let dialler = Dialler { address, service, port, is_http2: false };
         serve_requests(Client::new(&http, dialler, source, TcpSink::new(writer))).await
     };
     match ending {

@@ -9,6 +9,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use rialto_core::detect::{Sent, Spoken};
 use rialto_core::health::{Event, Outcome};
 use rialto_types::service::{AppProtocol, Transport};
 use socket2::SockRef;
@@ -163,15 +164,23 @@ fn is_quiet(stream: &TcpStream) -> bool {
     matches!(stream.try_read(&mut byte), Err(error) if error.kind() == io::ErrorKind::WouldBlock)
 }
 
+/// How the client sent it.
+pub(crate) fn sent(head: &RequestHead, is_http2: bool) -> Sent {
+    match (head.switch(), is_http2) {
+        (Some(_), _) => Sent::Upgrade,
+        (None, true) => Sent::Http2,
+        (None, false) => Sent::Http1,
+    }
+}
+
 /// Tells whoever chooses endpoints, and bounds what they get, how a request to one ended.
 pub(crate) fn learn(
     shared: &Shared,
     observer: &Observer<'_>,
     endpoint: SocketAddr,
     result: &Result<Response, Failure>,
-    request: &RequestHead,
+    outcome: Option<Outcome>,
 ) {
-    let outcome = outcome_of(result, request);
     if *result != Err(Failure::NotSent) {
         let now = std::time::Instant::now();
         observer.ended(outcome, now);
@@ -186,10 +195,18 @@ pub(crate) fn learn(
 }
 
 /// What an endpoint showed, for its health; `None` if it showed nothing.
-fn outcome_of(result: &Result<Response, Failure>, request: &RequestHead) -> Option<Outcome> {
+pub(crate) fn outcome_of(
+    result: &Result<Response, Failure>,
+    request: &RequestHead,
+    spoken: Spoken,
+    deadline: Option<Instant>,
+) -> Option<Outcome> {
+    let is_over = || deadline.is_some_and(|deadline| deadline <= Instant::now());
     match result {
         // How long its client waits says nothing of the endpoint.
         Err(Failure::TimedOut) if request.time_max().is_some() => None,
+        Err(Failure::Interrupted { .. }) if request.time_max().is_some() && is_over() => None,
+        Err(Failure::Unanswered | Failure::BadResponse(_)) if spoken.is_guess => None,
         Ok(Response { status: 500.., .. }) | Err(Failure::Left(500..)) => {
             Some(Outcome::ServerError)
         }

@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::copy::{self, Counts, Passed};
 use super::server_name::Asked;
-use super::{connect, enter};
+use super::{Greeting, connect, enter};
 use crate::ingress::Near;
 use crate::observe::{Bytes, Flow};
 use crate::shared::{Ask, Attempts, Chosen, Shared, Tables, Target, Tried};
@@ -26,7 +26,7 @@ use crate::tunnel::header::{self, Answer, Mode, Retry};
 use crate::tunnel::pool::{Opened, PeerId};
 
 /// Serves a local workload's connection to its end.
-pub(crate) async fn serve(shared: Shared, near: Near) {
+pub(crate) async fn serve(shared: Shared, near: Near, greeting: Option<&Greeting>) {
     let Near { mut stream, source, service, port } = near;
     let tables = shared.tables();
     let caller = authorize::local_caller(&tables.snapshot, &tables.local, source.ip());
@@ -55,6 +55,7 @@ pub(crate) async fn serve(shared: Shared, near: Near) {
         read: Passed::told_to(read),
         written: Passed::told_to(written),
         idle_max: entered.as_ref().and_then(|entered| entered.idle_max),
+        greeting,
         throttle: matches!(placed, Some(Placed::Endpoint(_)))
             .then(|| Throttle { shared: &shared, call: flow.metered() }),
     };

@@ -51,6 +51,7 @@ const FIELD_TRACE: u8 = 9;
 const FIELD_DEADLINE: u8 = 10;
 const FIELD_AFFINITY: u8 = 11;
 const FIELD_KEEP: u8 = 12;
+const FIELD_HTTP2: u8 = 13;
 
 const FIELD_CODE: u8 = 1 | MUST;
 const FIELD_REASON: u8 = 2;
@@ -65,6 +66,8 @@ pub enum Mode {
     Http,
     /// The same, and another one behind it, if the far gateway says with its answer that it can.
     HttpKept,
+    /// The same of a client that speaks HTTP/2.
+    Http2Kept,
     /// Datagrams, both ways, until one end has ended: `length u16 | payload` each, but for those
     /// that the connection carries beside the stream.
     Udp,
@@ -74,14 +77,18 @@ impl Mode {
     fn number(self) -> u8 {
         match self {
             Self::Tcp => 1,
-            Self::Http | Self::HttpKept => 2,
+            Self::Http | Self::HttpKept | Self::Http2Kept => 2,
             Self::Udp => 3,
         }
     }
 
+    pub(crate) fn is_kept(self) -> bool {
+        matches!(self, Self::HttpKept | Self::Http2Kept)
+    }
+
     pub(crate) fn transport(self) -> Transport {
         match self {
-            Self::Tcp | Self::Http | Self::HttpKept => Transport::Tcp,
+            Self::Tcp | Self::Http | Self::HttpKept | Self::Http2Kept => Transport::Tcp,
             Self::Udp => Transport::Udp,
         }
     }
@@ -156,8 +163,11 @@ impl Open {
         if let Some(affinity) = self.affinity {
             writer.field(FIELD_AFFINITY, &affinity.to_be_bytes());
         }
-        if self.mode == Mode::HttpKept {
+        if self.mode.is_kept() {
             writer.field(FIELD_KEEP, &[]);
+        }
+        if self.mode == Mode::Http2Kept {
+            writer.field(FIELD_HTTP2, &[]);
         }
         writer.finish()
     }
@@ -168,11 +178,13 @@ impl Open {
         let (mut mode, mut service, mut port) = (None, None, None);
         let (mut backend, mut caller, mut trace) = (None, None, None);
         let (mut deadline_ms, mut affinity) = (None, None);
-        let (mut hops, mut flow, mut offset, mut is_kept) = (0, 0, 0, false);
+        let (mut hops, mut flow, mut offset) = (0, 0, 0);
+        let (mut is_kept, mut is_http2) = (false, false);
         while let Some((field, value)) = next_field(&mut fields, &mut seen)? {
             match field {
                 FIELD_MODE => mode = Some(parse_mode(u8_value("mode", value)?)?),
                 FIELD_KEEP => is_kept = true,
+                FIELD_HTTP2 => is_http2 = true,
                 FIELD_SERVICE => service = Some(name_value("service", value)?),
                 FIELD_PORT => port = Some(port_value("port", value)?),
                 FIELD_BACKEND => backend = Some(parse_backend(value)?),
@@ -194,9 +206,10 @@ impl Open {
         }
         Ok(Self {
             mode: match mode.ok_or(Error::Missing("mode"))? {
-                Mode::Http | Mode::HttpKept if is_kept => Mode::HttpKept,
-                Mode::Http | Mode::HttpKept => Mode::Http,
                 mode @ (Mode::Tcp | Mode::Udp) => mode,
+                _ if is_kept && is_http2 => Mode::Http2Kept,
+                _ if is_kept => Mode::HttpKept,
+                Mode::Http | Mode::HttpKept | Mode::Http2Kept => Mode::Http,
             },
             service: service.ok_or(Error::Missing("service"))?,
             port: port.ok_or(Error::Missing("port"))?,

@@ -7,7 +7,8 @@ use rialto_core::choose;
 use rialto_types::service::AppProtocol;
 use tokio::time::timeout;
 
-use super::{Stream, Worker, detect};
+use super::detect::{self, Found};
+use super::{Stream, Worker};
 use crate::admission::{self, Admitted};
 use crate::config::Capture;
 use crate::http;
@@ -37,18 +38,20 @@ impl Worker {
             if capture == Capture::Ports {
                 shared.caller_known(near.source.ip()).await;
             }
-            let is_http = match protocol {
-                AppProtocol::Tcp | AppProtocol::Udp => false,
-                AppProtocol::Http => true,
+            let found = match protocol {
+                AppProtocol::Tcp | AppProtocol::Udp => Found::Bytes,
+                AppProtocol::Http => Found::Requests,
                 // Clients may speak it inside of TLS, or something else.
                 AppProtocol::Http2 | AppProtocol::Auto => {
-                    detect::sends_request(&shared, &near.stream, protocol).await
+                    let is_http = detect::sends_request(&shared, &near.stream, protocol).await;
+                    if is_http { Found::Requests } else { Found::Bytes }
                 }
-                AppProtocol::Detect => detector.finds_request(&near).await,
+                AppProtocol::Detect => detector.look(&shared, &near).await,
             };
-            match is_http {
-                true => http::near::serve(http, near).await,
-                false => tcp::near::serve(shared, near).await,
+            match found {
+                Found::Requests => http::near::serve(http, near).await,
+                Found::Bytes => tcp::near::serve(shared, near, None).await,
+                Found::Silence(greeting) => tcp::near::serve(shared, near, Some(&greeting)).await,
             }
         });
     }

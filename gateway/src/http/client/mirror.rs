@@ -47,6 +47,7 @@ pub(super) fn send_copies<'a>(
         let copy = Copy {
             tables: Tables { snapshot, local: Arc::clone(&tables.local) },
             address: dialler.address,
+            is_http2: dialler.is_http2,
             service: mirror.service.clone(),
             port: mirror.port.unwrap_or(dialler.port),
             head,
@@ -85,6 +86,7 @@ impl Drop for UnderWay {
 struct Copy {
     tables: Tables,
     address: IpAddr,
+    is_http2: bool,
     /// The mirror: what it costs is not the service's.
     service: ServiceName,
     port: u16,
@@ -106,7 +108,12 @@ impl Copy {
         let mut placing = Placing {
             http,
             tables,
-            dialler: Dialler { address: self.address, service: &self.service, port: self.port },
+            dialler: Dialler {
+                address: self.address,
+                service: &self.service,
+                port: self.port,
+                is_http2: self.is_http2,
+            },
             asked: &head,
             head: &head,
             headers: &headers_for_routes(tables, &self.service, &head),

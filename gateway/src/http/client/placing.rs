@@ -7,7 +7,8 @@ use std::time::Duration;
 use crate::limits;
 use bytes::Bytes;
 use rialto_core::budget::Budget;
-use rialto_core::choose::{self, Changes, Flow as Asked, Repeats, affinity::Key};
+use rialto_core::choose::{Changes, Flow as Asked, Repeats, affinity::Key};
+use rialto_core::detect;
 use rialto_core::health::Outcome;
 use rialto_types::error::{Chain, Code};
 use rialto_types::service::Transport;
@@ -204,10 +205,10 @@ impl Placing<'_> {
         self.flow.tries_endpoint(self.tables, chosen.port, endpoint);
         self.tell_trace(request);
         let origins = &self.http.origins;
-        let protocol = choose::protocol(&self.tables.snapshot, &chosen.backend, chosen.port);
+        let sent = origin::sent(self.head, self.dialler.is_http2);
+        let spoken = detect::spoken(&self.tables.snapshot, &chosen.backend, chosen.port, sent);
         let connect_time_max = self.terms.timeouts.connect;
-        let connected =
-            origins.connect(endpoint, protocol.unwrap_or_default(), self.head, connect_time_max);
+        let connected = origins.connect(endpoint, spoken.protocol, self.head, connect_time_max);
         let Ok(connection) = connected.await else {
             self.http.shared.observe_endpoint(Transport::Tcp, endpoint, Outcome::ConnectFailure);
             return Err(Failure::NotSent);
@@ -223,7 +224,8 @@ impl Placing<'_> {
         let request = (self.head, request);
         let served = origin::serve(origins, connection, request, client, terms, scratch);
         let result = served.await;
-        origin::learn(&self.http.shared, &observer, endpoint, &result, self.head);
+        let outcome = origin::outcome_of(&result, self.head, spoken, self.terms.deadline);
+        origin::learn(&self.http.shared, &observer, endpoint, &result, outcome);
         result
     }
 
@@ -290,6 +292,7 @@ impl Placing<'_> {
             backend_port: chosen.port,
             caller: self.flow.caller().identity.clone(),
             affinity: chosen.affinity.map(Key::number),
+            is_http2: self.dialler.is_http2,
         };
         match &self.lane {
             Some(lane) if lane.is_for(&way) => Rc::clone(lane),
@@ -304,7 +307,8 @@ impl Placing<'_> {
     async fn open(&self, chosen: &Chosen, peer: &PeerId) -> Result<Opened, Failure> {
         let trace = self.head.trace_parent().map(str::to_owned);
         let deadline_ms = self.deadline_ms();
-        let header = Open { trace, deadline_ms, ..self.flow.header(Mode::HttpKept, chosen) };
+        let mode = if self.dialler.is_http2 { Mode::Http2Kept } else { Mode::HttpKept };
+        let header = Open { trace, deadline_ms, ..self.flow.header(mode, chosen) };
         self.http.shared.open(peer, &header).await.map_err(|error| {
             tracing::debug!(%peer, error = %Chain(&error), "stream not opened");
             Failure::NotSent
@@ -317,7 +321,8 @@ impl Placing<'_> {
 
     fn deadline_ms(&self) -> Option<u32> {
         let left = self.pace.deadline?.saturating_duration_since(Instant::now());
-        Some(u32::try_from(left.as_millis()).unwrap_or(u32::MAX))
+        // Rounded up: the far gateway must not break off before the time is over here.
+        Some(u32::try_from(left.as_nanos().div_ceil(1_000_000)).unwrap_or(u32::MAX))
     }
 
     /// Whether an answer with this status is left for another attempt, for which there must be

@@ -1,6 +1,6 @@
 //! Heads and trailers between HTTP/2 and HTTP/1.1 (RFC 9113 section 8).
 
-use ::http::header::{CONTENT_LENGTH, CONTENT_TYPE, COOKIE, HOST, TE};
+use ::http::header::{CONTENT_LENGTH, CONTENT_TYPE, COOKIE, HOST, TE, TRAILER};
 use ::http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, Uri};
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -52,6 +52,15 @@ pub(super) fn request_head<T>(request: &Request<T>, has_content: bool) -> Bytes 
     }
     head.put_slice(b"\r\n");
     head.freeze()
+}
+
+/// In HTTP/1.1 nothing can follow content of a stated length. Of a stream `h2` still checks it.
+pub(super) fn make_room_for_trailers(fields: &mut HeaderMap) {
+    let is_grpc_web = |kind: &HeaderValue| kind.as_bytes().starts_with(b"application/grpc-web");
+    let is_call = fields.get(CONTENT_TYPE).is_some_and(|kind| is_grpc(kind) && !is_grpc_web(kind));
+    if is_call || fields.contains_key(TRAILER) {
+        fields.remove(CONTENT_LENGTH);
+    }
 }
 
 fn asks_for_websocket<T>(request: &Request<T>) -> bool {

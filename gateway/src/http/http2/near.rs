@@ -18,7 +18,7 @@ use tokio::io::AsyncReadExt;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::message::{Incoming, Outgoing};
-use super::{broken, convert};
+use super::{broken, convert, keep_alive};
 use crate::http::Http;
 use crate::http::alarm::Alarm;
 use crate::http::answer::Answer;
@@ -47,8 +47,10 @@ pub(crate) async fn serve(http: Rc<Http>, near: Near, begun: Bytes) {
     let mut draining = pin!(shared.draining().fuse());
     let mut is_ending = false;
     let mut idle = pin!(sleep_until(Instant::now() + idle_max));
+    let mut unanswered = pin!(keep_alive::unanswered(connection.ping_pong(), &caller.busy));
     loop {
         tokio::select! {
+            () = &mut unanswered => return tracing::debug!("a client answers no ping"),
             accepted = connection.accept() => match accepted {
                 Some(Ok((request, respond))) => {
                     idle.as_mut().reset(Instant::now() + idle_max);
@@ -123,10 +125,14 @@ fn start(
 async fn serve_request(
     http: &Rc<Http>,
     caller: &Caller,
-    request: Request<RecvStream>,
+    mut request: Request<RecvStream>,
     respond: SendResponse<Bytes>,
 ) {
-    let head = convert::request_head(&request, !request.body().is_end_stream());
+    let (began, has_content) = (Instant::now(), !request.body().is_end_stream());
+    if has_content {
+        convert::make_room_for_trailers(request.headers_mut());
+    }
+    let head = convert::request_head(&request, has_content);
     let head = RequestHead::parse(head);
     let answering = Rc::new(RefCell::new(Answering { respond, stream: None }));
     let is_chunked = head.as_ref().is_ok_and(|head| head.framing() == Framing::Chunked);
@@ -142,7 +148,8 @@ async fn serve_request(
         content: None,
     };
     let Caller { address, ref service, port, .. } = *caller;
-    let mut client = Client::new(http, Dialler { address, service, port }, source, sink);
+    let dialler = Dialler { address, service, port, is_http2: true };
+    let mut client = Client::new(http, dialler, source, sink);
     let (ending, is_grpc) = match &head {
         Ok(head) => {
             let timer = pin!(Alarm::timer());
@@ -153,7 +160,10 @@ async fn serve_request(
     };
     if !client.sink.has_ended() {
         tracing::trace!(?ending, "a response is broken off");
-        client.sink.break_off(is_grpc);
+        let time_max = head.as_ref().ok().and_then(RequestHead::time_max);
+        let is_over = time_max.is_some_and(|time_max| began.elapsed() >= time_max);
+        let status = if is_over { grpc::DEADLINE_EXCEEDED } else { grpc::UNAVAILABLE };
+        client.sink.break_off(is_grpc.then_some(status));
     }
 }
 
@@ -235,16 +245,18 @@ impl ResponseSink {
         self.content.as_ref().is_some_and(Outgoing::has_ended)
     }
 
-    /// Whoever waits for the rest learns that none comes; a call of gRPC, that it may be repeated.
-    fn break_off(&mut self, is_grpc: bool) {
+    /// Whoever waits for the rest learns that none comes; a call of gRPC, why.
+    fn break_off(&mut self, grpc_status: Option<u16>) {
         let mut answering = self.answering.borrow_mut();
         let Some(stream) = answering.stream.clone() else {
             return answering.respond.send_reset(Reason::INTERNAL_ERROR);
         };
         let mut stream = stream.borrow_mut();
         let mut trailers = HeaderMap::new();
-        trailers.insert("grpc-status", grpc::UNAVAILABLE.into());
-        if !is_grpc || stream.send_trailers(trailers).is_err() {
+        if let Some(status) = grpc_status {
+            trailers.insert("grpc-status", status.into());
+        }
+        if trailers.is_empty() || stream.send_trailers(trailers).is_err() {
             stream.send_reset(Reason::INTERNAL_ERROR);
         }
     }

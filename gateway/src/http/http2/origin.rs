@@ -18,7 +18,7 @@ use tokio::net::TcpStream;
 use tokio::time::Instant;
 
 use super::message::{Incoming, Outgoing};
-use super::{broken, convert};
+use super::{broken, convert, keep_alive};
 use crate::http::alarm::Alarm;
 use crate::http::chunks::Chunks;
 use crate::http::exchange::{self, Failure, Request, Response, Terms};
@@ -90,18 +90,21 @@ impl Connections {
     /// Begins to speak HTTP/2 on a new connection.
     pub(crate) async fn begin(&self, endpoint: SocketAddr, stream: TcpStream) -> io::Result<Room> {
         let socket = Socket::from(stream.as_fd().try_clone_to_owned()?);
-        let (requests, connection) = settings().handshake(stream).await.map_err(broken)?;
-        let has_ended = Rc::new(Cell::new(false));
-        let ended = Rc::clone(&has_ended);
+        let (requests, mut connection) = settings().handshake(stream).await.map_err(broken)?;
+        let (has_ended, busy) = (Rc::new(Cell::new(false)), Rc::new(Cell::new(0)));
+        let (ended, under_way) = (Rc::clone(&has_ended), Rc::clone(&busy));
         // Ends by itself once nobody has a request on it, nor may send one.
         tokio::task::spawn_local(async move {
-            if let Err(error) = connection.await {
-                tracing::debug!(%endpoint, %error, "an endpoint's connection of HTTP/2 broke");
+            let unanswered = keep_alive::unanswered(connection.ping_pong(), &under_way);
+            tokio::select! {
+                done = connection => if let Err(error) = done {
+                    tracing::debug!(%endpoint, %error, "an endpoint's connection of HTTP/2 broke");
+                },
+                () = unanswered => tracing::debug!(%endpoint, "an endpoint answers no ping"),
             }
             ended.set(true);
         });
         let ready = requests.clone().ready().await.map_err(broken)?;
-        let busy = Rc::default();
         let room = Room::new(ready, &busy);
         let shared = Shared {
             requests,
@@ -211,7 +214,7 @@ impl Source for ResponseSource {
             chunks.push(Bytes::from_static(b"HTTP/1.1 100 Continue\r\n\r\n"));
             return Ok(true);
         }
-        let response = match &mut self.state {
+        let mut response = match &mut self.state {
             State::Content(content) => return content.read(chunks).await,
             State::Head(response) => response.await.map_err(|error| {
                 // Only the endpoint knows what it did not begin.
@@ -221,6 +224,9 @@ impl Source for ResponseSource {
             })?,
         };
         let has_content = !response.body().is_end_stream();
+        if has_content && !self.answers_head_request {
+            convert::make_room_for_trailers(response.headers_mut());
+        }
         let head = convert::response_head(&response, has_content, self.answers_head_request);
         let is_chunked = !response.headers().contains_key(::http::header::CONTENT_LENGTH);
         self.state = State::Content(Incoming::new(response.into_body(), is_chunked && has_content));

@@ -7,6 +7,8 @@ use h2::{Reason, RecvStream, SendStream};
 
 use super::*;
 
+mod floods;
+
 /// A call's answer: status, content, trailers.
 type Told = (StatusCode, String, HeaderMap);
 
@@ -101,9 +103,13 @@ async fn world(protocol: AppProtocol, cluster: &'static str, origins: &[Origin])
 #[tokio::test]
 async fn calls_of_one_connection_reach_all_endpoints_whole() {
     local(async {
-        for cluster in ["east", "west"] {
+        let protocols = [AppProtocol::Http2, AppProtocol::Auto, AppProtocol::Detect];
+        for (cluster, protocol) in protocols.into_iter().flat_map(|it| [("east", it), ("west", it)])
+        {
             let origins = [saying("one").await, saying("two").await];
-            let world = world(AppProtocol::Http2, cluster, &origins).await;
+            let mut world = world(protocol, cluster, &origins).await;
+            world.rules = vec![RouteRule { condition: None, ..route() }];
+            world.apply();
             let caller = Caller::of(&world).await;
             let mut told = [0, 0];
             for _ in 0..40 {
@@ -281,8 +287,10 @@ async fn a_stopping_gateway_finishes_calls_and_takes_no_other() {
 #[tokio::test]
 async fn a_websocket_over_http2_reaches_a_service_of_http1() {
     local(async {
-        for cluster in ["east", "west"] {
-            let world = world(AppProtocol::Http, cluster, &[websocket::echo().await]).await;
+        let protocols = [AppProtocol::Http, AppProtocol::Http2, AppProtocol::Auto];
+        for (cluster, protocol) in protocols.into_iter().flat_map(|it| [("east", it), ("west", it)])
+        {
+            let world = world(protocol, cluster, &[websocket::echo().await]).await;
             let caller = Caller::of(&world).await;
             while !caller.0.is_extended_connect_protocol_enabled() {
                 tokio::task::yield_now().await;
@@ -359,6 +367,66 @@ async fn a_call_that_an_endpoint_of_http2_refuses_is_repeated_as_its_route_says(
             let (status, content, _) = Caller::of(&world).await.call(grpc("/a.B/C"), "hi").await;
             assert_eq!((status.as_u16(), &*content, count.get()), (200, "hi", 2), "{cluster}");
         }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn trailers_follow_content_of_a_stated_length() {
+    local(async {
+        for (name, value) in [("content-type", "application/grpc"), ("trailer", "grpc-status")] {
+            let counting = endpoint(move |mut request, mut respond| async move {
+                read_content(request.body_mut()).await;
+                let response = Response::builder().header(name, value).header("content-length", 2);
+                let response = response.body(()).expect("valid");
+                let mut stream = respond.send_response(response, false).expect("open");
+                stream.send_data("hi".into(), false).expect("open");
+                let mut trailers = HeaderMap::new();
+                trailers.insert("grpc-status", 5.into());
+                stream.send_trailers(trailers).expect("open");
+            });
+            let world = world(AppProtocol::Http2, "west", &[counting.await]).await;
+            let (_, content, trailers) = Caller::of(&world).await.call(grpc("/a.B/C"), "").await;
+            assert_eq!((&*content, trailers["grpc-status"].as_bytes()), ("hi", &b"5"[..]));
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_stream_that_outlasts_its_deadline_is_told_so_and_ejects_nobody() {
+    local(async {
+        for cluster in ["east", "west"] {
+            let watch = endpoint(async |_request, mut respond| {
+                let _stream = respond.send_response(Response::new(()), false);
+                std::future::pending().await
+            });
+            let world = world(AppProtocol::Http2, cluster, &[watch.await]).await;
+            let caller = Caller::of(&world).await;
+            for _ in 0..5 {
+                let mut request = grpc("/watch");
+                request.headers_mut().insert("grpc-timeout", "100m".parse().expect("a value"));
+                assert_eq!(caller.call(request, "").await.2["grpc-status"], "4", "{cluster}");
+            }
+            assert_eq!(world.gateways[cluster].metrics.ejections.get(), 0, "{cluster}");
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_client_that_speaks_http2_to_an_endpoint_that_does_not_ejects_nobody() {
+    local(async {
+        let old = Origin::start(async |mut stream| {
+            let _ = stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").await;
+            let _ = read_all(&mut stream).await;
+        });
+        let world = world(AppProtocol::Auto, "east", &[old.await]).await;
+        let caller = Caller::of(&world).await;
+        for _ in 0..5 {
+            assert_eq!(caller.call(grpc("/a.B/C"), "").await.2["grpc-status"], "14");
+        }
+        assert_eq!(world.gateways["east"].metrics.ejections.get(), 0);
     })
     .await;
 }

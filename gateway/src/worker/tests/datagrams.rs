@@ -199,3 +199,22 @@ fn refused(world: &World, reason: &'static str) -> u64 {
     let labels = SideReason { side: Side::Near, reason };
     world.gateways["east"].metrics.refusals.get_or_create(&labels).get()
 }
+
+#[tokio::test]
+async fn a_flow_goes_on_in_another_cluster_when_its_gateway_dies() {
+    local(async {
+        let mut world = World::new(&["east", "west", "vms"]);
+        world.protocol = AppProtocol::Udp;
+        world.order = vec![name("west"), name("vms")];
+        world.serve("west", &Server::start("west").await.origin);
+        world.serve("vms", &Server::start("vms").await.origin);
+        world.start().await;
+        let client = client(open(&world, "east")).await;
+        let first = ask(&client, b"who").await.expect("answered");
+        world.gateways.get_mut(first.as_str()).expect("there").power().cut();
+        // What is sent until the silence is noticed is lost.
+        let again = async || timeout(Duration::from_millis(200), ask(&client, b"who")).await;
+        while !matches!(again().await, Ok(Ok(name)) if name != first) {}
+    })
+    .await;
+}

@@ -4,6 +4,7 @@ use rialto_types::snapshot::WeightedBackend;
 
 use super::*;
 use crate::metrics::{FlowLabels, SideReason};
+use crate::worker::detect::{Detector, Found};
 
 async fn world(origin: &Origin) -> World {
     let mut world = World::new(&["east", "west"]);
@@ -21,21 +22,38 @@ fn served(world: &World, protocol: &'static str) -> u64 {
 }
 
 #[tokio::test]
-async fn a_server_that_speaks_first_is_heard_and_its_next_clients_do_not_wait() {
+async fn only_a_server_that_greets_spares_the_next_clients_of_its_port_the_wait() {
     local(async {
-        let world = world(&Origin::saying("220 ready").await).await;
-        assert_eq!(world.ask("east").await.expect("served"), b"220 ready");
-        let begun = Instant::now();
-        for _ in 0..20 {
-            assert_eq!(world.ask("east").await.expect("served"), b"220 ready");
+        let settings = "\0\0\0\x04\0\0\0\0\0";
+        let cases = [("220 ready", true), ("", false), ("HTTP/1.1 408 ", false), (settings, false)];
+        for (cluster, (said, greets)) in
+            ["east", "west"].into_iter().flat_map(|c| cases.map(|it| (c, it)))
+        {
+            let (mut world, origin) = (World::new(&["east", "west"]), Origin::saying(said).await);
+            world.protocol = AppProtocol::Detect;
+            world.serve(cluster, &origin);
+            world.start().await;
+            let (shared, detector) = (world.gateways["east"].worker.shared(), Detector::default());
+            let (mut client, near) = silent_client().await;
+            let Found::Silence(greeting) = detector.look(shared, &near).await else {
+                panic!("the client has said nothing");
+            };
+            client.shutdown().await.expect("half-closes");
+            crate::tcp::near::serve(shared.clone(), near, Some(&greeting)).await;
+            assert_eq!(read_all(&mut client).await.expect("served"), said.as_bytes());
+            let (_client, near) = silent_client().await;
+            let is_known = matches!(detector.look(shared, &near).await, Found::Bytes);
+            assert_eq!(is_known, greets, "{cluster} {said:?}");
         }
-        assert!(begun.elapsed() < 20 * limits::DETECT_TIME_MAX, "{:?}", begun.elapsed());
-        while served(&world, "tcp") < 21 {
-            tokio::task::yield_now().await;
-        }
-        assert_eq!(served(&world, "http"), 0);
     })
     .await;
+}
+
+async fn silent_client() -> (TcpStream, Near) {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("binds");
+    let client = TcpStream::connect(listener.local_addr().expect("bound")).await.expect("connects");
+    let (stream, source) = listener.accept().await.expect("accepts");
+    (client, Near { stream, source, service: service(), port: PORT })
 }
 
 #[tokio::test]

@@ -1,0 +1,19 @@
+use super::*;
+
+#[tokio::test(start_paused = true)]
+async fn a_peer_that_stands_still_is_found_while_requests_wait_for_it() {
+    let (near, far) = tokio::io::duplex(4_096);
+    let (client, server) = tokio::join!(h2::client::handshake(near), h2::server::handshake(far));
+    let ((_requests, mut client), mut server) = (client.expect("begun"), server.expect("begun"));
+    let (busy, long) = (Cell::new(1), 3 * limits::HTTP2_PING_EVERY + limits::HTTP2_PING_TIME_MAX);
+    let mut unanswered = Box::pin(unanswered(client.ping_pong(), &busy));
+    tokio::spawn(client);
+    tokio::select! {
+        _ = server.accept() => panic!("nothing is asked"),
+        found = timeout(long, &mut unanswered) => found.expect_err("it answers"),
+    };
+    busy.set(0);
+    timeout(long, &mut unanswered).await.expect_err("nobody waits for it");
+    busy.set(1);
+    timeout(long, unanswered).await.expect("found");
+}

@@ -1,0 +1,71 @@
+//! Clients that send frames only to make work are sent away, and others go on being served.
+
+use super::*;
+
+const DATA: u8 = 0;
+const HEADERS: u8 = 1;
+const RST_STREAM: u8 = 3;
+const SETTINGS: u8 = 4;
+const PING: u8 = 6;
+const GOAWAY: u8 = 7;
+const CONTINUATION: u8 = 9;
+const END_HEADERS: u8 = 4;
+/// `POST http://a/` in HPACK.
+const HEAD: &[u8] = b"\x83\x86\x84\x01\x01a";
+
+#[tokio::test]
+async fn requests_that_are_reset_at_once_end_the_connection() {
+    let cancel = u32::from(Reason::CANCEL).to_be_bytes();
+    let pair = |id| [frame(HEADERS, END_HEADERS, id, HEAD), frame(RST_STREAM, 0, id, &cancel)];
+    let flood = (1..2_000).step_by(2).flat_map(pair).flatten().collect();
+    check(flood, GOAWAY).await;
+}
+
+#[tokio::test]
+async fn a_head_that_is_continued_for_ever_ends_the_connection() {
+    let flood = [frame(HEADERS, 0, 1, HEAD), frame(CONTINUATION, 0, 1, &[]).repeat(1_000)];
+    check(flood.concat(), GOAWAY).await;
+}
+
+#[tokio::test]
+async fn empty_frames_without_an_end_end_the_connection() {
+    let flood = [frame(HEADERS, END_HEADERS, 1, HEAD), frame(DATA, 0, 1, &[]).repeat(5_000)];
+    check(flood.concat(), GOAWAY).await;
+}
+
+#[tokio::test]
+async fn a_small_head_that_unpacks_to_a_large_one_is_answered_by_the_gateway() {
+    // One field of 100 bytes goes into the table, and each further byte names it again.
+    let head = [HEAD, b"\x40\x01x\x64", &[b'v'; 100], &[0xbe; 400]].concat();
+    check(frame(HEADERS, END_HEADERS, 1, &head), HEADERS).await;
+}
+
+#[tokio::test]
+async fn a_ping_is_answered() {
+    check(frame(PING, 0, 0, b"still up"), PING).await;
+}
+
+/// The endpoint answers only whole requests, and none of these is.
+async fn check(frames: Vec<u8>, expected: u8) {
+    local(async {
+        let world = world(AppProtocol::Http2, "east", &[saying("one").await]).await;
+        let mut client = world.connect("east").await;
+        let preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
+        // The gateway need not read all of it.
+        let _ = client.write_all(&[preface, frame(SETTINGS, 0, 0, &[]), frames].concat()).await;
+        let mut head = [0xff; 9];
+        while head[3] != expected {
+            client.read_exact(&mut head).await.expect("a frame");
+            let mut payload = vec![0; u16::from_be_bytes([head[1], head[2]]).into()];
+            client.read_exact(&mut payload).await.expect("its payload");
+        }
+        let (_, content, _) = Caller::of(&world).await.call(grpc("/a.B/C"), "hi").await;
+        assert_eq!(content, "one: POST /a.B/C hi");
+    })
+    .await;
+}
+
+fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
+    let length = u32::try_from(payload.len()).expect("short").to_be_bytes();
+    [&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
+}
