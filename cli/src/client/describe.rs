@@ -23,6 +23,7 @@ use crate::failure::{Exit, Failure};
 use crate::print::{self, Format, Style, Table};
 
 mod capacity;
+mod in_force;
 
 /// Show one object with all that concerns it: state, related objects, last changes
 #[derive(Debug, clap::Args)]
@@ -97,6 +98,7 @@ fn render(key: &Key, described: &Described, style: Style) -> Result<String, Fail
             text.push_str(&failing(failing_in, style));
             text.push_str(&capacity::render(capacity, style));
             text.push_str(&routes_and_policies(related, style));
+            text.push_str(&in_force::defaults(related, style));
             if let Some(rollout) = rollout {
                 text.push_str(&rollout::described(rollout, style));
             }
@@ -154,6 +156,7 @@ fn service(document: &Document, style: Style) -> String {
     let Some(status) = columns::status::<ServiceStatus>(document) else { return String::new() };
     let mut text = format!("  {:<10} {}\n", "name", status.dns_name);
     text.push_str(&format!("  {:<10} {}\n", "ports", columns::ports(&status.ports)));
+    text.extend(status.ports.iter().map(in_force::protocol));
     if status.client_affinity {
         let what = "ClientIP: one caller's address stays with one endpoint";
         text.push_str(&format!("  {:<10} {what}\n", "affinity"));

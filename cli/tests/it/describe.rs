@@ -36,6 +36,8 @@ async fn a_port_that_gateways_do_not_carry_is_named_with_the_reason() {
     }
     assert!(!told.contains("53/TCP leads nowhere"), "{told}");
     assert!(told.contains("ClientIP"), "{told}");
+    assert!(told.contains("53/tcp: connections pass as they are (it states no"), "{told}");
+    assert!(told.contains("ejection     after 5 errors or 2 breaks in a row"), "{told}");
 
     let get = |path: &str| bridge.raw("GET", path, &bridge.authorization(), b"").json();
     let status = &get("/api/v1/namespaces/shop/services/names")["status"];

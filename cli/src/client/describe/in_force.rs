@@ -1,0 +1,56 @@
+//! What holds for a service although nobody wrote it: how its ports are carried, and the defaults
+//! of what no TrafficPolicy states.
+
+use rialto_types::duration;
+use rialto_types::object::{Document, Kind};
+use rialto_types::policy::{Balancing, Ejection, RetryBudget};
+use rialto_types::service::{AppProtocol, ServicePort};
+
+use crate::print::Style;
+
+pub(super) fn protocol(port: &ServicePort) -> String {
+    let protocol = port.app_protocol;
+    let name = port.name.as_ref().filter(|name| AppProtocol::of_name(name.as_str()) == protocol);
+    let why = match (protocol, name) {
+        (AppProtocol::Detect, _) => "nothing says what it speaks".into(),
+        (_, Some(name)) => format!("as its name `{name}` says"),
+        (AppProtocol::Tcp, None) => "it states no protocol that gateways read".into(),
+        (_, None) => "as its protocol says".to_owned(),
+    };
+    let what = match protocol {
+        AppProtocol::Tcp => "connections pass as they are",
+        AppProtocol::Http => "each request goes its own way, to endpoints by HTTP/1.1",
+        AppProtocol::Http2 => "each request goes its own way, to endpoints by HTTP/2",
+        AppProtocol::Auto => "each request goes its own way, and all else passes as it is",
+        AppProtocol::Detect => "HTTP is detected if a route or policy needs it",
+        AppProtocol::Udp => "each client's datagrams stay with one endpoint",
+    };
+    format!("  {:<10} {}/{}: {what} ({why})\n", "", port.port, protocol.as_str())
+}
+
+pub(super) fn defaults(related: &[Document], style: Style) -> String {
+    let policies = || related.iter().filter(|item| item.kind == Kind::TrafficPolicy.as_str());
+    let is_open = |part: &str| policies().all(|policy| policy.spec[part].is_null());
+    let Balancing { algorithm, failback, .. } = Balancing::DEFAULT;
+    let Ejection { errors, breaks, duration: first, max_percent, .. } = Ejection::DEFAULT;
+    let RetryBudget { percent, burst } = RetryBudget::default();
+    let (failback, first) = (duration::format(failback), duration::format(first));
+    let ejection = format!(
+        "after {errors} errors or {breaks} breaks in a row, for {first} at first, at most \
+         {max_percent} % of the endpoints"
+    );
+    let balancing = format!("{algorithm:?}; a cluster that comes back ramps up in {failback}");
+    let budget =
+        format!("{percent} % of the requests, {burst} at once, shared with other services");
+    let parts = [("balancing", balancing), ("ejection", ejection), ("retryBudget", budget)];
+    let mut lines: Vec<_> = parts.into_iter().filter(|(part, _)| is_open(part)).collect();
+    let off = ["breaker", "limits", "capacity", "adaptive", "importance", "fallback", "faults"];
+    let off: Vec<_> = off.into_iter().filter(|part| is_open(part)).collect();
+    lines.extend((!off.is_empty()).then(|| ("off", off.join(", "))));
+    let text: String = lines.iter().map(|(part, says)| format!("  {part:<12} {says}\n")).collect();
+    if text.is_empty() {
+        text
+    } else {
+        format!("\n{}\n{text}", style.heading("in force by default"))
+    }
+}
