@@ -156,6 +156,9 @@ async fn answer(
         }
         return healthy;
     }
+    if path == "/live" {
+        return text(StatusCode::OK, include_str!("bookstore/live.html").to_owned(), "text/html");
+    }
     if let Some(size) = path.strip_prefix("/bytes/") {
         return bytes_of(size);
     }

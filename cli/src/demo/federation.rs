@@ -312,7 +312,10 @@ pub(crate) fn details_policy() -> Value {
             "limits": [
                 { "requests": 20, "scope": "Federation" },
                 { "requests": 5, "each": "Endpoint", "above": { "cpuPercent": 80 } },
+                { "bytes": 1_000_000, "each": "Identity", "paths": ["/bytes/*"] },
             ],
+            "breaker": { "maxRequests": 20, "maxPending": 100 },
+            "ejection": { "successPercent": 90, "latency": "500ms" },
             "balancing": { "algorithm": "LeastRequest" },
             "adaptive": {},
         },

@@ -181,7 +181,7 @@ fn what_to_try(
          --guard 'errors<1%'\n\
          rialto fault books/reviews-v3 --abort 503 --percent 30 --for 1m\n\
          rialto rollout  # and again after ten seconds\n\n\
-         # 20 calls a second from the whole federation\n\
+         # 20 calls a second from the whole federation, and slow downloads\n\
          rialto apply -f {bounds} --wait\n\
          {overload}\
          rialto describe service books/details\n\
@@ -209,7 +209,9 @@ fn overload_to_try(plan: Plan, file: &Path) -> String {
     let Network::Namespaces = plan.network else { return String::new() };
     format!(
         "rialto demo exec vms -- {file} demo load --rate 60 --count 300 --parallel 4 \
-         http://{details}:{BOOKSTORE_PORT}/about\n",
+         http://{details}:{BOOKSTORE_PORT}/about\n\
+         rialto demo exec vms -- curl -o /dev/null \
+         http://{details}:{BOOKSTORE_PORT}/bytes/3000000\n",
         file = file.display(),
         details = host_name("details"),
     )
@@ -255,6 +257,8 @@ fn calls_to_try(plan: Plan, file: &Path) -> String {
              http://{stock}:{BOOKSTORE_PORT}/books.Stock/Count\n\
              rialto demo exec vms -- {file} demo load --udp --count 30 \
              http://{details}:{BOOKSTORE_PORT}/\n\
+             rialto demo exec vms -- {file} demo load --websocket --count 30 \
+             http://{page}:{BOOKSTORE_PORT}/live\n\
              rialto demo exec east --as productpage-1 -- sh\n",
             file = file.display(),
             reviews = host_name("reviews"),
