@@ -215,7 +215,7 @@ impl ByHand {
     }
 
     /// Who ran it is gone before it is: its ports may be held for a moment more.
-    fn until_node_gone(&self, cluster: &str) -> anyhow::Result<()> {
+    pub(crate) fn until_node_gone(&self, cluster: &str) -> anyhow::Result<()> {
         for port in NODE_PORTS {
             wait_until("the node before is gone", || self.is_refused(cluster, port))?;
         }

@@ -24,6 +24,7 @@ mod readme;
 mod released;
 mod renewal;
 mod rest;
+mod restart;
 mod rollout;
 mod session;
 mod shift;

@@ -62,6 +62,8 @@ fn programs_find_each_other_across_clusters() -> anyhow::Result<()> {
     );
     let calls = [
         ("a page of nginx", "curl -sS -m 5 http://web.books.svc.clusterset.local/"),
+        ("a page of nginx", "curl -sS -m 5 --http2 http://web.books.svc.clusterset.local/"),
+        ("a page of nginx", "curl -sS -m 5 --http2-prior-knowledge web.books.svc.clusterset.local"),
         ("a file of python", "curl -sS -m 5 http://files.books.svc.clusterset.local:8000/file.txt"),
         ("42", "psql -h db.books.svc.clusterset.local -U tester -Atc 'select 41 + 1' postgres"),
         ("t", &ledger),

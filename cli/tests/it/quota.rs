@@ -4,6 +4,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
@@ -70,6 +71,17 @@ fn clusters_keep_one_limit_together_and_a_busy_service_goes_on_answering() -> an
     let served = people.served("ratings", &load, 10)?;
     ensure!((200..=360).contains(&served), "{served} in 10 s, of a busy service that gets 30");
 
+    // Four places and a line serve a gust that four places alone would refuse.
+    let breaker = json!({ "maxRequests": 4, "maxPending": 100, "pendingTimeout": "1m" });
+    people.apply("ratings", &json!({ "breaker": breaker }))?;
+    let ratings = "http://ratings.books.svc.clusterset.local:9080/[1-40]";
+    people.curl(&["--parallel", "--parallel-immediate", ratings])?;
+
+    people.apply("details", &json!({ "limits": [{ "bytes": 200_000, "burst": 1_000 }] }))?;
+    let began = Instant::now();
+    people.curl(&["http://details.books.svc.clusterset.local:9080/bytes/200000"])?;
+    ensure!(began.elapsed() >= Duration::from_millis(990), "bytes pass faster than their limit");
+
     // One version lives in east and west, the other in west and vms.
     people.tell(&["shift", "books/reviews", "reviews-v1=50", "reviews-v3=50", "--wait"])?;
     let limit = json!({
@@ -103,6 +115,11 @@ impl People {
         let token = self.folder.join("admin.token").display().to_string();
         let connection = ["--server", SERVER, "--token-file", &token];
         self.run(&[&["exec", "control", "--", PROGRAM], verb, &connection].concat())
+    }
+
+    /// Every answer is a good one.
+    fn curl(&self, arguments: &[&str]) -> anyhow::Result<()> {
+        self.run(&[&["exec", "east", "--", "curl", "-sSf", "--fail-early"], arguments].concat())
     }
 
     fn obey(&self, verb: &str, name: &str) -> anyhow::Result<()> {

@@ -99,11 +99,13 @@ fn a_control_plane_that_is_away_for_three_lives_of_a_certificate_ends_no_call() 
     by_hand.until_page("east", "west")?;
 
     let _bridge = by_hand.start_bridge(&settings)?;
+    let back = now();
     for cluster in ["east", "west"] {
         wait_until("every certificate is a new one", || {
             Ok(certificates(&by_hand, cluster)?.values().all(|until| *until > now()))
         })?;
     }
+    writeln!(std::io::stderr(), "all was renewed after {:?}", back.age(now()))?;
     by_hand.expect_page("east", "west")
 }
 
