@@ -24,7 +24,7 @@ UI_SOURCES := api/openapi.json ui/index.html ui/vite.config.ts \
 .DEFAULT_GOAL := help
 .PHONY: help demo test test-kubernetes test-upgrade test-programs test-telemetry \
   test-overload test-rust test-page bench bench-page bench-kubernetes screenshots check build ui \
-  page deb test-deb image-root setup-demo setup-test
+  check-scripts page deb test-deb image-root setup-demo setup-test
 
 help: ## what can be made
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -76,10 +76,16 @@ bench-kubernetes: ## an agent in front of a large cluster: KUBEBOX=PATH
 screenshots: build ## the pictures in docs/, from a demo
 	RIALTO_BIN=$(CURDIR)/$(RIALTO) $(NPM) run screenshots
 
-check: ## formatting and lints
+check: check-scripts ## formatting and lints
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy $(WORKSPACE) --all-targets -- -D warnings
 	@if [ -d ui/node_modules ]; then $(NPM) run check; fi
+
+# The checks of Kubernetes are parts of one script, and share its variables.
+check-scripts:
+	@$(call install,shellcheck)
+	shellcheck --external-sources --severity warning .ci/run \
+	  $$(git ls-files '*.sh' ':!deploy/test-kubernetes*')
 
 bench: build ## beside other proxies, DNS servers and etcd: BENCH names the benchmark kit's folder
 	CONTROL_BENCH="$$($(CARGO) bench $(WORKSPACE) --no-run --bench control --message-format json \

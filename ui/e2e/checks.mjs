@@ -61,7 +61,7 @@ export async function accessible(page, where) {
   await page.evaluate(AXE);
   /** @type {{ id: string, impact: string | null, nodes: { html: string, failureSummary: string }[] }[]} */
   const found = await page.evaluate(async () => {
-    // @ts-ignore: axe is there now
+    // @ts-expect-error The script above has put it there.
     const { violations } = await window.axe.run(document, { resultTypes: ['violations'] });
     return violations;
   });

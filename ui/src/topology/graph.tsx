@@ -441,7 +441,6 @@ function Drawing({ topology, selected, onSelect, onOpen }: Props) {
         })),
         size.width === 0 ? { width: 1400, height: 800 } : size,
         // A width that changes by a little does not move the map; its shape does.
-        // eslint-disable-next-line react-hooks/exhaustive-deps
       ),
     [shape, isPortrait, Math.round((size.width / Math.max(1, size.height)) * 2)],
   );
@@ -483,7 +482,6 @@ function Drawing({ topology, selected, onSelect, onOpen }: Props) {
     [topology, selected],
   );
   const nearKey = [...near].sort().join();
-  // eslint-disable-next-line react-hooks/exhaustive-deps
   const shared = useMemo<Shared>(
     () => ({ selected, near, focused: tabStop, onSelect, onOpen }),
     [selected, nearKey, tabStop, onSelect, onOpen],
