@@ -16,6 +16,7 @@ use rialto_bridge::raft::StateMachine as _;
 use rialto_bridge::store::{Machine, Store};
 use rialto_core::state::command::{Action, Bootstrap, Command, Precondition, Put};
 use rialto_core::state::trust::Issuer;
+use rialto_types::format::Format;
 use rialto_types::id::Timestamp;
 use rialto_types::object::{Document, Kind};
 use rialto_types::report::ReportChange;
@@ -79,6 +80,7 @@ impl Federation {
             federation: "bench".into(),
             issuer,
             admin_token_hash: String::new(),
+            format: Format::OWN,
         }));
         for cluster in 0..CLUSTERS {
             federation.put("Cluster", None, &format!("c{cluster}"), json!({}))?;

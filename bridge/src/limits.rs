@@ -51,6 +51,8 @@ pub(crate) const DELTAS_UNANSWERED_MAX: usize = 1_024;
 pub(crate) const PUBLISHED_SHARED_MAX: usize = 4;
 /// A member answers another within this time, or it is named as silent: a person waits for it.
 pub(crate) const MEMBER_ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+/// For every member to write the snapshot that ends an upgrade; well within a client's patience.
+pub(crate) const UPGRADE_STORED_TIMEOUT: Duration = Duration::from_secs(5);
 /// A gateway explains within this time, or another one is asked.
 pub(crate) const EXPLAIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// A member that was asked to pass a question on answers within this time: two gateways' turns.

@@ -11,10 +11,11 @@ use rialto_core::state::trust::Member;
 use rialto_types::cluster::bridge_trust_domain;
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, Role, SpiffeId};
+use rialto_types::upgrade::MemberFormat;
 use rialto_wire::grpc::members_client::MembersClient;
 use rialto_wire::grpc::{
-    ExplainAnswer, ExplainRelay, ObservedRequest, QuotaReply, QuotaRequest, TrafficReply,
-    TrafficRequest,
+    ExplainAnswer, ExplainRelay, ObservedReply, ObservedRequest, QuotaReply, QuotaRequest,
+    TrafficReply, TrafficRequest,
 };
 use rialto_wire::identity::{Expected, Identity};
 use rialto_wire::transport;
@@ -33,8 +34,6 @@ pub struct Members {
     told: Vec<Member>,
     channels: Mutex<BTreeMap<MemberId, (String, Channel)>>,
     silent_since: Mutex<BTreeMap<MemberId, Instant>>,
-    /// What each member read that answered last time.
-    formats: Mutex<BTreeMap<MemberId, Format>>,
 }
 
 /// What all members hear, and who of them did not answer.
@@ -56,7 +55,6 @@ impl Members {
             told,
             channels: Mutex::default(),
             silent_since: Mutex::default(),
-            formats: Mutex::default(),
         }
     }
 
@@ -64,23 +62,17 @@ impl Members {
         &self.identity
     }
 
-    /// What every member reads: nothing newer may be proposed. A member that does not answer may
-    /// come back as an older release, but never as one that cannot read the state as it is.
-    pub fn format(&self) -> Format {
-        self.format_of(self.others().into_iter().map(|(member, _)| member))
-    }
-
-    /// What every member reads but one, which goes.
-    pub fn format_without(&self, gone: MemberId) -> Format {
-        let others = self.others().into_iter().map(|(member, _)| member);
-        self.format_of(others.filter(|member| *member != gone))
-    }
-
-    fn format_of(&self, members: impl Iterator<Item = MemberId>) -> Format {
-        let formats = self.formats.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let heard = |member| formats.get(&member).copied().unwrap_or_default();
-        let least = members.map(heard).min().unwrap_or(Format::OWN);
-        if least == Format::OWN { least } else { least.max(self.store.read().format()) }
+    /// Asks every member what it reads.
+    pub async fn formats(&self) -> Vec<MemberFormat> {
+        let asked = self.all().into_iter().map(async |known| {
+            let reads = match MemberId::new(known.raft_id) {
+                Some(member) if member == self.own => Some(Format::OWN),
+                Some(member) => self.observed(member).await.map(|reply| reply.format.into()),
+                None => None,
+            };
+            MemberFormat { id: known.name, reads }
+        });
+        join_all(asked).await
     }
 
     /// Every member, from the state or, before it is here, from what we were told.
@@ -150,19 +142,15 @@ impl Members {
         gathered
     }
 
-    async fn ask(&self, member: MemberId) -> Option<Report> {
+    async fn observed(&self, member: MemberId) -> Option<ObservedReply> {
         let mut client = self.client(member)?;
         let call = client.observed(ObservedRequest {});
         let answered = tokio::time::timeout(limits::MEMBER_ANSWER_TIMEOUT, call).await;
-        let reply = answered.ok().and_then(Result::ok).map(tonic::Response::into_inner);
-        {
-            let mut formats = self.formats.lock().unwrap_or_else(PoisonError::into_inner);
-            match &reply {
-                Some(reply) => formats.insert(member, reply.format.into()),
-                None => formats.remove(&member),
-            };
-        }
-        let report = serde_json::from_slice(&reply?.observed).ok()?;
+        Some(answered.ok()?.ok()?.into_inner())
+    }
+
+    async fn ask(&self, member: MemberId) -> Option<Report> {
+        let report = serde_json::from_slice(&self.observed(member).await?.observed).ok()?;
         self.silent_since.lock().unwrap_or_else(PoisonError::into_inner).remove(&member);
         Some(report)
     }

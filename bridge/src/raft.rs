@@ -77,6 +77,11 @@ pub trait StateMachine: Send {
 
     fn snapshot(&self) -> Vec<u8>;
 
+    /// Whether something was applied, since the last call, that must be in a snapshot at once.
+    fn take_snapshot_wish(&mut self) -> bool {
+        false
+    }
+
     /// Replaces the state by one that `snapshot` made at `index`.
     fn restore(
         &mut self,

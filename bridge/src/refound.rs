@@ -36,6 +36,8 @@ pub struct Begun {
     pub lost: Vec<InstanceId>,
     /// Where the log is that was replaced.
     pub aside: Option<PathBuf>,
+    /// The release before could read the state, and cannot any more.
+    pub finishes_upgrade: bool,
 }
 
 /// `None` before there is a federation.
@@ -125,7 +127,7 @@ pub fn recover(config: &Config, now: Timestamp) -> anyhow::Result<Begun> {
 }
 
 fn begin_anew(state: &mut State, member: Member, end: End, now: Timestamp, why: &str) -> Begun {
-    let kept = state.revision();
+    let (kept, agreed) = (state.revision(), state.agreed_format());
     let others = state.members().filter(|other| other.raft_id != member.raft_id);
     let lost = others.map(|other| other.name.clone()).collect();
     // By the clock, so that two restores of one backup differ.
@@ -137,7 +139,7 @@ fn begin_anew(state: &mut State, member: Member, end: End, now: Timestamp, why: 
         action: Action::Refound(refound),
     };
     state.apply(end.index + 1, command);
-    Begun { member, kept, lost, aside: None }
+    Begun { member, kept, lost, aside: None, finishes_upgrade: state.agreed_format() > agreed }
 }
 
 fn is_empty(folder: &Path) -> anyhow::Result<bool> {

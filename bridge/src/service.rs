@@ -3,6 +3,7 @@
 //! - `service/rest.rs`: people
 //! - `service/join.rs`: redemption and certificates
 //! - `service/leave.rs`: a member that goes
+//! - `service/upgrade.rs`: what may be stored, and the end of the way back
 //! - `service/control.rs`: agents' sessions and subscriptions
 //! - `service/members.rs`: what the other members ask
 //! - `service/rollout.rs`: traffic that moves step by step, while this member leads
@@ -17,6 +18,7 @@ mod rest;
 mod rollout;
 mod status;
 mod token;
+mod upgrade;
 mod watch;
 
 use std::sync::Arc;
@@ -96,13 +98,8 @@ impl Service {
         reason: Option<String>,
         action: Action,
     ) -> Answer<Outcome> {
-        let read = self.members.format();
-        let action = action.for_reader(read);
-        if action.format() > read {
-            let text = "a member is of a release that does not know this";
-            let hint = "run the same release on every member first";
-            return Err(Problem::new(Code::NotSupported, text).with_hint(hint));
-        }
+        let action = action.for_reader(self.store.format());
+        self.check_format(&action).await?;
         self.commit_read_by_all(actor, reason, action).await
     }
 

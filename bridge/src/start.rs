@@ -9,6 +9,7 @@ use rialto_core::state::State;
 use rialto_core::state::command::{Action, Bootstrap, Command};
 use rialto_core::state::trust::{self, Member};
 use rialto_types::cluster::{Joiner, bridge_trust_domain};
+use rialto_types::format::Format;
 use rialto_types::id::{Role, SpiffeId, Timestamp};
 use rialto_wire::digest::hex;
 use rialto_wire::enroll::{self, Contacts, Enrolled, Folder};
@@ -238,6 +239,7 @@ pub(crate) fn bootstrap(
         federation: hex(&draw::<8>()?),
         issuer,
         admin_token_hash: admin.hash(),
+        format: Format::OWN,
     };
     let command = Command {
         now,

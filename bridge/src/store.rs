@@ -7,6 +7,7 @@ use rialto_core::state::{Action, Command, Done, State, codec};
 use rialto_types::api::{Change, Written};
 use rialto_types::cluster::JoinTokenSpec;
 use rialto_types::error::{Chain, Code, Problem};
+use rialto_types::format::Format;
 use rialto_types::id::Revision;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -36,6 +37,7 @@ pub enum Outcome {
 pub struct Store {
     state: Arc<RwLock<State>>,
     revision: watch::Receiver<Revision>,
+    format: watch::Receiver<Format>,
 }
 
 /// The writing side, which raft owns.
@@ -43,13 +45,26 @@ pub struct Store {
 pub struct Machine {
     state: Arc<RwLock<State>>,
     revision: watch::Sender<Revision>,
+    format: watch::Sender<Format>,
+    /// The first release passes over newer commands; only a newer snapshot keeps it from starting.
+    wishes_snapshot: bool,
 }
 
 impl Store {
     pub fn new() -> (Store, Machine) {
         let state = Arc::new(RwLock::new(State::default()));
-        let (sender, revision) = watch::channel(Revision::default());
-        (Store { state: state.clone(), revision }, Machine { state, revision: sender })
+        let (revision, format) = (watch::Sender::default(), watch::Sender::default());
+        let store = Store {
+            state: state.clone(),
+            revision: revision.subscribe(),
+            format: format.subscribe(),
+        };
+        (store, Machine { state, revision, format, wishes_snapshot: false })
+    }
+
+    /// The newest format in the snapshot and the log after it: to store as much closes no way back.
+    pub fn format(&self) -> Format {
+        *self.format.borrow()
     }
 
     /// The state as it is, for a look: raft waits to write, and everybody else behind it.
@@ -77,7 +92,13 @@ impl StateMachine for Machine {
         let outcome = match Command::decode(command) {
             Ok(command) => {
                 let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
-                apply(&mut state, index, command)
+                let (format, agreed) = (command.action.format(), state.agreed_format());
+                let outcome = apply(&mut state, index, command);
+                if !matches!(outcome, Outcome::Refused(_)) {
+                    self.note_stored(format);
+                }
+                self.wishes_snapshot |= state.agreed_format() > agreed;
+                outcome
             }
             Err(error @ DecodeError::Newer(_)) => return Err(error.into()),
             Err(error @ (DecodeError::Empty | DecodeError::Body(_))) => {
@@ -92,12 +113,17 @@ impl StateMachine for Machine {
         codec::encode(&state)
     }
 
+    fn take_snapshot_wish(&mut self) -> bool {
+        std::mem::take(&mut self.wishes_snapshot)
+    }
+
     fn restore(
         &mut self,
         _index: u64,
         state: &[u8],
     ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
         let restored = codec::decode(state)?;
+        self.note_stored(restored.stored_format());
         *self.state.write().unwrap_or_else(PoisonError::into_inner) = restored;
         self.announce();
         Ok(())
@@ -109,6 +135,10 @@ impl StateMachine for Machine {
 }
 
 impl Machine {
+    fn note_stored(&self, format: Format) {
+        self.format.send_modify(|held| *held = format.max(*held));
+    }
+
     fn announce(&self) {
         let revision = self.state.read().unwrap_or_else(PoisonError::into_inner).revision();
         self.revision.send_if_modified(|held| std::mem::replace(held, revision) != revision);

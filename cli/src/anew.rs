@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use rialto_bridge::refound::{self, Begun};
+use rialto_core::upgrade::WAY_BACK_CLOSES;
 use rialto_types::backup::Backup;
 use rialto_wire::identity::{file, now};
 
@@ -75,7 +76,7 @@ fn recover(config: &Path) -> anyhow::Result<String> {
 }
 
 fn tell(begun: &Begun) -> String {
-    let Begun { member, kept, lost, aside } = begun;
+    let Begun { member, kept, lost, aside, finishes_upgrade } = begun;
     let mut text = format!("{} is the only member, with all up to revision {kept}\n", member.name);
     let lost: Vec<&str> =
         lost.iter().filter(|name| **name != member.name).map(|name| name.as_str()).collect();
@@ -84,6 +85,9 @@ fn tell(begun: &Begun) -> String {
     }
     if let Some(aside) = aside {
         text += &format!("its log until now: {}\n", aside.display());
+    }
+    if *finishes_upgrade {
+        text += &format!("{WAY_BACK_CLOSES}\n");
     }
     text + "start it, then let others join: `rialto join token --member`\n"
 }

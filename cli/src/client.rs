@@ -29,6 +29,7 @@ mod top;
 mod ui;
 mod uninstall;
 mod unshift;
+mod upgrade;
 
 use crate::failure::{Exit, Failure};
 use connect::Connection;
@@ -46,6 +47,7 @@ pub(crate) enum Verb {
     Delete(delete::Arguments),
     Status(status::Arguments),
     Members(members::Arguments),
+    Upgrade(upgrade::Arguments),
     Top(top::Arguments),
     Check(check::Arguments),
     Support(support::Arguments),
@@ -125,6 +127,7 @@ async fn perform(verb: Verb) -> Result<Exit, Failure> {
         Verb::Delete(arguments) => delete::run(arguments).await,
         Verb::Status(arguments) => status::run(arguments).await,
         Verb::Members(arguments) => members::run(arguments).await,
+        Verb::Upgrade(arguments) => upgrade::run(arguments).await,
         Verb::Top(arguments) => top::run(arguments).await,
         Verb::Check(arguments) => check::run(arguments).await,
         Verb::Support(arguments) => support::run(arguments).await,

@@ -110,6 +110,12 @@ pub(crate) fn note(text: &str) {
     let _ = writeln!(io::stderr().lock(), "{text}");
 }
 
+pub(crate) fn warnings(warnings: &[String]) {
+    for warning in warnings {
+        note(&format!("{} {warning}", label("warning")));
+    }
+}
+
 /// What went wrong, with the exit code that says so. A reader who left is told nothing.
 pub(crate) fn failure(failure: &Failure) -> Exit {
     if !failure.text.is_empty() {

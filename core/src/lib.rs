@@ -10,6 +10,7 @@
 //!                                              +--> answer (DNS), explain (people)
 //!  state, what is heard, figures ---> view (what the page shows)
 //!  rollout, figures, time ---> rollout (wait, next step, go back)
+//!  what is stored, what members read ---> upgrade (what may be proposed, and when more)
 //!  demands of gateways, time ---> quota (shares of the federation's limits)
 //!  outcomes, peers heard, summaries, time ---> health
 //!  streams of parts, reports of members, time ---> heard ---> status, convergence ---> members
@@ -41,6 +42,7 @@ pub mod rollout;
 pub mod state;
 pub mod trace;
 pub mod traffic;
+pub mod upgrade;
 pub mod view;
 
 #[cfg(test)]

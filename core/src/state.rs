@@ -44,6 +44,7 @@ mod sessions;
 mod shared;
 mod shift;
 pub(crate) mod told;
+mod upgrade;
 
 pub use cluster::ClusterView;
 pub use command::{Action, Command, Precondition};
@@ -86,6 +87,9 @@ pub struct State {
     /// The least that knows all kinds that were ever written: the history names them for long.
     #[serde(default, skip_serializing_if = "is_first")]
     kinds: Format,
+    /// Of the release that founded the federation, or to which an upgrade was finished.
+    #[serde(default, skip_serializing_if = "is_first")]
+    agreed: Format,
     /// Derived: the clusters that have a service, exported or not.
     #[serde(skip)]
     holders: Map<ServiceName, BTreeSet<ClusterName>>,
@@ -263,6 +267,7 @@ impl State {
             Action::ReplaceToken { admin_token_hash } => Ok(self.replace_token(admin_token_hash)),
             Action::RemoveMember { name } => self.remove_member(name),
             Action::Refound(refound) => Ok(self.refound(refound.member)),
+            Action::FinishUpgrade { format } => Ok(self.finish_upgrade(format)),
             Action::Revert { to } => self.revert(to, at),
             Action::Shift { parent, weights } => self.shift(&parent, &weights, at),
             Action::ShiftClusters { parent, weights } => self.shift_clusters(&parent, &weights, at),

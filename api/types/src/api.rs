@@ -182,6 +182,9 @@ pub struct TokenReplacement {
 #[serde(rename_all = "camelCase")]
 pub struct TokenReplaced {
     pub revision: Revision,
+    /// What else follows from it: that an upgrade is finished.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// A member of the control plane that is none any more.
@@ -190,6 +193,9 @@ pub struct TokenReplaced {
 pub struct MemberRemoved {
     pub id: InstanceId,
     pub revision: Revision,
+    /// What else follows from it: that an upgrade is finished.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -6,6 +6,7 @@
 //! - [`cluster`], [`service`], [`route`], [`policy`]: specs and status, by subject
 //! - [`api`]: what REST answers besides resources
 //! - [`backup`]: a control plane as one file
+//! - [`upgrade`]: whether the release before can still be started
 //! - [`import`]: what the Multi-Cluster Services API says of a service
 //! - [`report`]: what a cluster says upward
 //! - [`finding`]: what an agent found out about its cluster, for people
@@ -50,5 +51,6 @@ pub mod snapshot;
 pub mod text;
 pub mod token;
 pub mod traffic;
+pub mod upgrade;
 pub mod usage;
 pub mod view;

@@ -20,6 +20,7 @@ use rialto_types::object::{Document, Key, Kind, Resource};
 use rialto_types::rollout::{RolloutRequest, Rollouts, Steer};
 use rialto_types::session::SignInCode;
 use rialto_types::traffic::{self, Traffic};
+use rialto_types::upgrade::Upgrade;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -223,6 +224,17 @@ impl Client {
     ) -> Answer<TokenReplaced> {
         let path = with_query("/api/v1/administrator/token", &options.query());
         self.call(Method::POST, &path, Some(replacement), &[]).await
+    }
+
+    /// Whether the release before can still be started, and what each member reads.
+    pub async fn upgrade(&self) -> Answer<Upgrade> {
+        self.call(Method::GET, "/api/v1/upgrade", None::<&()>, &[]).await
+    }
+
+    /// The release before does not start from then on.
+    pub async fn finish_upgrade(&self, options: &WriteOptions) -> Answer<Upgrade> {
+        let path = with_query("/api/v1/upgrade/finish", &options.query());
+        self.call(Method::POST, &path, None::<&()>, &[]).await
     }
 
     /// Everything that the control plane holds, keys included.

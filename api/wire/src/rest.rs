@@ -48,6 +48,7 @@ use rialto_types::object::{Document, Key, Kind, Resource};
 use rialto_types::rollout::{RolloutRequest, Rollouts, Steer};
 use rialto_types::session::{Session, SignIn, SignInCode};
 use rialto_types::traffic::{self, Past, PastQuery, Traffic};
+use rialto_types::upgrade::Upgrade;
 use rialto_types::view;
 
 use answer::{Caller, Proof};
@@ -196,6 +197,12 @@ pub trait ControlPlane: Send + Sync + 'static {
         replacement: TokenReplacement,
         context: Context,
     ) -> impl Future<Output = Answer<TokenReplaced>> + Send;
+
+    /// Whether the release before can still be started, and what each member reads.
+    fn upgrade(&self) -> impl Future<Output = Answer<Upgrade>> + Send;
+
+    /// Lets the members store all that this release can.
+    fn finish_upgrade(&self, context: Context) -> impl Future<Output = Answer<Upgrade>> + Send;
 
     /// Everything that the members hold, keys included.
     fn backup(&self, actor: String) -> impl Future<Output = Answer<Backup>> + Send;

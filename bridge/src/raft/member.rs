@@ -224,7 +224,7 @@ impl Member {
             self.machine.batch_applied(self.applied);
         }
         self.requests.answer_reads(self.applied);
-        if self.snapshot_is_due() {
+        if self.machine.take_snapshot_wish() || self.snapshot_is_due() {
             self.take_snapshot()?;
         }
         Ok(())

@@ -178,15 +178,15 @@ impl AgentSession {
     }
 
     async fn beat(&mut self) -> Result<(), ()> {
-        // An agent may have more to say than it could be while some member was of an older release.
-        if self.told < self.reads.min(self.service.members.format()) {
+        // An agent may have more to say than could be stored before an upgrade was finished.
+        if self.told < self.reads.min(self.service.store.format()) {
             self.tell_position().await?;
         }
         self.reply(ToAgent::Heartbeat(self.service.heartbeat())).await
     }
 
     async fn tell_position(&mut self) -> Result<(), ()> {
-        self.told = self.service.members.format();
+        self.told = self.service.store.format();
         let held = {
             let state = self.service.store.read();
             state.cluster(&self.cluster).and_then(|cluster| cluster.position)

@@ -35,6 +35,7 @@ use rialto_types::session::{Session, SignIn, SignInCode};
 use rialto_types::snapshot::Snapshot;
 use rialto_types::token::JoinToken;
 use rialto_types::traffic::{self, Past, PastQuery, Traffic};
+use rialto_types::upgrade::Upgrade;
 use rialto_types::view;
 use rialto_wire::digest::hex;
 use rialto_wire::grpc::{ExplainAnswer, ExplainRelay};
@@ -58,6 +59,7 @@ impl Service {
     pub(super) async fn write(&self, action: Action, context: Context) -> Answer<Written> {
         if context.dry_run {
             self.catch_up().await?;
+            self.check_format(&action).await?;
             let (actor, reason) = (context.actor, context.reason);
             let command = Command { now: now(), actor, reason, action };
             let (after, applied) = self.store.copy().preview(command);
@@ -422,6 +424,14 @@ impl ControlPlane for RestService {
         context: Context,
     ) -> Answer<TokenReplaced> {
         self.0.replace_token(replacement, context).await
+    }
+
+    async fn upgrade(&self) -> Answer<Upgrade> {
+        self.0.upgrade().await
+    }
+
+    async fn finish_upgrade(&self, context: Context) -> Answer<Upgrade> {
+        self.0.finish_upgrade(context).await
     }
 
     async fn backup(&self, actor: String) -> Answer<Backup> {

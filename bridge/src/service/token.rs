@@ -1,6 +1,7 @@
 //! Another administrator's token.
 
 use rialto_core::state::command::Action;
+use rialto_core::upgrade;
 use rialto_types::api::{TokenReplaced, TokenReplacement};
 use rialto_types::error::{Code, Problem};
 use rialto_wire::rest::Context;
@@ -22,10 +23,12 @@ impl Service {
             let text = "expected the SHA-256 of the new token, as 64 lower-case hexadecimal digits";
             return Err(Problem::new(Code::Invalid, text).with_field("tokenHash"));
         }
+        let action = Action::ReplaceToken { admin_token_hash };
+        let standing = self.upgrade().await?;
+        let repair = upgrade::repair(&action, standing.stored, &standing.members)?;
         if !context.dry_run {
-            let action = Action::ReplaceToken { admin_token_hash };
-            self.commit(context.actor, context.reason, action).await?;
+            self.commit_repair(action, &repair, context).await?;
         }
-        Ok(TokenReplaced { revision: self.store.read().revision() })
+        Ok(TokenReplaced { revision: self.store.read().revision(), warnings: repair.warnings })
     }
 }

@@ -4,6 +4,7 @@ use rialto_types::api::Status;
 use rialto_types::error::Code;
 use rialto_types::object::{Document, Kind};
 use rialto_types::traffic::{self, Traffic};
+use rialto_types::upgrade::Upgrade;
 use rialto_wire::client::{Client, Error};
 use serde::Serialize;
 
@@ -78,6 +79,8 @@ impl Finding {
 /// All that is looked at.
 struct Seen {
     status: Status,
+    /// `None` from a member of the first release.
+    upgrade: Option<Upgrade>,
     clusters: Vec<Document>,
     /// `None` where this member cannot tell.
     traffic: Option<Traffic>,
@@ -93,6 +96,7 @@ impl Seen {
     async fn look(client: &Client, status: Status) -> Result<Self, Error> {
         let mut seen = Self {
             status,
+            upgrade: client.upgrade().await.ok(),
             clusters: client.list(Kind::Cluster, None).await?.items,
             traffic: client.traffic(&traffic::Query::default()).await.ok(),
             services: client.list(Kind::Service, None).await?.items,
@@ -139,6 +143,7 @@ async fn look(client: &Client) -> Result<Vec<Finding>, Failure> {
 
 fn findings(seen: &Seen) -> Vec<Finding> {
     let mut findings = parts::control_plane(&seen.status);
+    findings.extend(seen.upgrade.as_ref().and_then(parts::unfinished));
     findings.extend(parts::clusters(&seen.status));
     findings.extend(parts::data_planes(&seen.status));
     findings.extend(clusters::inside(&seen.clusters));

@@ -66,6 +66,7 @@ async fn remove(removal: Remove) -> Result<Exit, Failure> {
     let removed = client.remove_member(&name, &options).await?;
     let done = if dry_run { "can go" } else { "is no member any more" };
     printer.value(&removed, |_| format!("{name} {done}\n"))?;
+    print::warnings(&removed.warnings);
     if !dry_run {
         print::note("`rialto join token --member` lets another one take its place.");
     }

@@ -1,7 +1,7 @@
 //! `token`: the administrator's.
 
 use rialto_bridge::authority::Secret;
-use rialto_types::api::TokenReplacement;
+use rialto_types::api::{TokenReplaced, TokenReplacement};
 use rialto_types::id::Revision;
 use rialto_wire::client::WriteOptions;
 use serde::Serialize;
@@ -45,7 +45,8 @@ pub(super) async fn run(Command::Replace(arguments): Command) -> Result<Exit, Fa
             "Should the present token be refused now, this one is in place: {token}"
         ));
     }
-    let revision = answer?.revision;
+    let TokenReplaced { revision, warnings } = answer?;
+    print::warnings(&warnings);
     printer.value(&Replaced { token, revision }, |_| format!("{token}\n"))?;
     print::note("It is shown once: put it into the file that RIALTO_TOKEN_FILE names.");
     Ok(Exit::Done)

@@ -40,6 +40,8 @@ fn help() {
         &["revert"],
         &["shift"],
         &["unshift"],
+        &["upgrade"],
+        &["upgrade", "finish"],
         &["fault"],
         &["drain"],
         &["undrain"],

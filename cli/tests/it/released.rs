@@ -39,24 +39,40 @@ fn an_earlier_cluster_and_a_new_one_serve_each_other() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_bridge_goes_a_step_back_and_on_again() -> anyhow::Result<()> {
+fn a_bridge_goes_back_until_its_upgrade_is_finished() -> anyhow::Result<()> {
     let Some(released) = released()? else { return Ok(()) };
     let by_hand = ByHand::begin()?;
+    drop(by_hand.start_bridge_by(&released, &json!({}))?);
     let bridge = by_hand.start_bridge(&json!({}))?;
     let _east = by_hand.start_node("east", 1)?;
-
-    drop(bridge);
-    let bridge = by_hand.start_bridge_by(&released, &json!({}))?;
     let _west = start_west(&by_hand)?;
     let _pages = (by_hand.serve_page("east")?, by_hand.serve_page("west")?);
     by_hand.until_page("east", "west")?;
     by_hand.until_page("west", "east")?;
-    ensure!(tcp(&by_hand, REST)?.is_null(), "the earlier bridge knows no such address");
+    ensure!(tcp(&by_hand, REST)?.is_null(), "the earlier bridge could not read it");
+    let services = by_hand.verb(&["get", "services", "-o", "name"])?;
 
     drop(bridge);
-    let _bridge = by_hand.start_bridge(&json!({}))?;
+    let bridge = by_hand.start_bridge_by(&released, &json!({}))?;
+    ensure!(by_hand.verb(&["get", "services", "-o", "name"])? == services, "it has them all");
+    write_workspace(&by_hand, REST, "back")?;
+    by_hand.until_page("east", "west")?;
+
+    drop(bridge);
+    let bridge = by_hand.start_bridge(&json!({}))?;
+    by_hand.verb(&["upgrade", "finish"])?;
     wait_until("the new address is known", || Ok(tcp(&by_hand, REST)? == WEST_TCP))?;
-    by_hand.until_page("east", "west")
+    by_hand.until_page("east", "west")?;
+    bridge.stop()?;
+    refuses(&by_hand, &released, 1)
+}
+
+#[test]
+fn an_earlier_release_refuses_a_federation_that_this_one_founded() -> anyhow::Result<()> {
+    let Some(released) = released()? else { return Ok(()) };
+    let by_hand = ByHand::begin()?;
+    by_hand.start_bridge(&json!({}))?.stop()?;
+    refuses(&by_hand, &released, 1)
 }
 
 /// What one release keeps in a node's folders is no obstacle to the other.
@@ -97,12 +113,20 @@ fn members_are_replaced_one_after_another() -> anyhow::Result<()> {
             let first = objects(1)?;
             Ok(first == objects(2)? && first == objects(3)?)
         })?;
+        ensure!(tcp(&by_hand, REST)?.is_null(), "the earlier release could not read it");
         if number > 1 {
-            ensure!(tcp(&by_hand, REST)?.is_null(), "a member could not read it");
+            let refused = by_hand.verb_at(&rest(number), &["upgrade", "finish"]).err();
+            let refused = refused.context("an earlier member is in the way")?.to_string();
+            ensure!(refused.contains("bridge-1 runs an earlier release"), "{refused}");
         }
     }
+    by_hand.verb(&["upgrade", "finish"])?;
     for rest in [1, 2, 3].map(rest) {
         wait_until("the new address is known", || Ok(tcp(&by_hand, &rest)? == WEST_TCP))?;
+    }
+    for (number, member) in (1..).zip(members) {
+        member.stop()?;
+        refuses(&by_hand, &released, number)?;
     }
     Ok(())
 }
@@ -191,6 +215,20 @@ fn replace_member(
         let name = format!("{release}-{number}-{}", &rest[rest.len() - 2..]);
         write_workspace(by_hand, &rest, &name)?;
     }
+    Ok(())
+}
+
+/// The program does not start on the folder of this member, and says why.
+fn refuses(by_hand: &ByHand, program: &str, number: usize) -> anyhow::Result<()> {
+    let data = if number == 1 { "bridge".into() } else { format!("member-{number}") };
+    let (id, data, any) = (format!("bridge-{number}"), by_hand.path(&data), "127.0.0.1:0");
+    let settings = json!({ "id": id, "data": data, "listen": any, "rest": any, "admin": any });
+    let settings = by_hand.write("refused.yaml", &settings)?;
+    let start =
+        ["exec", "control", "--", "timeout", "30", program, "bridge", "--config", &settings];
+    let ended = demo(&by_hand.folder, &start).output()?;
+    let told = String::from_utf8_lossy(&ended.stderr);
+    ensure!(!ended.status.success() && told.contains("run the release that wrote it"), "{ended:?}");
     Ok(())
 }
 

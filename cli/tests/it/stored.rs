@@ -1,24 +1,20 @@
 //! A member's whole folder as `63a8161`, the first release, left it: a new binary opens it, and says
-//! of it what that release said. The keys in it open nothing else.
+//! of it what that release said, and stores nothing newer until the upgrade is finished. The keys in
+//! it open nothing else.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use rialto_types::format::Format;
 use serde_json::{Value, json};
 
+use crate::agent::Agent;
+use crate::demo::{PROGRAM, wait_until};
 use crate::rest::Bridge;
 
 #[test]
 fn a_member_of_the_first_release_goes_on_with_all_that_it_had() {
-    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/63a8161");
-    let folder = tempfile::tempdir().expect("a folder");
-    let mut tar = Command::new("tar");
-    tar.arg("-xzf").arg(stored.join("member.tar.gz")).arg("-C").arg(folder.path());
-    assert!(tar.status().expect("tar is here").success());
-    std::fs::rename(folder.path().join("admin.token"), folder.path().join("token")).expect("moved");
-    let data = folder.path().join("data/bridge");
-    let member = Bridge::run(folder, json!({ "data": data }));
-
+    let (stored, member) = (fixture(), upgraded());
     let said = |file: &str| {
         let text = std::fs::read_to_string(stored.join(file).with_extension("json"));
         serde_json::from_str::<Value>(&text.expect("a fixture")).expect("JSON")
@@ -37,6 +33,131 @@ fn a_member_of_the_first_release_goes_on_with_all_that_it_had() {
 
     let workspace = crate::rest::workspace("new", "new");
     assert_eq!(member.put("/api/v1/workspaces/new", "", &workspace).status, 201);
+}
+
+#[test]
+fn what_is_new_waits_until_the_upgrade_is_finished() {
+    let member = upgraded();
+    let target = json!({ "group": "multicluster.x-k8s.io", "kind": "ServiceImport", "name": "a" });
+    let policy = json!({
+        "apiVersion": "rialto.dev/v1alpha1",
+        "kind": "TrafficPolicy",
+        "metadata": { "namespace": "shop", "name": "a" },
+        "spec": { "targetRefs": [target], "limits": [{ "requests": 9 }] },
+    });
+    let put = |query: &str| {
+        let path = format!("/api/v1/namespaces/shop/trafficpolicies/a{query}");
+        member.put(&path, "", &policy.to_string())
+    };
+    let checked = || String::from_utf8(member.rialto(&["check"]).stdout).expect("text");
+    assert!(member.told(&["upgrade", "finish", "--dry-run"]).contains("can be finished"));
+    for refused in [put(""), put("?dryRun=server")] {
+        assert_eq!(refused.code(), "RIA2011");
+        assert!(refused.body.contains("`rialto upgrade finish`"), "{}", refused.body);
+    }
+    assert!(member.told(&["upgrade"]).contains("stored: format 1 of"));
+    assert!(checked().contains("! the upgrade is not finished"), "{}", checked());
+
+    for _ in 0..2 {
+        member.told(&["upgrade", "finish"]);
+    }
+    assert_eq!(member.told(&["history"]).matches("finished the upgrade").count(), 1);
+    assert_eq!(put("").status, 201);
+    assert!(!checked().contains("upgrade"), "{}", checked());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_report_leaves_the_way_back_open() {
+    let member = upgraded();
+    let agent = Agent::join(&member).await;
+    let mut report = Agent::empty_report();
+    // Later than that of the agent before.
+    report.epoch = u64::MAX;
+    let port = json!({ "name": "api", "port": 80, "appProtocol": "http2" });
+    let service = serde_json::from_value(json!({ "ports": [port], "exported": true }));
+    report.services.insert("shop/new".parse().expect("a name"), service.expect("a service"));
+    agent.report(&report, None).await;
+    let stored = member.get("/api/v1/namespaces/shop/services/new");
+    assert!(stored.status == 200 && !stored.body.contains("http2"), "{}", stored.body);
+    assert_eq!(member.get("/api/v1/upgrade").json()["stored"], 1);
+}
+
+#[test]
+fn an_upgrade_waits_for_a_silent_member_and_ends_with_a_snapshot_at_each() {
+    let first = upgraded();
+    let second = first.start_another("bridge-2", json!({}));
+    // Nobody else has this address, so that its port is free when it comes back.
+    let third = first.start_another("bridge-3", json!({ "listen": "127.0.78.3:0" }));
+    let settings = json!({ "id": "bridge-3", "listen": third.grpc });
+    let folder = third.kill();
+    assert_eq!(snapshot_format(folder.path()), Format::FIRST.number());
+    let refused = second.rialto(&["upgrade", "finish"]);
+    let told = String::from_utf8_lossy(&refused.stderr);
+    assert!(!refused.status.success() && told.contains("bridge-3 does not answer"), "{refused:?}");
+
+    let third = Bridge::run(folder, settings);
+    third.told(&["upgrade", "finish"]);
+    for folder in [first, second, third].map(Bridge::kill) {
+        assert_eq!(snapshot_format(folder.path()), Format::OWN.number());
+    }
+}
+
+#[test]
+fn repairs_do_not_wait_for_a_lost_member_and_say_that_they_finish_the_upgrade() {
+    for repair in [&["members", "remove", "bridge-3"][..], &["token", "replace"]] {
+        let first = upgraded();
+        let _second = first.start_another("bridge-2", json!({}));
+        drop(first.start_another("bridge-3", json!({})));
+        let done = first.rialto(repair);
+        let told = String::from_utf8_lossy(&done.stderr);
+        assert!(done.status.success() && told.contains("finishes the upgrade"), "{done:?}");
+        assert_eq!(snapshot_format(first.kill().path()), Format::OWN.number());
+    }
+}
+
+#[test]
+fn a_recovery_says_that_it_finishes_the_upgrade() {
+    let folder = upgraded().kill();
+    let config = folder.path().join("bridge.yaml");
+    let done = Command::new(PROGRAM).args(["recover", "--config"]).arg(config).output();
+    let done = done.expect("the program starts");
+    assert!(String::from_utf8_lossy(&done.stdout).contains("finishes the upgrade"), "{done:?}");
+    assert_eq!(snapshot_format(folder.path()), Format::OWN.number());
+}
+
+#[test]
+fn a_new_federation_has_no_upgrade_to_finish() {
+    let member = Bridge::start();
+    assert_eq!(member.get("/api/v1/upgrade").json()["finished"], true);
+    assert_eq!(snapshot_format(member.kill().path()), Format::OWN.number());
+}
+
+fn fixture() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/63a8161")
+}
+
+/// This release on the folder of the first one.
+fn upgraded() -> Bridge {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut tar = Command::new("tar");
+    tar.arg("-xzf").arg(fixture().join("member.tar.gz")).arg("-C").arg(folder.path());
+    tar.arg("--transform=s,^data/bridge,data,;s,^admin.token,token,");
+    assert!(tar.status().expect("tar is here").success());
+    let member = Bridge::run(folder, json!({}));
+    // Join tokens would lead to where it listened then.
+    let has_moved = || Ok(member.told(&["members"]).contains(&member.grpc));
+    wait_until("its address is known", has_moved).expect("it tells it");
+    member
+}
+
+/// The byte before the state in a member's newest snapshot: all that the first release goes by.
+fn snapshot_format(folder: &Path) -> u8 {
+    const STATE: &[u8] = br#"{"applied":"#;
+    let files = std::fs::read_dir(folder.join("data/raft")).expect("a member's folder");
+    let files = files.map(|file| file.expect("a file").path());
+    let newest = files.filter(|path| path.extension().is_some_and(|it| it == "bin")).max();
+    let bytes = std::fs::read(newest.expect("a snapshot")).expect("a file");
+    bytes[bytes.windows(STATE.len()).position(|it| it == STATE).expect("a state") - 1]
 }
 
 /// What was written, and not how it is doing.

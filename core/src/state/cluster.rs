@@ -61,7 +61,7 @@ impl ClusterView<'_> {
 }
 
 impl State {
-    /// The least format that reads the state.
+    /// The least format that reads all that is in use.
     pub fn format(&self) -> Format {
         let members = match () {
             () if !self.rollouts.is_empty() => Format::FIFTH,

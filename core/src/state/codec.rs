@@ -22,7 +22,7 @@ pub enum DecodeError {
 }
 
 pub fn encode(state: &State) -> Vec<u8> {
-    let mut bytes = vec![state.format().number()];
+    let mut bytes = vec![state.stored_format().number()];
     serde_json::to_writer(&mut bytes, state).expect("a state has text keys only");
     bytes
 }

@@ -64,6 +64,10 @@ pub enum Action {
     },
     /// The control plane begins anew from this state. Never proposed: who begins it has no others.
     Refound(Refound),
+    /// From here on the members store up to this format, and releases before it do not start.
+    FinishUpgrade {
+        format: Format,
+    },
     /// Makes a new revision in which every object is as it was at `to`.
     Revert {
         to: Revision,
@@ -115,6 +119,9 @@ pub struct Bootstrap {
     pub issuer: Issuer,
     /// SHA-256 of the administrator's token, in hex.
     pub admin_token_hash: String,
+    /// The founder's: there is no release before it to go back to.
+    #[serde(default, skip_serializing_if = "super::is_first")]
+    pub format: Format,
 }
 
 impl std::fmt::Debug for Bootstrap {
@@ -189,8 +196,10 @@ impl Action {
             Action::ReplaceToken { .. } | Action::ShiftClusters { .. } => Format::FOURTH,
             Action::RemoveMember { .. } | Action::Refound(_) => Format::THIRD,
             Action::Put(put) => put.resource.format(),
-            Action::Bootstrap(_)
-            | Action::Delete { .. }
+            Action::Bootstrap(Bootstrap { format, .. }) | Action::FinishUpgrade { format } => {
+                *format
+            }
+            Action::Delete { .. }
             | Action::CreateToken { .. }
             | Action::RedeemToken(_)
             | Action::PutMember(_)
@@ -201,7 +210,7 @@ impl Action {
         }
     }
 
-    /// As it may be proposed while some member reads no more than that.
+    /// As it may be proposed while the members store no more than that.
     #[must_use]
     pub fn for_reader(self, reader: Format) -> Self {
         let Action::ApplyReport(report) = self else { return self };
@@ -230,6 +239,7 @@ impl Action {
             Action::Refound(refound) => {
                 format!("begin anew with member {}", refound.member.name)
             }
+            Action::FinishUpgrade { .. } => "finish the upgrade".into(),
             Action::Revert { to } => format!("revert to {to}"),
             Action::Shift { parent, .. } | Action::ShiftClusters { parent, .. } => {
                 format!("shift {parent}")

@@ -8,6 +8,7 @@ use std::fmt;
 
 use crate::limits;
 use rialto_types::cluster::{JoinTokenSpec, Joiner};
+use rialto_types::format::Format;
 use rialto_types::id::{InstanceId, ResourceName, Timestamp};
 use rialto_types::object::{Key, Kind, Metadata, Resource, Spec};
 use serde::{Deserialize, Serialize};
@@ -112,6 +113,7 @@ impl State {
             return Err(Refused::BootstrappedBefore);
         }
         let summary = format!("bootstrapped federation {}", bootstrap.federation);
+        self.agreed = bootstrap.format;
         self.federation = Some(Federation {
             id: bootstrap.federation,
             issuer: bootstrap.issuer,
@@ -179,6 +181,11 @@ impl State {
     }
 
     pub(super) fn refound(&mut self, member: Member) -> Effect {
+        // Older releases do not know who is gone. No log has this command, so that no other
+        // release applies it with a format of its own.
+        if self.stored_format() < Format::THIRD {
+            self.agreed = Format::OWN;
+        }
         let others = self.members.keys().filter(|raft_id| **raft_id != member.raft_id);
         self.last_gone = others.fold(self.last_gone, |last, raft_id| last.max(*raft_id));
         let summary = format!("began anew with member {} alone", member.name);

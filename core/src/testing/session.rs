@@ -7,6 +7,7 @@ use crate::limits;
 use rialto_types::cluster::{GatewayAddress, JoinTokenSpec};
 use rialto_types::duration;
 use rialto_types::error::Problem;
+use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, Namespace, ResourceName, ServiceName, Timestamp};
 use rialto_types::import::{Port, Traits};
 use rialto_types::object::{Document, Key, Kind};
@@ -226,7 +227,9 @@ fn action(verb: &str, rest: &str, words: &[&str], now: Timestamp) -> Action {
             federation: words[1].into(),
             issuer: issuer("rialto"),
             admin_token_hash: "hash".into(),
+            format: Format::OWN,
         }),
+        "finish-upgrade" => Action::FinishUpgrade { format: Format::OWN },
         "put" => put(rest),
         "delete" => Action::Delete { key: key(words), precondition: precondition(&words[2..]) },
         "token" => Action::CreateToken {

@@ -1,4 +1,4 @@
-//! Members of the control plane that go, and a copy of what they all hold.
+//! Members of the control plane that go, their upgrade, and a copy of what they all hold.
 
 use std::sync::Arc;
 
@@ -26,6 +26,21 @@ pub(super) async fn remove<C: ControlPlane>(
     })?;
     let removed = control_plane.remove_member(name, query.context(caller)).await?;
     Ok(Json(removed).into_response())
+}
+
+pub(super) async fn upgrade<C: ControlPlane>(
+    State(control_plane): State<Arc<C>>,
+    Checked(NoQuery {}): Checked<NoQuery>,
+) -> Result<Response, Refused> {
+    Ok(Json(control_plane.upgrade().await?).into_response())
+}
+
+pub(super) async fn finish_upgrade<C: ControlPlane>(
+    State(control_plane): State<Arc<C>>,
+    caller: Caller,
+    Checked(query): Checked<WriteQuery>,
+) -> Result<Response, Refused> {
+    Ok(Json(control_plane.finish_upgrade(query.context(caller)).await?).into_response())
 }
 
 /// A browser, which may run what others wrote, could lock everybody out.

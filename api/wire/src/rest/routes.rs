@@ -20,6 +20,7 @@ use rialto_types::route::{GrpcRouteSpec, HttpRouteSpec, TcpRouteSpec, TlsRouteSp
 use rialto_types::service::ServiceExportSpec;
 use rialto_types::session::{Session, SignIn, SignInCode};
 use rialto_types::traffic::{self, Past, Traffic};
+use rialto_types::upgrade::Upgrade;
 use rialto_types::view::changes::{self, Changes};
 use rialto_types::view::clusters::{self, ClusterPage, Clusters};
 use rialto_types::view::overview::{self, Overview};
@@ -322,6 +323,28 @@ fn member_routes<C: ControlPlane>(routes: Routes<C>) -> Routes<C> {
             .query::<WriteQuery>()
             .answer::<MemberRemoved>(200),
             delete(members::remove::<C>),
+        )
+        .add(
+            describe(
+                Method::Get,
+                "/api/v1/upgrade",
+                "getUpgrade",
+                "Whether the release before can still be started, and what each member reads.",
+            )
+            .query::<NoQuery>()
+            .answer::<Upgrade>(200),
+            get(members::upgrade::<C>),
+        )
+        .add(
+            describe(
+                Method::Post,
+                "/api/v1/upgrade/finish",
+                "finishUpgrade",
+                "Lets the members store all that this release can; there is no way back.",
+            )
+            .query::<WriteQuery>()
+            .answer::<Upgrade>(200),
+            post(members::finish_upgrade::<C>),
         )
         .add(
             describe(

@@ -4,11 +4,12 @@ use crate::limits;
 use rialto_types::api::{ClusterSummary, MemberRole, Status};
 use rialto_types::cluster::ContactState;
 use rialto_types::error::Code;
+use rialto_types::upgrade::Upgrade;
 
 use super::{Finding, Level};
 use crate::client::converge::{lack, name};
 use crate::client::get::columns::contact;
-use crate::client::status;
+use crate::client::{status, upgrade};
 
 pub(super) fn control_plane(status: &Status) -> Vec<Finding> {
     let finding = |level, text: String| Finding::new("control plane", level, text);
@@ -49,6 +50,11 @@ pub(super) fn control_plane(status: &Status) -> Vec<Finding> {
     let warnings = status.warnings.iter();
     findings.extend(warnings.map(|warning| finding(Level::Warning, warning.clone())));
     findings
+}
+
+pub(super) fn unfinished(standing: &Upgrade) -> Option<Finding> {
+    let finding = Finding::new("control plane", Level::Warning, upgrade::UNFINISHED);
+    (!standing.finished).then(|| finding.fix(upgrade::NEXT))
 }
 
 pub(super) fn clusters(status: &Status) -> Vec<Finding> {

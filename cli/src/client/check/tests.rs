@@ -53,6 +53,7 @@ fn findings_are_grouped_with_code_and_fix() {
     ];
     let told = serde_json::to_value(ObjectStatus { problems }).expect("JSON");
     let seen = Seen {
+        upgrade: None,
         status: status(),
         clusters: vec![],
         traffic: None,
@@ -109,7 +110,7 @@ fn a_federation_that_is_well_has_no_finding_but_good_ones() {
     status.subscribers.truncate(1);
     let services = vec![service("reviews", 2, &[])];
     let (clusters, traffic) = (vec![], None);
-    let seen = Seen { status, clusters, traffic, services, rules: vec![] };
+    let seen = Seen { status, upgrade: None, clusters, traffic, services, rules: vec![] };
     let findings = findings(&seen);
     assert!(findings.iter().all(|finding| finding.level == Level::Good), "{findings:?}");
 }

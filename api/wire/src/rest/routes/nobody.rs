@@ -19,6 +19,7 @@ use rialto_types::object::{Document, Key, Kind, Resource};
 use rialto_types::rollout::{RolloutRequest, Rollouts, Steer};
 use rialto_types::session::{Session, SignIn, SignInCode};
 use rialto_types::traffic::{self, Traffic};
+use rialto_types::upgrade::Upgrade;
 use rialto_types::view;
 
 impl ControlPlane for Nobody {
@@ -93,6 +94,12 @@ impl ControlPlane for Nobody {
         match *self {}
     }
     async fn remove_member(&self, _: InstanceId, _: Context) -> Answer<MemberRemoved> {
+        match *self {}
+    }
+    async fn upgrade(&self) -> Answer<Upgrade> {
+        match *self {}
+    }
+    async fn finish_upgrade(&self, _: Context) -> Answer<Upgrade> {
         match *self {}
     }
     async fn replace_token(&self, _: TokenReplacement, _: Context) -> Answer<TokenReplaced> {

@@ -1,0 +1,72 @@
+//! What may be stored, and the end of the way back. The rules are in `core::upgrade`.
+
+use std::time::Instant;
+
+use rialto_core::heard;
+use rialto_core::state::command::Action;
+use rialto_core::upgrade::{self, Repair};
+use rialto_types::format::Format;
+use rialto_types::id::Revision;
+use rialto_types::upgrade::Upgrade;
+use rialto_wire::rest::Context;
+
+use super::{Answer, Service};
+use crate::limits;
+
+impl Service {
+    pub(super) async fn check_format(&self, action: &Action) -> Answer<()> {
+        if action.format() > self.store.format() {
+            // The upgrade may just have been finished at another member.
+            self.catch_up().await?;
+        }
+        upgrade::check_write(action, self.store.format())
+    }
+
+    pub(super) async fn upgrade(&self) -> Answer<Upgrade> {
+        self.catch_up().await?;
+        let members = self.members.formats().await;
+        Ok(upgrade::standing(&self.store.read(), self.store.format(), members))
+    }
+
+    pub(super) async fn finish_upgrade(&self, context: Context) -> Answer<Upgrade> {
+        let before = self.upgrade().await?;
+        if before.finished {
+            return Ok(before);
+        }
+        upgrade::check_finish(&before.members)?;
+        if context.dry_run {
+            return Ok(before);
+        }
+        let action = Action::FinishUpgrade { format: Format::OWN };
+        self.commit_read_by_all(context.actor, context.reason, action).await?;
+        let after = self.upgrade().await?;
+        Ok(Upgrade { warnings: self.until_all_have(after.revision).await, ..after })
+    }
+
+    /// Names those that are late. A member tells what it has applied after it wrote its snapshot.
+    async fn until_all_have(&self, revision: Revision) -> Vec<String> {
+        let began = Instant::now();
+        loop {
+            let gathered = self.gather().await;
+            let mut late = heard::member_statuses(&self.members.all(), &gathered.members);
+            late.retain(|member| member.applied < Some(revision.index));
+            if late.is_empty() || began.elapsed() >= limits::UPGRADE_STORED_TIMEOUT {
+                let text = "has not stored it yet: start it with this release only";
+                return late.iter().map(|member| format!("{} {text}", member.id)).collect();
+            }
+            tokio::time::sleep(limits::RAFT_LEADER_RETRY_DELAY).await;
+        }
+    }
+
+    pub(super) async fn commit_repair(
+        &self,
+        action: Action,
+        repair: &Repair,
+        context: Context,
+    ) -> Answer<()> {
+        for action in repair.first.clone().into_iter().chain([action]) {
+            self.commit_read_by_all(context.actor.clone(), context.reason.clone(), action).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,86 @@
+//! `upgrade`: whether the release before can still be started, and the end of that.
+
+use rialto_types::upgrade::Upgrade;
+use rialto_wire::client::WriteOptions;
+
+use super::Api;
+use crate::failure::{Exit, Failure};
+use crate::print::{self, Table};
+
+/// Say where an upgrade of the control plane stands, or finish it
+#[derive(Debug, clap::Args)]
+#[command(args_conflicts_with_subcommands = true)]
+pub(crate) struct Arguments {
+    #[command(subcommand)]
+    change: Option<Change>,
+    #[command(flatten)]
+    api: Api,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Change {
+    Finish(Finish),
+}
+
+/// Allow all that this release can do, and give up the way back
+///
+/// Until then the members store only what the release before reads, so that it can be started again
+/// on their folders. Every member must run this release, and answer.
+#[derive(Debug, clap::Args)]
+struct Finish {
+    /// Say whether it can be finished, and leave it
+    #[arg(long)]
+    dry_run: bool,
+    /// Why; kept in the history
+    #[arg(long, value_name = "TEXT")]
+    reason: Option<String>,
+    #[command(flatten)]
+    api: Api,
+}
+
+pub(super) const UNFINISHED: &str =
+    "the upgrade is not finished: the members store only what the release before reads";
+pub(super) const NEXT: &str =
+    "`rialto upgrade finish`, once this release is to stay on every member";
+const FINISHED: &str = "the upgrade is finished: members of earlier releases do not start";
+
+pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
+    match arguments.change {
+        Some(Change::Finish(arguments)) => finish(arguments).await,
+        None => show(&arguments.api).await,
+    }
+}
+
+async fn show(api: &Api) -> Result<Exit, Failure> {
+    let (client, printer) = api.open()?;
+    let upgrade = client.upgrade().await?;
+    printer.value(&upgrade, |_| standing(&upgrade))?;
+    print::warnings(&upgrade.warnings);
+    Ok(Exit::Done)
+}
+
+fn standing(upgrade: &Upgrade) -> String {
+    let mut table = Table::new(&["MEMBER", "READS"]);
+    for member in &upgrade.members {
+        let reads = member.reads.map(|format| format!("format {}", format.number()));
+        table.row(vec![member.id.to_string(), reads.unwrap_or_else(|| "unknown".into())]);
+    }
+    let (stored, newest) = (upgrade.stored.number(), upgrade.newest.number());
+    let facts = format!("stored: format {stored} of {newest}\n\n{}", table.render());
+    match upgrade.finished {
+        true => format!("{FINISHED}\n{facts}"),
+        false => format!("{UNFINISHED}\n{facts}\nnext: {NEXT}\n"),
+    }
+}
+
+async fn finish(Finish { dry_run, reason, api }: Finish) -> Result<Exit, Failure> {
+    let (client, printer) = api.open()?;
+    let options = WriteOptions { dry_run, reason, ..WriteOptions::default() };
+    let upgrade = client.finish_upgrade(&options).await?;
+    printer.value(&upgrade, |_| match upgrade.finished {
+        true => format!("{FINISHED}\n"),
+        false => "the upgrade can be finished; nothing was changed\n".into(),
+    })?;
+    print::warnings(&upgrade.warnings);
+    Ok(Exit::Done)
+}

@@ -1,0 +1,68 @@
+use super::*;
+use crate::state::codec;
+use crate::testing::session::Session;
+
+#[test]
+fn a_federation_of_this_release_has_nothing_to_finish() {
+    let mut session = Session::default();
+    session.run("bootstrap 1 acme");
+    let told = standing(&session.state, session.state.stored_format(), members("a b!"));
+    assert_eq!((told.finished, told.stored, told.warnings.len()), (true, Format::OWN, 0));
+    assert_eq!(session.state.format(), Format::FIRST, "older gateways lack nothing");
+}
+
+#[test]
+fn an_earlier_federation_stays_at_what_it_uses_until_it_is_finished_once() {
+    let mut session = Session::default();
+    session.run("put Cluster east {}");
+    session.run("report east 1.1 gateway g1 192.0.2.1:7443 192.0.2.1:443");
+    assert_eq!(session.state.stored_format(), Format::GATEWAY_TCP);
+    let refused = check_write(&newer(), session.state.stored_format()).expect_err("too new");
+    assert!(refused.hint.is_some_and(|hint| hint.contains("`rialto upgrade finish`")));
+
+    session.run("finish-upgrade");
+    let revision = session.state.revision();
+    session.run("restart");
+    session.run("finish-upgrade");
+    assert_eq!(session.state.revision(), revision);
+    assert_eq!(codec::encode(&session.state)[0], Format::OWN.number());
+    assert_eq!(check_write(&newer(), session.state.stored_format()), Ok(()));
+}
+
+#[test]
+fn all_that_are_older_or_silent_are_named() {
+    assert_eq!(check_finish(&members("a b c")), Ok(()));
+    assert_eq!(
+        check_finish(&members("a b- c!")).expect_err("two are in the way").detail,
+        "the upgrade cannot be finished: b runs an earlier release, c does not answer"
+    );
+}
+
+#[test]
+fn a_repair_waits_for_older_members_and_not_for_silent_ones() {
+    let asked = |stored, words| repair(&newer(), stored, &members(words));
+    assert_eq!(asked(Format::FOURTH, "a b- c!"), Ok(Repair::default()));
+    let refused = asked(Format::FIRST, "a b- c!").expect_err("b would pass over it");
+    assert!(refused.detail.ends_with(": b runs an earlier release"), "{refused}");
+    let Repair { first, warnings } = asked(Format::FIRST, "a b c!").expect("c may be lost");
+    assert_eq!(first, Some(Action::FinishUpgrade { format: Format::OWN }));
+    let silent = "c does not answer: start it with this release only, or remove it";
+    assert_eq!(warnings, [WAY_BACK_CLOSES, silent]);
+}
+
+fn newer() -> Action {
+    Action::ReplaceToken { admin_token_hash: "other".into() }
+}
+
+/// `NAME` runs this release, `NAME-` the first one, `NAME!` is silent.
+fn members(words: &str) -> Vec<MemberFormat> {
+    let member = |word: &str| MemberFormat {
+        id: word.trim_end_matches(['-', '!']).parse().expect("a name"),
+        reads: match word.chars().last() {
+            Some('!') => None,
+            Some('-') => Some(Format::FIRST),
+            _ => Some(Format::OWN),
+        },
+    };
+    words.split(' ').map(member).collect()
+}
