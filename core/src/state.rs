@@ -30,6 +30,7 @@ pub mod vip;
 mod by_header;
 mod cluster;
 mod difference;
+mod faults;
 mod history;
 pub(crate) mod merge;
 mod object;

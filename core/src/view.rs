@@ -18,6 +18,7 @@ mod catalog;
 mod changes;
 mod cluster;
 mod failover;
+mod faults;
 pub(crate) mod figures;
 mod findings;
 mod level;

@@ -77,6 +77,26 @@ async function confirm(verb, reason) {
   await dialog.waitFor({ state: 'detached' });
 }
 
+/** The status that `books/console` gets from `books/reviews`. */
+async function call() {
+  const url = 'http://reviews.books.svc.clusterset.local:9080/about';
+  const curl = ['curl', '-s', '-o', '/dev/null', '-w', '%{http_code}', url];
+  return (await demo.ask('exec', 'east', '--as', 'console', '--', ...curl)).stdout;
+}
+
+/** What is shown, on a phone and a desk in both themes; ends as the checks begin. @param {string} name */
+async function inAllLooks(name) {
+  for (const width of [390, 1440]) {
+    for (const colorScheme of /** @type {const} */ (['dark', 'light'])) {
+      await page.setViewportSize({ width, height: 900 });
+      await page.emulateMedia({ colorScheme });
+      await shot(page, `demo-${name}-${colorScheme}-${width}`);
+      await fits(page, `${name} at ${width}`);
+      await accessible(page, `${name} in ${colorScheme} at ${width}`);
+    }
+  }
+}
+
 /** @type {[string, () => Promise<void>][]} */
 const checks = [
   [
@@ -218,6 +238,33 @@ const checks = [
     },
   ],
   [
+    'a_fault_is_started_met_and_stopped',
+    async () => {
+      await page.goto(`${demo.address}/services/books/reviews`);
+      await page.getByRole('button', { name: 'Start a fault…' }).press('Enter');
+      await dialog.getByLabel('Ends after').fill('2h');
+      await dialog.getByText(/cannot last for 2h/).waitFor();
+      // The browser tells of every refusal.
+      said.splice(0, said.length, ...said.filter((line) => !line.includes('422')));
+      await dialog.getByLabel('Ends after').fill('10m');
+      await dialog.getByLabel('Status').fill('418');
+      await dialog.getByLabel('Share of calls').fill('100');
+      await dialog.getByLabel('Caller').fill('spiffe://*/ns/books/sa/console');
+      await dialog.getByText(/--abort 418 --from \S+console' --percent 100 --for 10m/).waitFor();
+      await inAllLooks('fault-start');
+      await confirm('Start fault', 'to see it borne');
+      const faults = panel('Faults on demand');
+      await faults.getByText(/^100 % of the calls from \S+console get 418$/).waitFor();
+      await faults.getByText(/^in \d+ min, at /).waitFor();
+      expect((await call()) === '418', 'the caller meets no fault');
+      await inAllLooks('fault');
+      await faults.getByRole('button', { name: 'Stop…' }).press('Enter');
+      await confirm('Stop faults', 'it was borne');
+      await faults.waitFor({ state: 'detached' });
+      expect((await call()) === '200', 'the caller still meets the fault');
+    },
+  ],
+  [
     'a_refused_caller_is_seen_with_the_reason',
     async () => {
       const policy = 'namespaces/books/accesspolicies/reviews-callers';
@@ -233,10 +280,6 @@ const checks = [
         },
       });
       expect(written === 201, `the policy was answered ${written}`);
-      const url = 'http://reviews.books.svc.clusterset.local:9080/about';
-      const curl = ['curl', '-s', '-o', '/dev/null', '-w', '%{http_code}', url];
-      const call = async () =>
-        (await demo.ask('exec', 'east', '--as', 'console', '--', ...curl)).stdout;
       let status = '';
       for (let calls = 0; calls < 100 && status !== '403'; calls += 1) status = await call();
       expect(status === '403', `a stranger is still answered ${status}`);

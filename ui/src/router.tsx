@@ -59,6 +59,7 @@ function oneOf<T extends string>(value: unknown, among: readonly T[]): T | undef
 }
 
 const LEVELS = ['healthy', 'degraded', 'failing', 'idle', 'unknown', 'draining'] as const;
+const SERVICE_ACTS = ['shift', 'start-fault', 'stop-faults'] as const;
 export const SORTS = ['health', 'name', 'requests', 'errors'] as const;
 
 const root = createRootRoute({ component: Shell, notFoundComponent: NotFound });
@@ -91,8 +92,8 @@ const services = createRoute({
 const service = createRoute({
   getParentRoute: () => root,
   path: '/services/$namespace/$name',
-  validateSearch: (search: Search): SpanSearch & { act?: 'shift' } => ({
-    act: oneOf(search.act, ['shift'] as const),
+  validateSearch: (search: Search): SpanSearch & { act?: (typeof SERVICE_ACTS)[number] } => ({
+    act: oneOf(search.act, SERVICE_ACTS),
     over: oneOf(search.over, SPANS),
   }),
   component: lazyRouteComponent(

@@ -4,6 +4,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::duration;
+use crate::fault::FaultRequest;
 use crate::id::{ClusterName, ResourceName, Revision, ServiceName};
 use crate::object::Key;
 use crate::route::HeaderMatch;
@@ -19,6 +21,24 @@ pub fn shift(
     let header = header.map(|it| quoted(&format!("{}: {}", it.name, it.value)));
     let header = header.map(|header| format!(" --header {header}")).unwrap_or_default();
     format!("rialto shift {parent}{weights}{header}{}", because(reason))
+}
+
+pub fn start_fault(service: &ServiceName, request: &FaultRequest, reason: Option<&str>) -> String {
+    let FaultRequest { time, percent, from, delay, abort, reset, loss } = request;
+    let what = [
+        delay.map(|delay| format!(" --delay {}", duration::format(delay))),
+        abort.map(|status| format!(" --abort {status}")),
+        reset.then(|| " --reset".into()),
+        loss.then(|| " --loss".into()),
+    ];
+    let from = from.iter().map(|caller| format!(" --from {}", quoted(caller.as_str())));
+    let options: String = what.into_iter().flatten().chain(from).collect();
+    let time = duration::format(*time);
+    format!("rialto fault {service}{options} --percent {percent} --for {time}{}", because(reason))
+}
+
+pub fn stop_faults(service: &ServiceName, reason: Option<&str>) -> String {
+    format!("rialto fault {service} --stop{}", because(reason))
 }
 
 pub fn drain(cluster: &ClusterName, drained: bool, reason: Option<&str>) -> String {

@@ -13,6 +13,7 @@
 //! - [`format`]: which form of all these documents a part reads
 //! - [`snapshot`], [`local`]: what a gateway or DNS proxy gets from the bridge and from its agent
 //! - [`rollout`]: traffic that moves step by step, watched
+//! - [`fault`]: faults on demand, started and stopped
 //! - [`quota`]: limits of the whole federation, and the gateways' shares
 //! - [`traffic`]: what gateways count of what they carry, and what is told of it
 //! - [`token`]: what a join token carries
@@ -31,6 +32,7 @@ pub mod cluster;
 pub mod command;
 pub mod duration;
 pub mod error;
+pub mod fault;
 pub mod finding;
 pub mod format;
 pub mod id;

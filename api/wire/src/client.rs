@@ -15,6 +15,7 @@ use rialto_types::backup::Backup;
 use rialto_types::cluster::{JoinTokenIssued, JoinTokenRequest};
 use rialto_types::duration;
 use rialto_types::error::Problem;
+use rialto_types::fault::{FaultRequest, FaultsChanged};
 use rialto_types::id::{ClusterName, InstanceId, Namespace, Revision, ServiceName};
 use rialto_types::object::{Document, Key, Kind, Resource};
 use rialto_types::rollout::{RolloutRequest, Rollouts, Steer};
@@ -189,6 +190,18 @@ impl Client {
 
     pub async fn rollouts(&self) -> Answer<Rollouts> {
         self.call(Method::GET, "/api/v1/rollouts", None::<&()>, &[]).await
+    }
+
+    /// Makes this the service's one fault on demand, or ends them all.
+    pub async fn set_fault(
+        &self,
+        service: &ServiceName,
+        request: Option<&FaultRequest>,
+        options: &WriteOptions,
+    ) -> Answer<FaultsChanged> {
+        let base = format!("/api/v1/namespaces/{}/faults/{}", service.namespace, service.name);
+        let method = if request.is_some() { Method::PUT } else { Method::DELETE };
+        self.call(method, &with_query(&base, &options.query()), request, &[]).await
     }
 
     pub async fn revert(&self, to: Revision, options: &WriteOptions) -> Answer<HistoryEntry> {

@@ -10,6 +10,7 @@
 
 mod actions;
 mod answer;
+mod faults;
 mod live;
 mod members;
 mod objects;
@@ -43,6 +44,7 @@ use rialto_types::api::{
 use rialto_types::backup::Backup;
 use rialto_types::cluster::{JoinTokenIssued, JoinTokenRequest};
 use rialto_types::error::{Code, Problem};
+use rialto_types::fault::FaultRequest;
 use rialto_types::id::{ClusterName, InstanceId, Namespace, Revision, ServiceName};
 use rialto_types::object::{Document, Key, Kind, Resource};
 use rialto_types::rollout::{RolloutRequest, Rollouts, Steer};
@@ -183,6 +185,15 @@ pub trait ControlPlane: Send + Sync + 'static {
     ) -> impl Future<Output = Answer<Written>> + Send;
 
     fn rollouts(&self) -> impl Future<Output = Answer<Rollouts>> + Send;
+
+    /// Makes this the service's one fault on demand, or ends them all: the writes, and the revision
+    /// that has them.
+    fn set_fault(
+        &self,
+        service: ServiceName,
+        request: Option<FaultRequest>,
+        context: Context,
+    ) -> impl Future<Output = Answer<(Vec<Written>, Revision)>> + Send;
 
     /// Takes a member of the control plane out for good.
     fn remove_member(

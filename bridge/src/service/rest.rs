@@ -27,6 +27,7 @@ use rialto_types::cluster::{
 };
 use rialto_types::command;
 use rialto_types::error::{Code, Problem};
+use rialto_types::fault::FaultRequest;
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, InstanceId, Namespace, ResourceName, Revision, ServiceName};
 use rialto_types::object::{Document, Key, Kind, Resource};
@@ -59,12 +60,7 @@ impl Service {
     pub(super) async fn write(&self, action: Action, context: Context) -> Answer<Written> {
         if context.dry_run {
             self.catch_up().await?;
-            self.check_format(&action).await?;
-            let (actor, reason) = (context.actor, context.reason);
-            let command = Command { now: now(), actor, reason, action };
-            let (after, applied) = self.store.copy().preview(command);
-            let written = applied.into_written().map_err(Problem::from)?;
-            return Ok(with_problems(written, &after));
+            return self.preview(action, context, &mut self.store.copy()).await;
         }
         let outcome = self.commit(context.actor, context.reason, action).await?;
         let Outcome::Written(written) = outcome else { return Err(unexpected(&outcome)) };
@@ -79,6 +75,15 @@ impl Service {
         let gathered = self.gather().await;
         let outdated = heard::outdated(&gathered.merged.subscribers, format);
         Ok(Written { warnings: [written.warnings, outdated].concat(), ..written })
+    }
+
+    /// Writes to a copy of the state only.
+    async fn preview(&self, action: Action, context: Context, copy: &mut State) -> Answer<Written> {
+        self.check_format(&action).await?;
+        let command = Command { now: now(), actor: context.actor, reason: context.reason, action };
+        let (after, applied) = copy.preview(command);
+        *copy = after;
+        Ok(with_problems(applied.into_written()?, copy))
     }
 
     /// Asks a gateway of the cluster, wherever it is subscribed.
@@ -412,6 +417,30 @@ impl ControlPlane for RestService {
 
     async fn rollouts(&self) -> Answer<Rollouts> {
         self.0.rollouts().await
+    }
+
+    async fn set_fault(
+        &self,
+        service: ServiceName,
+        request: Option<FaultRequest>,
+        context: Context,
+    ) -> Answer<(Vec<Written>, Revision)> {
+        self.0.catch_up().await?;
+        let mut state = self.0.store.copy();
+        let read = state.revision();
+        let actions = match request {
+            Some(request) => state.start_fault(&service, &request, now())?,
+            None => state.stop_faults(&service)?,
+        };
+        let mut written = Vec::new();
+        for action in actions {
+            written.push(match context.dry_run {
+                true => self.0.preview(action, context.clone(), &mut state).await?,
+                false => self.0.write(action, context.clone()).await?,
+            });
+        }
+        let revision = written.last().filter(|_| !context.dry_run).map_or(read, |it| it.revision);
+        Ok((written, revision))
     }
 
     async fn remove_member(&self, name: InstanceId, context: Context) -> Answer<MemberRemoved> {

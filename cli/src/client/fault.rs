@@ -2,16 +2,14 @@
 
 use std::time::Duration;
 
-use rialto_types::api::Precondition;
 use rialto_types::duration;
-use rialto_types::id::{Revision, ServiceName, Timestamp};
-use rialto_types::object::{Document, Key, Kind, Metadata, Resource, Spec};
-use rialto_types::policy::{AccessSource, FaultOnDemand, IdentityPattern, TrafficPolicySpec};
-use rialto_wire::client::WriteOptions;
+use rialto_types::fault::FaultRequest;
+use rialto_types::id::ServiceName;
+use rialto_types::object::Document;
+use rialto_types::policy::IdentityPattern;
 
 use super::Api;
 use super::apply::{Change, Done};
-use super::get::now;
 use crate::failure::{Exit, Failure};
 use crate::print;
 
@@ -21,6 +19,7 @@ use crate::print;
 Examples:
   rialto fault books/reviews --abort 503 --percent 10 --for 5m
   rialto fault books/reviews --delay 2s --from 'spiffe://*/ns/books/sa/productpage'
+  rialto fault books/reviews --loss --percent 5
   rialto fault books/reviews --stop")]
 pub(crate) struct Arguments {
     /// The service that clients call, or one version of it
@@ -32,6 +31,9 @@ pub(crate) struct Arguments {
     /// Reset the caller's connection
     #[arg(long)]
     reset: bool,
+    /// Leave the call without an answer; drop datagrams
+    #[arg(long, conflicts_with_all = ["abort", "reset", "delay"])]
+    loss: bool,
     /// Have the call wait before it goes on or fails
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     delay: Option<Duration>,
@@ -50,7 +52,7 @@ pub(crate) struct Arguments {
     )]
     time: Duration,
     /// End the service's faults at once
-    #[arg(long, conflicts_with_all = ["abort", "reset", "delay", "from"])]
+    #[arg(long, conflicts_with_all = ["abort", "reset", "loss", "delay", "from"])]
     stop: bool,
     #[command(flatten)]
     options: Change,
@@ -63,97 +65,31 @@ fn identity(text: &str) -> Result<IdentityPattern, String> {
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
-    let Arguments { service, options: change, api, .. } = &arguments;
-    if !arguments.stop && !arguments.reset && arguments.abort.is_none() && arguments.delay.is_none()
-    {
-        let text = "say what goes wrong: `--abort STATUS`, `--reset` or `--delay DURATION`";
+    let Arguments { service, abort, reset, loss, delay, percent, from, time, stop, .. } = arguments;
+    let Arguments { options: change, api, .. } = arguments;
+    if !(stop || reset || loss || abort.is_some() || delay.is_some()) {
+        let text =
+            "say what goes wrong: `--abort STATUS`, `--reset`, `--loss` or `--delay DURATION`";
         return Err(Failure::usage(text));
     }
+    let request =
+        (!stop).then_some(FaultRequest { time, percent, from, delay, abort, reset, loss });
     let (client, printer) = api.open()?;
-    let policies = client.list(Kind::TrafficPolicy, Some(&service.namespace)).await?.items;
+    let changed = client.set_fault(&service, request.as_ref(), &change.write_options()).await?;
+    if changed.written.is_empty() {
+        print::note(&format!("{service} has no faults on demand; nothing was changed"));
+    }
     let mut done = Done::default();
-    if arguments.stop {
-        let ends = ends(service, policies)?;
-        if ends.is_empty() {
-            print::note(&format!("{service} has no faults on demand; nothing was changed"));
-        }
-        for End { key, version, rest } in ends {
-            let precondition = version.map_or(Precondition::None, Precondition::IfMatch);
-            let options = WriteOptions { precondition, ..change.write_options() };
-            let written = match &rest {
-                Some(policy) => client.put(policy, &options).await?,
-                None => client.delete(&key, &options).await?,
-            };
-            done.written(&printer, key, written, change.dry_run)?;
-        }
-        return done.finish(&client, change, &printer).await;
+    for written in changed.written {
+        let key = written.before.as_ref().or(written.after.as_ref()).and_then(Document::key);
+        let key = key.ok_or_else(|| Failure::failed("the bridge's answer names no policy"))?;
+        done.written(&printer, key, written, change.dry_run)?;
     }
-    let policy = policy(&arguments, now())?;
-    let key = policy.key();
-    if let Some(other) = ends(service, policies)?.into_iter().find(|end| end.key != key) {
-        let text = format!("{} states faults of {service} already", other.key);
-        let hint = format!("`rialto fault {service} --stop` ends them");
-        return Err(Failure::failed(text).with_hint(hint));
-    }
-    let written = client.put(&policy, &change.write_options()).await?;
-    done.written(&printer, key, written, change.dry_run)?;
-    if !change.dry_run && matches!(printer.format, print::Format::Table | print::Format::Wide) {
-        let time = duration::format(arguments.time);
+    let is_text = matches!(printer.format, print::Format::Table | print::Format::Wide);
+    if is_text && !stop && !change.dry_run {
+        let time = duration::format(time);
         let next = format!("next: it ends in {time}, or by `rialto fault {service} --stop`\n");
         printer.data(&next)?;
     }
-    done.finish(&client, change, &printer).await
+    done.finish(&client, &change, &printer).await
 }
-
-/// A policy of its own, so that it can go without a trace.
-fn policy(arguments: &Arguments, now: Timestamp) -> Result<Resource, Failure> {
-    let Arguments { service, abort, reset, delay, percent, from, time, .. } = arguments;
-    let name = format!("fault-{}", service.name).parse();
-    let name = name.map_err(|error: rialto_types::id::Error| Failure::usage(error.to_string()))?;
-    let source = AccessSource { identities: from.clone(), ..AccessSource::default() };
-    let fault = FaultOnDemand {
-        until: now.plus(*time),
-        percent: *percent,
-        from: if from.is_empty() { Vec::new() } else { vec![source] },
-        delay: *delay,
-        abort: *abort,
-        reset: *reset,
-        loss: false,
-    };
-    let spec = TrafficPolicySpec { faults: vec![fault], ..TrafficPolicySpec::of(&service.name) };
-    let metadata = Metadata::new(Some(service.namespace.clone()), name);
-    Ok(Resource { metadata, spec: Spec::TrafficPolicy(spec) })
-}
-
-/// How the faults of one policy end: it goes, or stays without them if it does more.
-#[derive(Debug, PartialEq)]
-struct End {
-    key: Key,
-    version: Option<Revision>,
-    rest: Option<Resource>,
-}
-
-fn ends(service: &ServiceName, policies: Vec<Document>) -> Result<Vec<End>, Failure> {
-    let mut ends = Vec::new();
-    for document in policies {
-        let version = document.metadata.resource_version;
-        let Ok(mut resource) = document.into_resource() else { continue };
-        let key = resource.key();
-        let Spec::TrafficPolicy(spec) = &mut resource.spec else { continue };
-        let is_about = spec.target_refs.iter().any(|target| target.name == service.name);
-        if spec.faults.is_empty() || !is_about {
-            continue;
-        }
-        if spec.target_refs.len() > 1 {
-            let text = format!("{key} has the calls of other services fail, too");
-            return Err(Failure::failed(text).with_hint(format!("take {service} out of it")));
-        }
-        spec.faults.clear();
-        let does_more = *spec != TrafficPolicySpec::of(&service.name);
-        ends.push(End { key, version, rest: does_more.then_some(resource) });
-    }
-    Ok(ends)
-}
-
-#[cfg(test)]
-mod tests;

@@ -8,6 +8,7 @@ mod command_line;
 mod demo;
 mod describe;
 mod examples;
+mod fault;
 mod federation;
 mod first_release;
 mod fuzz;

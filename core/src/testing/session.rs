@@ -125,6 +125,7 @@ impl Session {
                     Err(refused) => Told(&Problem::from(refused)).to_string(),
                 }
             }
+            "fault" => self.fault(rest),
             "undo" => match self.state.undo(words[0].parse().expect("a revision")) {
                 Ok(action) => self.apply(action).to_string(),
                 Err(problem) => Told(&problem).to_string(),
@@ -134,6 +135,22 @@ impl Session {
                 let applied = self.apply(action);
                 applied.to_string()
             }
+        }
+    }
+
+    /// `SERVICE stop`, or `SERVICE` and a request in JSON.
+    fn fault(&mut self, rest: &str) -> String {
+        let (service, wish) = rest.split_once(' ').expect("a service and a wish");
+        let service = service.parse().expect("a service");
+        let request = || serde_json::from_str(wish).expect("a request");
+        let actions = match wish {
+            "stop" => self.state.stop_faults(&service),
+            _ => self.state.start_fault(&service, &request(), self.now),
+        };
+        let applied = |action| self.apply(action).to_string().trim_end().to_owned() + "\n";
+        match actions {
+            Ok(actions) => actions.into_iter().map(applied).collect(),
+            Err(problem) => Told(&problem).to_string(),
         }
     }
 

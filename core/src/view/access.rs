@@ -50,7 +50,7 @@ fn rule(rule: &CompiledRule) -> String {
     format!("{}: {}", or_all(from, "everybody"), or_all(to, "everything"))
 }
 
-fn source(source: &CompiledSource) -> String {
+pub(super) fn source(source: &CompiledSource) -> String {
     let mut parts = Vec::new();
     if !source.identities.is_empty() {
         let identities: Vec<&str> = source.identities.iter().map(|i| i.as_str()).collect();

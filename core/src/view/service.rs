@@ -19,6 +19,7 @@ use rialto_types::view::{Level, Ref};
 
 use super::access::access;
 use super::cluster::unknown_cluster;
+use super::faults::faults;
 use super::level::{Calls, Cell};
 use super::{Picture, Since, changes};
 use crate::compile::Common;
@@ -64,6 +65,7 @@ impl Picture {
                 shift(service, &backends, self.dividing(state, service, &backends))
             }),
             failover: self.failovers(&snapshot, entry, &viewers),
+            faults: faults(&snapshot, service, self.now),
             callers: self.callers(service, query),
             refusals: self.refusals(service, query),
             access: access(&snapshot, service),

@@ -7,6 +7,8 @@ import type {
   Convergence,
   DrainResult,
   Explanation,
+  FaultRequest,
+  FaultsChanged,
   JoinTokenIssued,
   Reverted,
   Rollouts,
@@ -51,6 +53,34 @@ export function steerRollout(
   return take(
     api.POST('/api/v1/namespaces/{namespace}/rollouts/{name}', {
       params: { path: { namespace, name: `${name}:${how}` }, query: query(isPreview, reason) },
+    }),
+  );
+}
+
+export function startFault(
+  namespace: string,
+  name: string,
+  body: FaultRequest,
+  isPreview: boolean,
+  reason = '',
+): Promise<FaultsChanged> {
+  return take<FaultsChanged>(
+    api.PUT('/api/v1/namespaces/{namespace}/faults/{name}', {
+      params: { path: { namespace, name }, query: query(isPreview, reason) },
+      body,
+    }),
+  );
+}
+
+export function stopFaults(
+  namespace: string,
+  name: string,
+  isPreview: boolean,
+  reason = '',
+): Promise<FaultsChanged> {
+  return take<FaultsChanged>(
+    api.DELETE('/api/v1/namespaces/{namespace}/faults/{name}', {
+      params: { path: { namespace, name }, query: query(isPreview, reason) },
     }),
   );
 }

@@ -18,11 +18,14 @@ import { RangeChoice } from '../parts/range';
 import { PageHead } from '../parts/shell';
 import { TrafficCharts } from '../parts/traffic';
 import { Explain } from './explain';
+import { Faults } from './faults';
 import { Reasons } from './reasons';
 import { Steered, useRollout } from './rollout';
 import './pages.css';
 
 const ShiftDialog = lazy(late(() => import('./shift')));
+const StartFaultDialog = lazy(late(() => import('./fault-start')));
+const StopFaultsDialog = lazy(late(() => import('./fault-stop')));
 const route = getRouteApi('/services/$namespace/$name');
 
 export function ServicePageView() {
@@ -39,8 +42,9 @@ export function ServicePageView() {
   const page = isOther || isPending ? undefined : data;
   const level = page?.row.level ?? 'unknown';
   const isWell = !TROUBLED.has(level);
-  const setAct = (next: 'shift' | undefined) =>
+  const setAct = (next: typeof act) =>
     void navigate({ search: { act: next, over }, replace: true });
+  const close = () => setAct(undefined);
 
   return (
     <>
@@ -58,7 +62,14 @@ export function ServicePageView() {
           </>
         }
       >
-        {page?.shift && <Button onClick={() => setAct('shift')}>Shift traffic…</Button>}
+        {page && (
+          <div className="row">
+            {page.shift && <Button onClick={() => setAct('shift')}>Shift traffic…</Button>}
+            <Button variant="default" onClick={() => setAct('start-fault')}>
+              Start a fault…
+            </Button>
+          </div>
+        )}
       </PageHead>
       {problem && <ProblemNote problem={problem} hasRetry={!page} />}
       {!page && !problem && <Loading label={title} rows={16} />}
@@ -72,6 +83,9 @@ export function ServicePageView() {
           {page.notCarried?.map((port) => (
             <Note key={port} level="idle" title={port} />
           ))}
+          {page.faults && (
+            <Faults faults={page.faults} at={at} onStop={() => setAct('stop-faults')} />
+          )}
           {rollout && <Steered rollout={rollout} />}
           <div className="two">
             <div className="column">
@@ -113,11 +127,11 @@ export function ServicePageView() {
               </Panel>
             </div>
           </div>
-          {act === 'shift' && page.shift && (
-            <Suspense fallback={null}>
-              <ShiftDialog page={page} onClose={() => setAct(undefined)} />
-            </Suspense>
-          )}
+          <Suspense fallback={null}>
+            {act === 'shift' && page.shift && <ShiftDialog page={page} onClose={close} />}
+            {act === 'start-fault' && <StartFaultDialog page={page} onClose={close} />}
+            {act === 'stop-faults' && <StopFaultsDialog page={page} onClose={close} />}
+          </Suspense>
         </>
       )}
     </>

@@ -34,6 +34,16 @@ export function Age({
   );
 }
 
+/** Counts down from what the bridge said, whatever this machine's clock shows. */
+export function Until({ time, ms, at }: { time: string; ms: number; at: number }) {
+  const now = useNow();
+  return (
+    <time dateTime={time} title={clock(time)} className="nowrap">
+      in {age(ms - Math.max(0, now - at))}, at {timeOfDay(Date.parse(time))}
+    </time>
+  );
+}
+
 export function Since({ time }: { time: Maybe<string> }) {
   const now = useNow();
   if (!time) return null;

@@ -11,7 +11,7 @@ use super::services::ServiceRow;
 use super::{Level, Ref};
 use crate::duration;
 use crate::error::Code;
-use crate::id::{ClusterName, ResourceName, Revision, ServiceName, SpiffeId};
+use crate::id::{ClusterName, ResourceName, Revision, ServiceName, SpiffeId, Timestamp};
 use crate::owner::Owner;
 use crate::policy::Action;
 use crate::traffic::{Gap, Rates, Series};
@@ -49,6 +49,9 @@ pub struct ServicePage {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shift: Option<ShiftView>,
     pub failover: FailoverView,
+    /// Faults on demand that have not ended, in the order in which calls meet them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub faults: Vec<FaultLine>,
     /// The most requests first.
     pub callers: Vec<CallerLine>,
     /// What was not let through, and why: the most of a kind first.
@@ -63,6 +66,18 @@ pub struct ServicePage {
     pub changes: Vec<ChangeLine>,
     pub revision: Revision,
     pub gaps: Vec<Gap>,
+}
+
+/// A fault on demand.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct FaultLine {
+    /// What happens to whose calls.
+    pub text: String,
+    pub policy: Ref,
+    pub until: Timestamp,
+    /// The time until then, by the bridge's clock.
+    pub left_ms: u64,
 }
 
 /// What is wrong with a service in one cluster.

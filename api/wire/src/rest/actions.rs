@@ -8,7 +8,7 @@ use axum::extract::rejection::JsonRejection;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use rialto_types::api::{Change, ExplainRequest, Reverted, ShiftRequest, Shifted};
+use rialto_types::api::{Change, ExplainRequest, Reverted, ShiftRequest, Shifted, Written};
 use rialto_types::cluster::JoinTokenRequest;
 use rialto_types::command;
 use rialto_types::error::{Code, Problem};
@@ -76,10 +76,14 @@ pub(super) async fn service_action<C: ControlPlane>(
     let ShiftRequest { weights, header, .. } = &request;
     let command = command::shift(&parent, weights, header.as_ref(), context.reason.as_deref());
     let written = control_plane.shift(parent, request, context).await?;
-    let (before, after) = (written.before.as_ref(), written.after.as_ref());
-    let route = before.or(after).map(Document::subject).unwrap_or_default();
-    let diff = diff::shown(&route, before, after);
+    let diff = diff_of(&written);
     Ok(answer::shifted(&Shifted { written, diff, command }))
+}
+
+pub(super) fn diff_of(written: &Written) -> String {
+    let (before, after) = (written.before.as_ref(), written.after.as_ref());
+    let subject = before.or(after).map(Document::subject).unwrap_or_default();
+    diff::shown(&subject, before, after)
 }
 
 pub(super) async fn revision_action<C: ControlPlane>(

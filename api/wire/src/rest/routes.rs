@@ -11,6 +11,7 @@ use rialto_types::api::{
 };
 use rialto_types::backup::Backup;
 use rialto_types::cluster::{ClusterSpec, JoinTokenIssued, JoinTokenRequest, JoinTokenSpec};
+use rialto_types::fault::{FaultRequest, FaultsChanged};
 use rialto_types::object::Kind;
 use rialto_types::policy::{
     AccessPolicySpec, FailoverPolicySpec, TrafficPolicySpec, WorkspaceSpec,
@@ -32,7 +33,7 @@ use serde_json::Value;
 use super::live::LiveQuery;
 use super::objects::handlers;
 use super::query::{ConvergenceQuery, HistoryQuery, ListQuery, NoQuery, WriteQuery};
-use super::{ControlPlane, actions, live, members, rollouts, session, views, watch};
+use super::{ControlPlane, actions, faults, live, members, rollouts, session, views, watch};
 use crate::openapi::{Body, Description, Document, Method};
 
 /// Routes under `/api/v1`, with their description.
@@ -86,7 +87,7 @@ pub(super) fn routes<C: ControlPlane>() -> Routes<C> {
     for kind in Kind::ALL {
         routes = kind_routes(routes, kind);
     }
-    view_routes(session_routes(member_routes(rollout_routes(action_routes(routes)))))
+    view_routes(session_routes(member_routes(fault_routes(rollout_routes(action_routes(routes))))))
 }
 
 fn describe_spec(document: &mut Document, kind: Kind) -> Value {
@@ -306,6 +307,21 @@ fn rollout_routes<C: ControlPlane>(routes: Routes<C>) -> Routes<C> {
             .query::<WriteQuery>()
             .answer::<Written>(200),
         )
+}
+
+fn fault_routes<C: ControlPlane>(routes: Routes<C>) -> Routes<C> {
+    let describe = |method, id: &str, summary: &str| {
+        let path = "/api/v1/namespaces/{namespace}/faults/{name}";
+        let description = Description::new(method, path, id.into(), summary.into());
+        description.query::<WriteQuery>().answer::<FaultsChanged>(200)
+    };
+    routes
+        .add(
+            describe(Method::Put, "startFault", "Has a share of a service's calls fail or wait.")
+                .body(Body::of::<FaultRequest>()),
+            put(faults::start::<C>).delete(faults::stop::<C>),
+        )
+        .describe(describe(Method::Delete, "stopFaults", "Ends a service's faults on demand."))
 }
 
 fn member_routes<C: ControlPlane>(routes: Routes<C>) -> Routes<C> {

@@ -14,6 +14,7 @@ use rialto_types::api::{
 };
 use rialto_types::backup::Backup;
 use rialto_types::cluster::{JoinTokenIssued, JoinTokenRequest};
+use rialto_types::fault::FaultRequest;
 use rialto_types::id::{ClusterName, InstanceId, Namespace, Revision, ServiceName};
 use rialto_types::object::{Document, Key, Kind, Resource};
 use rialto_types::rollout::{RolloutRequest, Rollouts, Steer};
@@ -85,6 +86,14 @@ impl ControlPlane for Nobody {
         _: RolloutRequest,
         _: Context,
     ) -> Answer<Written> {
+        match *self {}
+    }
+    async fn set_fault(
+        &self,
+        _: ServiceName,
+        _: Option<FaultRequest>,
+        _: Context,
+    ) -> Answer<(Vec<Written>, Revision)> {
         match *self {}
     }
     async fn steer_rollout(&self, _: ServiceName, _: Steer, _: Context) -> Answer<Written> {

@@ -1,0 +1,117 @@
+//! Starting and stopping faults on demand, as writes of TrafficPolicies.
+
+use rialto_types::duration;
+use rialto_types::error::{Code, Problem};
+use rialto_types::fault::FaultRequest;
+use rialto_types::id::{ServiceName, Timestamp};
+use rialto_types::object::{Key, Kind, Metadata, Resource, Spec};
+use rialto_types::policy::{AccessSource, FaultOnDemand, TrafficPolicySpec};
+
+use super::command::Put;
+use super::{Action, Precondition, State};
+use crate::limits;
+
+impl State {
+    /// The writes after which this is the service's one fault. It has a policy of its own, so that
+    /// it can go without a trace.
+    pub fn start_fault(
+        &self,
+        service: &ServiceName,
+        request: &FaultRequest,
+        now: Timestamp,
+    ) -> Result<Vec<Action>, Problem> {
+        let (key, faults) = (own_key(service)?, vec![fault(request, now)?]);
+        let bare = TrafficPolicySpec::of(&service.name);
+        let (metadata, rest) = match self.resource(&key) {
+            Some(Resource { metadata, spec: Spec::TrafficPolicy(spec) }) => {
+                if spec.target_refs != bare.target_refs {
+                    let text = format!("{key} is not about {service} alone");
+                    return Err(Problem::new(Code::InUse, text).with_hint("give it another name"));
+                }
+                (metadata.clone(), spec.clone())
+            }
+            _ => (Metadata::new(key.namespace.clone(), key.name.clone()), bare),
+        };
+        let mut actions = vec![put(metadata, TrafficPolicySpec { faults, ..rest })?];
+        for (other, spec) in self.with_faults(service).filter(|(other, _)| other.key() != key) {
+            if spec.faults.iter().any(|fault| now < fault.until) {
+                let text = format!("{} states faults of {service} already", other.key());
+                let hint = format!("`rialto fault {service} --stop` ends them");
+                return Err(Problem::new(Code::InUse, text).with_hint(hint));
+            }
+            // The oldest policy's faults count, even when they are over.
+            actions.insert(0, end(service, other, spec)?);
+        }
+        Ok(actions)
+    }
+
+    /// The writes after which the service has no faults.
+    pub fn stop_faults(&self, service: &ServiceName) -> Result<Vec<Action>, Problem> {
+        self.with_faults(service).map(|(policy, spec)| end(service, policy, spec)).collect()
+    }
+
+    fn with_faults(
+        &self,
+        service: &ServiceName,
+    ) -> impl Iterator<Item = (&Resource, &TrafficPolicySpec)> {
+        self.resources(Kind::TrafficPolicy).filter_map(move |policy| {
+            let Spec::TrafficPolicy(spec) = &policy.spec else { return None };
+            let is_about = policy.metadata.namespace.as_ref() == Some(&service.namespace)
+                && spec.target_refs.iter().any(|target| target.name == service.name);
+            (is_about && !spec.faults.is_empty()).then_some((policy, spec))
+        })
+    }
+}
+
+fn own_key(service: &ServiceName) -> Result<Key, Problem> {
+    let name = format!("fault-{}", service.name).parse().map_err(|_| {
+        let text = format!("`fault-{}` is too long for the name of a policy", service.name);
+        Problem::new(Code::Invalid, text).with_hint("apply a TrafficPolicy with `faults`")
+    })?;
+    Ok(Key { kind: Kind::TrafficPolicy, namespace: Some(service.namespace.clone()), name })
+}
+
+fn fault(request: &FaultRequest, now: Timestamp) -> Result<FaultOnDemand, Problem> {
+    let FaultRequest { time, percent, from, delay, abort, reset, loss } = request.clone();
+    if time.is_zero() || time > limits::FAULT_TIME_MAX {
+        let (time, most) = (duration::format(time), duration::format(limits::FAULT_TIME_MAX));
+        let text = format!("a fault cannot last for {time}");
+        let hint = format!("state a time of at most {most}");
+        return Err(Problem::new(Code::Invalid, text).with_field("for").with_hint(hint));
+    }
+    let from = match from.is_empty() {
+        true => Vec::new(),
+        false => vec![AccessSource { identities: from, ..AccessSource::default() }],
+    };
+    Ok(FaultOnDemand { until: now.plus(time), percent, from, delay, abort, reset, loss })
+}
+
+/// The policy goes, or stays without its faults if it does more.
+fn end(
+    service: &ServiceName,
+    policy: &Resource,
+    spec: &TrafficPolicySpec,
+) -> Result<Action, Problem> {
+    let key = policy.key();
+    if spec.target_refs.len() > 1 {
+        let text = format!("{key} has the calls of other services fail, too");
+        return Err(Problem::new(Code::InUse, text).with_hint(format!("take {service} out of it")));
+    }
+    let rest = TrafficPolicySpec { faults: Vec::new(), ..spec.clone() };
+    if rest == TrafficPolicySpec::of(&service.name) {
+        return Ok(Action::Delete { key, precondition: as_read(&policy.metadata) });
+    }
+    put(policy.metadata.clone(), rest)
+}
+
+fn put(metadata: Metadata, spec: TrafficPolicySpec) -> Result<Action, Problem> {
+    let precondition = as_read(&metadata);
+    // By way of a document, which is checked like one that people wrote.
+    let document = Resource { metadata, spec: Spec::TrafficPolicy(spec) }.to_document(None);
+    let resource = document.into_resource()?;
+    Ok(Action::Put(Box::new(Put { resource, precondition, fresh_issuer: None })))
+}
+
+fn as_read(metadata: &Metadata) -> Precondition {
+    metadata.resource_version.map_or(Precondition::IfNoneMatch, Precondition::IfMatch)
+}

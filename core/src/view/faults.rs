@@ -1,0 +1,43 @@
+//! A service's faults on demand, in words.
+
+use rialto_types::duration;
+use rialto_types::id::{ServiceName, Timestamp};
+use rialto_types::object::Kind;
+use rialto_types::snapshot::{FaultEntry, Snapshot};
+use rialto_types::view::Ref;
+use rialto_types::view::service::FaultLine;
+
+use super::access::source;
+
+pub(super) fn faults(snapshot: &Snapshot, service: &ServiceName, now: Timestamp) -> Vec<FaultLine> {
+    let stated = snapshot.traffic.get(service).and_then(|entry| entry.faults.as_ref());
+    let Some(stated) = stated else { return Vec::new() };
+    let line = |fault: &FaultEntry| FaultLine {
+        text: text(fault),
+        policy: Ref {
+            kind: Kind::TrafficPolicy.to_string(),
+            namespace: Some(service.namespace.clone()),
+            name: stated.policy.to_string(),
+            cluster: None,
+        },
+        until: fault.until,
+        left_ms: fault.until.unix_ms - now.unix_ms,
+    };
+    stated.says.iter().filter(|fault| now < fault.until).map(line).collect()
+}
+
+fn text(fault: &FaultEntry) -> String {
+    let from: Vec<String> = fault.from.iter().map(source).collect();
+    let calls = match from.is_empty() {
+        true => "all calls".into(),
+        false => format!("the calls from {}", from.join(" or ")),
+    };
+    let what = [
+        fault.delay.map(|delay| format!("wait {}", duration::format(delay))),
+        fault.abort.map(|status| format!("get {status}")),
+        fault.reset.then(|| "are reset".into()),
+        fault.loss.then(|| "get no answer".into()),
+    ];
+    let what: Vec<String> = what.into_iter().flatten().collect();
+    format!("{} % of {calls} {}", fault.percent, what.join(" and "))
+}

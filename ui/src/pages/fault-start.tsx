@@ -1,0 +1,89 @@
+import { NativeSelect, TextInput } from '@mantine/core';
+import { useDebouncedValue } from '@mantine/hooks';
+import { type ChangeEvent, useState } from 'react';
+import { startFault } from '../api/actions';
+import type { FaultRequest, FaultsChanged, ServicePage } from '../api/views';
+import { ActionDialog } from '../parts/action';
+import { Diff } from '../parts/changes';
+
+const TYPING_MS = 300;
+const KINDS = [
+  { value: 'abort', label: 'Abort with a status' },
+  { value: 'delay', label: 'Delay' },
+  { value: 'reset', label: 'Reset' },
+  { value: 'loss', label: 'Loss: no answer' },
+];
+const FIRST = { kind: 'abort', status: '503', delay: '2s', percent: '10', from: '', time: '5m' };
+type Form = typeof FIRST;
+
+/** Whether it makes sense, the preview says. */
+function request({ kind, status, delay, percent, from, time }: Form): FaultRequest {
+  return {
+    for: time.trim(),
+    percent: Number(percent),
+    from: from.trim() === '' ? [] : [from.trim()],
+    delay: kind === 'delay' ? delay.trim() : undefined,
+    abort: kind === 'abort' ? Number(status) : undefined,
+    reset: kind === 'reset',
+    loss: kind === 'loss',
+  };
+}
+
+export default function StartFaultDialog({
+  page,
+  onClose,
+}: {
+  page: ServicePage;
+  onClose: () => void;
+}) {
+  const { namespace, name } = page.row;
+  const [form, setForm] = useState(FIRST);
+  const [wish] = useDebouncedValue(form, TYPING_MS);
+  const field = (key: keyof Form) => ({
+    value: form[key],
+    onChange: (event: ChangeEvent<HTMLInputElement | HTMLSelectElement>) =>
+      setForm({ ...form, [key]: event.currentTarget.value }),
+  });
+  const callers = new Set(page.callers.flatMap(({ identity }) => identity ?? []));
+  return (
+    <ActionDialog<FaultsChanged>
+      title={`Start a fault of ${namespace}/${name}`}
+      verb="Start fault"
+      onClose={onClose}
+      wish={[namespace, name, wish]}
+      preview={(reason) => startFault(namespace, name, request(wish), true, reason)}
+      apply={(reason) => startFault(namespace, name, request(wish), false, reason)}
+      isNothing={() => wish !== form}
+      describe={(preview) => <Started preview={preview} />}
+    >
+      <div className="fault-fields">
+        <NativeSelect data-autofocus label="What goes wrong" data={KINDS} {...field('kind')} />
+        {form.kind === 'abort' && <TextInput label="Status" type="number" {...field('status')} />}
+        {form.kind === 'delay' && <TextInput label="Calls wait for" {...field('delay')} />}
+        <TextInput label="Share of calls, %" type="number" {...field('percent')} />
+        <TextInput label="Ends after" {...field('time')} />
+      </div>
+      <TextInput
+        label="Caller"
+        description={`An identity, or a pattern like spiffe://*/ns/${namespace}/*; empty for everybody`}
+        list="fault-callers"
+        {...field('from')}
+      />
+      <datalist id="fault-callers">
+        {[...callers].map((identity) => (
+          <option key={identity} value={identity} />
+        ))}
+      </datalist>
+    </ActionDialog>
+  );
+}
+
+function Started({ preview }: { preview: FaultsChanged | undefined }) {
+  if (!preview) return <p className="dim">Asking the bridge.</p>;
+  return (
+    <>
+      <p>Real calls meet the fault as soon as a gateway serves the revision; it ends by itself.</p>
+      <Diff text={preview.diff} />
+    </>
+  );
+}

@@ -1,0 +1,37 @@
+import { stopFaults } from '../api/actions';
+import type { FaultsChanged, ServicePage } from '../api/views';
+import { ActionDialog } from '../parts/action';
+import { Diff } from '../parts/changes';
+
+export default function StopFaultsDialog({
+  page,
+  onClose,
+}: {
+  page: ServicePage;
+  onClose: () => void;
+}) {
+  const { namespace, name } = page.row;
+  return (
+    <ActionDialog<FaultsChanged>
+      title={`Stop the faults of ${namespace}/${name}`}
+      verb="Stop faults"
+      onClose={onClose}
+      wish={[namespace, name]}
+      preview={(reason) => stopFaults(namespace, name, true, reason)}
+      apply={(reason) => stopFaults(namespace, name, false, reason)}
+      isNothing={(preview) => preview.written.length === 0}
+      describe={(preview) => <Stopped preview={preview} />}
+    />
+  );
+}
+
+function Stopped({ preview }: { preview: FaultsChanged | undefined }) {
+  if (!preview) return <p className="dim">Asking the bridge.</p>;
+  if (preview.written.length === 0) return <p>Nothing: it has no faults on demand.</p>;
+  return (
+    <>
+      <p>New calls are left alone as soon as a gateway serves the revision.</p>
+      <Diff text={preview.diff} />
+    </>
+  );
+}

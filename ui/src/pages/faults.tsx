@@ -1,0 +1,38 @@
+// Faults on demand that run, and when they end.
+
+import { Button } from '@mantine/core';
+import type { FaultLine } from '../api/views';
+import { Until } from '../parts/figures';
+import { RefLink } from '../parts/links';
+import { Note, Panel } from '../parts/panel';
+
+export function Faults({
+  faults,
+  at,
+  onStop,
+}: {
+  faults: FaultLine[];
+  at: number;
+  onStop: () => void;
+}) {
+  return (
+    <Panel
+      title="Faults on demand"
+      actions={
+        <Button variant="default" size="sm" onClick={onStop}>
+          Stop…
+        </Button>
+      }
+    >
+      <div className="stack">
+        {faults.map(({ text, policy, until, leftMs }, index) => (
+          <Note key={index} level="degraded" title={<span className="wrap">{text}</span>}>
+            <p className="wrap">
+              Ends <Until time={until} ms={leftMs} at={at} />; stated by <RefLink of={policy} />
+            </p>
+          </Note>
+        ))}
+      </div>
+    </Panel>
+  );
+}
