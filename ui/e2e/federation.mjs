@@ -388,6 +388,18 @@ const checks = [
     },
   ],
   [
+    'charts_are_asked_for_any_time',
+    async () => {
+      await page.goto(`${demo.address}/services/books/reviews`);
+      await page.getByLabel('Another time').fill('14 d');
+      await Promise.all([page.waitForRequest(/traffic\/past\?.*over=336h/), press('Enter')]);
+      await panel('Traffic')
+        .getByText(/prometheus\.url/)
+        .waitFor();
+      await shot(page, 'demo-any-time');
+    },
+  ],
+  [
     'who_signed_out_is_out_with_a_kept_cookie_too',
     async () => {
       const kept = await context.cookies();

@@ -7,7 +7,7 @@ import {
   createRouter,
   lazyRouteComponent,
 } from '@tanstack/react-router';
-import { RANGES, type Range, SPANS, type Span } from './api/paths';
+import { RANGES, type Range, type Span, span } from './api/paths';
 import { apiBase } from './api/request';
 import type { Level } from './api/views';
 import { Broken } from './pages/broken';
@@ -67,7 +67,7 @@ const root = createRootRoute({ component: Shell, notFoundComponent: NotFound });
 const overview = createRoute({
   getParentRoute: () => root,
   path: '/',
-  validateSearch: (search: Search): SpanSearch => ({ over: oneOf(search.over, SPANS) }),
+  validateSearch: (search: Search): SpanSearch => ({ over: span(search.over) }),
   component: OverviewPage,
 });
 
@@ -94,7 +94,7 @@ const service = createRoute({
   path: '/services/$namespace/$name',
   validateSearch: (search: Search): SpanSearch & { act?: (typeof SERVICE_ACTS)[number] } => ({
     act: oneOf(search.act, SERVICE_ACTS),
-    over: oneOf(search.over, SPANS),
+    over: span(search.over),
   }),
   component: lazyRouteComponent(
     late(() => import('./pages/service')),

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { viewPath, views } from './paths';
+import { span, viewPath, views } from './paths';
 
 test('equal wishes give equal paths, in whatever order they were made', () => {
   expect(
@@ -12,4 +12,11 @@ test('equal wishes give equal paths, in whatever order they were made', () => {
 
 test('names are escaped in paths', () => {
   expect(views.service('a/b', 'c?d')).toBe('namespaces/a%2Fb/services/c%3Fd');
+});
+
+test('any time is written as the API reads it, and only minutes are asked of views', () => {
+  expect(['90 min', '36h', ' 14 d'].map(span)).toEqual(['90m', '36h', '336h']);
+  for (const wrong of ['', '0h', '3', '-1h', '1 week', undefined])
+    expect(span(wrong)).toBeUndefined();
+  expect([views.overview('3m'), views.overview('15m')]).toEqual(['overview?over=3m', 'overview']);
 });

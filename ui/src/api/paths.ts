@@ -16,14 +16,22 @@ export function viewPath(path: string, wishes: Wishes = {}): string {
 /** How far back figures look, as the API writes it. */
 export const RANGES = ['1m', '5m'] as const;
 export type Range = (typeof RANGES)[number];
-/** Longer times, of which there are charts only. */
-export const PASTS = ['1h', '6h', '24h', '168h'] as const;
-export const SPANS = [...RANGES, ...PASTS] as const;
-export type Span = (typeof SPANS)[number];
+/** Any time; beyond five minutes there are charts only, and the API says how far. */
+export type Span = `${number}${'m' | 'h'}`;
+/** Those that are offered without typing. */
+export const SPANS = [...RANGES, '1h', '6h', '24h', '168h'] as const;
+
+/** What people type, `90 min`, `36h` or `14 d`, as the API writes it. */
+export function span(typed: unknown): Span | undefined {
+  const [, number, unit] = /^([1-9]\d{0,5}) *(min|m|h|d)$/.exec(String(typed).trim()) ?? [];
+  if (unit === undefined) return undefined;
+  if (unit === 'd') return `${Number(number) * 24}h`;
+  return `${Number(number)}${unit === 'h' ? 'h' : 'm'}`;
+}
 
 /** What views can tell of. */
-function lately(over: Span | undefined): Range | undefined {
-  return RANGES.find((range) => range === over);
+export function lately(over: Span | undefined): Span | undefined {
+  return /^[1-5]m$/.test(over ?? '') ? over : undefined;
 }
 
 export const views = {

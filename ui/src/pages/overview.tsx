@@ -1,6 +1,6 @@
 import { Button } from '@mantine/core';
 import { Link, getRouteApi } from '@tanstack/react-router';
-import { SPANS, views } from '../api/paths';
+import { views } from '../api/paths';
 import type { ClusterCard, MemberStatus, Overview } from '../api/views';
 import { age } from '../format';
 import { useView } from '../live/live';
@@ -10,7 +10,7 @@ import { AsOf, RateFigures, Since } from '../parts/figures';
 import { Glyph, LevelMark, ProportionsBar } from '../parts/level';
 import { ClusterLink } from '../parts/links';
 import { Gaps, Loading, Panel, ProblemNote } from '../parts/panel';
-import { RangeChoice } from '../parts/range';
+import { SpanChoice } from '../parts/range';
 import { usePageTitle } from '../parts/shell';
 import { TrafficCharts } from '../parts/traffic';
 import { WORDS } from '../health';
@@ -47,8 +47,7 @@ export function OverviewPage() {
               note={`all clusters, figures of the last ${age(data.traffic.overMs)}`}
               className="overview-traffic"
               actions={
-                <RangeChoice
-                  among={SPANS}
+                <SpanChoice
                   value={over}
                   onChoose={(chosen) => void navigate({ search: { over: chosen }, replace: true })}
                 />

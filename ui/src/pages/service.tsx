@@ -1,7 +1,7 @@
 import { Button } from '@mantine/core';
 import { getRouteApi } from '@tanstack/react-router';
 import { Suspense, lazy } from 'react';
-import { SPANS, views } from '../api/paths';
+import { views } from '../api/paths';
 import type { ServicePage } from '../api/views';
 import { age, callerName, count, perSecond } from '../format';
 import { TROUBLED } from '../health';
@@ -14,7 +14,7 @@ import { late } from '../parts/late';
 import { Glyph, LevelMark } from '../parts/level';
 import { ClusterLink, RefLink, ServiceLink } from '../parts/links';
 import { Empty, Gaps, Loading, Note, Panel, ProblemNote } from '../parts/panel';
-import { RangeChoice } from '../parts/range';
+import { SpanChoice } from '../parts/range';
 import { PageHead } from '../parts/shell';
 import { TrafficCharts } from '../parts/traffic';
 import { Explain } from './explain';
@@ -93,8 +93,7 @@ export function ServicePageView() {
                 title="Traffic"
                 note={`from all clusters, figures of the last ${age(page.traffic.overMs)}`}
                 actions={
-                  <RangeChoice
-                    among={SPANS}
+                  <SpanChoice
                     value={over}
                     onChoose={(chosen) =>
                       void navigate({ search: { act, over: chosen }, replace: true })

@@ -1,18 +1,17 @@
 // How far back figures look. Kept in the address, so that a link shows the same.
 
-import { SegmentedControl } from '@mantine/core';
-import type { Span } from '../api/paths';
+import { SegmentedControl, TextInput } from '@mantine/core';
+import { useState } from 'react';
+import { SPANS, type Span, span } from '../api/paths';
 
 /** Without being told, the API sends rates of 30 s and charts of 5 min: no one time names both. */
 const USUAL = { value: 'usual', label: 'Now' };
-const NAMES: Record<Span, string> = {
-  '1m': '1 min',
-  '5m': '5 min',
-  '1h': '1 h',
-  '6h': '6 h',
-  '24h': '1 d',
-  '168h': '7 d',
-};
+
+function name(over: Span): string {
+  const number = Number.parseInt(over, 10);
+  if (over.endsWith('m')) return `${number} min`;
+  return number % 24 === 0 ? `${number / 24} d` : `${number} h`;
+}
 
 export function RangeChoice<T extends Span>({
   among,
@@ -29,7 +28,48 @@ export function RangeChoice<T extends Span>({
       aria-label="Time that rates are of"
       value={value ?? USUAL.value}
       onChange={(chosen) => onChoose(among.find((range) => range === chosen))}
-      data={[USUAL, ...among.map((range) => ({ value: range, label: NAMES[range] }))]}
+      data={[USUAL, ...among.map((range) => ({ value: range, label: name(range) }))]}
     />
+  );
+}
+
+/** The usual times, and a field for any other. */
+export function SpanChoice({
+  value,
+  onChoose,
+}: {
+  value: Span | undefined;
+  onChoose: (over: Span | undefined) => void;
+}) {
+  const other = value === undefined || SPANS.some((one) => one === value) ? '' : name(value);
+  const [typed, setTyped] = useState<string>();
+  const take = (field: HTMLInputElement) => {
+    const over = span(field.value);
+    if (over === undefined && field.value !== '') {
+      field.setCustomValidity('A number with min, h or d, such as 36 h');
+      field.reportValidity();
+      return;
+    }
+    setTyped(undefined);
+    onChoose(over);
+  };
+  return (
+    <div className="row">
+      <RangeChoice<Span> among={SPANS} value={value} onChoose={onChoose} />
+      <TextInput
+        size="xs"
+        w={92}
+        aria-label="Another time, such as 36 h"
+        placeholder="other: 36 h"
+        enterKeyHint="go"
+        value={typed ?? other}
+        onChange={({ currentTarget }) => {
+          currentTarget.setCustomValidity('');
+          setTyped(currentTarget.value);
+        }}
+        onKeyDown={({ key, currentTarget }) => key === 'Enter' && take(currentTarget)}
+        onBlur={() => setTyped(undefined)}
+      />
+    </div>
   );
 }

@@ -2,7 +2,7 @@
 // the Prometheus that the bridge knows.
 
 import { useQuery } from '@tanstack/react-query';
-import { PASTS, type Span } from '../api/paths';
+import { type Span, lately } from '../api/paths';
 import { api, problemIn, take } from '../api/request';
 import type { Series } from '../api/views';
 import { LatencyChart, TrafficChart } from './chart';
@@ -22,7 +22,7 @@ export function TrafficCharts({
   /** Its latency is shown as well. */
   service?: string;
 }) {
-  const past = PASTS.find((one) => one === over);
+  const past = lately(over) === undefined ? over : undefined;
   const { data, error, dataUpdatedAt } = useQuery({
     queryKey: ['past', service, past],
     enabled: past !== undefined,
@@ -35,16 +35,17 @@ export function TrafficCharts({
     const problem = problemIn(error);
     return (
       <Note level="unknown" title={problem.detail}>
+        {problem.expected != null && <p>Expected: {problem.expected}</p>}
         {problem.hint != null && <p>{problem.hint}</p>}
       </Note>
     );
   }
-  const lately = { series, at, none: undefined };
+  const recent = { series, at, none: undefined };
   // Keeps its place, so that nothing jumps.
   const empty = { ...series, requestsPerSecond: [], errorsPerSecond: [], p95Ms: [] };
   const loading = { series: empty, at, none: 'Asking the Prometheus…' };
   const known = data && { series: data.series, at: dataUpdatedAt, none: 'It has nothing of this.' };
-  const shown = past === undefined ? lately : (known ?? loading);
+  const shown = past === undefined ? recent : (known ?? loading);
   return (
     <>
       <TrafficChart {...shown} />
