@@ -1,13 +1,15 @@
 #!/usr/bin/env python3
-"""CPU per request of HTTP/2 at a pair of gateways and at two of HAProxy, both with TLS in between.
+"""CPU per request of HTTP/2 at a pair of gateways and at pairs of peers, all with TLS in between.
 
     RIALTO_BIN=target/release/rialto deploy/bench/http2.py [--requests N] [--rounds N]
 
 Needs Debian's `haproxy`, `nginx-light`, `nghttp2-client` and `openssl`. Each pair has a core, load
 and origin the other one. Prints CPU microseconds per request, medians of the rounds, and the ratio to
-HAProxy; adds the medians to the file FIGURES, if it is set.
+HAProxy, and to Envoy where it is installed or ENVOY_BIN names it; adds the medians to the file
+FIGURES, if it is set.
 """
 import argparse
+import json
 import os
 import re
 import shutil
@@ -16,10 +18,12 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Iterator
 
 import udp
 
 NEAR, FAR, SINK = (udp.text(address) for address in (udp.NEAR, udp.FAR, udp.SINK))
+ENVOY = shutil.which(os.environ.get("ENVOY_BIN", "envoy"))
 
 
 def origin(work):
@@ -31,7 +35,8 @@ def origin(work):
     return [(["nginx", "-c", config], None)]
 
 
-def haproxy(work):
+def certificate(work: str) -> str:
+    """Makes PATH.crt, PATH.key, and PATH with both."""
     pem = f"{work}/pair.pem"
     make = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1",
             "-nodes", "-subj", "/CN=pair", "-keyout", f"{pem}.key", "-out", f"{pem}.crt"]
@@ -40,6 +45,11 @@ def haproxy(work):
         for part in ("crt", "key"):
             with open(f"{pem}.{part}", encoding="ascii") as made:
                 file.write(made.read())
+    return pem
+
+
+def haproxy(work):
+    pem = certificate(work)
     tls = f"ssl crt {pem} ca-file {pem}.crt verify required alpn h2"
     for name, bind, server in (("far", f"{FAR} {tls}", f"{SINK} proto h2"),
                                ("near", f"{NEAR} proto h2", f"{FAR} {tls}")):
@@ -49,6 +59,46 @@ def haproxy(work):
                        f" timeout client 60s\n timeout server 60s\n http-reuse always\n"
                        f"listen pair\n bind {bind}\n server next {server}\n")
         yield ["haproxy", "-f", config], None
+
+
+def typed(kind: str, **fields: object) -> dict:
+    return {"@type": f"type.googleapis.com/envoy.extensions.{kind}", **fields}
+
+
+def named(kind: str, **fields: object) -> dict:
+    return {"name": kind, "typed_config": typed(kind, **fields)}
+
+
+def socket(address: str) -> dict:
+    host, port = address.split(":")
+    return {"address": {"socket_address": {"address": host, "port_value": int(port)}}}
+
+
+def envoy(work: str) -> Iterator[tuple[list, None]]:
+    pem = {"filename": certificate(work)}
+    tls = {"tls_certificates": [{"certificate_chain": pem, "private_key": pem}],
+           "validation_context": {"trusted_ca": pem}, "alpn_protocols": ["h2"]}
+    routes = [{"match": {"prefix": "/"}, "route": {"cluster": "next"}}]
+    manager = named("filters.network.http_connection_manager.v3.HttpConnectionManager",
+                    stat_prefix="pair", generate_request_id=False,
+                    route_config={"virtual_hosts": [{"name": "all", "domains": ["*"], "routes": routes}]},
+                    http_filters=[named("filters.http.router.v3.Router", dynamic_stats=False)])
+    options = "upstreams.http.v3.HttpProtocolOptions"
+    http2 = typed(options, explicit_http_config={"http2_protocol_options": {}})
+    for bind, server in ((FAR, SINK), (NEAR, FAR)):
+        chain: dict = {"filters": [manager]}
+        endpoints = [{"lb_endpoints": [{"endpoint": socket(server)}]}]
+        cluster = {"name": "next", "load_assignment": {"cluster_name": "next", "endpoints": endpoints},
+                   "typed_extension_protocol_options": {f"envoy.extensions.{options}": http2}}
+        if bind == FAR:
+            chain["transport_socket"] = named("transport_sockets.tls.v3.DownstreamTlsContext",
+                                              common_tls_context=tls, require_client_certificate=True)
+        else:
+            cluster["transport_socket"] = named("transport_sockets.tls.v3.UpstreamTlsContext",
+                                                common_tls_context=tls)
+        resources = {"listeners": [{**socket(bind), "filter_chains": [chain]}], "clusters": [cluster]}
+        yield [ENVOY, "--concurrency", "1", "--disable-hot-restart", "--log-level", "error",
+               "--config-yaml", json.dumps({"static_resources": resources})], None
 
 
 def load(requests):
@@ -84,8 +134,10 @@ def main():
         sys.exit(f"missing: {' '.join(missing)}")
     os.environ.setdefault("RIALTO_BIN", os.path.abspath("target/release/rialto"))
 
-    found = {"rialto": [], "haproxy": []}
     pairs = {"rialto": lambda work: udp.rialto(work, "http2"), "haproxy": haproxy}
+    if ENVOY:
+        pairs["envoy"] = envoy
+    found = {name: [] for name in pairs}
     with tempfile.TemporaryDirectory(prefix="rialto-http2-") as work:
         with udp.running(origin(work), udp.LOAD_CORE):
             for turn in range(arguments.rounds):
@@ -96,7 +148,8 @@ def main():
                     found[name].append(cost)
                     print(f"{name:8} {cost:6.1f} us a request, {failed} failed", file=sys.stderr)
     medians = {name: statistics.median(costs) for name, costs in found.items()}
-    print(f"HTTP/2: {medians['rialto']:.1f} us a request, {medians['rialto'] / medians['haproxy']:.2f} of HAProxy")
+    ratios = (f"{medians['rialto'] / cost:.2f} of {name}" for name, cost in medians.items() if name != "rialto")
+    print(f"HTTP/2: {medians['rialto']:.1f} us a request, {', '.join(ratios)}")
     udp.note("http2", "cpu_us", medians)
 
 

@@ -20,11 +20,15 @@ impl Throttle<'_> {
         self.shared.look(|tables| limit::are_limited(&tables.snapshot, &self.call))
     }
 
-    /// Waits for the flow's turn; how many of the bytes that are ready may pass then.
-    pub(crate) async fn turn(&self, ready: usize) -> usize {
-        let Turn { bytes, wait } = self.shared.look(|Tables { snapshot, local }| {
+    /// Books the flow's next turn, for so many bytes at most.
+    pub(crate) fn book(&self, ready: usize) -> Turn {
+        self.shared.look(|Tables { snapshot, local }| {
             limit::turn(snapshot, local, &self.call, ready, Instant::now())
-        });
+        })
+    }
+
+    /// Waits for it; how many bytes may pass then.
+    pub(crate) async fn wait(&self, Turn { bytes, wait }: Turn) -> usize {
         if !wait.is_zero() {
             self.shared.metrics().throttled_bytes.inc_by(bytes as u64);
             // On the heap, so that flows without a limit have no room for a timer.

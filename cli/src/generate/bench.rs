@@ -194,11 +194,13 @@ fn policies() -> Entry {
     let many = 1_000_000;
     let treated = json!({
         "service": service(),
-        "breaker": stated(json!({ "maxRequests": many, "idleTimeout": "1m" })),
-        "ejection": stated(json!({ "errors": 10 })),
+        "breaker": stated(json!({ "maxRequests": many, "maxPending": 100, "idleTimeout": "1m" })),
+        "ejection": stated(json!({ "errors": 10, "successPercent": 90, "latency": "10s" })),
+        "retryBudget": stated(json!({})),
         "limits": stated(json!([
             { "requests": many, "per": "1s", "burst": many },
             { "requests": many, "per": "1s", "burst": many, "each": "identity" },
+            { "requests": u32::MAX, "unit": "bytes", "per": "1s", "burst": u32::MAX },
         ])),
         "adaptive": stated(json!({ "maxRequests": 10_000 })),
         "importance": stated(json!([{ "class": "Low", "paths": ["/batch/*"] }])),

@@ -52,7 +52,7 @@ impl Counts<'_> {
             return None;
         }
         let piece = match self.throttle() {
-            Some(throttle) => chunk.split_to(throttle.turn(chunk.len()).await),
+            Some(throttle) => chunk.split_to(throttle.wait(throttle.book(chunk.len())).await),
             None => std::mem::take(chunk),
         };
         self.hear(direction, &piece);

@@ -3,6 +3,7 @@
 use std::io;
 
 use bytes::Buf;
+use rialto_core::rate::bytes::Turn;
 
 use super::Progress;
 use crate::http::chunks::Chunks;
@@ -16,26 +17,36 @@ pub(super) struct Throttled<'a, S> {
 }
 
 impl<S: Sink> Throttled<'_, S> {
-    async fn write_in_turns(&mut self, by: &Throttle<'_>, chunks: &mut Chunks) -> io::Result<()> {
+    async fn write_in_turns(
+        &mut self,
+        throttle: &Throttle<'_>,
+        mut turn: Turn,
+        chunks: &mut Chunks,
+    ) -> io::Result<()> {
         // A peer that waits for its acceptance would take the pause for silence.
         self.sink.release().await?;
         let mut piece = Chunks::default();
-        while !chunks.is_empty() {
-            let bytes = by.turn(chunks.remaining()).await;
-            piece.push(chunks.copy_to_bytes(bytes));
+        loop {
+            piece.push(chunks.copy_to_bytes(throttle.wait(turn).await));
             self.sink.write(&mut piece).await?;
+            if chunks.is_empty() {
+                return Ok(());
+            }
             self.progress.move_on();
+            turn = throttle.book(chunks.remaining());
         }
-        Ok(())
     }
 }
 
 impl<S: Sink> Sink for Throttled<'_, S> {
     async fn write(&mut self, chunks: &mut Chunks) -> io::Result<()> {
-        match self.throttle.filter(|throttle| throttle.is_on()) {
-            Some(throttle) => Box::pin(self.write_in_turns(throttle, chunks)).await,
-            None => self.sink.write(chunks).await,
+        if let Some(throttle) = self.throttle.filter(|throttle| throttle.is_on()) {
+            let turn = throttle.book(chunks.remaining());
+            if turn.bytes < chunks.remaining() || !turn.wait.is_zero() {
+                return Box::pin(self.write_in_turns(throttle, turn, chunks)).await;
+            }
         }
+        self.sink.write(chunks).await
     }
 
     fn finish(&mut self) {
