@@ -13,7 +13,8 @@ pub const WAY_BACK_CLOSES: &str =
 /// Where things stand, while the members store up to `stored`.
 pub fn standing(state: &State, stored: Format, members: Vec<MemberFormat>) -> Upgrade {
     let finished = state.agreed_format() == Format::OWN;
-    let warnings = members.iter().filter(|_| !finished).filter_map(obstacle).collect();
+    let warnings =
+        members.iter().filter_map(if finished { left_behind } else { obstacle }).collect();
     Upgrade { finished, stored, newest: Format::OWN, members, revision: state.revision(), warnings }
 }
 
@@ -22,7 +23,11 @@ pub fn check_write(action: &Action, stored: Format) -> Result<(), Problem> {
     if action.format() <= stored {
         return Ok(());
     }
-    let text = "the upgrade is not finished, and the release before could not read this";
+    let text = format!(
+        "the upgrade is not finished: this needs format {}, and the members store format {}",
+        action.format().number(),
+        stored.number()
+    );
     let hint = "run `rialto upgrade finish` once this release is to stay on every member";
     Err(Problem::new(Code::NotSupported, text).with_hint(hint))
 }
@@ -71,6 +76,12 @@ pub fn repair(
         first: Some(Action::FinishUpgrade { format: Format::OWN }),
         warnings: [WAY_BACK_CLOSES.into()].into_iter().chain(silent).collect(),
     })
+}
+
+/// One that was silent during a repair, and has passed over it since.
+fn left_behind(member: &MemberFormat) -> Option<String> {
+    let what = member.reads.and(obstacle(member))?;
+    Some(format!("{what} and has missed changes: remove it, and let it join with an empty folder"))
 }
 
 fn obstacle(MemberFormat { id, reads }: &MemberFormat) -> Option<String> {

@@ -56,7 +56,7 @@ fn what_is_new_waits_until_the_upgrade_is_finished() {
         assert!(refused.body.contains("`rialto upgrade finish`"), "{}", refused.body);
     }
     assert!(member.told(&["upgrade"]).contains("stored: format 1 of"));
-    assert!(checked().contains("! the upgrade is not finished"), "{}", checked());
+    assert!(checked().contains("✓ the upgrade is not finished"), "{}", checked());
 
     for _ in 0..2 {
         member.told(&["upgrade", "finish"]);

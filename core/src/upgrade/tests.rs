@@ -50,6 +50,14 @@ fn a_repair_waits_for_older_members_and_not_for_silent_ones() {
     assert_eq!(warnings, [WAY_BACK_CLOSES, silent]);
 }
 
+#[test]
+fn a_member_that_still_runs_an_earlier_release_afterwards_is_named() {
+    let mut session = Session::default();
+    session.run("finish-upgrade");
+    let told = standing(&session.state, Format::OWN, members("a b- c!")).warnings;
+    assert!(matches!(&told[..], [one] if one.starts_with("b runs an earlier")), "{told:?}");
+}
+
 fn newer() -> Action {
     Action::ReplaceToken { admin_token_hash: "other".into() }
 }

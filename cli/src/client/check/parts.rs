@@ -53,8 +53,13 @@ pub(super) fn control_plane(status: &Status) -> Vec<Finding> {
 }
 
 pub(super) fn unfinished(standing: &Upgrade) -> Option<Finding> {
-    let finding = Finding::new("control plane", Level::Warning, upgrade::UNFINISHED);
-    (!standing.finished).then(|| finding.fix(upgrade::NEXT))
+    if !standing.finished {
+        // No warning: a pipeline that fails on those would force the step that cannot be undone.
+        let text = format!("{}; next: {}", upgrade::UNFINISHED, upgrade::NEXT);
+        return Some(Finding::new("control plane", Level::Good, text));
+    }
+    let left_behind = standing.warnings.join("; ");
+    (!left_behind.is_empty()).then(|| Finding::new("control plane", Level::Failed, left_behind))
 }
 
 pub(super) fn clusters(status: &Status) -> Vec<Finding> {
