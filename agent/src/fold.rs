@@ -222,8 +222,8 @@ impl Fold {
     /// By service; what endpoints say themselves counts before what the platform says.
     fn usage(&self, made: &BTreeMap<ServiceName, Made>) -> BTreeMap<ServiceName, Usage> {
         let mut said: BTreeMap<&ServiceName, Vec<Usage>> = BTreeMap::new();
-        for (target, (_, usage)) in &self.checked {
-            if *usage != Usage::default() {
+        for (target, (health, usage)) in &self.checked {
+            if *usage != Usage::default() && *health != EndpointHealth::Unhealthy {
                 said.entry(&target.service).or_default().push(*usage);
             }
         }

@@ -96,7 +96,7 @@ fn enter_part<'a>(
     if snapshot.traffic.is_empty() {
         return Ok(Room::Taken(entered));
     }
-    let bounds = [Some(backend), (service != backend).then_some(service)].map(|name| {
+    let mut bounds = [Some(backend), (service != backend).then_some(service)].map(|name| {
         let entry = snapshot.traffic.get(name?)?;
         let breaker = entry.breaker.as_ref()?;
         entered.idle_max = entered.idle_max.into_iter().chain(breaker.says.idle_timeout).min();
@@ -106,6 +106,8 @@ fn enter_part<'a>(
         };
         Some(Bound { entry, breaker, call, most, percent: percent(entry) })
     });
+    // Who waits in the line of one holds no place of the other.
+    bounds.sort_by_key(|bound| bound.and_then(|bound| bound.pending_max()).is_none());
     let mut entering = Entering { bounds, entered, in_line: None };
     Ok(match entering.advance(Waker::noop())? {
         None => Room::Taken(entering.entered),

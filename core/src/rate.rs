@@ -205,14 +205,15 @@ pub fn unmeasured<'a>(
     local: &'a LocalTable,
 ) -> impl Iterator<Item = &'a ServiceName> {
     let limited = snapshot.traffic.values().filter(|entry| {
-        let mut limits = entry.limits.iter().flat_map(|limits| &limits.says);
-        limits.any(|limit| limit.above.is_some())
+        let used = local.usage.get(&entry.service).copied().unwrap_or_default();
+        let limits = entry.limits.iter().flat_map(|limits| &limits.says);
+        limits.filter_map(|limit| limit.above).any(|above| {
+            above.cpu_percent.and(used.cpu_percent).is_none()
+                && above.memory_percent.and(used.memory_percent).is_none()
+        })
     });
     let names = limited.map(|entry| &entry.service);
-    names.filter(|name| {
-        local.services.get(*name).is_some_and(|endpoints| !endpoints.is_empty())
-            && !local.usage.contains_key(*name)
-    })
+    names.filter(|name| local.services.get(*name).is_some_and(|endpoints| !endpoints.is_empty()))
 }
 
 /// Stands for those with whom the caller shares the limit.

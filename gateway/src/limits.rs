@@ -69,13 +69,12 @@ pub(crate) const HTTP_ACCEPTANCE_HELD_MAX: Duration = Duration::from_millis(20);
 pub(crate) const HTTP_ACCEPTANCE_HELD_BYTES_MAX: u64 = 16 * 1024;
 /// Requests that a client of HTTP/2 may have under way on one connection; servers allow 100 to 250.
 pub(crate) const HTTP2_STREAMS_MAX: u32 = 250;
-/// Content of one request, and of all on a connection, that a sender of HTTP/2 may have under way
+/// Content of one request that a sender of HTTP/2 may have under way
 /// before it is passed on: pods are near their gateway, where 1 Gbit/s and 1 ms need 128 KiB.
 pub(crate) const HTTP2_STREAM_WINDOW_BYTES: u32 = 256 * 1024;
-pub(crate) const HTTP2_CONNECTION_WINDOW_BYTES: u32 = 4 * 1024 * 1024;
-/// The same of all answers on a connection to an endpoint, which callers share: no number of them
-/// that stop reading may hold up another.
-pub(crate) const HTTP2_ORIGIN_WINDOW_BYTES: u32 = HTTP2_STREAMS_MAX * HTTP2_STREAM_WINDOW_BYTES;
+/// The same of all on a connection: no number of them that are held back, or whose reader has
+/// stopped, may hold up another.
+pub(crate) const HTTP2_CONNECTION_WINDOW_BYTES: u32 = HTTP2_STREAMS_MAX * HTTP2_STREAM_WINDOW_BYTES;
 /// Bytes of content that wait to be sent on one stream of HTTP/2.
 pub(crate) const HTTP2_SEND_BUFFER_BYTES_MAX: usize = 256 * 1024;
 /// Bytes of all fields of a message of HTTP/2, each with 32 more, as its settings count.

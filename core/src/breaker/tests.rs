@@ -85,6 +85,19 @@ fn requests_wait_in_line_as_they_came_and_the_important_ones_in_front() {
     assert!(matches!(ask(50), Ok(Room::Taken(_))));
 }
 
+#[test]
+fn a_request_that_waits_for_the_service_takes_no_room_of_its_backend() {
+    let entries = [
+        bounded("b/reviews", json!({ "maxRequests": 1, "maxPending": 9 })),
+        bounded("b/reviews-v3", json!({ "maxRequests": 2 })),
+    ];
+    let snapshot = Snapshot::from_entries(Default::default(), entries);
+    let (service, backend) = (parse("b/reviews"), parse("b/reviews-v3"));
+    let ask = || enter_part(&snapshot, (&service, &backend), Call::Request, |_| 100);
+    let _held = (ask().expect("room"), Waiter::of(ask()), Waiter::of(ask()));
+    enter(&snapshot, &backend, &backend, Call::Request).expect("room");
+}
+
 /// Asks only when it was woken, as a task does.
 struct Waiter<'a>(Box<Pending<'a>>, Arc<Woken>);
 

@@ -49,17 +49,25 @@ pub fn turn(
     Turn { bytes: usize::try_from(bytes).unwrap_or(ready), wait }
 }
 
+/// Where a datagram goes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Towards {
+    Service,
+    Caller,
+}
+
 /// Whether a datagram passes, which then counts. It may overdraw a limit, so that one larger than
-/// the burst has its chance.
+/// the burst has its chance; answers further, or questions would take all the room.
 pub fn pass_datagram(
     snapshot: &Snapshot,
     local: &LocalTable,
     call: &Metered<'_>,
-    bytes: usize,
+    (bytes, towards): (usize, Towards),
     now: Instant,
 ) -> bool {
     let rates = || rates(snapshot, local, call, Unit::Bytes, now);
-    let passes = rates().all(|rate| rate.wait(1).is_zero());
+    let lead = if towards == Towards::Caller { limits::BYTES_ANSWER_LEAD } else { Duration::ZERO };
+    let passes = rates().all(|rate| rate.wait(1) <= lead);
     for rate in rates() {
         rate.ask(bytes as u64);
         if passes {

@@ -175,6 +175,9 @@ fn endpoints_that_are_busy_get_so_many_requests_each_until_a_minute_after() {
     };
     assert_eq!(served(&world, 0), 1_000, "nobody says how busy they are");
     assert_eq!(unmeasured(&world.snapshot, &world.table).count(), 1);
+    let memory = Usage { cpu_percent: None, memory_percent: Some(99) };
+    world.table.usage.insert(parse("b/reviews"), memory);
+    assert_eq!(unmeasured(&world.snapshot, &world.table).count(), 1, "the limit is of CPU");
     use_cpu(&mut world, 80);
     assert_eq!(served(&world, 1_000), 1_000);
     assert_eq!(unmeasured(&world.snapshot, &world.table).count(), 0);
@@ -183,4 +186,20 @@ fn endpoints_that_are_busy_get_so_many_requests_each_until_a_minute_after() {
     use_cpu(&mut world, 20);
     assert!((20..=22).contains(&served(&world, 61_000)));
     assert_eq!(served(&world, 63_000), 1_000);
+}
+
+#[test]
+fn datagrams_that_pass_a_limit_of_bytes_get_their_answers() {
+    let limit = json!([{"requests": 10_000, "unit": "bytes", "per": "1s", "burst": 1}]);
+    let (world, service) = (limited("g1@10.0.0.1:1", limit), parse("b/reviews"));
+    let caller = Caller { identity: None, cluster: parse("east"), address: None };
+    let operation = Operation { service: &service, backend: &service, http: None };
+    let call = Metered { caller: &caller, operation, headers: None };
+    let passes = |towards, ms| {
+        let now = world.now + Duration::from_millis(ms);
+        bytes::pass_datagram(&world.snapshot, &world.table, &call, (100, towards), now)
+    };
+    let asked = (0..1_000).step_by(5).filter(|ms| passes(bytes::Towards::Service, *ms));
+    let answered: Vec<bool> = asked.map(|ms| passes(bytes::Towards::Caller, ms + 1)).collect();
+    assert_eq!(answered, [true; 50]);
 }

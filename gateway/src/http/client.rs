@@ -68,6 +68,7 @@ pub(super) struct Dialler<'a> {
     pub(super) address: IpAddr,
     pub(super) service: &'a ServiceName,
     pub(super) port: u16,
+    /// Whether it speaks HTTP/2, on a port that does not promise to translate that.
     pub(super) is_http2: bool,
 }
 

@@ -160,8 +160,11 @@ impl Stream<'_> {
             Room::Taken(room) => room,
             Room::Pending(pending) => Box::pin(self.wait_in_line(pending)).await?,
         };
-        let entered = enter_request(false, &tables, &call, room)?;
-        let connected = connect(self.http, &tables, flow, &self.open, head, &mut Vec::new()).await;
+        // Endpoints may have come and gone while it waited.
+        let fresh = self.is_accepted.then(|| self.http.shared.tables());
+        let tables = fresh.as_ref().unwrap_or(&tables);
+        let entered = enter_request(false, tables, &call, room)?;
+        let connected = connect(self.http, tables, flow, &self.open, head, &mut Vec::new()).await;
         Ok((connected.map_err(Denial::Refused)?, entered))
     }
 

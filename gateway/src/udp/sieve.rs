@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use rialto_core::fault;
+use rialto_core::rate::bytes::Towards;
 use rialto_wire::identity;
 
 use crate::metrics::{Side, SideReason};
@@ -33,12 +34,16 @@ impl<'a> Sieve<'a> {
         if self.between != Between::PeerAndEndpoint {
             self.lose(datagrams);
         }
-        self.answers(datagrams);
+        self.police(datagrams, Towards::Service);
     }
 
     pub(super) fn answers(&self, datagrams: &mut Vec<Bytes>) {
+        self.police(datagrams, Towards::Caller);
+    }
+
+    fn police(&self, datagrams: &mut Vec<Bytes>, towards: Towards) {
         if self.between != Between::ClientAndPeer {
-            self.throttle.police(datagrams);
+            self.throttle.police(datagrams, towards);
         }
     }
 

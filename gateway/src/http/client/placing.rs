@@ -11,6 +11,7 @@ use rialto_core::choose::{Changes, Flow as Asked, Repeats, affinity::Key};
 use rialto_core::detect;
 use rialto_core::health::Outcome;
 use rialto_types::error::{Chain, Code};
+use rialto_types::format::Format;
 use rialto_types::service::Transport;
 use tokio::time::Instant;
 
@@ -28,7 +29,7 @@ use crate::http::traced;
 use crate::observe::Flow;
 use crate::shared::{Ask, Attempts, Chosen, Shared, Tables, Target, Tried};
 use crate::throttle::Throttle;
-use crate::tunnel::header::{Mode, Next, Open, RefusalCode, Retry};
+use crate::tunnel::header::{Mode, Next, Open, Refusal, RefusalCode, Retry};
 use crate::tunnel::pool::{Opened, PeerId};
 
 mod held;
@@ -110,15 +111,19 @@ impl Placing<'_> {
         alarm: &mut Alarm<'_>,
     ) -> Result<Response, Ended> {
         for _ in 0..limits::HTTP_ATTEMPTS_MAX {
-            let chosen = self.choose().await?;
+            let mut chosen = self.choose().await?;
             self.flow.route.clone_from(&chosen.route);
             self.flow.backend = Some(chosen.backend.clone());
             self.bound(chosen.timeout);
             if !std::mem::replace(&mut self.is_disturbed, true) {
                 self.disturb(&chosen, request, client, alarm).await?;
             }
+            let admitted = match chosen.target {
+                Target::Local(_) => self.admit(&mut chosen, request, client).await?,
+                Target::Remote(_) => Ok(()),
+            };
             let result = match &chosen.target {
-                Target::Local(endpoint) => match self.admit(request, client).await? {
+                Target::Local(endpoint) => match admitted {
                     Ok(()) => self.try_endpoint(&chosen, *endpoint, request, client, alarm).await,
                     Err(refusal) => Err(Failure::Refused(refusal)),
                 },
@@ -205,8 +210,7 @@ impl Placing<'_> {
         self.flow.tries_endpoint(self.tables, chosen.port, endpoint);
         self.tell_trace(request);
         let origins = &self.http.origins;
-        let sent = origin::sent(self.head, self.dialler.is_http2);
-        let spoken = detect::spoken(&self.tables.snapshot, &chosen.backend, chosen.port, sent);
+        let spoken = self.spoken(chosen);
         let connect_time_max = self.terms.timeouts.connect;
         let connected = origins.connect(endpoint, spoken.protocol, self.head, connect_time_max);
         let Ok(connection) = connected.await else {
@@ -238,6 +242,7 @@ impl Placing<'_> {
         alarm: &mut Alarm<'_>,
     ) -> Result<Response, Failure> {
         self.flow.tries_peer(peer);
+        self.check_release(chosen, peer)?;
         self.tell_trace(request);
         let streams = &self.http.streams;
         let lane = self.lane(chosen, peer);
@@ -270,6 +275,21 @@ impl Placing<'_> {
             sink.finish();
         }
         Ok(response)
+    }
+
+    fn spoken(&self, chosen: &Chosen) -> detect::Spoken {
+        let sent = origin::sent(self.head, self.dialler.is_http2);
+        detect::spoken(&self.tables.snapshot, &chosen.backend, chosen.port, sent)
+    }
+
+    /// A gateway of an earlier release would ask the endpoint in another version of HTTP.
+    fn check_release(&self, chosen: &Chosen, peer: &PeerId) -> Result<(), Failure> {
+        let is_guess = self.dialler.is_http2 && self.spoken(chosen).is_guess;
+        if !is_guess || self.http.shared.pool().reads(peer, Format::SEVENTH) {
+            return Ok(());
+        }
+        let text = format!("{peer} runs an earlier release; connect anew, or upgrade it");
+        Err(Failure::Refused(Refusal::new(RefusalCode::NotUnderstood, text)))
     }
 
     /// Has whoever gets the request know this attempt as what it belongs to.

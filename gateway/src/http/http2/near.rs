@@ -13,7 +13,10 @@ use bytes::Bytes;
 use futures::FutureExt;
 use h2::server::{Builder, SendResponse};
 use h2::{Reason, RecvStream, SendStream};
+use rialto_core::choose;
+use rialto_types::format::Format;
 use rialto_types::id::ServiceName;
+use rialto_types::service::AppProtocol;
 use tokio::io::AsyncReadExt;
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -42,8 +45,11 @@ pub(crate) async fn serve(http: Rc<Http>, near: Near, begun: Bytes) {
         tracing::debug!("a client's connection of HTTP/2 broke, or came to nothing, at its start");
         return;
     };
-    let caller = Rc::new(Caller { address: source.ip(), service, port, busy: Cell::new(0) });
     let shared = http.shared.clone();
+    let protocol = shared.look(|tables| choose::protocol(&tables.snapshot, &service, port));
+    let is_told_apart = matches!(protocol, Some(AppProtocol::Auto | AppProtocol::Detect));
+    let (address, is_translated) = (source.ip(), protocol == Some(AppProtocol::Http));
+    let caller = Rc::new(Caller { address, service, port, is_translated, busy: Cell::new(0) });
     let mut draining = pin!(shared.draining().fuse());
     let mut is_ending = false;
     let mut idle = pin!(sleep_until(Instant::now() + idle_max));
@@ -55,6 +61,10 @@ pub(crate) async fn serve(http: Rc<Http>, near: Near, begun: Bytes) {
                 Some(Ok((request, respond))) => {
                     idle.as_mut().reset(Instant::now() + idle_max);
                     start(&http, &caller, request, respond);
+                    // For a gateway of an earlier release, its next connection passes as it is.
+                    if is_told_apart && !shared.pool().all_read(Format::SEVENTH) {
+                        connection.graceful_shutdown();
+                    }
                 }
                 Some(Err(error)) => {
                     tracing::debug!(%error, "a client's connection of HTTP/2 broke");
@@ -96,6 +106,8 @@ struct Caller {
     address: IpAddr,
     service: ServiceName,
     port: u16,
+    /// The port says that its endpoints speak HTTP/1.1.
+    is_translated: bool,
     /// Requests under way.
     busy: Cell<usize>,
 }
@@ -148,7 +160,7 @@ async fn serve_request(
         content: None,
     };
     let Caller { address, ref service, port, .. } = *caller;
-    let dialler = Dialler { address, service, port, is_http2: true };
+    let dialler = Dialler { address, service, port, is_http2: !caller.is_translated };
     let mut client = Client::new(http, dialler, source, sink);
     let (ending, is_grpc) = match &head {
         Ok(head) => {

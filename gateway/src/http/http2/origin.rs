@@ -140,7 +140,7 @@ fn settings() -> Builder {
     let mut settings = Builder::new();
     settings
         .initial_window_size(limits::HTTP2_STREAM_WINDOW_BYTES)
-        .initial_connection_window_size(limits::HTTP2_ORIGIN_WINDOW_BYTES)
+        .initial_connection_window_size(limits::HTTP2_CONNECTION_WINDOW_BYTES)
         .max_header_list_size(limits::HTTP2_FIELDS_BYTES_MAX)
         .max_send_buffer_size(limits::HTTP2_SEND_BUFFER_BYTES_MAX)
         .enable_push(false);

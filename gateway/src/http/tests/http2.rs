@@ -430,3 +430,20 @@ async fn a_client_that_speaks_http2_to_an_endpoint_that_does_not_ejects_nobody()
     })
     .await;
 }
+
+#[tokio::test]
+async fn uploads_that_wait_in_line_do_not_starve_the_one_whose_turn_it_is() {
+    local(async {
+        let mut world = world(AppProtocol::Http2, "east", &[saying("one").await]).await;
+        let says =
+            serde_json::json!({ "maxRequests": 1, "maxPending": 99, "pendingTimeout": "1m" });
+        world.traffic = serde_json::json!({ "breaker": traffic::stated(says) });
+        world.apply();
+        let (caller, content) = (Caller::of(&world).await, &*"x".repeat(600_000).leak());
+        let calls = (0..24).map(|_| caller.call(grpc("/upload"), content));
+        for (_, _, trailers) in futures::future::join_all(calls).await {
+            assert_eq!(trailers["grpc-status"], "5");
+        }
+    })
+    .await;
+}

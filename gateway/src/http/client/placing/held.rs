@@ -14,7 +14,7 @@ use crate::http::alarm::Alarm;
 use crate::http::answer::Answer;
 use crate::http::exchange::Request;
 use crate::http::side::{Sink, Source};
-use crate::shared::Chosen;
+use crate::shared::{Chosen, Target};
 use crate::tunnel::header::Refusal;
 
 impl Placing<'_> {
@@ -51,6 +51,7 @@ impl Placing<'_> {
     /// Whoever connects to the endpoint enforces. Inside, another cluster may have room.
     pub(super) async fn admit(
         &mut self,
+        chosen: &mut Chosen,
         request: &mut Request<'_, impl Source>,
         client: &mut impl Sink,
     ) -> Result<Result<(), Refusal>, Ended> {
@@ -67,7 +68,9 @@ impl Placing<'_> {
             Room::Taken(room) => room,
             Room::Pending(pending) => {
                 let held = self.hold("pending", admission::wait(pending), request, client);
-                Box::pin(held).await?.map_err(Ended::Answer)?
+                let room = Box::pin(held).await?.map_err(Ended::Answer)?;
+                self.choose_anew(chosen);
+                room
             }
         };
         match admission::enter_request(self.entered.is_some(), tables, &call, room) {
@@ -76,6 +79,17 @@ impl Placing<'_> {
             Err(Denied::AtCapacity(refusal)) => return Ok(Err(refusal)),
         }
         Ok(Ok(()))
+    }
+
+    /// Endpoints may have come, gone or been ejected while the request waited.
+    fn choose_anew(&self, chosen: &mut Chosen) {
+        let shared = &self.http.shared;
+        if let Ok(fresh) = shared.choose(&shared.tables(), &self.ask(), self.attempts.tried())
+            && fresh.backend == chosen.backend
+            && matches!(fresh.target, Target::Local(_))
+        {
+            *chosen = fresh;
+        }
     }
 
     /// Waits for as long as the request has time and its client wants an answer.
