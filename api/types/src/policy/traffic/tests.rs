@@ -78,6 +78,7 @@ fn only_a_policy_with_newer_parts_needs_the_newest_members() {
 
 #[test]
 fn a_value_out_of_bounds_is_told_by_its_field() {
+    let nameless = json!({ "class": "Low", "headers": [{ "name": " ", "value": "" }] });
     let cases = [
         (json!({ "targetRefs": [] }), "spec.targetRefs"),
         (json!({ "breaker": {} }), "spec.breaker"),
@@ -98,10 +99,7 @@ fn a_value_out_of_bounds_is_told_by_its_field() {
             json!({ "limits": [{ "requests": 1, "each": "Endpoint", "scope": "Federation" }] }),
             "spec.limits[0].scope",
         ),
-        (
-            json!({ "importance": [{ "class": "Low", "headers": [{ "name": " ", "value": "" }] }] }),
-            "spec.importance[0].headers[0].name",
-        ),
+        (json!({ "importance": [nameless] }), "spec.importance[0].headers[0].name"),
         (json!({ "adaptive": { "minRequests": 0 } }), "spec.adaptive.minRequests"),
         (json!({ "adaptive": { "maxRequests": 2 } }), "spec.adaptive.minRequests"),
         (json!({ "importance": [{ "paths": ["/x"] }] }), "spec.importance[0]"),
@@ -144,10 +142,7 @@ fn a_value_out_of_bounds_is_told_by_its_field() {
         (json!({ "ejection": { "duration": "1h" } }), "spec.ejection.duration"),
         (json!({ "ejection": { "maxPercent": 101 } }), "spec.ejection.maxPercent"),
     ];
-    for (spec, field) in cases {
-        let error = policy(spec.clone()).expect_err("out of bounds");
-        assert_eq!(error.field(), Some(field), "{spec} {error}");
-    }
+    check_refused(&cases);
 }
 
 #[test]
@@ -163,7 +158,12 @@ fn fields_that_do_not_go_together_or_do_nothing_alone_are_refused() {
         (json!({ "retryBudget": { "percent": 0 } }), "spec.retryBudget.percent"),
         (json!({ "faults": [fault] }), "spec.faults[0].loss"),
     ];
+    check_refused(&cases);
+}
+
+fn check_refused(cases: &[(Value, &str)]) {
     for (spec, field) in cases {
-        assert_eq!(policy(spec.clone()).expect_err("refused").field(), Some(field), "{spec}");
+        let error = policy(spec.clone()).expect_err("out of bounds");
+        assert_eq!(error.field(), Some(*field), "{spec} {error}");
     }
 }
