@@ -268,7 +268,7 @@ pub enum Spec {
     UdpRoute(TcpRouteSpec),
     FailoverPolicy(FailoverPolicySpec),
     AccessPolicy(AccessPolicySpec),
-    TrafficPolicy(TrafficPolicySpec),
+    TrafficPolicy(Box<TrafficPolicySpec>),
 }
 
 impl Spec {

@@ -53,7 +53,7 @@ pub enum Entry {
     /// `import/NAMESPACE/NAME`, by service
     Import(ImportEntry),
     /// `traffic/NAMESPACE/NAME`, by service
-    Traffic(TrafficEntry),
+    Traffic(Box<TrafficEntry>),
     /// `owners`
     Owners(OwnersEntry),
 }
@@ -426,7 +426,7 @@ impl Entry {
                 let rules = rules.filter_map(|rule| rule.for_reader(reader)).collect();
                 Some(Entry::Route(RouteEntry { rules, ..entry.clone() }))
             }
-            Entry::Traffic(entry) => entry.for_reader(reader).map(Entry::Traffic),
+            Entry::Traffic(entry) => entry.for_reader(reader).map(Box::new).map(Entry::Traffic),
             Entry::Names(_) | Entry::Access(_) | Entry::Import(_) | Entry::Owners(_) => {
                 self.without_form()
             }
@@ -509,7 +509,7 @@ impl Snapshot {
             }
             Entry::Traffic(mut entry) => {
                 self.traffic.get(&entry.service).iter().for_each(|held| entry.take_over(held));
-                self.traffic.insert(entry.service.clone(), entry);
+                self.traffic.insert(entry.service.clone(), *entry);
             }
             Entry::Owners(entry) => self.owners = Some(entry),
         }
@@ -547,7 +547,7 @@ impl Snapshot {
             Access::Unreadable => None,
         });
         let imports = self.imports.values().cloned().map(Entry::Import);
-        let traffic = self.traffic.values().cloned().map(Entry::Traffic);
+        let traffic = self.traffic.values().cloned().map(Box::new).map(Entry::Traffic);
         let entries = clusters.chain(names).chain(services).chain(routes).chain(access);
         let owners = self.owners.iter().cloned().map(Entry::Owners);
         entries.chain(imports).chain(traffic).chain(owners).collect()

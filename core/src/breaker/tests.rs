@@ -11,7 +11,7 @@ use crate::testing::world::parse;
 fn bounded(service: &str, breaker: serde_json::Value) -> Entry {
     let says = serde_json::from_value(breaker).expect("a breaker");
     let breaker = Some(Stated { policy: parse("bounds"), says });
-    Entry::Traffic(TrafficEntry { breaker, ..TrafficEntry::new(parse(service)) })
+    Entry::Traffic(Box::new(TrafficEntry { breaker, ..TrafficEntry::new(parse(service)) }))
 }
 
 #[test]

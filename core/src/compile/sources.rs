@@ -101,7 +101,7 @@ impl Common {
         }
         for service in differences.treated {
             let entry = traffic::compile(state, &service, problems);
-            set(&mut common.traffic, service, entry.map(Entry::Traffic));
+            set(&mut common.traffic, service, entry.map(Box::new).map(Entry::Traffic));
         }
         let owners = Some(traffic::owners(state)).filter(|owners| !owners.is_empty());
         let owners = owners.map(|workspaces| Entry::Owners(OwnersEntry { workspaces }));

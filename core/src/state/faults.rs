@@ -28,7 +28,7 @@ impl State {
                     let text = format!("{key} is not about {service} alone");
                     return Err(Problem::new(Code::InUse, text).with_hint("give it another name"));
                 }
-                (metadata.clone(), spec.clone())
+                (metadata.clone(), (**spec).clone())
             }
             _ => (Metadata::new(key.namespace.clone(), key.name.clone()), bare),
         };
@@ -58,7 +58,7 @@ impl State {
             let Spec::TrafficPolicy(spec) = &policy.spec else { return None };
             let is_about = policy.metadata.namespace.as_ref() == Some(&service.namespace)
                 && spec.target_refs.iter().any(|target| target.name == service.name);
-            (is_about && !spec.faults.is_empty()).then_some((policy, spec))
+            (is_about && !spec.faults.is_empty()).then_some((policy, &**spec))
         })
     }
 }
@@ -107,7 +107,8 @@ fn end(
 fn put(metadata: Metadata, spec: TrafficPolicySpec) -> Result<Action, Problem> {
     let precondition = as_read(&metadata);
     // By way of a document, which is checked like one that people wrote.
-    let document = Resource { metadata, spec: Spec::TrafficPolicy(spec) }.to_document(None);
+    let spec = Spec::TrafficPolicy(Box::new(spec));
+    let document = Resource { metadata, spec }.to_document(None);
     let resource = document.into_resource()?;
     Ok(Action::Put(Box::new(Put { resource, precondition, fresh_issuer: None })))
 }

@@ -286,7 +286,7 @@ impl World {
         };
         let ejection = Some(Stated { policy: parse("ejects"), says });
         let entry = TrafficEntry { ejection, ..TrafficEntry::new(parse(words.next())) };
-        self.snapshot.insert(Entry::Traffic(entry));
+        self.snapshot.insert(Entry::Traffic(Box::new(entry)));
         self.health.handle_policies(&self.snapshot, &self.table);
     }
 

@@ -82,7 +82,7 @@ fn an_older_reader_passes_the_bytes_of_a_port_that_it_does_not_know() {
 #[test]
 fn an_older_gateway_gets_nothing_of_how_calls_are_treated() {
     let service = "books/reviews".parse().expect("a service");
-    let entry = Entry::Traffic(TrafficEntry::new(service));
+    let entry = Entry::Traffic(Box::new(TrafficEntry::new(service)));
     assert_eq!(entry.for_reader(Format::FIFTH), Some(entry.clone()));
     assert_eq!(entry.for_reader(Format::FOURTH), None);
 }

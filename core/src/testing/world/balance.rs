@@ -47,7 +47,7 @@ impl World {
         };
         let entry = self.treatment(&service);
         let balancing = Some(Stated { policy: parse("balance"), says: Box::new(says) });
-        self.snapshot.insert(Entry::Traffic(TrafficEntry { balancing, ..entry }));
+        self.snapshot.insert(Entry::Traffic(Box::new(TrafficEntry { balancing, ..entry })));
     }
 
     /// `capacity NS/NAME CLUSTER [rate=N] [flight=N]`
@@ -62,7 +62,7 @@ impl World {
         let mut says = entry.capacity.clone().map(|stated| stated.says).unwrap_or_default();
         says.insert(cluster, capacity);
         let capacity = Some(Stated { policy: parse("capacity"), says });
-        self.snapshot.insert(Entry::Traffic(TrafficEntry { capacity, ..entry }));
+        self.snapshot.insert(Entry::Traffic(Box::new(TrafficEntry { capacity, ..entry })));
     }
 
     /// `treat NS/NAME JSON`: all that the policies of a service say, as a snapshot has it.
