@@ -18,6 +18,7 @@ use crate::failure::Exit;
 use crate::print;
 
 mod first;
+pub(crate) mod open_files;
 pub(crate) mod settings;
 
 pub(crate) use settings::read;
@@ -169,6 +170,7 @@ fn serve_by<C: Settings, F: Future<Output = anyhow::Result<()>>>(
         return settings::tell(path, &config);
     }
     start_logs(filter);
+    open_files::raise_limit();
     // Refused if it is there already, which is as good.
     let _ = crypto::provider().as_ref().clone().install_default();
     let runtime = tokio::runtime::Builder::new_multi_thread()

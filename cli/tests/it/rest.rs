@@ -98,7 +98,9 @@ impl Bridge {
             .extend(more.as_object().cloned().unwrap_or_default());
         let config = folder.path().join("bridge.yaml");
         std::fs::write(&config, settings.to_string()).expect("the folder takes a file");
-        let mut child = Command::new(PROGRAM)
+        // With the limit of open files that a login shell has.
+        let mut child = Command::new("sh")
+            .args(["-c", r#"ulimit -Sn 1024; exec "$0" "$@""#, PROGRAM])
             .args(["bridge", "--log", "warn", "--config"])
             .arg(&config)
             .stdout(Stdio::piped())
@@ -438,4 +440,14 @@ fn what_get_prints_is_what_apply_takes() {
 
 fn as_text(path: &Path) -> &str {
     path.to_str().expect("a temporary folder has a plain name")
+}
+
+#[test]
+fn a_server_may_open_as_many_files_as_the_hard_limit_allows() {
+    let bridge = Bridge::start();
+    let limits = std::fs::read_to_string(format!("/proc/{}/limits", bridge.child.id()));
+    let limits = limits.expect("it runs");
+    let files = limits.lines().find_map(|line| line.strip_prefix("Max open files"));
+    let files: Vec<_> = files.expect("a line").split_whitespace().collect();
+    assert_eq!(files[0], files[1], "soft and hard");
 }

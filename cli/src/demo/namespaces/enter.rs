@@ -9,7 +9,6 @@ use anyhow::{Context as _, anyhow};
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, setns, unshare};
 use nix::sys::prctl::set_pdeathsig;
-use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::Signal;
 
 use super::{map_user, namespace_path, own_mounts};
@@ -61,10 +60,7 @@ impl std::fmt::Display for User {
 pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<std::convert::Infallible> {
     set_pdeathsig(Signal::SIGKILL).context("could not tie the program to its parent")?;
     crate::demo::take_signals()?;
-    // A thousand connections need more than the usual soft limit.
-    if let Ok((_, hard)) = getrlimit(Resource::RLIMIT_NOFILE) {
-        let _ = setrlimit(Resource::RLIMIT_NOFILE, hard, hard);
-    }
+    crate::serve::open_files::raise_limit();
     if let Some(network) = &arguments.network {
         let path = namespace_path(&arguments.folder, network);
         let namespace = fs::File::open(&path)
