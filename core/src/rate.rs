@@ -213,7 +213,11 @@ pub fn unmeasured<'a>(
         })
     });
     let names = limited.map(|entry| &entry.service);
-    names.filter(|name| local.services.get(*name).is_some_and(|endpoints| !endpoints.is_empty()))
+    names.filter(|name| {
+        local.services.get(*name).is_some_and(|endpoints| {
+            endpoints.iter().any(|endpoint| endpoint.health != EndpointHealth::Unhealthy)
+        })
+    })
 }
 
 /// Stands for those with whom the caller shares the limit.

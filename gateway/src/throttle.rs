@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use rialto_core::rate::Metered;
-use rialto_core::rate::bytes::{self as limit, Towards, Turn};
+use rialto_core::rate::bytes::{self as limit, Datagrams, Towards, Turn};
 
 use crate::shared::{Shared, Tables};
 
@@ -38,14 +38,13 @@ impl Throttle<'_> {
     }
 
     /// Takes out the datagrams for which there is no room.
-    pub(crate) fn police(&self, datagrams: &mut Vec<Bytes>, towards: Towards) {
+    pub(crate) fn police(&self, flow: &Datagrams, datagrams: &mut Vec<Bytes>, towards: Towards) {
         if !self.is_on() {
             return;
         }
         let (Tables { snapshot, local }, now) = (self.shared.tables(), Instant::now());
         datagrams.retain(|datagram| {
-            let passes =
-                limit::pass_datagram(&snapshot, &local, &self.call, (datagram.len(), towards), now);
+            let passes = flow.pass(&snapshot, &local, &self.call, (datagram.len(), towards), now);
             if !passes {
                 self.shared.metrics().throttled_bytes.inc_by(datagram.len() as u64);
             }

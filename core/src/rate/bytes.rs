@@ -3,6 +3,7 @@
 //! A stream books one short turn at a time. So all get an equal part, one that ends wastes little,
 //! and a changed policy counts for streams that are open.
 
+use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 use rialto_types::local::LocalTable;
@@ -56,25 +57,40 @@ pub enum Towards {
     Caller,
 }
 
-/// Whether a datagram passes, which then counts. It may overdraw a limit, so that one larger than
-/// the burst has its chance; answers further, or questions would take all the room.
-pub fn pass_datagram(
-    snapshot: &Snapshot,
-    local: &LocalTable,
-    call: &Metered<'_>,
-    (bytes, towards): (usize, Towards),
-    now: Instant,
-) -> bool {
-    let rates = || rates(snapshot, local, call, Unit::Bytes, now);
-    let lead = if towards == Towards::Caller { limits::BYTES_ANSWER_LEAD } else { Duration::ZERO };
-    let passes = rates().all(|rate| rate.wait(1) <= lead);
-    for rate in rates() {
-        rate.ask(bytes as u64);
-        if passes {
-            rate.spend(bytes as u64);
+/// A flow of datagrams under limits of bytes.
+#[derive(Debug, Default)]
+pub struct Datagrams {
+    /// One for each question that has passed: else questions would take all the room.
+    answers_owed: Cell<u8>,
+}
+
+impl Datagrams {
+    /// Whether a datagram passes, which then counts. It may overdraw a limit, so that one larger
+    /// than the burst has its chance.
+    pub fn pass(
+        &self,
+        snapshot: &Snapshot,
+        local: &LocalTable,
+        call: &Metered<'_>,
+        (bytes, towards): (usize, Towards),
+        now: Instant,
+    ) -> bool {
+        let rates = || rates(snapshot, local, call, Unit::Bytes, now);
+        let owed = self.answers_owed.get();
+        let is_owed = towards == Towards::Caller && owed > 0;
+        let passes = is_owed || rates().all(|rate| rate.wait(1).is_zero());
+        self.answers_owed.set(match towards {
+            Towards::Service => (owed + u8::from(passes)).min(limits::BYTES_ANSWERS_OWED_MAX),
+            Towards::Caller => owed.saturating_sub(1),
+        });
+        for rate in rates() {
+            rate.ask(bytes as u64);
+            if passes {
+                rate.spend(bytes as u64);
+            }
         }
+        passes
     }
-    passes
 }
 
 /// New calls are refused while those under way wait long for their turns.

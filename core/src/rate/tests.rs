@@ -189,17 +189,47 @@ fn endpoints_that_are_busy_get_so_many_requests_each_until_a_minute_after() {
 }
 
 #[test]
-fn datagrams_that_pass_a_limit_of_bytes_get_their_answers() {
+fn endpoints_that_are_all_down_are_not_asked_to_say_how_busy_they_are() {
+    let limit = json!({ "requests": 10, "per": "1s", "burst": 1, "above": { "cpuPercent": 80 } });
+    let mut world = limited("g1@10.0.0.1:1", json!([limit]));
+    assert_eq!(world.run("endpoint b/reviews 10.0.1.3 80=80 unhealthy"), "");
+    assert_eq!(unmeasured(&world.snapshot, &world.table).count(), 0);
+}
+
+/// Says of a flow's datagram, at its millisecond, whether it passes 10,000 bytes a second.
+fn limited_flow() -> impl Fn(bytes::Towards, usize, u64) -> bool {
     let limit = json!([{"requests": 10_000, "unit": "bytes", "per": "1s", "burst": 1}]);
     let (world, service) = (limited("g1@10.0.0.1:1", limit), parse("b/reviews"));
     let caller = Caller { identity: None, cluster: parse("east"), address: None };
-    let operation = Operation { service: &service, backend: &service, http: None };
-    let call = Metered { caller: &caller, operation, headers: None };
-    let passes = |towards, ms| {
+    let flow = bytes::Datagrams::default();
+    move |towards, bytes, ms| {
+        let operation = Operation { service: &service, backend: &service, http: None };
+        let call = Metered { caller: &caller, operation, headers: None };
         let now = world.now + Duration::from_millis(ms);
-        bytes::pass_datagram(&world.snapshot, &world.table, &call, (100, towards), now)
-    };
-    let asked = (0..1_000).step_by(5).filter(|ms| passes(bytes::Towards::Service, *ms));
-    let answered: Vec<bool> = asked.map(|ms| passes(bytes::Towards::Caller, ms + 1)).collect();
-    assert_eq!(answered, [true; 50]);
+        flow.pass(&world.snapshot, &world.table, &call, (bytes, towards), now)
+    }
+}
+
+#[test]
+fn datagrams_that_pass_a_limit_of_bytes_get_their_answers() {
+    use bytes::Towards::{Caller, Service};
+    for (bytes, count) in [(100, 50), (2_500, 2)] {
+        let passes = limited_flow();
+        let asked = (0..1_000).step_by(5).filter(|ms| passes(Service, bytes, *ms));
+        let answered: Vec<bool> = asked.map(|ms| passes(Caller, bytes, ms + 1)).collect();
+        assert_eq!(answered, vec![true; count]);
+    }
+}
+
+#[test]
+fn a_stream_of_answers_beyond_the_limit_does_not_silence_its_caller() {
+    let (passes, mut heard) = (limited_flow(), 0);
+    for ms in 0..10_000 {
+        if ms % 7 == 0 {
+            passes(bytes::Towards::Caller, 100, ms);
+            passes(bytes::Towards::Caller, 100, ms);
+        }
+        heard += u32::from(ms % 100 == 99 && passes(bytes::Towards::Service, 10, ms));
+    }
+    assert!(heard >= 10, "{heard} of 100");
 }

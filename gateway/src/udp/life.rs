@@ -4,6 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use rialto_core::rate::bytes::Datagrams;
 use tokio::time::Instant;
 
 use crate::limits;
@@ -18,6 +19,7 @@ pub(super) struct Life {
     /// Where the present endpoint's datagrams are counted; absent far from the client.
     pub(super) counter: Option<Rc<Counter>>,
     pub(super) bytes: observe::Bytes,
+    pub(super) limited: Datagrams,
     /// What was sent last and may not have been heard: another endpoint gets it again.
     pub(super) unheard: Vec<Bytes>,
     /// Whether the present endpoint has answered.
@@ -32,6 +34,7 @@ impl Life {
             latest: Instant::now(),
             counter: None,
             bytes: observe::Bytes::default(),
+            limited: Datagrams::default(),
             unheard: Vec::new(),
             is_answered: false,
         }

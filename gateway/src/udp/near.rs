@@ -246,7 +246,8 @@ impl Placing<'_> {
     /// The datagrams that began the flow meet the policies once, as later ones do in the relay.
     fn sift_first(&self, life: &mut Life, between: Between) {
         if self.flow.attempts == 1 {
-            Sieve::new(self.shared, &self.flow, between).questions(&mut life.unheard);
+            Sieve::new(self.shared, &self.flow, between)
+                .questions(&life.limited, &mut life.unheard);
         }
     }
 

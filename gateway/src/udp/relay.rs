@@ -113,7 +113,7 @@ fn turn(
     let mut turn = Poll::Pending;
     match client.poll_receive(context, batch) {
         Poll::Ready(Ok(is_open)) => {
-            sieve.questions(batch);
+            sieve.questions(&life.limited, batch);
             if !batch.is_empty() {
                 life.ask(batch);
                 if !is_current() {
@@ -132,7 +132,7 @@ fn turn(
     }
     match service.poll_receive(context, batch) {
         Poll::Ready(Ok(is_open)) => {
-            sieve.answers(batch);
+            sieve.answers(&life.limited, batch);
             life.answer(batch);
             let sent = client.send(context, batch);
             batch.clear();

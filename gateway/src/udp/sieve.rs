@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use rialto_core::fault;
-use rialto_core::rate::bytes::Towards;
+use rialto_core::rate::bytes::{Datagrams, Towards};
 use rialto_wire::identity;
 
 use crate::metrics::{Side, SideReason};
@@ -30,20 +30,20 @@ impl<'a> Sieve<'a> {
     }
 
     /// Of those that go to the service.
-    pub(super) fn questions(&self, datagrams: &mut Vec<Bytes>) {
+    pub(super) fn questions(&self, limited: &Datagrams, datagrams: &mut Vec<Bytes>) {
         if self.between != Between::PeerAndEndpoint {
             self.lose(datagrams);
         }
-        self.police(datagrams, Towards::Service);
+        self.police(limited, datagrams, Towards::Service);
     }
 
-    pub(super) fn answers(&self, datagrams: &mut Vec<Bytes>) {
-        self.police(datagrams, Towards::Caller);
+    pub(super) fn answers(&self, limited: &Datagrams, datagrams: &mut Vec<Bytes>) {
+        self.police(limited, datagrams, Towards::Caller);
     }
 
-    fn police(&self, datagrams: &mut Vec<Bytes>, towards: Towards) {
+    fn police(&self, limited: &Datagrams, datagrams: &mut Vec<Bytes>, towards: Towards) {
         if self.between != Between::ClientAndPeer {
-            self.throttle.police(datagrams, towards);
+            self.throttle.police(limited, datagrams, towards);
         }
     }
 

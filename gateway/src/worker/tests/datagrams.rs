@@ -2,6 +2,7 @@
 
 use std::io;
 
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use serde_json::json;
 use tokio::net::UdpSocket;
 
@@ -123,7 +124,7 @@ async fn a_flow_goes_on_with_another_endpoint_when_its_own_ends_or_is_withdrawn(
         world.start().await;
         let client = client(open(&world, "east")).await;
         let first = ask(&client, b"who").await.expect("answered");
-        let (own, other) = if first == "one" { (0, 1) } else { (1, 0) };
+        let other = usize::from(first == "one");
         world.endpoints.insert("east", vec![addresses[other]]);
         world.apply();
         assert_ne!(ask(&client, b"who").await.expect("answered"), first);
@@ -142,7 +143,6 @@ async fn a_flow_goes_on_with_another_endpoint_when_its_own_ends_or_is_withdrawn(
             }
         };
         assert_eq!(again.await, first);
-        assert!(own < 2);
     })
     .await;
 }
@@ -171,7 +171,6 @@ async fn datagrams_are_dropped_on_demand_and_beyond_a_limit_until_the_policy_goe
     local(async {
         let until = rialto_wire::identity::now().plus(Duration::from_secs(3_600));
         let loss = json!({ "until": until, "percent": 100, "loss": true });
-        // The question overdraws it, so that the answer finds no room.
         let limit = json!({ "requests": 1, "unit": "bytes", "per": "1h", "burst": 1 });
         for cluster in ["east", "west"] {
             for (part, says) in [("faults", &loss), ("limits", &limit)] {
@@ -181,6 +180,9 @@ async fn datagrams_are_dropped_on_demand_and_beyond_a_limit_until_the_policy_goe
                 world.traffic = json!({ part: { "policy": "reviews", "says": [says] } });
                 world.start().await;
                 let client = client(open(&world, "east")).await;
+                if part == "limits" {
+                    ask(&client, b"overdraws").await.expect("answered");
+                }
                 client.send(b"dropped").await.expect("sends");
                 let throttled = &world.gateways[cluster].metrics.throttled_bytes;
                 while refused(&world, "fault") + throttled.get() == 0 {
@@ -215,6 +217,36 @@ async fn a_flow_goes_on_in_another_cluster_when_its_gateway_dies() {
         // What is sent until the silence is noticed is lost.
         let again = async || timeout(Duration::from_millis(200), ask(&client, b"who")).await;
         while !matches!(again().await, Ok(Ok(name)) if name != first) {}
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_source_with_too_many_flows_gets_no_more_and_others_are_served() {
+    let (_, files) = getrlimit(Resource::RLIMIT_NOFILE).expect("a limit");
+    setrlimit(Resource::RLIMIT_NOFILE, files, files).expect("up to the hard limit");
+    local(async {
+        let mut world = World::new(&["east", "west"]);
+        world.protocol = AppProtocol::Udp;
+        world.serve("east", &Server::start("one").await.origin);
+        world.start().await;
+        let port = open(&world, "east");
+        let mut clients = Vec::new();
+        for _ in 0..crate::limits::UDP_FLOWS_PER_SOURCE_MAX {
+            let client = client(port).await;
+            // A flow of one question and its answer would end within seconds.
+            for _ in 0..2 {
+                ask(&client, b"who").await.expect("answered");
+            }
+            clients.push(client);
+        }
+        client(port).await.send(b"one more").await.expect("sends");
+        let other = UdpSocket::bind((Ipv4Addr::new(127, 0, 0, 2), 0)).await.expect("binds");
+        other.connect(port).await.expect("connects");
+        for client in [&other, &clients[0]] {
+            assert_eq!(ask(client, b"who").await.expect("answered"), "one");
+        }
+        assert_eq!(refused(&world, "too_many_flows"), 1);
     })
     .await;
 }
