@@ -106,7 +106,7 @@ fn enter_part<'a>(
         };
         Some(Bound { entry, breaker, call, most, percent: percent(entry) })
     });
-    // Who waits in the line of one holds no place of the other.
+    // Who waits in a line holds no place of a breaker that has none.
     bounds.sort_by_key(|bound| bound.and_then(|bound| bound.pending_max()).is_none());
     let mut entering = Entering { bounds, entered, in_line: None };
     Ok(match entering.advance(Waker::noop())? {
@@ -117,7 +117,7 @@ fn enter_part<'a>(
 
 #[derive(Debug)]
 struct Entering<'a> {
-    /// The backend's and the service's.
+    /// Of backend and service, in the order in which they are passed.
     bounds: [Option<Bound<'a>>; 2],
     entered: Entered,
     in_line: Option<InLine>,

@@ -1,6 +1,7 @@
 //! Whether a port of which nobody said what it speaks is worth looking into, and in which
 //! version its endpoints are asked.
 
+use rialto_types::format::Format;
 use rialto_types::id::ServiceName;
 use rialto_types::service::AppProtocol;
 use rialto_types::snapshot::{LimitEntry, Snapshot, TrafficEntry};
@@ -29,6 +30,16 @@ pub struct Spoken {
     pub protocol: AppProtocol,
     /// Nobody said that the endpoint speaks it: if it does not, that is the client's mistake.
     pub is_guess: bool,
+}
+
+impl Spoken {
+    /// What a gateway must read to ask the endpoint so; an earlier one would ask in HTTP/1.1.
+    pub fn format(self) -> Format {
+        match (self.protocol, self.is_guess) {
+            (AppProtocol::Http2, true) => Format::SEVENTH,
+            (protocol, _) => protocol.format(),
+        }
+    }
 }
 
 /// As the port says; where it does not, as the client would have without gateways.

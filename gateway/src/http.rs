@@ -22,6 +22,7 @@ use crate::limits;
 use crate::shared::Shared;
 use bytes::Bytes;
 use rialto_core::budget;
+use tokio::sync::Semaphore;
 
 mod admission;
 mod alarm;
@@ -90,6 +91,8 @@ pub(crate) struct Http {
     budget: budget::Common,
     /// Copies of requests that are under way.
     copies: Cell<usize>,
+    /// Room for the unread content of peers' requests that wait in line.
+    pending_bytes: Semaphore,
     /// Shorter in tests.
     timeouts: Cell<exchange::Timeouts>,
 }
@@ -103,6 +106,7 @@ impl Http {
             streams: kept::Streams::default(),
             budget: budget::Common::of_one_in(workers),
             copies: Cell::default(),
+            pending_bytes: Semaphore::new(limits::HTTP_PENDING_UNREAD_BYTES_MAX),
             timeouts: Cell::default(),
         }
     }

@@ -67,6 +67,11 @@ pub(crate) const HTTP_STREAMS_IDLE_MAX: usize = 1_024;
 pub(crate) const HTTP_ACCEPTANCE_HELD_MAX: Duration = Duration::from_millis(20);
 /// Bytes of content of such a request: less than the near gateway sends before it has that word.
 pub(crate) const HTTP_ACCEPTANCE_HELD_BYTES_MAX: u64 = 16 * 1024;
+/// Content that is read of a peer's request while it waits in line: all of most.
+pub(crate) const HTTP_PENDING_READ_BYTES: usize = 64 * 1024;
+/// What the larger ones of a worker may leave unread: below half of a connection's window, at which
+/// the carrier over TCP renews it.
+pub(crate) const HTTP_PENDING_UNREAD_BYTES_MAX: usize = 96 * 1024 * 1024;
 /// Requests that a client of HTTP/2 may have under way on one connection; servers allow 100 to 250.
 pub(crate) const HTTP2_STREAMS_MAX: u32 = 250;
 /// Content of one request that a sender of HTTP/2 may have under way
@@ -157,7 +162,7 @@ pub(crate) const TUNNEL_STREAM_WINDOW_BYTES: u32 = 4 * 1024 * 1024;
 /// Bytes of all streams of a connection that wait for others that precede them. A lost packet is
 /// repeated after a round trip or two: 1 Gbit/s at 200 ms.
 pub(crate) const TUNNEL_REORDER_BYTES_MAX: usize = 64 * 1024 * 1024;
-/// The same for all streams of a connection: 128 readers must stall before they hold up others.
+/// The same for all streams of a connection: 64 readers must stall before they hold up others.
 pub(crate) const TUNNEL_CONNECTION_WINDOW_BYTES: u32 = 256 * 1024 * 1024;
 /// Ports that are tried where any will do, until one is free for UDP and TCP.
 pub(crate) const TUNNEL_PORT_ATTEMPTS_MAX: usize = 16;

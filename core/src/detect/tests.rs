@@ -25,3 +25,23 @@ fn a_policy_for_requests_has_them_looked_at() {
     assert!(!looks_with("breaker", json!({ "maxConnections": 9 })));
     assert!(!looks_with("ejection", json!({})));
 }
+
+#[test]
+fn http2_is_offered_only_to_gateways_that_would_speak_it_to_the_endpoint() {
+    for (protocol, sent, format) in [
+        ("http", Sent::Http2, Format::FIRST),
+        ("auto", Sent::Http1, Format::FIRST),
+        ("http2", Sent::Http1, Format::FOURTH),
+        ("http2", Sent::Http2, Format::FOURTH),
+        ("auto", Sent::Http2, Format::SEVENTH),
+        ("detect", Sent::Http2, Format::SEVENTH),
+    ] {
+        let world = World::of(&format!(
+            "own east
+             cluster east
+             service b/reviews ports=80/{protocol} clusters=east"
+        ));
+        let spoken = spoken(&world.snapshot, &parse("b/reviews"), 80, sent);
+        assert_eq!(spoken.format(), format, "{protocol} {sent:?}");
+    }
+}

@@ -25,7 +25,7 @@ use super::exchange::{self, Failure, Gap, Request, Response, Terms, Timeouts};
 use super::head::{Framing, RequestHead};
 use super::hop::{self, ClientConnection, RequestChanges};
 use super::origin::{self, Connection};
-use super::side::{Sink, TunnelSink, TunnelSource, given_up};
+use super::side::{Sink, Source as _, TunnelSink, TunnelSource, abandoned};
 use super::{Http, Status, traced};
 use crate::admission::{self, Admitted};
 use crate::observe::Flow;
@@ -158,7 +158,7 @@ impl Stream<'_> {
         }
         let room = match ask_room(&tables, &call).map_err(Denied::Answered)? {
             Room::Taken(room) => room,
-            Room::Pending(pending) => Box::pin(self.wait_in_line(pending)).await?,
+            Room::Pending(pending) => Box::pin(self.wait_in_line(head, pending)).await?,
         };
         // Endpoints may have come and gone while it waited.
         let fresh = self.is_accepted.then(|| self.http.shared.tables());
@@ -170,6 +170,7 @@ impl Stream<'_> {
 
     async fn wait_in_line(
         &mut self,
+        head: &RequestHead,
         pending: Box<Pending<'_>>,
     ) -> Result<breaker::Entered, Denial> {
         // The peer would take the wait for the silence of a dead gateway.
@@ -177,8 +178,9 @@ impl Stream<'_> {
         self.sink.release().await.map_err(|_| Denial::GivenUp)?;
         tokio::select! {
             biased;
-            () = given_up(&mut self.source, &mut self.sink) => Err(Denial::GivenUp),
+            () = abandoned(&mut self.sink) => Err(Denial::GivenUp),
             room = wait(pending) => room.map_err(Denial::Answered),
+            denial = hold_content(self.http, head, &mut self.source) => Err(denial),
         }
     }
 
@@ -280,6 +282,29 @@ impl Stream<'_> {
         let status = conclude(&mut flow, result, &head, source, sink).await;
         end(http, flow, Some(&head), status);
         then
+    }
+}
+
+/// Keeps the content of a request that waits in line, and resolves if it cannot: what stays unread
+/// fills the window that all streams of the peer's connection share.
+async fn hold_content(http: &Http, head: &RequestHead, source: &mut TunnelSource) -> Denial {
+    let unread = match (source.read_ahead(limits::HTTP_PENDING_READ_BYTES).await, head.framing()) {
+        (Err(_), _) => return Denial::GivenUp,
+        (Ok(false), _) => 0,
+        (Ok(true), Framing::Length(length)) => length,
+        (Ok(true), _) => u64::MAX,
+    };
+    let unread = unread.min(limits::TLS_STREAM_WINDOW_BYTES_MAX as u64);
+    match http.pending_bytes.try_acquire_many(u32::try_from(unread).expect("at most a window")) {
+        Ok(_room) => {
+            source.broken_off().await;
+            Denial::GivenUp
+        }
+        Err(_) => {
+            let text = "too many large requests wait for their turn in a gateway of the service's \
+                        cluster; try again later";
+            Denial::Answered(Answer::new(Code::Overloaded, "pending", text))
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 use std::io;
 
 use crate::limits;
-use bytes::{Bytes, BytesMut};
+use bytes::{Buf as _, Bytes, BytesMut};
 use futures::FutureExt;
 use tokio::io::{AsyncWriteExt, Interest};
 use tokio::net::TcpStream;
@@ -77,17 +77,19 @@ pub(crate) trait Sink {
 
 /// Resolves when who sent a request that is held back wants no answer any more.
 pub(crate) async fn given_up(source: &mut impl Source, sink: &mut impl Sink) {
-    let abandoned = async {
-        loop {
-            tokio::time::sleep(limits::HTTP_HELD_LOOK_EVERY).await;
-            if sink.is_abandoned() {
-                return;
-            }
-        }
-    };
     tokio::select! {
         () = source.broken_off() => {}
-        () = abandoned => {}
+        () = abandoned(sink) => {}
+    }
+}
+
+/// Resolves when the reader has left.
+pub(crate) async fn abandoned(sink: &mut impl Sink) {
+    loop {
+        tokio::time::sleep(limits::HTTP_HELD_LOOK_EVERY).await;
+        if sink.is_abandoned() {
+            return;
+        }
     }
 }
 
@@ -213,6 +215,22 @@ impl TunnelSource {
             Some(Err(_)) => true,
             Some(Ok(None)) | None => false,
         }
+    }
+
+    /// Takes in what arrives, for later reads, until it is more than `bytes`; `false` if the peer
+    /// ends before.
+    pub(crate) async fn read_ahead(&mut self, bytes: usize) -> io::Result<bool> {
+        let mut held = self.unread.remaining();
+        while held <= bytes {
+            let mut one = [Bytes::new()];
+            if self.stream.read_chunks(&mut one).await?.is_none() {
+                return Ok(false);
+            }
+            held += one[0].len();
+            // A copy: a slice would keep the carrier's whole buffer.
+            self.unread.push(Bytes::copy_from_slice(&one[0]));
+        }
+        Ok(true)
     }
 
     pub(crate) fn stop(&mut self, code: ResetCode) {

@@ -79,6 +79,7 @@ pub(super) fn port(text: &str) -> ServicePort {
         None => (None, rest),
     };
     let app_protocol = match protocol {
+        "auto" => AppProtocol::Auto,
         "detect" => AppProtocol::Detect,
         "http" => AppProtocol::Http,
         "http2" => AppProtocol::Http2,

@@ -284,8 +284,8 @@ impl Placing<'_> {
 
     /// A gateway of an earlier release would ask the endpoint in another version of HTTP.
     fn check_release(&self, chosen: &Chosen, peer: &PeerId) -> Result<(), Failure> {
-        let is_guess = self.dialler.is_http2 && self.spoken(chosen).is_guess;
-        if !is_guess || self.http.shared.pool().reads(peer, Format::SEVENTH) {
+        let pool = self.http.shared.pool();
+        if pool.reads(peer, Format::OWN) || pool.reads(peer, self.spoken(chosen).format()) {
             return Ok(());
         }
         let text = format!("{peer} runs an earlier release; connect anew, or upgrade it");

@@ -14,7 +14,7 @@ use futures::FutureExt;
 use h2::server::{Builder, SendResponse};
 use h2::{Reason, RecvStream, SendStream};
 use rialto_core::choose;
-use rialto_types::format::Format;
+use rialto_core::detect::{self, Sent};
 use rialto_types::id::ServiceName;
 use rialto_types::service::AppProtocol;
 use tokio::io::AsyncReadExt;
@@ -47,7 +47,7 @@ pub(crate) async fn serve(http: Rc<Http>, near: Near, begun: Bytes) {
     };
     let shared = http.shared.clone();
     let protocol = shared.look(|tables| choose::protocol(&tables.snapshot, &service, port));
-    let is_told_apart = matches!(protocol, Some(AppProtocol::Auto | AppProtocol::Detect));
+    let spoken = shared.look(|it| detect::spoken(&it.snapshot, &service, port, Sent::Http2));
     let (address, is_translated) = (source.ip(), protocol == Some(AppProtocol::Http));
     let caller = Rc::new(Caller { address, service, port, is_translated, busy: Cell::new(0) });
     let mut draining = pin!(shared.draining().fuse());
@@ -62,7 +62,7 @@ pub(crate) async fn serve(http: Rc<Http>, near: Near, begun: Bytes) {
                     idle.as_mut().reset(Instant::now() + idle_max);
                     start(&http, &caller, request, respond);
                     // For a gateway of an earlier release, its next connection passes as it is.
-                    if is_told_apart && !shared.pool().all_read(Format::SEVENTH) {
+                    if !shared.pool().all_read(spoken.format()) {
                         connection.graceful_shutdown();
                     }
                 }

@@ -433,15 +433,26 @@ async fn a_client_that_speaks_http2_to_an_endpoint_that_does_not_ejects_nobody()
 
 #[tokio::test]
 async fn uploads_that_wait_in_line_do_not_starve_the_one_whose_turn_it_is() {
+    uploads_take_turns("east", 24, 600_000).await;
+}
+
+#[tokio::test]
+async fn a_few_uploads_or_many_small_calls_of_another_cluster_wait_and_arrive_whole() {
+    uploads_take_turns("west", 12, 600_000).await;
+    uploads_take_turns("west", 90, 20_000).await;
+}
+
+async fn uploads_take_turns(cluster: &'static str, count: usize, bytes: usize) {
     local(async {
-        let mut world = world(AppProtocol::Http2, "east", &[saying("one").await]).await;
+        let mut world = world(AppProtocol::Http2, cluster, &[saying("one").await]).await;
         let says =
             serde_json::json!({ "maxRequests": 1, "maxPending": 99, "pendingTimeout": "1m" });
         world.traffic = serde_json::json!({ "breaker": traffic::stated(says) });
         world.apply();
-        let (caller, content) = (Caller::of(&world).await, &*"x".repeat(600_000).leak());
-        let calls = (0..24).map(|_| caller.call(grpc("/upload"), content));
-        for (_, _, trailers) in futures::future::join_all(calls).await {
+        let (caller, content) = (Caller::of(&world).await, &*"x".repeat(bytes).leak());
+        let calls = (0..count).map(|_| caller.call(grpc("/upload"), content));
+        for (_, echo, trailers) in futures::future::join_all(calls).await {
+            assert!(echo.contains(content), "{} bytes", echo.len());
             assert_eq!(trailers["grpc-status"], "5");
         }
     })

@@ -283,6 +283,60 @@ async fn a_request_waits_for_room_until_it_is_served_or_its_time_is_up() {
     .await;
 }
 
+/// Gives the client whose request takes the only place, behind which so many may wait.
+async fn occupy(world: &mut World, server: &Server, pending_max: u32) -> Client {
+    let says = json!({ "maxRequests": 1, "maxPending": pending_max, "pendingTimeout": "1m" });
+    world.traffic = json!({ "breaker": stated(says) });
+    world.apply();
+    let mut slow = Client::of(world).await;
+    slow.send(&GET.replace("/reviews/1", "/slow")).await;
+    while server.request_count() == 0 {
+        tokio::task::yield_now().await;
+    }
+    slow
+}
+
+#[tokio::test]
+async fn uploads_in_line_are_refused_before_they_could_fill_the_tunnels_window() {
+    local(async {
+        let (server, _gate) = slow_server().await;
+        let mut world = World::with(&[("west", &server)]).await;
+        let _slow = occupy(&mut world, &server, 99).await;
+        let upload = POST.replace(": 2", ": 100000000") + &"x".repeat(100_000);
+        let answers = (0..13).map(|_| {
+            Box::pin(async {
+                let mut client = Client::of(&world).await;
+                client.send(&upload).await;
+                client.answer().await
+            })
+        });
+        let (status, content) = futures::future::select_all(answers).await.0;
+        assert_eq!(status, 503);
+        assert!(content.contains("too many large requests"), "{content}");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_request_whose_endpoint_left_while_it_waited_goes_to_another_cluster() {
+    local(async {
+        let ((own, gate), other) = (slow_server().await, Server::start(|_| text("west")).await);
+        let mut world = World::with(&[("east", &own), ("west", &other)]).await;
+        let _slow = occupy(&mut world, &own, 1).await;
+        let (mut one, mut two) = (Client::of(&world).await, Client::of(&world).await);
+        one.send(POST).await;
+        two.send(POST).await;
+        let both = futures::future::select(Box::pin(one.answer()), Box::pin(two.answer()));
+        let (refused, waiting) = both.await.factor_first();
+        assert_eq!(refused.0, 503, "the other one is in line");
+        world.unserve("east");
+        world.apply();
+        gate.notify_waiters();
+        assert_eq!(waiting.await, (200, "west".into()));
+    })
+    .await;
+}
+
 #[tokio::test]
 async fn an_answer_comes_whole_and_no_faster_than_a_limit_of_bytes_allows() {
     local(async {

@@ -15,7 +15,7 @@ use crate::http::answer::Answer;
 use crate::http::exchange::Request;
 use crate::http::side::{Sink, Source};
 use crate::shared::{Chosen, Target};
-use crate::tunnel::header::Refusal;
+use crate::tunnel::header::{Refusal, RefusalCode};
 
 impl Placing<'_> {
     /// What is wrong with this request on demand.
@@ -69,7 +69,9 @@ impl Placing<'_> {
             Room::Pending(pending) => {
                 let held = self.hold("pending", admission::wait(pending), request, client);
                 let room = Box::pin(held).await?.map_err(Ended::Answer)?;
-                self.choose_anew(chosen);
+                if let Err(refusal) = self.choose_anew(chosen) {
+                    return Ok(Err(refusal));
+                }
                 room
             }
         };
@@ -82,14 +84,18 @@ impl Placing<'_> {
     }
 
     /// Endpoints may have come, gone or been ejected while the request waited.
-    fn choose_anew(&self, chosen: &mut Chosen) {
+    fn choose_anew(&self, chosen: &mut Chosen) -> Result<(), Refusal> {
         let shared = &self.http.shared;
-        if let Ok(fresh) = shared.choose(&shared.tables(), &self.ask(), self.attempts.tried())
-            && fresh.backend == chosen.backend
-            && matches!(fresh.target, Target::Local(_))
-        {
-            *chosen = fresh;
+        match shared.choose(&shared.tables(), &self.ask(), self.attempts.tried()) {
+            // The route has changed; the room that it took is of the backend before.
+            Ok(fresh) if fresh.backend != chosen.backend => {}
+            Ok(fresh) if matches!(fresh.target, Target::Local(_)) => *chosen = fresh,
+            Ok(_) | Err(_) => {
+                let text = format!("`{}` lost its endpoints while this waited", chosen.backend);
+                return Err(Refusal::new(RefusalCode::NoEndpoint, text));
+            }
         }
+        Ok(())
     }
 
     /// Waits for as long as the request has time and its client wants an answer.
