@@ -94,7 +94,8 @@ fn kept(format: &str) -> PathBuf {
 /// - 4: a port speaks HTTP/2, and the administrator's token is not the first one;
 /// - 5: ports and a route of UDP, policies of traffic, of which one is gone, and a rollout;
 /// - 6: balancing, capacity, a limit of the whole federation, bounds that adapt, and idle times;
-/// - 7: a limit for busy endpoints, and importance by a header.
+/// - 7: a limit for busy endpoints, and importance by a header;
+/// - 7, upgraded: founded by the first release; a line of requests, a limit of bytes, and loss.
 ///
 /// `history.json` is what that release said of it.
 #[tokio::test]
@@ -107,6 +108,7 @@ async fn what_earlier_releases_stored_is_read_and_would_be_written_again() {
         ("format-5", 1, 43),
         ("format-6", 1, 36),
         ("format-7", 3, 35),
+        ("format-7-upgraded", 1, 9),
     ];
     for (format, member, applied) in folders {
         let folder = stored(format);
