@@ -24,6 +24,7 @@ mod ports;
 mod reorder;
 mod repeat;
 mod secret;
+mod settings;
 mod socket;
 mod steer;
 mod stray;
@@ -33,9 +34,10 @@ mod watch;
 
 use link::Held;
 
-pub use endpoint::{BindError, DialError, Incoming, Settings, Tls};
+pub use endpoint::{BindError, DialError, Incoming, Tls};
 pub use ports::Endpoint;
 pub use secret::Secret;
+pub use settings::Settings;
 pub use steer::{Seat, bind_seats};
 pub use stray::Strays;
 pub(super) use stream::{RecvStream, SendStream};

@@ -2,53 +2,24 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, Once};
+use std::sync::{Arc, Mutex};
 use std::task::Poll;
 
 use crate::limits;
-use nix::sys::socket::{setsockopt, sockopt};
 use quinn_proto::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use quinn_proto::{TransportConfig, VarInt};
 
 use super::driver::{Driver, Shared, Table};
 use super::link::{Held, Queue, lock};
-use super::secret::Secret;
+use super::settings::Settings;
 use super::socket::Socket;
 use super::steer::Seat;
-use super::stray::{self, OwnIds, Strays};
+use super::stray::{self, OwnIds};
 use super::{CLOSE_NORMAL, Connection, congestion, convert_lost};
 use crate::tunnel::ConnectionLost;
 
 /// The application protocol of the tunnel; a change to the stream header's meaning changes it.
 const ALPN: &[u8] = b"rialto/1";
-
-/// What may be set about the carrier; the defaults are the measured ones.
-#[derive(Debug, Clone)]
-pub struct Settings {
-    pub listen: SocketAddr,
-    /// The largest UDP payload that is sent, received and probed for: 1,472 on Ethernet, 8,972 with
-    /// jumbo frames.
-    pub mtu_max: u16,
-    pub send_window_bytes: u64,
-    /// The worker's place at `listen`; it is alone there if this is absent.
-    pub seat: Option<Seat>,
-    /// Where datagrams of nobody are counted.
-    pub strays: Arc<Strays>,
-    pub secret: Secret,
-}
-
-impl Settings {
-    pub fn new(listen: SocketAddr) -> Self {
-        Self {
-            listen,
-            mtu_max: limits::TUNNEL_MTU_MAX,
-            send_window_bytes: limits::TUNNEL_SEND_WINDOW_BYTES,
-            seat: None,
-            strays: Arc::default(),
-            secret: Secret::draw(),
-        }
-    }
-}
 
 /// The two sides' TLS settings. Verifiers and certificates are the caller's; protocol name and
 /// resumption are set here, because a resumed handshake would skip the verifiers.
@@ -356,47 +327,6 @@ fn transport(settings: &Settings) -> TransportConfig {
         .datagram_send_buffer_size(limits::TUNNEL_DATAGRAMS_BYTES_MAX)
         .congestion_controller_factory(Arc::new(congestion::Factory));
     transport
-}
-
-/// Default socket buffers lose packets under bursts, and each loss costs the connection its window.
-pub(super) fn open_socket(address: SocketAddr) -> io::Result<std::net::UdpSocket> {
-    let socket = new_socket(address)?;
-    socket.bind(&address.into())?;
-    Ok(socket.into())
-}
-
-/// The same before it has its address.
-pub(super) fn new_socket(address: SocketAddr) -> io::Result<socket2::Socket> {
-    let socket = socket2::Socket::new(
-        socket2::Domain::for_address(address),
-        socket2::Type::DGRAM,
-        Some(socket2::Protocol::UDP),
-    )?;
-    socket.set_nonblocking(true)?;
-    let wanted = limits::TUNNEL_SOCKET_BUFFER_BYTES;
-    // The forced form passes over the system's bound and needs CAP_NET_ADMIN.
-    if setsockopt(&socket, sockopt::RcvBufForce, &wanted).is_err() {
-        socket.set_recv_buffer_size(wanted)?;
-    }
-    if setsockopt(&socket, sockopt::SndBufForce, &wanted).is_err() {
-        socket.set_send_buffer_size(wanted)?;
-    }
-    // The kernel reports twice what was asked for, because it counts its own overhead.
-    let granted_receive = socket.recv_buffer_size()? / 2;
-    let granted_send = socket.send_buffer_size()? / 2;
-    if granted_receive < wanted || granted_send < wanted {
-        // Each worker has such sockets, and all get the same.
-        static TOLD: Once = Once::new();
-        TOLD.call_once(|| {
-            tracing::warn!(
-                wanted,
-                granted_receive,
-                granted_send,
-                "tunnel socket buffers are smaller than asked; raise net.core.rmem_max and wmem_max"
-            );
-        });
-    }
-    Ok(socket)
 }
 
 #[cfg(test)]

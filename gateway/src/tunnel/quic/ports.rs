@@ -4,7 +4,8 @@
 use std::io;
 use std::net::SocketAddr;
 
-use super::endpoint::{self, BindError, DialError, Incoming, Settings, Tls};
+use super::endpoint::{self, BindError, DialError, Incoming, Tls};
+use super::settings::Settings;
 use super::steer::Seat;
 use crate::tunnel::Connection;
 

@@ -3,11 +3,13 @@
 use std::fmt;
 use std::io::{self, IoSliceMut};
 use std::net::SocketAddr;
+use std::sync::Once;
 #[cfg(test)]
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
 
 use crate::limits;
+use nix::sys::socket::{setsockopt, sockopt};
 use quinn_proto::{EcnCodepoint, Transmit};
 use quinn_udp::{RecvMeta, UdpSockRef, UdpSocketState};
 use tokio::io::Interest;
@@ -155,4 +157,45 @@ pub(super) fn from_kernel(ecn: quinn_udp::EcnCodepoint) -> EcnCodepoint {
         quinn_udp::EcnCodepoint::Ect1 => EcnCodepoint::Ect1,
         quinn_udp::EcnCodepoint::Ce => EcnCodepoint::Ce,
     }
+}
+
+/// Default socket buffers lose packets under bursts, and each loss costs the connection its window.
+pub(super) fn open_socket(address: SocketAddr) -> io::Result<std::net::UdpSocket> {
+    let socket = new_socket(address)?;
+    socket.bind(&address.into())?;
+    Ok(socket.into())
+}
+
+/// The same before it has its address.
+pub(super) fn new_socket(address: SocketAddr) -> io::Result<socket2::Socket> {
+    let socket = socket2::Socket::new(
+        socket2::Domain::for_address(address),
+        socket2::Type::DGRAM,
+        Some(socket2::Protocol::UDP),
+    )?;
+    socket.set_nonblocking(true)?;
+    let wanted = limits::TUNNEL_SOCKET_BUFFER_BYTES;
+    // The forced form passes over the system's bound and needs CAP_NET_ADMIN.
+    if setsockopt(&socket, sockopt::RcvBufForce, &wanted).is_err() {
+        socket.set_recv_buffer_size(wanted)?;
+    }
+    if setsockopt(&socket, sockopt::SndBufForce, &wanted).is_err() {
+        socket.set_send_buffer_size(wanted)?;
+    }
+    // The kernel reports twice what was asked for, because it counts its own overhead.
+    let granted_receive = socket.recv_buffer_size()? / 2;
+    let granted_send = socket.send_buffer_size()? / 2;
+    if granted_receive < wanted || granted_send < wanted {
+        // Each worker has such sockets, and all get the same.
+        static TOLD: Once = Once::new();
+        TOLD.call_once(|| {
+            tracing::warn!(
+                wanted,
+                granted_receive,
+                granted_send,
+                "tunnel socket buffers are smaller than asked; raise net.core.rmem_max and wmem_max"
+            );
+        });
+    }
+    Ok(socket)
 }

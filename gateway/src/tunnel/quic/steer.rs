@@ -25,7 +25,7 @@ use nix::libc::{self, sock_filter, sock_fprog};
 use nix::sys::socket::{setsockopt, sockopt};
 use quinn_proto::{ConnectionId, ConnectionIdGenerator, HashedConnectionIdGenerator, InvalidCid};
 
-use super::endpoint::{new_socket, open_socket};
+use super::socket::{new_socket, open_socket};
 
 /// Bytes of the ids that name a worker: ours, and those by which we dial.
 const ID_BYTES: u8 = 8;

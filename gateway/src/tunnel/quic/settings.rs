@@ -1,0 +1,37 @@
+//! What may be set about the carrier.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use super::secret::Secret;
+use super::steer::Seat;
+use super::stray::Strays;
+use crate::limits;
+
+/// The defaults are the measured ones.
+#[derive(Debug, Clone)]
+pub struct Settings {
+    pub listen: SocketAddr,
+    /// The largest UDP payload that is sent, received and probed for: 1,472 on Ethernet, 8,972 with
+    /// jumbo frames.
+    pub mtu_max: u16,
+    pub send_window_bytes: u64,
+    /// The worker's place at `listen`; it is alone there if this is absent.
+    pub seat: Option<Seat>,
+    /// Where datagrams of nobody are counted.
+    pub strays: Arc<Strays>,
+    pub secret: Secret,
+}
+
+impl Settings {
+    pub fn new(listen: SocketAddr) -> Self {
+        Self {
+            listen,
+            mtu_max: limits::TUNNEL_MTU_MAX,
+            send_window_bytes: limits::TUNNEL_SEND_WINDOW_BYTES,
+            seat: None,
+            strays: Arc::default(),
+            secret: Secret::draw(),
+        }
+    }
+}
