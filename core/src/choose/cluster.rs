@@ -388,12 +388,13 @@ pub fn order<'a>(
     snapshot: &Snapshot,
     service: &'a ServiceEntry,
     own: &ClusterName,
-    port: u16,
+    (transport, port): (Transport, u16),
     known: impl Fn(&ClusterName) -> Option<Counts>,
 ) -> Vec<Placed<'a>> {
-    let exporters = service.clusters.iter().filter(|(_, ports)| ports.contains(&port));
+    let exporters =
+        service.clusters.keys().filter(|it| is_exported_by(service, it, transport, port));
     let mut candidates: Vec<Candidate<'a>> = exporters
-        .map(|(cluster, _)| {
+        .map(|cluster| {
             let counts = known(cluster);
             let is_drained = snapshot.clusters.get(cluster).is_some_and(|entry| entry.drained);
             let level = level(snapshot, service, own, cluster);

@@ -6,6 +6,7 @@ use rialto_types::error::{Code, Problem};
 use rialto_types::id::{Namespace, ResourceName, ServiceName};
 use rialto_types::object::{Key, Kind, Resource, Spec};
 use rialto_types::policy::{AccessOperation, AccessPolicySpec, AccessRule, AccessSource, Action};
+use rialto_types::service::Transport;
 use rialto_types::snapshot::{AccessEntry, CompiledPolicy, CompiledRule, CompiledSource};
 
 use crate::state::{State, Term};
@@ -35,7 +36,7 @@ pub(super) fn operations_of(state: &State, resource: &Resource, problems: &mut V
     let Some(rule) = spec.rules.iter().position(asks) else { return };
     for target in &spec.target_refs {
         let service = ServiceName::new(namespace.clone(), target.name.clone());
-        let ports = state.definition(&service).ports;
+        let ports = state.definition(&service).all_ports();
         let Some(port) = ports.iter().find(|port| !port.app_protocol.is_http()) else {
             continue;
         };
@@ -43,11 +44,16 @@ pub(super) fn operations_of(state: &State, resource: &Resource, problems: &mut V
             Action::Allow => "the rule lets nobody in",
             Action::Deny => "the rule refuses whatever its callers send",
         };
+        let (how, hint) = match port.app_protocol.transport() {
+            Transport::Tcp => {
+                ("TCP", "set the port's `appProtocol` to `http`, or name no methods and paths")
+            }
+            Transport::Udp => ("UDP", "name no methods and paths for the callers of that port"),
+        };
         let detail = format!(
-            "port {} of {service} is carried as TCP, where no method or path is seen: {what}",
+            "port {} of {service} is carried as {how}, where no method or path is seen: {what}",
             port.port
         );
-        let hint = "set the port's `appProtocol` to `http`, or name no methods and paths";
         problems.push(
             Problem::new(Code::Ineffective, detail)
                 .with_subject(resource.key())

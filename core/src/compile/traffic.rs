@@ -9,7 +9,7 @@ use rialto_types::object::{Kind, Resource, Spec};
 use rialto_types::policy::{
     Each, Fallback, FaultOnDemand, Importance, RateLimit, TargetRef, TrafficPolicySpec,
 };
-use rialto_types::service::ServicePort;
+use rialto_types::service::{AppProtocol, ServicePort};
 use rialto_types::snapshot::{
     FallbackEntry, FaultEntry, ImportanceEntry, LimitEntry, LimitKey, Shared, Spent, Stated,
     TrafficEntry,
@@ -153,7 +153,10 @@ pub(super) fn uses_of(state: &State, resource: &Resource, problems: &mut Vec<Pro
     balancing::uses_of(state, (resource, spec), namespace, problems);
     for (service, ports) in targets(state, spec, namespace) {
         let has_http = ports.iter().any(|port| port.app_protocol.is_http());
-        let has_tcp = ports.iter().any(|port| !port.app_protocol.is_stated_http());
+        let has_tcp = ports
+            .iter()
+            .map(|port| port.app_protocol)
+            .any(|it| it != AppProtocol::Udp && !it.is_stated_http());
         let mut tell = |is_idle: bool, field: &str, lack: &str, hint: &str| {
             if is_idle {
                 let problem = Problem::new(Code::Ineffective, format!("{service} has {lack}"));
@@ -194,7 +197,7 @@ fn targets(
 ) -> Vec<(ServiceName, Vec<ServicePort>)> {
     let targets = spec.target_refs.iter().map(|target| {
         let service = ServiceName::new(namespace.clone(), target.name.clone());
-        let ports = state.definition(&service).ports;
+        let ports = state.definition(&service).all_ports();
         (service, ports)
     });
     targets.filter(|(_, ports)| !ports.is_empty()).collect()

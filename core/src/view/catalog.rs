@@ -96,8 +96,11 @@ fn service(state: &State, name: &ServiceName) -> Option<Service> {
     if owners.is_empty() {
         return None;
     }
+    let udp = definition.udp_ports();
     let holdings = owners.into_iter().map(|(cluster, exported_by)| {
-        let ports = definition.clusters.get(cluster).cloned().unwrap_or_default();
+        let mut ports = definition.clusters.get(cluster).cloned().unwrap_or_default();
+        let served = udp.iter().filter(|port| port.clusters.contains(cluster));
+        ports.extend(served.map(|port| port.port.get()));
         (cluster.clone(), Holding { exported_by, ports })
     });
     let owner = state.naming(&Term::Namespace(name.namespace.clone())).last();
@@ -105,6 +108,6 @@ fn service(state: &State, name: &ServiceName) -> Option<Service> {
         workspace: owner.map(|workspace| workspace.metadata.name.clone()),
         clusters: holdings.collect(),
         conflicts: definition.conflict_texts(),
-        ports: definition.ports,
+        ports: definition.all_ports(),
     })
 }

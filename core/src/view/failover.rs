@@ -1,6 +1,7 @@
 //! In which order clusters serve a service, by choose's own ranking and what agents report.
 
 use rialto_types::id::{ClusterName, ServiceName};
+use rialto_types::service::Transport;
 use rialto_types::snapshot::{ServiceEntry, Snapshot};
 use rialto_types::view::Level;
 use rialto_types::view::service::{FailoverFrom, FailoverStep};
@@ -17,7 +18,9 @@ impl Picture {
         entry: &ServiceEntry,
         from: &ClusterName,
     ) -> FailoverFrom {
-        let Some(port) = entry.ports.first().map(|port| port.port.get()) else {
+        let tcp = entry.ports.first().map(|port| (Transport::Tcp, port.port.get()));
+        let udp = entry.udp_ports.first().map(|port| (Transport::Udp, port.port.get()));
+        let Some((transport, port)) = tcp.or(udp) else {
             return FailoverFrom { from: from.clone(), order: Vec::new() };
         };
         let known = |cluster: &ClusterName| {
@@ -27,7 +30,7 @@ impl Picture {
             let (healthy, total, _) = self.endpoints(&entry.name, cluster, port)?;
             Some(Counts { usable: healthy.min(total), total })
         };
-        let placed = order(snapshot, entry, from, port, known);
+        let placed = order(snapshot, entry, from, (transport, port), known);
         let step = |placed: Placed<'_>| FailoverStep {
             cluster: placed.cluster.clone(),
             level: self.level_in(&entry.name, &placed),

@@ -1,6 +1,6 @@
 //! One service: where it lives, where its traffic goes, who may call it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::limits;
 use rialto_types::command;
@@ -123,11 +123,12 @@ impl Picture {
     }
 
     fn endpoint_lines(&self, service: &ServiceName, status: &ServiceStatus) -> Vec<EndpointsLine> {
+        // Health is told by number, for TCP and UDP together.
+        let ports: BTreeSet<u16> = status.ports.iter().map(|port| port.port.get()).collect();
         let mut lines = Vec::new();
         for (cluster, held) in &status.clusters {
             let cluster_of = self.catalog.clusters.get(cluster);
-            for port in &status.ports {
-                let port = port.port.get();
+            for &port in &ports {
                 let told = self.endpoints(service, cluster, port);
                 let cell = Cell {
                     cluster,
