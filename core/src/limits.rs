@@ -132,7 +132,9 @@ pub(crate) const DNS_TTL_S: u32 = 5;
 /// The time of a limit of bytes that one stream books at once: shorter turns cost more timers.
 pub(crate) const BYTES_TURN: Duration = Duration::from_millis(10);
 /// Answers of one flow that may overdraw a limit in a row, because their questions have passed.
-pub(crate) const BYTES_ANSWERS_OWED_MAX: u8 = 16;
+pub(crate) const BYTES_ANSWERS_OWED_MAX: u16 = 256;
+/// How far all of them together may: less than what has new calls refused.
+pub(crate) const BYTES_ANSWER_LEAD: Duration = Duration::from_secs(1);
 /// While turns are booked further ahead, by some 200 streams, new calls are refused.
 pub(crate) const BYTES_WAIT_MAX: Duration = Duration::from_secs(2);
 

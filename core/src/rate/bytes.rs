@@ -61,7 +61,7 @@ pub enum Towards {
 #[derive(Debug, Default)]
 pub struct Datagrams {
     /// One for each question that has passed: else questions would take all the room.
-    answers_owed: Cell<u8>,
+    answers_owed: Cell<u16>,
 }
 
 impl Datagrams {
@@ -78,9 +78,10 @@ impl Datagrams {
         let rates = || rates(snapshot, local, call, Unit::Bytes, now);
         let owed = self.answers_owed.get();
         let is_owed = towards == Towards::Caller && owed > 0;
-        let passes = is_owed || rates().all(|rate| rate.wait(1).is_zero());
+        let lead = if is_owed { limits::BYTES_ANSWER_LEAD } else { Duration::ZERO };
+        let passes = rates().all(|rate| rate.wait(1) <= lead);
         self.answers_owed.set(match towards {
-            Towards::Service => (owed + u8::from(passes)).min(limits::BYTES_ANSWERS_OWED_MAX),
+            Towards::Service => (owed + u16::from(passes)).min(limits::BYTES_ANSWERS_OWED_MAX),
             Towards::Caller => owed.saturating_sub(1),
         });
         for rate in rates() {

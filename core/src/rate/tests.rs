@@ -233,3 +233,11 @@ fn a_stream_of_answers_beyond_the_limit_does_not_silence_its_caller() {
     }
     assert!(heard >= 10, "{heard} of 100");
 }
+
+#[test]
+fn owed_answers_overdraw_a_limit_by_a_second_at_most() {
+    let passes = limited_flow();
+    assert!((0..200).all(|ms| passes(bytes::Towards::Service, 1, ms)));
+    let answered = (0..200).filter(|_| passes(bytes::Towards::Caller, 1_200, 200));
+    assert_eq!(answered.count(), 9);
+}

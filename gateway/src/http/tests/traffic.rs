@@ -319,6 +319,16 @@ async fn uploads_in_line_are_refused_before_they_could_fill_the_tunnels_window()
 
 #[tokio::test]
 async fn a_request_whose_endpoint_left_while_it_waited_goes_to_another_cluster() {
+    wait_while(|world| world.unserve("east"), "west").await;
+}
+
+#[tokio::test]
+async fn a_request_keeps_the_place_that_it_waited_for_when_another_cluster_is_preferred() {
+    let west = "west".parse().expect("a name");
+    wait_while(|world| world.order = vec![west], "served").await;
+}
+
+async fn wait_while(change: impl FnOnce(&mut World), answer: &str) {
     local(async {
         let ((own, gate), other) = (slow_server().await, Server::start(|_| text("west")).await);
         let mut world = World::with(&[("east", &own), ("west", &other)]).await;
@@ -329,10 +339,10 @@ async fn a_request_whose_endpoint_left_while_it_waited_goes_to_another_cluster()
         let both = futures::future::select(Box::pin(one.answer()), Box::pin(two.answer()));
         let (refused, waiting) = both.await.factor_first();
         assert_eq!(refused.0, 503, "the other one is in line");
-        world.unserve("east");
+        change(&mut world);
         world.apply();
         gate.notify_waiters();
-        assert_eq!(waiting.await, (200, "west".into()));
+        assert_eq!(waiting.await, (200, answer.into()));
     })
     .await;
 }

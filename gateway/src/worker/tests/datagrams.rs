@@ -171,7 +171,8 @@ async fn datagrams_are_dropped_on_demand_and_beyond_a_limit_until_the_policy_goe
     local(async {
         let until = rialto_wire::identity::now().plus(Duration::from_secs(3_600));
         let loss = json!({ "until": until, "percent": 100, "loss": true });
-        let limit = json!({ "requests": 1, "unit": "bytes", "per": "1h", "burst": 1 });
+        // One question and its answer overdraw it.
+        let limit = json!({ "requests": 10, "unit": "bytes", "per": "1s", "burst": 1 });
         for cluster in ["east", "west"] {
             for (part, says) in [("faults", &loss), ("limits", &limit)] {
                 let mut world = World::new(&["east", "west"]);
@@ -183,7 +184,8 @@ async fn datagrams_are_dropped_on_demand_and_beyond_a_limit_until_the_policy_goe
                 if part == "limits" {
                     ask(&client, b"overdraws").await.expect("answered");
                 }
-                client.send(b"dropped").await.expect("sends");
+                // Whenever it comes, there is no room for its answer.
+                client.send(&[0; 1_000]).await.expect("sends");
                 let throttled = &world.gateways[cluster].metrics.throttled_bytes;
                 while refused(&world, "fault") + throttled.get() == 0 {
                     tokio::task::yield_now().await;

@@ -3,6 +3,7 @@
 
 use rialto_core::authorize;
 use rialto_core::breaker::Room;
+use rialto_core::choose;
 use rialto_core::fault::{self, Drawn, End};
 use rialto_types::error::Code;
 use rialto_wire::identity;
@@ -15,7 +16,7 @@ use crate::http::answer::Answer;
 use crate::http::exchange::Request;
 use crate::http::side::{Sink, Source};
 use crate::shared::{Chosen, Target};
-use crate::tunnel::header::{Refusal, RefusalCode};
+use crate::tunnel::header::{Mode, Refusal, RefusalCode};
 
 impl Placing<'_> {
     /// What is wrong with this request on demand.
@@ -86,13 +87,17 @@ impl Placing<'_> {
     /// Endpoints may have come, gone or been ejected while the request waited.
     fn choose_anew(&self, chosen: &mut Chosen) -> Result<(), Refusal> {
         let shared = &self.http.shared;
-        match shared.choose(&shared.tables(), &self.ask(), self.attempts.tried()) {
+        let (tables, tried) = (shared.tables(), self.attempts.tried());
+        match shared.choose(&tables, &self.ask(), tried) {
             // The route has changed; the room that it took is of the backend before.
             Ok(fresh) if fresh.backend != chosen.backend => {}
             Ok(fresh) if matches!(fresh.target, Target::Local(_)) => *chosen = fresh,
+            // It keeps the place that it waited for, unless no endpoint is left here.
             Ok(_) | Err(_) => {
-                let text = format!("`{}` lost its endpoints while this waited", chosen.backend);
-                return Err(Refusal::new(RefusalCode::NoEndpoint, text));
+                let open = self.flow.header(Mode::Http, chosen);
+                let endpoint = shared.choose_endpoint(&tables, &open, tried, self.draw);
+                let lost = |it: choose::Refusal| Refusal::new(RefusalCode::NoEndpoint, it.text);
+                chosen.target = Target::Local(endpoint.map_err(lost)?);
             }
         }
         Ok(())
