@@ -142,6 +142,7 @@ impl Part<'_> {
 }
 
 const HTTP: &str = "set the port's `appProtocol` to `http`, or take this out";
+const UDP: &str = "take this out; a limit of `bytes` bounds datagrams";
 
 /// Parts that no port of a target has a use for.
 pub(super) fn uses_of(state: &State, resource: &Resource, problems: &mut Vec<Problem>) {
@@ -161,7 +162,7 @@ pub(super) fn uses_of(state: &State, resource: &Resource, problems: &mut Vec<Pro
             if is_idle {
                 let problem = Problem::new(Code::Ineffective, format!("{service} has {lack}"));
                 let problem = problem.with_subject(resource.key()).with_field(field);
-                problems.push(problem.with_hint(hint));
+                problems.push(problem.with_hint(if has_http || has_tcp { hint } else { UDP }));
             }
         };
         let breaker = spec.breaker.unwrap_or_default();
