@@ -7,7 +7,7 @@ RIALTO := target/release/rialto
 DEBUG_RIALTO := $(abspath $(or $(CARGO_TARGET_DIR),target))/debug/rialto
 
 # For `make test-kubernetes`.
-export KUBEBOX EAST WEST BRIDGE IMAGE KEEP
+export KUBEBOX EAST WEST BRIDGE IMAGE KEEP METRICS_SERVER
 # For `make test-upgrade`.
 export FROM
 

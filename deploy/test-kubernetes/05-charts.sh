@@ -18,6 +18,13 @@ expect 'listen: "[::]:7600"' render_bridge --set advertise=a:1 --set ipFamily=IP
 expect '"100.64.0.0/10"' render
 expect 'nodeSelector: {"role":"edge"}' render --set gateway.nodeSelector.role=edge
 expect 'nodeSelector: {"role":"edge"}' render_bridge --set advertise=a:1 --set nodeSelector.role=edge
+expect 'tolerations: [{"key":"edge"}]' render --set 'gateway.tolerations[0].key=edge'
+expect 'affinity: {"nodeAffinity":{}}' render --set-json 'dns.affinity={"nodeAffinity":{}}'
+expect 'priorityClassName: "high"' render --set agent.priorityClassName=high
+expect 'kind: PodMonitor' render --set monitoring.podMonitor=true
+expect 'kind: PodMonitor' render_bridge --set advertise=a:1 --set monitoring.podMonitor=true
+[ "$(render --set monitoring.annotations=true | grep -c prometheus.io/port)" = 3 ]
+expect 'prometheus.io/port: "7602"' render_bridge --set advertise=a:1 --set monitoring.annotations=true
 expect 'terminationGracePeriodSeconds: 70' render --set gateway.drainSeconds=60
 # As `helm upgrade --reuse-values` has it from a chart without the value.
 expect 'drainTimeMax: 25s' render --set gateway.drainSeconds=null
