@@ -100,6 +100,8 @@ impl fmt::Display for ConnectionId {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ConnectionStats {
     pub round_trip: Duration,
+    /// The path alone: without queues, busy gateways and acknowledgements that were held back.
+    pub round_trip_min: Duration,
     /// The probe timeout (RFC 9002 6.2.1), or what comes near it on another carrier.
     pub probe_timeout: Duration,
     pub packets_sent: u64,

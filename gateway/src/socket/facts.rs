@@ -19,6 +19,7 @@ const PATH_MTU: usize = 15;
 const ROUND_TRIP_US: usize = 17;
 const REPEATED: usize = 25;
 const SENT: usize = 34;
+const ROUND_TRIP_MIN_US: usize = 37;
 
 #[derive(Debug, Clone, Copy)]
 struct TcpInfo;
@@ -34,6 +35,8 @@ nix::getsockopt_impl!(
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Facts {
     pub(crate) round_trip: Duration,
+    /// The shortest of the last five minutes.
+    pub(crate) round_trip_min: Duration,
     /// When a segment without an answer is repeated for the first time.
     pub(crate) timeout: Duration,
     pub(crate) segments_sent: u64,
@@ -77,6 +80,7 @@ impl Facts {
         let asked = words[COUNTS].to_ne_bytes()[3];
         Some(Self {
             round_trip: Duration::from_micros(words[ROUND_TRIP_US].into()),
+            round_trip_min: Duration::from_micros(words[ROUND_TRIP_MIN_US].into()),
             timeout: Duration::from_micros((words[TIMEOUT_US] >> doubled).into()),
             segments_sent: words[SENT].into(),
             segments_repeated: words[REPEATED].into(),

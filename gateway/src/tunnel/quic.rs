@@ -143,6 +143,7 @@ impl Connection {
         let stats = self.link.lock().connection.stats();
         ConnectionStats {
             round_trip: stats.path.rtt,
+            round_trip_min: stats.path.min_rtt,
             probe_timeout: probe_timeout(stats.path.rtt),
             packets_sent: stats.path.sent_packets,
             packets_lost: stats.path.lost_packets,

@@ -174,6 +174,7 @@ impl Connection {
         let facts = *self.shared.facts();
         ConnectionStats {
             round_trip: facts.round_trip,
+            round_trip_min: facts.round_trip_min,
             probe_timeout: facts.timeout,
             packets_sent: facts.segments_sent,
             packets_lost: facts.segments_repeated,

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use rialto_types::traffic::{Carried, Carrier, CarrierReason as Reason};
 
 use crate::limits;
-use crate::tunnel::CarrierKind;
+use crate::tunnel::{CarrierKind, ConnectionStats};
 
 /// What was measured since the last look, on connections of the preferred carrier.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -20,6 +20,15 @@ pub(super) struct Path {
 }
 
 impl Path {
+    /// Of a connection that had sent and lost so many packets at the last look.
+    pub(super) fn since((sent, lost): (u64, u64), stats: &ConnectionStats) -> Self {
+        Self {
+            round_trip: stats.round_trip_min,
+            sent: stats.packets_sent.saturating_sub(sent),
+            lost: stats.packets_lost.saturating_sub(lost),
+        }
+    }
+
     fn is_lossy(self, per_mille: u64) -> bool {
         self.lost >= limits::CARRIER_LOST_MIN && self.lost * 1_000 > self.sent * per_mille
     }

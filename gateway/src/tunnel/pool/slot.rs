@@ -215,7 +215,7 @@ impl Peer {
     /// not left until the next look. A long one may only have been busy.
     fn look_early(&mut self, now: std::time::Instant) {
         let is_short =
-            |member: &Member| member.connection.round_trip() < limits::CARRIER_SHORT_PATH;
+            |member: &Member| member.connection.stats().round_trip_min < limits::CARRIER_SHORT_PATH;
         if self.preference.is_undecided() && self.members.iter().any(is_short) {
             self.look(now);
         }
@@ -247,12 +247,7 @@ impl Member {
     fn measure(&mut self) -> Path {
         let stats = self.connection.stats();
         let packets = (stats.packets_sent, stats.packets_lost);
-        let (sent, lost) = std::mem::replace(&mut self.packets, packets);
-        Path {
-            round_trip: stats.round_trip,
-            sent: packets.0.saturating_sub(sent),
-            lost: packets.1.saturating_sub(lost),
-        }
+        Path::since(std::mem::replace(&mut self.packets, packets), &stats)
     }
 }
 

@@ -57,6 +57,7 @@ async fn the_kernel_tells_of_the_path() {
     far.read_exact(&mut [0]).await.expect("reads");
     let facts = Facts::of(&near).expect("known");
     assert!(facts.round_trip > Duration::ZERO && facts.round_trip < Duration::from_secs(1));
+    assert!(facts.round_trip_min > Duration::ZERO && facts.round_trip_min <= facts.round_trip);
     assert!(facts.timeout >= Duration::from_millis(100), "{facts:?}");
     assert!(facts.segments_sent > 0 && facts.segments_repeated <= facts.segments_sent);
     assert!(facts.mtu > 500, "{facts:?}");

@@ -34,6 +34,20 @@ fn a_short_clean_path_takes_tcp_and_any_other_quic() {
 }
 
 #[test]
+fn late_acknowledgements_do_not_make_a_short_path_long() {
+    let mut peer = Peer::new();
+    let stats = ConnectionStats {
+        round_trip: Duration::from_millis(11),
+        round_trip_min: Duration::from_micros(100),
+        ..ConnectionStats::default()
+    };
+    for _ in 0..2 * limits::CARRIER_LOOKS {
+        peer.preference.look(Path::since((0, 0), &stats), peer.now);
+        assert_eq!(peer.told(), (Tcp, Reason::ShortPath));
+    }
+}
+
+#[test]
 fn one_odd_second_changes_nothing() {
     let mut peer = Peer::new();
     peer.look(300, 0);
