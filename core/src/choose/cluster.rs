@@ -450,6 +450,7 @@ fn trace_candidates<T: Trace>(field: &Field<'_, '_>, candidates: &[Candidate<'_>
         let text = format_args!("capacity by TrafficPolicy {namespace}/{policy}: {takes}");
         trace.step(Stage::Cluster, text);
     }
+    let is_one_whole = candidates.iter().any(|it| field.is_whole(it));
     for candidate in candidates {
         let Candidate { cluster, rank, counts: Counts { usable, total } } = candidate;
         let drained = if rank.is_drained { ", drained" } else { "" };
@@ -467,6 +468,12 @@ fn trace_candidates<T: Trace>(field: &Field<'_, '_>, candidates: &[Candidate<'_>
                 ),
             ),
             None => trace.step(Stage::Health, format_args!("{cluster}: Unknown{drained}")),
+        }
+        let share = field.share_of(cluster);
+        if share < 100 && *usable > 0 && is_one_whole {
+            let text =
+                format_args!("{cluster} has just come back and takes {share} % of its calls");
+            trace.step(Stage::Health, text);
         }
     }
 }

@@ -29,17 +29,17 @@ impl<'a> Field<'a, '_> {
         chosen: &ClusterName,
         trace: &mut T,
     ) -> Vec<Candidate<'a>> {
-        let share = self.share_of(chosen);
-        trace.step(
-            Stage::Cluster,
-            format_args!("{chosen} has just come back and takes {share} % of its calls, not this"),
-        );
-        let is_whole = |it: &&Candidate<'_>| it.is_able() && self.share_of(it.cluster) == 100;
-        group.iter().filter(is_whole).copied().collect()
+        trace.step(Stage::Cluster, format_args!("{chosen} ramps up, and would leave this call"));
+        group.iter().filter(|it| self.is_whole(it)).copied().collect()
+    }
+
+    /// Whether a cluster can take the calls that another one leaves.
+    pub(super) fn is_whole(&self, candidate: &Candidate<'_>) -> bool {
+        candidate.is_able() && self.share_of(candidate.cluster) == 100
     }
 
     /// The share of its calls that a cluster takes, in percent.
-    fn share_of(&self, cluster: &ClusterName) -> u32 {
+    pub(super) fn share_of(&self, cluster: &ClusterName) -> u32 {
         // A connection would stay where it was sent for these few seconds.
         let default = if self.is_request { limits::FAILBACK_DEFAULT } else { Duration::ZERO };
         let ramp = self.balancing.map_or(default, |it| it.says().failback);

@@ -160,6 +160,7 @@ fn totals_show_counters_and_a_histogram() {
     let snapshot = Snapshot::from_entries(Default::default(), [owners]);
     totals.set_callers(&"east".parse().expect("a name"), &snapshot);
     count(&traffic, "reviews", Ended::Served, 3);
+    count(&traffic, "ledger", Ended::Refused(Code::AccessDenied), 1);
     let failed = count(&traffic, "reviews", Ended::Failed, 90);
     failed.traced(Ended::Failed, Traced { id: 0xabc, took: Duration::from_millis(90) });
     for seconds in [2, 4] {
@@ -177,6 +178,10 @@ fn totals_show_counters_and_a_histogram() {
             "abc"
         ),
         format!("requests_total{{{labels},result=\"refused\"}} 0"),
+        format!("request_bytes_total{{{labels},direction=\"to_service\"}} 2"),
+        format!("request_bytes_total{{{labels},direction=\"to_caller\"}} 20"),
+        format!("requests_refused_total{{{labels},code=\"RIA2002\"}} 1")
+            .replace("reviews", "ledger"),
         format!("request_duration_seconds_sum{{{labels}}} 0.093"),
         format!("request_duration_seconds_count{{{labels}}} 2"),
         format!("request_duration_seconds_bucket{{le=\"0.0016\",{labels}}} 0"),

@@ -66,6 +66,20 @@ struct LabelsResult {
     result: &'static str,
 }
 
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct LabelsCode {
+    #[prometheus(flatten)]
+    labels: Labels,
+    code: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct LabelsDirection {
+    #[prometheus(flatten)]
+    labels: Labels,
+    direction: &'static str,
+}
+
 #[derive(Debug, Default)]
 struct Total {
     counts: Counts,
@@ -178,10 +192,45 @@ fn buckets(latency: &Histogram) -> Vec<(f64, u64)> {
     buckets
 }
 
+fn encode_refused(
+    totals: &BTreeMap<Labels, Total>,
+    encoder: &mut DescriptorEncoder<'_>,
+) -> fmt::Result {
+    let help = "requests and flows of local callers that were refused, by code";
+    let mut metric =
+        encoder.encode_descriptor("requests_refused", help, None, MetricType::Counter)?;
+    for (labels, total) in totals {
+        for (code, count) in &total.counts.refused_by {
+            let labels = LabelsCode { labels: labels.clone(), code: code.to_string() };
+            metric.encode_family(&labels)?.encode_counter::<NoLabelSet, _, u64>(count, None)?;
+        }
+    }
+    Ok(())
+}
+
+fn encode_bytes(
+    totals: &BTreeMap<Labels, Total>,
+    encoder: &mut DescriptorEncoder<'_>,
+) -> fmt::Result {
+    let help = "payload of the requests and flows of local callers";
+    let mut metric = encoder.encode_descriptor("request_bytes", help, None, MetricType::Counter)?;
+    for (labels, Total { counts, .. }) in totals {
+        let ways =
+            [("to_service", counts.bytes_from_client), ("to_caller", counts.bytes_to_client)];
+        for (direction, bytes) in ways {
+            let labels = LabelsDirection { labels: labels.clone(), direction };
+            metric.encode_family(&labels)?.encode_counter::<NoLabelSet, _, u64>(&bytes, None)?;
+        }
+    }
+    Ok(())
+}
+
 impl Collector for Totals {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
         self.encode_carriers(&mut encoder)?;
         let by_labels = self.by_labels.lock().unwrap_or_else(PoisonError::into_inner);
+        encode_refused(&by_labels, &mut encoder)?;
+        encode_bytes(&by_labels, &mut encoder)?;
         let help = "requests and TCP flows of local callers that ended";
         let mut requests =
             encoder.encode_descriptor("requests", help, None, MetricType::Counter)?;
