@@ -49,6 +49,8 @@ pub(crate) const DELTAS_UNANSWERED_MAX: usize = 1_024;
 /// Snapshots of other clusters in which an entry is looked for before it is kept once more: most
 /// are the same in all.
 pub(crate) const PUBLISHED_SHARED_MAX: usize = 4;
+/// How old the list of gateways may be by which a write names those of older releases.
+pub(crate) const GATHERED_LATELY: Duration = Duration::from_secs(3);
 /// A member answers another within this time, or it is named as silent: a person waits for it.
 pub(crate) const MEMBER_ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// For every member to write the snapshot that ends an upgrade; well within a client's patience.

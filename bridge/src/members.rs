@@ -34,6 +34,7 @@ pub struct Members {
     told: Vec<Member>,
     channels: Mutex<BTreeMap<MemberId, (String, Channel)>>,
     silent_since: Mutex<BTreeMap<MemberId, Instant>>,
+    lately: tokio::sync::Mutex<Option<(Instant, Arc<Gathered>)>>,
 }
 
 /// What all members hear, and who of them did not answer.
@@ -55,6 +56,7 @@ impl Members {
             told,
             channels: Mutex::default(),
             silent_since: Mutex::default(),
+            lately: tokio::sync::Mutex::default(),
         }
     }
 
@@ -140,6 +142,19 @@ impl Members {
         let is_member = |cluster: &ClusterName| state.cluster(cluster).is_some();
         gathered.merged = heard::merge(&reports).of_clusters(is_member);
         gathered
+    }
+
+    /// The same of a moment ago, so that many writes in a row do not each wait for a silent member.
+    pub async fn gathered_lately(&self, own: impl FnOnce() -> Report) -> Arc<Gathered> {
+        let mut lately = self.lately.lock().await;
+        match &*lately {
+            Some((at, gathered)) if at.elapsed() < limits::GATHERED_LATELY => gathered.clone(),
+            _ => {
+                let gathered = Arc::new(self.gather(own()).await);
+                *lately = Some((Instant::now(), gathered.clone()));
+                gathered
+            }
+        }
     }
 
     async fn observed(&self, member: MemberId) -> Option<ObservedReply> {

@@ -64,17 +64,19 @@ impl Service {
         }
         let outcome = self.commit(context.actor, context.reason, action).await?;
         let Outcome::Written(written) = outcome else { return Err(unexpected(&outcome)) };
-        let state = self.store.copy();
-        let written = with_problems(*written, &state);
+        Ok(self.with_warnings(*written, &self.store.copy()).await)
+    }
+
+    /// Says of what was written what cannot take effect, and which gateways do without it.
+    async fn with_warnings(&self, written: Written, state: &State) -> Written {
+        let mut written = with_problems(written, state);
         let key = written.after.as_ref().and_then(Document::key);
         let format = key.and_then(|key| state.resource(&key)).map(Resource::format);
-        let Some(format) = format.filter(|format| *format == Format::OWN) else {
-            return Ok(written);
-        };
-        // Only what is new may be news to a gateway.
-        let gathered = self.gather().await;
-        let outdated = heard::outdated(&gathered.merged.subscribers, format);
-        Ok(Written { warnings: [written.warnings, outdated].concat(), ..written })
+        if let Some(format) = format.filter(|format| *format > Format::FIRST) {
+            let gathered = self.members.gathered_lately(|| self.own_report()).await;
+            written.warnings.extend(heard::outdated(&gathered.merged.subscribers, format));
+        }
+        written
     }
 
     /// Writes to a copy of the state only.
@@ -83,7 +85,7 @@ impl Service {
         let command = Command { now: now(), actor: context.actor, reason: context.reason, action };
         let (after, applied) = copy.preview(command);
         *copy = after;
-        Ok(with_problems(applied.into_written()?, copy))
+        Ok(self.with_warnings(applied.into_written()?, copy).await)
     }
 
     /// Asks a gateway of the cluster, wherever it is subscribed.

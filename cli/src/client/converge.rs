@@ -46,7 +46,6 @@ impl Wait {
     ) -> Result<Option<Waited>, Failure> {
         let Some(time_max) = self.wait else { return Ok(None) };
         let began = Instant::now();
-        let mut pause = limits::WAIT_LOOK_INTERVAL_MIN;
         let convergence = loop {
             let convergence = client.convergence(Some(revision)).await?;
             if is_settled(&convergence) || began.elapsed() >= time_max {
@@ -57,8 +56,7 @@ impl Wait {
                 let took = print::age(began.elapsed());
                 print::progress(&format!("live on {acked} of {total} after {took}"));
             }
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(limits::WAIT_LOOK_INTERVAL_MAX);
+            tokio::time::sleep(pause_after(began.elapsed())).await;
         };
         if printer.watched {
             print::progress("");
@@ -68,6 +66,10 @@ impl Wait {
         let acked = subscribers.into_iter().filter(|s| s.acked >= Some(revision)).collect();
         Ok(Some(Waited { convergence, acked, took: began.elapsed() }))
     }
+}
+
+fn pause_after(waited: Duration) -> Duration {
+    (waited / 10).clamp(limits::WAIT_LOOK_INTERVAL_MIN, limits::WAIT_LOOK_INTERVAL_MAX)
 }
 
 /// What a change answered and, for programs, who serves it.

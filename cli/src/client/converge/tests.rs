@@ -83,3 +83,10 @@ fn a_refusal_ends_the_wait() {
     assert!(is_settled(&waited.convergence));
     assert_eq!(waited.exit(), Exit::Partial);
 }
+
+#[test]
+fn waiting_adds_a_tenth_to_the_time_that_a_change_takes() {
+    let pauses =
+        [0, 500, 60_000].map(|ms| super::pause_after(Duration::from_millis(ms)).as_millis());
+    assert_eq!(pauses, [10, 50, 200]);
+}
