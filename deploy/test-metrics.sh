@@ -16,33 +16,17 @@ export TEST_FOLDER=$work
 . deploy/processes.sh
 
 export RIALTO_DEMO_FOLDER=$work/demo
-run demo "$rialto" demo --network loopback --rest 127.0.0.1:0
+run demo "$rialto" demo --prometheus --rest 127.0.0.1:0
 until_true "the demo is ready" "$rialto" demo ps
+prometheus=$(grep -oP 'give Grafana \K\S+' "$work/demo.log")
+server=$(grep -oP 'RIALTO_SERVER=\K\S+' "$work/demo.log")
 
-read -r prometheus rest < <(python3 -c '
-import socket
-held = [socket.create_server(("127.0.0.1", 0)) for _ in range(2)]
-print(*(it.getsockname()[1] for it in held))')
-targets=$(grep -hoE '"?admin"?: *"?[0-9.]+:[0-9]+' -r "$work/demo/settings" | grep -oE '[0-9.]+:[0-9]+' |
-  sort -u | paste -sd,)
-cat >"$work/prometheus.yaml" <<YAML
-global: {scrape_interval: 1s, evaluation_interval: 1s}
-rule_files: [$PWD/deploy/prometheus/rules.yaml]
-scrape_configs: [{job_name: rialto, static_configs: [{targets: [$targets]}]}]
-YAML
-run prometheus prometheus --config.file "$work/prometheus.yaml" --storage.tsdb.path "$work/tsdb" \
-  --web.listen-address "127.0.0.1:$prometheus"
 until_true "every expression of the dashboards finds series" \
-  python3 deploy/test-metrics/expressions.py "http://127.0.0.1:$prometheus" deploy/prometheus/*.json
+  python3 deploy/test-metrics/expressions.py "$prometheus" deploy/prometheus/*.json
 
-cat >"$work/bridge.yaml" <<YAML
-{listen: "127.0.0.1:0", rest: "127.0.0.1:$rest", admin: "127.0.0.1:0", data: $work/bridge,
- adminTokenFile: $work/token, prometheus: {url: "http://127.0.0.1:$prometheus"}}
-YAML
-run bridge "$rialto" bridge --config "$work/bridge.yaml"
 past() {
-  curl -sSf -H "Authorization: Bearer $(cat "$work/token")" \
-    "http://127.0.0.1:$rest/api/v1/traffic/past?over=5m&service=books/productpage" |
+  curl -sSf -H "Authorization: Bearer $(cat "$work/demo/admin.token")" \
+    "$server/api/v1/traffic/past?over=5m&service=books/productpage" |
     python3 -c '
 import json, sys
 series = json.load(sys.stdin)["series"]

@@ -35,11 +35,13 @@ mod messages;
 mod namespaces;
 mod plan;
 mod process;
+mod prometheus;
 mod resolve;
 mod running;
 mod settings;
 mod show;
 mod story;
+mod tour;
 mod verb;
 
 /// A child shares what is open until it executes its program: tests that start some and tests of
@@ -75,6 +77,10 @@ struct Options {
     /// Jaeger, for example, at 127.0.0.1:4317
     #[arg(long, value_name = "ADDRESS")]
     traces: Option<SocketAddr>,
+    /// Start the installed Prometheus as well, for alerts and for charts of more than five minutes;
+    /// the network is then `loopback`, where a browser and Grafana reach it
+    #[arg(long, conflicts_with_all = ["network", "script"])]
+    prometheus: bool,
     /// Walk through the story unattended, check each step, and end
     #[arg(long)]
     script: bool,
@@ -188,6 +194,9 @@ fn runtime() -> anyhow::Result<Runtime> {
 
 /// The outermost process: takes the folder, opens REST, and waits for the inner one.
 fn start(folder: &Path, options: &Options, program: Program) -> anyhow::Result<ExitCode> {
+    if options.prometheus {
+        prometheus::ensure_installed()?;
+    }
     let held = running::take(folder)?;
     let rest = TcpListener::bind(options.rest).with_context(|| {
         format!("could not listen on {} for REST; choose another with `--rest`", options.rest)
@@ -200,6 +209,7 @@ fn start(folder: &Path, options: &Options, program: Program) -> anyhow::Result<E
         program,
         seed: options.seed,
         collector: options.traces.map(endpoint),
+        has_prometheus: options.prometheus,
         file,
     };
     let code = match (network, options.traces) {
@@ -228,6 +238,7 @@ pub(crate) struct Started {
     seed: u64,
     /// Where gateways send traces.
     collector: Option<String>,
+    has_prometheus: bool,
 }
 
 fn own_file() -> anyhow::Result<PathBuf> {
@@ -238,6 +249,7 @@ fn choose_network(file: &Path, options: &Options) -> anyhow::Result<Network> {
     match options.network {
         Some(Network::Loopback) => Ok(Network::Loopback),
         Some(Network::Namespaces) => namespaces::probe(file).map(|()| Network::Namespaces),
+        None if options.prometheus => Ok(Network::Loopback),
         None => Ok(match namespaces::probe(file) {
             Ok(()) => Network::Namespaces,
             Err(reason) => {
@@ -311,7 +323,7 @@ fn inside(folder: &Path, arguments: &Inside) -> anyhow::Result<ExitCode> {
         .context("could not watch the outer process")?;
     let Inside { program, seed, ref collector } = *arguments;
     let (file, folder, collector) = (own_file()?, folder.to_owned(), collector.clone());
-    let started = Started { file, folder, program, seed, collector };
+    let started = Started { file, folder, program, seed, collector, has_prometheus: false };
     runtime()?.block_on(show::run(started, plan, Some(namespaces), rest))
 }
 

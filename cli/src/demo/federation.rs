@@ -299,47 +299,6 @@ pub(crate) fn reviews_policy() -> Value {
 
 pub(crate) const REVIEWS_POLICY: &str = "reviews-callers";
 
-/// What `details` takes: few enough calls that a person can go beyond.
-pub(crate) fn details_policy() -> Value {
-    json!({
-        "apiVersion": "rialto.dev/v1alpha1",
-        "kind": "TrafficPolicy",
-        "metadata": { "namespace": NAMESPACE, "name": "details-bounds" },
-        "spec": {
-            "targetRefs": [{
-                "group": "multicluster.x-k8s.io", "kind": "ServiceImport", "name": "details",
-            }],
-            "limits": [
-                { "requests": 20, "scope": "Federation" },
-                { "requests": 5, "each": "Endpoint", "above": { "cpuPercent": 80 } },
-                { "bytes": 1_000_000, "each": "Identity", "paths": ["/bytes/*"] },
-            ],
-            "breaker": { "maxRequests": 20, "maxPending": 100 },
-            "ejection": { "successPercent": 90, "latency": "500ms" },
-            "balancing": { "algorithm": "LeastRequest" },
-            "adaptive": {},
-        },
-    })
-}
-
-/// What stands in for the one endpoint of `ratings`.
-pub(crate) fn ratings_policy() -> Value {
-    json!({
-        "apiVersion": "rialto.dev/v1alpha1",
-        "kind": "TrafficPolicy",
-        "metadata": { "namespace": NAMESPACE, "name": "ratings-fallback" },
-        "spec": {
-            "targetRefs": [{
-                "group": "multicluster.x-k8s.io", "kind": "ServiceImport", "name": "ratings",
-            }],
-            "breaker": { "maxRequests": 100 },
-            "fallback": { "answer": {
-                "status": 200, "body": "{\"stars\": []}\n", "contentType": "application/json",
-            }},
-        },
-    })
-}
-
 /// How a workload's server is started, if it has one.
 fn app_spec(workload: &Workload, plan: Plan) -> Option<Spec> {
     let (service, version) = match workload.app {

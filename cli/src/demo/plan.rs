@@ -166,6 +166,8 @@ pub(crate) const WORKLOADS: &[Workload] = &[
 
 /// Of the bookstore, and of its services.
 pub(crate) const BOOKSTORE_PORT: u16 = 9080;
+/// Not the usual one, which Debian's package takes on every address.
+const PROMETHEUS_PORT: u16 = 7690;
 /// UDP, where a cluster's gateways listen for those of others.
 const TUNNEL_PORT: u16 = 7443;
 const BRIDGE_PORT: u16 = 7600;
@@ -219,6 +221,10 @@ impl Plan {
 
     pub(crate) fn bridge_admin(self, host: u8) -> SocketAddr {
         SocketAddr::from((own(Site::Control, host), MEMBER_ADMIN_PORT))
+    }
+
+    pub(crate) fn prometheus(self) -> SocketAddr {
+        SocketAddr::from((own(Site::Control, NODE_HOST), PROMETHEUS_PORT))
     }
 
     pub(crate) fn tunnel(self, site: Site, host: u8) -> SocketAddr {

@@ -24,7 +24,8 @@ pub(crate) struct Spec {
     /// The network it runs in: a place's, or the hub's.
     pub(crate) network: String,
     pub(crate) resolver_of: Option<Site>,
-    /// Arguments of this program.
+    /// One that is installed, instead of this one.
+    pub(crate) program: Option<&'static str>,
     pub(crate) arguments: Vec<String>,
     pub(crate) ready: Ready,
 }
@@ -36,6 +37,7 @@ impl Spec {
             network: place.to_string(),
             // The bridges use no names.
             resolver_of: (place.site != Site::Control).then_some(place.site),
+            program: None,
             arguments: arguments.iter().map(|argument| (*argument).to_owned()).collect(),
             ready,
         }
@@ -99,7 +101,7 @@ impl Supervisor {
         let errors = log.try_clone().context("could not share a log")?;
         let child = self
             .command_at(&spec.network, spec.resolver_of)
-            .arg(&self.program)
+            .arg(spec.program.map_or(self.program.as_path(), Path::new))
             .args(&spec.arguments)
             .stdin(Stdio::null())
             .stdout(log)

@@ -18,11 +18,13 @@ pub(crate) struct Files {
     folder: PathBuf,
     /// Where gateways send traces.
     pub(crate) collector: Option<String>,
+    /// Where members ask for earlier times.
+    pub(crate) prometheus: Option<SocketAddr>,
 }
 
 impl Files {
     pub(crate) fn new(folder: &Path) -> Self {
-        Self { folder: folder.to_owned(), collector: None }
+        Self { folder: folder.to_owned(), collector: None, prometheus: None }
     }
 
     pub(crate) fn admin_token(&self) -> PathBuf {
@@ -41,7 +43,11 @@ impl Files {
         self.folder.join("resources").join(format!("{name}.yaml"))
     }
 
-    fn data(&self, name: &str) -> PathBuf {
+    pub(crate) fn log(&self, name: &str) -> PathBuf {
+        self.folder.join("logs").join(format!("{name}.log"))
+    }
+
+    pub(crate) fn data(&self, name: &str) -> PathBuf {
         self.folder.join("data").join(name)
     }
 
@@ -56,8 +62,12 @@ impl Files {
         });
         if host == BRIDGE_HOSTS[0] {
             settings["adminTokenFile"] = json!(self.admin_token());
+            settings["auditLog"] = json!({ "file": self.log("audit") });
         } else {
             settings["joinTokenFile"] = json!(self.join_token(&name));
+        }
+        if let Some(address) = self.prometheus {
+            settings["prometheus"] = json!({ "url": format!("http://{address}") });
         }
         write(&self.settings(&name), &settings)
     }
@@ -231,7 +241,7 @@ pub(crate) fn account(workload: &Workload) -> &'static str {
     }
 }
 
-fn write(path: &Path, value: &Value) -> anyhow::Result<()> {
+pub(crate) fn write(path: &Path, value: &Value) -> anyhow::Result<()> {
     let shown = path.display();
     let folder = path.parent().expect("settings are in a folder");
     fs::create_dir_all(folder).with_context(|| format!("could not make `{}`", folder.display()))?;
