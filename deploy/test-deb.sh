@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # The Debian package on a machine that has nothing: a container with systemd, without any network.
 # It becomes a member of the control plane and a node, serves a page to itself by its federated
-# name, restarts, leaves its cluster, and is purged. Needs root, debootstrap and systemd-nspawn.
+# name, restarts, is recovered and restored, leaves its cluster, and is purged. Needs root,
+# debootstrap and systemd-nspawn.
 #
 #   test-deb.sh FILE.deb [FOLDER]     FOLDER keeps the machine's system for the next time
 set -euo pipefail
@@ -41,7 +42,8 @@ apt-get install -qy /srv/rialto.deb
 
 printf 'data: /var/lib/rialto/bridge\nadminTokenFile: /var/lib/rialto/admin.token\n' >/etc/rialto/bridge.yaml
 systemctl enable --now rialto-bridge
-curl -s --retry 50 --retry-delay 1 --retry-all-errors --fail http://127.0.0.1:7602/readyz
+ready() { curl -s --retry 50 --retry-delay 1 --retry-all-errors --fail http://127.0.0.1:7602/readyz; }
+ready
 rialto apply -f /usr/share/doc/rialto/examples/cluster.yaml
 rialto join token --cluster east >/srv/join.token
 rialto join machine --token-file /srv/join.token --yes
@@ -68,6 +70,29 @@ dpkg -i /srv/rialto.deb
 [ "$(systemctl show -P MainPID rialto-node)" != "$before" ]
 [ "$(page)" = "a page by its name" ]
 
+# What root repairs, the unit's user can start.
+rialto backup /srv/backup
+systemctl stop rialto-bridge
+rialto recover --config /etc/rialto/bridge.yaml
+systemctl start rialto-bridge
+ready
+systemctl stop rialto-bridge
+rm -r /var/lib/rialto/bridge
+rialto restore /srv/backup --config /etc/rialto/bridge.yaml --new-token
+systemctl start rialto-bridge
+ready
+rialto get cluster east
+
+refused() { # WHY VERB...
+  if rialto "${@:2}" 2>/srv/refused; then exit 1; fi
+  grep "$1" /srv/refused
+}
+rialto leave --yes
+refused 'does not start: .*token' join machine --token-file /srv/join.token --yes
+systemctl start rialto-dns
+refused 'run apart' leave --yes
+systemctl stop rialto-dns
+
 rialto leave --yes
 if resolvectl query hello.pages.svc.clusterset.local; then exit 1; fi
 [ -z "$(ip route show table local 246.0.0.0/16)" ]
@@ -75,4 +100,4 @@ if resolvectl query hello.pages.svc.clusterset.local; then exit 1; fi
 apt-get purge -qy rialto
 if [ -e /etc/rialto ] || [ -e /var/lib/rialto ]; then exit 1; fi
 INSIDE
-echo "the package installs, joins, serves, upgrades, leaves and goes"
+echo "the package installs, joins, serves, upgrades, recovers, leaves and goes"

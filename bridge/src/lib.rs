@@ -50,4 +50,5 @@ mod views;
 
 pub use config::Config;
 pub use run::run;
+pub use start::is_removed;
 pub use ui::has_page;

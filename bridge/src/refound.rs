@@ -16,8 +16,9 @@ use rialto_types::backup::Backup;
 use rialto_types::cluster::bridge_trust_domain;
 use rialto_types::id::{InstanceId, Revision, Timestamp};
 use rialto_wire::digest::{hex, sha256};
+use rialto_wire::identity::file;
 
-use crate::authority::{Authority, SealKey};
+use crate::authority::{Authority, SealKey, Secret};
 use crate::config::Config;
 use crate::raft::MemberId;
 use crate::raft::disk::Folder;
@@ -75,8 +76,14 @@ fn open(backup: &Backup) -> anyhow::Result<(State, SealKey)> {
     Ok((state, key))
 }
 
-/// Fills the data folder of a first member, which then starts as ever.
-pub fn restore(config: &Config, backup: &Backup, now: Timestamp) -> anyhow::Result<Begun> {
+/// Fills the data folder of a first member, which then starts as ever. `token` takes the place of
+/// the administrator's token that the backup has.
+pub fn restore(
+    config: &Config,
+    backup: &Backup,
+    token: Option<&Secret>,
+    now: Timestamp,
+) -> anyhow::Result<Begun> {
     config.check()?;
     let (mut state, seal_key) = open(backup)?;
     let data = config.data.display();
@@ -86,8 +93,19 @@ pub fn restore(config: &Config, backup: &Backup, now: Timestamp) -> anyhow::Resu
     );
     let raft_id = state.last_raft_id() + 1;
     let member = Member { raft_id, name: config.id.clone(), address: config.advertised() };
-    let end = End { index: state.applied_index(), term: 1 };
-    let begun = begin_anew(&mut state, member, end, now, "restored from a backup");
+    let (mut end, why) = (End { index: state.applied_index(), term: 1 }, "restored from a backup");
+    let begun = begin_anew(&mut state, member, end, now, why);
+    if let Some(token) = token {
+        if let Some(path) = &config.admin_token_file {
+            // It is often beside the data, in a folder that a new machine does not have yet.
+            std::fs::create_dir_all(&config.data)
+                .with_context(|| format!("cannot make `{data}`"))?;
+            file::write_private(path, token.reveal().as_bytes())?;
+        }
+        let action = Action::ReplaceToken { admin_token_hash: token.hash() };
+        end.index += 1;
+        state.apply(end.index + 1, command(&begun.member, action, now, why));
+    }
     let id = MemberId::new(raft_id).context("a member id of zero")?;
     found(&config.data.join("raft"), id, end, codec::encode(&state))?;
     start::keep_restored(config, &seal_key, raft_id, &state)?;
@@ -132,14 +150,12 @@ fn begin_anew(state: &mut State, member: Member, end: End, now: Timestamp, why: 
     let lost = others.map(|other| other.name.clone()).collect();
     // By the clock, so that two restores of one backup differ.
     let refound = Refound { epoch: now.unix_ms / 1_000, member: member.clone() };
-    let command = Command {
-        now,
-        actor: format!("member:{}", member.name),
-        reason: Some(why.into()),
-        action: Action::Refound(refound),
-    };
-    state.apply(end.index + 1, command);
+    state.apply(end.index + 1, command(&member, Action::Refound(refound), now, why));
     Begun { member, kept, lost, aside: None, finishes_upgrade: state.agreed_format() > agreed }
+}
+
+fn command(by: &Member, action: Action, now: Timestamp, why: &str) -> Command {
+    Command { now, actor: format!("member:{}", by.name), reason: Some(why.into()), action }
 }
 
 fn is_empty(folder: &Path) -> anyhow::Result<bool> {

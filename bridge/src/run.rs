@@ -67,10 +67,11 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
     say(&format!("rest {}", rest_listener.local_addr()?))?;
     say(&format!("admin {}", admin_listener.local_addr()?))?;
 
-    let prepared = start::prepare(&config).await?;
+    let with_owner = |error| start::with_owner(error, &config);
+    let prepared = start::prepare(&config).await.map_err(with_owner)?;
     let failure = Failed::default();
     let ends = Ends { stop: stop.clone(), close: CancellationToken::new() };
-    let service = begin(&config, &prepared, &ends, failure.clone())?;
+    let service = begin(&config, &prepared, &ends, failure.clone()).map_err(with_owner)?;
     let admin = Arc::new(BridgeAdmin { service: service.clone() });
     let mut audit = Audit::start(&config, &service.metrics.exported)?;
     let background = background(&config, &prepared, service.clone());
@@ -156,8 +157,9 @@ fn begin(
             stop.cancel();
         },
     );
-    let raft =
-        raft.with_context(|| format!("this member cannot start; {}", start::way_out(config)))?;
+    let raft = raft
+        .map_err(|error| start::with_way_out(error.into(), config))
+        .context("this member cannot start")?;
     Ok(Arc::new(Service {
         id: config.id.clone(),
         publisher: Publisher::new(store.clone()),

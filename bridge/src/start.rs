@@ -1,5 +1,6 @@
 //! How a member comes to its identity, its keys and its Raft id: first, joining, or again.
 
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -19,7 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::authority::{self, Authority, SealKey, Secret, draw};
 use crate::config::Config;
-use crate::raft::Start;
+use crate::raft::{Failure, Start, StartError};
 
 /// What a member keeps of its own membership.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -64,7 +65,7 @@ pub(crate) async fn prepare(config: &Config) -> anyhow::Result<Prepared> {
 }
 
 fn resume(config: &Config, path: &Path) -> anyhow::Result<Prepared> {
-    let membership = load_membership(path).with_context(|| way_out(config))?;
+    let membership = load_membership(path).map_err(|error| with_way_out(error, config))?;
     let seal_key = SealKey::load(&seal_path(config))?;
     let Some(seal_key) = seal_key else {
         bail!("`{}` is missing; {}", seal_path(config).display(), way_out(config));
@@ -86,8 +87,33 @@ fn resume(config: &Config, path: &Path) -> anyhow::Result<Prepared> {
     })
 }
 
+/// Whether a member ended because it is none any more, so that starting it again is of no use.
+pub fn is_removed(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref(), Some(Failure::Removed(_)))
+        || matches!(error.downcast_ref(), Some(StartError::Removed(_)))
+}
+
+fn is_denied(error: &anyhow::Error) -> bool {
+    let mut causes = error.chain().filter_map(|cause| cause.downcast_ref::<io::Error>());
+    causes.any(|cause| cause.kind() == io::ErrorKind::PermissionDenied)
+}
+
+/// Adds what to do about files that the member may not use.
+pub(crate) fn with_owner(error: anyhow::Error, config: &Config) -> anyhow::Error {
+    if !is_denied(&error) {
+        return error;
+    }
+    let data = config.data.display();
+    error.context(format!("give its files to the user that runs it, as by `chown -R USER: {data}`"))
+}
+
+/// Adds what to do about files that may be lost.
+pub(crate) fn with_way_out(error: anyhow::Error, config: &Config) -> anyhow::Error {
+    if is_denied(&error) || is_removed(&error) { error } else { error.context(way_out(config)) }
+}
+
 /// What to do with a member whose files are lost or damaged.
-pub(crate) fn way_out(config: &Config) -> String {
+fn way_out(config: &Config) -> String {
     format!(
         "if its data is lost, take it out at another member, `rialto members remove {}`, move \
          `{}` away, and let it join again with a new token, `rialto join token --member`; if there \

@@ -1,9 +1,14 @@
 //! `restore` and `recover`: a control plane begins anew, on the machine of a member that does not
 //! run.
 
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use anyhow::Context as _;
+use nix::unistd::{User, geteuid, setgid, setgroups, setuid};
+use rialto_bridge::Config;
+use rialto_bridge::authority::Secret;
 use rialto_bridge::refound::{self, Begun};
 use rialto_core::upgrade::WAY_BACK_CLOSES;
 use rialto_types::backup::Backup;
@@ -11,7 +16,7 @@ use rialto_wire::identity::{file, now};
 
 use crate::failure::Failure;
 use crate::print::{self, Format, Printer};
-use crate::{limits, serve};
+use crate::{limits, machine, serve};
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Verb {
@@ -34,6 +39,10 @@ pub(crate) enum Verb {
         /// Say what the backup holds and whether it is whole, and write nothing
         #[arg(long)]
         check: bool,
+        /// End the administrator's token of the backup's time; a new one is printed, and written
+        /// to `adminTokenFile`
+        #[arg(long, conflicts_with = "check")]
+        new_token: bool,
     },
     /// Let one member go on alone when the others are lost for good
     ///
@@ -48,7 +57,9 @@ pub(crate) enum Verb {
 
 pub(crate) fn run(verb: &Verb) -> ExitCode {
     let done = match verb {
-        Verb::Restore { backup, config, check: _ } => restore(backup, config.as_deref()),
+        Verb::Restore { backup, config, check: _, new_token } => {
+            restore(backup, config.as_deref(), *new_token)
+        }
         Verb::Recover { config } => recover(config),
     };
     let done = done.map_err(|error| Failure::failed(format!("{error:#}")));
@@ -58,7 +69,7 @@ pub(crate) fn run(verb: &Verb) -> ExitCode {
     }
 }
 
-fn restore(path: &Path, config: Option<&Path>) -> anyhow::Result<String> {
+fn restore(path: &Path, config: Option<&Path>, new_token: bool) -> anyhow::Result<String> {
     let bytes = file::read_private(path, limits::BACKUP_BYTES_MAX)?;
     let backup: Backup = serde_json::from_slice(&bytes)
         .map_err(|_| anyhow::anyhow!("`{}` is not a backup, or was cut", path.display()))?;
@@ -68,11 +79,39 @@ fn restore(path: &Path, config: Option<&Path>) -> anyhow::Result<String> {
         let Backup { federation, revision, .. } = backup;
         return Ok(format!("federation {federation} at revision {revision}, {age} ago: whole\n"));
     };
-    Ok(tell(&refound::restore(&serve::read(config)?, &backup, now())?))
+    let token = new_token.then(|| Secret::of_administrator(rand::random()));
+    let begun = refound::restore(&as_member(config)?, &backup, token.as_ref(), now())?;
+    let token = match &token {
+        Some(token) => format!("the administrator's token, shown once: {}", token.reveal()),
+        None => "the administrator's token is the one of the backup's time, even if it was \
+                 replaced since; for another, empty `data` and restore with `--new-token`"
+            .to_owned(),
+    };
+    Ok(format!("{}{token}\n", tell(&begun)))
 }
 
 fn recover(config: &Path) -> anyhow::Result<String> {
-    Ok(tell(&refound::recover(&serve::read(config)?, now())?))
+    Ok(tell(&refound::recover(&as_member(config)?, now())?))
+}
+
+/// Reads the member's settings. Root then goes on as the user that runs the member, who could not
+/// read what root writes: the owner of its log, or the units' user in a folder of that user.
+fn as_member(settings: &Path) -> anyhow::Result<Config> {
+    let config: Config = serve::read(settings)?;
+    if !geteuid().is_root() {
+        return Ok(config);
+    }
+    let of_units = User::from_name(machine::USER)?.map(|user| user.uid.as_raw());
+    let above = config.data.ancestors().find_map(|folder| folder.metadata().ok());
+    let above = above.filter(|folder| Some(folder.uid()) == of_units);
+    let owned = config.data.join("raft").metadata().ok().or(above);
+    if let Some(owned) = owned.filter(|owned| owned.uid() != 0) {
+        setgroups(&[])
+            .and_then(|()| setgid(owned.gid().into()))
+            .and_then(|()| setuid(owned.uid().into()))
+            .with_context(|| format!("cannot act as the owner of `{}`", config.data.display()))?;
+    }
+    Ok(config)
 }
 
 fn tell(begun: &Begun) -> String {

@@ -126,7 +126,10 @@ impl From<ConnectError> for Failure {
 fn is_usage(error: &ConnectError) -> bool {
     match error {
         ConnectError::Address(_) | ConnectError::PlainToOther(_) => true,
-        ConnectError::Connect(_) | ConnectError::Tls(_) | ConnectError::Exchange(_) => false,
+        ConnectError::Connect(_)
+        | ConnectError::Tls(_)
+        | ConnectError::NotPlain
+        | ConnectError::Exchange(_) => false,
     }
 }
 

@@ -25,10 +25,12 @@ pub(crate) const PROBE_NAMES: usize = 8;
 /// How long a step of `shift --steps` lasts unless said otherwise: what the gateways' figures look
 /// back at.
 pub(crate) const ROLLOUT_STEP_DEFAULT: Duration = Duration::from_secs(300);
-/// Between two looks of `--wait`, from the first pause, which doubles, to the longest: most changes
-/// are live within milliseconds, and 200 ms are below what a person notices.
+/// Between two looks of `--wait`, a tenth of the time waited so far, within these bounds: most
+/// changes are live within milliseconds, and 200 ms are below what a person notices.
 pub(crate) const WAIT_LOOK_INTERVAL_MIN: Duration = Duration::from_millis(10);
 pub(crate) const WAIT_LOOK_INTERVAL_MAX: Duration = Duration::from_millis(200);
+/// `join machine` waits so long for its node, which takes a second where the bridge answers.
+pub(crate) const JOIN_WAIT_MAX: Duration = Duration::from_secs(30);
 /// Warnings that a change of many objects shows: a screen of them.
 pub(crate) const WARNINGS_SHOWN_MAX: usize = 20;
 /// Between two attempts of `get --watch` to reach the bridge again.

@@ -13,13 +13,15 @@ use crate::print;
 use plan::{Machine, PLACES, Plan, RESOLV_CONF, SETTINGS, Step};
 use settings::Reached;
 
+pub(crate) mod admin;
 mod plan;
 pub(crate) mod settings;
+mod unit;
 
 const SECRET: u32 = 0o600;
 const PUBLIC: u32 = 0o644;
 const FOLDER: u32 = 0o755;
-const USER: &str = "rialto";
+pub(crate) const USER: &str = "rialto";
 /// Where programs ask systemd-resolved, if they do.
 const RESOLVED_SETTINGS: &str = "/etc/systemd/resolved.conf";
 const RESOLVED_STUB: &str = "127.0.0.53";
@@ -53,11 +55,12 @@ struct Agreement {
     yes: bool,
 }
 
-pub(crate) fn join(arguments: &Join) -> anyhow::Result<()> {
+pub(crate) async fn join(arguments: &Join) -> anyhow::Result<()> {
     ensure!(
         !Path::new(SETTINGS).exists(),
         "this machine is a node already: {SETTINGS} is there; `rialto leave` takes that back"
     );
+    unit::ensure_none_apart()?;
     let token = settings::read_token(&arguments.token_file)?;
     // Who only looks may not take the port; the parts will.
     let takes_port = settings::takes_port() || !geteuid().is_root();
@@ -69,11 +72,6 @@ pub(crate) fn join(arguments: &Join) -> anyhow::Result<()> {
         return Ok(());
     }
     carry_out(&plan).context("not all was done; `rialto leave` takes back what was")?;
-    let registry = PLACES.registry;
-    print::note(&format!("Done. Write into {registry} what it has for other clusters."));
-    if !machine.has_systemd {
-        print::note(&format!("Start it by `rialto node --config {SETTINGS}`."));
-    }
     if machine.has_resolved && machine.has_global_dns {
         print::note(&format!(
             "systemd-resolved has resolvers of its own (`DNS=`), which were left. For names of \
@@ -89,10 +87,19 @@ pub(crate) fn join(arguments: &Join) -> anyhow::Result<()> {
             reached.dns_port
         ));
     }
+    if machine.has_systemd {
+        unit::until_joined(&token.bridges).await?;
+    }
+    let registry = PLACES.registry;
+    print::note(&format!("Done. Write into {registry} what it has for other clusters."));
+    if !machine.has_systemd {
+        print::note(&format!("Start it by `rialto node --config {SETTINGS}`."));
+    }
     Ok(())
 }
 
 pub(crate) fn leave(arguments: &Leave) -> anyhow::Result<()> {
+    unit::ensure_none_apart()?;
     let plan = plan::leave(&look()?);
     if arguments.agreement.given("This machine leaves its cluster:", &plan)? {
         carry_out(&plan)?;

@@ -129,7 +129,7 @@ pub(crate) fn run(server: &Server) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             print::note(&format!("{} {error:#}", print::label("error")));
-            Exit::Failed.into()
+            if rialto_bridge::is_removed(&error) { Exit::Refused } else { Exit::Failed }.into()
         }
     }
 }

@@ -26,3 +26,11 @@ async fn a_member_whose_files_are_lost_is_told_how_it_comes_back() {
         }
     }
 }
+
+#[test]
+fn a_member_that_may_not_read_its_files_is_not_told_to_give_them_up() {
+    let config: Config = serde_json::from_str("{}").expect("settings");
+    let denied = anyhow::Error::from(io::Error::from(io::ErrorKind::PermissionDenied));
+    let told = format!("{:#}", with_owner(with_way_out(denied, &config), &config));
+    assert!(told.contains("chown -R USER: /var/lib/rialto/bridge") && !told.contains("lost"));
+}

@@ -72,7 +72,7 @@ pub(super) async fn run(command: Command) -> Result<Exit, Failure> {
     match command {
         Command::Token(arguments) => token(arguments).await,
         Command::Kubernetes(arguments) => kubernetes(arguments).await,
-        Command::Machine(arguments) => done(machine::join(&arguments)),
+        Command::Machine(arguments) => done(machine::join(&arguments).await),
     }
 }
 

@@ -4,6 +4,7 @@
 //! - `support/secrets.rs`: what is left out of every one of them
 //! - `support/machine.rs`: the facts of this machine
 
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
@@ -12,14 +13,13 @@ use rialto_types::traffic::Query;
 use rialto_wire::client::Client;
 use rialto_wire::identity::file;
 use serde::Serialize;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 
 use super::connect::Connection;
 use super::get::now;
 use super::{Output, check};
 use crate::failure::{Exit, Failure};
 use crate::limits;
+use crate::machine::admin;
 use crate::print;
 use rialto_types::error::Chain;
 
@@ -74,7 +74,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
     let parts = if arguments.parts.is_empty() { &usual[..] } else { &arguments.parts };
     let gathered = async {
         for part in parts {
-            pages(&mut bundle, *part).await;
+            pages(&mut bundle, *part, !arguments.parts.is_empty()).await;
         }
         match arguments.connection.client() {
             Ok(client) => documents(&mut bundle, &client).await,
@@ -136,14 +136,17 @@ async fn add<T: Serialize, E: std::error::Error>(
     }
 }
 
-/// The admin pages of a part.
-async fn pages(bundle: &mut Bundle, part: SocketAddr) {
+/// The admin pages of a part. Few machines have all of the usual ones.
+async fn pages(bundle: &mut Bundle, part: SocketAddr, is_named: bool) {
     for page in PAGES {
-        let asked = tokio::time::timeout(limits::SUPPORT_ANSWER_MAX, get(part, page)).await;
+        let asked = tokio::time::timeout(limits::SUPPORT_ANSWER_MAX, admin::get(part, page)).await;
         let name =
             format!("parts/{}/{}.txt", part.to_string().replace(':', "_"), page.replace('/', "-"));
         match asked {
-            Ok(Ok(text)) => bundle.add(&name, &text),
+            Ok(Ok(page)) => bundle.add(&name, &page.text),
+            Ok(Err(error)) if !is_named && error.kind() == ErrorKind::ConnectionRefused => {
+                return bundle.add(&name, "no part listens here\n");
+            }
             Ok(Err(error)) => {
                 bundle.lacks(&format!("the part at {part}"), &error.to_string());
                 return;
@@ -151,16 +154,4 @@ async fn pages(bundle: &mut Bundle, part: SocketAddr) {
             Err(_) => bundle.lacks(&name, "no answer in time"),
         }
     }
-}
-
-/// By HTTP/1.0, whose answers end with the connection.
-async fn get(part: SocketAddr, page: &str) -> std::io::Result<String> {
-    let mut stream = TcpStream::connect(part).await?;
-    let request = format!("GET /{page} HTTP/1.0\r\nHost: {part}\r\nAccept: text/plain\r\n\r\n");
-    stream.write_all(request.as_bytes()).await?;
-    let mut answer = Vec::new();
-    let max = u64::try_from(limits::SUPPORT_FILE_BYTES_MAX).unwrap_or(u64::MAX);
-    stream.take(max).read_to_end(&mut answer).await?;
-    let answer = String::from_utf8_lossy(&answer).into_owned();
-    Ok(answer.split_once("\r\n\r\n").map(|(_, body)| body.to_string()).unwrap_or(answer))
 }

@@ -49,5 +49,6 @@ pub(super) async fn run(Command::Replace(arguments): Command) -> Result<Exit, Fa
     print::warnings(&warnings);
     printer.value(&Replaced { token, revision }, |_| format!("{token}\n"))?;
     print::note("It is shown once: put it into the file that RIALTO_TOKEN_FILE names.");
+    print::note("Take a new backup: earlier ones bring the old token back.");
     Ok(Exit::Done)
 }

@@ -92,7 +92,7 @@ fn a_member_goes_on_alone_and_those_that_were_lost_stop_when_they_come_back() {
 
     // Together they would be a majority of what was.
     let mut back = lost.map(|(folder, id)| Bridge::run(folder, json!({ "id": id })));
-    assert!(back.iter_mut().all(|member| !member.ended().success()));
+    assert!(back.iter_mut().all(|member| member.ended().code() == Some(4)));
     third.start_another("bridge-1", json!({}));
 }
 
@@ -124,6 +124,22 @@ fn a_control_plane_begins_anew_from_a_backup() {
     let cut = folder_with_cut_backup(&anew);
     let refused = offline(&["restore", text(&cut.path().join("backup")), "--check"]);
     assert!(!refused.status.success(), "{refused:?}");
+}
+
+#[test]
+fn a_backup_is_restored_without_the_token_of_its_time() {
+    let first = Bridge::start();
+    let folder = tempfile::tempdir().expect("a folder");
+    let (file, config) = (folder.path().join("backup"), folder.path().join("bridge.yaml"));
+    first.told(&["backup", text(&file)]);
+    let settings = json!({ "data": folder.path().join("data"), "adminTokenFile": folder.path().join("token") });
+    std::fs::write(&config, settings.to_string()).expect("the folder takes a file");
+    let restored = told(&["restore", text(&file), "--config", text(&config), "--new-token"]);
+    let anew = Bridge::run(folder, json!({}));
+    assert_eq!(restored.split_whitespace().last(), Some(anew.token.as_str()));
+    assert_eq!(anew.put(SHOP, "", &workspace("shop", "books")).status, 201);
+    assert_eq!(anew.raw("GET", SHOP, &first.authorization(), b"").status, 401);
+    assert_eq!(anew.start_another("bridge-2", json!({})).get(SHOP).status, 200);
 }
 
 /// One letter of the state is another one.

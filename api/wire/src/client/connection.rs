@@ -29,8 +29,10 @@ pub enum Error {
     PlainToOther(String),
     #[error("connecting failed")]
     Connect(#[source] std::io::Error),
-    #[error("the TLS handshake failed; does `--ca-file` name the bridge's own `ca.pem`?")]
+    #[error("the TLS handshake failed; does `--ca-file` name a member's `identity/anchors.pem`?")]
     Tls(#[source] std::io::Error),
+    #[error("it does not speak plain HTTP; use `https://` and `--ca-file`")]
+    NotPlain,
     #[error("the exchange broke off")]
     Exchange(#[source] hyper::Error),
 }
@@ -59,7 +61,10 @@ impl Server {
         let address = (self.host.as_str(), self.port);
         let stream = TcpStream::connect(address).await.map_err(Error::Connect)?;
         let Some(tls) = &self.tls else {
-            return exchange(stream, request).await.map_err(Error::Exchange);
+            let failed = |error: hyper::Error| {
+                if error.is_parse() { Error::NotPlain } else { Error::Exchange(error) }
+            };
+            return exchange(stream, request).await.map_err(failed);
         };
         let name = ServerName::try_from(self.host.clone())
             .map_err(|_| Error::Address(self.host.clone()))?;

@@ -1,0 +1,59 @@
+//! How the machine's units of systemd are doing.
+
+use std::net::SocketAddr;
+use std::process::Command;
+
+use anyhow::{bail, ensure};
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::admin;
+use crate::limits;
+
+const NODE: &str = "rialto-node";
+const APART: [&str; 3] = ["rialto-agent", "rialto-gateway", "rialto-dns"];
+/// It is the last to be ready: it needs the agent and the bridge.
+const GATEWAY: ([u8; 4], u16) = ([127, 0, 0, 1], 9903);
+
+/// Parts with units of their own have the same folders and ports as a node.
+pub(super) fn ensure_none_apart() -> anyhow::Result<()> {
+    let states = printed("systemctl", &[&["is-active"], &APART[..]].concat());
+    ensure!(
+        !states.lines().any(|state| matches!(state, "active" | "activating")),
+        "the parts run apart on this machine; end them first: `systemctl disable --now {}`",
+        APART.join(" ")
+    );
+    Ok(())
+}
+
+/// Waits until the node that was just started serves, or says why it does not.
+pub(super) async fn until_joined(bridges: &[String]) -> anyhow::Result<()> {
+    let end = Instant::now() + limits::JOIN_WAIT_MAX;
+    while Instant::now() < end {
+        let ready = timeout_at(end, admin::get(SocketAddr::from(GATEWAY), "readyz")).await;
+        let restarts = printed("systemctl", &["show", "--value", "-p", "NRestarts", NODE]);
+        if restarts.trim().parse().is_ok_and(|restarts: u32| restarts > 0) {
+            let log = printed("journalctl", &["-u", NODE, "-n", "50", "-o", "cat"]);
+            let why = log.lines().rev().find_map(|line| line.strip_prefix("error: "));
+            bail!(
+                "the node does not start: {}\n`rialto leave` takes back what was done; then join \
+                 with a new token",
+                why.unwrap_or("see `journalctl -u rialto-node`")
+            );
+        }
+        if matches!(ready, Ok(Ok(page)) if page.is_ok) {
+            return Ok(());
+        }
+        sleep(limits::WAIT_LOOK_INTERVAL_MAX).await;
+    }
+    bail!(
+        "the node has not joined yet, and goes on trying; does this machine reach {}? \
+         `journalctl -u {NODE}` says more",
+        bridges.join(" or ")
+    )
+}
+
+/// Nothing where the program is missing.
+fn printed(program: &str, arguments: &[&str]) -> String {
+    let output = Command::new(program).args(arguments).output();
+    output.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default()
+}
