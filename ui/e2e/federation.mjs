@@ -164,6 +164,15 @@ const checks = [
         .waitFor();
       await page.goto(`${demo.address}/topology`);
       await page.getByRole('button', { name: /east → vms: no connection/ }).waitFor();
+      const [drawn, legend] = await Promise.all(
+        ['.map-lines', '.map-lines-sample'].map((lines) =>
+          page
+            .locator(`${lines} path[data-level='failing']`)
+            .first()
+            .evaluate((line) => getComputedStyle(line).stroke),
+        ),
+      );
+      expect(drawn === legend, `a failing link is ${drawn}, and ${legend} in the legend`);
       await shot(page, 'demo-cut-off');
       await demo.ask('link', 'east', 'vms', '--loss', '0%');
       await page.goto(demo.address);

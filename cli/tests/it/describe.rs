@@ -4,6 +4,7 @@ use rialto_types::report::ReportedService;
 use serde_json::json;
 
 use crate::agent::Agent;
+use crate::people::policy;
 use crate::rest::Bridge;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -46,4 +47,25 @@ async fn a_port_that_gateways_do_not_carry_is_named_with_the_reason() {
     assert_eq!(status["notCarried"][0], udp, "{status}");
     let page = get("/api/v1/views/namespaces/shop/services/names");
     assert_eq!(page["notCarried"].as_array().map(Vec::len), Some(2), "{page}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rule_for_requests_on_a_port_of_tcp_is_told_by_apply_and_describe() {
+    let bridge = Bridge::start();
+    let agent = Agent::join(&bridge).await;
+    let service = serde_json::from_value(json!({ "ports": [{ "port": 80 }], "exported": true }));
+    let mut report = Agent::empty_report();
+    report.services.insert("shop/web".parse().expect("a name"), service.expect("a service"));
+    agent.report(&report, None).await;
+
+    let spec = json!({ "action": "ALLOW", "rules": [{ "to": [{ "methods": ["GET"] }] }] });
+    let file = bridge.file("policy.json", &policy("AccessPolicy", "shop/web", &spec).to_string());
+    let applied = bridge.rialto(&["apply", "-f", &file.display().to_string()]);
+    let stored = bridge.get("/api/v1/namespaces/shop/accesspolicies/web").json();
+    let problem = stored["status"]["problems"][0]["detail"].as_str().expect("a problem");
+    assert!(String::from_utf8_lossy(&applied.stderr).contains(problem), "{applied:?}");
+    for kind in ["service", "accesspolicy"] {
+        let told = bridge.told(&["describe", kind, "shop/web"]);
+        assert!(told.contains(problem), "{told}");
+    }
 }

@@ -25,6 +25,21 @@ fn every_writable_kind_has_an_example_that_can_be_applied() {
 }
 
 #[test]
+fn units_never_give_up_and_route_both_families_where_a_gateway_runs() {
+    let cluster: Value = read(&root().join("deploy/examples/cluster.yaml"));
+    for part in ["bridge", "agent", "gateway", "dns", "node"] {
+        let path = root().join(format!("deploy/systemd/rialto-{part}.service"));
+        let unit = fs::read_to_string(path).expect("a unit");
+        assert!(unit.contains("\nStartLimitIntervalSec=0\n"), "{part}");
+        for range in ["vipRange", "vipRange6"] {
+            let range = cluster["spec"][range].as_str().expect("the default");
+            let is_routed = unit.contains(&format!("route replace local {range} dev lo"));
+            assert_eq!(is_routed, ["gateway", "node"].contains(&part), "{part}: {range}");
+        }
+    }
+}
+
+#[test]
 fn the_example_of_a_fleet_is_a_good_registry() {
     let path = settings("fleet");
     let text = fs::read_to_string(&path).expect("a readable example");

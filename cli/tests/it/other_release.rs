@@ -1,4 +1,4 @@
-//! A part of a newer release says what a member does not know: a sign of life, and nothing else.
+//! Parts of other releases: a newer one says what a member does not know, an older one reads less.
 
 use rialto_types::id::Role;
 use rialto_wire::grpc::bridge_message::Message as ToSubscriber;
@@ -7,10 +7,12 @@ use rialto_wire::grpc::subscriber_message::Message as FromSubscriber;
 use rialto_wire::grpc::{AgentMessage, SubscriberHello, SubscriberMessage};
 use rialto_wire::identity::Identity;
 use rialto_wire::transport;
+use serde_json::json;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
 use crate::agent::Agent;
+use crate::people::policy;
 use crate::rest::Bridge;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -44,4 +46,34 @@ async fn an_unknown_message_does_not_end_a_stream() {
         }
     }
     assert!(revisions[0] < revisions[1], "{revisions:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn apply_names_a_gateway_of_the_first_release_for_each_rule_that_it_does_without() {
+    let bridge = Bridge::start();
+    let agent = Agent::join(&bridge).await;
+    let gateway = agent.certify(Role::Gateway, "old").await;
+    let (sender, outgoing) = mpsc::channel(8);
+    let hello = Some(FromSubscriber::Hello(SubscriberHello::default()));
+    sender.send(SubscriberMessage { message: hello }).await.expect("room");
+    let mut client = ControlClient::new(transport::connect(agent.bridges, &gateway, agent.member));
+    let deltas = client.subscribe(ReceiverStream::new(outgoing)).await.expect("a stream");
+    let mut deltas = deltas.into_inner();
+    deltas.message().await.expect("it is subscribed");
+
+    for (kind, spec, is_news) in [
+        ("TrafficPolicy", json!({ "breaker": { "maxRequests": 5 } }), true),
+        ("TrafficPolicy", json!({ "adaptive": {} }), true),
+        ("TrafficPolicy", json!({ "limits": [{ "bytes": 5_000 }] }), true),
+        ("AccessPolicy", json!({ "action": "ALLOW", "rules": [{}] }), false),
+    ] {
+        let file = bridge.file("policy.json", &policy(kind, "shop/web", &spec).to_string());
+        for options in [&["--dry-run"][..], &[]] {
+            sender.send(SubscriberMessage { message: None }).await.expect("a sign of life");
+            let applied =
+                bridge.rialto(&[&["apply", "-f", &file.display().to_string()], options].concat());
+            let is_named = String::from_utf8_lossy(&applied.stderr).contains("gateway old of east");
+            assert!(applied.status.success() && is_named == is_news, "{spec}: {applied:?}");
+        }
+    }
 }

@@ -1,11 +1,10 @@
-//! A canary with a fault in it goes back by itself, and its history says why.
-
-use std::path::{Path, PathBuf};
+//! Rollouts move on or go back by themselves, and their history says why.
 
 use anyhow::{Context as _, ensure};
 use serde_json::Value;
 
-use crate::demo::{Ended, PROGRAM, alone, demo, demo_output, need_namespaces, wait_until};
+use crate::demo::wait_until;
+use crate::people::{People, url};
 
 /// Where the members answer people, in a network that they have for themselves.
 const MEMBERS: [(&str, &str); 3] = [
@@ -14,18 +13,10 @@ const MEMBERS: [(&str, &str); 3] = [
     ("bridge-3", "http://127.88.0.13:7601"),
 ];
 const SERVICE: &str = "books/reviews";
-const REVIEWS: &str = "http://reviews.books.svc.clusterset.local:9080";
 
 #[test]
 fn a_canary_with_a_fault_goes_back_by_itself_though_the_leader_dies() -> anyhow::Result<()> {
-    need_namespaces()?;
-    let _alone = alone();
-    let parent = tempfile::tempdir()?;
-    let folder = parent.path().join("demo");
-    let _demo = Ended(demo(&folder, &[]).args(["--rest", "127.0.0.1:0"]).spawn()?);
-    wait_until("the demo is ready", || Ok(demo_output(&folder, &["ps"])?.status.success()))?;
-    let mut people = People { server: MEMBERS[0].1, folder };
-
+    let mut people = People::start(&[])?;
     let steps = ["--steps", "50,100", "--every", "1h", "--requests", "20"];
     let guards = ["--guard", "errors<10%", "--guard", "p99<30s", "--reason", "the new reviews"];
     let begin = [&["shift", SERVICE, "reviews-v3"], &steps[..], &guards[..], &["--wait"]].concat();
@@ -33,8 +24,8 @@ fn a_canary_with_a_fault_goes_back_by_itself_though_the_leader_dies() -> anyhow:
     ensure!(begun.contains("rialto rollout stop books/reviews"), "{begun}");
 
     // Well as long as it has its ratings.
-    people.calls("/?[1-60]")?;
-    people.until("it is found well", |rollout| {
+    people.curl("east", &[&url("reviews", "/?[1-60]")])?;
+    until(&people, "it is found well", |rollout| {
         let why = rollout["why"].as_str().unwrap_or_default();
         rollout["phase"] == "running" && why.starts_with("this step lasts another")
     })?;
@@ -45,11 +36,11 @@ fn a_canary_with_a_fault_goes_back_by_itself_though_the_leader_dies() -> anyhow:
     let leader = leader["id"].as_str().context("its name")?;
     let (_, server) = MEMBERS.into_iter().find(|(name, _)| *name != leader).context("another")?;
     people.server = server;
-    people.obey("kill", leader)?;
+    people.run(&["kill", leader])?;
 
-    people.obey("kill", "vms.ratings-1")?;
-    people.calls("/?[1-60]")?;
-    let rollout = people.until("it went back", |rollout| rollout["phase"] == "wentBack")?;
+    people.run(&["kill", "vms.ratings-1"])?;
+    people.curl("east", &[&url("reviews", "/?[1-60]")])?;
+    let rollout = until(&people, "it went back", |rollout| rollout["phase"] == "wentBack")?;
     let why = rollout["why"].as_str().context("a reason")?;
     ensure!(why.ends_with("requests failed, against `errors<10%`"), "{why}");
 
@@ -62,50 +53,44 @@ fn a_canary_with_a_fault_goes_back_by_itself_though_the_leader_dies() -> anyhow:
     Ok(())
 }
 
-struct People {
-    server: &'static str,
-    folder: PathBuf,
+#[test]
+fn testers_see_a_canary_first_a_slow_one_goes_back_and_a_good_one_takes_over() -> anyhow::Result<()>
+{
+    let people = People::start(&[])?;
+    let version = |header: &str| -> anyhow::Result<Value> {
+        let answer = people.curl("east", &["-H", header, &url("reviews", "/about")])?;
+        Ok(serde_json::from_str::<Value>(&answer)?["version"].take())
+    };
+    people.told(&["shift", SERVICE, "reviews-v2=1", "--header", "x-canary: yes", "--wait"])?;
+    ensure!(version("x-canary: yes")? == "v2" && version("x-canary: no")? == "v1");
+    people.told(&["unshift", SERVICE, "--header", "--wait"])?;
+
+    let roll_out = |steps, guard| {
+        let plan = ["--steps", steps, "--every", "10s", "--requests", "5", "--guard", guard];
+        people.told(&[&["shift", SERVICE, "reviews-v2", "--wait"], &plan[..]].concat())?;
+        until(&people, "it is over", |rollout| rollout["phase"] != "running")
+    };
+    // All at once, to a version that lives 20 ms away.
+    let slow = roll_out("100", "p99<5ms")?;
+    ensure!(slow["phase"] == "wentBack" && slow["why"].to_string().contains("p99<5ms"), "{slow}");
+    wait_until("the old one serves", || Ok(version("x-canary: no")? == "v1"))?;
+
+    let good = roll_out("50,100", "p99<30s")?;
+    ensure!(good["phase"] == "done", "{good}");
+    ensure!(version("x-canary: no")? == "v2");
+    Ok(())
 }
 
-impl People {
-    fn told(&self, verb: &[&str]) -> anyhow::Result<String> {
-        let token = token_file(&self.folder).display().to_string();
-        let connection = ["--server", self.server, "--token-file", &token];
-        let verb = [&["exec", "control", "--", PROGRAM], verb, &connection].concat();
-        let output = demo_output(&self.folder, &verb)?;
-        ensure!(output.status.success(), "{output:?}");
-        Ok(String::from_utf8(output.stdout)?)
-    }
-
-    fn obey(&self, verb: &str, name: &str) -> anyhow::Result<()> {
-        let output = demo_output(&self.folder, &[verb, name])?;
-        ensure!(output.status.success(), "{verb} {name}: {output:?}");
-        Ok(())
-    }
-
-    fn calls(&self, path: &str) -> anyhow::Result<()> {
-        let url = format!("{REVIEWS}{path}");
-        let call = ["exec", "east", "--", "curl", "-sS", "-o", "/dev/null", "-m", "60", &url];
-        let output = demo_output(&self.folder, &call)?;
-        ensure!(output.status.success(), "{output:?}");
-        Ok(())
-    }
-
-    /// The service's rollout once it is so. Without a leader nobody tells.
-    fn until(&self, what: &str, is_so: impl Fn(&Value) -> bool) -> anyhow::Result<Value> {
-        let mut told = Ok(Value::Null);
-        let waited = wait_until(what, || {
-            told = self.told(&["rollout", "-o", "json"]).and_then(|text| {
-                let rollouts: Value = serde_json::from_str(&text)?;
-                Ok(rollouts["items"][0].clone())
-            });
-            Ok(told.as_ref().is_ok_and(&is_so))
+/// The service's rollout once it is so. Without a leader nobody tells.
+fn until(people: &People, what: &str, is_so: impl Fn(&Value) -> bool) -> anyhow::Result<Value> {
+    let mut told = Ok(Value::Null);
+    let waited = wait_until(what, || {
+        told = people.told(&["rollout", "-o", "json"]).and_then(|text| {
+            let rollouts: Value = serde_json::from_str(&text)?;
+            Ok(rollouts["items"][0].clone())
         });
-        waited.with_context(|| format!("{told:?}"))?;
-        told
-    }
-}
-
-fn token_file(folder: &Path) -> PathBuf {
-    folder.join("admin.token")
+        Ok(told.as_ref().is_ok_and(&is_so))
+    });
+    waited.with_context(|| format!("{told:?}"))?;
+    told
 }

@@ -1,38 +1,41 @@
 //! What a running federation tells a collector of its requests.
 
-use std::fs;
-use std::os::unix::fs::PermissionsExt as _;
-
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
 use rialto_wire::otlp::receiver::{Receiver, Told};
 use tokio::runtime::Runtime;
 
-use crate::demo::{Ended, alone, demo, demo_output, need_namespaces, wait_until};
+use crate::demo::wait_until;
+use crate::people::{People, url};
 
-const TRACE: &str = "0123456789abcdef0123456789abcdef";
+const W3C: &str = "0123456789abcdef0123456789abcdef";
+const B3: &str = "1123456789abcdef0123456789abcdef";
+const FAILED: &str = "2123456789abcdef0123456789abcdef";
 
 #[test]
-fn a_request_is_one_trace_through_the_gateways_of_two_clusters() -> anyhow::Result<()> {
-    need_namespaces()?;
-    let _alone = alone();
+fn a_request_is_one_trace_through_two_clusters_and_a_failure_always_is() -> anyhow::Result<()> {
     let runtime = Runtime::new()?;
     let collector = runtime.block_on(Receiver::start())?;
-    let address = collector.address.to_string();
-    let parent = tempfile::tempdir()?;
-    fs::set_permissions(parent.path(), fs::Permissions::from_mode(0o755))?;
-    let folder = parent.path().join("demo");
-    let options = ["--rest", "127.0.0.1:0", "--traces", &address];
-    let _demo = Ended(demo(&folder, &[]).args(options).spawn()?);
-    wait_until("the demo is ready", || Ok(demo_output(&folder, &["ps"])?.status.success()))?;
-
-    let context = format!("traceparent: 00-{TRACE}-00000000000000aa-01");
-    // `vms` has no page of its own.
-    let page = "http://productpage.books.svc.clusterset.local:9080/";
-    let call = ["exec", "vms", "--", "curl", "-sf", "-m", "5", "-H", &context, page];
-    wait_until("a page", || Ok(demo_output(&folder, &call)?.status.success()))?;
+    let people = People::start(&["--traces", &collector.address.to_string()])?;
     let told = || runtime.block_on(collector.told(0));
-    let whole = wait_until("a whole trace", || Ok(told().iter().any(|far| is_whole(far, &told()))));
-    whole.with_context(|| format!("{:#?}", told()))
+    // `vms` has no page of its own.
+    let call = |context: &str| people.curl("vms", &["-f", "-H", context, &url("productpage", "/")]);
+
+    for (trace, context) in [
+        (W3C, format!("traceparent: 00-{W3C}-00000000000000aa-01")),
+        (B3, format!("b3: {B3}-00000000000000aa-1")),
+    ] {
+        wait_until("a page", || Ok(call(&context).is_ok()))?;
+        let is_it = |far: &Told| far.trace == trace && is_whole(far, &told());
+        wait_until(&context, || Ok(told().iter().any(is_it)))
+            .with_context(|| format!("{:#?}", told()))?;
+    }
+
+    people.told(&["fault", "books/productpage", "--abort", "503", "--wait"])?;
+    ensure!(call(&format!("traceparent: 00-{FAILED}-00000000000000aa-00")).is_err());
+    wait_until("a span that nobody asked for", || Ok(told().iter().any(|it| it.trace == FAILED)))?;
+    let scrape = ["-H", "accept: application/openmetrics-text", "http://127.88.3.11:9903/metrics"];
+    let scrape = [&["exec", "vms", "--as", "node", "--", "curl", "-s"], &scrape[..]].concat();
+    wait_until("an exemplar", || Ok(people.run(&scrape)?.contains(FAILED)))
 }
 
 /// Whether a request at a far gateway descends from an attempt at it, and that from the same request
@@ -44,8 +47,7 @@ fn is_whole(far: &Told, told: &[Told]) -> bool {
         return false;
     };
     let clusters = |near: &Told| near.get("rialto.cluster") != far.get("rialto.cluster");
-    far.trace == TRACE
-        && attempt.get("rialto.decision").is_some()
+    attempt.get("rialto.decision").is_some()
         && parent(attempt)
             .is_some_and(|near| near.get("rialto.side") == Some("near") && clusters(near))
 }

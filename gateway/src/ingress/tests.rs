@@ -41,6 +41,16 @@ fn this_machine_is_known_by_one_of_its_addresses() {
 }
 
 #[test]
+fn a_caller_that_has_the_virtual_ip_as_its_source_is_this_machine() {
+    let [own, other, dialled] = [[10, 0, 0, 1], [10, 0, 0, 2], [246, 0, 0, 5]].map(IpAddr::from);
+    let callers = Callers::default();
+    assert_eq!(callers.source(dialled, dialled), dialled, "the registry does not name it");
+    callers.0.set(Some(own));
+    assert_eq!(callers.source(dialled, dialled), own);
+    assert_eq!(callers.source(other, dialled), other);
+}
+
+#[test]
 fn an_address_that_somebody_else_has_is_told_with_what_to_do() {
     assert_eq!(findings(&BTreeMap::new()), []);
     let door = |port| Door {

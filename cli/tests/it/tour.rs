@@ -1,0 +1,42 @@
+//! What the demo prints to try can be pasted, and shows what it says.
+
+use std::process::{Command, Stdio};
+
+use anyhow::{Context as _, ensure};
+
+use crate::people::People;
+
+/// A part of a command, and a part of what it prints.
+const SHOWN: [(&str, &str); 6] = [
+    ("curl -s -H 'x-canary: yes'", r#""v2""#),
+    ("curl -s http://ratings", r#"{"stars": []}"#),
+    ("/metrics", r#"rialto_gateway_requests_total{service="books/"#),
+    ("gateway-1.log", r#""durationUs":"#),
+    ("audit.log", "ratings-fallback"),
+    ("books/console@east --to books/reviews", "RIA2002"),
+];
+
+#[test]
+fn every_command_that_the_demo_prints_works() -> anyhow::Result<()> {
+    let people = People::start(&[])?;
+    let printed = people.printed()?;
+    let lines = printed.lines().skip_while(|line| !line.starts_with("alias"));
+    let lines = lines.take_while(|line| !line.starts_with("Ctrl-C"));
+    let lines: Vec<_> = lines.filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
+    let (setup, commands) = lines.split_at_checked(2).context("an alias and variables")?;
+    let mut outputs = Vec::new();
+    for command in commands {
+        let script = format!("{}\n{command}", setup.join("\n"));
+        let mut shell = Command::new("sh");
+        shell.args(["-c", &script]).current_dir(people.home.path()).stdin(Stdio::null());
+        let output = shell.output()?;
+        let told = String::from_utf8_lossy(&output.stdout).into_owned();
+        ensure!(output.status.success() || told.contains("RIA2002"), "{command}: {output:?}");
+        outputs.push((command, told));
+    }
+    for (part, shown) in SHOWN {
+        let (_, told) = outputs.iter().rfind(|(it, _)| it.contains(part)).context(part)?;
+        ensure!(told.contains(shown), "{part}: {told}");
+    }
+    Ok(())
+}
