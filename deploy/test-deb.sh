@@ -71,6 +71,7 @@ dpkg -i /srv/rialto.deb
 [ "$(page)" = "a page by its name" ]
 
 # What root repairs, the unit's user can start.
+ready
 rialto backup /srv/backup
 systemctl stop rialto-bridge
 rialto recover --config /etc/rialto/bridge.yaml
