@@ -143,6 +143,8 @@ for it in json.load(sys.stdin)["items"]:
     meta = it["metadata"]
     for name in ("resourceVersion", "managedFields"): meta.pop(name, None)
     if it["kind"] == "Node": it.pop("status")
+    # With `--create-namespace` Helm 4 labels one that is there already, too.
+    if it["kind"] == "Namespace": meta["labels"].pop("name", None)
     # Of when, and how often, a pod was not ready, as all are after their API server stood still.
     meta.get("annotations", {}).pop("endpoints.kubernetes.io/last-change-trigger-time", None)
     if not meta.get("annotations", True): meta.pop("annotations")
