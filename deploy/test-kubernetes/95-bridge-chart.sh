@@ -3,6 +3,8 @@
 # shellcheck shell=bash
 
 if [ -n "${KUBEBOX:-}" ]; then
+  # On a disk with little room a kubelet drops an image that no pod uses.
+  load_image
   b() { k "$WEST" --namespace rialto-bridge "$@"; }
   address=172.30.${KUBEBOX_WEST#* }.250
   k "$WEST" create namespace rialto-bridge >/dev/null

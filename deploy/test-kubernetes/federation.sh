@@ -78,10 +78,15 @@ make_clusters() {
       cannot_make "$cluster does not come up"
     [ -n "$EAST" ] && WEST=$(<"$work/kubeconfig") || EAST=$(<"$work/kubeconfig")
   done
+  load_image
+  BRIDGE=${BRIDGE:-172.30.${KUBEBOX_EAST#* }.1:7640}
+}
+
+load_image() {
+  local cluster
   for cluster in "$KUBEBOX_EAST" "$KUBEBOX_WEST"; do
     "$KUBEBOX" image "${cluster% *}" "docker.io/library/$IMAGE" "$work/image" /usr/bin/rialto
   done
-  BRIDGE=${BRIDGE:-172.30.${KUBEBOX_EAST#* }.1:7640}
 }
 
 start_bridge() {
