@@ -33,8 +33,10 @@ impl Format {
     pub const SIXTH: Self = Self(6);
     /// Limits for busy endpoints, and for each endpoint; importance by headers.
     pub const SEVENTH: Self = Self(7);
+    /// Shifts that move every port and rule of a service; rollout steps with a deadline.
+    pub const EIGHTH: Self = Self(8);
     /// What this release reads and writes.
-    pub const OWN: Self = Self::SEVENTH;
+    pub const OWN: Self = Self::EIGHTH;
 
     /// The format in which something is stored; `None` if a newer release wrote it.
     pub fn of_stored(number: u8) -> Option<Self> {

@@ -26,10 +26,17 @@ fn cluster(gateway: GatewayAddress) -> Entry {
 
 #[test]
 fn who_says_nothing_reads_the_first_format_and_a_newer_part_all_that_we_write() {
-    let formats = [0, 1, 2, 7, u32::MAX].map(Format::from);
+    let formats = [0, 1, 2, 7, 8, u32::MAX].map(Format::from);
     assert_eq!(
         formats,
-        [Format::FIRST, Format::FIRST, Format::GATEWAY_TCP, Format::OWN, Format::OWN]
+        [
+            Format::FIRST,
+            Format::FIRST,
+            Format::GATEWAY_TCP,
+            Format::SEVENTH,
+            Format::EIGHTH,
+            Format::OWN
+        ]
     );
     assert_eq!(Format::of_stored(0), None);
     assert_eq!(Format::of_stored(Format::OWN.number()), Some(Format::OWN));
