@@ -36,6 +36,7 @@ pub mod health;
 pub mod heard;
 mod limits;
 pub mod members;
+pub mod memory;
 pub mod quota;
 pub mod rate;
 pub mod rollout;

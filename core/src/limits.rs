@@ -184,6 +184,42 @@ pub(crate) const TRAFFIC_PAST_GRID: Duration = Duration::from_secs(60);
 /// Rates need two scrapes, which are a minute apart by default.
 pub(crate) const TRAFFIC_PAST_WINDOW_MIN: Duration = Duration::from_secs(180);
 
+// a gateway's memory
+
+/// The budget of a gateway without a container limit: a quarter of the chart's limit.
+pub(crate) const MEMORY_BUDGET_BYTES: usize = 256 * 1024 * 1024;
+/// The budget is this part of a container's limit. The rest is for the kernel's socket buffers, the
+/// state of each flow and the configuration.
+pub(crate) const MEMORY_CONTAINER_DIVISOR: usize = 4;
+/// The smallest budget: one download still gets the window of a short path.
+pub const MEMORY_BUDGET_BYTES_MIN: usize = 16 * 1024 * 1024;
+/// One buffer takes at most this part of what is free, so that the next one finds room.
+pub(crate) const MEMORY_SHARE_DIVISOR: usize = 8;
+/// Bytes read from a socket at once when the budget is used up: one page.
+pub(crate) const MEMORY_READ_BYTES_MIN: usize = 4 * 1024;
+/// Bytes that a new stream may send without credit. The tunnel protocol fixes it.
+pub(crate) const WINDOW_INITIAL_BYTES: usize = 32 * 1024;
+/// The window that every stream gets whatever the budget says, so that no call waits for another.
+pub(crate) const WINDOW_BYTES_MIN: usize = 16 * 1024;
+/// The smallest window while the budget has room: smaller ones cost many credit frames.
+pub(crate) const WINDOW_STEADY_BYTES: usize = 64 * 1024;
+/// The largest window on a short path, where more only falls out of the cache, and on any path:
+/// 1 Gbit/s at 30 ms with room for retransmissions.
+pub(crate) const WINDOW_SHORT_PATH_BYTES_MAX: usize = 1024 * 1024;
+pub(crate) const WINDOW_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// The fastest link that windows are sized for: 10 Gbit/s.
+pub(crate) const WINDOW_LINK_BYTES_PER_US: usize = 1_250;
+/// A window holds what the reader takes in so many round trips: one for the data, one for credit
+/// that is not yet granted, and two for lost packets.
+pub(crate) const WINDOW_ROUND_TRIPS: usize = 4;
+/// The reader's rate is measured over at least this time: busy hosts delay credit for as long.
+pub(crate) const WINDOW_SAMPLE_TIME_MIN: Duration = Duration::from_millis(10);
+/// When the budget is short, a window is at most this part of what its reader has taken without
+/// falling behind. Readers that only filled their socket buffers stay near the minimum.
+pub(crate) const WINDOW_STREAK_DIVISOR: usize = 16;
+/// One stream borrows at most this part of its connection's spare credit.
+pub(crate) const WINDOW_BORROW_DIVISOR: usize = 4;
+
 // command line
 
 /// Names that one line of an error or of the history lists: enough to act on, too few to flood.

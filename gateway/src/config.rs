@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::limits;
+use rialto_core::memory::MEMORY_BUDGET_BYTES_MIN;
 use rialto_core::trace::Share;
 use rialto_types::duration;
 use rialto_types::id::InstanceId;
@@ -13,6 +14,8 @@ use rialto_wire::enroll::{AgentService, Introducer, NoAgent};
 use rialto_wire::otlp::Collector;
 use serde::{Deserialize, Serialize};
 
+use crate::memory::MemoryBudget;
+use crate::metrics::Metrics;
 use crate::tunnel::{Carriers, Settings, quic};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,6 +36,10 @@ pub struct Config {
     /// Threads that carry traffic; as many as there are cores for this process by default.
     #[serde(default)]
     pub workers: Option<usize>,
+    /// Bytes that the buffers of all flows may hold together; by default a quarter of the
+    /// container's memory limit, or 256 MiB without one.
+    #[serde(default)]
+    pub memory_budget_bytes: Option<usize>,
     #[serde(default)]
     pub capture: Capture,
     /// Health and metrics; on loopback, because they are not protected.
@@ -117,6 +124,11 @@ pub enum Error {
     Workers(usize),
     #[error("tunnel.sendWindowBytes is {0}; it must be at least 65,536")]
     SendWindow(u64),
+    #[error(
+        "memoryBudgetBytes is {0}; it must be at least {MEMORY_BUDGET_BYTES_MIN} (16 MiB), or left \
+         out for a quarter of the container's memory limit"
+    )]
+    MemoryBudget(usize),
     #[error("{0} needs a collector; set `otlp.endpoint` to its address")]
     NoCollector(&'static str),
     #[error(
@@ -144,6 +156,11 @@ impl Config {
             && !(1..=limits::WORKERS_MAX).contains(&workers)
         {
             return Err(Error::Workers(workers));
+        }
+        if let Some(bytes) = self.memory_budget_bytes
+            && bytes < MEMORY_BUDGET_BYTES_MIN
+        {
+            return Err(Error::MemoryBudget(bytes));
         }
         // In Kubernetes the agent knows by which address the platform leads here.
         let advertised = self.tunnel.advertise.unwrap_or(listen);
@@ -185,9 +202,14 @@ impl Config {
         (!address.ip().is_unspecified()).then_some(address)
     }
 
-    pub(crate) fn carrier(&self, strays: &Arc<quic::Strays>) -> Settings {
+    pub(crate) fn memory_budget(&self) -> MemoryBudget {
+        self.memory_budget_bytes.map_or_else(MemoryBudget::of_container, MemoryBudget::new)
+    }
+
+    pub(crate) fn carrier(&self, metrics: &Metrics) -> Settings {
         let quic = quic::Settings {
-            strays: Arc::clone(strays),
+            strays: Arc::clone(&metrics.strays),
+            budget: metrics.memory.clone(),
             mtu_max: self.tunnel.mtu_max,
             send_window_bytes: self.tunnel.send_window_bytes,
             ..quic::Settings::new(self.tunnel.listen)

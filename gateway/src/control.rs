@@ -96,9 +96,9 @@ impl Gateway {
             .with_context(|| format!("cannot listen on the admin address {}", config.admin))?;
         let admin_address = admin.local_addr().context("the admin listener has no address")?;
 
-        let metrics = Arc::new(Metrics::default());
+        let metrics = Arc::new(Metrics { memory: config.memory_budget(), ..Metrics::default() });
         let (access_log, tracer, told) = told::start(&config, (&id, &cluster), &metrics)?;
-        let mut carrier = config.carrier(&metrics.strays);
+        let mut carrier = config.carrier(&metrics);
         carrier.quic.secret = quic::Secret::load(&config.data_folder);
         let setup = Setup {
             gateway: id.clone(),

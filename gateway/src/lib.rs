@@ -20,6 +20,7 @@ mod grpc;
 mod http;
 mod ingress;
 mod limits;
+pub mod memory;
 pub mod metrics;
 mod observe;
 mod quota;

@@ -15,6 +15,7 @@ use rialto_wire::otlp::Exported;
 use std::sync::Arc;
 use tokio::sync::watch;
 
+use crate::memory::MemoryBudget;
 use crate::traffic::Totals;
 use crate::tunnel::quic::Strays;
 
@@ -93,6 +94,7 @@ pub struct Metrics {
     /// What people have to put right: words, which no metric has room for.
     pub findings: watch::Sender<Vec<Finding>>,
     pub strays: Arc<Strays>,
+    pub memory: MemoryBudget,
     /// Spans and log records for a collector.
     pub exported: Exported,
     /// By service, as the workers report it every two seconds.
@@ -170,6 +172,7 @@ impl Metrics {
         registry.register("peer_events", "connections that came, went or failed", events);
         registry.register_collector(Box::new(Arc::clone(&self.shares)));
         registry.register_collector(Box::new(Arc::clone(&self.strays)));
+        registry.register_collector(Box::new(self.memory.clone()));
         registry.register_collector(Box::new(Arc::clone(&self.traffic)));
     }
 }

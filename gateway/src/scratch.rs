@@ -8,18 +8,24 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use crate::limits;
-use bytes::{BufMut, Bytes, BytesMut};
+use crate::memory::MemoryBudget;
+use bytes::{BufMut, Bytes};
 use tokio::io::AsyncRead;
 use tokio_util::io::poll_read_buf;
 
 #[derive(Debug, Default)]
 pub(crate) struct Scratch {
-    buffer: RefCell<BytesMut>,
+    buffer: RefCell<Vec<u8>>,
+    budget: MemoryBudget,
 }
 
 impl Scratch {
-    /// Reads what has arrived, at most so many bytes; none is the end. A little is copied out, much
-    /// is handed over as it is: whoever sends it on holds what it needs, and no more.
+    pub(crate) fn new(budget: MemoryBudget) -> Self {
+        Self { buffer: RefCell::default(), budget }
+    }
+
+    /// Reads what has arrived, at most `bytes_max` and less when memory is short; an empty result
+    /// is the end. All but small reads are charged to the budget until they have been sent on.
     pub(crate) async fn read(
         &self,
         socket: &mut (impl AsyncRead + Unpin),
@@ -35,15 +41,18 @@ impl Scratch {
         bytes_max: usize,
     ) -> Poll<io::Result<Bytes>> {
         let mut buffer = self.buffer.borrow_mut();
-        buffer.reserve(bytes_max);
+        let bytes_max = self.budget.usage().read_size(bytes_max);
+        buffer.reserve_exact(bytes_max);
         let count = ready!(poll_read_buf(socket, context, &mut (&mut *buffer).limit(bytes_max)))?;
         let chunk = if count <= limits::READ_COPIED_BYTES_MAX {
-            let chunk = Bytes::copy_from_slice(&buffer);
-            buffer.clear();
-            chunk
+            Bytes::copy_from_slice(&buffer)
+        } else if 2 * count < buffer.capacity() {
+            // Handing the buffer over would hold more unused memory than data.
+            self.budget.track(buffer.clone())
         } else {
-            buffer.split().freeze()
+            self.budget.track(std::mem::take(&mut *buffer))
         };
+        buffer.clear();
         Poll::Ready(Ok(chunk))
     }
 }

@@ -52,6 +52,8 @@ gateway:
   advertise: []
   # Threads that carry traffic, 1 to 12; null for as many as the container may use cores.
   workers: null
+  # What the buffers of all flows may hold together; null for a quarter of the memory limit.
+  memoryBudgetBytes: null
   # `stdout`, `off`, or `otlp`: to the collector below.
   accessLog: stdout
   # The collector of traces, by OTLP over gRPC.

@@ -39,6 +39,10 @@ fn values_out_of_range_are_named() {
     let mut config = parse(LEAST);
     config.tunnel.send_window_bytes = 1;
     assert!(matches!(config.check(), Err(Error::SendWindow(1))));
+    let config = parse(&format!("{LEAST}memoryBudgetBytes: 256\n"));
+    assert!(matches!(config.check(), Err(Error::MemoryBudget(256))));
+    let config = parse(&format!("{LEAST}memoryBudgetBytes: 67108864\n"));
+    assert_eq!(config.memory_budget().usage().limit, 64 * 1024 * 1024);
     for (workers, is_good) in [(0, false), (1, true), (12, true), (13, false)] {
         let config = parse(&format!("{LEAST}workers: {workers}\n"));
         assert_eq!(config.check().is_ok(), is_good, "{workers}");

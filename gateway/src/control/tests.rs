@@ -81,6 +81,7 @@ type Running = (SocketAddr, tokio::task::JoinHandle<anyhow::Result<()>>);
 
 async fn start(folder: &Path) -> (Running, CancellationToken) {
     let config = Config {
+        memory_budget_bytes: None,
         id: Some("g1".parse().expect("valid")),
         data_folder: folder.join("gateway"),
         agent_socket: Some(folder.join("agent.sock")),

@@ -24,3 +24,22 @@ fn no_more_is_read_than_was_asked_for_and_an_end_is_empty() {
     assert_eq!(read(&scratch, &[1; 50_000], 20_000).len(), 20_000);
     assert!(read(&scratch, &[], 60).is_empty());
 }
+
+#[test]
+fn a_large_read_is_charged_until_it_is_dropped_and_holds_little_more_than_its_data() {
+    let budget = MemoryBudget::default();
+    let scratch = Scratch::new(budget.clone());
+    for size in [10_000, 40_000, 64 * 1024] {
+        let chunk = read(&scratch, &vec![1; size], 64 * 1024);
+        assert!((size..=2 * size).contains(&budget.usage().used), "{size}: {budget:?}");
+        drop(chunk);
+        assert_eq!(budget.usage().used, 0);
+    }
+}
+
+#[test]
+fn reads_are_small_while_the_budget_is_used_up() {
+    let budget = MemoryBudget::default();
+    let _all = budget.reserve(budget.usage().limit);
+    assert_eq!(read(&Scratch::new(budget), &[1; 50_000], 64 * 1024).len(), 4 * 1024);
+}

@@ -15,6 +15,9 @@ tunnel:
 {{- with .Values.gateway.workers }}
 workers: {{ . }}
 {{- end }}
+{{- with .Values.gateway.memoryBudgetBytes }}
+memoryBudgetBytes: {{ int64 . }}
+{{- end }}
 {{- with .Values.gateway.accessLog }}
 accessLog: {{ . | quote }}
 {{- end }}

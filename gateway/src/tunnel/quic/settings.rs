@@ -7,6 +7,7 @@ use super::secret::Secret;
 use super::steer::Seat;
 use super::stray::Strays;
 use crate::limits;
+use crate::memory::MemoryBudget;
 
 /// The defaults are the measured ones.
 #[derive(Debug, Clone)]
@@ -21,6 +22,8 @@ pub struct Settings {
     /// Where datagrams of nobody are counted.
     pub strays: Arc<Strays>,
     pub secret: Secret,
+    /// What the windows of both transports are taken from.
+    pub budget: MemoryBudget,
 }
 
 impl Settings {
@@ -32,6 +35,7 @@ impl Settings {
             seat: None,
             strays: Arc::default(),
             secret: Secret::draw(),
+            budget: MemoryBudget::default(),
         }
     }
 }

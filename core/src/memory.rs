@@ -1,0 +1,73 @@
+//! How a gateway divides its memory budget between the buffers of its flows.
+//!
+//! A buffer may grow to a fraction of what is still free below a threshold of the budget. Each new
+//! buffer therefore gets less than the one before it, and their sum never reaches the threshold.
+//!
+//! ```text
+//!   0            1/4        3/8                  5/8                     1
+//!   ├─ spare credit ┤          │                    │                      │
+//!   ├─ any window or buffer ───┤                    │  minimum windows and │
+//!   ├─ windows of readers that have kept up ────────┤  allocation overhead │
+//! ```
+
+use crate::limits;
+
+mod credit;
+mod window;
+
+pub use crate::limits::MEMORY_BUDGET_BYTES_MIN;
+pub use credit::SendCredit;
+pub use window::{Path, ReceiveWindow};
+
+/// The budget and how much of it is in use, in bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Usage {
+    pub limit: usize,
+    pub used: usize,
+}
+
+/// How much of the budget may be in use before a kind of buffer stops growing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Priority {
+    /// Credit that no stream has asked for yet.
+    Low,
+    Normal,
+    /// Windows of readers that have kept up for a long time. Stalled readers cannot use it up.
+    High,
+}
+
+impl Usage {
+    /// The size up to which one buffer may grow now.
+    pub fn share(self, priority: Priority) -> usize {
+        self.free(priority) / limits::MEMORY_SHARE_DIVISOR
+    }
+
+    /// What is left below the threshold of this priority.
+    pub fn free(self, priority: Priority) -> usize {
+        let eighths = match priority {
+            Priority::Low => 2,
+            Priority::Normal => 3,
+            Priority::High => 5,
+        };
+        (self.limit / 8 * eighths).saturating_sub(self.used)
+    }
+
+    /// How many bytes to read from a socket at once. A flow holds them while its writer is blocked.
+    pub fn read_size(self, wanted: usize) -> usize {
+        let minimum = match self.free(Priority::High) {
+            0 => limits::MEMORY_READ_BYTES_MIN,
+            _ => limits::WINDOW_BYTES_MIN,
+        };
+        wanted.min(self.share(Priority::Normal).max(minimum))
+    }
+}
+
+/// The budget of a gateway whose configuration names none.
+pub fn default_budget(container_limit: Option<usize>) -> usize {
+    container_limit.map_or(limits::MEMORY_BUDGET_BYTES, |limit| {
+        (limit / limits::MEMORY_CONTAINER_DIVISOR).max(limits::MEMORY_BUDGET_BYTES_MIN)
+    })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,30 @@
+use super::*;
+
+const MIB: usize = 1024 * 1024;
+
+#[test]
+fn the_default_budget_is_a_quarter_of_the_container() {
+    assert_eq!(default_budget(None), 256 * MIB);
+    assert_eq!(default_budget(Some(1024 * MIB)), 256 * MIB);
+    assert_eq!(default_budget(Some(4096 * MIB)), 1024 * MIB);
+    assert_eq!(default_budget(Some(32 * MIB)), 16 * MIB);
+}
+
+#[test]
+fn any_number_of_shares_stays_below_the_threshold() {
+    for (priority, threshold) in
+        [(Priority::Low, 64), (Priority::Normal, 96), (Priority::High, 160)]
+    {
+        let mut usage = Usage { limit: 256 * MIB, used: 0 };
+        for _ in 0..10_000 {
+            usage.used += usage.share(priority);
+        }
+        assert_eq!(usage.used.div_ceil(MIB), threshold);
+    }
+}
+
+#[test]
+fn reads_get_smaller_as_the_budget_fills() {
+    let size = |used| Usage { limit: 256 * MIB, used: used * MIB }.read_size(64 * 1024);
+    assert_eq!([size(0), size(100), size(300)], [64 * 1024, 16 * 1024, 4 * 1024]);
+}

@@ -1,0 +1,125 @@
+//! The memory budget of the gateway process: one counter that all workers charge their buffers to.
+//!
+//! Whoever holds a flow's bytes, or has allowed a peer to send some, keeps a [`Reservation`] of that
+//! size. `rialto_core::memory` decides how large a buffer may become. A charge never fails and never
+//! waits: every flow can always make progress with a minimum buffer.
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use bytes::Bytes;
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::gauge::ConstGauge;
+use rialto_core::memory::{Usage, default_budget};
+
+mod cgroup;
+
+/// A handle on the budget; clones share it.
+#[derive(Debug, Clone)]
+pub struct MemoryBudget(Arc<Counter>);
+
+#[derive(Debug)]
+struct Counter {
+    limit: usize,
+    used: AtomicUsize,
+}
+
+impl Default for MemoryBudget {
+    fn default() -> Self {
+        Self::new(default_budget(None))
+    }
+}
+
+impl MemoryBudget {
+    pub fn new(limit: usize) -> Self {
+        Self(Arc::new(Counter { limit, used: AtomicUsize::new(0) }))
+    }
+
+    /// The default budget for the memory limit of this process's cgroup.
+    pub(crate) fn of_container() -> Self {
+        Self::new(default_budget(cgroup::memory_limit()))
+    }
+
+    /// The input for sizing a buffer, for example `usage().share(Priority::Normal)`.
+    pub fn usage(&self) -> Usage {
+        Usage { limit: self.0.limit, used: self.0.used.load(Ordering::Relaxed) }
+    }
+
+    /// Charges `bytes` until the reservation is resized or dropped.
+    pub fn reserve(&self, bytes: usize) -> Reservation {
+        let mut reservation = Reservation { budget: self.clone(), bytes: 0 };
+        reservation.resize(bytes);
+        reservation
+    }
+
+    /// Charges a buffer until its last slice is dropped, in whichever queue that is.
+    pub fn track(&self, buffer: Vec<u8>) -> Bytes {
+        Bytes::from_owner(Tracked { _reservation: self.reserve(buffer.capacity()), buffer })
+    }
+}
+
+impl Collector for MemoryBudget {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let Usage { limit, used } = self.usage();
+        let gauges = [
+            ("memory_budget_bytes", "what the buffers of all flows may hold", limit),
+            ("memory_budget_used_bytes", "buffered, or granted to senders as credit", used),
+        ];
+        for (name, help, bytes) in gauges {
+            let metric = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+            ConstGauge::new(i64::try_from(bytes).unwrap_or(i64::MAX)).encode(metric)?;
+        }
+        Ok(())
+    }
+}
+
+/// Bytes that are charged to the budget until this is dropped.
+#[derive(Debug)]
+pub struct Reservation {
+    budget: MemoryBudget,
+    bytes: usize,
+}
+
+impl Reservation {
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub fn usage(&self) -> Usage {
+        self.budget.usage()
+    }
+
+    /// Charges `bytes` in place of the present size, even beyond the budget.
+    pub fn resize(&mut self, bytes: usize) {
+        let used = &self.budget.0.used;
+        if bytes > self.bytes {
+            used.fetch_add(bytes - self.bytes, Ordering::Relaxed);
+        } else if bytes < self.bytes {
+            used.fetch_sub(self.bytes - bytes, Ordering::Relaxed);
+        }
+        self.bytes = bytes;
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.resize(0);
+    }
+}
+
+struct Tracked {
+    buffer: Vec<u8>,
+    _reservation: Reservation,
+}
+
+impl AsRef<[u8]> for Tracked {
+    fn as_ref(&self) -> &[u8] {
+        &self.buffer
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,23 @@
+use super::*;
+
+#[test]
+fn a_reservation_is_charged_until_it_is_dropped() {
+    let budget = MemoryBudget::new(1_000);
+    let mut first = budget.reserve(300);
+    let second = budget.reserve(900);
+    assert_eq!(budget.usage(), Usage { limit: 1_000, used: 1_200 });
+    first.resize(50);
+    drop(second);
+    assert_eq!(budget.usage().used, 50);
+    drop(first);
+    assert_eq!(budget.usage().used, 0);
+}
+
+#[test]
+fn a_slice_keeps_its_whole_buffer_charged() {
+    let budget = MemoryBudget::default();
+    let slice = budget.track(vec![7; 4_096]).slice(..1);
+    assert_eq!(budget.usage().used, 4_096);
+    drop(slice);
+    assert_eq!(budget.usage().used, 0);
+}
