@@ -26,6 +26,8 @@ use crate::route::{
 use crate::service::ServiceExportSpec;
 use crate::text;
 
+mod selectors;
+
 /// The kinds of resource that the API knows.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
@@ -493,6 +495,7 @@ impl Document {
         let subject = self.subject();
         check_metadata(kind, &self.metadata, &subject)?;
         let spec = if self.spec.is_null() { Value::Object(Default::default()) } else { self.spec };
+        let selectors = selectors::check("spec", &spec);
         let spec = match kind {
             Kind::Cluster => Spec::Cluster(parse(&subject, spec)?),
             Kind::Workspace => Spec::Workspace(parse(&subject, spec)?),
@@ -507,7 +510,8 @@ impl Document {
             Kind::TrafficPolicy => Spec::TrafficPolicy(parse(&subject, spec)?),
             Kind::Service | Kind::JoinToken => return Err(Error::ReadOnly(kind)),
         };
-        check_spec(&spec).map_err(|(field, reason)| Error::Field { subject, field, reason })?;
+        let checked = selectors.and_then(|()| check_spec(&spec));
+        checked.map_err(|(field, reason)| Error::Field { subject, field, reason })?;
         let metadata = Metadata {
             labels: self.metadata.labels,
             annotations: self.metadata.annotations,

@@ -84,7 +84,8 @@ pub enum Action {
     Deny,
 }
 
-/// Fits a request whose caller fits one of `from` and which fits one of `to`; empty fits all.
+/// Matches a request if one `from` entry matches its caller and one `to` entry matches the request.
+/// A list that is left out matches everything; an empty list is rejected.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct AccessRule {

@@ -100,7 +100,7 @@ pub struct HttpRouteSpec {
 pub struct HttpRule {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<ResourceName>,
-    /// Empty fits every request.
+    /// Without the field, the rule matches every request.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub matches: Vec<HttpMatch>,
     /// What becomes of a request and its answer.

@@ -152,7 +152,7 @@ pub(crate) fn format_of(ports: &[ServicePort]) -> Format {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct ServiceExportSpec {
-    /// The clusters that export the service; empty means every cluster that has it.
+    /// The clusters that export the service; without the field, every cluster that has it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub clusters: Vec<ClusterName>,
 }

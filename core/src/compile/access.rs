@@ -63,6 +63,41 @@ pub(super) fn operations_of(state: &State, resource: &Resource, problems: &mut V
     }
 }
 
+/// Warns of rules that match everything because they state nothing. Earlier releases stored an
+/// empty list such as `identities: []` in this shape.
+pub(super) fn unrestricted_rules(resource: &Resource, problems: &mut Vec<Problem>) {
+    let mut warn = |field: String, detail: String| {
+        let hint = "if it was written with an empty list, fill the list or remove it; to match all \
+                    callers on purpose, name their `clusters` or the identity `spiffe://*/*`";
+        let problem = Problem::new(Code::Invalid, detail).with_subject(resource.key());
+        problems.push(problem.with_field(field).with_hint(hint));
+    };
+    if let Spec::TrafficPolicy(spec) = &resource.spec {
+        let empty = spec.sources().into_iter().filter(|(_, it)| **it == AccessSource::default());
+        for (field, _) in empty {
+            warn(field, "an empty `from` entry matches every caller".into());
+        }
+    }
+    let Spec::AccessPolicy(spec @ AccessPolicySpec { action: Action::Allow, .. }) = &resource.spec
+    else {
+        return;
+    };
+    for (number, rule) in spec.rules.iter().enumerate() {
+        let field = format!("spec.rules[{number}]");
+        if *rule == AccessRule::default() {
+            warn(field.clone(), format!("rule {number} is empty and allows every caller"));
+        }
+        if let Some(at) = rule.from.iter().position(|source| *source == AccessSource::default()) {
+            let detail = format!("an empty `from` entry of rule {number} allows every caller");
+            warn(format!("{field}.from[{at}]"), detail);
+        }
+        if let Some(at) = rule.to.iter().position(AccessOperation::is_any) {
+            let detail = format!("an empty `to` entry of rule {number} allows every request");
+            warn(format!("{field}.to[{at}]"), detail);
+        }
+    }
+}
+
 fn compiled(name: &ResourceName, spec: &AccessPolicySpec, state: &State) -> CompiledPolicy {
     let rule = |rule: &AccessRule| CompiledRule {
         from: rule.from.iter().map(|source| compiled_source(source, state)).collect(),

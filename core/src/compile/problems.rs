@@ -27,6 +27,7 @@ pub fn of(state: &State, resource: &Resource) -> Vec<Problem> {
     references_of(state, resource, &mut problems);
     routes::weights_of(resource, &mut problems);
     access::operations_of(state, resource, &mut problems);
+    access::unrestricted_rules(resource, &mut problems);
     traffic::uses_of(state, resource, &mut problems);
     let Some(namespace) = &resource.metadata.namespace else { return problems };
     let named = services_named(&resource.spec, namespace).into_iter().map(|(_, service)| service);

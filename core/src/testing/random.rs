@@ -107,7 +107,7 @@ fn object() -> impl Strategy<Value = What> {
             0 => (Kind::ServiceExport, json!({})),
             1 => (Kind::ServiceExport, json!({"clusters": [CLUSTERS[x]]})),
             2 => {
-                let matches = if flag { json!([{"path": {"value": "/x"}}]) } else { json!([]) };
+                let matches = if flag { json!([{"path": {"value": "/x"}}]) } else { json!([{}]) };
                 let rules = json!([{"matches": matches, "backendRefs": [y_ref]}]);
                 (Kind::HttpRoute, json!({"parentRefs": [x_ref], "rules": rules}))
             }

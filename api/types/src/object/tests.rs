@@ -59,3 +59,39 @@ fn read_only_kinds_are_refused() {
         "metadata":{"name":"a","namespace":"b"}}"#;
     check(service, "a Service is read-only");
 }
+
+#[test]
+fn an_empty_selector_is_rejected_in_every_kind() {
+    let target = r#"[{"group":"multicluster.x-k8s.io","kind":"ServiceImport","name":"a"}]"#;
+    for (kind, fields, field) in [
+        (Kind::AccessPolicy, r#""rules":[{"from":[]}]"#, "rules[0].from"),
+        (Kind::AccessPolicy, r#""rules":[{"to":[]}]"#, "rules[0].to"),
+        (Kind::AccessPolicy, r#""rules":[[]]"#, "rules[0]"),
+        (Kind::AccessPolicy, r#""rules":[{"from":[[]]}]"#, "rules[0].from[0]"),
+        (Kind::AccessPolicy, r#""rules":[{"from":[{"identities":[]}]}]"#, "rules[0].from[0].id"),
+        (Kind::AccessPolicy, r#""rules":[{"from":[{"identities":null}]}]"#, "rules[0].from[0].id"),
+        (Kind::AccessPolicy, r#""rules":[{"from":[{"clusters":[]}]}]"#, "rules[0].from[0].cl"),
+        (Kind::AccessPolicy, r#""rules":[{"from":[{"workspaces":[]}]}]"#, "rules[0].from[0].wo"),
+        (Kind::AccessPolicy, r#""rules":[{"to":[{"methods":[]}]}]"#, "rules[0].to[0].methods"),
+        (Kind::AccessPolicy, r#""rules":[{"to":[{"paths":[]}]}]"#, "rules[0].to[0].paths"),
+        (Kind::TrafficPolicy, r#""limits":[{"requests":1,"from":[]}]"#, "limits[0].from"),
+        (Kind::TrafficPolicy, r#""importance":[{"class":"High","paths":[]}]"#, "importance[0].pa"),
+        (Kind::HttpRoute, r#""rules":[{"matches":[]}]"#, "rules[0].matches"),
+        (Kind::HttpRoute, r#""rules":[{"matches":[{"queryParams":[]}]}]"#, "rules[0].matches[0]"),
+        (Kind::GrpcRoute, r#""rules":[{"matches":[{"headers":[]}]}]"#, "rules[0].matches[0].he"),
+        (Kind::ServiceExport, r#""clusters":[]"#, "clusters"),
+    ] {
+        let required = match kind.as_str() {
+            "AccessPolicy" => format!(r#""targetRefs":{target},"action":"ALLOW","#),
+            "TrafficPolicy" => format!(r#""targetRefs":{target},"#),
+            "ServiceExport" => String::new(),
+            _ => format!(r#""parentRefs":{target},"#),
+        };
+        let document = format!(
+            r#"{{"apiVersion":"{}","kind":"{kind}","metadata":{{"name":"a","namespace":"b"}},
+                "spec":{{{required}{fields}}}}}"#,
+            kind.api_version()
+        );
+        check(&document, &format!("{kind} b/a: field `spec.{field}"));
+    }
+}

@@ -24,7 +24,7 @@ pub struct GrpcRouteSpec {
 pub struct GrpcRule {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<ResourceName>,
-    /// Empty fits every call.
+    /// Without the field, the rule matches every call.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub matches: Vec<GrpcMatch>,
     /// RequestHeaderModifier, ResponseHeaderModifier and RequestMirror.

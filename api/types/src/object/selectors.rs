@@ -1,0 +1,49 @@
+//! Rejects selector lists that are written empty.
+//!
+//! A selector that is absent matches everything. An empty one would be stored as absent, so
+//! removing the last allowed caller would allow every caller. The typed spec cannot tell the two
+//! apart, so this check reads the document.
+
+use serde_json::Value;
+
+/// Each list that selects callers, requests or clusters, and what its absence matches.
+const SELECTORS: [(&str, &str); 10] = [
+    ("from", "every caller"),
+    ("identities", "every identity"),
+    ("workspaces", "every workspace"),
+    ("clusters", "every cluster"),
+    ("to", "every request"),
+    ("matches", "every request"),
+    ("methods", "every method"),
+    ("paths", "every path"),
+    ("headers", "any headers"),
+    ("queryParams", "any query"),
+];
+
+/// The field and reason of the first empty selector below `field`.
+pub(super) fn check(field: &str, value: &Value) -> Result<(), (String, String)> {
+    match value {
+        Value::Object(fields) => fields.iter().try_for_each(|(name, value)| {
+            let field = format!("{field}.{name}");
+            match SELECTORS.iter().find(|(selector, _)| selector == name) {
+                Some((_, all)) if value.as_array().is_some_and(Vec::is_empty) => {
+                    let reason = format!(
+                        "is an empty list; to match nothing, remove the rule or object that \
+                         contains it; to match {all}, leave `{name}` out"
+                    );
+                    Err((field, reason))
+                }
+                Some(_) | None => check(&field, value),
+            }
+        }),
+        Value::Array(items) => items.iter().enumerate().try_for_each(|(at, item)| {
+            let field = format!("{field}[{at}]");
+            // serde reads `[]` as a struct whose fields all have their defaults.
+            if item.is_array() {
+                return Err((field, "is a list inside a list; remove the inner brackets".into()));
+            }
+            check(&field, item)
+        }),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => Ok(()),
+    }
+}
