@@ -17,7 +17,7 @@ use rialto_types::policy::{Adaptive, Class};
 use rialto_types::route::HeaderMatch;
 use rialto_types::snapshot::{Course, Pace, Snapshot, TrafficEntry, Waiting};
 
-use crate::authorize::{Caller, Operation, comes_from, is_path_within};
+use crate::authorize::{Caller, Operation, comes_from, is_path_certainly_within, is_path_within};
 use crate::choose::Refusal;
 use crate::limits;
 
@@ -61,7 +61,10 @@ pub fn percent<'a>(
     let has = |it: &HeaderMatch| header(&it.name) == Some(it.value.as_bytes());
     let fits = importance.says.iter().find(|rule| {
         comes_from(&rule.from, caller)
-            && is_path_within(&rule.paths, http.path)
+            && match rule.class {
+                Class::High => is_path_certainly_within(&rule.paths, http.path),
+                Class::Low => is_path_within(&rule.paths, http.path),
+            }
             && rule.headers.iter().all(has)
     });
     match fits.map(|rule| rule.class) {

@@ -12,6 +12,9 @@
 //! - A caller's cluster is proven by the tunnel: cluster rules fit who has no identity, too.
 //! - Where a rule looks at paths, a path with more than one reading is refused before any rule is
 //!   tried; what is percent-encoded without need is compared decoded.
+//! - A DENY rule ignores the case of methods and paths, and a trailing slash, as some servers do.
+//!   An ALLOW rule does not.
+//! - A request with a method override must be allowed under both methods.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -25,7 +28,8 @@ use rialto_types::snapshot::{
     Access, AccessEntry, CompiledPolicy, CompiledRule, CompiledSource, Snapshot,
 };
 
-use crate::choose::{HttpRequest, Refusal, decoded};
+use crate::choose::{HttpRequest, Refusal};
+use crate::normalize::{self, MethodOverride, decoded};
 
 /// Who calls.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -90,6 +94,8 @@ pub enum Reason {
     NotExported,
     /// A rule looks at paths, and this one has more than one reading.
     PathAmbiguous,
+    /// A rule names methods, and the request's method overrides do not name exactly one.
+    MethodAmbiguous,
 }
 
 impl Reason {
@@ -103,6 +109,7 @@ impl Reason {
             Reason::Unreadable => "policy_unreadable",
             Reason::NotExported => "not_exported",
             Reason::PathAmbiguous => "path_ambiguous",
+            Reason::MethodAmbiguous => "method_ambiguous",
         }
     }
 }
@@ -115,7 +122,7 @@ impl Verdict<'_> {
             Reason::Denied | Reason::NoRuleFits => Some(Code::AccessDenied),
             Reason::Unreadable => Some(Code::PolicyUnreadable),
             Reason::NotExported => Some(Code::NotExported),
-            Reason::PathAmbiguous => Some(Code::RequestMalformed),
+            Reason::PathAmbiguous | Reason::MethodAmbiguous => Some(Code::RequestMalformed),
         }
     }
 
@@ -132,7 +139,8 @@ impl Verdict<'_> {
             | Reason::Allowed
             | Reason::Unreadable
             | Reason::NotExported
-            | Reason::PathAmbiguous => self.to_string(),
+            | Reason::PathAmbiguous
+            | Reason::MethodAmbiguous => self.to_string(),
         };
         Some(Refusal::new(self.code()?, text))
     }
@@ -181,6 +189,11 @@ impl fmt::Display for Verdict<'_> {
                 f,
                 "a policy of `{service}` looks at paths, and this one can be read in more than one \
                  way; send it without `//`, `.`, `..`, `;` and needless percent-encoding"
+            ),
+            Reason::MethodAmbiguous => write!(
+                f,
+                "a policy of `{service}` matches methods, and this request's method override is \
+                 ambiguous; name one method in `X-HTTP-Method-Override` or `_method`, or none"
             ),
         }
     }
@@ -260,6 +273,27 @@ fn authorize_service<'a>(
     if operation.http.is_some_and(|http| !is_plain_path(http.path)) && looks_at_paths(entry) {
         return verdict(false, Reason::PathAmbiguous);
     }
+    let as_sent = apply_policies(entry, service, caller, operation);
+    let Some(http) = operation.http.filter(|_| as_sent.allowed && looks_at_methods(entry)) else {
+        return as_sent;
+    };
+    match http.overriding_method() {
+        MethodOverride::None => as_sent,
+        MethodOverride::Ambiguous => verdict(false, Reason::MethodAmbiguous),
+        MethodOverride::Method(method) => {
+            let http = Some(HttpRequest { method: &normalize::upper_case(method), ..http });
+            apply_policies(entry, service, caller, &Operation { http, ..*operation })
+        }
+    }
+}
+
+fn apply_policies<'a>(
+    entry: &'a AccessEntry,
+    service: &'a ServiceName,
+    caller: &Caller,
+    operation: &Operation<'_>,
+) -> Verdict<'a> {
+    let verdict = |allowed, reason| Verdict { allowed, reason, service, policy: None, rule: None };
     let fitting = |action| {
         let policies = entry.policies.iter().filter(move |policy| policy.action == action);
         policies
@@ -294,6 +328,11 @@ pub(crate) fn looks_at_requests(snapshot: &Snapshot, service: &ServiceName) -> b
 fn looks_at_paths(entry: &AccessEntry) -> bool {
     let rules = entry.policies.iter().flat_map(|policy| &policy.rules);
     rules.flat_map(|rule| &rule.to).any(|operation| !operation.paths.is_empty())
+}
+
+fn looks_at_methods(entry: &AccessEntry) -> bool {
+    let rules = entry.policies.iter().flat_map(|policy| &policy.rules);
+    rules.flat_map(|rule| &rule.to).any(|operation| !operation.methods.is_empty())
 }
 
 fn fitting_rule(
@@ -358,30 +397,49 @@ fn operation_fits(
         return true;
     }
     let Some(http) = http else { return action == Action::Deny };
-    (methods.is_empty() || methods.iter().any(|method| method == http.method))
-        && (paths.is_empty() || paths.iter().any(|wanted| path_fits(wanted, http.path)))
+    let method_matches = |method: &String| match action {
+        Action::Allow => method == http.method,
+        Action::Deny => method.eq_ignore_ascii_case(http.method),
+    };
+    let path_matches = |wanted: &String| match action {
+        Action::Allow => path_matches(wanted, http.path),
+        Action::Deny => path_may_match(wanted, http.path),
+    };
+    (methods.is_empty() || methods.iter().any(method_matches))
+        && (paths.is_empty() || paths.iter().any(path_matches))
 }
 
-/// Whether a path is one of these, or might be to a server that reads it in another way.
+/// Whether some server may read the path as one of these. For rules that restrict a request.
 pub(crate) fn is_path_within(wanted: &[String], path: &str) -> bool {
-    wanted.is_empty() || !is_plain_path(path) || wanted.iter().any(|it| path_fits(it, path))
+    wanted.is_empty() || !is_plain_path(path) || wanted.iter().any(|it| path_may_match(it, path))
 }
 
-fn path_fits(wanted: &str, path: &str) -> bool {
+/// Whether every server reads the path as one of these. For rules that favour a request.
+pub(crate) fn is_path_certainly_within(wanted: &[String], path: &str) -> bool {
+    wanted.is_empty() || (is_plain_path(path) && wanted.iter().any(|it| path_matches(it, path)))
+}
+
+fn path_matches(wanted: &str, path: &str) -> bool {
+    compare_paths(wanted, path, u8::eq)
+}
+
+/// Express and ASP.NET, among others, ignore case and a trailing slash.
+fn path_may_match(wanted: &str, path: &str) -> bool {
+    compare_paths(
+        wanted.trim_end_matches('/'),
+        path.trim_end_matches('/'),
+        u8::eq_ignore_ascii_case,
+    )
+}
+
+fn compare_paths(wanted: &str, path: &str, is_same: impl Fn(&u8, &u8) -> bool) -> bool {
     let (wanted, is_prefix) = match wanted.strip_suffix("/*") {
         Some(prefix) => (prefix, true),
         None => (wanted, false),
     };
     let mut rest = decoded(path);
-    for byte in decoded(wanted) {
-        if rest.next() != Some(byte) {
-            return false;
-        }
-    }
-    match rest.next() {
-        None => true,
-        Some(byte) => is_prefix && byte == b'/',
-    }
+    decoded(wanted).all(|byte| rest.next().is_some_and(|other| is_same(&byte, &other)))
+        && rest.next().is_none_or(|byte| is_prefix && byte == b'/')
 }
 
 /// Whether every server reads the path alike: no empty or dot segment, no parameters of segments
@@ -395,13 +453,13 @@ fn is_plain_path(path: &str) -> bool {
                 digit() && digit()
             }
             b';' => false,
-            byte => byte.is_ascii_graphic(),
+            byte => byte.is_ascii_graphic() || !byte.is_ascii(),
         };
         if !is_whole {
             return false;
         }
     }
-    path.starts_with('/') && is_normal_path(path)
+    path.starts_with('/') && is_normal_path(path) && !normalize::has_dot_segment(path)
 }
 
 #[cfg(test)]

@@ -46,6 +46,7 @@ use rialto_types::service::{AppProtocol, Transport};
 use rialto_types::snapshot::{NamesEntry, ServiceEntry, Snapshot};
 
 use crate::health::Health;
+use crate::normalize::MethodOverride;
 use balancing::Rules;
 
 pub use balancing::{Serving, serve};
@@ -53,7 +54,6 @@ pub use changes::{Changes, changes, preflight};
 pub use cluster::{Placed, order};
 pub use mirror::alone;
 pub use repeats::Repeats;
-pub(crate) use route::decoded;
 pub use session::Session;
 pub use trace::{Off, Stage, Trace};
 
@@ -118,6 +118,25 @@ pub struct HttpRequest<'a> {
     pub path: &'a str,
     pub query: Option<&'a str>,
     pub headers: &'a [(&'a str, &'a [u8])],
+    /// Set even where `headers` is left empty because no route reads them.
+    pub method_override: MethodOverride<'a>,
+}
+
+impl<'a> HttpRequest<'a> {
+    pub fn new(
+        method: &'a str,
+        path: &'a str,
+        query: Option<&'a str>,
+        headers: &'a [(&'a str, &'a [u8])],
+    ) -> Self {
+        let method_override = MethodOverride::from_headers(headers.iter().copied());
+        Self { method, path, query, headers, method_override }
+    }
+
+    /// The method that a header or the query asks the server to use instead.
+    pub(crate) fn overriding_method(&self) -> MethodOverride<'a> {
+        self.method_override.with_query(self.method, self.query)
+    }
 }
 
 /// What a retry leaves out.
@@ -362,13 +381,6 @@ pub fn is_endpoint(
         endpoint.health != EndpointHealth::Unhealthy
             && endpoint.target(transport, port) == Some(address)
     })
-}
-
-/// Whether routes look at requests to a port.
-pub(crate) fn looks_at_requests(snapshot: &Snapshot, service: &ServiceName, port: u16) -> bool {
-    let routes = snapshot.routes.get(service).into_iter().flat_map(|entry| &entry.rules);
-    let mut of_port = routes.filter(|rule| rule.port.is_none_or(|of| of == port));
-    of_port.any(|rule| rule.http)
 }
 
 /// Whether routes look at the name that a TLS client asks for on this port.

@@ -8,11 +8,48 @@ use rialto_types::snapshot::{LimitEntry, Snapshot, TrafficEntry};
 
 use crate::{authorize, choose};
 
-/// Whether anything looks at the requests to a port. If not, bytes do all that they did.
+/// Whether a route or policy needs to see the requests to a port. That includes the policies of
+/// the services to which a TCPRoute leads.
 pub fn looks_at_requests(snapshot: &Snapshot, service: &ServiceName, port: u16) -> bool {
-    choose::looks_at_requests(snapshot, service, port)
-        || authorize::looks_at_requests(snapshot, service)
-        || snapshot.traffic.get(service).is_some_and(treats_requests)
+    let has_policy = |service: &ServiceName| {
+        authorize::looks_at_requests(snapshot, service)
+            || snapshot.traffic.get(service).is_some_and(treats_requests)
+    };
+    let rules = snapshot.routes.get(service).into_iter().flat_map(|entry| &entry.rules);
+    let mut rules = rules.filter(|rule| !rule.udp && rule.port.is_none_or(|of| of == port));
+    has_policy(service)
+        || rules.any(|rule| rule.http || rule.backends.iter().any(|it| has_policy(&it.service)))
+}
+
+/// Whether some server may read a connection's first bytes as an HTTP request; `None` while more
+/// bytes are needed to tell.
+///
+/// This accepts far more than RFC 9112 does, because servers do. A malformed request must reach
+/// the gateway's parser and be rejected there: as TCP it would bypass routes and rate limits.
+pub fn is_http(first: &[u8]) -> Option<bool> {
+    // What the most lenient parsers, Python's among them, take for white space.
+    let is_space = |byte: &u8| matches!(byte, b'\t'..=b'\r' | 0x1c..=b' ' | 0x85 | 0xa0);
+    let is_token = |byte: &u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(byte);
+    let start = first.iter().position(|byte| !is_space(byte))?;
+    let end = first[start..].iter().position(|byte| *byte == b'\n');
+    let line = &first[start..end.map_or(first.len(), |end| start + end)];
+    let mut words = line.split(is_space).filter(|word| !word.is_empty());
+    let method = words.next()?;
+    if !method.iter().all(is_token) {
+        return Some(false);
+    }
+    let starts_with = |word: &[u8], prefix: &[u8]| {
+        word.get(..prefix.len()).is_some_and(|start| start.eq_ignore_ascii_case(prefix))
+    };
+    // HTTP/0.9 has no version. Its method is upper case, unlike memcached's `get /key`.
+    let is_target = |word: &[u8]| word.starts_with(b"/") || starts_with(word, b"http://");
+    let has_target = words.next().is_some_and(is_target);
+    if (has_target && !method.iter().any(u8::is_ascii_lowercase))
+        || words.any(|word| starts_with(word, b"HTTP/"))
+    {
+        return Some(true);
+    }
+    (end.is_some() || line.contains(&0)).then_some(false)
 }
 
 /// How a client sent a request.

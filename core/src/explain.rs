@@ -71,7 +71,7 @@ fn place(
     let (path, query) =
         path.split_once('?').map_or((path, None), |(path, query)| (path, Some(query)));
     let method = request.method.as_deref().unwrap_or("GET");
-    let head = HttpRequest { method, path, query, headers: &headers };
+    let head = HttpRequest::new(method, path, query, &headers);
     let http = protocol.is_http().then_some(head);
     let server_name = request.server_name.as_deref();
     let flow = flow(http, protocol, server_name);

@@ -37,6 +37,7 @@ pub mod heard;
 mod limits;
 pub mod members;
 pub mod memory;
+pub mod normalize;
 pub mod quota;
 pub mod rate;
 pub mod rollout;

@@ -20,7 +20,6 @@ use std::cell::Cell;
 
 use crate::limits;
 use crate::shared::Shared;
-use bytes::Bytes;
 use rialto_core::budget;
 use tokio::sync::Semaphore;
 
@@ -56,17 +55,6 @@ pub(crate) fn may_be_request(first: &[u8]) -> bool {
     let target = parts.next().and_then(|target| target.first());
     method.iter().all(|byte| byte.is_ascii_uppercase() || *byte == b'-')
         && target.is_none_or(|first| matches!(first, b'/' | b'*' | b'h'))
-}
-
-/// Whether the head of a request is there, and one that is passed on as it was meant.
-pub(crate) fn is_request(mut first: Bytes) -> bool {
-    let end = first.windows(4).position(|bytes| bytes == b"\r\n\r\n");
-    let Some(end) = end.filter(|_| may_be_request(&first)) else { return false };
-    first.truncate(end + 4);
-    // A whole address is for a proxy, which has to get it whole.
-    let is_for_proxy = first.split(|byte| *byte == b' ').nth(1).is_some_and(|it| it[0] == b'h');
-    !is_for_proxy
-        && head::RequestHead::parse(first).is_ok_and(|head| !head.offers_what_is_ignored())
 }
 
 /// How a request ended, as its record says it.

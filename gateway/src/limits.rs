@@ -305,11 +305,12 @@ pub(crate) const SPANS_GATHERED_MAX: usize = 64;
 
 // ports of which nobody has said what they speak
 
-/// A client that has said nothing by then waits for its server. It is asked once: the next ones are
-/// not held up, until this time has passed and the service may have become another one.
+/// If a client is silent this long, the gateway connects to the server to see whether it speaks
+/// first. The wait only saves that connection; a request that comes later is still recognised.
 pub(crate) const DETECT_TIME_MAX: Duration = Duration::from_millis(50);
-pub(crate) const DETECT_SILENCE_KEPT: Duration = Duration::from_secs(3_600);
-/// Bytes in which a request's head has to end to be known for one.
+/// How long a worker remembers that a port's server speaks first, and that it warned of the port.
+pub(crate) const DETECT_PORT_KEPT: Duration = Duration::from_secs(3_600);
+/// A first line of text that is longer than this is treated as HTTP.
 pub(crate) const DETECT_BYTES_MAX: usize = 8 * 1024;
 /// Ports that are remembered so.
 pub(crate) const DETECT_PORTS_MAX: usize = 4_096;

@@ -86,6 +86,7 @@ pub struct Metrics {
     pub peer_events: Family<PeerEvent, Counter>,
     pub ejections: Counter,
     pub throttled_bytes: Counter,
+    pub uninspected_connections: Counter,
     pub listener_failures: Counter,
     pub panics: Counter,
     pub snapshot_index: Gauge,
@@ -160,6 +161,8 @@ impl Metrics {
         registry.register("open_flows", "flows open", self.open_flows.clone());
         let help = "bytes that a limit held back, or dropped as datagrams";
         registry.register("throttled_bytes", help, self.throttled_bytes.clone());
+        let help = "connections carried as TCP although a route or policy needs their requests";
+        registry.register("uninspected_connections", help, self.uninspected_connections.clone());
         registry.register("ejections", "endpoints ejected", self.ejections.clone());
         let failures = self.listener_failures.clone();
         registry.register("listener_failures", "listeners that could not be opened", failures);

@@ -21,12 +21,10 @@ use crate::shared::{Shared, Tables};
 use crate::socket::prepare;
 
 mod copy;
+pub(crate) mod detection;
 pub(crate) mod far;
-mod greeting;
 pub(crate) mod near;
 mod server_name;
-
-pub(crate) use greeting::Greeting;
 
 /// Counts a connection in that is allowed, or says why not, with the reason to count.
 fn enter(tables: &Tables, flow: &Flow) -> Result<Entered, (Refusal, &'static str)> {

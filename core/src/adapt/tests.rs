@@ -48,7 +48,7 @@ fn a_header_says_how_important_a_request_is() {
     let entry: TrafficEntry = serde_json::from_value(entry).expect("an entry");
     let (service, identity) = (parse("b/reviews"), None);
     let caller = Caller { identity, cluster: parse("east"), address: None };
-    let http = HttpRequest { method: "GET", path: "/", query: None, headers: &[] };
+    let http = HttpRequest::new("GET", "/", None, &[]);
     let operation = Operation { service: &service, backend: &service, http: Some(http) };
     let with = |value: &'static str| {
         let header = |name: &str| (name == "X-Batch").then_some(value.as_bytes());
@@ -138,7 +138,7 @@ impl Queue {
             let share = u32::try_from(self.draw() % 1_000).expect("few");
             self.due += gap * share / 1_000;
             let caller = Caller { identity: None, cluster: parse("east"), address: None };
-            let http = HttpRequest { method: "GET", path, query: None, headers: &[] };
+            let http = HttpRequest::new("GET", path, None, &[]);
             let operation = Operation { service: &service, backend: &service, http: Some(http) };
             match enter(&self.gateways[gateway], &caller, &operation, |_| None, now) {
                 Ok(awaited) => {

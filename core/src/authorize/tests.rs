@@ -1,7 +1,9 @@
 use proptest::prelude::*;
 use rialto_types::snapshot::{AccessEntry, Entry};
 
-use crate::authorize::{Caller, Operation, authorize, local_caller};
+use crate::authorize::{
+    Caller, Operation, authorize, is_path_certainly_within, is_path_within, local_caller,
+};
 use crate::choose::HttpRequest;
 use crate::testing::transcript;
 use crate::testing::world::{World, parse};
@@ -18,7 +20,7 @@ fn transcripts() {
 fn a_closed_service_is_denied_to_everybody() {
     let world = World::of("service b/closed ports=80/http clusters=east");
     let service = parse("b/closed");
-    let http = HttpRequest { method: "GET", path: "/", query: None, headers: &[] };
+    let http = HttpRequest::new("GET", "/", None, &[]);
     let identity = parse("spiffe://east.rialto/ns/b/sa/admin");
     for (http, identity) in [(None, None), (Some(http), Some(identity))] {
         let caller = Caller { identity, cluster: parse("east"), address: None };
@@ -41,6 +43,9 @@ fn disguised(byte: u8, how: u8) -> String {
         5 if byte == b'/' => ";x=1/".into(),
         6 if byte == b'/' => "/%2e/".into(),
         7 if byte == b'/' => "\\".into(),
+        8 => char::from(byte.to_ascii_uppercase()).to_string(),
+        9 if byte == b'/' => "/x/%252e%252e/".into(),
+        10 if byte == b'/' => "/x/..%3b/".into(),
         _ => char::from(byte).to_string(),
     }
 }
@@ -58,7 +63,7 @@ proptest! {
         );
         let path = b"/admin/users".iter().zip(how).map(|(byte, how)| disguised(*byte, how));
         let path: String = path.collect();
-        let http = HttpRequest { method: "GET", path: &path, query: None, headers: &[] };
+        let http = HttpRequest::new("GET", &path, None, &[]);
         let caller = Caller { identity: None, cluster: parse("east"), address: None };
         for service in ["b/deny", "b/allow"] {
             let service = parse(service);
@@ -86,4 +91,57 @@ fn who_is_known_to_nobody_learns_from_which_address() {
         "no ALLOW rule of `b/pages` lets strangers in, and the caller at 10.1.2.3 is none of the \
          workloads that the agent of `east` knows; a registry file names them under `callers`"
     );
+}
+
+#[test]
+fn a_rule_holds_for_every_method_and_path_that_a_server_may_read() {
+    let world = World::of(
+        "service b/deny ports=80/http clusters=east
+         access b/deny deny writes to=DELETE:,:/secret|/folder/
+         service b/allow ports=80/http clusters=east
+         access b/allow allow reads to=GET:/public
+         access b/allow allow writes to=POST:/public,PATCH:/public
+         service b/callers ports=80/http clusters=east
+         access b/callers allow east from=cluster:east",
+    );
+    for (service, method, target, headers, expected) in [
+        ("b/deny", "delete", "/", "", "denied"),
+        ("b/deny", "POST", "/", "X-HTTP-Method-Override:delete", "denied"),
+        ("b/deny", "GET", "/", "X_HTTP_Method:DELETE", "denied"),
+        ("b/deny", "POST", "/?a=b&%5fmethod=DELETE", "", "denied"),
+        ("b/deny", "GET", "/?_method=DELETE", "", "open"),
+        ("b/deny", "POST", "/", "X-Method-Override:PUT", "open"),
+        ("b/deny", "POST", "/", "X-Method-Override:PUT,DELETE", "method_ambiguous"),
+        ("b/deny", "POST", "/?_method=%44ELETE", "", "method_ambiguous"),
+        ("b/deny", "POST", "/?_method=DELETE", "X-HTTP-Method:PUT", "method_ambiguous"),
+        ("b/deny", "GET", "/Secret/", "", "denied"),
+        ("b/deny", "GET", "/folder", "", "denied"),
+        ("b/deny", "GET", "/secrets", "", "open"),
+        ("b/deny", "GET", "/café/100%25", "", "open"),
+        ("b/allow", "get", "/public", "", "no_rule_fits"),
+        ("b/allow", "GET", "/Public", "", "no_rule_fits"),
+        ("b/allow", "GET", "/public/", "", "no_rule_fits"),
+        ("b/allow", "POST", "/public", "X-HTTP-Method-Override:patch", "allowed"),
+        ("b/allow", "POST", "/public", "X-HTTP-Method-Override:DELETE", "no_rule_fits"),
+        ("b/allow", "DELETE", "/public", "X-HTTP-Method-Override:GET", "no_rule_fits"),
+        ("b/callers", "post", "/a/../b", "X-HTTP-Method:PUT,DELETE", "allowed"),
+    ] {
+        let header = headers.split_once(':').map(|(name, value)| (name, value.as_bytes()));
+        let (path, query) = target.split_once('?').unwrap_or((target, ""));
+        let http = Some(HttpRequest::new(method, path, Some(query), header.as_slice()));
+        let service = parse(service);
+        let operation = Operation { service: &service, backend: &service, http };
+        let caller = Caller { identity: None, cluster: parse("east"), address: None };
+        let verdict = authorize(&world.snapshot, &caller, &operation);
+        assert_eq!(verdict.reason.label(), expected, "{service} {method} {target} {headers}");
+    }
+}
+
+#[test]
+fn an_ambiguous_path_is_rate_limited_but_never_favoured() {
+    let paths = ["/buy/*".to_owned()];
+    for path in ["/BUY/1", "//buy", "/buy/../browse"] {
+        assert!(is_path_within(&paths, path) && !is_path_certainly_within(&paths, path), "{path}");
+    }
+    assert!(is_path_certainly_within(&paths, "/buy/1") && !is_path_within(&paths, "/browse"));
 }

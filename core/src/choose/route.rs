@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, ServiceName};
-use rialto_types::route::{HeaderMatch, HttpMatch, PathMatchKind, Patterns};
+use rialto_types::route::{HeaderMatch, HttpMatch, PathMatch, PathMatchKind, Patterns};
 use rialto_types::service::AppProtocol;
 use rialto_types::snapshot::{RouteRule, ServiceEntry, Snapshot, WeightedBackend};
 
 use super::affinity::Key;
 use super::trace::{Stage, Trace};
-use super::{Flow, Refusal, Request, has_port, protocol_of};
+use super::{Flow, HttpRequest, Refusal, Request, has_port, protocol_of};
+use crate::normalize::{self, MethodOverride, decoded};
 
 /// What serves the request.
 #[derive(Debug, Clone, Copy)]
@@ -106,13 +107,14 @@ pub(super) fn find_rule<'a, T: Trace>(
             AppProtocol::Tcp | AppProtocol::Udp => false,
         };
     let mut is_attached = false;
-    for rule in rules().filter(is_of_port) {
-        if (rule.http, rule.udp) != (is_http, is_udp) {
-            continue;
-        }
+    let attached = rules().filter(is_of_port).filter(|it| (it.http, it.udp) == (is_http, is_udp));
+    for rule in attached.clone() {
         is_attached = true;
-        match misfit(rule, &request.flow) {
+        match misfit(rule, &request.flow, Spelling::AsSent) {
             None => {
+                if let Flow::Http(http) = &request.flow {
+                    check_unambiguous(attached, rule, http, &parent.name)?;
+                }
                 trace.step(Stage::Route, format_args!("{} fits", rule.source));
                 return Ok(Some(rule));
             }
@@ -136,8 +138,75 @@ pub(super) fn find_rule<'a, T: Trace>(
     Ok(None)
 }
 
+/// Rejects a request that would take another rule than `matched` if it were read as a server may
+/// read it. Otherwise `/public/../admin` would pass a route that serves only `/public`.
+fn check_unambiguous<'a>(
+    rules: impl Iterator<Item = &'a RouteRule> + Clone,
+    matched: &RouteRule,
+    http: &HttpRequest<'_>,
+    service: &ServiceName,
+) -> Result<(), Refusal> {
+    let reject = |part: &str, advice: &str| {
+        let text = format!(
+            "the route of `{service}` depends on the {part}, and servers read this request's \
+             {part} in different ways; {advice}"
+        );
+        Err(Refusal::new(Code::RequestMalformed, text))
+    };
+    // A rule with several matches is compiled into one entry for each, all with the same source.
+    let takes_same_rule = |reading: HttpRequest<'_>, spelling| {
+        let flow = Flow::Http(reading);
+        let first = rules.clone().find(|rule| misfit(rule, &flow, spelling).is_none());
+        first.is_some_and(|rule| rule.source == matched.source)
+    };
+    if !normalize::has_one_reading(http.path) && rules.clone().any(depends_on_path) {
+        let is_same =
+            |path: &String| takes_same_rule(HttpRequest { path, ..*http }, Spelling::Decoded);
+        if normalize::has_dot_segment(http.path)
+            || !normalize::path_readings(http.path).iter().all(is_same)
+        {
+            return reject(
+                "path",
+                "send it without `.`, `..`, `//`, `;` and needless percent-encoding",
+            );
+        }
+    }
+    if rules.clone().any(|rule| rule.condition.as_ref().is_some_and(|it| it.method.is_some())) {
+        let is_same = |method: &str| {
+            let method = &normalize::upper_case(method);
+            method == http.method
+                || takes_same_rule(HttpRequest { method, ..*http }, Spelling::AsSent)
+        };
+        let is_override_same = match http.overriding_method() {
+            MethodOverride::None => true,
+            MethodOverride::Method(method) => is_same(method),
+            MethodOverride::Ambiguous => false,
+        };
+        if !is_override_same || !is_same(http.method) {
+            return reject("method", "send it in upper case, and without a method override");
+        }
+    }
+    Ok(())
+}
+
+/// A rewritten prefix counts: `/../admin` would leave the prefix that the rule puts in front.
+fn depends_on_path(rule: &RouteRule) -> bool {
+    let path = rule.condition.as_ref().and_then(|condition| condition.path.as_ref());
+    let mut rewrites = rule.filters.iter().filter_map(|filter| filter.url_rewrite.as_ref());
+    path.is_some_and(|path| path.kind != PathMatchKind::PathPrefix || path.value != "/")
+        || rewrites.any(|rewrite| rewrite.path.is_some())
+}
+
+/// How exact paths and prefixes are compared.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Spelling {
+    AsSent,
+    /// Percent-decoded on both sides, so that `/caf%C3%A9` equals `/caf%c3%a9`.
+    Decoded,
+}
+
 /// What of the request does not fit; `None` if all does.
-fn misfit(rule: &RouteRule, flow: &Flow<'_>) -> Option<&'static str> {
+fn misfit(rule: &RouteRule, flow: &Flow<'_>, spelling: Spelling) -> Option<&'static str> {
     if !rule.server_names.is_empty() {
         let Flow::Tcp { server_name: Some(asked) } = flow else {
             return Some("the client names no server in TLS");
@@ -151,12 +220,17 @@ fn misfit(rule: &RouteRule, flow: &Flow<'_>) -> Option<&'static str> {
         return Some("the method");
     }
     let patterns = &rule.patterns;
-    if !path_fits(condition, patterns, http.path) {
+    if !path_fits(condition, patterns, http.path, spelling) {
         return Some("the path");
     }
     let is_same_field = |a: &str, b: &str| a.eq_ignore_ascii_case(b);
     let mut headers = first_of_each(&condition.headers, is_same_field);
     if !headers.all(|(at, header)| {
+        if header.name.eq_ignore_ascii_case("host") {
+            let is_pattern_match = |host: &[u8]| patterns.fits_header(condition, at, host);
+            let host = joined("host", http.headers);
+            return host.is_some_and(|host| host_matches(header, &host, is_pattern_match));
+        }
         if header.is_pattern() {
             let value = joined(&header.name, http.headers);
             return value.is_some_and(|value| patterns.fits_header(condition, at, &value));
@@ -182,7 +256,7 @@ fn misfit(rule: &RouteRule, flow: &Flow<'_>) -> Option<&'static str> {
 
 /// A `*` stands for one label or several (Gateway API, Hostname).
 fn server_name_fits(name: &str, asked: &str) -> bool {
-    let asked = asked.to_ascii_lowercase();
+    let asked = asked.strip_suffix('.').unwrap_or(asked).to_ascii_lowercase();
     match name.strip_prefix('*') {
         Some(below) => asked.len() > below.len() && asked.ends_with(below),
         None => asked == name,
@@ -199,19 +273,41 @@ fn first_of_each(
     })
 }
 
-fn path_fits(condition: &HttpMatch, patterns: &Patterns, path: &str) -> bool {
-    let Some(wanted) = &condition.path else { return true };
-    match wanted.kind {
-        PathMatchKind::Exact => path == wanted.value,
-        PathMatchKind::PathPrefix => is_path_prefix(&wanted.value, path),
-        PathMatchKind::RegularExpression => patterns.fits_path(condition, path.as_bytes()),
+fn path_fits(condition: &HttpMatch, patterns: &Patterns, path: &str, spelling: Spelling) -> bool {
+    let Some(PathMatch { kind, value }) = &condition.path else { return true };
+    let (wanted, is_prefix) = match kind {
+        PathMatchKind::RegularExpression => return patterns.fits_path(condition, path.as_bytes()),
+        PathMatchKind::Exact => (value.as_str(), false),
+        // A slash at the end of a prefix means nothing: `/a/` matches `/a`.
+        PathMatchKind::PathPrefix => (value.strip_suffix('/').unwrap_or(value), true),
+    };
+    match spelling {
+        Spelling::AsSent => segments_match(wanted.bytes(), path.bytes(), is_prefix),
+        Spelling::Decoded => segments_match(decoded(wanted), decoded(path), is_prefix),
     }
 }
 
-/// By whole segments; a slash at the end of the prefix means nothing (`/a/` fits `/a`).
-fn is_path_prefix(prefix: &str, path: &str) -> bool {
-    let prefix = prefix.strip_suffix('/').unwrap_or(prefix);
-    path.strip_prefix(prefix).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+/// A prefix matches whole segments only.
+fn segments_match<I: Iterator<Item = u8>>(mut wanted: I, mut path: I, is_prefix: bool) -> bool {
+    wanted.all(|byte| path.next() == Some(byte))
+        && path.next().is_none_or(|byte| is_prefix && byte == b'/')
+}
+
+/// Servers ignore the case of a host name and its trailing dot. The port counts only if the
+/// condition states one.
+fn host_matches(
+    condition: &HeaderMatch,
+    host: &[u8],
+    is_pattern_match: impl Fn(&[u8]) -> bool,
+) -> bool {
+    let (name, port) = normalize::split_host(host);
+    if condition.is_pattern() {
+        let name = name.to_ascii_lowercase();
+        let with_port = |port| is_pattern_match(&[&name[..], b":", port].concat());
+        return is_pattern_match(host) || is_pattern_match(&name) || port.is_some_and(with_port);
+    }
+    let (wanted_name, wanted_port) = normalize::split_host(condition.value.as_bytes());
+    name.eq_ignore_ascii_case(wanted_name) && (wanted_port.is_none() || wanted_port == port)
 }
 
 /// A header that comes several times has the values joined by commas (RFC 9110, section 5.3).
@@ -249,24 +345,6 @@ fn joined<'a>(name: &str, headers: &[(&str, &'a [u8])]) -> Option<Cow<'a, [u8]>>
 fn param_of<'a>(wanted: &str, query: &'a str) -> Option<&'a str> {
     let mut pairs = query.split('&').map(|pair| pair.split_once('=').unwrap_or((pair, "")));
     pairs.find(|(name, _)| decoded(name).eq(wanted.bytes())).map(|(_, value)| value)
-}
-
-/// The bytes of a text with `%XX` decoded; what is no such triplet stays.
-pub(crate) fn decoded(text: &str) -> impl Iterator<Item = u8> {
-    let bytes = text.as_bytes();
-    let mut at = 0;
-    std::iter::from_fn(move || {
-        let byte = *bytes.get(at)?;
-        let digit = |at: usize| char::from(*bytes.get(at)?).to_digit(16);
-        if byte == b'%'
-            && let (Some(high), Some(low)) = (digit(at + 1), digit(at + 2))
-        {
-            at += 3;
-            return u8::try_from(high * 16 + low).ok();
-        }
-        at += 1;
-        Some(byte)
-    })
 }
 
 /// Exactly in proportion: of `total` consecutive draws each backend gets as many as its weight.

@@ -45,3 +45,53 @@ fn http2_is_offered_only_to_gateways_that_would_speak_it_to_the_endpoint() {
         assert_eq!(spoken.format(), format, "{protocol} {sent:?}");
     }
 }
+
+#[test]
+fn a_policy_of_a_tcp_routes_backend_has_requests_looked_at() {
+    let world = World::of(
+        "service b/front ports=80/detect,81/detect clusters=east
+         service b/back ports=80/detect clusters=east
+         access b/back deny admin to=:/admin/*
+         route b/front tcp port=80 to=b/back*1",
+    );
+    assert!(looks_at_requests(&world.snapshot, &parse("b/front"), 80));
+    assert!(!looks_at_requests(&world.snapshot, &parse("b/front"), 81));
+}
+
+#[test]
+fn whatever_a_server_may_take_for_a_request_is_http_however_it_is_split() {
+    for request in [
+        &b"GET / HTTP/1.1\r\n"[..],
+        b"PRI * HTTP/2.0\r\n",
+        b"delete /a HTTP/1.1\r\n",
+        b"\r\n\r\nGET / HTTP/1.1\r\n",
+        b"Get\t/a\thttp/1.0\n",
+        b"get\x1ca\xa0HTTP/1.1\r\n",
+        b"GET  /a\r\n",
+        b"GET HTTP://a/ HTTP/1.1\r\n",
+        b"BASELINE_2 a HTTP/1.1\r\n",
+        b"CONNECT a:443 HTTP/1.1\r\n",
+    ] {
+        assert_eq!(is_http(request), Some(true), "{}", request.escape_ascii());
+        for start in (0..request.len()).map(|length| &request[..length]) {
+            assert_ne!(is_http(start), Some(false), "{}", start.escape_ascii());
+        }
+    }
+}
+
+#[test]
+fn other_protocols_are_told_from_their_first_message() {
+    for other in [
+        &b"\x16\x03\x01"[..],
+        b"\0\0\0\x08\x04\xd2\x16\x2f",
+        b"AMQP\0\0\x09\x01",
+        b"A \0\0",
+        b"SSH-2.0-OpenSSH_9.2 Debian\r\n",
+        b"*1\r\n$4\r\nPING\r\n",
+        b"get /key\r\n",
+        b"OPTIONS rtsp://a/ RTSP/1.0\r\n",
+        b"{\"a\": 1}",
+    ] {
+        assert_eq!(is_http(other), Some(false), "{}", other.escape_ascii());
+    }
+}

@@ -37,7 +37,7 @@ fn ask(world: &World, caller: &str, path: &str, ms: u64) -> Option<u128> {
     let address: Option<IpAddr> = None;
     let caller = Caller { identity, cluster: parse(cluster), address };
     let service = parse("b/reviews");
-    let http = HttpRequest { method: "GET", path, query: None, headers: &[] };
+    let http = HttpRequest::new("GET", path, None, &[]);
     let operation = Operation { service: &service, backend: &service, http: Some(http) };
     let call = Metered { caller: &caller, operation, headers: Some(&Key(account)) };
     let now = world.now + Duration::from_millis(ms);

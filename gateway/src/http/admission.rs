@@ -8,6 +8,7 @@ use rialto_core::authorize::Operation;
 use rialto_core::breaker::{Pending, Room};
 use rialto_core::capacity::{self, Rooms};
 use rialto_core::choose::HttpRequest;
+use rialto_core::normalize::MethodOverride;
 use rialto_core::rate::{self, Exceeded, Headers, Metered};
 use rialto_core::{adapt, breaker, choose};
 use tokio::time::timeout;
@@ -120,5 +121,12 @@ pub(super) fn http_request<'a>(
     head: &'a RequestHead,
     headers: &'a [(&'a str, &'a [u8])],
 ) -> HttpRequest<'a> {
-    HttpRequest { method: head.method(), path: head.path(), query: head.query(), headers }
+    let method_override = MethodOverride::from_headers(head.fields().end_to_end());
+    HttpRequest {
+        method: head.method(),
+        path: head.path(),
+        query: head.query(),
+        headers,
+        method_override,
+    }
 }

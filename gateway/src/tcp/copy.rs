@@ -13,7 +13,6 @@ use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 
-use super::Greeting;
 use crate::scratch::Scratch;
 use crate::socket::reset;
 use crate::throttle::Throttle;
@@ -28,22 +27,11 @@ pub(crate) struct Counts<'a> {
     pub(crate) idle_max: Option<Duration>,
     /// Only next to the endpoint.
     pub(crate) throttle: Option<Throttle<'a>>,
-    /// Told if something is written before anything was read.
-    pub(crate) greeting: Option<&'a Greeting>,
 }
 
 impl Counts<'_> {
     fn throttle(&self) -> Option<&Throttle<'_>> {
         self.throttle.as_ref().filter(|throttle| throttle.is_on())
-    }
-
-    fn hear(&self, direction: &Passed<'_>, bytes: &[u8]) {
-        if let Some(greeting) = self.greeting
-            && std::ptr::eq(direction, &self.written)
-            && self.read.total() + self.written.total() == 0
-        {
-            greeting.hear(bytes);
-        }
     }
 
     /// Takes of `chunk` what may pass next, and counts it for a direction; `None` at its end.
@@ -55,7 +43,6 @@ impl Counts<'_> {
             Some(throttle) => chunk.split_to(throttle.wait(throttle.book(chunk.len())).await),
             None => std::mem::take(chunk),
         };
-        self.hear(direction, &piece);
         direction.add(piece.len());
         Some(piece)
     }
@@ -231,7 +218,6 @@ async fn to_socket(
                 socket.write_all(&piece).await.map_err(Broken::Socket)?;
             }
         } else {
-            chunks.first().inspect(|first| counts.hear(&counts.written, first));
             counts.written.add(chunks.iter().map(Bytes::len).sum());
             write_all(socket, chunks).await.map_err(Broken::Socket)?;
         }

@@ -15,8 +15,9 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::copy::{self, Counts, Passed};
+use super::detection::{Detection, Server};
 use super::server_name::Asked;
-use super::{Greeting, connect, enter};
+use super::{connect, enter};
 use crate::ingress::Near;
 use crate::observe::{Bytes, Flow};
 use crate::shared::{Ask, Attempts, Chosen, Shared, Tables, Target, Tried};
@@ -25,8 +26,13 @@ use crate::throttle::Throttle;
 use crate::tunnel::header::{self, Answer, Mode, Retry};
 use crate::tunnel::pool::{Opened, PeerId};
 
-/// Serves a local workload's connection to its end.
-pub(crate) async fn serve(shared: Shared, near: Near, greeting: Option<&Greeting>) {
+/// Serves a local workload's connection to its end. With `detection`, the client has been silent
+/// so far, and the connection is returned untouched if it may still carry HTTP.
+pub(crate) async fn serve(
+    shared: Shared,
+    near: Near,
+    detection: Option<&Detection>,
+) -> Option<Near> {
     let Near { mut stream, source, service, port } = near;
     let tables = shared.tables();
     let caller = authorize::local_caller(&tables.snapshot, &tables.local, source.ip());
@@ -47,15 +53,20 @@ pub(crate) async fn serve(shared: Shared, near: Near, greeting: Option<&Greeting
         deadline: Instant::now() + limits::FLOW_OPEN_TIME_MAX,
         entered: None,
     };
-    let placed = attempt.place(&mut stream).await;
+    let mut placed = attempt.place(&mut stream).await;
     let (mut flow, entered) = (attempt.flow, attempt.entered);
+    if let Some(detection) = detection
+        && detection.may_be_http(&shared, &stream, placed.as_mut().map(Placed::server)).await
+    {
+        flow.end(&shared);
+        return Some(Near { stream, source, service, port });
+    }
     let counter = flow.counter(shared.traffic());
     let (read, written) = counter.bytes();
     let counts = Counts {
         read: Passed::told_to(read),
         written: Passed::told_to(written),
         idle_max: entered.as_ref().and_then(|entered| entered.idle_max),
-        greeting,
         throttle: matches!(placed, Some(Placed::Endpoint(_)))
             .then(|| Throttle { shared: &shared, call: flow.metered() }),
     };
@@ -84,6 +95,7 @@ pub(crate) async fn serve(shared: Shared, near: Near, greeting: Option<&Greeting
         flow.fail(Code::UpstreamFailed, broken.label());
     }
     flow.end(&shared);
+    None
 }
 
 /// Where a near flow found its place.
@@ -91,6 +103,15 @@ pub(crate) async fn serve(shared: Shared, near: Near, greeting: Option<&Greeting
 enum Placed {
     Endpoint(TcpStream),
     Peer(Opened),
+}
+
+impl Placed {
+    fn server(&mut self) -> Server<'_> {
+        match self {
+            Self::Endpoint(endpoint) => Server::Endpoint(endpoint),
+            Self::Peer(opened) => Server::Peer(&mut opened.recv),
+        }
+    }
 }
 
 /// A near flow on its way to its place.

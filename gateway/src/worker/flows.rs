@@ -3,11 +3,9 @@
 use std::rc::Rc;
 
 use crate::limits;
-use rialto_core::choose;
-use rialto_types::service::AppProtocol;
 use tokio::time::timeout;
 
-use super::detect::{self, Found};
+use super::detect::Found;
 use super::{Stream, Worker};
 use crate::admission::{self, Admitted};
 use crate::config::Capture;
@@ -29,7 +27,6 @@ impl Worker {
             reset(&near.stream);
             return;
         };
-        let protocol = self.protocol(&near);
         let (http, capture) = (self.inner.http.clone(), self.inner.capture);
         let detector = Rc::clone(&self.inner.detector);
         self.shared().spawn(async move {
@@ -38,36 +35,20 @@ impl Worker {
             if capture == Capture::Ports {
                 shared.caller_known(near.source.ip()).await;
             }
-            let found = match protocol {
-                AppProtocol::Tcp | AppProtocol::Udp => Found::Bytes,
-                AppProtocol::Http => Found::Requests,
-                // Clients may speak it inside of TLS, or something else.
-                AppProtocol::Http2 | AppProtocol::Auto => {
-                    let is_http = detect::sends_request(&shared, &near.stream, protocol).await;
-                    if is_http { Found::Requests } else { Found::Bytes }
-                }
-                AppProtocol::Detect => detector.look(&shared, &near).await,
-            };
-            match found {
-                Found::Requests => http::near::serve(http, near).await,
-                Found::Bytes => tcp::near::serve(shared, near, None).await,
-                Found::Silence(greeting) => tcp::near::serve(shared, near, Some(&greeting)).await,
+            let mut near = near;
+            let mut found = detector.look(&shared, &near).await;
+            loop {
+                let detection = match &found {
+                    Found::Requests => return http::near::serve(http, near).await,
+                    Found::Bytes => None,
+                    Found::Silence(detection) => Some(&**detection),
+                };
+                let returned = tcp::near::serve(shared.clone(), near, detection).await;
+                let Some(returned) = returned else { return };
+                near = returned;
+                found = detector.wait_for_client(&shared, &near).await;
             }
         });
-    }
-
-    /// A gateway that does not know a protocol takes its ports for those of TCP: as long as one is
-    /// connected, their connections go through as they are.
-    fn protocol(&self, near: &Near) -> AppProtocol {
-        let snapshot = &self.shared().tables().snapshot;
-        let protocol = choose::protocol(snapshot, &near.service, near.port).unwrap_or_default();
-        if protocol == AppProtocol::Detect
-            && !rialto_core::detect::looks_at_requests(snapshot, &near.service, near.port)
-        {
-            return AppProtocol::Tcp;
-        }
-        let is_known = self.shared().pool().all_read(protocol.format());
-        if is_known { protocol } else { AppProtocol::Tcp }
     }
 
     /// Serves the datagrams for a service's port, each client's in a task of its own.

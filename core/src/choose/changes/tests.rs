@@ -32,7 +32,7 @@ fn a_prefix_is_replaced_by_whole_segments() {
 
 #[test]
 fn a_redirect_keeps_what_it_does_not_name() {
-    let http = HttpRequest { method: "GET", path: "/old/a", query: Some("b=c"), headers: &[] };
+    let http = HttpRequest::new("GET", "/old/a", Some("b=c"), &[]);
     for (redirect, expect) in [
         (json!({}), "http://reviews:9080/old/a?b=c"),
         (json!({ "scheme": "https" }), "https://reviews/old/a?b=c"),

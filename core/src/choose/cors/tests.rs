@@ -11,7 +11,7 @@ fn written(fields: &[HeaderField]) -> Vec<String> {
 }
 
 fn asks<'a>(headers: &'a [(&'a str, &'a [u8])]) -> HttpRequest<'a> {
-    HttpRequest { method: "OPTIONS", path: "/", query: None, headers }
+    HttpRequest::new("OPTIONS", "/", None, headers)
 }
 
 #[test]

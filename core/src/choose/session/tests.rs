@@ -13,7 +13,7 @@ fn stated(stated: Value) -> SessionPersistence {
 /// The session's key, and what the client is told, when it sends this.
 fn check(stated: &SessionPersistence, sent: &[(&str, &str)], now_s: u64) -> (u64, Option<String>) {
     let headers: Vec<(&str, &[u8])> = sent.iter().map(|(n, v)| (*n, v.as_bytes())).collect();
-    let http = HttpRequest { method: "GET", path: "/", query: None, headers: &headers };
+    let http = HttpRequest::new("GET", "/", None, &headers);
     let session = Session::of(stated, &http, at(now_s), 0xab);
     let mut answer = HeaderModifier::default();
     session.change(&mut answer);

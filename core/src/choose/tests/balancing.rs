@@ -22,7 +22,7 @@ fn chosen(world: &World, user: &str, draw: u64) -> SocketAddr {
     let World { snapshot, table, health, now, .. } = world;
     let service: ServiceName = parse("b/s");
     let headers = [("x-user", user.as_bytes())];
-    let http = HttpRequest { method: "GET", path: "/", query: None, headers: &headers };
+    let http = HttpRequest::new("GET", "/", None, &headers);
     let flow = Flow::Http(http);
     let request = Request { service: &service, port: 80, flow, caller: None, excluded: &[] };
     let choice = choose(snapshot, table, health, &request, *now, draw).expect("somebody serves");

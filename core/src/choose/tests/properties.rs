@@ -194,7 +194,7 @@ proptest! {
         let endpoints = plan.tried_endpoints.iter().map(|at| Excluded::Endpoint(address(*at)));
         let excluded: Vec<Excluded<'_>> =
             endpoints.chain(tried.iter().map(Excluded::Cluster)).collect();
-        let http = HttpRequest { method: "GET", path: "/", query: None, headers: &[] };
+        let http = HttpRequest::new("GET", "/", None, &[]);
         let (service, flow) = (&service, Flow::Http(http));
         let request = Request { service, port: 80, flow, caller: None, excluded: &excluded };
         let truth = Truth { plan: &plan, world: &world };
@@ -238,7 +238,7 @@ proptest! {
         }
         let world = World::of(&format!("{lines}{route}"));
         let service: ServiceName = parse("b/p");
-        let http = HttpRequest { method: "GET", path: "/", query: None, headers: &[] };
+        let http = HttpRequest::new("GET", "/", None, &[]);
         let (service, flow) = (&service, Flow::Http(http));
         let request = Request { service, port: 80, flow, caller: None, excluded: &[] };
         let total: u64 = weights.iter().map(|weight| u64::from(*weight)).sum();

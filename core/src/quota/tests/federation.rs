@@ -227,7 +227,7 @@ impl Federation {
                 continue;
             }
             let caller = Caller { identity: None, cluster: cluster(name), address: None };
-            let http = HttpRequest { method: "GET", path: "/", query: None, headers: &[] };
+            let http = HttpRequest::new("GET", "/", None, &[]);
             let operation = Operation { service: &service, backend: &service, http: Some(http) };
             let metered = rate::Metered { caller: &caller, operation, headers: None };
             let room = || Ok::<_, rate::Exceeded>(());

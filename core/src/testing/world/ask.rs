@@ -162,8 +162,7 @@ impl World {
         let service: ServiceName = parse(words.next());
         let backend = words.option("backend").map_or_else(|| service.clone(), parse);
         let head = words.next_if_any().map(|method| (method, words.next()));
-        let http =
-            head.map(|(method, path)| HttpRequest { method, path, query: None, headers: &[] });
+        let http = head.map(|(method, path)| HttpRequest::new(method, path, None, &[]));
         let caller = authorize::Caller {
             identity: words.option("caller").filter(|id| *id != "none").map(parse),
             cluster: words.option("from").map_or_else(|| parse("east"), parse),
@@ -354,7 +353,7 @@ impl<'a> Asked<'a> {
                 Some((path, query)) => (path, Some(query)),
                 None => (target, None),
             };
-            HttpRequest { method, path, query, headers: &headers }
+            HttpRequest::new(method, path, query, &headers)
         });
         let excluded = self.excluded.iter().map(|excluded| match excluded {
             OwnedExcluded::Endpoint(address) => Excluded::Endpoint(*address),

@@ -138,11 +138,6 @@ impl RequestHead {
         (protocol != WEBSOCKET || self.method() == "GET").then_some(protocol)
     }
 
-    /// Whether the client hopes for a protocol that we do not let follow.
-    pub(crate) fn offers_what_is_ignored(&self) -> bool {
-        self.fields.offers_upgrade && self.switch().is_none()
-    }
-
     pub(crate) fn is_grpc(&self) -> bool {
         self.method() == "POST"
             && self

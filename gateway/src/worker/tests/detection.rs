@@ -3,50 +3,67 @@
 use rialto_types::snapshot::WeightedBackend;
 
 use super::*;
-use crate::metrics::{FlowLabels, SideReason};
 use crate::worker::detect::{Detector, Found};
 
-async fn world(origin: &Origin) -> World {
-    let mut world = World::new(&["east", "west"]);
-    world.protocol = AppProtocol::Detect;
-    world.serve("east", origin);
-    world.start().await;
-    world
-}
-
-fn served(world: &World, protocol: &'static str) -> u64 {
-    let gateway = &world.gateways["east"];
-    gateway.workers.iter().for_each(|worker| worker.shared().common(Side::Near).flush());
-    let labels = FlowLabels { side: Side::Near, protocol, code: "ok".into() };
-    gateway.metrics.flows.get_or_create(&labels).get()
-}
-
 #[tokio::test]
-async fn only_a_server_that_greets_spares_the_next_clients_of_its_port_the_wait() {
+async fn a_silent_client_is_carried_as_tcp_only_once_either_end_shows_another_protocol() {
     local(async {
         let settings = "\0\0\0\x04\0\0\0\0\0";
-        let cases = [("220 ready", true), ("", false), ("HTTP/1.1 408 ", false), (settings, false)];
-        for (cluster, (said, greets)) in
+        let cases = [
+            ("220 ready", "", false),
+            ("", "HELO a\r\n", false),
+            ("", "get / HTTP/1.1\r\n", true),
+            ("HTTP/1.1 408 ", "", true),
+            (settings, "", true),
+        ];
+        for (cluster, (greeting, sent_late, is_http)) in
             ["east", "west"].into_iter().flat_map(|c| cases.map(|it| (c, it)))
         {
-            let (mut world, origin) = (World::new(&["east", "west"]), Origin::saying(said).await);
+            let origin = Origin::start(async move |mut stream| {
+                let _ = stream.write_all(greeting.as_bytes()).await;
+                let _ = stream.read(&mut [0; 64]).await;
+            });
+            let origin = origin.await;
+            let mut world = World::new(&["east", "west"]);
             world.protocol = AppProtocol::Detect;
+            world.rules = vec![http_rule()];
             world.serve(cluster, &origin);
             world.start().await;
             let (shared, detector) = (world.gateways["east"].worker.shared(), Detector::default());
             let (mut client, near) = silent_client().await;
-            let Found::Silence(greeting) = detector.look(shared, &near).await else {
+            let Found::Silence(detection) = detector.look(shared, &near).await else {
                 panic!("the client has said nothing");
             };
-            client.shutdown().await.expect("half-closes");
-            crate::tcp::near::serve(shared.clone(), near, Some(&greeting)).await;
-            assert_eq!(read_all(&mut client).await.expect("served"), said.as_bytes());
-            let (_client, near) = silent_client().await;
-            let is_known = matches!(detector.look(shared, &near).await, Found::Bytes);
-            assert_eq!(is_known, greets, "{cluster} {said:?}");
+            client.write_all(sent_late.as_bytes()).await.expect("writes");
+            let served = crate::tcp::near::serve(shared.clone(), near, Some(&detection));
+            if is_http {
+                let near = served.await.expect("the connection is returned");
+                client.write_all(b"GET / HTTP/1.1\r\n").await.expect("writes");
+                assert!(matches!(detector.wait_for_client(shared, &near).await, Found::Requests));
+            } else {
+                let client = async move {
+                    let mut received = vec![0; greeting.len()];
+                    client.read_exact(&mut received).await.expect("greeted");
+                    assert_eq!(received, greeting.as_bytes());
+                };
+                assert!(tokio::join!(served, client).0.is_none());
+            }
+            let case = format!("{cluster} {greeting:?} {sent_late:?}");
+            assert_eq!(detection.server_speaks_first(), greeting == "220 ready", "{case}");
+            assert_eq!(uninspected(&world), u64::from(!is_http), "{case}");
         }
     })
     .await;
+}
+
+fn http_rule() -> RouteRule {
+    let backend = WeightedBackend { service: service(), port: None, cluster: None, weight: 1 };
+    let source = "HTTPRoute books/reviews rule 0".into();
+    RouteRule { source, http: true, backends: vec![backend], ..RouteRule::default() }
+}
+
+fn uninspected(world: &World) -> u64 {
+    world.gateways["east"].metrics.uninspected_connections.get()
 }
 
 async fn silent_client() -> (TcpStream, Near) {
@@ -57,39 +74,48 @@ async fn silent_client() -> (TcpStream, Near) {
 }
 
 #[tokio::test]
-async fn a_request_is_served_as_one_where_a_route_looks_at_it_and_else_passes_as_it_is() {
+async fn where_a_route_needs_requests_none_passes_as_tcp() {
     local(async {
-        let origin = Origin::start(async |mut stream| {
-            let mut head = [0; 1_024];
-            let length = stream.read(&mut head).await.expect("reads");
-            let length = length.to_string();
-            let answer = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", length.len());
-            let _ = stream.write_all(format!("{answer}{length}").as_bytes()).await;
-        });
-        let mut world = world(&origin.await).await;
-        let ask = async |world: &World, head: &str| {
-            let mut client = world.connect("east").await;
-            client.write_all(head.as_bytes()).await.expect("writes");
-            let answer = read_all(&mut client).await.expect("answered");
-            assert!(answer.starts_with(b"HTTP/1.1 200 OK"));
-        };
         let request = "GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
-        ask(&world, request).await;
-        let backend = WeightedBackend { service: service(), port: None, cluster: None, weight: 1 };
-        let source = "HTTPRoute books/reviews rule 0".into();
-        let backends = vec![backend];
-        world.rules = vec![RouteRule { source, http: true, backends, ..RouteRule::default() }];
-        world.apply();
-        ask(&world, request).await;
-        let other = request.replace("close\r\n", "upgrade\r\nUpgrade: other\r\n");
-        ask(&world, &other).await;
-        ask(&world, "HELO a\r\n").await;
-        while (served(&world, "tcp"), served(&world, "http")) != (3, 1) {
-            tokio::task::yield_now().await;
+        let requests = [
+            request.to_owned(),
+            request.replace("close\r\n", "close, upgrade\r\nUpgrade: h2c\r\n"),
+            request.replace("Host", &format!("Cookie: {}\r\nHost", "a".repeat(10_000))),
+            request.replace("GET /", "get http://a/"),
+            request.replace("\r\n", "\n"),
+            format!("\r\n{request}"),
+        ];
+        for protocol in [AppProtocol::Detect, AppProtocol::Auto] {
+            let origin = Origin::start(async |mut stream| {
+                let _ = stream.read(&mut [0; 16_384]).await;
+                let _ = stream.write_all(b"unseen").await;
+            });
+            let origin = origin.await;
+            let mut world = World::new(&["east", "west"]);
+            world.protocol = protocol;
+            world.serve("east", &origin);
+            world.start().await;
+            let ask = async |world: &World, sent: &str| {
+                let mut client = world.connect("east").await;
+                client.write_all(sent.as_bytes()).await.expect("writes");
+                String::from_utf8(read_all(&mut client).await.expect("answered")).expect("text")
+            };
+            assert_eq!(ask(&world, &requests[3]).await, "unseen", "without a route");
+            // Without a backend, the gateway answers every request that it sees.
+            world.rules = vec![RouteRule { backends: Vec::new(), ..http_rule() }];
+            world.apply();
+            for request in &requests {
+                let response = ask(&world, request).await;
+                assert!(response.contains("RIA200"), "{protocol:?} {request:.60}: {response}");
+            }
+            assert_eq!(uninspected(&world), 0);
+            world.rules = vec![http_rule()];
+            world.apply();
+            if protocol == AppProtocol::Detect {
+                assert_eq!(ask(&world, "HELO a\r\n").await, "unseen");
+                assert_eq!(uninspected(&world), 1);
+            }
         }
-        let refusals = world.gateways["east"].metrics.refusals.clone();
-        let malformed = SideReason { side: Side::Near, reason: "malformed" };
-        assert_eq!(refusals.get_or_create(&malformed).get(), 0);
     })
     .await;
 }
