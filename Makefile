@@ -4,7 +4,16 @@
 CARGO ?= cargo
 WORKSPACE := --workspace --locked
 RIALTO := target/release/rialto
-DEBUG_RIALTO := $(abspath $(or $(CARGO_TARGET_DIR),target))/debug/rialto
+TARGET := $(abspath $(or $(CARGO_TARGET_DIR),target))
+DEBUG_RIALTO := $(TARGET)/debug/rialto
+# The Python packages of tests/ and the linters.
+VENV := $(TARGET)/tests/venv
+
+# nextest runs the tests of all packages side by side; without it, cargo runs one package at a time.
+TEST_RUNNER := $(if $(shell command -v cargo-nextest),nextest run,test)
+# Ignored tests are reported as skipped. That of the alerts can run where promtool is installed.
+TEST_OPTIONS := $(if $(shell command -v promtool),\
+  -- --include-ignored --skip released:: --skip ::throughput_)
 
 # For `make test-kubernetes`.
 export KUBEBOX EAST WEST BRIDGE IMAGE KEEP METRICS_SERVER
@@ -23,23 +32,27 @@ UI_SOURCES := api/openapi.json ui/index.html ui/vite.config.ts \
 
 .DEFAULT_GOAL := help
 .PHONY: help demo test test-kubernetes test-upgrade test-programs test-telemetry \
-  test-overload test-rust test-page bench bench-page bench-kubernetes screenshots check build ui \
-  check-scripts page deb test-deb image-root setup-demo setup-test
+  test-throughput test-overload test-rust test-page bench bench-page bench-kubernetes screenshots check build ui \
+  check-format check-rust check-page check-scripts page deb test-deb image-root \
+  setup-demo setup-test setup-python
 
 help: ## what can be made
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 demo: setup-demo page ## set up, then a whole federation on this machine
 	$(CARGO) build $(WORKSPACE) --profile demo
 	$(or $(CARGO_TARGET_DIR),target)/demo/rialto demo $(ARGS)
 
-test: setup-test page ## set up, then every test; those of the web page if npm is there
+test: setup-test page ## set up, then the gate's tests; those of the web page if npm is there
 	@page=; if $(has_node); then page=test-page; \
-	else echo "without the tests of the web page: $(node_missing)" >&2; fi; \
+	else echo "skipped: the tests of the web page: $(node_missing)" >&2; fi; \
 	$(MAKE) --no-print-directory --keep-going test-rust $$page
 
 test-rust:
-	$(CARGO) test $(WORKSPACE) --no-fail-fast
+	$(CARGO) $(TEST_RUNNER) $(WORKSPACE) --no-fail-fast $(TEST_OPTIONS)
+
+test-throughput: setup-test ## large downloads, a lossy link and UDP at 20 Mbit/s; needs idle cores
+	$(CARGO) test $(WORKSPACE) --test it -- --ignored ::throughput_
 
 # EAST and WEST are kubeconfigs, BRIDGE is HOST:PORT; or KUBEBOX makes two clusters. Nothing is built
 # for a RIALTO that is given.
@@ -76,16 +89,20 @@ bench-kubernetes: ## an agent in front of a large cluster: KUBEBOX=PATH
 screenshots: build ## the pictures in docs/, from a demo
 	RIALTO_BIN=$(CURDIR)/$(RIALTO) $(NPM) run screenshots
 
-check: check-scripts ## formatting and lints
+check: check-format check-scripts check-page check-rust ## formatting and lints
+
+check-format:
 	$(CARGO) fmt --all --check
+
+check-rust:
 	$(CARGO) clippy $(WORKSPACE) --all-targets -- -D warnings
+
+check-page:
 	@if [ -d ui/node_modules ]; then $(NPM) run check; fi
 
-# The checks of Kubernetes are parts of one script, and share its variables.
-check-scripts:
+check-scripts: setup-python
 	@$(call install,shellcheck)
-	shellcheck --external-sources --severity warning .ci/run \
-	  $$(git ls-files '*.sh' ':!deploy/test-kubernetes*')
+	PATH="$(VENV)/bin:$$PATH" tests/lint.sh
 
 bench: build ## beside other proxies, DNS servers and etcd: BENCH names the benchmark kit's folder
 	CONTROL_BENCH="$$($(CARGO) bench $(WORKSPACE) --no-run --bench control --message-format json \
@@ -121,6 +138,14 @@ setup-demo:
 
 setup-test:
 	@$(call install,$(TEST_PACKAGES))
+
+# Compared by content: a build directory can be newer than the checkout and still out of date.
+setup-python:
+	@$(call install,python3-venv)
+	@cmp -s tests/requirements.txt $(VENV)/requirements.txt && $(VENV)/bin/python -c '' || { \
+	  python3 -m venv --clear $(VENV) && \
+	  $(VENV)/bin/pip install --quiet --disable-pip-version-check -r tests/requirements.txt && \
+	  cp tests/requirements.txt $(VENV); }
 
 node_missing := Node.js 20.19 or newer with npm is missing (nodejs.org; Debian 13 has it)
 has_node := command -v npm >/dev/null && node -e \

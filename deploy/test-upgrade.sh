@@ -14,4 +14,4 @@ git archive "$from" | tar -x -C "$released/source"
 (cd "$released/source" && CARGO_TARGET_DIR="$released/target" cargo build --workspace --locked)
 
 RIALTO_RELEASED="$released/target/debug/rialto" \
-  cargo test --workspace --locked --test it -- released --nocapture "$@"
+  cargo test --workspace --locked --test it -- released:: --ignored --nocapture "$@"

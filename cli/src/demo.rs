@@ -84,6 +84,9 @@ struct Options {
     /// Walk through the story unattended, check each step, and end
     #[arg(long)]
     script: bool,
+    /// Leave out the steps of `--script` that measure throughput
+    #[arg(long, hide = true, requires = "script")]
+    without_throughput: bool,
 }
 
 /// What runs in the networks.
@@ -93,6 +96,8 @@ pub(crate) enum Program {
     Show,
     /// The federation and its story.
     Script,
+    /// The same without the steps that measure throughput.
+    ShortScript,
     /// The links alone, for tests of the networks.
     Nothing,
 }
@@ -102,6 +107,7 @@ impl Program {
         match self {
             Self::Show => "show",
             Self::Script => "script",
+            Self::ShortScript => "short-script",
             Self::Nothing => "nothing",
         }
     }
@@ -154,8 +160,11 @@ pub(crate) fn run(arguments: Arguments) -> ExitCode {
     let folder = arguments.folder.unwrap_or_else(running::default_folder);
     let result = match arguments.command {
         None => {
-            let script = arguments.options.script;
-            let program = if script { Program::Script } else { Program::Show };
+            let program = match arguments.options {
+                Options { without_throughput: true, .. } => Program::ShortScript,
+                Options { script: true, .. } => Program::Script,
+                Options { .. } => Program::Show,
+            };
             start(&folder, &arguments.options, program)
         }
         Some(command) => run_command(&folder, command),

@@ -63,7 +63,7 @@ pub(crate) async fn run(
                 federation.begin_load(Site::East, "client", &url("productpage", "/"), GENTLE)?;
                 answer(&folder, &mut federation).await
             }
-            Program::Script => story::tell(&mut federation).await,
+            Program::Script | Program::ShortScript => story::tell(&mut federation, program).await,
         }
     };
     let result = tokio::select! {

@@ -9,6 +9,7 @@ use std::process::ExitCode;
 use anyhow::{Context as _, anyhow};
 use tokio::time::{Instant, timeout};
 
+use super::Program;
 use super::federation::Federation;
 use super::limits::STEP_TIMEOUT;
 
@@ -25,14 +26,17 @@ struct Book {
 }
 
 /// Tells the whole story; the exit code is that of a failed step, if there is one.
-pub(crate) async fn tell(federation: &mut Federation) -> anyhow::Result<ExitCode> {
+pub(crate) async fn tell(
+    federation: &mut Federation,
+    program: Program,
+) -> anyhow::Result<ExitCode> {
     let begun = Instant::now();
     let mut book = Book { told: 0, failed: 0 };
     let started = timeout(STEP_TIMEOUT, federation.start()).await;
     let started = started.unwrap_or_else(|_| Err(anyhow!("not ready in time")));
     book.write("the federation starts", begun, started.map(|()| "ready".to_owned()))?;
     if book.failed == 0 {
-        tell_steps(federation, &mut book).await?;
+        tell_steps(federation, program, &mut book).await?;
     }
     let Book { told, failed } = book;
     let seconds = begun.elapsed().as_secs_f64();
@@ -40,7 +44,11 @@ pub(crate) async fn tell(federation: &mut Federation) -> anyhow::Result<ExitCode
     Ok(if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-async fn tell_steps(federation: &mut Federation, book: &mut Book) -> anyhow::Result<()> {
+async fn tell_steps(
+    federation: &mut Federation,
+    program: Program,
+    book: &mut Book,
+) -> anyhow::Result<()> {
     /// A step that fails leaves the federation to the next one all the same.
     macro_rules! step {
         ($name:literal, $step:path) => {
@@ -52,11 +60,14 @@ async fn tell_steps(federation: &mut Federation, book: &mut Book) -> anyhow::Res
     }
     step!("three members, three clusters, one use per token", control::joined);
     step!("names of other clusters are answered", traffic::names);
-    step!("1,000 requests, 256 MiB, 1,000 connections across clusters", traffic::across);
+    step!("1,000 requests and 1,000 connections across clusters", traffic::across);
     step!("calls of gRPC on one connection", traffic::grpc_calls);
     step!("messages over WebSockets, and as datagrams", traffic::messages);
     step!("a firewall between east and west drops UDP", carrier::udp_blocked);
-    step!("a download over a link that loses packets", road::lossy);
+    if program == Program::Script {
+        step!("a download of 256 MiB across clusters", traffic::download);
+        step!("a download over a link that loses packets", road::lossy);
+    }
     step!("the last endpoint of details in east dies", traffic::last_endpoint);
     step!("a gateway of west is killed", traffic::gateway_killed);
     step!("the leader is killed, then all members", control::members_killed);

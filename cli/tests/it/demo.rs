@@ -1,7 +1,7 @@
 //! The networks of the demo, with real namespaces.
 
 use std::fs;
-use std::io::{Read as _, Write as _};
+use std::io::Read as _;
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::{Mutex, MutexGuard};
@@ -22,6 +22,7 @@ const LOOK: Duration = Duration::from_millis(50);
 const PATIENCE: Duration = Duration::from_secs(180);
 
 /// One demo at a time, for as long as this lives: each has some 25 processes.
+/// nextest gives each test its own process, so `.config/nextest.toml` lists the callers as well.
 pub(crate) fn alone() -> MutexGuard<'static, ()> {
     static DEMO: Mutex<()> = Mutex::new(());
     // A test that failed with it says so itself.
@@ -30,9 +31,7 @@ pub(crate) fn alone() -> MutexGuard<'static, ()> {
 
 #[test]
 fn a_server_is_reached_across_the_link_and_nothing_is_left() -> anyhow::Result<()> {
-    if !namespaces_are_to_be_had()? {
-        return Ok(());
-    }
+    need_namespaces()?;
     let _alone = alone();
     let parent = tempfile::tempdir()?;
     let folder = parent.path().join("demo");
@@ -70,10 +69,21 @@ fn a_server_is_reached_across_the_link_and_nothing_is_left() -> anyhow::Result<(
 /// The whole federation, in the networks that this machine allows.
 #[test]
 fn the_story_is_told_to_its_end() -> anyhow::Result<()> {
+    run_story(&["--without-throughput"])
+}
+
+#[test]
+#[ignore = "needs idle cores: run `make test-throughput`"]
+fn throughput_steps_of_the_story_succeed() -> anyhow::Result<()> {
+    run_story(&[])
+}
+
+fn run_story(options: &[&str]) -> anyhow::Result<()> {
     let _alone = alone();
     let parent = tempfile::tempdir()?;
     let folder = parent.path().join("demo");
-    let output = demo(&folder, &[]).args(["--script", "--rest", "127.0.0.1:0"]).output()?;
+    let script = ["--script", "--rest", "127.0.0.1:0"];
+    let output = demo(&folder, &[]).args(script).args(options).output()?;
     let told = String::from_utf8_lossy(&output.stdout);
     ensure!(output.status.success(), "{told}{}", String::from_utf8_lossy(&output.stderr));
     ensure!(!folder.exists(), "the folder was left");
@@ -96,15 +106,6 @@ fn the_exit_code_of_a_program_is_passed_on() -> anyhow::Result<()> {
     ensure!(exit("exit 7")? == Some(7));
     ensure!(exit("kill -9 $$")? == Some(128 + 9));
     Ok(())
-}
-
-/// Says why not, if not.
-fn namespaces_are_to_be_had() -> anyhow::Result<bool> {
-    let needed = need_namespaces();
-    if let Err(reason) = &needed {
-        writeln!(std::io::stderr(), "skipped: {reason}")?;
-    }
-    Ok(needed.is_ok())
 }
 
 /// The refusal has the reason and the way out.

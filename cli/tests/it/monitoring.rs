@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -128,14 +127,11 @@ fn every_alert_says_what_to_do() {
 }
 
 #[test]
+#[ignore = "needs `promtool` (Debian: prometheus); `make test` runs it where that is installed"]
 fn prometheus_reads_the_alerts_and_they_fire_when_they_should() {
     for arguments in [["check", "rules", "rules.yaml"], ["test", "rules", "rules.test.yaml"]] {
         let checked = Command::new("promtool").args(arguments).current_dir(folder()).output();
-        let Ok(checked) = checked else {
-            let text = "skipped: no `promtool`; the Debian package `prometheus` has it";
-            writeln!(std::io::stderr(), "{text}").expect("stderr is open");
-            return;
-        };
+        let checked = checked.expect("`promtool` is installed");
         assert!(checked.status.success(), "{checked:?}");
     }
 }

@@ -28,6 +28,16 @@ const LEDGER: &str = "ledger.example.com";
 
 #[test]
 fn programs_find_each_other_across_clusters() -> anyhow::Result<()> {
+    call_programs(&iperf("1M", 10, 50))
+}
+
+#[test]
+#[ignore = "needs idle cores: run `make test-throughput`"]
+fn throughput_of_udp_reaches_20_megabits() -> anyhow::Result<()> {
+    call_programs(&iperf("20M", 1_000, 2))
+}
+
+fn call_programs(iperf: &str) -> anyhow::Result<()> {
     need_namespaces()?;
     let _alone = alone();
     need_programs()?;
@@ -68,7 +78,7 @@ fn programs_find_each_other_across_clusters() -> anyhow::Result<()> {
         ("42", "psql -h db.books.svc.clusterset.local -U tester -Atc 'select 41 + 1' postgres"),
         ("t", &ledger),
         ("192.0.2.7", "dig +short +tries=1 @names.books.svc.clusterset.local any.test"),
-        ("few lost", SPEED),
+        ("few lost", iperf),
     ];
     for (expected, call) in &calls {
         let mut told = String::new();
@@ -82,10 +92,15 @@ fn programs_find_each_other_across_clusters() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Sends datagrams at 20 Mbit/s for a second, and asks by TCP, on the same port, how many came.
-const SPEED: &str = "iperf3 --client speed.books.svc.clusterset.local -u -b 20M -t 1 -J |
+/// Sends datagrams at `rate` for a second, and asks by TCP, on the same port, how many arrived.
+fn iperf(rate: &str, packets_min: u32, lost_percent_max: u32) -> String {
+    format!(
+        "iperf3 --client speed.books.svc.clusterset.local -u -b {rate} -t 1 -J |
     python3 -c 'import json, sys; sum = json.load(sys.stdin)[\"end\"][\"sum\"]
-print(\"few lost\" if sum[\"packets\"] > 1000 and sum[\"lost_percent\"] < 2 else sum)'";
+good = sum[\"packets\"] > {packets_min} and sum[\"lost_percent\"] < {lost_percent_max}
+print(\"few lost\" if good else sum)'"
+    )
+}
 
 /// Gives the path of the certificate, which its clients trust.
 fn make_certificate(parent: &Path) -> anyhow::Result<String> {

@@ -16,18 +16,14 @@ use crate::federation::{ByHand, REST};
 const RELEASED: &str = "RIALTO_RELEASED";
 const WEST_TCP: &str = "10.88.2.11:443";
 
-/// The binary, or why the test is skipped.
-fn released() -> anyhow::Result<Option<String>> {
-    let program = std::env::var(RELEASED).ok();
-    if program.is_none() {
-        writeln!(std::io::stderr(), "skipped: {RELEASED} names no binary of an earlier release")?;
-    }
-    Ok(program)
+fn released() -> anyhow::Result<String> {
+    std::env::var(RELEASED).with_context(|| format!("{RELEASED} must name an earlier binary"))
 }
 
 #[test]
+#[ignore = "needs an earlier release: run `make test-upgrade`"]
 fn an_earlier_cluster_and_a_new_one_serve_each_other() -> anyhow::Result<()> {
-    let Some(released) = released()? else { return Ok(()) };
+    let released = released()?;
     let by_hand = ByHand::begin()?;
     let _bridge = by_hand.start_bridge(&json!({}))?;
     let _east = by_hand.start_node_by(&released, "east", 1, &json!({}))?;
@@ -39,8 +35,9 @@ fn an_earlier_cluster_and_a_new_one_serve_each_other() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs an earlier release: run `make test-upgrade`"]
 fn a_bridge_goes_back_until_its_upgrade_is_finished() -> anyhow::Result<()> {
-    let Some(released) = released()? else { return Ok(()) };
+    let released = released()?;
     let by_hand = ByHand::begin()?;
     drop(by_hand.start_bridge_by(&released, &json!({}))?);
     let bridge = by_hand.start_bridge(&json!({}))?;
@@ -68,8 +65,9 @@ fn a_bridge_goes_back_until_its_upgrade_is_finished() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs an earlier release: run `make test-upgrade`"]
 fn an_earlier_release_refuses_a_federation_that_this_one_founded() -> anyhow::Result<()> {
-    let Some(released) = released()? else { return Ok(()) };
+    let released = released()?;
     let by_hand = ByHand::begin()?;
     by_hand.start_bridge(&json!({}))?.stop()?;
     refuses(&by_hand, &released, 1)
@@ -77,8 +75,9 @@ fn an_earlier_release_refuses_a_federation_that_this_one_founded() -> anyhow::Re
 
 /// What one release keeps in a node's folders is no obstacle to the other.
 #[test]
+#[ignore = "needs an earlier release: run `make test-upgrade`"]
 fn a_node_goes_a_step_back_and_on_again() -> anyhow::Result<()> {
-    let Some(released) = released()? else { return Ok(()) };
+    let released = released()?;
     let by_hand = ByHand::begin()?;
     let _bridge = by_hand.start_bridge(&json!({}))?;
     let mut east = by_hand.start_node_by(&released, "east", 1, &json!({}))?;
@@ -100,8 +99,9 @@ fn a_node_goes_a_step_back_and_on_again() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs an earlier release: run `make test-upgrade`"]
 fn members_are_replaced_one_after_another() -> anyhow::Result<()> {
-    let Some(released) = released()? else { return Ok(()) };
+    let released = released()?;
     let by_hand = ByHand::begin()?;
     let mut members = start_members(&by_hand, &released)?;
     let _west = start_west(&by_hand)?;
@@ -133,8 +133,9 @@ fn members_are_replaced_one_after_another() -> anyhow::Result<()> {
 
 /// Member by member and node by node, while a client calls what two clusters have.
 #[test]
+#[ignore = "needs an earlier release: run `make test-upgrade`"]
 fn an_upgrade_and_the_way_back_lose_no_call() -> anyhow::Result<()> {
-    let Some(released) = released()? else { return Ok(()) };
+    let released = released()?;
     let by_hand = ByHand::begin()?;
     let mut members = start_members(&by_hand, &released)?;
     let _east = by_hand.start_node("east", 1)?;

@@ -92,8 +92,8 @@ fn foreign_types_stay_at_their_border() {
 }
 
 #[test]
-fn tests_neither_sleep_nor_are_ignored() {
-    const WORDS: &[&str] = &["thread::sleep", "time::sleep", "#[ignore"];
+fn tests_neither_sleep_nor_are_ignored_without_a_reason() {
+    const WORDS: &[&str] = &["thread::sleep", "time::sleep", "#[ignore]"];
     let files = files();
     let tests = files.iter().filter(|file| {
         file.kind == Kind::Test
@@ -101,7 +101,7 @@ fn tests_neither_sleep_nor_are_ignored() {
             && !file.path.starts_with("cli/tests/it/tidy")
     });
     let findings = search(tests, |line| WORDS.iter().copied().find(|word| line.contains(word)));
-    report(&findings, "wait for the event itself, or pause tokio's clock");
+    report(&findings, "wait for the event or pause tokio's clock; say what an ignored test needs");
 }
 
 #[test]

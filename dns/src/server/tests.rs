@@ -521,12 +521,10 @@ async fn a_burst_of_queries_is_answered_to_the_last() {
     running.stop().await;
 }
 
-/// A client that knows nothing of us. Skipped without `dig` (Debian: `dnsutils`).
+/// A client that knows nothing of us. `make test` installs it.
 #[tokio::test(flavor = "multi_thread")]
 async fn dig_understands_us() {
-    if Command::new("dig").arg("-v").output().is_err() {
-        return;
-    }
+    Command::new("dig").arg("-v").output().expect("`dig` is installed (Debian: bind9-dnsutils)");
     let running = Running::start(&[]).await;
     let (host, port) = (running.address.ip().to_string(), running.address.port().to_string());
     let dig = move |arguments: &[&str]| {

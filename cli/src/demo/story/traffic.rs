@@ -43,25 +43,28 @@ async fn dig(federation: &Federation, question: &[&str]) -> anyhow::Result<Strin
 }
 
 pub(super) async fn across(federation: &mut Federation) -> anyhow::Result<String> {
-    const DOWNLOAD_BYTES: u64 = 256 * 1024 * 1024;
     let there = url("reviews-v2", "/about");
     let many = ["--count", "1000", "--parallel", "4"];
     let requests = federation.load(Site::East, "client", &there, &many).await?;
     all_good(&requests, 1_000)?;
     ensure!(requests.clusters.get("west") == Some(&1_000), "not all from west: {requests:?}");
+    let parallel = ["--count", "1000", "--parallel", "1000", "--connections", "hold"];
+    let held = federation.load(Site::East, "client", &there, &parallel).await?;
+    all_good(&held, 1_000)?;
+    Ok(format!(
+        "all good, median {:.1} ms; 1,000 open at once in {:.1} s",
+        requests.latency.p50_ms, held.seconds
+    ))
+}
+
+pub(super) async fn download(federation: &mut Federation) -> anyhow::Result<String> {
+    const DOWNLOAD_BYTES: u64 = 256 * 1024 * 1024;
     let download = url("reviews-v2", &format!("/bytes/{DOWNLOAD_BYTES}"));
     let bulk = federation.load(Site::East, "client", &download, &["--count", "1"]).await?;
     all_good(&bulk, 1)?;
     ensure!(bulk.bytes == DOWNLOAD_BYTES, "{} bytes came", bulk.bytes);
-    let parallel = ["--count", "1000", "--parallel", "1000", "--connections", "hold"];
-    let held = federation.load(Site::East, "client", &there, &parallel).await?;
-    all_good(&held, 1_000)?;
     let megabits = DOWNLOAD_BYTES as f64 * 8.0 / 1e6 / bulk.seconds;
-    Ok(format!(
-        "all good, median {:.1} ms; checksum equal, {megabits:.0} Mbit/s; 1,000 open at once in \
-         {:.1} s",
-        requests.latency.p50_ms, held.seconds
-    ))
+    Ok(format!("checksum equal, {megabits:.0} Mbit/s"))
 }
 
 pub(super) async fn last_endpoint(federation: &mut Federation) -> anyhow::Result<String> {

@@ -1,0 +1,37 @@
+#!/usr/bin/env bash
+# Lints the shell, Python and Go files of the repository; `make check` installs the linters.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+# These files are older than their language's linter. Do not add to the list.
+exempt=(
+  deploy/bench/{dns,http2,kit,neighbours,ratios,udp}.py
+  deploy/test-metrics/expressions.py
+  deploy/test-overload.py
+  deploy/test-programs/{register,websocket}.py
+  deploy/test-telemetry/{collector.go,whole.py}
+)
+# The Kubernetes checks are parts of one script and share its variables.
+exempt+=('deploy/test-kubernetes*.sh')
+
+files() { git ls-files --cached --others --exclude-standard "$@" "${exempt[@]/#/:!}"; }
+
+mapfile -t scripts < <(files '*.sh' .ci/run)
+shellcheck --external-sources --severity warning "${scripts[@]}"
+
+mapfile -t python < <(files '*.py')
+if [ "${#python[@]}" -gt 0 ]; then
+  ruff check --no-cache --config tests/pyproject.toml "${python[@]}"
+  ruff format --no-cache --config tests/pyproject.toml --check "${python[@]}"
+  mypy --config-file tests/pyproject.toml --cache-dir "${CARGO_TARGET_DIR:-target}/tests/mypy" \
+    "${python[@]}"
+fi
+
+if ! command -v go >/dev/null; then
+  echo "Go is not installed, so its files are not checked" >&2
+  exit 0
+fi
+for directory in $(files '*.go' | xargs -r dirname | sort -u); do
+  mapfile -t sources < <(files ":(glob)$directory/*.go" | xargs -n 1 basename)
+  (cd "$directory" && go vet "${sources[@]}" && diff <(gofmt -l "${sources[@]}") /dev/null)
+done
