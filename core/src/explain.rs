@@ -96,7 +96,7 @@ fn place(
         treatment::faults(snapshot, &operation, caller.as_ref().ok()?, (protocol, time), steps)
     };
     let host = format!("{}:{port}", dns_name(&request.service));
-    if let Some((status, location)) = changes.and_then(|it| it.redirect(&host, &head)) {
+    if let Some((status, location)) = changes.and_then(|it| it.redirect(&host, port, &head)) {
         steps.step(Stage::Route, format_args!("the gateway answers {status}: ask {location}"));
         return Ok((format!("back, to ask {location}"), None));
     }

@@ -288,6 +288,10 @@ impl HttpRule {
     }
 
     fn format(&self) -> Format {
+        // Earlier gateways apply it, but earlier control plane nodes reject it in a revert.
+        if self.filters.iter().any(HttpFilter::strips_prefix) {
+            return Format::EIGHTH;
+        }
         let bounds_attempts =
             self.timeouts.as_ref().is_some_and(|timeouts| timeouts.backend_request.is_some());
         if bounds_attempts

@@ -46,8 +46,12 @@ pub fn preflight(
     http: HttpRequest<'_>,
 ) -> Option<Vec<HeaderField>> {
     let method = cors::asked_method(&http)?;
-    let rule = find(snapshot, service, port, HttpRequest { method, ..http })?;
-    Some(cors::preflight(Changes { rule }.cors()?, &http))
+    let rule = find(snapshot, service, port, HttpRequest { method, ..http });
+    let changes = Changes { rule: rule.or_else(|| find(snapshot, service, port, http))? };
+    let mut fields = cors::preflight(changes.cors()?, &http);
+    let stated = changes.response_modifier().into_iter().flat_map(HeaderModifier::written);
+    fields.extend(stated.filter(|field| !cors::is_cors_header(&field.name)).cloned());
+    Some(fields)
 }
 
 fn find<'a>(
@@ -101,7 +105,7 @@ impl<'a> Changes<'a> {
         http: &HttpRequest<'_>,
         session: Option<&Session<'_>>,
     ) -> Option<Cow<'a, HeaderModifier>> {
-        let stated = self.find(|filter| filter.response_header_modifier.as_ref());
+        let stated = self.response_modifier();
         let cors = self.cors();
         if cors.is_none() && session.is_none() {
             return stated.map(Cow::Borrowed);
@@ -127,35 +131,42 @@ impl<'a> Changes<'a> {
         self.rule.filters.iter().any(|filter| filter.request_redirect.is_some())
     }
 
-    /// What a page of another origin must be told with an answer of the gateway's own.
+    /// The headers that the rule adds to a redirect or an error of the gateway itself.
     pub fn own_fields(&self, http: &HttpRequest<'_>) -> Vec<HeaderField> {
-        self.cors().map(|cors| cors::of_answer(cors, http)).unwrap_or_default()
+        let modifier = self.response_fields(http, None);
+        modifier.iter().flat_map(|modifier| modifier.written()).cloned().collect()
     }
 
-    /// Status and address of an answer that sends the client elsewhere; `host` is what it asked.
-    pub fn redirect(&self, host: &str, http: &HttpRequest<'_>) -> Option<(u16, String)> {
+    /// The status and `Location` of a redirect, for a request to `host` that came in on
+    /// `service_port`.
+    pub fn redirect(
+        &self,
+        host: &str,
+        service_port: u16,
+        http: &HttpRequest<'_>,
+    ) -> Option<(u16, String)> {
         let Redirect { scheme, hostname, path, port, status_code } =
             self.find(|filter| filter.request_redirect.as_ref())?;
-        let (name, own_port) = match host.rsplit_once(':') {
-            Some((name, port)) if port.bytes().all(|b| b.is_ascii_digit()) => (name, Some(port)),
-            _ => (host, None),
+        let (scheme_name, scheme_port) = match scheme {
+            Some(Scheme::Https) => ("https", 443),
+            Some(Scheme::Http) | None => ("http", 80),
         };
-        // A scheme has its own port, unless one is stated.
-        let port = match (port, scheme) {
-            (Some(port), _) => Some(port.to_string()),
-            (None, Some(_)) => None,
-            (None, None) => own_port.map(str::to_owned),
+        let default_port = if scheme.is_some() { scheme_port } else { service_port };
+        let port = port.map_or(default_port, Into::into);
+        let port = if port == scheme_port { String::new() } else { format!(":{port}") };
+        let name = match host.rsplit_once(':') {
+            Some((name, port)) if port.bytes().all(|b| b.is_ascii_digit()) => name,
+            Some(_) | None => host,
         };
-        let scheme = match scheme {
-            Some(Scheme::Https) => "https",
-            Some(Scheme::Http) | None => "http",
-        };
-        let port = port.map(|port| format!(":{port}")).unwrap_or_default();
         let name = hostname.as_deref().unwrap_or(name);
         let path = path.as_ref().map(|path| self.modified(path, http.path));
         let path = path.as_deref().unwrap_or(http.path);
         let query = http.query.map(|query| format!("?{query}")).unwrap_or_default();
-        Some((*status_code, format!("{scheme}://{name}{port}{path}{query}")))
+        Some((*status_code, format!("{scheme_name}://{name}{port}{path}{query}")))
+    }
+
+    fn response_modifier(&self) -> Option<&'a HeaderModifier> {
+        self.find(|filter| filter.response_header_modifier.as_ref())
     }
 
     fn cors(&self) -> Option<&'a Cors> {

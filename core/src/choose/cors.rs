@@ -29,7 +29,13 @@ pub(super) fn preflight(cors: &Cors, http: &HttpRequest<'_>) -> Vec<HeaderField>
         let asked = value(http, "access-control-request-method");
         fields.extend(list(FIELDS[2], &cors.allow_methods, cors, asked));
         let asked = value(http, "access-control-request-headers");
-        fields.extend(list(FIELDS[3], &cors.allow_headers, cors, asked));
+        // To browsers, `*` stands for every header except `Authorization`.
+        let asks_for_authorization = |asked: &&str| {
+            cors.allow_headers == ["*"] && asked.to_ascii_lowercase().contains("authorization")
+        };
+        let echoed = asked.filter(asks_for_authorization).map(|it| field(FIELDS[3], it.into()));
+        fields.extend(echoed.or_else(|| list(FIELDS[3], &cors.allow_headers, cors, asked)));
+        fields.extend(list(FIELDS[4], &cors.expose_headers, cors, None));
         fields.push(field(FIELDS[5], cors.max_age.to_string()));
     }
     fields
@@ -37,16 +43,19 @@ pub(super) fn preflight(cors: &Cors, http: &HttpRequest<'_>) -> Vec<HeaderField>
 
 /// Has an answer of the service say what the route does.
 pub(super) fn change(cors: &Cors, http: &HttpRequest<'_>, answer: &mut HeaderModifier) {
-    let is_other =
-        |field: &HeaderField| !FIELDS.iter().any(|it| field.name.eq_ignore_ascii_case(it));
+    let is_other = |field: &HeaderField| !is_cors_header(&field.name);
     answer.set.retain(is_other);
     answer.add.retain(is_other);
     answer.remove.extend(FIELDS.map(Into::into));
     answer.add.extend(of_answer(cors, http));
 }
 
+pub(super) fn is_cors_header(name: &str) -> bool {
+    FIELDS.iter().any(|known| name.eq_ignore_ascii_case(known))
+}
+
 /// The fields of an answer to the request itself.
-pub(super) fn of_answer(cors: &Cors, http: &HttpRequest<'_>) -> Vec<HeaderField> {
+fn of_answer(cors: &Cors, http: &HttpRequest<'_>) -> Vec<HeaderField> {
     let mut fields = permission(cors, http);
     if fields.iter().any(|field| field.name == FIELDS[0]) {
         fields.extend(list(FIELDS[4], &cors.expose_headers, cors, None));

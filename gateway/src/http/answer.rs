@@ -71,14 +71,14 @@ impl Answer {
         connection: ClientConnection,
         request: Option<&RequestHead>,
     ) -> Bytes {
-        if request.is_some_and(RequestHead::is_grpc) {
-            return self.encode_for_grpc(connection.field());
+        if let Some(call) = request.filter(|request| request.is_grpc()) {
+            return self.encode_for_grpc(connection.field(), call);
         }
         let (kind, content) = match &self.instead {
             Some(stated) => (&*stated.content_type, stated.body.clone()),
             None => ("text/plain; charset=utf-8", format!("{} {}\n", self.code, self.text)),
         };
-        let (closing, mut added) = (connection.field(), lines(&self.fields));
+        let (closing, mut added) = (connection.field(), self.route_headers());
         if let Some(seconds) = self.retry_after_s {
             added.push_str(&format!("retry-after: {seconds}\r\n"));
         }
@@ -98,20 +98,35 @@ impl Answer {
     }
 
     /// An answer of gRPC that is no more than a status.
-    fn encode_for_grpc(&self, closing: &str) -> Bytes {
+    fn encode_for_grpc(&self, closing: &str, call: &RequestHead) -> Bytes {
         let text = grpc::encode_message(&format!("{} {}", self.code, self.text));
         let status = grpc::status_of(self.status);
+        // gRPC-Web clients reject a response of another content type than their own.
+        let mut fields = call.fields().end_to_end();
+        let kind = fields.find(|(name, _)| name.eq_ignore_ascii_case("content-type"));
+        let kind = kind.and_then(|(_, value)| std::str::from_utf8(value).ok());
+        let kind = kind.filter(|kind| kind.starts_with("application/grpc-web"));
         let head = format!(
-            "HTTP/1.1 200 OK\r\n{closing}content-type: application/grpc\r\n\
-             grpc-status: {status}\r\ngrpc-message: {text}\r\ncontent-length: 0\r\n\r\n"
+            "HTTP/1.1 200 OK\r\n{closing}content-type: {}\r\n{}\
+             grpc-status: {status}\r\ngrpc-message: {text}\r\ncontent-length: 0\r\n\r\n",
+            kind.unwrap_or("application/grpc"),
+            self.route_headers(),
         );
         head.into()
+    }
+
+    /// A route's headers must not mislabel an error or have it cached.
+    fn route_headers(&self) -> String {
+        const OWN: [&str; 5] =
+            ["cache-control", "content-encoding", "content-type", "grpc-message", "grpc-status"];
+        let is_own = |name: &str| OWN.iter().any(|own| own.eq_ignore_ascii_case(name));
+        lines(self.fields.iter().filter(|field| !is_own(&field.name)))
     }
 }
 
 /// The fields as they stand in a head.
-pub(super) fn lines(fields: &[HeaderField]) -> String {
-    fields.iter().map(|field| format!("{}: {}\r\n", field.name, field.value)).collect()
+pub(super) fn lines<'a>(fields: impl IntoIterator<Item = &'a HeaderField>) -> String {
+    fields.into_iter().map(|field| format!("{}: {}\r\n", field.name, field.value)).collect()
 }
 
 fn phrase(status: u16) -> &'static str {

@@ -132,15 +132,18 @@ impl HeaderModifier {
         set.chain(&self.remove).any(|known| known.as_bytes().eq_ignore_ascii_case(name))
     }
 
-    /// What is written in the end.
+    /// The headers to write. Of several `set` entries for one name, only the first counts.
     pub fn written(&self) -> impl Iterator<Item = &HeaderField> {
-        self.set.iter().chain(&self.add)
+        let is_first = |(at, field): &(usize, &HeaderField)| {
+            !self.set[..*at].iter().any(|earlier| earlier.name.eq_ignore_ascii_case(&field.name))
+        };
+        self.set.iter().enumerate().filter(is_first).map(|(_, field)| field).chain(&self.add)
     }
 
     fn check(&self, field: &str) -> Result<(), Fault> {
         let count = self.set.len() + self.add.len() + self.remove.len();
         check_count(field, count, 1, limits::ROUTE_MATCHES_MAX)?;
-        let fields = self.written().map(|it| (&it.name, Some(&it.value)));
+        let fields = self.set.iter().chain(&self.add).map(|it| (&it.name, Some(&it.value)));
         for (name, value) in fields.chain(self.remove.iter().map(|name| (name, None))) {
             check_changed_name(name).map_err(|reason| (field.into(), reason))?;
             let is_text =
@@ -190,7 +193,8 @@ impl PathModifier {
             Self::ReplacePrefixMatch { replace_prefix_match } => (replace_prefix_match, true),
         };
         let is_plain = |byte: u8| byte.is_ascii_graphic() && !b"\"#<>\\^`{|}".contains(&byte);
-        if !path.starts_with('/') || !path.bytes().all(is_plain) || !is_normal_path(path) {
+        let has_start = path.starts_with('/') || (is_prefix && path.is_empty());
+        if !has_start || !path.bytes().all(is_plain) || !is_normal_path(path) {
             let reason = format!("`{path}` must start with `/` and have one reading only");
             return Err((field.into(), reason));
         }
@@ -252,6 +256,13 @@ impl HttpFilter {
             mirror.check(&format!("{field}.requestMirror"))?;
         }
         self.cors.iter().try_for_each(|cors| cors.check(&format!("{field}.cors")))
+    }
+
+    /// Whether it replaces a prefix by the empty string.
+    pub(super) fn strips_prefix(&self) -> bool {
+        let of_redirect = self.request_redirect.iter().flat_map(|redirect| &redirect.path);
+        let mut paths = of_redirect.chain(self.url_rewrite.iter().flat_map(|it| &it.path));
+        paths.any(|it| *it == PathModifier::ReplacePrefixMatch { replace_prefix_match: "".into() })
     }
 
     /// The least format that reads it.

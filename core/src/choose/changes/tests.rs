@@ -23,6 +23,9 @@ fn a_prefix_is_replaced_by_whole_segments() {
         ("/new", "/old", "/new"),
         ("/", "/old/a", "/a"),
         ("/", "/old", "/"),
+        ("", "/old/a", "/a"),
+        ("", "/old/", "/"),
+        ("", "/old", "/"),
     ] {
         let modifier = json!({ "type": "ReplacePrefixMatch", "replacePrefixMatch": replacement });
         let rule = rule(json!({ "type": "URLRewrite", "urlRewrite": { "path": modifier } }));
@@ -36,6 +39,9 @@ fn a_redirect_keeps_what_it_does_not_name() {
     for (redirect, expect) in [
         (json!({}), "http://reviews:9080/old/a?b=c"),
         (json!({ "scheme": "https" }), "https://reviews/old/a?b=c"),
+        (json!({ "scheme": "https", "port": 443 }), "https://reviews/old/a?b=c"),
+        (json!({ "scheme": "https", "port": 80 }), "https://reviews:80/old/a?b=c"),
+        (json!({ "port": 80 }), "http://reviews/old/a?b=c"),
         (json!({ "hostname": "new.example", "port": 81 }), "http://new.example:81/old/a?b=c"),
         (
             json!({ "path": { "type": "ReplaceFullPath", "replaceFullPath": "/" } }),
@@ -43,7 +49,18 @@ fn a_redirect_keeps_what_it_does_not_name() {
         ),
     ] {
         let rule = rule(json!({ "type": "RequestRedirect", "requestRedirect": redirect }));
-        let told = Changes { rule: &rule }.redirect("reviews:9080", &http);
+        let told = Changes { rule: &rule }.redirect("reviews:1", 9080, &http);
         assert_eq!(told, Some((302, expect.into())));
     }
+}
+
+#[test]
+fn the_gateways_own_responses_get_the_rules_headers() {
+    let set = [("Cache-Control", "no-store"), ("cache-control", "ignored")];
+    let set = set.map(|(name, value)| json!({ "name": name, "value": value }));
+    let modifier = json!({ "set": set });
+    let rule =
+        rule(json!({ "type": "ResponseHeaderModifier", "responseHeaderModifier": modifier }));
+    let fields = Changes { rule: &rule }.own_fields(&HttpRequest::new("GET", "/old", None, &[]));
+    assert_eq!(fields, [HeaderField { name: "Cache-Control".into(), value: "no-store".into() }]);
 }

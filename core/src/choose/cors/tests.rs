@@ -106,3 +106,14 @@ fn the_routes_word_replaces_the_services() {
         ]
     );
 }
+
+#[test]
+fn a_preflight_exposes_headers_and_a_wildcard_allows_authorization() {
+    let headers: [(&str, &[u8]); 2] =
+        [("Origin", b"https://a.example"), ("Access-Control-Request-Headers", b"authorization")];
+    let stated = json!({ "allowOrigins": ["*"], "allowHeaders": ["*"], "exposeHeaders": ["x-a"] });
+    assert_eq!(
+        written(&preflight(&cors(stated), &asks(&headers)))[1..3],
+        ["access-control-allow-headers: authorization", "access-control-expose-headers: x-a"]
+    );
+}

@@ -35,6 +35,23 @@ fn a_call_of_grpc_gets_a_status_of_its_own() {
     );
 }
 
+#[test]
+fn an_error_to_grpc_web_has_its_content_type_and_the_routes_headers() {
+    let mut answer = Answer::new(Code::AccessDenied, "denied", "no");
+    let fields = [("access-control-allow-origin", "*"), ("Content-Type", "text/html")];
+    answer.fields =
+        fields.map(|(name, value)| HeaderField { name: name.into(), value: value.into() }).into();
+    let head = request(
+        "POST /a.B/C HTTP/1.1\r\nHost: a\r\nContent-Type: application/grpc-web-text\r\n\r\n",
+    );
+    assert_eq!(
+        String::from_utf8_lossy(&answer.encode(ClientConnection::Stays, Some(&head))),
+        "HTTP/1.1 200 OK\r\ncontent-type: application/grpc-web-text\r\n\
+         access-control-allow-origin: *\r\ngrpc-status: 7\r\ngrpc-message: RIA2002 no\r\n\
+         content-length: 0\r\n\r\n",
+    );
+}
+
 fn request(head: &'static str) -> RequestHead {
     RequestHead::parse(Bytes::from_static(head.as_bytes())).expect("a valid head")
 }

@@ -48,9 +48,11 @@ pub(super) fn own_answer(
     let changes = changes.filter(|changes| changes.redirects())?;
     let host = head.host().map(String::from_utf8_lossy);
     let host = host.unwrap_or_else(|| default_host(head, service).into());
-    let (status, location) = changes.redirect(&host, &http)?;
-    let mut fields = vec![HeaderField { name: "location".into(), value: location }];
-    fields.extend(changes.own_fields(&http));
+    let (status, location) = changes.redirect(&host, port, &http)?;
+    let mut fields = changes.own_fields(&http);
+    if !fields.iter().any(|field| field.name.eq_ignore_ascii_case("location")) {
+        fields.insert(0, HeaderField { name: "location".into(), value: location });
+    }
     Some(OwnAnswer { status, fields })
 }
 

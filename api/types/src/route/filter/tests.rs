@@ -20,6 +20,9 @@ fn filters_are_taken_as_gateway_api_writes_them() {
         "scheme": "https", "path": { "type": "ReplacePrefixMatch", "replacePrefixMatch": "/new" },
     }});
     assert_eq!(fault(json!({ "filters": [redirect] })), None);
+    let path = json!({ "type": "ReplacePrefixMatch", "replacePrefixMatch": "" });
+    let strip = json!({ "type": "URLRewrite", "urlRewrite": { "path": path } });
+    assert_eq!(fault(json!({ "filters": [strip] })), None);
     let rewrite = json!({ "type": "URLRewrite", "urlRewrite": { "hostname": "b.example" } });
     assert_eq!(fault(json!({ "filters": [headers("x-team", "books"), rewrite] })), None);
 }
