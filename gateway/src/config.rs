@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use crate::memory::MemoryBudget;
 use crate::metrics::Metrics;
 use crate::tunnel::{Carriers, Settings, quic};
+pub use crate::udp_flows::UdpLimits;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -42,6 +43,8 @@ pub struct Config {
     pub memory_budget_bytes: Option<usize>,
     #[serde(default)]
     pub capture: Capture,
+    #[serde(default)]
+    pub udp: UdpLimits,
     /// Health and metrics; on loopback, because they are not protected.
     #[serde(default = "admin_default")]
     pub admin: SocketAddr,

@@ -109,6 +109,7 @@ impl Gateway {
             metrics: Arc::clone(&metrics),
             access_log,
             tracer,
+            udp: config.udp,
         };
         let (workers, threads, address) = Workers::start(config.workers(), &setup).await?;
         tracing::info!(%address, admin = %admin_address, gateway = %id, %cluster, "gateway is up");

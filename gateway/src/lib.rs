@@ -33,6 +33,7 @@ pub mod trace;
 mod traffic;
 pub mod tunnel;
 mod udp;
+mod udp_flows;
 pub mod worker;
 mod workers;
 

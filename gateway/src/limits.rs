@@ -1,6 +1,7 @@
 //! The bounds of a gateway, each with its unit and its reason, beside those that several packages
 //! share.
 
+use std::num::NonZeroUsize;
 use std::time::Duration;
 
 pub(crate) use rialto_types::limits::*;
@@ -341,9 +342,17 @@ pub(crate) const TUNNEL_DATAGRAMS_BYTES_MAX: usize = 256 * 1024;
 pub(crate) const UDP_UNANSWERED_IDLE: Duration = Duration::from_secs(30);
 pub(crate) const UDP_EXCHANGE_IDLE: Duration = Duration::from_secs(5);
 pub(crate) const UDP_IDLE: Duration = Duration::from_secs(120);
-/// Flows of datagrams that one address may have open to a port on a worker: with four workers an
-/// eighth of all.
-pub(crate) const UDP_FLOWS_PER_SOURCE_MAX: usize = 1_024;
+/// Default for `udp.flowsPerClientMax`: a third of a worker's outbound flows.
+pub(crate) const UDP_FLOWS_PER_CLIENT_DEFAULT: NonZeroUsize = NonZeroUsize::new(1_024).unwrap();
+/// Default for `udp.outboundFlowsMax`: it leaves a quarter of one tunnel connection's streams to
+/// other calls.
+pub(crate) const UDP_OUTBOUND_FLOWS_DEFAULT: NonZeroUsize = NonZeroUsize::new(3_072).unwrap();
+/// Default for `udp.inboundFlowsMax`: each flow holds a socket and a local port.
+pub(crate) const UDP_INBOUND_FLOWS_DEFAULT: NonZeroUsize = NonZeroUsize::new(4_096).unwrap();
+/// A flow counts as active this long after a datagram, because a response may be on its way.
+pub(crate) const UDP_ACTIVE_TIME: Duration = Duration::from_secs(2);
+/// A worker logs at most one warning about evicted flows in this time.
+pub(crate) const UDP_WARNING_INTERVAL: Duration = Duration::from_secs(600);
 /// After a flow found nobody to serve it, what its client sends is dropped for so long.
 pub(crate) const UDP_REFUSED_TIME: Duration = Duration::from_secs(1);
 /// While the gateway stops, answers to datagrams are awaited for so long; what comes from then on

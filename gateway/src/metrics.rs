@@ -87,6 +87,7 @@ pub struct Metrics {
     pub ejections: Counter,
     pub throttled_bytes: Counter,
     pub uninspected_connections: Counter,
+    pub udp_evictions: Counter,
     pub listener_failures: Counter,
     pub panics: Counter,
     pub snapshot_index: Gauge,
@@ -163,6 +164,8 @@ impl Metrics {
         registry.register("throttled_bytes", help, self.throttled_bytes.clone());
         let help = "connections carried as TCP although a route or policy needs their requests";
         registry.register("uninspected_connections", help, self.uninspected_connections.clone());
+        let help = "idle UDP flows closed to make room for new ones";
+        registry.register("udp_evictions", help, self.udp_evictions.clone());
         registry.register("ejections", "endpoints ejected", self.ejections.clone());
         let failures = self.listener_failures.clone();
         registry.register("listener_failures", "listeners that could not be opened", failures);

@@ -31,6 +31,7 @@ use crate::traffic::Traffic;
 use crate::tunnel::header::Open;
 use crate::tunnel::pool::{OpenError, Opened, PeerId, Pool};
 use crate::tunnel::{ConnectionLost, StreamError};
+use crate::udp_flows::{UdpFlows, UdpLimits};
 
 mod choice;
 mod strangers;
@@ -89,6 +90,7 @@ struct Inner {
     traffic: Traffic,
     scratch: Scratch,
     batches: Batches,
+    udp_flows: Rc<UdpFlows>,
     strangers: RefCell<Strangers>,
     draining: Cell<bool>,
     near: FlowCount,
@@ -110,6 +112,7 @@ pub(crate) struct Parts {
     pub(crate) access_log: AccessLog,
     pub(crate) tracer: Option<Tracer>,
     pub(crate) batches: Batches,
+    pub(crate) udp: UdpLimits,
 }
 
 /// Flows of one side that are open, and what all of them count.
@@ -157,7 +160,8 @@ impl fmt::Debug for Shared {
 
 impl Shared {
     pub(crate) fn new(parts: Parts) -> Self {
-        let Parts { number, tables, notice, pool, metrics, access_log, tracer, batches } = parts;
+        let Parts { number, tables, notice, pool, metrics, access_log, tracer, batches, udp } =
+            parts;
         let inner = Inner {
             number,
             tables: RefCell::new(tables),
@@ -166,6 +170,7 @@ impl Shared {
             notice,
             pool,
             scratch: Scratch::new(metrics.memory.clone()),
+            udp_flows: UdpFlows::new(udp, metrics.udp_evictions.clone()),
             near: FlowCount::new(&metrics, Side::Near),
             far: FlowCount::new(&metrics, Side::Far),
             metrics,
@@ -257,6 +262,10 @@ impl Shared {
 
     pub(crate) fn batches(&self) -> &Batches {
         &self.inner.batches
+    }
+
+    pub(crate) fn udp_flows(&self) -> &Rc<UdpFlows> {
+        &self.inner.udp_flows
     }
 
     pub(crate) fn traffic(&self) -> &Traffic {

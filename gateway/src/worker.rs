@@ -89,6 +89,7 @@ struct Parts {
     metrics: Arc<Metrics>,
     access_log: AccessLog,
     tracer: Option<Tracer>,
+    udp: crate::config::UdpLimits,
 }
 
 impl Worker {
@@ -139,6 +140,7 @@ impl Worker {
                 access_log,
                 tracer,
                 batches,
+                udp: parts.udp,
             });
             Inner {
                 http: Rc::new(Http::new(shared.clone(), workers)),

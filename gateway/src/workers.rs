@@ -53,6 +53,7 @@ pub(crate) struct Setup {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) access_log: AccessLog,
     pub(crate) tracer: Option<Tracer>,
+    pub(crate) udp: crate::config::UdpLimits,
 }
 
 impl Setup {
@@ -67,6 +68,7 @@ impl Setup {
             metrics: Arc::clone(&self.metrics),
             access_log: self.access_log.another(),
             tracer: self.tracer.as_ref().map(Tracer::another),
+            udp: self.udp,
         }
     }
 }

@@ -54,6 +54,8 @@ gateway:
   workers: null
   # What the buffers of all flows may hold together; null for a quarter of the memory limit.
   memoryBudgetBytes: null
+  # Limits on UDP flows in each worker: flowsPerClientMax, outboundFlowsMax, inboundFlowsMax.
+  udp: {}
   # `stdout`, `off`, or `otlp`: to the collector below.
   accessLog: stdout
   # The collector of traces, by OTLP over gRPC.

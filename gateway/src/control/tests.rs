@@ -86,6 +86,7 @@ async fn start(folder: &Path) -> (Running, CancellationToken) {
         data_folder: folder.join("gateway"),
         agent_socket: Some(folder.join("agent.sock")),
         agent: None,
+        udp: crate::config::UdpLimits::default(),
         tunnel: Tunnel {
             listen: (Ipv4Addr::LOCALHOST, 0).into(),
             advertise: None,

@@ -103,7 +103,10 @@ impl DatagramReceiver {
                         into.push(datagram);
                     }
                 }
-                Poll::Ready(Ok(None)) => return Poll::Ready(Ok(false)),
+                Poll::Ready(Ok(None)) => {
+                    self.stream.take_beside(into);
+                    return Poll::Ready(Ok(false));
+                }
                 Poll::Ready(Err(error)) => return Poll::Ready(Err(error)),
                 Poll::Pending => break,
             }

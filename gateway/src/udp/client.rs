@@ -11,6 +11,7 @@ use std::task::{Context, Poll, Waker};
 use bytes::Bytes;
 use rialto_types::id::ServiceName;
 use tokio::net::UdpSocket;
+use tokio::time::Instant;
 
 use super::relay::{Broken, End};
 use crate::datagrams::Peer;
@@ -18,6 +19,7 @@ use crate::ingress::{Callers, UdpPort};
 use crate::limits;
 use crate::metrics::{Side, SideReason};
 use crate::shared::{FlowGuard, Shared};
+use crate::udp_flows::FlowSlot;
 
 /// Reads the datagrams for a service's port, and knows whose they are.
 pub(crate) struct Port {
@@ -26,7 +28,7 @@ pub(crate) struct Port {
     service: ServiceName,
     port: u16,
     callers: Callers,
-    open: Rc<Open>,
+    inboxes: Rc<Inboxes>,
 }
 
 impl fmt::Debug for Port {
@@ -36,11 +38,7 @@ impl fmt::Debug for Port {
 }
 
 /// The clients of a port.
-#[derive(Default)]
-struct Open {
-    inboxes: RefCell<HashMap<Peer, Rc<Inbox>>>,
-    by_source: RefCell<HashMap<IpAddr, usize>>,
-}
+type Inboxes = RefCell<HashMap<Peer, Rc<Inbox>>>;
 
 /// What a client has sent and its flow has not taken yet.
 #[derive(Default)]
@@ -56,7 +54,8 @@ pub(crate) struct Client {
     socket: Rc<UdpSocket>,
     peer: Peer,
     inbox: Rc<Inbox>,
-    open: Rc<Open>,
+    inboxes: Rc<Inboxes>,
+    slot: FlowSlot,
     _guard: FlowGuard,
     /// By which its workload is known as a caller.
     pub(super) source: IpAddr,
@@ -67,7 +66,7 @@ pub(crate) struct Client {
 impl Port {
     pub(crate) fn new(shared: Shared, port: UdpPort) -> Self {
         let UdpPort { socket, service, port, callers } = port;
-        Self { shared, socket: Rc::new(socket), service, port, callers, open: Rc::default() }
+        Self { shared, socket: Rc::new(socket), service, port, callers, inboxes: Rc::default() }
     }
 
     /// Hands each new client to `start`; all end with this.
@@ -89,7 +88,7 @@ impl Port {
 
     /// Puts the datagram to those that wait, and says if it is the first of its client.
     fn take(&self, peer: Peer, datagram: Bytes) -> Option<Client> {
-        if let Some(inbox) = self.open.inboxes.borrow().get(&peer) {
+        if let Some(inbox) = self.inboxes.borrow().get(&peer) {
             inbox.put(datagram);
             return None;
         }
@@ -99,26 +98,24 @@ impl Port {
     }
 
     fn enter(&self, peer: Peer) -> Option<Client> {
-        let mut by_source = self.open.by_source.borrow_mut();
-        let of_source = by_source.get(&peer.address.ip()).copied().unwrap_or_default();
-        let has_room = of_source < limits::UDP_FLOWS_PER_SOURCE_MAX;
-        let Some(guard) = has_room.then(|| self.shared.enter(Side::Near)).flatten() else {
+        let source = self.callers.source(peer.address.ip(), peer.own.unwrap_or(peer.address.ip()));
+        let slot = self.shared.udp_flows().add_outbound(source, Instant::now());
+        let Some((slot, guard)) = slot.zip(self.shared.enter(Side::Near)) else {
             let reason = SideReason { side: Side::Near, reason: "too_many_flows" };
             self.shared.metrics().refusals.get_or_create(&reason).inc();
             return None;
         };
-        by_source.insert(peer.address.ip(), of_source + 1);
         let inbox = Rc::<Inbox>::default();
-        self.open.inboxes.borrow_mut().insert(peer, Rc::clone(&inbox));
-        let dialled = peer.own.unwrap_or(peer.address.ip());
+        self.inboxes.borrow_mut().insert(peer, Rc::clone(&inbox));
         Some(Client {
             shared: self.shared.clone(),
             socket: Rc::clone(&self.socket),
             peer,
             inbox,
-            open: Rc::clone(&self.open),
+            inboxes: Rc::clone(&self.inboxes),
+            slot,
             _guard: guard,
-            source: self.callers.source(peer.address.ip(), dialled),
+            source,
             service: self.service.clone(),
             port: self.port,
         })
@@ -127,7 +124,7 @@ impl Port {
 
 impl Drop for Port {
     fn drop(&mut self) {
-        self.open.inboxes.borrow().values().for_each(|inbox| inbox.close());
+        self.inboxes.borrow().values().for_each(|inbox| inbox.close());
     }
 }
 
@@ -190,6 +187,10 @@ impl Client {
 }
 
 impl End for Client {
+    fn slot(&self) -> Option<&FlowSlot> {
+        Some(&self.slot)
+    }
+
     fn poll_receive(
         &mut self,
         context: &mut Context<'_>,
@@ -218,14 +219,6 @@ impl End for Client {
 
 impl Drop for Client {
     fn drop(&mut self) {
-        self.open.inboxes.borrow_mut().remove(&self.peer);
-        let mut by_source = self.open.by_source.borrow_mut();
-        let source = self.peer.address.ip();
-        if let Some(count) = by_source.get_mut(&source) {
-            *count -= 1;
-            if *count == 0 {
-                by_source.remove(&source);
-            }
-        }
+        self.inboxes.borrow_mut().remove(&self.peer);
     }
 }

@@ -42,7 +42,7 @@ pub(crate) async fn serve(
     };
     let mut life = Life::new();
     if send.write_chunk(Answer::Accepted.encode()).await.is_ok() {
-        let mut stream = Stream::new(DatagramSender::new(send), recv);
+        let mut stream = Stream::inbound(shared, DatagramSender::new(send), recv);
         let mut next = Some(first);
         while let Some((mut endpoint, address, tables)) = next {
             let (backend, port) = open.target();

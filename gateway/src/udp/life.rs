@@ -68,6 +68,14 @@ impl Life {
         datagrams.iter().map(|datagram| datagram.len() as u64).sum()
     }
 
+    pub(super) fn last_active(&self) -> Instant {
+        self.latest
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.latest.elapsed() >= limits::UDP_ACTIVE_TIME
+    }
+
     /// When the flow is over if nothing passes until then.
     pub(super) fn end(&self) -> Instant {
         self.latest + idle(self.questions, self.answers)

@@ -12,6 +12,7 @@ use super::life::Life;
 use super::sieve::Sieve;
 use crate::limits;
 use crate::tunnel::StreamError;
+use crate::udp_flows::FlowSlot;
 
 /// One end of a flow.
 pub(super) trait End {
@@ -24,6 +25,11 @@ pub(super) trait End {
 
     /// Hands over what fits; the rest is dropped.
     fn send(&mut self, context: &mut Context<'_>, datagrams: &[Bytes]) -> Result<(), Broken>;
+
+    /// The flow's place among the worker's flows, at the end that faces the client.
+    fn slot(&self) -> Option<&FlowSlot> {
+        None
+    }
 
     /// Goes on with what was taken in part.
     fn flush(&mut self, _context: &mut Context<'_>) -> Result<(), Broken> {
@@ -84,6 +90,13 @@ pub(super) async fn relay(
         if client.flush(context).is_err() {
             return Poll::Ready(Ended::Client);
         }
+        // An evicted flow ends only here, after it has passed on all that it had received.
+        if let Some(slot) = client.slot() {
+            if slot.is_evicted() {
+                return Poll::Ready(Ended::Silent);
+            }
+            slot.update(life.last_active(), life.end(), context.waker());
+        }
         // An answer may have made the silence that ends the flow shorter.
         if life.end() < silence.deadline() {
             silence.as_mut().reset(life.end());
@@ -132,6 +145,10 @@ fn turn(
     }
     match service.poll_receive(context, batch) {
         Poll::Ready(Ok(is_open)) => {
+            // The other gateway closed an idle flow in order: it has delivered everything.
+            if !is_open && batch.is_empty() && life.is_idle() {
+                return Err(Ended::Silent);
+            }
             sieve.answers(&life.limited, batch);
             life.answer(batch);
             let sent = client.send(context, batch);

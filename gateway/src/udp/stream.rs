@@ -5,18 +5,27 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 
 use super::relay::{Broken, End};
+use crate::shared::Shared;
 use crate::tunnel::RecvStream;
 use crate::tunnel::datagrams::{DatagramReceiver, DatagramSender};
+use crate::udp_flows::FlowSlot;
 
 #[derive(Debug)]
 pub(super) struct Stream {
     sender: DatagramSender,
     receiver: DatagramReceiver,
+    slot: Option<FlowSlot>,
 }
 
 impl Stream {
     pub(super) fn new(sender: DatagramSender, recv: RecvStream) -> Self {
-        Self { sender, receiver: DatagramReceiver::new(recv) }
+        Self { sender, receiver: DatagramReceiver::new(recv), slot: None }
+    }
+
+    /// For a flow that another gateway opened; it counts towards `udp.inboundFlowsMax`.
+    pub(super) fn inbound(shared: &Shared, sender: DatagramSender, recv: RecvStream) -> Self {
+        let slot = shared.udp_flows().add_inbound(tokio::time::Instant::now());
+        Self { slot: Some(slot), ..Self::new(sender, recv) }
     }
 
     /// States that nothing more comes from here.
@@ -26,6 +35,10 @@ impl Stream {
 }
 
 impl End for Stream {
+    fn slot(&self) -> Option<&FlowSlot> {
+        self.slot.as_ref()
+    }
+
     fn poll_receive(
         &mut self,
         context: &mut Context<'_>,

@@ -122,6 +122,7 @@ pub struct Start {
     pub metrics: Arc<Metrics>,
     pub access_log: AccessLog,
     pub tracer: Option<Tracer>,
+    pub udp: crate::config::UdpLimits,
 }
 
 /// Starts the worker's thread and waits until its tunnel is bound.
@@ -160,6 +161,7 @@ fn run_thread(start: Start, commands: mpsc::Receiver<Command>, ready: Ready) {
             metrics: start.metrics,
             access_log: start.access_log,
             tracer: start.tracer,
+            udp: start.udp,
         };
         let worker = match Worker::new(parts) {
             Ok(worker) => worker,

@@ -502,6 +502,7 @@ pub(crate) struct World {
     /// As each endpoint's check says.
     is_healthy: bool,
     pub(crate) protocol: AppProtocol,
+    pub(crate) udp: crate::config::UdpLimits,
     /// What the caller that is allowed may do; empty for everything.
     pub(crate) operations: Vec<AccessOperation>,
     pub(crate) rules: Vec<RouteRule>,
@@ -583,6 +584,7 @@ impl World {
             client_affinity: false,
             is_healthy: true,
             protocol: AppProtocol::Tcp,
+            udp: crate::config::UdpLimits::default(),
             operations: Vec::new(),
             rules: Vec::new(),
             order: Vec::new(),
@@ -682,6 +684,7 @@ impl World {
                 metrics: Arc::clone(&metrics),
                 access_log: AccessLog::off(),
                 tracer: self.tracers.get(cluster).map(Tracer::another),
+                udp: self.udp,
                 capture: Capture::Bind,
             });
             let worker = worker.expect("starts");

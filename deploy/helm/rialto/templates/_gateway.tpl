@@ -15,6 +15,12 @@ tunnel:
 {{- with .Values.gateway.workers }}
 workers: {{ . }}
 {{- end }}
+{{- with .Values.gateway.udp }}
+udp:
+{{- range $name, $limit := . }}
+  {{ $name }}: {{ int64 $limit }}
+{{- end }}
+{{- end }}
 {{- with .Values.gateway.memoryBudgetBytes }}
 memoryBudgetBytes: {{ int64 . }}
 {{- end }}

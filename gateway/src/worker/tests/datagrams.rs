@@ -2,7 +2,6 @@
 
 use std::io;
 
-use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use serde_json::json;
 use tokio::net::UdpSocket;
 
@@ -224,31 +223,37 @@ async fn a_flow_goes_on_in_another_cluster_when_its_gateway_dies() {
 }
 
 #[tokio::test]
-async fn a_source_with_too_many_flows_gets_no_more_and_others_are_served() {
-    let (_, files) = getrlimit(Resource::RLIMIT_NOFILE).expect("a limit");
-    setrlimit(Resource::RLIMIT_NOFILE, files, files).expect("up to the hard limit");
+async fn datagrams_from_more_source_ports_than_the_limit_all_arrive_once() {
     local(async {
-        let mut world = World::new(&["east", "west"]);
-        world.protocol = AppProtocol::Udp;
-        world.serve("east", &Server::start("one").await.origin);
-        world.start().await;
-        let port = open(&world, "east");
-        let mut clients = Vec::new();
-        for _ in 0..crate::limits::UDP_FLOWS_PER_SOURCE_MAX {
-            let client = client(port).await;
-            // A flow of one question and its answer would end within seconds.
-            for _ in 0..2 {
-                ask(&client, b"who").await.expect("answered");
+        for cluster in ["east", "west"] {
+            let server = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("binds");
+            let address = server.local_addr().expect("bound");
+            let mut world = World::new(&["east", "west"]);
+            world.protocol = AppProtocol::Udp;
+            world.udp.flows_per_client_max = 4.try_into().expect("not zero");
+            world.serve(cluster, &Origin { address, task: tokio::spawn(async {}) });
+            world.start().await;
+            let port = open(&world, "east");
+            let mut clients = Vec::new();
+            // Each burst evicts flows that have not reached their endpoint yet.
+            for burst in [0..10_u8, 10..20] {
+                for number in burst.clone() {
+                    let client = client(port).await;
+                    client.send(&[number]).await.expect("sends");
+                    clients.push(client);
+                }
+                let mut received = Vec::new();
+                for _ in burst.clone() {
+                    let mut datagram = [0];
+                    server.recv(&mut datagram).await.expect("receives");
+                    received.extend(datagram);
+                }
+                received.sort_unstable();
+                assert_eq!(received, burst.collect::<Vec<_>>(), "{cluster}");
             }
-            clients.push(client);
+            assert_eq!(world.gateways["east"].metrics.udp_evictions.get(), 16);
+            assert_eq!(refused(&world, "too_many_flows"), 0);
         }
-        client(port).await.send(b"one more").await.expect("sends");
-        let other = UdpSocket::bind((Ipv4Addr::new(127, 0, 0, 2), 0)).await.expect("binds");
-        other.connect(port).await.expect("connects");
-        for client in [&other, &clients[0]] {
-            assert_eq!(ask(client, b"who").await.expect("answered"), "one");
-        }
-        assert_eq!(refused(&world, "too_many_flows"), 1);
     })
     .await;
 }
