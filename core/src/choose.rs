@@ -11,7 +11,7 @@
 //!
 //! A caller of a service with `sessionAffinity: ClientIP` is placed by its address instead of the
 //! draw, at each step ([`affinity`]). Where a route has sessions, the draw is the session's, and
-//! places the request in the same way ([`Session`]).
+//! places its first request in the same way; later ones follow the session's pin ([`Session`]).
 //!
 //! **Clusters** come in this order: the own one (unless the policy's order names it), the policy's
 //! order, the rest as equals, those of the own region first. Load spills from one to the next by
@@ -48,13 +48,15 @@ use rialto_types::snapshot::{NamesEntry, ServiceEntry, Snapshot};
 use crate::health::Health;
 use crate::normalize::MethodOverride;
 use balancing::Rules;
+use route::Pins;
 
 pub use balancing::{Serving, serve};
 pub use changes::{Changes, changes, preflight};
 pub use cluster::{Placed, order};
 pub use mirror::alone;
 pub use repeats::Repeats;
-pub use session::Session;
+pub use route::has_sessions;
+pub use session::{ServedBy, Session};
 pub use trace::{Off, Stage, Trace};
 
 /// The end of a refusal that callers get; `explain` itself leaves it out.
@@ -229,7 +231,40 @@ pub fn choose_traced<'a, T: Trace>(
     draw: u64,
     trace: &mut T,
 ) -> Result<Choice<'a>, Refusal> {
-    let (parent, routed) = route(snapshot, request, draw, trace)?;
+    let known = Known { snapshot, table, health, now };
+    let (parent, routed) = route(snapshot, request, draw, Pins::Followed, trace)?;
+    let choice = choose_target(&known, parent, routed, request, draw, trace);
+    // What this request has tried does not count: all its attempts go to one backend.
+    let untried = Request { excluded: &[], ..*request };
+    if routed.is_pinned
+        && choice.is_err()
+        && choose_target(&known, parent, routed, &untried, draw, &mut Off).is_err()
+    {
+        let (parent, routed) = route(snapshot, request, draw, Pins::Ignored, trace)?;
+        return choose_target(&known, parent, routed, request, draw, trace);
+    }
+    choice
+}
+
+/// What a gateway knows when it chooses.
+#[derive(Clone, Copy)]
+struct Known<'a, 'h> {
+    snapshot: &'a Snapshot,
+    table: &'a LocalTable,
+    health: &'h Health,
+    now: Instant,
+}
+
+/// The cluster, and the endpoint or gateway, for the backend that the route chose.
+fn choose_target<'a, T: Trace>(
+    known: &Known<'a, '_>,
+    parent: &'a ServiceEntry,
+    routed: route::Routed<'a>,
+    request: &Request<'_>,
+    draw: u64,
+    trace: &mut T,
+) -> Result<Choice<'a>, Refusal> {
+    let Known { snapshot, table, health, now } = *known;
     let key = || request.caller.map(|caller| affinity::Key::of(caller, &parent.name));
     // A backend that a route chose inherits affinity.
     let is_asked = parent.client_affinity || routed.backend.client_affinity;
@@ -282,13 +317,14 @@ fn route<'a, T: Trace>(
     snapshot: &'a Snapshot,
     request: &Request<'_>,
     draw: u64,
+    pins: Pins,
     trace: &mut T,
 ) -> Result<(&'a ServiceEntry, route::Routed<'a>), Refusal> {
     let transport = request.flow.transport();
     let parent = find_service(snapshot, request.service, transport, request.port)?;
     let caller = request.caller.filter(|_| parent.client_affinity);
     let of_caller = caller.map(|caller| affinity::Key::of(caller, &parent.name));
-    let routed = route::choose(snapshot, parent, request, (draw, of_caller), trace)?;
+    let routed = route::choose(snapshot, parent, request, (draw, of_caller), pins, trace)?;
     Ok((parent, routed))
 }
 
@@ -299,7 +335,7 @@ pub(crate) fn choose_backend<'a, T: Trace>(
     draw: u64,
     trace: &mut T,
 ) -> Result<(&'a ServiceName, u16), Refusal> {
-    let (_, routed) = route(snapshot, request, draw, trace)?;
+    let (_, routed) = route(snapshot, request, draw, Pins::Followed, trace)?;
     Ok((&routed.backend.name, routed.port))
 }
 

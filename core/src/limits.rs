@@ -224,3 +224,6 @@ pub(crate) const WINDOW_BORROW_DIVISOR: usize = 4;
 
 /// Names that one line of an error or of the history lists: enough to act on, too few to flood.
 pub(crate) const NAMES_SHOWN_MAX: usize = 5;
+
+/// Backends to which one session token is pinned; each adds 32 characters to every request.
+pub(crate) const SESSION_PINS_MAX: usize = 8;

@@ -250,10 +250,26 @@ pub struct RouteRule {
     pub retry: Option<HttpRetry>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session: Option<SessionPersistence>,
+    /// Without it, sessions are placed by a hash of their key and move when endpoints are added.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub session_secret: Option<SessionSecret>,
+}
+
+/// The key with which all gateways of a federation encrypt and authenticate session tokens.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SessionSecret(pub [u8; 16]);
+
+impl std::fmt::Debug for SessionSecret {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("SessionSecret")
+    }
 }
 
 impl RouteRule {
     fn format(&self) -> Format {
+        if self.session_secret.is_some() {
+            return Format::EIGHTH;
+        }
         let is_new = self.udp
             || !self.server_names.is_empty()
             || self.has_pattern()
@@ -275,6 +291,9 @@ impl RouteRule {
 
     /// A rule of a kind of route that the reader does not know is left out.
     fn for_reader(mut self, reader: Format) -> Option<Self> {
+        if reader < Format::EIGHTH {
+            self.session_secret = None;
+        }
         if reader < Format::FIFTH {
             if self.has_pattern() {
                 self = self.refusing();

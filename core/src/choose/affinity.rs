@@ -17,6 +17,24 @@ use super::mix;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Key(u64);
 
+/// A 56-bit hash of an endpoint's address. Gateways exchange it; clients get it only encrypted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct EndpointId(u64);
+
+impl EndpointId {
+    pub fn of(endpoint: SocketAddr) -> Self {
+        Self(Key(0).rank_endpoint(endpoint) >> 8)
+    }
+
+    pub fn from_number(number: u64) -> Self {
+        Self(number & (u64::MAX >> 8))
+    }
+
+    pub fn number(self) -> u64 {
+        self.0
+    }
+}
+
 impl Key {
     pub fn of(caller: IpAddr, service: &ServiceName) -> Self {
         let mut hash = Fnv::default();
@@ -45,6 +63,16 @@ impl Key {
 
     pub fn number(self) -> u64 {
         self.0
+    }
+
+    /// A key that selects this endpoint while it serves. Its last byte stays the session's own, so
+    /// that the sessions of a lost endpoint spread over the others.
+    pub(super) fn pinned_to(self, endpoint: EndpointId) -> Self {
+        Self(endpoint.0 << 8 | self.0 & 0xff)
+    }
+
+    pub(super) fn is_pinned_to(self, endpoint: SocketAddr) -> bool {
+        EndpointId(self.0 >> 8) == EndpointId::of(endpoint)
     }
 
     /// In place of a random draw: the same for the caller, spread evenly over callers.

@@ -96,7 +96,7 @@ impl<'a> Changes<'a> {
         now: Timestamp,
         draw: u64,
     ) -> Option<Session<'a>> {
-        self.rule.session.as_ref().map(|stated| Session::of(stated, http, now, draw))
+        Session::of(self.rule, http, now, draw)
     }
 
     /// What becomes of the fields of the answer to `http`.

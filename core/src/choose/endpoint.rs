@@ -16,6 +16,8 @@ use crate::health::Outliers;
 
 /// How many classes `class` tells apart, the best first.
 const CLASSES: usize = 4;
+/// The classes after this one are ejected.
+const LAST_USABLE_CLASS: usize = 1;
 
 pub(super) fn choose<T: Trace>(
     field: &Field<'_, '_>,
@@ -38,7 +40,11 @@ pub(super) fn choose<T: Trace>(
     let count = counts[best];
     let fit = || classed().filter(|(class, _)| *class == best).map(|(_, address)| address);
     let chosen = match field.affinity {
-        Some(key) => kept(field, key, fit()).expect("the class is not empty"),
+        Some(key) => {
+            let usable = classed().filter(|(class, _)| *class <= best.max(LAST_USABLE_CLASS));
+            let pinned = usable.map(|(_, address)| address).find(|it| key.is_pinned_to(*it));
+            pinned.or_else(|| kept(field, key, fit())).expect("the class is not empty")
+        }
         None => {
             let nth = |at| fit().nth(at).expect("below the count");
             // What is known of connections says nothing of datagrams.

@@ -6,12 +6,12 @@ use std::time::Duration;
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::route::{HeaderMatch, HttpMatch, PathMatch, PathMatchKind, Patterns};
-use rialto_types::service::AppProtocol;
+use rialto_types::service::{AppProtocol, Transport};
 use rialto_types::snapshot::{RouteRule, ServiceEntry, Snapshot, WeightedBackend};
 
 use super::affinity::Key;
 use super::trace::{Stage, Trace};
-use super::{Flow, HttpRequest, Refusal, Request, has_port, protocol_of};
+use super::{Flow, HttpRequest, Refusal, Request, has_port, protocol_of, session};
 use crate::normalize::{self, MethodOverride, decoded};
 
 /// What serves the request.
@@ -25,6 +25,15 @@ pub(super) struct Routed<'a> {
     pub(super) timeout: Option<Duration>,
     /// What stands for the request's session, if the route has any.
     pub(super) session: Option<Key>,
+    /// Whether the session chose the backend, and not the weights.
+    pub(super) is_pinned: bool,
+}
+
+/// Whether a session stays with the backend that has served it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Pins {
+    Followed,
+    Ignored,
 }
 
 pub(super) fn choose<'a, T: Trace>(
@@ -32,6 +41,7 @@ pub(super) fn choose<'a, T: Trace>(
     parent: &'a ServiceEntry,
     request: &Request<'_>,
     (draw, of_caller): (u64, Option<Key>),
+    pins: Pins,
     trace: &mut T,
 ) -> Result<Routed<'a>, Refusal> {
     let Some(rule) = find_rule(snapshot, parent, request, trace)? else {
@@ -42,8 +52,18 @@ pub(super) fn choose<'a, T: Trace>(
             source: None,
             timeout: None,
             session: None,
+            is_pinned: false,
         });
     };
+    if let (Flow::Http(http), Pins::Followed) = (&request.flow, pins)
+        && let Some(routed) = follow_pin(snapshot, rule, http, request.port, draw)
+    {
+        trace.step(
+            Stage::Route,
+            format_args!("backend {}, which serves the session", routed.backend.name),
+        );
+        return Ok(routed);
+    }
     let session = rule.session.as_ref().map(|_| Key::from_number(draw));
     let draw = session.or(of_caller).map_or(draw, |key| key.draw(0));
     let Some(chosen) = choose_weighted(&rule.backends, draw) else {
@@ -73,14 +93,43 @@ pub(super) fn choose<'a, T: Trace>(
         );
         return Err(Refusal::new(Code::RouteWithoutBackend, text));
     }
-    // No time at all means no limit (Gateway API, HTTPRouteTimeouts).
-    let timeout = rule.timeout.filter(|timeout| !timeout.is_zero());
     let cluster = chosen.cluster.as_ref();
-    Ok(Routed { backend, port, cluster, source: Some(&rule.source), timeout, session })
+    let source = Some(rule.source.as_str());
+    Ok(Routed { backend, port, cluster, source, timeout: timeout(rule), session, is_pinned: false })
+}
+
+/// Where the request's session has been served, if the rule still leads there. That holds even for
+/// a weight of 0 (GEP-1619).
+fn follow_pin<'a>(
+    snapshot: &'a Snapshot,
+    rule: &'a RouteRule,
+    http: &HttpRequest<'_>,
+    dialled_port: u16,
+    draw: u64,
+) -> Option<Routed<'a>> {
+    let (chosen, pin) = session::pinned(rule, http, dialled_port, draw)?;
+    let port = chosen.port.unwrap_or(dialled_port);
+    let backend = snapshot.services.get(&chosen.service)?;
+    let pinned_cluster = || backend.clusters.keys().find(|cluster| pin.is_cluster(cluster));
+    let key = Key::from_number(draw);
+    has_port(backend, Transport::Tcp, port).then(|| Routed {
+        backend,
+        port,
+        cluster: chosen.cluster.as_ref().or_else(pinned_cluster),
+        source: Some(&rule.source),
+        timeout: timeout(rule),
+        session: Some(pin.endpoint().map_or(key, |endpoint| key.pinned_to(endpoint))),
+        is_pinned: true,
+    })
+}
+
+/// No time at all means no limit (Gateway API, HTTPRouteTimeouts).
+fn timeout(rule: &RouteRule) -> Option<Duration> {
+    rule.timeout.filter(|timeout| !timeout.is_zero())
 }
 
 /// Whether a route of the service keeps clients with their endpoints.
-pub(super) fn has_sessions(snapshot: &Snapshot, service: &ServiceName) -> bool {
+pub fn has_sessions(snapshot: &Snapshot, service: &ServiceName) -> bool {
     let mut rules = snapshot.routes.get(service).into_iter().flat_map(|entry| &entry.rules);
     rules.any(|rule| rule.session.is_some())
 }

@@ -1,125 +1,166 @@
-//! Sessions of clients (Gateway API, SessionPersistence): a random key in a cookie or header takes
-//! the place of the caller's address in [`super::affinity`], so that no gateway remembers any.
+//! Session persistence (Gateway API, GEP-1619): a session stays with its backend, cluster and
+//! endpoint for as long as they serve.
 //!
-//! A client could make up a key. It would choose its own endpoint by that, as it may by asking
-//! often enough, and nobody else's.
+//! The client keeps the session in a cookie or header, so no gateway remembers any. The token has a
+//! random key, which places the first request as [`super::affinity`] places a caller's address, and
+//! a [`Pin`] for each backend that has served the session. A pin only selects among the backends,
+//! clusters and endpoints that the route allows; it cannot name any other.
 
 use std::time::Duration;
 
-use rialto_types::id::Timestamp;
+use rialto_types::id::{ClusterName, ServiceName, Timestamp};
 use rialto_types::route::{HeaderField, HeaderModifier, SessionKind, SessionPersistence};
+use rialto_types::snapshot::{RouteRule, SessionSecret, WeightedBackend};
 
 use super::HttpRequest;
+use super::affinity::EndpointId;
+
+mod token;
+
+pub(super) use token::Pin;
+use token::Token;
 
 /// The session of one request.
 #[derive(Debug, Clone, Copy)]
 pub struct Session<'a> {
-    stated: &'a SessionPersistence,
+    rule: &'a RouteRule,
+    config: &'a SessionPersistence,
     token: Token,
-    /// Whether the client has just that token.
-    is_told: bool,
+    /// The token that the client sent, if it is valid.
+    received: Option<Token>,
     now_s: u64,
 }
 
-/// What the client keeps: the key, and two times where the route bounds them.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Token {
-    key: u64,
-    begun_s: u64,
-    used_s: u64,
+/// Who served a request.
+#[derive(Debug, Clone, Copy)]
+pub struct ServedBy<'a> {
+    pub backend: &'a ServiceName,
+    pub port: u16,
+    pub cluster: &'a ClusterName,
+    /// `None` if a gateway of an earlier release chose the endpoint.
+    pub endpoint: Option<EndpointId>,
 }
 
 impl<'a> Session<'a> {
-    /// The one that the client names, or a new one by `draw`.
+    /// The session that the request names, or a new one with `draw` as its key. `None` if the rule
+    /// has no session persistence.
     pub(super) fn of(
-        stated: &'a SessionPersistence,
+        rule: &'a RouteRule,
         http: &HttpRequest<'_>,
         now: Timestamp,
         draw: u64,
-    ) -> Self {
+    ) -> Option<Self> {
+        let config = rule.session.as_ref()?;
         let now_s = now.unix_ms / 1_000;
-        let known = tokens(stated, http).find(|token| token.is_valid(stated, now_s));
-        let token = known.unwrap_or(Token { key: draw, begun_s: now_s, used_s: now_s });
-        let token = Token { used_s: now_s, ..token };
-        let is_told = known.is_some() && stated.idle_timeout.is_none();
-        Self { stated, token, is_told, now_s }
+        let received = tokens(config, rule.session_secret, http)
+            .find(|token| !is_expired(token, config, now_s));
+        let mut token = received.unwrap_or_else(|| Token::new(draw, now_s));
+        if config.idle_timeout.is_some() {
+            token.used_s = now_s;
+        }
+        Some(Self { rule, config, token, received, now_s })
     }
 
-    /// In place of a random draw: places the request where the session's others went.
+    /// The draw for `choose`, by which it finds this session's token among the request's headers.
     pub fn draw(&self) -> u64 {
         self.token.key
     }
 
-    /// Has the answer tell the client what it does not know.
-    pub(super) fn change(&self, answer: &mut HeaderModifier) {
-        if self.is_told {
+    /// The session, pinned to whoever served a request that was sent to `dialled_port`.
+    pub fn pinned_to(mut self, served: &ServedBy<'_>, dialled_port: u16) -> Self {
+        let new = Pin::new(served);
+        let is_of_rule = |pin: &Pin| backend_of(self.rule, dialled_port, pin).is_some();
+        let old = self.token.pins().iter().position(is_of_rule);
+        // A fallback service may have served instead.
+        if self.rule.session_secret.is_some() && is_of_rule(&new) {
+            self.token.set_pin(old, new);
+        }
+        self
+    }
+
+    /// Adds the token to the response, unless the client already has it.
+    pub(super) fn change(&self, response: &mut HeaderModifier) {
+        if self.received == Some(self.token) {
             return;
         }
-        let (name, token) = (self.stated.name(), self.text());
-        match self.stated.kind {
+        let has_timeout = self.config.absolute_timeout.or(self.config.idle_timeout).is_some();
+        let token = match self.rule.session_secret {
+            None if !has_timeout => format!("{:016x}", self.token.key),
+            secret => self.token.encode(secret),
+        };
+        let name = self.config.name();
+        match self.config.kind {
             SessionKind::Cookie => {
-                let kept_s = self.stated.absolute_timeout.filter(|_| self.stated.is_permanent());
-                let kept_s = kept_s.map(|time| time.as_secs() - self.age().min(time).as_secs());
-                let kept = kept_s.map(|kept_s| format!("; Max-Age={kept_s}")).unwrap_or_default();
-                let value = format!("{name}={token}; Path=/{kept}; HttpOnly");
-                answer.add.push(HeaderField { name: "set-cookie".into(), value });
+                let age = Duration::from_secs(self.now_s.saturating_sub(self.token.begun_s));
+                let lifetime = self.config.absolute_timeout.filter(|_| self.config.is_permanent());
+                let left_s = lifetime.map(|lifetime| lifetime.saturating_sub(age).as_secs());
+                let max_age =
+                    left_s.map(|left_s| format!("; Max-Age={left_s}")).unwrap_or_default();
+                let value = format!("{name}={token}; Path=/{max_age}; HttpOnly");
+                response.add.push(HeaderField { name: "set-cookie".into(), value });
             }
             SessionKind::Header => {
-                answer.set.push(HeaderField { name: name.into(), value: token });
+                response.set.insert(0, HeaderField { name: name.into(), value: token });
             }
         }
     }
-
-    fn age(&self) -> Duration {
-        Duration::from_secs(self.now_s.saturating_sub(self.token.begun_s))
-    }
-
-    fn text(&self) -> String {
-        let Token { key, begun_s, used_s } = self.token;
-        if self.stated.absolute_timeout.is_none() && self.stated.idle_timeout.is_none() {
-            return format!("{key:016x}");
-        }
-        format!("{key:016x}-{begun_s:x}-{used_s:x}")
-    }
 }
 
-impl Token {
-    fn parse(text: &str) -> Option<Self> {
-        let mut parts = text.split('-');
-        let key = parts.next().filter(|key| key.len() == 16)?;
-        let mut number = |text: &str| u64::from_str_radix(text, 16).ok();
-        let key = number(key)?;
-        // Without times it was made when the route bounded none: any bound has passed.
-        let begun_s = parts.next().map_or(Some(0), &mut number)?;
-        let used_s = parts.next().map_or(Some(0), &mut number)?;
-        parts.next().is_none().then_some(Self { key, begun_s, used_s })
-    }
-
-    fn is_valid(&self, stated: &SessionPersistence, now_s: u64) -> bool {
-        let lasts = |since_s: u64, time: Option<Duration>| {
-            time.is_none_or(|time| now_s.saturating_sub(since_s) < time.as_secs())
-        };
-        lasts(self.begun_s, stated.absolute_timeout) && lasts(self.used_s, stated.idle_timeout)
-    }
+/// The backend of the rule to which the request's session is pinned. [`Session::of`] has checked
+/// the timeouts: only a token that it accepted has `draw` as its key.
+pub(super) fn pinned<'a>(
+    rule: &'a RouteRule,
+    http: &HttpRequest<'_>,
+    dialled_port: u16,
+    draw: u64,
+) -> Option<(&'a WeightedBackend, Pin)> {
+    let mut tokens = tokens(rule.session.as_ref()?, rule.session_secret, http);
+    let token = tokens.find(|token| token.key == draw)?;
+    token.pins().iter().find_map(|pin| Some((backend_of(rule, dialled_port, pin)?, *pin)))
 }
 
-/// What the client sent under the session's name.
+/// A rule may name one service several times, each time with another cluster.
+fn backend_of<'a>(
+    rule: &'a RouteRule,
+    dialled_port: u16,
+    pin: &Pin,
+) -> Option<&'a WeightedBackend> {
+    let is_pinned =
+        |it: &&WeightedBackend| pin.is_backend(&it.service, it.port.unwrap_or(dialled_port));
+    let of_service = rule.backends.iter().filter(is_pinned);
+    let allows_cluster =
+        |it: &&WeightedBackend| it.cluster.as_ref().is_none_or(|it| pin.is_cluster(it));
+    of_service.clone().find(allows_cluster).or_else(|| of_service.max_by_key(|it| it.weight))
+}
+
+fn is_expired(token: &Token, config: &SessionPersistence, now_s: u64) -> bool {
+    let has_passed = |since_s: u64, timeout: Option<Duration>| {
+        timeout.is_some_and(|timeout| now_s.saturating_sub(since_s) >= timeout.as_secs())
+    };
+    has_passed(token.begun_s, config.absolute_timeout)
+        || has_passed(token.used_s, config.idle_timeout)
+}
+
+/// The well-formed, authentic tokens that the client sent under the session's name.
 fn tokens<'a>(
-    stated: &'a SessionPersistence,
+    config: &'a SessionPersistence,
+    secret: Option<SessionSecret>,
     http: &'a HttpRequest<'_>,
 ) -> impl Iterator<Item = Token> + 'a {
-    let name = match stated.kind {
+    let name = match config.kind {
         SessionKind::Cookie => "cookie",
-        SessionKind::Header => stated.name(),
+        SessionKind::Header => config.name(),
     };
-    let fields = http.headers.iter().filter(|(known, _)| known.eq_ignore_ascii_case(name));
-    let texts = fields.filter_map(|(_, value)| std::str::from_utf8(value).ok());
-    texts.flat_map(|text| text.split(';')).filter_map(|pair| match stated.kind {
-        SessionKind::Cookie => {
-            let (name, value) = pair.trim().split_once('=')?;
-            (name == stated.name()).then(|| Token::parse(value))?
-        }
-        SessionKind::Header => Token::parse(pair.trim()),
+    let headers = http.headers.iter().filter(|(known, _)| known.eq_ignore_ascii_case(name));
+    // Other cookies need not be UTF-8.
+    let pairs = headers.flat_map(|(_, value)| value.split(|byte| *byte == b';'));
+    pairs.filter_map(move |pair| {
+        let pair = std::str::from_utf8(pair).ok()?.trim();
+        let text = match config.kind {
+            SessionKind::Cookie => pair.strip_prefix(config.name())?.strip_prefix('=')?,
+            SessionKind::Header => pair,
+        };
+        Token::decode(text, secret)
     })
 }
 

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rialto_types::error::{Code, Problem};
+use rialto_types::format::Format;
 use rialto_types::id::{Namespace, ServiceName};
 use rialto_types::map::Map;
 use rialto_types::object::{Key, Kind, Resource, Spec};
@@ -21,7 +22,8 @@ use rialto_types::route::{
     PathMatchKind,
 };
 use rialto_types::service::{AppProtocol, ServicePort};
-use rialto_types::snapshot::{Mirror, RouteEntry, RouteRule, WeightedBackend};
+use rialto_types::snapshot::{Mirror, RouteEntry, RouteRule, SessionSecret, WeightedBackend};
+use siphasher::sip128::SipHasher24;
 
 use super::{Service, age, oldest_first};
 use crate::state::State;
@@ -63,6 +65,9 @@ pub(super) fn compile(
             }
         }
     }
+    for rule in rules.iter_mut().filter(|rule| rule.session.is_some()) {
+        rule.session_secret = session_secret(state);
+    }
     // Stable: among equals the older route stays first.
     rules.sort_by_key(precedence);
     check_shadowed(service, &rules, problems);
@@ -78,6 +83,15 @@ pub(super) fn compile(
         }
     }
     has_route.then(|| RouteEntry { service: service.clone(), rules })
+}
+
+/// Derived from the sealed key of the federation's CA, which is random and the same on every control
+/// plane node. `None` until the upgrade is finished, because earlier gateways would replace the
+/// tokens that it seals.
+pub(super) fn session_secret(state: &State) -> Option<SessionSecret> {
+    let federation = state.federation().filter(|_| state.agreed_format() >= Format::EIGHTH)?;
+    let hasher = SipHasher24::new_with_key(b"session tokens 1");
+    Some(SessionSecret(hasher.hash(federation.issuer.sealed_key.as_bytes()).as_bytes()))
 }
 
 /// Rules that refuse what fits them, because no backend has a weight.

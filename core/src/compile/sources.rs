@@ -91,6 +91,9 @@ impl Common {
         }
         let mut routed = differences.routed;
         routed.extend(differences.services);
+        if routes::session_secret(state) != routes::session_secret(&before.state) {
+            routed.extend(before.routes.keys().cloned());
+        }
         for service in routed {
             let entry = routes::compile(state, &service, &common.services, problems);
             set(&mut common.routes, service, entry.map(Entry::Route));

@@ -1,6 +1,8 @@
 use serde_json::{Value, json};
 
 use super::*;
+use crate::choose::{self, Flow, Request, Target, mix};
+use crate::testing::world::{World, parse};
 
 fn at(seconds: u64) -> Timestamp {
     Timestamp::from_unix_ms(1_000 * seconds)
@@ -14,7 +16,8 @@ fn stated(stated: Value) -> SessionPersistence {
 fn check(stated: &SessionPersistence, sent: &[(&str, &str)], now_s: u64) -> (u64, Option<String>) {
     let headers: Vec<(&str, &[u8])> = sent.iter().map(|(n, v)| (*n, v.as_bytes())).collect();
     let http = HttpRequest::new("GET", "/", None, &headers);
-    let session = Session::of(stated, &http, at(now_s), 0xab);
+    let rule = RouteRule { session: Some(stated.clone()), ..RouteRule::default() };
+    let session = Session::of(&rule, &http, at(now_s), 0xab).expect("the rule has sessions");
     let mut answer = HeaderModifier::default();
     session.change(&mut answer);
     let told = answer.written().next().map(|field| format!("{}: {}", field.name, field.value));
@@ -57,4 +60,150 @@ fn a_session_ends_by_its_age_and_by_silence() {
     assert_eq!(check(&stated, &sent, 0x74).0, 0xab, "100 s old");
     let sent = [("cookie", "s=00000000000000cd")];
     assert_eq!(check(&stated, &sent, 0x74).0, 0xab, "of a time without bounds");
+}
+
+const SHOP: &str = "own east
+    cluster east
+    cluster west gateways=west-0@10.2.0.2:7000
+    service shop/v1 ports=80/http clusters=east
+    service shop/v2 ports=80/http clusters=east
+    service shop/cart ports=80/http clusters=east
+    endpoint shop/v1 10.1.1.1 80=8080 healthy
+    endpoint shop/v1 10.1.1.2 80=8080 healthy
+    endpoint shop/v2 10.1.2.1 80=8080 healthy
+    route shop/cart http prefix=/other sessions to=shop/v2*1
+    route shop/cart http sessions to=shop/v1*1";
+
+fn shop() -> World {
+    let mut world = World::of(SHOP);
+    edit_rules(&mut world, |rules| {
+        rules.iter_mut().for_each(|rule| rule.session_secret = Some(SessionSecret([7; 16])));
+    });
+    world
+}
+
+fn edit_rules(world: &mut World, edit: impl FnOnce(&mut Vec<RouteRule>)) {
+    let mut entry = world.snapshot.routes.get(&parse::<ServiceName>("shop/cart")).cloned();
+    edit(&mut entry.as_mut().expect("a route").rules);
+    world.snapshot.insert(rialto_types::snapshot::Entry::Route(entry.expect("a route")));
+}
+
+fn backend(service: &str, weight: u32) -> WeightedBackend {
+    WeightedBackend { service: parse(service), port: None, cluster: None, weight }
+}
+
+/// A client that keeps its cookie.
+struct Browser {
+    draw: u64,
+    cookie: String,
+}
+
+impl Browser {
+    fn many() -> Vec<Self> {
+        (0..60).map(|number| Self { draw: mix(number, 9), cookie: String::new() }).collect()
+    }
+
+    /// The endpoint or cluster that serves a request.
+    fn get(&mut self, world: &World, path: &str) -> String {
+        let headers = [("cookie", self.cookie.as_bytes())];
+        let http = HttpRequest::new("GET", path, None, &headers);
+        let service = parse("shop/cart");
+        let changes = choose::changes(&world.snapshot, &service, 80, http).expect("a rule");
+        self.draw = mix(self.draw, 1);
+        let session = changes.session(&http, at(7), self.draw).expect("a session");
+        let flow = Flow::Http(http);
+        let request = Request { service: &service, port: 80, flow, caller: None, excluded: &[] };
+        let World { snapshot, table, health, now, .. } = world;
+        let choice = choose::choose(snapshot, table, health, &request, *now, session.draw());
+        let choice = choice.expect("somebody serves");
+        let (cluster, endpoint, name) = match choice.target {
+            Target::Local { endpoint } => {
+                (&table.cluster, Some(EndpointId::of(endpoint)), endpoint.ip().to_string())
+            }
+            Target::Remote { cluster, .. } => (cluster, None, cluster.to_string()),
+        };
+        let served = ServedBy { backend: choice.backend, port: choice.port, cluster, endpoint };
+        let mut response = HeaderModifier::default();
+        session.pinned_to(&served, 80).change(&mut response);
+        if let Some(header) = response.add.first() {
+            self.cookie = header.value.split(';').next().expect("a cookie").to_owned();
+        }
+        name
+    }
+}
+
+fn get_all(browsers: &mut [Browser], world: &World, path: &str) -> Vec<String> {
+    browsers.iter_mut().map(|browser| browser.get(world, path)).collect()
+}
+
+#[test]
+fn a_session_stays_while_its_endpoint_serves_whatever_else_changes() {
+    let (mut world, mut browsers) = (shop(), Browser::many());
+    let first = get_all(&mut browsers, &world, "/");
+    assert!(first.contains(&"10.1.1.1".into()) && first.contains(&"10.1.1.2".into()));
+
+    world.run("endpoint shop/v1 10.1.1.3 80=8080 healthy");
+    world.run("endpoint shop/v1 10.1.1.4 80=8080 healthy");
+    assert_eq!(get_all(&mut browsers, &world, "/"), first, "more endpoints");
+    assert!(get_all(&mut browsers, &world, "/other").iter().all(|it| it == "10.1.2.1"));
+    assert_eq!(get_all(&mut browsers, &world, "/"), first, "another rule with the same name");
+    edit_rules(&mut world, |it| {
+        it[1].backends = vec![backend("shop/v2", 1), backend("shop/v1", 0)]
+    });
+    assert_eq!(get_all(&mut browsers, &world, "/"), first, "a weight of 0");
+
+    world.run("endpoint shop/v1 10.1.1.1 80=8080 unhealthy");
+    let second = get_all(&mut browsers, &world, "/");
+    let moved = first.iter().zip(&second).filter(|(first, second)| first != second);
+    assert!(moved.clone().all(|(first, _)| first == "10.1.1.1"));
+    let targets: std::collections::BTreeSet<_> = moved.map(|(_, to)| to.as_str()).collect();
+    assert_eq!(targets, ["10.1.1.2", "10.1.1.3", "10.1.1.4"].into());
+    world.run("endpoint shop/v1 10.1.1.1 80=8080 healthy");
+    assert_eq!(get_all(&mut browsers, &world, "/"), second, "the lost endpoint is back");
+}
+
+#[test]
+fn a_session_leaves_a_backend_that_is_removed_or_cannot_serve() {
+    for is_removed in [true, false] {
+        let (mut world, mut browsers) = (shop(), Browser::many());
+        get_all(&mut browsers, &world, "/");
+        edit_rules(&mut world, |it| it[1].backends = vec![backend("shop/v2", 1)]);
+        if !is_removed {
+            edit_rules(&mut world, |it| it[1].backends.push(backend("shop/v1", 0)));
+            world.run("endpoint shop/v1 10.1.1.1 80=8080 unhealthy");
+            world.run("endpoint shop/v1 10.1.1.2 80=8080 unhealthy");
+        }
+        assert!(get_all(&mut browsers, &world, "/").iter().all(|it| it == "10.1.2.1"));
+    }
+}
+
+#[test]
+fn a_session_stays_in_the_cluster_to_which_it_failed_over() {
+    let (mut world, mut browsers) = (shop(), Browser::many());
+    world.run("service shop/v1 ports=80/http clusters=west");
+    assert_eq!(browsers[0].get(&world, "/"), "west");
+    world.run("service shop/v1 ports=80/http clusters=east,west");
+    assert_eq!(browsers[0].get(&world, "/"), "west");
+    assert_ne!(browsers[1].get(&world, "/"), "west");
+}
+
+#[test]
+fn a_token_hides_its_endpoint_and_cannot_be_altered() {
+    let (world, mut browsers) = (shop(), Browser::many());
+    get_all(&mut browsers, &world, "/other");
+    let text = |browser: &Browser| browser.cookie.replace("rialto-session=", "");
+    let ends: std::collections::BTreeSet<_> =
+        browsers.iter().map(|it| it.cookie[it.cookie.len() - 14..].to_owned()).collect();
+    assert_eq!(ends.len(), browsers.len(), "sessions at one endpoint have nothing in common");
+
+    let (text, secret) = (text(&browsers[0]), Some(SessionSecret([7; 16])));
+    assert_eq!(Token::decode(&text, secret).expect("authentic").pins().len(), 1);
+    assert_eq!(Token::decode(&text, Some(SessionSecret([8; 16]))), None);
+    for at in 0..text.len() {
+        let other = if &text[at..=at] == "0" { "1" } else { "0" };
+        let altered = format!("{}{other}{}", &text[..at], &text[at + 1..]);
+        assert_eq!(Token::decode(&altered, secret), None, "{altered}");
+        let cut = Token::decode(&text[..at], secret);
+        assert!(cut.is_none_or(|token| token.pins().is_empty()));
+    }
 }
