@@ -170,7 +170,7 @@ pub(crate) fn run(arguments: Arguments) -> ExitCode {
         Some(command) => run_command(&folder, command),
     };
     result.unwrap_or_else(|error| {
-        let _ = writeln!(std::io::stderr(), "rialto demo: {error:#}");
+        crate::print::note(&format!("rialto demo: {error:#}"));
         ExitCode::FAILURE
     })
 }

@@ -1,4 +1,5 @@
 //! The one way out: data to stdout, everything else to stderr, colour only for eyes.
+//! Control characters are escaped on the way.
 
 use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
@@ -7,8 +8,10 @@ use serde::Serialize;
 
 use crate::failure::{Exit, Failure};
 
+mod escape;
 mod table;
 
+pub(crate) use escape::one_line;
 pub(crate) use table::Table;
 
 /// In which form data is wanted.
@@ -51,7 +54,7 @@ impl Style {
     }
 
     fn paint(self, code: &str, text: &str) -> String {
-        if self.colour { format!("\x1b[{code}m{text}\x1b[0m") } else { text.to_string() }
+        if self.colour { escape::paint(code, text) } else { text.to_string() }
     }
 }
 
@@ -81,8 +84,9 @@ impl Printer {
         Self { format, style, is_read_by_a_person, watched: io::stderr().is_terminal() }
     }
 
-    /// Data, as it is. A reader that has seen enough (`| head`) is no failure.
+    /// Data, on stdout. A reader that has seen enough (`| head`) is no failure.
     pub(crate) fn data(&self, text: &str) -> Result<(), Failure> {
+        let text = escape::for_terminal(text, self.format);
         let mut stdout = io::stdout().lock();
         match stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()) {
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Err(Failure::reader_left()),
@@ -107,7 +111,7 @@ impl Printer {
 
 /// A word to the person, on stderr. Nothing can be said of a stderr that is gone.
 pub(crate) fn note(text: &str) {
-    let _ = writeln!(io::stderr().lock(), "{text}");
+    let _ = writeln!(io::stderr().lock(), "{}", escape::for_terminal(text, Format::Table));
 }
 
 pub(crate) fn warnings(warnings: &[String]) {
@@ -127,7 +131,7 @@ pub(crate) fn failure(failure: &Failure) -> Exit {
 /// A line that the next one replaces; only where a person watches.
 pub(crate) fn progress(text: &str) {
     let mut stderr = io::stderr().lock();
-    let _ = write!(stderr, "\r\x1b[K{text}");
+    let _ = write!(stderr, "\r\x1b[K{}", escape::for_terminal(text, Format::Table));
     let _ = stderr.flush();
 }
 

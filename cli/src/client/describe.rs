@@ -130,7 +130,7 @@ fn head(key: &Key, document: &Document, style: Style) -> Result<String, Failure>
     let mut text = format!("{}\n", style.heading(&key.to_string()));
     let mut line = |name: &str, value: Option<String>| {
         if let Some(value) = value {
-            text.push_str(&format!("  {name:<10} {value}\n"));
+            text.push_str(&format!("  {name:<10} {}\n", print::one_line(&value)));
         }
     };
     line("owner", metadata.owner.as_ref().map(ToString::to_string));
@@ -344,7 +344,7 @@ fn history(changes: &[HistoryEntry], style: Style) -> String {
     let lines = changes.iter().map(|entry| {
         let HistoryEntry { revision, time, actor, summary, .. } = entry;
         let reason = entry.reason.as_ref().map(|reason| format!(" ({reason})")).unwrap_or_default();
-        format!("  {revision}  {time}  {actor}  {summary}{reason}\n")
+        print::one_line(&format!("  {revision}  {time}  {actor}  {summary}{reason}")) + "\n"
     });
     format!("\n{}\n{}", style.heading("last changes"), lines.collect::<String>())
 }

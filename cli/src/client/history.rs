@@ -133,7 +133,7 @@ fn detailed(entry: &HistoryEntry, style: Style) -> Result<String, Failure> {
     let mut text = style.heading(&format!("revision {revision}  {time}  {actor}"));
     text.push_str(&format!("\n{summary}\n"));
     if let Some(reason) = &entry.reason {
-        text.push_str(&format!("reason: {reason}\n"));
+        text.push_str(&format!("reason: {}\n", print::one_line(reason)));
     }
     if let Some(refused) = &entry.refused {
         text.push_str(&style.bad(&format!("refused: {refused}\n")));

@@ -1,5 +1,7 @@
 //! Columns of text.
 
+use super::escape::{self, one_line};
+
 /// Rows under headings, each column as wide as its widest cell.
 #[derive(Debug, Clone)]
 pub(crate) struct Table {
@@ -15,7 +17,7 @@ impl Table {
     /// An empty cell shows as a dash: a gap would look like a fault of the table.
     pub(crate) fn row(&mut self, cells: Vec<String>) {
         assert_eq!(cells.len(), self.headings.len(), "a row has a cell for each heading");
-        let dash = |cell: String| if cell.is_empty() { "–".to_string() } else { cell };
+        let dash = |cell: String| if cell.is_empty() { "–".to_string() } else { one_line(&cell) };
         self.rows.push(cells.into_iter().map(dash).collect());
     }
 
@@ -33,7 +35,7 @@ impl Table {
 
     fn widths(&self) -> Vec<usize> {
         let all = || std::iter::once(&self.headings).chain(&self.rows);
-        let width = |at: usize| all().map(|row| row[at].chars().count()).max().unwrap_or(0);
+        let width = |at: usize| all().map(|row| escape::width(&row[at])).max().unwrap_or(0);
         (0..self.headings.len()).map(width).collect()
     }
 }
@@ -43,7 +45,7 @@ fn line(cells: &[String], widths: &[usize]) -> String {
     for (at, (cell, width)) in cells.iter().zip(widths).enumerate() {
         text.push_str(cell);
         if at + 1 < cells.len() {
-            let gap = width + 2 - cell.chars().count();
+            let gap = width + 2 - escape::width(cell);
             text.extend(std::iter::repeat_n(' ', gap));
         }
     }
