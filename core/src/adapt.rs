@@ -15,35 +15,32 @@ use std::time::{Duration, Instant};
 use rialto_types::error::Code;
 use rialto_types::policy::{Adaptive, Class};
 use rialto_types::route::HeaderMatch;
-use rialto_types::snapshot::{Course, Pace, Snapshot, TrafficEntry, Waiting};
+use rialto_types::snapshot::TrafficEntry;
 
-use crate::authorize::{Caller, Operation, comes_from, is_path_certainly_within, is_path_within};
+use crate::authorize::{Call, comes_from, is_path_certainly_within, is_path_within};
 use crate::choose::Refusal;
 use crate::limits;
+use crate::runtime::{AdaptiveLimit, AwaitedResponse, GatewayView, SampleWindow};
 
 /// The place of a request among those that wait for their answers.
 #[derive(Debug, Default)]
 pub struct Awaited {
-    of_backend: RefCell<Option<(Adaptive, Waiting)>>,
-    of_service: RefCell<Option<(Adaptive, Waiting)>>,
+    of_backend: RefCell<Option<(Adaptive, AwaitedResponse)>>,
+    of_service: RefCell<Option<(Adaptive, AwaitedResponse)>>,
     is_sent: Cell<bool>,
 }
 
 /// Counts a request in, if it can be answered in time.
-pub fn enter<'a>(
-    snapshot: &Snapshot,
-    caller: &Caller,
-    operation: &Operation<'_>,
-    header: impl Fn(&str) -> Option<&'a [u8]>,
+pub(crate) fn enter(
+    view: GatewayView<'_>,
+    call: &Call<'_>,
     now: Instant,
 ) -> Result<Awaited, Refusal> {
-    if snapshot.traffic.is_empty() {
-        return Ok(Awaited::default());
-    }
-    let enter = |name| match snapshot.traffic.get(name) {
-        Some(entry) => wait(entry, percent(entry, caller, operation, &header), now),
+    let enter = |name| match view.policy(name) {
+        Some((entry, state)) => wait(entry, &state.adaptive, percent(entry, call), now),
         None => Ok(None),
     };
+    let operation = &call.operation;
     let of_backend = RefCell::new(enter(operation.backend)?);
     let is_routed = operation.service != operation.backend;
     let of_service = RefCell::new(if is_routed { enter(operation.service)? } else { None });
@@ -51,13 +48,10 @@ pub fn enter<'a>(
 }
 
 /// How much of a bound a request may fill: what matters less leaves room for what matters more.
-pub fn percent<'a>(
-    entry: &TrafficEntry,
-    caller: &Caller,
-    operation: &Operation<'_>,
-    header: impl Fn(&str) -> Option<&'a [u8]>,
-) -> u32 {
+pub(crate) fn percent(entry: &TrafficEntry, call: &Call<'_>) -> u32 {
+    let Call { caller, operation, headers } = call;
     let (Some(importance), Some(http)) = (&entry.importance, &operation.http) else { return 100 };
+    let header = |name: &str| headers.and_then(|headers| headers.value(name));
     let has = |it: &HeaderMatch| header(&it.name) == Some(it.value.as_bytes());
     let fits = importance.says.iter().find(|rule| {
         comes_from(&rule.from, caller)
@@ -76,13 +70,14 @@ pub fn percent<'a>(
 
 fn wait(
     entry: &TrafficEntry,
+    limit: &AdaptiveLimit,
     percent: u32,
     now: Instant,
-) -> Result<Option<(Adaptive, Waiting)>, Refusal> {
+) -> Result<Option<(Adaptive, AwaitedResponse)>, Refusal> {
     let Some(adaptive) = &entry.adaptive else { return Ok(None) };
     let bounds = adaptive.says;
-    let most = bound(&entry.pace, &bounds);
-    let waiting = entry.pace.enter((most.saturating_mul(percent) / 100).max(1), now);
+    let most = bound(limit, &bounds);
+    let waiting = limit.acquire((most.saturating_mul(percent) / 100).max(1), now);
     let waiting = waiting.ok_or_else(|| {
         let (service, policy) = (&entry.service, &adaptive.policy);
         let text = format!(
@@ -95,9 +90,9 @@ fn wait(
     Ok(Some((bounds, waiting)))
 }
 
-fn bound(pace: &Pace, bounds: &Adaptive) -> u32 {
+fn bound(limit: &AdaptiveLimit, bounds: &Adaptive) -> u32 {
     let (least, most) = (bounds.min_requests.get(), bounds.max_requests.get());
-    pace.most().unwrap_or(most).clamp(least, most)
+    limit.max().unwrap_or(most).clamp(least, most)
 }
 
 impl Awaited {
@@ -120,16 +115,17 @@ impl Awaited {
     /// any answer, and tells something only if it took longer.
     pub fn failed(&self, now: Instant) {
         let is_sent = self.is_sent.get();
-        self.end(now, |course, waited| is_sent && !course.usual.is_zero() && waited > course.usual);
+        self.end(now, |window, waited| is_sent && !window.usual.is_zero() && waited > window.usual);
     }
 
-    fn end(&self, now: Instant, counts: impl Fn(&Course, Duration) -> bool) {
+    fn end(&self, now: Instant, counts: impl Fn(&SampleWindow, Duration) -> bool) {
         for place in [&self.of_backend, &self.of_service] {
             let Some((bounds, waiting)) = place.take() else { continue };
-            let (pace, since) = (waiting.pace(), waiting.since);
-            pace.measure(|course| {
-                if counts(course, now.saturating_duration_since(since)) {
-                    measure(course, pace, &bounds, (since, now));
+            let limit = waiting.limit();
+            let since = waiting.since;
+            limit.measure(|window| {
+                if counts(window, now.saturating_duration_since(since)) {
+                    measure(window, limit, &bounds, (since, now));
                 }
             });
         }
@@ -137,32 +133,42 @@ impl Awaited {
 }
 
 /// One more answer; after enough of them the bound is set anew.
-fn measure(course: &mut Course, pace: &Pace, bounds: &Adaptive, (since, now): (Instant, Instant)) {
-    if course.lowered.is_some_and(|lowered| since < lowered) {
+fn measure(
+    window: &mut SampleWindow,
+    limit: &AdaptiveLimit,
+    bounds: &Adaptive,
+    (since, now): (Instant, Instant),
+) {
+    if window.lowered.is_some_and(|lowered| since < lowered) {
         return;
     }
-    let began = *course.began.get_or_insert(since);
-    course.answers += 1;
-    course.waited += now.saturating_duration_since(since);
-    course.peak = course.peak.max(pace.waiting());
+    let began = *window.began.get_or_insert(since);
+    window.answers += 1;
+    window.waited += now.saturating_duration_since(since);
+    window.peak = window.peak.max(limit.waiting());
     let passed = now.saturating_duration_since(began);
-    if passed < limits::ADAPTIVE_LOOK || course.answers < limits::ADAPTIVE_ANSWERS_MIN {
+    if passed < limits::ADAPTIVE_LOOK || window.answers < limits::ADAPTIVE_ANSWERS_MIN {
         return;
     }
     let seen = Seen {
-        held: bound(pace, bounds),
-        took: course.waited / course.answers,
-        peak: course.peak,
-        has_refused: pace.take_refused() > 0,
+        held: bound(limit, bounds),
+        took: window.waited / window.answers,
+        peak: window.peak,
+        has_refused: limit.take_refused() > 0,
     };
-    let next = next(course, &seen, bounds.min_requests.get(), now);
+    let next = next(window, &seen, bounds.min_requests.get(), now);
     let next = next.clamp(bounds.min_requests.get(), bounds.max_requests.get());
     if next < seen.held {
-        course.lowered = Some(now);
+        window.lowered = Some(now);
     }
-    pace.set_most(next);
-    *course =
-        Course { began: Some(now), answers: 0, waited: Duration::ZERO, peak: 0, ..course.clone() };
+    limit.set_max(next);
+    *window = SampleWindow {
+        began: Some(now),
+        answers: 0,
+        waited: Duration::ZERO,
+        peak: 0,
+        ..window.clone()
+    };
 }
 
 /// What was seen of a service since its bound was set.
@@ -174,31 +180,31 @@ struct Seen {
     has_refused: bool,
 }
 
-fn next(course: &mut Course, seen: &Seen, least: u32, now: Instant) -> u32 {
+fn next(window: &mut SampleWindow, seen: &Seen, least: u32, now: Instant) -> u32 {
     let Seen { held, took, peak, has_refused } = *seen;
-    if let Some(before) = course.trying {
+    if let Some(before) = window.trying {
         if took < before * 4 / 5 && held > least {
-            (course.usual, course.trying) = (took, Some(took));
+            (window.usual, window.trying) = (took, Some(took));
             return held / 2;
         }
-        (course.usual, course.trying) = (took.min(before), None);
+        (window.usual, window.trying) = (took.min(before), None);
         return held.saturating_mul(2);
     }
-    if course.usual.is_zero() {
-        course.usual = took;
+    if window.usual.is_zero() {
+        window.usual = took;
     }
-    let bearable = course.usual * 2;
-    if took < course.usual {
-        course.usual -= (course.usual - took) * 3 / 10;
+    let bearable = window.usual * 2;
+    if took < window.usual {
+        window.usual -= (window.usual - took) * 3 / 10;
     } else if !has_refused && took <= bearable {
-        course.usual += (took - course.usual) / 10;
+        window.usual += (took - window.usual) / 10;
     }
     let is_due = |tried| now.saturating_duration_since(tried) >= limits::ADAPTIVE_TRY_EVERY;
-    if has_refused && course.tried.is_none_or(is_due) {
-        (course.trying, course.tried) = (Some(took), Some(now));
+    if has_refused && window.tried.is_none_or(is_due) {
+        (window.trying, window.tried) = (Some(took), Some(now));
         return held.min(peak) / 2;
     }
-    let bearable = course.usual * 2;
+    let bearable = window.usual * 2;
     if took > bearable {
         let waits = held.min(peak);
         let share = bearable.as_nanos() * 1_000 / took.as_nanos();

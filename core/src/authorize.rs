@@ -70,6 +70,33 @@ pub struct Operation<'a> {
     pub http: Option<HttpRequest<'a>>,
 }
 
+impl<'a> Operation<'a> {
+    /// The services whose policies apply: the backend, then the service dialled if it is another.
+    pub(crate) fn services(&self) -> impl Iterator<Item = &'a ServiceName> + use<'a> {
+        std::iter::once(self.backend).chain((self.service != self.backend).then_some(self.service))
+    }
+}
+
+/// A call as policies see it.
+#[derive(Clone, Copy)]
+pub struct Call<'a> {
+    pub caller: &'a Caller,
+    pub operation: Operation<'a>,
+    /// `None` unless it is an HTTP request.
+    pub headers: Option<&'a dyn Headers>,
+}
+
+/// The headers of a request.
+pub trait Headers {
+    fn value(&self, name: &str) -> Option<&[u8]>;
+}
+
+impl fmt::Debug for Call<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Call").field("operation", &self.operation).finish_non_exhaustive()
+    }
+}
+
 /// The judgement, with what decided.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Verdict<'a> {
@@ -199,8 +226,8 @@ impl fmt::Display for Verdict<'_> {
     }
 }
 
-/// Judges a call.
-pub fn authorize<'a>(
+/// Judges a call. A gateway reaches this through [`crate::admission`] only.
+pub(crate) fn authorize<'a>(
     snapshot: &'a Snapshot,
     caller: &Caller,
     operation: &Operation<'a>,

@@ -1,178 +1,126 @@
-//! How much of a service may be under way at once in one gateway. What goes beyond is refused,
-//! unless the policy lets requests wait in line.
+//! Circuit breakers: how many calls of a service may be in flight in one gateway. Further calls are
+//! refused, unless the policy lets requests wait in a queue.
 //!
-//! A call that came by a route counts for the service dialled and for the backend: both must have
-//! room.
+//! A call that came by a route counts for the service dialled and for the backend, and needs a slot
+//! at both.
 
 use std::num::NonZeroU32;
-use std::task::{Poll, Waker};
+use std::task::Waker;
 use std::time::Duration;
 
 use rialto_types::error::Code;
-use rialto_types::id::ServiceName;
 use rialto_types::limits::PENDING_TIME_DEFAULT;
 use rialto_types::policy::Breaker;
-use rialto_types::snapshot::{Call, InLine, Snapshot, Stated, TrafficEntry, UnderWay};
+use rialto_types::snapshot::{Stated, TrafficEntry};
 
 use crate::adapt;
-use crate::authorize::{Caller, Operation};
+use crate::authorize::Call;
 use crate::choose::Refusal;
+use crate::runtime::{GatewayView, QueueTicket, ServiceState, Slot};
 
-/// The room that a call takes for as long as this lives.
+/// The slots that a call holds, and its position in a queue while it lacks one.
 #[derive(Debug, Default)]
-pub struct Entered {
-    under_way: [Option<UnderWay>; 2],
-    /// After how long without a byte its connection ends.
-    pub idle_max: Option<Duration>,
+pub(crate) struct Slots {
+    /// At the backend, and at the service dialled.
+    held: [Option<Slot>; 2],
+    ticket: Option<QueueTicket>,
 }
 
-/// What a request found.
+/// A request waits in a queue.
 #[derive(Debug)]
-pub enum Room<'a> {
-    Taken(Entered),
-    Pending(Box<Pending<'a>>),
+pub(crate) struct Queued {
+    pub(crate) time_max: Duration,
+    /// What the caller gets when that time is over.
+    pub(crate) refusal: Refusal,
 }
 
-/// A request that waits for room.
-#[derive(Debug)]
-pub struct Pending<'a> {
-    entering: Entering<'a>,
-    /// Where it had to wait first.
-    bound: Bound<'a>,
-}
-
-/// Counts a call of `service` in that `backend` serves, and that cannot wait.
-pub fn enter(
-    snapshot: &Snapshot,
-    service: &ServiceName,
-    backend: &ServiceName,
-    call: Call,
-) -> Result<Entered, Refusal> {
-    match enter_part(snapshot, (service, backend), call, |_| 100)? {
-        Room::Taken(entered) => Ok(entered),
-        Room::Pending(pending) => Err(pending.refusal()),
-    }
-}
-
-/// Counts a request in, for which there is as much room as it is important.
-pub fn enter_request<'s, 'a>(
-    snapshot: &'s Snapshot,
-    caller: &Caller,
-    operation: &Operation<'_>,
-    header: impl Fn(&str) -> Option<&'a [u8]>,
-) -> Result<Room<'s>, Refusal> {
-    let between = (operation.service, operation.backend);
-    let percent = |entry: &TrafficEntry| adapt::percent(entry, caller, operation, &header);
-    enter_part(snapshot, between, Call::Request, percent)
-}
-
-impl Pending<'_> {
-    /// Takes the room if its turn has come; if not, the waker is told when to ask again.
-    pub fn poll(&mut self, waker: &Waker) -> Poll<Result<Entered, Refusal>> {
-        match self.entering.advance(waker)? {
-            Some(_) => Poll::Pending,
-            None => Poll::Ready(Ok(std::mem::take(&mut self.entering.entered))),
-        }
-    }
-
-    /// How long it may wait.
-    pub fn time_max(&self) -> Duration {
-        self.bound.breaker.says.pending_timeout.unwrap_or(PENDING_TIME_DEFAULT)
-    }
-
-    /// What its caller is told after that.
-    pub fn refusal(&self) -> Refusal {
-        self.bound.refusal()
-    }
-}
-
-fn enter_part<'a>(
-    snapshot: &'a Snapshot,
-    (service, backend): (&ServiceName, &ServiceName),
-    call: Call,
-    percent: impl Fn(&TrafficEntry) -> u32,
-) -> Result<Room<'a>, Refusal> {
-    let mut entered = Entered::default();
-    if snapshot.traffic.is_empty() {
-        return Ok(Room::Taken(entered));
-    }
-    let mut bounds = [Some(backend), (service != backend).then_some(service)].map(|name| {
-        let entry = snapshot.traffic.get(name?)?;
-        let breaker = entry.breaker.as_ref()?;
-        entered.idle_max = entered.idle_max.into_iter().chain(breaker.says.idle_timeout).min();
-        let most = match call {
-            Call::Request => breaker.says.max_requests?,
-            Call::Connection => breaker.says.max_connections?,
-        };
-        Some(Bound { entry, breaker, call, most, percent: percent(entry) })
-    });
-    // Who waits in a line holds no place of a breaker that has none.
-    bounds.sort_by_key(|bound| bound.and_then(|bound| bound.pending_max()).is_none());
-    let mut entering = Entering { bounds, entered, in_line: None };
-    Ok(match entering.advance(Waker::noop())? {
-        None => Room::Taken(entering.entered),
-        Some(bound) => Room::Pending(Box::new(Pending { entering, bound })),
-    })
-}
-
-#[derive(Debug)]
-struct Entering<'a> {
-    /// Of backend and service, in the order in which they are passed.
-    bounds: [Option<Bound<'a>>; 2],
-    entered: Entered,
-    in_line: Option<InLine>,
-}
-
-impl<'a> Entering<'a> {
-    /// Passes the bounds that have room; gives the one at which it waits.
-    fn advance(&mut self, waker: &Waker) -> Result<Option<Bound<'a>>, Refusal> {
-        for (bound, under_way) in self.bounds.iter().zip(&mut self.entered.under_way) {
-            let Some(bound) = bound.filter(|_| under_way.is_none()) else { continue };
-            if self.in_line.is_none() && !bound.has_waiting() {
-                *under_way = bound.enter();
-            }
-            if under_way.is_some() {
+impl Slots {
+    /// Takes the slots that the call still lacks. If it has to wait, the waker is woken when it
+    /// should ask again.
+    pub(crate) fn acquire(
+        &mut self,
+        view: GatewayView<'_>,
+        call: &Call<'_>,
+        waker: &Waker,
+    ) -> Result<Option<Queued>, Refusal> {
+        let mut breakers = [0, 1].map(|index| Gate::of(view, call, index));
+        // A request that waits in a queue must not hold a slot of a breaker without one.
+        breakers.sort_by_key(|gate| gate.and_then(|gate| gate.pending_max()).is_none());
+        for gate in breakers.into_iter().flatten() {
+            let held = &mut self.held[gate.index];
+            if held.is_some() {
                 continue;
             }
-            let in_line = self.in_line.take().or_else(|| bound.line_up());
-            let in_line = in_line.ok_or_else(|| bound.refusal())?;
-            // Asked again once it stands there: what ended just before has woken nobody.
-            *under_way = in_line.is_first(waker).then(|| bound.enter()).flatten();
-            if under_way.is_none() {
-                self.in_line = Some(in_line);
-                return Ok(Some(bound));
+            let ticket = self.ticket.take().filter(|ticket| ticket.is_in(&gate.state.queue));
+            if ticket.is_none() && !gate.has_waiter() {
+                *held = gate.acquire();
+            }
+            if held.is_some() {
+                continue;
+            }
+            let ticket = ticket.or_else(|| gate.join_queue()).ok_or_else(|| gate.refusal())?;
+            // Asked again from inside the queue: a call that ended just before has woken nobody.
+            *held = ticket.is_first(waker).then(|| gate.acquire()).flatten();
+            if held.is_none() {
+                self.ticket = Some(ticket);
+                let time_max = gate.breaker.says.pending_timeout.unwrap_or(PENDING_TIME_DEFAULT);
+                return Ok(Some(Queued { time_max, refusal: gate.refusal() }));
             }
         }
+        self.ticket = None;
         Ok(None)
     }
 }
 
-/// A breaker as one call meets it.
+/// After how long without a byte the call's connection is closed.
+pub(crate) fn idle_max(view: GatewayView<'_>, call: &Call<'_>) -> Option<Duration> {
+    let entries = call.operation.services().filter_map(|name| view.snapshot.traffic.get(name));
+    entries.filter_map(|entry| entry.breaker.as_ref()?.says.idle_timeout).min()
+}
+
+/// A circuit breaker as one call meets it.
 #[derive(Debug, Clone, Copy)]
-struct Bound<'a> {
+struct Gate<'a> {
+    /// In [`Slots::held`].
+    index: usize,
     entry: &'a TrafficEntry,
+    state: &'a ServiceState,
     breaker: &'a Stated<Breaker>,
-    call: Call,
-    most: NonZeroU32,
-    /// How much of it, and of its line, the call may fill.
+    is_request: bool,
+    max: NonZeroU32,
+    /// How much of the slots and of the queue the call may fill, by its importance.
     percent: u32,
 }
 
-impl Bound<'_> {
-    fn enter(&self) -> Option<UnderWay> {
-        self.entry.load.enter(self.call, self.part_of(self.most))
+impl<'a> Gate<'a> {
+    fn of(view: GatewayView<'a>, call: &Call<'_>, index: usize) -> Option<Self> {
+        let (entry, state) = view.policy(call.operation.services().nth(index)?)?;
+        let breaker = entry.breaker.as_ref()?;
+        let is_request = call.operation.http.is_some();
+        let max = if is_request { breaker.says.max_requests } else { breaker.says.max_connections };
+        let percent = adapt::percent(entry, call);
+        Some(Self { index, entry, state, breaker, is_request, max: max?, percent })
     }
 
-    fn has_waiting(&self) -> bool {
-        self.pending_max().is_some() && self.entry.load.has_waiting(self.percent)
+    fn acquire(&self) -> Option<Slot> {
+        let max = self.part_of(self.max);
+        if self.is_request {
+            self.state.requests.acquire(max, Some(&self.state.queue))
+        } else {
+            self.state.connections.acquire(max, None)
+        }
     }
 
-    fn line_up(&self) -> Option<InLine> {
-        self.entry.load.line_up(self.percent, self.part_of(self.pending_max()?))
+    fn has_waiter(&self) -> bool {
+        self.pending_max().is_some() && self.state.queue.has_waiter(self.percent)
+    }
+
+    fn join_queue(&self) -> Option<QueueTicket> {
+        self.state.queue.join(self.percent, self.part_of(self.pending_max()?))
     }
 
     fn pending_max(&self) -> Option<NonZeroU32> {
-        self.breaker.says.max_pending.filter(|_| self.call == Call::Request)
+        self.breaker.says.max_pending.filter(|_| self.is_request)
     }
 
     fn part_of(&self, whole: NonZeroU32) -> u32 {
@@ -180,19 +128,13 @@ impl Bound<'_> {
     }
 
     fn refusal(&self) -> Refusal {
-        let (service, policy, most) = (&self.entry.service, &self.breaker.policy, self.most);
-        let what = match self.call {
-            Call::Request => "requests",
-            Call::Connection => "connections",
-        };
+        let service = &self.entry.service;
+        let what = if self.is_request { "requests" } else { "connections" };
         let text = format!(
-            "{most} {what} of `{service}` are under way in this gateway, as many as TrafficPolicy \
-             `{}/{policy}` allows; try again later",
-            service.namespace
+            "{} {what} of `{service}` are under way in this gateway, as many as TrafficPolicy \
+             `{}/{}` allows; try again later",
+            self.max, service.namespace, self.breaker.policy
         );
         Refusal::new(Code::Overloaded, text)
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -4,7 +4,8 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
 use rialto_types::id::ServiceName;
 use rialto_types::policy::RetryBudget;
-use rialto_types::snapshot::Snapshot;
+
+use crate::runtime::GatewayView;
 
 /// What one retry costs.
 const HUNDREDTHS: u32 = 100;
@@ -32,12 +33,24 @@ impl Common {
         Self { rules, spent: AtomicU32::default() }
     }
 
+    /// One that allows no retry.
+    pub(crate) fn empty() -> Self {
+        Self {
+            rules: RetryBudget { burst: 0, ..RetryBudget::default() },
+            spent: AtomicU32::default(),
+        }
+    }
+
+    pub(crate) fn whole(&self) -> Budget<'_> {
+        Budget { rules: self.rules, spent: &self.spent }
+    }
+
     /// The budget for requests to the service that was dialled.
-    pub fn of<'a>(&'a self, snapshot: &'a Snapshot, service: &ServiceName) -> Budget<'a> {
-        let own = snapshot.traffic.get(service).and_then(|entry| {
-            Some(Budget { rules: entry.retry_budget.as_ref()?.says, spent: entry.load.retried() })
+    pub fn of<'a>(&'a self, view: GatewayView<'a>, service: &ServiceName) -> Budget<'a> {
+        let own = view.policy(service).and_then(|(entry, state)| {
+            Some(Budget { rules: entry.retry_budget.as_ref()?.says, spent: &state.retries_spent })
         });
-        own.unwrap_or(Budget { rules: self.rules, spent: &self.spent })
+        own.unwrap_or(self.whole())
     }
 }
 
@@ -50,7 +63,7 @@ impl Budget<'_> {
     }
 
     /// Whether one more retry is allowed; it then counts.
-    pub fn withdraw(&self) -> bool {
+    pub(crate) fn withdraw(&self) -> bool {
         let spend = |spent: u32| spent.checked_add(HUNDREDTHS).filter(|it| *it <= self.whole());
         self.spent.fetch_update(Relaxed, Relaxed, spend).is_ok()
     }

@@ -9,40 +9,40 @@ use std::time::{Duration, Instant};
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::policy::Capacity;
-use rialto_types::snapshot::{Room, Snapshot, TrafficEntry};
+use rialto_types::snapshot::TrafficEntry;
 
 use crate::choose::Refusal;
 use crate::limits;
+use crate::runtime::{GatewayView, ServiceState, Slot};
 
-/// The room that a request takes for as long as this lives.
+/// The capacity that a request takes until this is dropped.
 #[derive(Debug, Default)]
-pub struct Rooms {
-    _of_backend: Option<Room>,
-    _of_service: Option<Room>,
+pub(crate) struct Reserved {
+    _of_backend: Option<Slot>,
+    _of_service: Option<Slot>,
 }
 
-/// Counts a request of a caller in cluster `from` that the `own` one is to serve.
-pub fn enter(
-    snapshot: &Snapshot,
+/// Counts a request of a caller in cluster `from` that the own cluster is to serve.
+pub(crate) fn enter(
+    view: GatewayView<'_>,
     (service, backend): (&ServiceName, &ServiceName),
-    (own, from): (&ClusterName, &ClusterName),
+    from: &ClusterName,
     now: Instant,
-) -> Result<Rooms, Refusal> {
-    if snapshot.traffic.is_empty() {
-        return Ok(Rooms::default());
-    }
+) -> Result<Reserved, Refusal> {
+    let snapshot = view.snapshot;
+    let own = &view.local.cluster;
     let enter = |name| {
-        let Some(entry) = snapshot.traffic.get(name) else { return Ok(None) };
+        let Some((entry, state)) = view.policy(name) else { return Ok(None) };
         let stated = entry.capacity.as_ref().and_then(|stated| stated.says.get(own));
         let Some(capacity) = stated else { return Ok(None) };
         let gateways = snapshot.clusters.get(own).map_or(1, |entry| entry.gateways.len().max(1));
         let gateways = u32::try_from(gateways).unwrap_or(u32::MAX);
         let part = Part { capacity, gateways, is_guest: own != from };
-        part.enter(entry, now).ok_or_else(|| refusal(entry, own, capacity))
+        part.enter(state, now).ok_or_else(|| refusal(entry, own, capacity))
     };
     let of_backend = enter(backend)?;
     let of_service = if service == backend { None } else { enter(service)? };
-    Ok(Rooms { _of_backend: of_backend, _of_service: of_service })
+    Ok(Reserved { _of_backend: of_backend, _of_service: of_service })
 }
 
 /// What one gateway has of a capacity, for one caller.
@@ -55,19 +55,19 @@ struct Part<'a> {
 
 impl Part<'_> {
     /// `None` if there is no more room.
-    fn enter(&self, entry: &TrafficEntry, now: Instant) -> Option<Option<Room>> {
+    fn enter(&self, state: &ServiceState, now: Instant) -> Option<Option<Slot>> {
         let room = match self.capacity.requests_in_flight {
             None => None,
             Some(all) => {
                 let most = (all.get() / self.gateways).max(1);
                 let kept = if self.is_guest { most / 10 } else { 0 };
-                Some(entry.load.take_room(most - kept)?)
+                Some(state.capacity_in_flight.acquire(most - kept, None)?)
             }
         };
         if let Some(rate) = self.capacity.requests_per_second {
             let interval = Duration::from_secs(1) * self.gateways / rate.get();
             let ahead = interval * (self.burst(rate.get()) - 1);
-            if !entry.load.take_turn(interval, ahead, now) {
+            if !state.capacity_rate.pass(interval, ahead, now) {
                 return None;
             }
         }

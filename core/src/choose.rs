@@ -30,7 +30,6 @@ mod endpoint;
 mod failback;
 mod gateway;
 mod mirror;
-mod repeats;
 mod route;
 mod session;
 mod trace;
@@ -54,7 +53,6 @@ pub use balancing::{Serving, serve};
 pub use changes::{Changes, changes, preflight};
 pub use cluster::{Placed, order};
 pub use mirror::alone;
-pub use repeats::Repeats;
 pub use route::has_sessions;
 pub use session::{ServedBy, Session};
 pub use trace::{Off, Stage, Trace};
@@ -138,6 +136,19 @@ impl<'a> HttpRequest<'a> {
     /// The method that a header or the query asks the server to use instead.
     pub(crate) fn overriding_method(&self) -> MethodOverride<'a> {
         self.method_override.with_query(self.method, self.query)
+    }
+}
+
+/// A gateway of another cluster, as its certificate names it.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct PeerId {
+    pub cluster: ClusterName,
+    pub gateway: InstanceId,
+}
+
+impl fmt::Display for PeerId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.cluster, self.gateway)
     }
 }
 
@@ -358,12 +369,7 @@ pub fn choose_endpoint(
     draw: u64,
 ) -> Result<SocketAddr, Refusal> {
     let EndpointRequest { dialled, service, transport, port, affinity, excluded } = *request;
-    let entry = find_service(snapshot, service, transport, port)?;
-    let own = &table.cluster;
-    if !is_exported_by(entry, own, transport, port) {
-        let text = format!("cluster `{own}` does not export port {port} of `{service}`");
-        return Err(Refusal::new(Code::NotExported, text));
-    }
+    let entry = find_export(snapshot, &table.cluster, service, transport, port)?;
     let endpoints = local_endpoints(table, service);
     let is_asked = |service| snapshot.services.get(service).is_some_and(|it| it.client_affinity);
     let balancing = Rules::of(snapshot, dialled, service);
@@ -388,6 +394,22 @@ pub fn choose_endpoint(
         now,
     };
     endpoint::choose(&field, mix(draw, 2), &mut Off)
+}
+
+/// The service, if the cluster exports this port of it.
+pub(crate) fn find_export<'a>(
+    snapshot: &'a Snapshot,
+    cluster: &ClusterName,
+    service: &ServiceName,
+    transport: Transport,
+    port: u16,
+) -> Result<&'a ServiceEntry, Refusal> {
+    let entry = find_service(snapshot, service, transport, port)?;
+    if !is_exported_by(entry, cluster, transport, port) {
+        let text = format!("cluster `{cluster}` does not export port {port} of `{service}`");
+        return Err(Refusal::new(Code::NotExported, text));
+    }
+    Ok(entry)
 }
 
 /// Whether a cluster serves a port of a service.

@@ -14,6 +14,7 @@ use crate::authorize::{Caller, Operation, authorize, check_caller};
 use crate::choose::{self, Flow, HttpRequest, Refusal, Request, SEE_EXPLAIN, Stage, Trace};
 use crate::health::Health;
 
+mod retries;
 mod treatment;
 
 /// What a gateway knows besides the snapshot; the bridge has neither.
@@ -121,6 +122,11 @@ fn place(
         }
     };
     let denied = judge(choice.backend, steps).or_else(|| disturb(choice.backend, steps));
+    if denied.is_none() {
+        let budget = snapshot.traffic.get(&request.service).and_then(|it| it.retry_budget.as_ref());
+        let has_budget = budget.is_none_or(|budget| budget.says.burst > 0);
+        retries::explain(http, changes.and_then(|it| it.retry()), has_budget, now, steps);
+    }
     Ok((format!("to `{}` port {}: {}", choice.backend, choice.port, choice.target), denied))
 }
 

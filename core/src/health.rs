@@ -22,6 +22,7 @@ pub mod check;
 mod outlier;
 mod outliers;
 mod peer;
+mod responsiveness;
 mod sample;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -29,6 +30,8 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use crate::limits;
+use crate::outcome::{self, Cause};
+use crate::runtime::Runtime;
 use rialto_types::id::{ClusterName, InstanceId, ServiceName};
 use rialto_types::local::{Endpoint, EndpointHealth, LocalTable};
 use rialto_types::policy::Ejection;
@@ -43,6 +46,7 @@ pub use peer::GatewayState;
 use arrivals::Arrivals;
 use outliers::Failed;
 use peer::Peer;
+use responsiveness::Responsiveness;
 use sample::Sampled;
 
 /// One gateway's view of endpoints and peers.
@@ -52,12 +56,15 @@ pub struct Health {
     udp: Outliers,
     peers: BTreeMap<ClusterName, Peer>,
     arrivals: Arrivals,
+    responsiveness: Responsiveness,
     /// When a cluster last came back that could not serve something: the common answer of none
     /// spares all look-ups.
     came_back: Option<Instant>,
     /// Of the endpoints of services whose policies say when to eject. One of several such services
     /// is judged as the first of them says.
     ejections: BTreeMap<(Transport, SocketAddr), Sampled>,
+    /// The calls in flight and latencies that all workers count together.
+    runtime: Runtime,
     notices: VecDeque<Notice>,
     /// No later than the first moment at which `handle_timeout` has something to do.
     next: Option<Instant>,
@@ -68,6 +75,10 @@ pub struct Health {
 pub enum Event<'a> {
     /// How a request or connection to a local endpoint ended.
     Endpoint { transport: Transport, address: SocketAddr, outcome: Outcome },
+    /// How an attempt at a request ended at a local endpoint. Only what the endpoint caused counts.
+    Call { address: SocketAddr, outcome: outcome::Outcome },
+    /// A local endpoint began a response after so long; `now` is when it did.
+    Responded { address: SocketAddr, took: Duration },
     /// How long a local endpoint let a request wait for its answer.
     Answered { address: SocketAddr, took: Duration },
     /// Another worker of this gateway has ejected an endpoint for so long.
@@ -114,6 +125,20 @@ pub enum Outcome {
     Reset,
 }
 
+impl Outcome {
+    /// What a call's outcome shows of its endpoint without further evidence.
+    pub fn of(call: outcome::Outcome) -> Option<Self> {
+        match call {
+            outcome::Outcome::Served => Some(Self::Success),
+            outcome::Outcome::Failed(Cause::ErrorResponse) => Some(Self::ServerError),
+            outcome::Outcome::Failed(Cause::ConnectFailure) => Some(Self::ConnectFailure),
+            outcome::Outcome::Failed(Cause::BrokenResponse) => Some(Self::Reset),
+            outcome::Outcome::Failed(Cause::Unanswered { .. } | Cause::Gateway)
+            | outcome::Outcome::Refused(_) => None,
+        }
+    }
+}
+
 /// A change that people want to read of; for logs and counters.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Notice {
@@ -139,6 +164,8 @@ impl Health {
             Event::Endpoint { transport, address, outcome } => {
                 self.observe_endpoint(transport, address, outcome, now);
             }
+            Event::Call { address, outcome } => self.observe_call(address, outcome, now),
+            Event::Responded { address, took } => self.responsiveness.responded(address, took, now),
             Event::Answered { address, took } => {
                 self.sample(Transport::Tcp, address, now, |sampled| sampled.is_slow(took));
             }
@@ -199,6 +226,15 @@ impl Health {
             }
             None => false,
         });
+    }
+
+    /// Takes the counters that belong to a new snapshot.
+    pub fn handle_runtime(&mut self, runtime: Runtime) {
+        self.runtime = runtime;
+    }
+
+    pub(crate) fn runtime(&self) -> &Runtime {
+        &self.runtime
     }
 
     /// Takes in what policies say of the own cluster's endpoints.
@@ -377,6 +413,17 @@ impl Health {
             counts.usable += u32::from(fit && !is_ejected);
         }
         counts
+    }
+
+    fn observe_call(&mut self, address: SocketAddr, outcome: outcome::Outcome, now: Instant) {
+        let counted = if let outcome::Outcome::Failed(Cause::Unanswered { waited }) = outcome {
+            self.responsiveness.is_frozen(address, waited, now).then_some(Outcome::Reset)
+        } else {
+            Outcome::of(outcome)
+        };
+        if let Some(counted) = counted {
+            self.observe_endpoint(Transport::Tcp, address, counted, now);
+        }
     }
 
     fn observe_endpoint(

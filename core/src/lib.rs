@@ -5,9 +5,11 @@
 //!               (every member     |          (bridge)     and the problems found
 //!                does the same)   +--> documents, history
 //!
-//!  snapshot, LocalTable, Health, request, draw ---> choose (gateway), with authorize before
-//!                                              |    whoever connects to an endpoint
+//!  snapshot, LocalTable, Health, request, draw ---> choose (gateway)
 //!                                              +--> answer (DNS), explain (people)
+//!  snapshot, Runtime, call ---> admission (a permit, a wait or a refusal)
+//!  failed attempts, time ---> retry (try elsewhere, or give up)
+//!  how a call ended ---> outcome (for metrics, and for the endpoint's health)
 //!  state, what is heard, figures ---> view (what the page shows)
 //!  rollout, figures, time ---> rollout (wait, next step, go back)
 //!  what is stored, what members read ---> upgrade (what may be proposed, and when more)
@@ -21,11 +23,12 @@
 //! about.
 
 pub mod adapt;
+pub mod admission;
 pub mod answer;
 pub mod authorize;
-pub mod breaker;
+mod breaker;
 pub mod budget;
-pub mod capacity;
+mod capacity;
 pub mod choose;
 pub mod compile;
 pub mod detect;
@@ -38,9 +41,13 @@ mod limits;
 pub mod members;
 pub mod memory;
 pub mod normalize;
+pub mod outcome;
 pub mod quota;
 pub mod rate;
+pub mod refusal;
+pub mod retry;
 pub mod rollout;
+pub mod runtime;
 pub mod state;
 pub mod trace;
 pub mod traffic;

@@ -227,3 +227,39 @@ pub(crate) const NAMES_SHOWN_MAX: usize = 5;
 
 /// Backends to which one session token is pinned; each adds 32 characters to every request.
 pub(crate) const SESSION_PINS_MAX: usize = 8;
+
+// runtime state
+
+/// Endpoints of one service that load balancing tells apart, at 40 bytes each. Beyond it some share
+/// their counters.
+pub(crate) const ENDPOINT_LOADS_MAX: usize = 1_024;
+/// Entries that are searched for an endpoint's counters.
+pub(crate) const ENDPOINT_LOAD_PROBES_MAX: usize = 16;
+/// How long the counters of an endpoint without calls are kept; by then its latency is stale.
+pub(crate) const ENDPOINT_LOAD_KEPT: Duration = Duration::from_secs(60);
+/// Callers that one rate limit tells apart, at 16 bytes each. Beyond it some share a bucket.
+pub(crate) const RATE_BUCKETS_MAX: usize = 4_096;
+/// Cells that are searched for a caller's bucket.
+pub(crate) const RATE_PROBES_MAX: usize = 16;
+/// Failed requests that a gateway remembers until their retry, at 8 bytes each. With 25 ms of
+/// backoff and 10,000 failures a second, 3 % are forgotten too early.
+pub(crate) const RECENT_FAILURES_MAX: usize = 8_192;
+
+// attempts and outcomes
+
+/// Attempts at one request, the first included. Most that fail add no load to a service; the retry
+/// budget limits those that do.
+pub(crate) const REQUEST_ATTEMPTS_MAX: u32 = 8;
+/// Gateways and endpoints that one connection or flow of datagrams tries.
+pub(crate) const FLOW_ATTEMPTS_MAX: u32 = 6;
+/// Endpoints that the destination gateway tries before the call goes to another cluster.
+pub(crate) const ENDPOINT_ATTEMPTS_MAX: u32 = 3;
+/// A caller that leaves before it has waited this long has cancelled, not given up. Hedging and
+/// page changes are faster; hardly any timeout is.
+pub(crate) const ABANDONED_WAIT_MIN: Duration = Duration::from_millis(50);
+/// How many times its slowest recent response an endpoint must be silent to count as frozen.
+pub(crate) const FROZEN_LATENCY_FACTOR: u32 = 4;
+/// The same wait for an endpoint that has never responded to this worker.
+pub(crate) const FROZEN_WAIT_UNKNOWN_MIN: Duration = Duration::from_millis(250);
+/// Endpoints whose latest response one worker remembers, at about 80 bytes each.
+pub(crate) const RESPONSIVE_ENDPOINTS_MAX: usize = 16_384;

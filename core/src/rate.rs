@@ -16,56 +16,34 @@ use rialto_types::id::ServiceName;
 use rialto_types::local::{EndpointHealth, LocalTable};
 use rialto_types::policy::Unit;
 use rialto_types::quota::WHOLE;
-use rialto_types::snapshot::{Balance, LimitEntry, LimitKey, Snapshot, TrafficEntry};
+use rialto_types::snapshot::{LimitEntry, LimitKey, Snapshot, TrafficEntry};
 use rialto_types::usage::Usage;
 
-use crate::authorize::{Caller, Operation, comes_from, is_path_within, namespace_of};
+use crate::authorize::{Call, comes_from, is_path_within, namespace_of};
 use crate::choose::Refusal;
 use crate::limits;
+use crate::runtime::{GatewayView, RateLimiter, TokenBucket};
 
 pub mod bytes;
 
 /// Why a call is refused, and when it may come again.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Exceeded {
-    pub refusal: Refusal,
-    pub wait: Duration,
-}
-
-/// A call that the own cluster is to serve, as limits see it.
-#[derive(Clone, Copy)]
-pub struct Metered<'a> {
-    pub caller: &'a Caller,
-    pub operation: Operation<'a>,
-    pub headers: Option<&'a dyn Headers>,
-}
-
-/// The headers of a request.
-pub trait Headers {
-    fn value(&self, name: &str) -> Option<&[u8]>;
-}
-
-impl std::fmt::Debug for Metered<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Metered").field("operation", &self.operation).finish_non_exhaustive()
-    }
+pub(crate) struct Exceeded {
+    pub(crate) refusal: Refusal,
+    pub(crate) wait: Duration,
 }
 
 /// Lets a request or connection through, or says how long to wait. Nothing is spent if `enter`
 /// finds no room for it.
-pub fn take<R, E: From<Exceeded>>(
-    snapshot: &Snapshot,
-    local: &LocalTable,
-    call: &Metered<'_>,
+pub(crate) fn take<R, E: From<Exceeded>>(
+    view: GatewayView<'_>,
+    call: &Call<'_>,
     now: Instant,
     enter: impl FnOnce() -> Result<R, E>,
 ) -> Result<R, E> {
-    if snapshot.traffic.is_empty() {
-        return enter();
-    }
-    bytes::has_room(snapshot, local, call, now)?;
+    bytes::has_room(view, call, now)?;
     let unit = if call.operation.http.is_some() { Unit::Requests } else { Unit::Connections };
-    let rates = || rates(snapshot, local, call, unit, now);
+    let rates = || rates(view, call, unit, now);
     if let Some(rate) = rates().find(|rate| !rate.wait(1).is_zero()) {
         rates().for_each(|rate| rate.ask(1));
         return Err(rate.exceeded(rate.wait(1)).into());
@@ -80,39 +58,39 @@ pub fn take<R, E: From<Exceeded>>(
 
 /// The limits of a unit that are about a call.
 fn fitting<'a>(
-    snapshot: &'a Snapshot,
-    call: &'a Metered<'_>,
+    view: GatewayView<'a>,
+    call: &'a Call<'a>,
     unit: Unit,
-) -> impl Iterator<Item = (&'a TrafficEntry, &'a LimitEntry)> {
-    let Operation { service, backend, http } = call.operation;
-    let (caller, path): (&'a Caller, Option<&'a str>) = (call.caller, http.map(|http| http.path));
-    let fits = move |limit: &&LimitEntry| {
+) -> impl Iterator<Item = (&'a TrafficEntry, &'a LimitEntry, &'a RateLimiter)> {
+    let caller = call.caller;
+    let path = call.operation.http.map(|http| http.path);
+    let fits = move |limit: &LimitEntry| {
         limit.unit == unit
             && comes_from(&limit.from, caller)
             && path.map_or(!limit.looks_at_requests(), |path| is_path_within(&limit.paths, path))
     };
-    let names = [Some(backend), (service != backend).then_some(service)];
-    let entries = names.map(|name| snapshot.traffic.get(name?));
-    entries.into_iter().flatten().flat_map(move |entry| {
-        let limits = entry.limits.iter().flat_map(|limits| &limits.says);
-        limits.filter(fits).map(move |limit| (entry, limit))
+    let policies = call.operation.services().filter_map(move |name| view.policy(name));
+    policies.flat_map(move |(entry, state)| {
+        let limits = entry.rate_limits().iter().zip(&state.limiters);
+        let limits = limits.filter(move |(limit, _)| fits(limit));
+        limits.map(move |(limit, limiter)| (entry, limit, &**limiter))
     })
 }
 
 /// This gateway's part of each of those that hold now.
 fn rates<'a>(
-    snapshot: &'a Snapshot,
-    local: &'a LocalTable,
-    call: &'a Metered<'_>,
+    view: GatewayView<'a>,
+    call: &'a Call<'a>,
     unit: Unit,
     now: Instant,
 ) -> impl Iterator<Item = Rate<'a>> {
-    let fitting = fitting(snapshot, call, unit);
-    let holding =
-        fitting.filter(move |(it, limit)| holds(limit, local.usage.get(&it.service), now));
-    holding.map(move |(entry, limit)| {
+    let GatewayView { snapshot, local, .. } = view;
+    let holding = fitting(view, call, unit).filter(move |(entry, limit, limiter)| {
+        holds(limit, limiter, local.usage.get(&entry.service), now)
+    });
+    holding.map(move |(entry, limit, limiter)| {
         let gateways = snapshot.clusters.get(&local.cluster).map_or(1, |it| it.gateways.len());
-        let part = if limit.scope.is_cluster() { None } else { limit.shared.part() };
+        let part = if limit.scope.is_cluster() { None } else { limiter.share() };
         let equal = (1, gateways.max(1) as u128);
         let (mut parts, of) = part.map_or(equal, |part| (part.get().into(), WHOLE.into()));
         if limit.each == Some(LimitKey::Endpoint) {
@@ -121,7 +99,8 @@ fn rates<'a>(
         Rate {
             entry,
             limit,
-            balance: limit.balance(key(limit, call), now),
+            limiter,
+            bucket: limiter.bucket(limit, key(limit, call), now),
             amount: u128::from(limit.amount.get()) * parts,
             per_ns: (limit.per.as_nanos() * of).max(1),
             burst: capped((u128::from(limit.burst.get()) * parts).div_ceil(of)),
@@ -133,7 +112,8 @@ fn rates<'a>(
 struct Rate<'a> {
     entry: &'a TrafficEntry,
     limit: &'a LimitEntry,
-    balance: Balance<'a>,
+    limiter: &'a RateLimiter,
+    bucket: TokenBucket<'a>,
     /// So much in so long: the time of a single byte may be less than a nanosecond.
     amount: u128,
     per_ns: u128,
@@ -150,7 +130,7 @@ impl Rate<'_> {
     }
 
     fn spent_ns(&self) -> u64 {
-        self.balance.whole_at_ns() - self.balance.now_ns
+        self.bucket.spent_ns()
     }
 
     /// Until so much more may pass.
@@ -160,13 +140,13 @@ impl Rate<'_> {
     }
 
     fn spend(&self, amount: u64) {
-        self.balance.spend(self.time_ns(amount).max(1));
+        self.bucket.spend(self.time_ns(amount).max(1));
     }
 
     /// Shares of a limit of the whole federation follow what is asked for.
     fn ask(&self, amount: u64) {
         if !self.limit.scope.is_cluster() {
-            self.limit.shared.count(amount);
+            self.limiter.add_demand(amount);
         }
     }
 
@@ -181,14 +161,14 @@ fn capped(number: u128) -> u64 {
 
 /// Whether a limit for busy endpoints holds now. It goes on for a while after they were busy last,
 /// because it is what eases them.
-fn holds(limit: &LimitEntry, usage: Option<&Usage>, now: Instant) -> bool {
+fn holds(limit: &LimitEntry, limiter: &RateLimiter, usage: Option<&Usage>, now: Instant) -> bool {
     let Some(above) = &limit.above else { return true };
     let exceeds = |bound: Option<u32>, used: Option<u32>| bound.is_some() && used > bound;
     let are_busy = usage.is_some_and(|usage| {
         exceeds(above.cpu_percent, usage.cpu_percent)
             || exceeds(above.memory_percent, usage.memory_percent)
     });
-    limit.shared.were_busy(are_busy, limits::USAGE_HELD, now)
+    limiter.were_busy(are_busy, limits::USAGE_HELD, now)
 }
 
 /// Those that may serve; without any, the limit is that of one.
@@ -221,7 +201,7 @@ pub fn unmeasured<'a>(
 }
 
 /// Stands for those with whom the caller shares the limit.
-fn key(limit: &LimitEntry, Metered { caller, headers, .. }: &Metered<'_>) -> u64 {
+fn key(limit: &LimitEntry, Call { caller, headers, .. }: &Call<'_>) -> u64 {
     let Some(each) = &limit.each else { return 0 };
     let mut hasher = DefaultHasher::new();
     match each {

@@ -19,6 +19,7 @@ use crate::limits;
 use anyhow::Context;
 use base64::Engine;
 use prometheus_client::registry::Registry;
+use rialto_core::runtime::Runtime;
 use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::cluster::{bridge_trust_domain, trust_domain};
 use rialto_types::error::{Chain, Code, Problem};
@@ -185,6 +186,8 @@ struct Control {
     /// What the bridge is to be told of traffic.
     traffic: Outbox,
     quotas: Quotas,
+    /// The counters of the snapshot in service; those of the next are derived from them.
+    runtime: watch::Sender<Runtime>,
 }
 
 impl Receiver for Control {
@@ -193,8 +196,13 @@ impl Receiver for Control {
         let index = i64::try_from(snapshot.revision.index).unwrap_or(i64::MAX);
         self.anchors.send_replace(anchors);
         self.merge_anchors();
-        self.quotas.serve(&snapshot);
-        self.workers.serve_snapshot(&snapshot).await.map_err(|error| error.to_string())?;
+        let runtime = self.runtime.borrow().for_snapshot(&snapshot);
+        self.runtime.send_replace(runtime.clone());
+        self.quotas.serve(&snapshot, &runtime);
+        self.workers
+            .serve_snapshot(&snapshot, &runtime)
+            .await
+            .map_err(|error| error.to_string())?;
         self.metrics.snapshot_index.set(index);
         Ok(())
     }
@@ -248,6 +256,7 @@ impl Control {
             anchors: watch::Sender::default(),
             traffic: Outbox::default(),
             quotas: Quotas::new(cluster.clone()),
+            runtime: watch::Sender::default(),
         }
     }
 

@@ -11,7 +11,6 @@ const RESOURCE_EXHAUSTED: u16 = 8;
 const UNIMPLEMENTED: u16 = 12;
 const INTERNAL: u16 = 13;
 pub(crate) const UNAVAILABLE: u16 = 14;
-const DATA_LOSS: u16 = 15;
 
 /// What tells a caller of gRPC the same as a status of HTTP: as clients map it that get one, except
 /// for a time that is up, which has a status of its own.
@@ -26,12 +25,6 @@ pub(crate) fn status_of(http: u16) -> u16 {
         500.. => UNAVAILABLE,
         _ => UNKNOWN,
     }
-}
-
-/// Whether a service that answers so has failed, as with a status of 5xx; the others say something
-/// of the request.
-pub(crate) fn is_failure(status: u16) -> bool {
-    matches!(status, UNKNOWN | DEADLINE_EXCEEDED | INTERNAL | UNAVAILABLE | DATA_LOSS)
 }
 
 /// As people write it; a number that gRPC does not know is what it calls unknown.

@@ -1,18 +1,18 @@
 //! The east-west gateway: capture, tunnel, relay, balancing, enforcement.
 //!
 //! ```text
-//!   workload ─> ingress ─> tcp, http ─> tunnel ══════> tunnel ─> tcp, http ─> endpoint
-//!                         choose, authorize (core)         authorize, choose (core)
+//!   workload ─> ingress ─> call::outbound ─> tunnel ══════> tunnel ─> call::inbound ─> endpoint
+//!                          choose, admit, retry (core)                admit, choose (core)
 //!
 //!   control ─> workers ─> worker: starts the flows of one thread
 //!                           └──> shared: what they need; tables, choice, streams, counters
 //! ```
 //!
-//! Modules use what stands below them only: `worker`, then `tcp` and `http`, then `admission`,
+//! Modules use what stands below them only: `worker`, then `tcp`, `udp` and `http`, then `call`,
 //! `throttle` and `observe`, then `shared`, then `tunnel`.
 
 pub mod access_log;
-mod admission;
+mod call;
 pub mod config;
 mod control;
 mod datagrams;

@@ -92,9 +92,8 @@ pub(crate) const HTTP2_ORIGIN_IDLE: Duration = Duration::from_secs(60);
 pub(crate) const HTTP_READ_BYTES_MAX: usize = 32 * 1024;
 /// Bytes of a request's content that are kept to send them again.
 pub(crate) const REPLAY_BYTES_MAX: usize = 64 * 1024;
-/// Attempts at one request, the first included. Most that fail add no load: the budget bounds those
-/// that do.
-pub(crate) const HTTP_ATTEMPTS_MAX: u32 = 8;
+/// How much earlier than the gateway an endpoint may see a caller's deadline pass, by rounding.
+pub(crate) const DEADLINE_SKEW: Duration = Duration::from_millis(5);
 /// How often it is looked whether the client of a request that is held back still waits.
 pub(crate) const HTTP_HELD_LOOK_EVERY: Duration = Duration::from_millis(250);
 /// Copies of requests for a mirror that one worker has under way: they share its time with the
@@ -365,8 +364,6 @@ pub(crate) const UDP_TURNS_MAX: usize = 16;
 
 /// Flows of one gateway, near and far: each holds a socket and some KiB.
 pub(crate) const FLOWS_MAX: i64 = 32_768;
-/// Gateways and endpoints that one TCP flow tries before it is given up.
-pub(crate) const FLOW_ATTEMPTS_MAX: u32 = 6;
 /// From a caller's connection to the answer of some gateway or endpoint.
 pub(crate) const FLOW_OPEN_TIME_MAX: Duration = Duration::from_secs(10);
 /// Tasks that have served a peer's stream and wait for the next: a busy moment of a core.
@@ -375,8 +372,6 @@ pub(crate) const STREAM_SERVERS_IDLE_MAX: usize = 64;
 pub(crate) const STREAM_HEADER_TIME_MAX: Duration = Duration::from_secs(5);
 /// An endpoint in the own cluster takes a connection within this time or is passed over.
 pub(crate) const ENDPOINT_CONNECT_TIME_MAX: Duration = Duration::from_secs(1);
-/// Endpoints that the far gateway tries before it refuses.
-pub(crate) const ENDPOINT_ATTEMPTS_MAX: usize = 3;
 /// Reads of so many bytes are copied out of the worker's buffer: in a microsecond at most, where a
 /// buffer of their own would be mostly empty.
 pub(crate) const READ_COPIED_BYTES_MAX: usize = 8 * 1024;

@@ -1,14 +1,14 @@
 //! What a flow or request showed: its line in the access log and its counters, when it ends.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 
 use rialto_core::adapt::Awaited;
-use rialto_core::authorize::{Caller, Operation};
+use rialto_core::authorize::{Call, Caller, Operation};
 use rialto_core::choose::{self, Serving, affinity};
-use rialto_core::health::Outcome;
-use rialto_core::rate::Metered;
+use rialto_core::health;
+use rialto_core::outcome::Outcome;
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, ServiceName, Timestamp};
 use rialto_types::service::Transport;
@@ -16,9 +16,8 @@ use rialto_wire::identity;
 use tokio::time::Instant;
 
 use crate::access_log::{HttpRecord, Record};
-use crate::grpc::is_failure;
 use crate::metrics::{FlowLabels, Side, SideReason};
-use crate::shared::{Chosen, Shared, Tables, Tried};
+use crate::shared::{Chosen, Shared, Tables};
 use crate::trace::{self, Trace};
 use crate::traffic::{self, Counter, Traced, Traffic};
 use crate::tunnel::header::{Backend, Mode, Open};
@@ -31,27 +30,56 @@ pub(crate) struct Bytes {
     pub(crate) to_client: u64,
 }
 
-/// Who measures how long an endpoint takes.
+/// When the current attempt's request was sent, and when its response began.
+#[derive(Debug, Default)]
+pub(crate) struct Timing {
+    sent: Cell<Option<std::time::Instant>>,
+    response: Cell<Option<(u16, std::time::Instant)>>,
+}
+
+impl Timing {
+    /// The status of the response, and when it began.
+    pub(crate) fn response(&self) -> Option<(u16, std::time::Instant)> {
+        self.response.get()
+    }
+
+    /// From the end of the request until the response began, or until now.
+    pub(crate) fn waited(&self, now: std::time::Instant) -> Option<std::time::Duration> {
+        let end = self.response().map_or(now, |(_, began)| began);
+        Some(end.saturating_duration_since(self.sent.get()?))
+    }
+
+    /// The response does not go to the caller.
+    pub(crate) fn discard_response(&self) {
+        self.response.set(None);
+    }
+
+    /// The gateway has held the request back, so the caller has waited although nothing was sent.
+    pub(crate) fn held_since(&self, since: std::time::Instant) {
+        self.sent.set(Some(since));
+    }
+}
+
+/// Tells those who measure a request how its attempt goes.
 #[derive(Debug)]
 pub(crate) struct Observer<'a> {
     awaited: Option<&'a Awaited>,
     serving: Option<&'a Serving>,
-    sent: Cell<Option<std::time::Instant>>,
-    answered: Cell<Option<std::time::Instant>>,
+    timing: &'a Timing,
 }
 
 impl Observer<'_> {
     /// The endpoint has the whole request.
     pub(crate) fn sent(&self) {
         let now = std::time::Instant::now();
-        self.sent.set(Some(now));
+        self.timing.sent.set(Some(now));
         self.awaited.inspect(|awaited| awaited.sent(now));
         self.serving.inspect(|serving| serving.sent(now));
     }
 
     pub(crate) fn answered(&self, status: u16) {
         let now = std::time::Instant::now();
-        self.answered.set(Some(now));
+        self.timing.response.set(Some((status, now)));
         self.serving.inspect(|serving| serving.answered(now));
         match self.awaited {
             Some(awaited) if status >= 500 => awaited.failed(now),
@@ -60,19 +88,16 @@ impl Observer<'_> {
         }
     }
 
-    /// From the end of the request until the answer began, or until now.
-    pub(crate) fn waited(&self, now: std::time::Instant) -> Option<std::time::Duration> {
-        Some(self.answered.get().unwrap_or(now).saturating_duration_since(self.sent.get()?))
-    }
-
-    /// Nothing more comes; `None` if nobody waited for it.
+    /// Nothing more comes; `None` if the attempt showed nothing of its endpoint.
     pub(crate) fn ended(&self, outcome: Option<Outcome>, now: std::time::Instant) {
         match (self.awaited, outcome) {
-            (Some(awaited), Some(Outcome::Success)) => awaited.answered(now),
+            (Some(awaited), Some(Outcome::Served)) => awaited.answered(now),
             (Some(awaited), _) => awaited.failed(now),
             (None, _) => {}
         }
-        if let (Some(serving), Some(outcome)) = (self.serving, outcome) {
+        if let (Some(serving), Some(outcome)) =
+            (self.serving, outcome.and_then(health::Outcome::of))
+        {
             serving.end(outcome, now);
         }
     }
@@ -88,18 +113,23 @@ pub(crate) struct Flow {
     caller: Caller,
     caller_address: Option<IpAddr>,
     service: ServiceName,
+    /// The service that is called instead, if the one dialled has fallen back to it.
+    fallback: Option<ServiceName>,
     port: u16,
     transport: Transport,
     pub(crate) route: Option<String>,
     pub(crate) backend: Option<ServiceName>,
     place: Option<Place>,
     failure: Option<(Code, &'static str)>,
+    /// Whether the caller left before the request had ended.
+    is_abandoned: bool,
+    timing: Timing,
     pub(crate) attempts: u32,
     pub(crate) bytes: Bytes,
     /// What it counts for while it goes on.
     serving: Option<Serving>,
     /// Only while the gateway traces.
-    pub(crate) trace: Option<Box<Trace>>,
+    trace: Option<Box<RefCell<Trace>>>,
 }
 
 /// Where a flow was served, or last tried.
@@ -130,7 +160,10 @@ impl Flow {
             route: None,
             backend: None,
             place: None,
+            fallback: None,
             failure: None,
+            is_abandoned: false,
+            timing: Timing::default(),
             attempts: 0,
             bytes: Bytes::default(),
             serving: None,
@@ -159,28 +192,58 @@ impl Flow {
         self.id
     }
 
-    /// What was dialled.
-    pub(crate) fn service(&self) -> &ServiceName {
-        &self.service
+    pub(crate) fn started(&self) -> Instant {
+        self.started
+    }
+
+    pub(crate) fn timing(&self) -> &Timing {
+        &self.timing
+    }
+
+    /// From here on it is a call of that service. It is still counted for the one dialled.
+    pub(crate) fn falls_back_to(&mut self, service: ServiceName) {
+        self.fallback = Some(service);
+        self.backend = None;
+    }
+
+    pub(crate) fn has_fallen_back(&self) -> bool {
+        self.fallback.is_some()
+    }
+
+    /// The service whose routes and policies apply.
+    fn called(&self) -> &ServiceName {
+        self.fallback.as_ref().unwrap_or(&self.service)
+    }
+
+    pub(crate) fn begin_trace(&mut self, trace: Trace) {
+        self.trace = Some(Box::new(RefCell::new(trace)));
+    }
+
+    /// Does nothing unless the gateway traces.
+    pub(crate) fn with_trace(&self, change: impl FnOnce(&mut Trace)) {
+        if let Some(trace) = &self.trace {
+            change(&mut trace.borrow_mut());
+        }
     }
 
     pub(crate) fn caller(&self) -> &Caller {
         &self.caller
     }
 
-    /// As limits see it, if it is no request.
-    pub(crate) fn metered(&self) -> Metered<'_> {
-        let backend = self.backend.as_ref().unwrap_or(&self.service);
-        let operation = Operation { service: &self.service, backend, http: None };
-        Metered { caller: &self.caller, operation, headers: None }
+    /// As policies see it, if it is no request.
+    pub(crate) fn as_call(&self) -> Call<'_> {
+        let service = self.called();
+        let backend = self.backend.as_ref().unwrap_or(service);
+        let operation = Operation { service, backend, http: None };
+        Call { caller: &self.caller, operation, headers: None }
     }
 
     /// What a peer gateway is told of the flow that it is to serve.
     pub(crate) fn header(&self, mode: Mode, chosen: &Chosen) -> Open {
-        let is_routed = chosen.backend != self.service || chosen.port != self.port;
+        let is_routed = chosen.backend != *self.called() || chosen.port != self.port;
         Open {
             mode,
-            service: self.service.clone(),
+            service: self.called().clone(),
             port: self.port,
             backend: is_routed
                 .then(|| Backend { service: chosen.backend.clone(), port: chosen.port }),
@@ -198,9 +261,8 @@ impl Flow {
         self.attempts += 1;
         self.serving = None;
         self.place = Some(Place::Peer(peer.clone()));
-        if let Some(trace) = &mut self.trace {
-            trace.begin_attempt(trace::of_peer(peer));
-        }
+        self.timing = Timing::default();
+        self.with_trace(|trace| trace.begin_attempt(trace::of_peer(peer)));
     }
 
     /// `port` is the backend's.
@@ -209,35 +271,33 @@ impl Flow {
         let cluster = &tables.local.cluster;
         self.place = Some(Place::Endpoint(cluster.clone(), endpoint));
         // To the far gateway that is what its request is about.
-        if let Some(trace) = self.trace.as_mut().filter(|_| self.side == Side::Near) {
-            trace.begin_attempt(trace::of_endpoint(cluster, endpoint));
+        if self.side == Side::Near {
+            self.with_trace(|trace| trace.begin_attempt(trace::of_endpoint(cluster, endpoint)));
         }
+        self.timing = Timing::default();
         if self.transport == Transport::Tcp {
-            let names = (&self.service, self.backend.as_ref().unwrap_or(&self.service));
             let now = std::time::Instant::now();
             // The last endpoint is done with before the next one counts.
             self.serving = None;
-            self.serving = choose::serve(&tables.snapshot, names, (port, endpoint), now);
+            let Operation { service, backend, .. } = self.as_call().operation;
+            self.serving = choose::serve(tables.view(), (service, backend), (port, endpoint), now);
         }
     }
 
-    /// Measures the endpoint that was tried last.
+    /// Measures the current attempt.
     pub(crate) fn observer<'a>(&'a self, awaited: Option<&'a Awaited>) -> Observer<'a> {
-        let (sent, answered) = Default::default();
-        Observer { awaited, serving: self.serving.as_ref(), sent, answered }
-    }
-
-    /// Where it was tried last.
-    pub(crate) fn tried(&self) -> Option<Tried> {
-        Some(match self.place.as_ref()? {
-            Place::Peer(peer) => Tried::Gateway(peer.clone()),
-            Place::Endpoint(_, address) => Tried::Endpoint(*address),
-        })
+        Observer { awaited, serving: self.serving.as_ref(), timing: &self.timing }
     }
 
     /// The first failure stays: what follows are its consequences.
     pub(crate) fn fail(&mut self, code: Code, reason: &'static str) {
         self.failure.get_or_insert((code, reason));
+    }
+
+    /// The caller left before the request had ended.
+    pub(crate) fn abandon(&mut self) {
+        self.is_abandoned = self.failure.is_none();
+        self.fail(Code::RequestMalformed, "client_gone");
     }
 
     /// The flow has ended.
@@ -251,13 +311,19 @@ impl Flow {
     }
 
     fn end_as(mut self, http: Option<HttpRecord<'_>>, shared: &Shared) {
-        let trace = self.trace.take();
+        let trace = self.trace.take().map(|trace| trace.into_inner());
+        let outcome = self.outcome(http.as_ref());
+        if self.is_abandoned && matches!(outcome, Outcome::Failed(_)) {
+            self.failure = Some((Code::UpstreamTimeout, "client_gone"));
+        }
         let (side, metrics) = (self.side, shared.metrics());
-        let counted = (side == Side::Near).then(|| self.count(http.as_ref(), shared.traffic()));
+        let counted =
+            (side == Side::Near).then(|| self.count(outcome, http.is_some(), shared.traffic()));
         let common = shared.common(side);
         common.bytes_to_service.inc_by(self.bytes.from_client);
         common.bytes_to_caller.inc_by(self.bytes.to_client);
-        match self.failure {
+        // A caller that leaves a stream was served; only its log line says how it ended.
+        match self.failure.filter(|_| outcome != Outcome::Served) {
             None if http.is_some() => common.http_served.inc(),
             None if self.transport == Transport::Udp => common.udp_served.inc(),
             None => common.tcp_served.inc(),
@@ -305,8 +371,8 @@ impl Flow {
         };
         shared.access_log().write(&record);
         let Some((tracer, trace)) = shared.tracer().zip(trace) else { return };
-        if let (Some(id), Some((counter, ended))) = (tracer.end(*trace, &record), counted) {
-            counter.traced(ended, Traced { id, took: self.started.elapsed() });
+        if let (Some(id), Some((counter, ended))) = (tracer.end(trace, &record), counted) {
+            counter.traced(ended, Traced { id, took: self.latency() });
         }
     }
 
@@ -325,29 +391,46 @@ impl Flow {
         })
     }
 
-    /// Only near the caller: the far gateway would count the same once more.
+    /// How the call ended for its caller.
+    fn outcome(&self, http: Option<&HttpRecord<'_>>) -> Outcome {
+        if self.is_abandoned {
+            let waited = || self.timing.waited(std::time::Instant::now()).unwrap_or_default();
+            return match self.timing.response() {
+                Some((status, _)) => Outcome::of_response(status, None),
+                None => Outcome::of_abandoned(waited()),
+            };
+        }
+        match (self.failure, http.and_then(|http| Some((http.status?, http.grpc_status)))) {
+            (Some((code, _)), _) => Outcome::of_error(code),
+            (None, Some((status, grpc_status))) => Outcome::of_response(status, grpc_status),
+            (None, None) => Outcome::Served,
+        }
+    }
+
+    /// Only at the source gateway: the destination would count the same once more.
     fn count(
         &self,
-        http: Option<&HttpRecord<'_>>,
+        outcome: Outcome,
+        is_request: bool,
         traffic: &Traffic,
     ) -> (Rc<Counter>, traffic::Ended) {
-        let status = http.and_then(|http| http.status);
-        let grpc = http.and_then(|http| http.grpc_status);
-        let ended = match self.failure {
-            Some((code, _)) => traffic::Ended::of(code),
-            None if status.is_some_and(|status| status >= 500) => traffic::Ended::Failed,
-            None if grpc.is_some_and(is_failure) => traffic::Ended::Failed,
-            None => traffic::Ended::Served,
-        };
+        let ended = traffic::Ended::of(outcome);
         let counter = self.counter(traffic);
-        match http {
-            Some(_) => {
-                counter.request_ended(ended, self.started.elapsed());
-                counter.passed(self.bytes.from_client, self.bytes.to_client);
-            }
+        if is_request {
+            counter.request_ended(ended, self.latency());
+            counter.passed(self.bytes.from_client, self.bytes.to_client);
+        } else {
             // Its bytes were counted as they passed.
-            None => counter.flow_ended(ended),
+            counter.flow_ended(ended);
         }
         (counter, ended)
+    }
+
+    /// Until the response began: how long a stream then lasts says nothing of its service.
+    fn latency(&self) -> std::time::Duration {
+        match self.timing.response() {
+            Some((_, began)) => began.saturating_duration_since(self.started.into_std()),
+            None => self.started.elapsed(),
+        }
     }
 }

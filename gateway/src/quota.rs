@@ -4,6 +4,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use rialto_core::quota::Holder;
+use rialto_core::runtime::Runtime;
 use rialto_types::id::ClusterName;
 use rialto_types::quota::{Demands, Shares};
 use rialto_types::snapshot::Snapshot;
@@ -32,8 +33,8 @@ impl Quotas {
     }
 
     /// Takes up the limits of a snapshot, before any worker serves it.
-    pub(crate) fn serve(&self, snapshot: &Snapshot) {
-        lock(&self.holder).serve(snapshot, &self.cluster, Instant::now());
+    pub(crate) fn serve(&self, snapshot: &Snapshot, runtime: &Runtime) {
+        lock(&self.holder).serve(snapshot, runtime, &self.cluster, Instant::now());
     }
 
     pub(crate) fn take(&self, shares: &Shares) {

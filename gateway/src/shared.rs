@@ -14,6 +14,8 @@ use crate::limits;
 use rialto_core::authorize;
 use rialto_core::choose::{self, EndpointRequest, Excluded, Refusal};
 use rialto_core::health::{self, Health, Notice, Outcome};
+use rialto_core::retry::Tried;
+use rialto_core::runtime::{GatewayView, Runtime};
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::local::LocalTable;
 use rialto_types::service::Transport;
@@ -35,18 +37,18 @@ use crate::udp_flows::{UdpFlows, UdpLimits};
 
 mod choice;
 mod strangers;
-mod tried;
 
 use strangers::Strangers;
 
 pub(crate) use choice::{Ask, Chosen, Target};
-pub(crate) use tried::{Attempts, Tried};
 
-/// What flows decide by: both documents as they were at one moment.
+/// What flows decide by: both documents as they were at one moment, and the gateway's counters.
 #[derive(Debug, Clone)]
 pub struct Tables {
     pub snapshot: Arc<Snapshot>,
     pub local: Arc<LocalTable>,
+    /// Made for this snapshot.
+    pub runtime: Runtime,
 }
 
 impl Tables {
@@ -60,7 +62,11 @@ impl Tables {
             callers: Arc::default(),
             usage: BTreeMap::new(),
         };
-        Self { snapshot: Arc::default(), local: Arc::new(local) }
+        Self { snapshot: Arc::default(), local: Arc::new(local), runtime: Runtime::default() }
+    }
+
+    pub(crate) fn view(&self) -> GatewayView<'_> {
+        GatewayView { snapshot: &self.snapshot, local: &self.local, runtime: &self.runtime }
     }
 
     /// Whether these are the very same documents.
@@ -78,8 +84,12 @@ pub(crate) struct Shared {
 struct Inner {
     /// The worker's number, from 0.
     number: usize,
-    tables: RefCell<Tables>,
+    tables: RefCell<Rc<Tables>>,
     tables_changed: Notify,
+    /// How many snapshots this worker has served.
+    snapshot_count: Cell<u64>,
+    /// Separate from `tables_changed`, because every open call waits for it.
+    snapshot_changed: Notify,
     health: RefCell<Health>,
     /// Told what health has noticed.
     notice: Box<dyn Fn(Notice)>,
@@ -164,7 +174,9 @@ impl Shared {
             parts;
         let inner = Inner {
             number,
-            tables: RefCell::new(tables),
+            tables: RefCell::new(Rc::new(tables)),
+            snapshot_count: Cell::new(0),
+            snapshot_changed: Notify::new(),
             tables_changed: Notify::new(),
             health: RefCell::default(),
             notice,
@@ -187,20 +199,36 @@ impl Shared {
         Self { inner: Rc::new(inner) }
     }
 
-    pub(crate) fn tables(&self) -> Tables {
-        self.inner.tables.borrow().clone()
+    pub(crate) fn tables(&self) -> Rc<Tables> {
+        Rc::clone(&self.inner.tables.borrow())
     }
 
-    /// The same for a glance, without touching counts that all workers share.
+    /// The same for a glance.
     pub(crate) fn look<T>(&self, at: impl FnOnce(&Tables) -> T) -> T {
         at(&self.inner.tables.borrow())
     }
 
     /// Has every new flow decided by these; returns those before.
-    pub(crate) fn replace_tables(&self, tables: Tables) -> Tables {
-        let before = self.inner.tables.replace(tables);
+    pub(crate) fn replace_tables(&self, tables: Tables) -> Rc<Tables> {
+        let is_new = self.look(|before| !Arc::ptr_eq(&before.snapshot, &tables.snapshot));
+        if is_new {
+            self.inner.health.borrow_mut().handle_runtime(tables.runtime.clone());
+            self.inner.snapshot_count.set(self.snapshot_count() + 1);
+            self.inner.snapshot_changed.notify_waiters();
+        }
         self.inner.tables_changed.notify_waiters();
-        before
+        self.inner.tables.replace(Rc::new(tables))
+    }
+
+    pub(crate) fn snapshot_count(&self) -> u64 {
+        self.inner.snapshot_count.get()
+    }
+
+    /// Resolves once the snapshot is another than it was at this count.
+    pub(crate) async fn snapshot_changed(&self, count: u64) {
+        if self.snapshot_count() == count {
+            self.inner.snapshot_changed.notified().await;
+        }
     }
 
     /// Waits until the table says who this local source address is. A pod may call before the

@@ -7,17 +7,16 @@
 use std::net::SocketAddr;
 
 use crate::limits;
-use rialto_core::breaker::{self, Entered};
-use rialto_core::choose::Refusal;
 use rialto_core::health::Outcome;
-use rialto_core::rate::{self, Exceeded};
+use rialto_core::retry::Failure;
+use rialto_types::error::{Chain, Code};
 use rialto_types::service::Transport;
-use rialto_types::snapshot::Call;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use crate::call::Failed;
 use crate::observe::Flow;
-use crate::shared::{Shared, Tables};
+use crate::shared::Shared;
 use crate::socket::prepare;
 
 mod copy;
@@ -26,28 +25,28 @@ pub(crate) mod far;
 pub(crate) mod near;
 mod server_name;
 
-/// Counts a connection in that is allowed, or says why not, with the reason to count.
-fn enter(tables: &Tables, flow: &Flow) -> Result<Entered, (Refusal, &'static str)> {
-    let (Tables { snapshot, local }, call) = (tables, flow.metered());
-    let (service, backend) = (call.operation.service, call.operation.backend);
-    let entered = breaker::enter(snapshot, service, backend, Call::Connection);
-    let entered = entered.map_err(|refusal| (refusal, "breaker"))?;
-    let taken = rate::take(snapshot, local, &call, std::time::Instant::now(), || Ok(entered));
-    taken.map_err(|exceeded: Exceeded| (exceeded.refusal, "limit"))
+/// How a connection ended that an endpoint had accepted.
+type Relayed = Result<(), copy::Broken>;
+
+fn record(flow: &mut Flow, relayed: Relayed) {
+    if let Err(broken) = relayed {
+        tracing::debug!(error = %Chain(&broken), "flow broke off");
+        flow.fail(Code::UpstreamFailed, broken.label());
+    }
 }
 
 /// Connects to an endpoint and tells health how it went.
-async fn connect(shared: &Shared, endpoint: SocketAddr) -> Option<TcpStream> {
+async fn connect(shared: &Shared, endpoint: SocketAddr) -> Result<TcpStream, Failed> {
     let connecting = TcpStream::connect(endpoint);
     match timeout(limits::ENDPOINT_CONNECT_TIME_MAX, connecting).await {
         Ok(Ok(stream)) => {
             prepare(&stream);
             shared.observe_endpoint(Transport::Tcp, endpoint, Outcome::Success);
-            Some(stream)
+            Ok(stream)
         }
         Ok(Err(_)) | Err(_) => {
             shared.observe_endpoint(Transport::Tcp, endpoint, Outcome::ConnectFailure);
-            None
+            Err(Failed::new(Failure::NotConnected, "connect_failed"))
         }
     }
 }

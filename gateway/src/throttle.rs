@@ -3,28 +3,26 @@
 use std::time::Instant;
 
 use bytes::Bytes;
-use rialto_core::rate::Metered;
+use rialto_core::authorize::Call;
 use rialto_core::rate::bytes::{self as limit, Datagrams, Towards, Turn};
 
-use crate::shared::{Shared, Tables};
+use crate::shared::Shared;
 
 /// Goes by the policies of the moment: a flow may go on for days.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Throttle<'a> {
     pub(crate) shared: &'a Shared,
-    pub(crate) call: Metered<'a>,
+    pub(crate) call: Call<'a>,
 }
 
 impl Throttle<'_> {
     pub(crate) fn is_on(&self) -> bool {
-        self.shared.look(|tables| limit::are_limited(&tables.snapshot, &self.call))
+        self.shared.look(|tables| limit::are_limited(tables.view(), &self.call))
     }
 
     /// Books the flow's next turn, for so many bytes at most.
     pub(crate) fn book(&self, ready: usize) -> Turn {
-        self.shared.look(|Tables { snapshot, local }| {
-            limit::turn(snapshot, local, &self.call, ready, Instant::now())
-        })
+        self.shared.look(|tables| limit::turn(tables.view(), &self.call, ready, Instant::now()))
     }
 
     /// Waits for it; how many bytes may pass then.
@@ -42,9 +40,10 @@ impl Throttle<'_> {
         if !self.is_on() {
             return;
         }
-        let (Tables { snapshot, local }, now) = (self.shared.tables(), Instant::now());
+        let tables = self.shared.tables();
+        let now = Instant::now();
         datagrams.retain(|datagram| {
-            let passes = flow.pass(&snapshot, &local, &self.call, (datagram.len(), towards), now);
+            let passes = flow.pass(tables.view(), &self.call, (datagram.len(), towards), now);
             if !passes {
                 self.shared.metrics().throttled_bytes.inc_by(datagram.len() as u64);
             }

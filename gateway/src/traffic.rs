@@ -20,6 +20,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use crate::limits;
+use rialto_core::outcome::Outcome;
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, ServiceName, SpiffeId};
 use rialto_types::traffic::{BUCKETS, Counts, Entry, Histogram, Key, Link, Report};
@@ -70,9 +71,12 @@ pub(crate) enum Ended {
 }
 
 impl Ended {
-    /// Who is answerable: the same line as between the statuses 4xx and 5xx.
-    pub(crate) fn of(code: Code) -> Self {
-        if code.status() >= 500 { Self::Failed } else { Self::Refused(code) }
+    pub(crate) fn of(outcome: Outcome) -> Self {
+        match outcome {
+            Outcome::Served => Self::Served,
+            Outcome::Failed(_) => Self::Failed,
+            Outcome::Refused(code) => Self::Refused(code),
+        }
     }
 }
 

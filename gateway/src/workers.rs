@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::limits;
+use rialto_core::runtime::Runtime;
 use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::id::{ClusterName, InstanceId};
 use rialto_types::local::LocalTable;
@@ -103,8 +104,16 @@ impl Workers {
     }
 
     /// Returns when every new flow is decided by this snapshot.
-    pub(crate) async fn serve_snapshot(&self, snapshot: &Arc<Snapshot>) -> Result<(), Stopping> {
-        let snapshot = |done| Command::Snapshot { snapshot: Arc::clone(snapshot), done };
+    pub(crate) async fn serve_snapshot(
+        &self,
+        snapshot: &Arc<Snapshot>,
+        runtime: &Runtime,
+    ) -> Result<(), Stopping> {
+        let snapshot = |done| Command::Snapshot {
+            snapshot: Arc::clone(snapshot),
+            runtime: runtime.clone(),
+            done,
+        };
         self.ask_all(snapshot).await.map(drop)
     }
 

@@ -270,7 +270,8 @@ pub struct Explanation {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ExplainStep {
-    /// `name`, `route`, `access`, `health`, `cluster`, `gateway`, `endpoint`, `fault`, `fallback`.
+    /// `name`, `route`, `access`, `health`, `cluster`, `gateway`, `endpoint`, `fault`, `fallback`,
+    /// `retry`.
     pub stage: String,
     pub text: String,
 }

@@ -104,22 +104,10 @@ pub const EJECTED_PERCENT_DEFAULT: u32 = 50;
 pub const FAILBACK_DEFAULT: Duration = Duration::from_secs(10);
 /// The longest time in which a share grows: who is new for longer is never done.
 pub const RAMP_MAX: Duration = Duration::from_secs(15 * 60);
-/// Endpoints of one service that balancing tells apart at a time, of 48 bytes each; beyond it some
-/// share what is counted.
-pub const SEATS_MAX: usize = 1_024;
-/// Places in which an endpoint's count is looked for.
-pub const SEAT_PROBES_MAX: usize = 16;
-/// What is counted of an endpoint without calls is kept for so long: by then its latency says
-/// nothing.
-pub const SEAT_KEPT: Duration = Duration::from_secs(60);
 /// Rate limits of one policy: all that fit are looked at for each request.
 pub const RATE_LIMITS_MAX: usize = 16;
 /// The longest time that a rate is of: beyond it a restart of a gateway forgets too much.
 pub const RATE_TIME_MAX: Duration = Duration::from_secs(3600);
-/// Callers that one limit tells apart at a time, of 16 bytes each; beyond it some share theirs.
-pub const RATE_ACCOUNTS_MAX: usize = 4_096;
-/// Places in which a caller's account is looked for.
-pub const RATE_PROBES_MAX: usize = 16;
 /// Requests that may wait for a service in one gateway however slow it gets: fewer would refuse the
 /// chance peaks of a service that is well.
 pub const ADAPTIVE_LEAST_DEFAULT: NonZeroU32 = NonZeroU32::new(8).expect("not 0");

@@ -25,15 +25,9 @@ use crate::route::{self, HttpFilter, HttpMatch, HttpRetry, Patterns, SessionPers
 use crate::service::{self, ServicePort};
 
 mod limit;
-mod load;
-mod pace;
-mod seats;
 mod traffic;
 
-pub use limit::{Balance, LimitEntry, LimitKey, Shared, Spent};
-pub use load::{Call, InLine, Load, UnderWay};
-pub use pace::{Course, Pace, Waiting};
-pub use seats::{Room, Seat, Seated};
+pub use limit::{LimitEntry, LimitKey};
 pub use traffic::{FallbackEntry, FaultEntry, ImportanceEntry, Stated, TrafficEntry};
 
 /// One entry, by what it is about. The name is the entry's identity in deltas.
@@ -232,7 +226,7 @@ pub struct RouteRule {
     pub server_names: Vec<String>,
     /// What a request must look like; `None` fits all.
     pub condition: Option<HttpMatch>,
-    /// Those of the condition.
+    /// The regular expressions of the condition, compiled by [`Snapshot::insert`].
     #[serde(skip)]
     pub patterns: Patterns,
     pub backends: Vec<WeightedBackend>,
@@ -514,9 +508,9 @@ impl Snapshot {
             Entry::Service(entry) => {
                 self.services.insert(entry.name.clone(), entry);
             }
-            Entry::Route(entry) => {
-                for rule in &entry.rules {
-                    rule.condition.iter().for_each(|condition| rule.patterns.prepare(condition));
+            Entry::Route(mut entry) => {
+                for rule in &mut entry.rules {
+                    rule.patterns = rule.condition.as_ref().map(Patterns::of).unwrap_or_default();
                 }
                 self.routes.insert(entry.service.clone(), entry);
             }
@@ -526,8 +520,7 @@ impl Snapshot {
             Entry::Import(entry) => {
                 self.imports.insert(entry.service.clone(), entry);
             }
-            Entry::Traffic(mut entry) => {
-                self.traffic.get(&entry.service).iter().for_each(|held| entry.take_over(held));
+            Entry::Traffic(entry) => {
                 self.traffic.insert(entry.service.clone(), *entry);
             }
             Entry::Owners(entry) => self.owners = Some(entry),

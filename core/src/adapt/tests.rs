@@ -7,6 +7,7 @@ use rialto_types::snapshot::Entry;
 use serde_json::json;
 
 use super::*;
+use crate::authorize::{Caller, Headers, Operation};
 use crate::choose::HttpRequest;
 use crate::testing::transcript;
 use crate::testing::world::{World, parse};
@@ -51,11 +52,18 @@ fn a_header_says_how_important_a_request_is() {
     let http = HttpRequest::new("GET", "/", None, &[]);
     let operation = Operation { service: &service, backend: &service, http: Some(http) };
     let with = |value: &'static str| {
-        let header = |name: &str| (name == "X-Batch").then_some(value.as_bytes());
-        percent(&entry, &caller, &operation, header)
+        percent(&entry, &Call { caller: &caller, operation, headers: Some(&Batch(value)) })
     };
     assert_eq!(with("yes"), limits::IMPORTANCE_LOW_PERCENT);
     assert_eq!(with("no"), limits::IMPORTANCE_USUAL_PERCENT);
+}
+
+struct Batch(&'static str);
+
+impl Headers for Batch {
+    fn value(&self, name: &str) -> Option<&[u8]> {
+        (name == "X-Batch").then_some(self.0.as_bytes())
+    }
 }
 
 fn time(text: &str) -> Duration {
@@ -65,7 +73,7 @@ fn time(text: &str) -> Duration {
 /// A service that does so much at once, and has the rest stand in line.
 struct Queue {
     now: Instant,
-    gateways: Vec<Snapshot>,
+    gateways: Vec<World>,
     /// When each worker is free again.
     workers: Vec<Instant>,
     takes: Duration,
@@ -90,13 +98,15 @@ impl Queue {
                 { "class": "Low", "paths": ["/tidy"] },
             ]},
         });
-        let snapshot = || {
+        let gateway = || {
             let entry = serde_json::from_value(entry.clone()).expect("an entry");
-            Snapshot::from_entries(Default::default(), [Entry::Traffic(entry)])
+            let mut world = World::new();
+            world.insert(Entry::Traffic(entry));
+            world
         };
         Self {
             now,
-            gateways: (0..gateways).map(|_| snapshot()).collect(),
+            gateways: (0..gateways).map(|_| gateway()).collect(),
             workers: vec![now; workers],
             takes,
             rate: 0,
@@ -140,7 +150,8 @@ impl Queue {
             let caller = Caller { identity: None, cluster: parse("east"), address: None };
             let http = HttpRequest::new("GET", path, None, &[]);
             let operation = Operation { service: &service, backend: &service, http: Some(http) };
-            match enter(&self.gateways[gateway], &caller, &operation, |_| None, now) {
+            let call = Call { caller: &caller, operation, headers: None };
+            match enter(self.gateways[gateway].view(), &call, now) {
                 Ok(awaited) => {
                     let free = self.workers.iter_mut().min().expect("a worker");
                     *free = now.max(*free) + self.takes;

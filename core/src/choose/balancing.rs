@@ -10,13 +10,14 @@ use std::time::{Duration, Instant};
 
 use rialto_types::id::ServiceName;
 use rialto_types::policy::{Algorithm, Balancing};
-use rialto_types::snapshot::{Seat, Seated, Snapshot, Stated, TrafficEntry};
+use rialto_types::snapshot::{Snapshot, Stated, TrafficEntry};
 
 use super::affinity::Key;
 use super::cluster::Field;
 use super::{Flow, Request, mix, place};
 use crate::health::Outcome;
 use crate::limits;
+use crate::runtime::{CountedCall, EndpointLoad, EndpointStats, GatewayView};
 
 /// What a policy says of a service's endpoints, with what is counted of them.
 #[derive(Debug, Clone, Copy)]
@@ -94,12 +95,16 @@ impl<'a> Rules<'a> {
     }
 
     /// What an endpoint has under way, for people; nothing where that does not count.
-    pub(super) fn under_way(&self, endpoint: SocketAddr) -> String {
+    pub(super) fn under_way(&self, field: &Field<'_, '_>, endpoint: SocketAddr) -> String {
         if !matches!(self.says().algorithm, Algorithm::LeastRequest | Algorithm::PeakEwma) {
             return String::new();
         }
-        let seat = self.entry.load.seat(key_of(endpoint));
-        format!(", {} under way", seat.map_or(0, Seat::under_way))
+        let load = self.stats(field).and_then(|stats| stats.load(key_of(endpoint)));
+        format!(", {} under way", load.map_or(0, EndpointLoad::in_flight))
+    }
+
+    fn stats<'r>(&self, field: &Field<'_, 'r>) -> Option<&'r EndpointStats> {
+        Some(&field.health.runtime().service(&self.entry.service)?.endpoints)
     }
 
     /// One of `count` endpoints; `pass` counts those that passed their turn on.
@@ -111,47 +116,46 @@ impl<'a> Rules<'a> {
         nth: impl Fn(usize) -> SocketAddr,
     ) -> SocketAddr {
         let first = || nth(place(draw, count));
+        let Some(stats) = self.stats(field) else { return first() };
         match self.says().algorithm {
             Algorithm::Random | Algorithm::ConsistentHash => first(),
             Algorithm::RoundRobin => {
-                let turn = self.entry.load.seat(field.port.into()).map_or(0, Seat::taken);
+                let turn = stats.load(field.port.into()).map_or(0, EndpointLoad::total);
                 nth(place(u64::from(turn) + pass, count))
             }
-            Algorithm::LeastRequest => {
-                self.better(count, draw, nth, |seat| seat.under_way().into())
-            }
+            Algorithm::LeastRequest => better(stats, count, draw, nth, |it| it.in_flight().into()),
             Algorithm::PeakEwma => {
-                self.better(count, draw, nth, |seat| self.delay(seat, field.now))
+                better(stats, count, draw, nth, |it| delay(stats, it, field.now))
             }
         }
     }
+}
 
-    /// Of two endpoints by chance the one that costs less; one without calls costs nothing.
-    fn better(
-        &self,
-        count: usize,
-        draw: u64,
-        nth: impl Fn(usize) -> SocketAddr,
-        cost: impl Fn(&Seat) -> f64,
-    ) -> SocketAddr {
-        let first = place(draw, count);
-        if count < 2 {
-            return nth(first);
-        }
-        let second = (first + 1 + place(mix(draw, 1), count - 1)) % count;
-        let (first, second) = (nth(first), nth(second));
-        let cost = |address| self.entry.load.seat(key_of(address)).map_or(0.0, &cost);
-        if cost(second) < cost(first) { second } else { first }
+/// Of two endpoints by chance the one that costs less; one without calls costs nothing.
+fn better(
+    stats: &EndpointStats,
+    count: usize,
+    draw: u64,
+    nth: impl Fn(usize) -> SocketAddr,
+    cost: impl Fn(&EndpointLoad) -> f64,
+) -> SocketAddr {
+    let first = place(draw, count);
+    if count < 2 {
+        return nth(first);
     }
+    let second = nth((first + 1 + place(mix(draw, 1), count - 1)) % count);
+    let first = nth(first);
+    let cost = |address| stats.load(key_of(address)).map_or(0.0, &cost);
+    if cost(second) < cost(first) { second } else { first }
+}
 
-    /// How long a call to the endpoint would take, in seconds, if those under way came before it.
-    fn delay(&self, seat: &Seat, now: Instant) -> f64 {
-        let under_way = f64::from(seat.under_way());
-        match self.entry.load.latency(seat, now) {
-            Some((latency, age)) => latency.as_secs_f64() * fading(age) * (under_way + 1.0),
-            // Who has not answered yet may be slow.
-            None => limits::LATENCY_UNKNOWN.as_secs_f64() * under_way,
-        }
+/// How long a call to the endpoint would take, in seconds, if those under way came before it.
+fn delay(stats: &EndpointStats, load: &EndpointLoad, now: Instant) -> f64 {
+    let in_flight = f64::from(load.in_flight());
+    match stats.latency(load, now) {
+        Some((latency, age)) => latency.as_secs_f64() * fading(age) * (in_flight + 1.0),
+        // Who has not answered yet may be slow.
+        None => limits::LATENCY_UNKNOWN.as_secs_f64() * in_flight,
     }
 }
 
@@ -185,7 +189,7 @@ fn cookie<'a>(pairs: &'a [u8], wanted: &str) -> Option<&'a [u8]> {
 /// A call that an endpoint serves, for as long as this lives.
 #[derive(Debug)]
 pub struct Serving {
-    seat: Seated,
+    call: CountedCall,
     is_timed: bool,
     /// When the request had been sent and the answer began: how long each of them lasts is not the
     /// endpoint's doing.
@@ -196,21 +200,21 @@ pub struct Serving {
 /// Counts a call that goes to an endpoint, where a policy balances by that. The port is the
 /// backend's.
 pub fn serve(
-    snapshot: &Snapshot,
+    view: GatewayView<'_>,
     (dialled, backend): (&ServiceName, &ServiceName),
     (port, endpoint): (u16, SocketAddr),
     now: Instant,
 ) -> Option<Serving> {
-    let rules = Rules::of(snapshot, dialled, backend)?;
+    let rules = Rules::of(view.snapshot, dialled, backend)?;
     let algorithm = rules.says().algorithm;
     let key = match algorithm {
         Algorithm::Random | Algorithm::ConsistentHash => return None,
         Algorithm::RoundRobin => port.into(),
         Algorithm::LeastRequest | Algorithm::PeakEwma => key_of(endpoint),
     };
-    let seat = rules.entry.load.take_seat(key, now);
+    let call = view.runtime.service(&rules.entry.service)?.endpoints.count(key, now);
     let is_timed = algorithm == Algorithm::PeakEwma;
-    Some(Serving { seat, is_timed, sent: Cell::default(), answered: Cell::default() })
+    Some(Serving { call, is_timed, sent: Cell::default(), answered: Cell::default() })
 }
 
 impl Serving {
@@ -228,11 +232,11 @@ impl Serving {
 
     /// The request was answered, or not: a longer time counts at once, a shorter one by and by.
     pub fn end(&self, outcome: Outcome, now: Instant) {
-        let Some(seat) = self.seat.seat().filter(|_| self.is_timed) else { return };
+        let Some(load) = self.call.load().filter(|_| self.is_timed) else { return };
         let end = self.answered.get().unwrap_or(now);
         let of_answer = |sent| end.saturating_duration_since(sent);
-        let taken = self.sent.get().map_or_else(|| self.seat.elapsed(end), of_answer);
-        let before = self.seat.load().latency(seat, now);
+        let taken = self.sent.get().map_or_else(|| self.call.elapsed(end), of_answer);
+        let before = self.call.stats().latency(load, now);
         let latency = before.map_or(taken, |(before, age)| {
             let left = fading(age);
             let faded = before.mul_f64(left);
@@ -240,6 +244,6 @@ impl Serving {
             // Who fails soon is not fast.
             if is_sooner { faded + taken.mul_f64(1.0 - left) } else { taken.max(faded) }
         });
-        self.seat.tell(latency, now);
+        self.call.record_latency(latency, now);
     }
 }

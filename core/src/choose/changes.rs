@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use rialto_types::id::{ServiceName, Timestamp};
 use rialto_types::route::{
-    Cors, HeaderField, HeaderModifier, HttpFilter, PathMatchKind, PathModifier, Redirect, Rewrite,
-    Scheme,
+    Cors, HeaderField, HeaderModifier, HttpFilter, HttpRetry, PathMatchKind, PathModifier,
+    Redirect, Rewrite, Scheme,
 };
 use rialto_types::snapshot::{Mirror, RouteRule, Snapshot};
 
 use super::trace::Off;
-use super::{Flow, HttpRequest, Repeats, Request, Session, cors, mirror, route};
+use super::{Flow, HttpRequest, Request, Session, cors, mirror, route};
 
 /// The changes of one rule.
 #[derive(Debug, Clone, Copy)]
@@ -76,8 +76,8 @@ impl<'a> Changes<'a> {
         self.rule.attempt_timeout
     }
 
-    pub fn repeats(&self) -> Repeats<'a> {
-        Repeats::new(self.rule.retry.as_ref())
+    pub fn retry(&self) -> Option<&'a HttpRetry> {
+        self.rule.retry.as_ref()
     }
 
     /// Who gets a copy of the request with this draw.

@@ -196,7 +196,7 @@ fn trace_endpoints<T: Trace>(ejections: &Ejections<'_>, field: &Field<'_, '_>, t
             share @ 1..100 => format!(", new and passes on all but {share} % of its turns"),
             _ => String::new(),
         };
-        let busy = field.balancing.map(|rules| rules.under_way(address)).unwrap_or_default();
+        let busy = field.balancing.map(|rules| rules.under_way(field, address)).unwrap_or_default();
         let tried = if field.is_tried(address) { ", tried already" } else { "" };
         let text = format_args!("{address}: {health}{ejected}{new}{busy}{tried}");
         trace.step(Stage::Endpoint, text);

@@ -276,13 +276,13 @@ fn misfit(rule: &RouteRule, flow: &Flow<'_>, spelling: Spelling) -> Option<&'sta
     let mut headers = first_of_each(&condition.headers, is_same_field);
     if !headers.all(|(at, header)| {
         if header.name.eq_ignore_ascii_case("host") {
-            let is_pattern_match = |host: &[u8]| patterns.fits_header(condition, at, host);
+            let is_pattern_match = |host: &[u8]| patterns.fits_header(at, host);
             let host = joined("host", http.headers);
             return host.is_some_and(|host| host_matches(header, &host, is_pattern_match));
         }
         if header.is_pattern() {
             let value = joined(&header.name, http.headers);
-            return value.is_some_and(|value| patterns.fits_header(condition, at, &value));
+            return value.is_some_and(|value| patterns.fits_header(at, &value));
         }
         header_fits(header, http.headers)
     }) {
@@ -294,7 +294,7 @@ fn misfit(rule: &RouteRule, flow: &Flow<'_>, spelling: Spelling) -> Option<&'sta
         let Some(value) = param_of(&param.name, query) else { return false };
         if param.is_pattern() {
             let value: Vec<u8> = decoded(value).collect();
-            return patterns.fits_param(condition, at, &value);
+            return patterns.fits_param(at, &value);
         }
         decoded(value).eq(param.value.bytes())
     }) {
@@ -325,7 +325,7 @@ fn first_of_each(
 fn path_fits(condition: &HttpMatch, patterns: &Patterns, path: &str, spelling: Spelling) -> bool {
     let Some(PathMatch { kind, value }) = &condition.path else { return true };
     let (wanted, is_prefix) = match kind {
-        PathMatchKind::RegularExpression => return patterns.fits_path(condition, path.as_bytes()),
+        PathMatchKind::RegularExpression => return patterns.fits_path(path.as_bytes()),
         PathMatchKind::Exact => (value.as_str(), false),
         // A slash at the end of a prefix means nothing: `/a/` matches `/a`.
         PathMatchKind::PathPrefix => (value.strip_suffix('/').unwrap_or(value), true),

@@ -16,6 +16,7 @@ pub enum Stage {
     Endpoint,
     Fault,
     Fallback,
+    Retry,
 }
 
 impl Stage {
@@ -30,6 +31,7 @@ impl Stage {
             Stage::Endpoint => "endpoint",
             Stage::Fault => "fault",
             Stage::Fallback => "fallback",
+            Stage::Retry => "retry",
         }
     }
 }

@@ -11,8 +11,7 @@ use rialto_types::policy::{
 };
 use rialto_types::service::{AppProtocol, ServicePort};
 use rialto_types::snapshot::{
-    FallbackEntry, FaultEntry, ImportanceEntry, LimitEntry, LimitKey, Shared, Spent, Stated,
-    TrafficEntry,
+    FallbackEntry, FaultEntry, ImportanceEntry, LimitEntry, LimitKey, Stated, TrafficEntry,
 };
 
 use super::{access, oldest_first};
@@ -70,8 +69,6 @@ fn limit(state: &State, limit: &RateLimit) -> Option<LimitEntry> {
         paths: limit.paths.clone(),
         scope: limit.scope,
         above: limit.above,
-        spent: Spent::default(),
-        shared: Shared::default(),
     })
 }
 

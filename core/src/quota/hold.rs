@@ -1,6 +1,7 @@
 //! What one gateway lets through of the federation's limits.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::limits;
@@ -9,6 +10,7 @@ use rialto_types::quota::{Demand, Demands, Quota, Round, Shares};
 use rialto_types::snapshot::{LimitEntry, Snapshot};
 
 use super::{clusters_of, equal_part};
+use crate::runtime::{RateLimiter, Runtime};
 
 /// The shares of one gateway.
 #[derive(Debug)]
@@ -21,8 +23,9 @@ pub struct Holder {
 
 #[derive(Debug)]
 struct Held {
-    /// As flows have it, whose counts are these.
     limit: LimitEntry,
+    /// The one by which calls are admitted.
+    limiter: Arc<RateLimiter>,
     sharers: u32,
     part: u32,
     /// When it was last said what the part is.
@@ -46,11 +49,18 @@ impl Holder {
     }
 
     /// Takes up the limits of a snapshot, before any flow is judged by it.
-    pub fn serve(&mut self, snapshot: &Snapshot, own: &ClusterName, now: Instant) {
+    pub fn serve(
+        &mut self,
+        snapshot: &Snapshot,
+        runtime: &Runtime,
+        own: &ClusterName,
+        now: Instant,
+    ) {
         let mut before = std::mem::take(&mut self.held);
         for (service, entry) in snapshot.traffic.iter() {
-            let limits = entry.limits.iter().flat_map(|limits| &limits.says);
-            let shared = (0..).zip(limits).filter(|(_, limit)| !limit.scope.is_cluster());
+            let Some(state) = runtime.service(service) else { continue };
+            let limits = entry.rate_limits().iter().zip(&state.limiters);
+            let shared = (0..).zip(limits).filter(|(_, (limit, _))| !limit.scope.is_cluster());
             let mut shared = shared.peekable();
             if shared.peek().is_none() {
                 continue;
@@ -62,11 +72,12 @@ impl Holder {
             let gateways = clusters.iter().filter_map(|name| snapshot.clusters.get(*name));
             let gateways = gateways.map(|cluster| cluster.gateways.len()).sum::<usize>();
             let sharers = u32::try_from(gateways).unwrap_or(u32::MAX).max(1);
-            for (place, limit) in shared {
+            for (place, (limit, limiter)) in shared {
                 let quota = Quota { service: service.clone(), place };
                 let held = before.remove(&quota).unwrap_or_else(|| self.begin(limit, sharers, now));
-                let held = Held { limit: limit.clone(), sharers, ..held };
-                held.limit.resize(held.part, now);
+                let held =
+                    Held { limit: limit.clone(), limiter: Arc::clone(limiter), sharers, ..held };
+                limiter.resize(limit, held.part, now);
                 self.held.insert(quota, held);
             }
         }
@@ -83,7 +94,7 @@ impl Holder {
             (equal, Some(now))
         };
         let told = told.unwrap_or(self.began);
-        Held { limit: limit.clone(), sharers, part, told, asked: 0 }
+        Held { limit: limit.clone(), limiter: Arc::default(), sharers, part, told, asked: 0 }
     }
 
     /// Takes the shares that the bridge gives, unless newer ones are held.
@@ -121,13 +132,13 @@ impl Held {
         let part = part.max(1);
         if part != self.part {
             self.part = part;
-            self.limit.resize(part, now);
+            self.limiter.resize(&self.limit, part, now);
         }
     }
 
     /// Smooths what is asked over a second or two: less would be noise, more would be late.
     fn measure(&mut self, passed: Duration) {
-        let asked = self.limit.part_of(self.limit.shared.take_asked(), passed);
+        let asked = self.limit.part_of(self.limiter.take_demand(), passed);
         let smooth = (u64::from(self.asked) * 3 + u64::from(asked)) / 4;
         self.asked = u32::try_from(smooth).unwrap_or(u32::MAX);
     }

@@ -6,12 +6,12 @@
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
-use rialto_types::local::LocalTable;
 use rialto_types::policy::Unit;
-use rialto_types::snapshot::Snapshot;
 
-use super::{Exceeded, Metered, Rate, fitting, rates};
+use super::{Exceeded, Rate, fitting, rates};
+use crate::authorize::Call;
 use crate::limits;
+use crate::runtime::GatewayView;
 
 /// So many bytes may pass after so long.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,19 +21,13 @@ pub struct Turn {
 }
 
 /// Whether any limit is about the bytes of a call.
-pub fn are_limited(snapshot: &Snapshot, call: &Metered<'_>) -> bool {
-    !snapshot.traffic.is_empty() && fitting(snapshot, call, Unit::Bytes).next().is_some()
+pub fn are_limited(view: GatewayView<'_>, call: &Call<'_>) -> bool {
+    !view.snapshot.traffic.is_empty() && fitting(view, call, Unit::Bytes).next().is_some()
 }
 
 /// Books the next turn of a stream that has so many bytes ready.
-pub fn turn(
-    snapshot: &Snapshot,
-    local: &LocalTable,
-    call: &Metered<'_>,
-    ready: usize,
-    now: Instant,
-) -> Turn {
-    let rates = || rates(snapshot, local, call, Unit::Bytes, now);
+pub fn turn(view: GatewayView<'_>, call: &Call<'_>, ready: usize, now: Instant) -> Turn {
+    let rates = || rates(view, call, Unit::Bytes, now);
     let most = |rate: Rate<'_>| {
         let left_ns = rate.time_ns(rate.burst).saturating_sub(rate.spent_ns());
         rate.amount_in(limits::BYTES_TURN.as_nanos().max(left_ns.into())).max(1)
@@ -69,13 +63,12 @@ impl Datagrams {
     /// than the burst has its chance.
     pub fn pass(
         &self,
-        snapshot: &Snapshot,
-        local: &LocalTable,
-        call: &Metered<'_>,
+        view: GatewayView<'_>,
+        call: &Call<'_>,
         (bytes, towards): (usize, Towards),
         now: Instant,
     ) -> bool {
-        let rates = || rates(snapshot, local, call, Unit::Bytes, now);
+        let rates = || rates(view, call, Unit::Bytes, now);
         let owed = self.answers_owed.get();
         let is_owed = towards == Towards::Caller && owed > 0;
         let lead = if is_owed { limits::BYTES_ANSWER_LEAD } else { Duration::ZERO };
@@ -96,12 +89,11 @@ impl Datagrams {
 
 /// New calls are refused while those under way wait long for their turns.
 pub(super) fn has_room(
-    snapshot: &Snapshot,
-    local: &LocalTable,
-    call: &Metered<'_>,
+    view: GatewayView<'_>,
+    call: &Call<'_>,
     now: Instant,
 ) -> Result<(), Exceeded> {
-    let mut rates = rates(snapshot, local, call, Unit::Bytes, now);
+    let mut rates = rates(view, call, Unit::Bytes, now);
     let full = rates.find(|rate| rate.wait(0) > limits::BYTES_WAIT_MAX);
     full.map_or(Ok(()), |rate| Err(rate.exceeded(rate.wait(0))))
 }

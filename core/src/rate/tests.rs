@@ -4,6 +4,7 @@ use rialto_types::snapshot::Entry;
 use serde_json::{Value, json};
 
 use super::*;
+use crate::authorize::{Caller, Headers, Operation};
 use crate::choose::HttpRequest;
 use crate::testing::world::{World, parse};
 
@@ -17,7 +18,7 @@ fn limited(gateways: &str, limits: Value) -> World {
     ));
     let limits = json!({ "policy": "limits", "says": limits });
     let entry = json!({ "service": "b/reviews", "limits": limits });
-    world.snapshot.insert(Entry::Traffic(serde_json::from_value(entry).expect("an entry")));
+    world.insert(Entry::Traffic(serde_json::from_value(entry).expect("an entry")));
     world
 }
 
@@ -39,10 +40,10 @@ fn ask(world: &World, caller: &str, path: &str, ms: u64) -> Option<u128> {
     let service = parse("b/reviews");
     let http = HttpRequest::new("GET", path, None, &[]);
     let operation = Operation { service: &service, backend: &service, http: Some(http) };
-    let call = Metered { caller: &caller, operation, headers: Some(&Key(account)) };
+    let call = Call { caller: &caller, operation, headers: Some(&Key(account)) };
     let now = world.now + Duration::from_millis(ms);
     let room = || Ok::<_, Exceeded>(());
-    let taken = take(&world.snapshot, &world.table, &call, now, room);
+    let taken = take(world.view(), &call, now, room);
     taken.err().map(|exceeded| exceeded.wait.as_millis())
 }
 
@@ -127,7 +128,7 @@ fn many_callers_have_their_own_limit_and_more_than_are_kept_are_still_bounded() 
     assert_eq!(served, 1_000);
     assert_eq!((0..1_000).filter(|caller| ask(*caller, 0)).count(), 0);
     let served = (0..20_000).filter(|caller| ask(*caller, 0)).count();
-    assert!(served < rialto_types::limits::RATE_ACCOUNTS_MAX, "{served}");
+    assert!(served < limits::RATE_BUCKETS_MAX, "{served}");
     assert!((0..1_000).all(|caller| ask(caller, 120_000)), "the time has given all back");
 }
 
@@ -140,11 +141,12 @@ fn a_share_that_grows_gives_no_burst_and_forgives_what_the_small_one_cost() {
         let service = parse("b/reviews");
         let entry = world.snapshot.traffic.get(&service).expect("an entry");
         let limit = &entry.limits.as_ref().expect("limits").says[0];
+        let limiter = &world.runtime.service(&service).expect("a policy").limiters[0];
         let served = |ms| (0..20).filter(|_| ask(&world, "east/a", "/", ms).is_none()).count();
         // A hundredth: one request in ten seconds.
-        limit.resize(WHOLE / 100, world.now);
+        limiter.resize(limit, WHOLE / 100, world.now);
         assert_eq!(served(0), 1, "{each:?}");
-        limit.resize(WHOLE, world.now);
+        limiter.resize(limit, WHOLE, world.now);
         assert_eq!(served(0), 0, "{each:?}");
         // Not in ten seconds, but after two tenths.
         assert_eq!((1..=10).map(|tenth| served(100 * tenth)).sum::<usize>(), 9, "{each:?}");
@@ -204,9 +206,9 @@ fn limited_flow() -> impl Fn(bytes::Towards, usize, u64) -> bool {
     let flow = bytes::Datagrams::default();
     move |towards, bytes, ms| {
         let operation = Operation { service: &service, backend: &service, http: None };
-        let call = Metered { caller: &caller, operation, headers: None };
+        let call = Call { caller: &caller, operation, headers: None };
         let now = world.now + Duration::from_millis(ms);
-        flow.pass(&world.snapshot, &world.table, &call, (bytes, towards), now)
+        flow.pass(world.view(), &call, (bytes, towards), now)
     }
 }
 

@@ -16,7 +16,9 @@ use rialto_types::id::{ClusterName, Revision, ServiceName};
 use rialto_types::local::{Caller, Endpoint, EndpointHealth, LocalTable};
 use rialto_types::policy::{AccessOperation, Action, Ejection};
 use rialto_types::report::{DeadPort, HealthSummary};
-use rialto_types::route::{HeaderMatch, HttpMatch, PathMatch, PathMatchKind, ValueMatchKind};
+use rialto_types::route::{
+    HeaderMatch, HttpMatch, PathMatch, PathMatchKind, Patterns, ValueMatchKind,
+};
 use rialto_types::service::{ServicePort, Transport};
 use rialto_types::snapshot::{
     Access, AccessEntry, ClusterEntry, CompiledPolicy, CompiledRule, CompiledSource, Entry,
@@ -26,12 +28,14 @@ use rialto_types::snapshot::{
 
 use crate::health::check::Check;
 use crate::health::{Event, Health, Outcome, Path, PeerRef};
+use crate::runtime::{GatewayView, Runtime};
 use words::Words;
 
 pub(crate) struct World {
     pub(crate) snapshot: Snapshot,
     pub(crate) table: LocalTable,
     pub(crate) health: Health,
+    pub(crate) runtime: Runtime,
     check: Option<Check>,
     balance: balance::Held,
     start: Instant,
@@ -52,7 +56,8 @@ impl World {
         };
         let snapshot = Snapshot::from_entries(Revision::new(1, 7), []);
         let (health, balance) = (Health::default(), balance::Held::default());
-        Self { snapshot, table, health, check: None, balance, start, now: start }
+        let runtime = Runtime::default();
+        Self { snapshot, table, health, runtime, check: None, balance, start, now: start }
     }
 
     /// A world that the lines build.
@@ -89,7 +94,23 @@ impl World {
             other => return self.ask(other, &mut words),
         }
         words.end();
+        self.follow_snapshot();
         String::new()
+    }
+
+    /// Changes the snapshot, as a gateway takes it in.
+    pub(crate) fn insert(&mut self, entry: Entry) {
+        self.snapshot.insert(entry);
+        self.follow_snapshot();
+    }
+
+    pub(crate) fn view(&self) -> GatewayView<'_> {
+        GatewayView { snapshot: &self.snapshot, local: &self.table, runtime: &self.runtime }
+    }
+
+    fn follow_snapshot(&mut self) {
+        self.runtime = self.runtime.for_snapshot(&self.snapshot);
+        self.health.handle_runtime(self.runtime.clone());
     }
 
     /// `own CLUSTER [namespaces=A,B]`
@@ -220,6 +241,7 @@ impl World {
         }
         let entry = routes.get_mut(&service).expect("inserted above");
         entry.rules.push(RouteRule {
+            patterns: Patterns::of(&condition),
             source: format!(
                 "{}Route {} rule {}",
                 kind.to_uppercase(),

@@ -1,7 +1,7 @@
 //! Answers of the gateway itself: short text with a code and what to do.
 
 use bytes::{BufMut, Bytes, BytesMut};
-use rialto_core::rate::Exceeded;
+use rialto_core::refusal::Rejection;
 use rialto_types::error::Code;
 use rialto_types::policy::StatedAnswer;
 use rialto_types::route::HeaderField;
@@ -51,13 +51,6 @@ impl Answer {
     pub(crate) fn replaced_by(self, stated: &StatedAnswer) -> Self {
         let (status, instead) = (stated.status, Some(stated.clone()));
         Self { status, reason: "fallback", retry_after_s: None, instead, ..self }
-    }
-
-    /// For a request beyond a limit.
-    pub(crate) fn of_exceeded(exceeded: Exceeded) -> Self {
-        let Exceeded { refusal, wait } = exceeded;
-        let seconds = u32::try_from(wait.as_millis().div_ceil(1_000)).unwrap_or(u32::MAX);
-        Self { retry_after_s: Some(seconds), ..Self::new(refusal.code, "limit", refusal.text) }
     }
 
     pub(crate) fn of_slow_request() -> Self {
@@ -121,6 +114,15 @@ impl Answer {
             ["cache-control", "content-encoding", "content-type", "grpc-message", "grpc-status"];
         let is_own = |name: &str| OWN.iter().any(|own| own.eq_ignore_ascii_case(name));
         lines(self.fields.iter().filter(|field| !is_own(&field.name)))
+    }
+}
+
+impl From<Rejection> for Answer {
+    fn from(rejection: Rejection) -> Self {
+        let answer = Self::new(rejection.code, rejection.reason, rejection.text);
+        let milliseconds = rejection.retry_after.map(|wait| wait.as_millis());
+        let seconds = milliseconds.map(|ms| u32::try_from(ms.div_ceil(1_000)).unwrap_or(u32::MAX));
+        Self { retry_after_s: seconds.or(answer.retry_after_s), ..answer }
     }
 }
 

@@ -16,6 +16,7 @@ use std::time::Duration;
 use crate::limits;
 use bytes::{Buf, BytesMut};
 use futures::FutureExt;
+use rialto_core::outcome::http_status_of_grpc;
 use rialto_types::route::HeaderModifier;
 use tokio::time::Instant;
 
@@ -362,8 +363,10 @@ async fn download(
     if head.switches() {
         progress.switch();
     }
-    if progress.can_repeat.get() && terms.leaves.is_some_and(|leaves| leaves(head.status())) {
-        return Err(Failure::Left(head.status()));
+    // A call of gRPC that fails before its first message has its status in the headers.
+    let status = head.grpc_status().map_or(head.status(), http_status_of_grpc);
+    if progress.can_repeat.get() && terms.leaves.is_some_and(|leaves| leaves(status)) {
+        return Err(Failure::Left(status));
     }
 
     let framing = head.framing(terms.is_head_request);

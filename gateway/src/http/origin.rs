@@ -9,9 +9,8 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use rialto_core::detect::{Sent, Spoken};
-use rialto_core::health::{Event, Outcome};
-use rialto_types::service::{AppProtocol, Transport};
+use rialto_core::detect::Sent;
+use rialto_types::service::AppProtocol;
 use socket2::SockRef;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
@@ -22,11 +21,8 @@ use super::head::RequestHead;
 use super::http2::origin as http2;
 use super::replay;
 use super::side::{Sink, Source, TcpSource};
-use crate::grpc;
 use crate::limits::{self, ENDPOINT_UNHEARD_MAX as UNHEARD_MAX};
-use crate::observe::Observer;
 use crate::scratch::Scratch;
-use crate::shared::Shared;
 use crate::socket::prepare;
 
 mod sink;
@@ -64,10 +60,6 @@ enum Carrier {
 impl Connection {
     pub(crate) fn is_reused(&self) -> bool {
         self.is_reused
-    }
-
-    pub(crate) fn endpoint(&self) -> SocketAddr {
-        self.endpoint
     }
 }
 
@@ -170,65 +162,6 @@ pub(crate) fn sent(head: &RequestHead, is_http2: bool) -> Sent {
         (Some(_), _) => Sent::Upgrade,
         (None, true) => Sent::Http2,
         (None, false) => Sent::Http1,
-    }
-}
-
-/// Tells whoever chooses endpoints, and bounds what they get, how a request to one ended.
-pub(crate) fn learn(
-    shared: &Shared,
-    observer: &Observer<'_>,
-    endpoint: SocketAddr,
-    result: &Result<Response, Failure>,
-    outcome: Option<Outcome>,
-) {
-    if *result != Err(Failure::NotSent) {
-        let now = std::time::Instant::now();
-        observer.ended(outcome, now);
-        if let Some(took) = observer.waited(now) {
-            shared.health().borrow_mut().observe(Event::Answered { address: endpoint, took }, now);
-            shared.tell_notices();
-        }
-    }
-    if let Some(outcome) = outcome {
-        shared.observe_endpoint(Transport::Tcp, endpoint, outcome);
-    }
-}
-
-/// What an endpoint showed, for its health; `None` if it showed nothing.
-pub(crate) fn outcome_of(
-    result: &Result<Response, Failure>,
-    request: &RequestHead,
-    spoken: Spoken,
-    deadline: Option<Instant>,
-) -> Option<Outcome> {
-    let is_over = || deadline.is_some_and(|deadline| deadline <= Instant::now());
-    match result {
-        // How long its client waits says nothing of the endpoint.
-        Err(Failure::TimedOut) if request.time_max().is_some() => None,
-        Err(Failure::Interrupted { .. }) if request.time_max().is_some() && is_over() => None,
-        Err(Failure::Unanswered | Failure::BadResponse(_)) if spoken.is_guess => None,
-        Ok(Response { status: 500.., .. }) | Err(Failure::Left(500..)) => {
-            Some(Outcome::ServerError)
-        }
-        Ok(Response { grpc_status: Some(status), .. }) if grpc::is_failure(*status) => {
-            Some(Outcome::ServerError)
-        }
-        Ok(_) | Err(Failure::Left(_)) => Some(Outcome::Success),
-        Err(
-            Failure::Unanswered
-            | Failure::TimedOut
-            | Failure::BadResponse(_)
-            | Failure::Interrupted { .. },
-        ) => Some(Outcome::Reset),
-        Err(
-            Failure::Refused(_)
-            | Failure::Silent
-            | Failure::NotSent
-            | Failure::NotAccepted
-            | Failure::BadRequest(_)
-            | Failure::SlowRequest
-            | Failure::ClientGone,
-        ) => None,
     }
 }
 

@@ -21,6 +21,7 @@ mod balancing;
 mod changes;
 mod http2;
 mod mirror;
+mod policies;
 mod retry;
 mod session;
 mod traces;

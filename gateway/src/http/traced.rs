@@ -17,24 +17,29 @@ pub(super) fn begin(shared: &Shared, flow: &mut Flow, head: Option<&RequestHead>
         let call = head.is_grpc().then(|| head.path().trim_start_matches('/'));
         trace.describe(head.host(), call);
     }
-    flow.trace = Some(Box::new(trace));
+    flow.begin_trace(trace);
 }
 
 /// Has whoever gets the request next know that it is a part of this flow.
-pub(super) fn tell<C>(flow: &mut Flow, request: &mut Request<'_, C>) {
-    let Some(trace) = &mut flow.trace else { return };
-    trace.carry(&request.head());
-    request.replace_head(trace.head());
+pub(super) fn tell<C>(flow: &Flow, request: &mut Request<'_, C>) {
+    flow.with_trace(|trace| {
+        trace.carry(&request.head());
+        request.replace_head(trace.head());
+    });
+}
+
+/// Has it know the attempt that has just begun as its parent.
+pub(super) fn tell_attempt<C>(flow: &Flow, request: &mut Request<'_, C>) {
+    flow.with_trace(|trace| request.replace_head(trace.head()));
 }
 
 /// What became of the last attempt.
-pub(super) fn end_attempt(flow: &mut Flow, result: &Result<Response, Failure>) {
-    let Some(trace) = &mut flow.trace else { return };
+pub(super) fn end_attempt(flow: &Flow, result: &Result<Response, Failure>) {
     let (status, failure) = match result {
         Ok(response) => (Some(response.status), None),
         Err(failure) => of_failure(failure),
     };
-    trace.end_attempt(status, failure);
+    flow.with_trace(|trace| trace.end_attempt(status, failure));
 }
 
 /// Its status and reason, as the counters of retries have it.

@@ -5,11 +5,12 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use rialto_core::choose::{self, Choice, Excluded, Refusal, Stage};
+use rialto_core::retry::{Retries, Tried};
 use rialto_types::error::Code;
 use rialto_types::id::ServiceName;
 use tokio::time::timeout_at;
 
-use super::{Attempts, Shared, Tables, Tried};
+use super::{Shared, Tables};
 use crate::limits;
 use crate::tunnel::pool::PeerId;
 
@@ -127,7 +128,7 @@ impl Shared {
     ) -> Result<Choice<'a>, Refusal> {
         let Ask { service, port, flow, caller, draw } = *ask;
         let request = choose::Request { service, port, flow, caller: Some(caller), excluded };
-        let Tables { snapshot, local } = tables;
+        let Tables { snapshot, local, .. } = tables;
         let (now, health) = (self.lived(), self.inner.health.borrow());
         choose::choose_traced(snapshot, local, &health, &request, now, draw, trace)
     }
@@ -165,21 +166,21 @@ impl Shared {
         &self,
         tables: &Tables,
         ask: &Ask<'_>,
-        attempts: &mut Attempts,
+        retries: &mut Retries<'_>,
     ) -> Result<Chosen, Refusal> {
         let pool = &self.inner.pool;
-        if attempts.is_hurried() {
-            return self.choose_without(tables, ask, (attempts.tried(), &self.suspects()));
+        if retries.fails_fast() {
+            return self.choose_without(tables, ask, (retries.excluded(), &self.suspects()));
         }
         loop {
             let news = pool.news();
-            let awaited = match self.choose(tables, ask, attempts.tried()) {
+            let awaited = match self.choose(tables, ask, retries.excluded()) {
                 Ok(chosen) => {
                     let Target::Remote(peer) = &chosen.target else { return Ok(chosen) };
                     let Some(until) = pool.awaited(peer) else { return Ok(chosen) };
                     until
                 }
-                Err(_) if attempts.reconsider() => continue,
+                Err(_) if retries.handle_no_target() => continue,
                 Err(refusal) => {
                     let is_nobody_up = refusal.code == Code::NoHealthyEndpoint;
                     let lost = is_nobody_up.then(|| pool.awaits_lost()).flatten();

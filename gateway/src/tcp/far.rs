@@ -1,84 +1,79 @@
-//! Near the endpoint: a flow that a peer gateway opened.
+//! A TCP connection at its destination gateway.
 
-use crate::limits;
-use rialto_core::authorize::{self, Operation};
-use rialto_core::breaker::Entered;
-use rialto_types::error::{Chain, Code};
 use tokio::net::TcpStream;
 
 use super::copy::{self, Counts};
-use super::{connect, enter};
-use crate::admission::{self, Admitted};
+use super::{Relayed, connect};
+use crate::call::inbound::Inbound;
+use crate::call::peer::{self, Admitted};
+use crate::call::{Failed, Protocol, ToEndpoint};
 use crate::observe::{Bytes, Flow};
-use crate::shared::{Shared, Tried};
+use crate::shared::Shared;
+use crate::socket::reset;
 use crate::throttle::Throttle;
-use crate::tunnel::header::{Answer, Open, Refusal, RefusalCode};
-use crate::tunnel::{RecvStream, SendStream};
+use crate::tunnel::header::Answer;
+use crate::tunnel::{RecvStream, ResetCode, SendStream};
 
-/// Serves a stream that was admitted, to its end.
-pub(crate) async fn serve(
-    shared: &Shared,
-    admitted: Admitted,
-    mut send: SendStream,
-    mut recv: RecvStream,
-) {
+/// Serves a peer's stream to its end.
+pub(crate) async fn serve(shared: &Shared, admitted: Admitted, send: SendStream, recv: RecvStream) {
     let Admitted { guard: _guard, open, caller } = admitted;
     let mut flow = Flow::far(caller, &open);
-    match connect_for(shared, &mut flow, &open).await {
-        Ok((mut endpoint, entered)) => {
-            let throttle = Some(Throttle { shared, call: flow.metered() });
-            let counts = Counts { idle_max: entered.idle_max, throttle, ..Counts::default() };
-            let outcome = match send.write_chunk(Answer::Accepted.encode()).await {
-                Ok(()) => {
-                    let (send, recv) = (&mut send, &mut recv);
-                    copy::through(shared.scratch(), &mut endpoint, send, recv, &counts).await
+    let passed = Passed::default();
+    let mut stream = Stream { shared, send, recv, endpoint: None, passed: &passed };
+    let inbound = Inbound { shared, flow: &mut flow, open: &open, request: None };
+    match inbound.run(&mut stream).await {
+        Ok(relayed) => super::record(&mut flow, relayed),
+        Err(stopped) => {
+            let rejection = stopped.into_rejection();
+            match &stream.endpoint {
+                Some(endpoint) => {
+                    flow.fail(rejection.code, rejection.reason);
+                    reset(endpoint);
+                    stream.send.reset(ResetCode::Reset);
+                    stream.recv.stop(ResetCode::Reset);
                 }
-                Err(error) => Err(copy::Broken::Tunnel(error)),
-            };
-            flow.bytes =
-                Bytes { from_client: counts.written.total(), to_client: counts.read.total() };
-            if let Err(broken) = outcome {
-                tracing::debug!(error = %Chain(&broken), "flow broke off");
-                flow.fail(Code::UpstreamFailed, broken.label());
+                None => {
+                    peer::refuse_flow(&mut flow, &mut stream.send, &mut stream.recv, rejection)
+                        .await
+                }
             }
         }
-        Err(refusal) => {
-            flow.fail(refusal.code.code(), refusal.code.label());
-            admission::refuse(&mut send, &mut recv, refusal).await;
-        }
     }
+    flow.bytes = Bytes { from_client: passed.written.get(), to_client: passed.read.get() };
     flow.end(shared);
 }
 
-/// Authorizes a far flow, finds room for it, and connects it to an endpoint.
-async fn connect_for(
-    shared: &Shared,
-    flow: &mut Flow,
-    open: &Open,
-) -> Result<(TcpStream, Entered), Refusal> {
-    let tables = shared.tables();
-    let (backend, port) = open.target();
-    let operation = Operation { service: &open.service, backend, http: None };
-    let verdict = authorize::authorize(&tables.snapshot, flow.caller(), &operation);
-    if let Some(refusal) = verdict.refusal(flow.caller()) {
-        return Err(admission::convert(&refusal));
-    }
-    let entered = enter(&tables, flow).map_err(|(refusal, _)| admission::convert(&refusal))?;
-    let draw = rand::random();
-    let mut tried = Vec::new();
-    for _ in 0..limits::ENDPOINT_ATTEMPTS_MAX {
-        let endpoint = match shared.choose_endpoint(&tables, open, &tried, draw) {
-            Ok(endpoint) => endpoint,
-            Err(refusal) if tried.is_empty() => return Err(admission::convert(&refusal)),
-            Err(_) => break,
-        };
-        flow.tries_endpoint(&tables, port, endpoint);
-        if let Some(stream) = connect(shared, endpoint).await {
-            return Ok((stream, entered));
+/// Bytes from and to the endpoint. They outlive a relay that is interrupted.
+#[derive(Default)]
+struct Passed {
+    read: std::cell::Cell<u64>,
+    written: std::cell::Cell<u64>,
+}
+
+struct Stream<'a> {
+    shared: &'a Shared,
+    send: SendStream,
+    recv: RecvStream,
+    /// Once the connection was accepted.
+    endpoint: Option<TcpStream>,
+    passed: &'a Passed,
+}
+
+impl Protocol for Stream<'_> {
+    type Done = Relayed;
+
+    async fn to_endpoint(&mut self, attempt: &ToEndpoint<'_>) -> Result<Relayed, Failed> {
+        let Self { shared, send, recv, passed, .. } = self;
+        let endpoint = self.endpoint.insert(connect(shared, attempt.address).await?);
+        if let Err(error) = send.write_chunk(Answer::Accepted.encode()).await {
+            return Ok(Err(copy::Broken::Tunnel(error)));
         }
-        shared.count_retry("connect_failed");
-        tried.push(Tried::Endpoint(endpoint));
+        let counts = Counts {
+            read: copy::Passed::told_to(&passed.read),
+            written: copy::Passed::told_to(&passed.written),
+            idle_max: attempt.permit.idle_max(),
+            throttle: Some(Throttle { shared, call: attempt.flow.as_call() }),
+        };
+        Ok(copy::through(shared.scratch(), endpoint, send, recv, &counts).await)
     }
-    let text = format!("no endpoint of `{backend}` port {port} took the connection");
-    Err(Refusal::new(RefusalCode::ConnectFailed, text))
 }

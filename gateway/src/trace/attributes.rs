@@ -49,7 +49,7 @@ pub(super) fn failure(record: &Record<'_>) -> Option<String> {
     }
     let http = record.http.as_ref()?;
     let status = http.status.filter(|status| *status >= 500).map(|status| status.to_string());
-    let call = http.grpc_status.filter(|status| grpc::is_failure(*status));
+    let call = http.grpc_status.filter(|status| rialto_core::outcome::is_grpc_failure(*status));
     status.or_else(|| call.map(|status| grpc::name(status).to_owned()))
 }
 

@@ -102,10 +102,10 @@ fn beyond_the_bound_traffic_is_summed_up() {
 #[test]
 fn codes_of_the_callers_side_are_no_errors() {
     for code in [Code::AccessDenied, Code::NotExported, Code::RequestMalformed] {
-        assert_eq!(Ended::of(code), Ended::Refused(code), "{code}");
+        assert_eq!(Ended::of(Outcome::of_error(code)), Ended::Refused(code), "{code}");
     }
     for code in [Code::NoHealthyEndpoint, Code::UpstreamFailed, Code::UpstreamTimeout] {
-        assert_eq!(Ended::of(code), Ended::Failed, "{code}");
+        assert_eq!(Ended::of(Outcome::of_error(code)), Ended::Failed, "{code}");
     }
 }
 

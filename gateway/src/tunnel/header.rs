@@ -23,8 +23,9 @@ mod refusal;
 mod rest;
 
 pub use next::{Next, read_next};
-pub use refusal::{Refusal, RefusalCode, Retry};
+pub use refusal::Refusal;
 pub use rest::Rest;
+pub use rialto_core::refusal::RefusalCode;
 
 const KIND_OPEN: u8 = 1;
 const KIND_ACCEPTED: u8 = 2;

@@ -21,7 +21,7 @@ use crate::limits;
 use rialto_types::api::ExplainStep;
 use rialto_types::cluster::trust_domain;
 use rialto_types::format::Format;
-use rialto_types::id::{ClusterName, InstanceId};
+use rialto_types::id::InstanceId;
 use rialto_types::report::{DeadPort, HealthSummary};
 use rialto_types::traffic::Carried;
 use rustls::pki_types::CertificateDer;
@@ -46,18 +46,7 @@ mod slot;
 use preference::{Path, Preference};
 use slot::Slot;
 
-/// A gateway of another cluster, as its certificate names it.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct PeerId {
-    pub cluster: ClusterName,
-    pub gateway: InstanceId,
-}
-
-impl fmt::Display for PeerId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.cluster, self.gateway)
-    }
-}
+pub use rialto_core::choose::PeerId;
 
 /// Names the peer that proved these certificates, or says why it may not connect.
 pub type Authenticate = dyn Fn(&[CertificateDer<'static>]) -> Result<PeerId, String>;

@@ -7,11 +7,13 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use rialto_core::health::Outcome;
+use rialto_core::retry::Failure;
 use rialto_types::service::Transport;
 use tokio::io::Interest;
 use tokio::net::UdpSocket;
 
 use super::relay::{Broken, End};
+use crate::call::Failed;
 use crate::datagrams::{self, Peer};
 use crate::shared::Shared;
 
@@ -28,7 +30,14 @@ impl Endpoint {
         shared: &Shared,
         address: SocketAddr,
         first: &[Bytes],
-    ) -> io::Result<Self> {
+    ) -> Result<Self, Failed> {
+        Self::open(shared, address, first).map_err(|error| {
+            tracing::debug!(%address, %error, "an endpoint takes no datagrams");
+            Failed::new(Failure::NotConnected, "connect_failed")
+        })
+    }
+
+    fn open(shared: &Shared, address: SocketAddr, first: &[Bytes]) -> io::Result<Self> {
         let socket = datagrams::open(address.ip())?;
         socket.connect(&address.into())?;
         let socket = UdpSocket::from_std(socket.into())?;

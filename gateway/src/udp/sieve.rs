@@ -26,7 +26,7 @@ pub(super) enum Between {
 
 impl<'a> Sieve<'a> {
     pub(super) fn new(shared: &'a Shared, flow: &'a Flow, between: Between) -> Self {
-        Self { throttle: Throttle { shared, call: flow.metered() }, between }
+        Self { throttle: Throttle { shared, call: flow.as_call() }, between }
     }
 
     /// Of those that go to the service.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
+use rialto_core::runtime::Runtime;
 use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::id::InstanceId;
 use rialto_types::local::LocalTable;
@@ -30,6 +31,7 @@ pub enum Command {
     /// Serve this snapshot; answered when every new flow is decided by it.
     Snapshot {
         snapshot: Arc<Snapshot>,
+        runtime: Runtime,
         done: oneshot::Sender<()>,
     },
     /// The same for the local table.

@@ -7,7 +7,7 @@ use tokio::time::timeout;
 
 use super::detect::Found;
 use super::{Stream, Worker};
-use crate::admission::{self, Admitted};
+use crate::call::peer::{self, Admitted};
 use crate::config::Capture;
 use crate::http;
 use crate::ingress::{Near, UdpPort};
@@ -71,7 +71,7 @@ impl Worker {
         let shared = self.shared();
         let started = timeout(limits::STREAM_HEADER_TIME_MAX, header::read_start(&mut recv)).await;
         let admitted = match started {
-            Ok(Ok(Start::Flow(open))) => admission::admit(shared, &peer, open),
+            Ok(Ok(Start::Flow(open))) => peer::admit(shared, &peer, open),
             Ok(Ok(Start::Rest(rest))) => {
                 return shared.pool().take_rest(&peer, rest, send, recv).await;
             }
@@ -89,7 +89,7 @@ impl Worker {
             }
             Ok(admitted) => http::far::serve(&self.inner.http, &peer, admitted, send, recv).await,
             Err(refusal) => {
-                admission::turn_away(shared, &peer, &mut send, &mut recv, refusal).await;
+                peer::turn_away(shared, &peer, &mut send, &mut recv, refusal).await;
             }
         }
     }

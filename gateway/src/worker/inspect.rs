@@ -27,7 +27,7 @@ impl Worker {
         let failed = listeners.failed().iter();
         Inspection {
             worker: self.inner.place.number,
-            tables: shared.tables(),
+            tables: Tables::clone(&shared.tables()),
             connections: shared.pool().members(),
             listeners: listeners.addresses().iter().map(ToString::to_string).collect(),
             failed_listeners: failed.map(|(door, why)| (door.to_string(), why.clone())).collect(),
@@ -43,7 +43,7 @@ pub fn to_json(workers: &[Inspection]) -> Value {
     let Some(first) = workers.iter().min_by_key(|inspection| inspection.worker) else {
         return Value::Null;
     };
-    let Tables { snapshot, local } = &first.tables;
+    let Tables { snapshot, local, .. } = &first.tables;
     let sum = |of: fn(&Inspection) -> usize| workers.iter().map(of).sum::<usize>();
     let listeners: BTreeSet<_> = workers.iter().flat_map(|w| &w.listeners).collect();
     let failed: BTreeMap<_, _> = workers.iter().flat_map(|w| &w.failed_listeners).collect();

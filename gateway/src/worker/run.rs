@@ -27,7 +27,7 @@ enum Event {
 
 impl Worker {
     pub(super) async fn run(self, mut commands: mpsc::Receiver<Command>) {
-        self.serve_tables(self.shared().tables());
+        self.serve_tables(Tables::clone(&self.shared().tables()));
         let mut ticks = interval(limits::WORKER_TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let log = self.shared().clone();
@@ -43,13 +43,17 @@ impl Worker {
                 _ = ticks.tick() => Event::Tick,
             };
             match event {
-                Event::Command(Command::Snapshot { snapshot, done }) => {
-                    self.serve_tables(Tables { snapshot, ..self.shared().tables() });
+                Event::Command(Command::Snapshot { snapshot, runtime, done }) => {
+                    let local = std::sync::Arc::clone(&self.shared().tables().local);
+                    self.serve_tables(Tables { snapshot, local, runtime });
                     // Who asked may have gone meanwhile, here and below.
                     let _ = done.send(());
                 }
                 Event::Command(Command::Table { table, done }) => {
-                    self.serve_tables(Tables { local: table, ..self.shared().tables() });
+                    self.serve_tables(Tables {
+                        local: table,
+                        ..Tables::clone(&self.shared().tables())
+                    });
                     let _ = done.send(());
                 }
                 Event::Command(Command::Renew) => self.shared().pool().renew(),
@@ -79,7 +83,7 @@ impl Worker {
 
     pub(super) fn serve_tables(&self, tables: Tables) {
         let before = self.shared().replace_tables(tables.clone());
-        let Tables { snapshot, local } = &tables;
+        let Tables { snapshot, local, .. } = &tables;
         if !(before.snapshot.traffic.is_empty() && snapshot.traffic.is_empty()) {
             self.shared().health().borrow_mut().handle_policies(snapshot, local);
         }
@@ -117,7 +121,7 @@ impl Worker {
         self.inner.listeners.borrow_mut().reconcile(self.shared());
         if self.shared().is_first() {
             let mut found = self.inner.listeners.borrow().findings();
-            let Tables { snapshot, local } = self.shared().tables();
+            let Tables { snapshot, local, .. } = Tables::clone(&self.shared().tables());
             found.extend(unmeasured(rate::unmeasured(&snapshot, &local)));
             self.shared().metrics().tell(found);
         }
@@ -179,7 +183,7 @@ impl Worker {
     }
 
     fn publish_summary(&self) {
-        let Tables { snapshot, local } = self.shared().tables();
+        let Tables { snapshot, local, .. } = Tables::clone(&self.shared().tables());
         let now = std::time::Instant::now();
         let summaries = self.shared().health().borrow().summaries(&snapshot, &local, now);
         self.shared().pool().publish_summary(summaries, health::dead_ports(&snapshot, &local));
@@ -207,7 +211,7 @@ impl Worker {
     }
 
     fn explain(&self, request: &ExplainRequest) -> Explanation {
-        let Tables { snapshot, local } = self.shared().tables();
+        let Tables { snapshot, local, .. } = Tables::clone(&self.shared().tables());
         let health = self.shared().health().borrow();
         let view = explain::View { table: &local, health: &health };
         let now = (std::time::Instant::now(), identity::now());

@@ -29,6 +29,7 @@ mod breaker;
 mod datagrams;
 mod detection;
 mod http3;
+mod revocation;
 
 pub(crate) const PORT: u16 = 9080;
 
@@ -266,7 +267,10 @@ async fn a_flow_waits_for_its_caller_to_be_known_and_no_longer_than_the_bound() 
             let mut table = world.table("east");
             let caller = table.callers[&IpAddr::V4(Ipv4Addr::LOCALHOST)].clone();
             Arc::make_mut(&mut table.callers).insert(known.into(), caller);
-            worker.serve_tables(Tables { local: Arc::new(table), ..worker.shared().tables() });
+            worker.serve_tables(Tables {
+                local: Arc::new(table),
+                ..Tables::clone(&worker.shared().tables())
+            });
         };
         let began = Instant::now();
         tokio::join!(worker.shared().caller_known(known.into()), told);
@@ -513,6 +517,8 @@ pub(crate) struct World {
     pub(crate) stand_in: Option<(&'static str, SocketAddr)>,
     /// Of the gateways that trace.
     pub(crate) tracers: BTreeMap<&'static str, Tracer>,
+    /// Further entries of the snapshot.
+    pub(crate) entries: Vec<Entry>,
     carriers: Carriers,
 }
 
@@ -591,6 +597,7 @@ impl World {
             traffic: serde_json::Value::Null,
             stand_in: None,
             tracers: BTreeMap::new(),
+            entries: Vec::new(),
             carriers: Carriers::default(),
         }
     }
@@ -698,10 +705,9 @@ impl World {
     /// Puts the present state into service everywhere.
     pub(crate) fn apply(&self) {
         for (cluster, gateway) in &self.gateways {
-            let tables = Tables {
-                snapshot: Arc::new(self.snapshot()),
-                local: Arc::new(self.table(cluster)),
-            };
+            let snapshot = Arc::new(self.snapshot());
+            let runtime = gateway.worker.shared().tables().runtime.for_snapshot(&snapshot);
+            let tables = Tables { snapshot, local: Arc::new(self.table(cluster)), runtime };
             gateway.workers.iter().for_each(|worker| worker.serve_tables(tables.clone()));
         }
     }
@@ -772,8 +778,9 @@ impl World {
         }
         if !self.rules.is_empty() {
             let routes = RouteEntry { service: service(), rules: self.rules.clone() };
-            snapshot.routes.insert(service(), routes);
+            snapshot.insert(Entry::Route(routes));
         }
+        self.entries.iter().cloned().for_each(|entry| snapshot.insert(entry));
         snapshot
     }
 

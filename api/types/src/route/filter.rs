@@ -126,6 +126,15 @@ pub enum PathModifier {
 }
 
 impl HeaderModifier {
+    /// Has this do afterwards what `later` does.
+    pub fn append(&mut self, later: &Self) {
+        self.set.retain(|field| !later.replaces(field.name.as_bytes()));
+        self.add.retain(|field| !later.replaces(field.name.as_bytes()));
+        self.set.extend_from_slice(&later.set);
+        self.add.extend_from_slice(&later.add);
+        self.remove.extend_from_slice(&later.remove);
+    }
+
     /// Whether a field that came is left out.
     pub fn replaces(&self, name: &[u8]) -> bool {
         let set = self.set.iter().map(|field| &field.name);

@@ -3,17 +3,17 @@
 //! They fit a whole value, as with Envoy, and take time in proportion to its length. `\d`, `\w` and
 //! the like mean ASCII: that is what paths and fields are made of.
 
-use std::sync::OnceLock;
+use std::sync::Arc;
 
 use regex::bytes::{Regex, RegexBuilder};
 
 use super::{Fault, HeaderMatch, HttpMatch, HttpRule, PathMatch, PathMatchKind, ValueMatchKind};
 use crate::limits;
 
-/// The regular expressions of one match, compiled when they are first needed. They say nothing that
-/// the match does not, so that all are equal.
+/// The compiled regular expressions of one match. They are derived from the match, so `PartialEq`
+/// ignores them. The default matches nothing.
 #[derive(Debug, Clone, Default)]
-pub struct Patterns(OnceLock<Compiled>);
+pub struct Patterns(Option<Arc<Compiled>>);
 
 impl PartialEq for Patterns {
     fn eq(&self, _: &Self) -> bool {
@@ -32,41 +32,34 @@ struct Compiled {
 }
 
 impl Patterns {
-    /// Compiles those of `condition`, to which they belong.
-    pub fn prepare(&self, condition: &HttpMatch) {
-        if condition.has_pattern() {
-            self.of(condition);
-        }
-    }
-
-    pub fn fits_path(&self, condition: &HttpMatch, path: &[u8]) -> bool {
-        fits(self.of(condition).path.as_ref(), path)
-    }
-
-    /// Whether a value fits the header condition of that number.
-    pub fn fits_header(&self, condition: &HttpMatch, number: usize, value: &[u8]) -> bool {
-        fits(self.of(condition).headers[number].as_ref(), value)
-    }
-
-    /// The same of a query parameter.
-    pub fn fits_param(&self, condition: &HttpMatch, number: usize, value: &[u8]) -> bool {
-        fits(self.of(condition).query_params[number].as_ref(), value)
-    }
-
-    fn of(&self, condition: &HttpMatch) -> &Compiled {
+    /// Compiles the regular expressions of `condition`.
+    pub fn of(condition: &HttpMatch) -> Self {
         let values = |conditions: &[HeaderMatch]| {
             let of = |it: &HeaderMatch| it.is_pattern().then(|| compile(&it.value).ok()).flatten();
             conditions.iter().map(of).collect()
         };
-        self.0.get_or_init(|| Compiled {
-            path: condition
-                .path
-                .as_ref()
-                .filter(|path| path.is_pattern())
-                .and_then(|path| compile(&path.value).ok()),
-            headers: values(&condition.headers),
-            query_params: values(&condition.query_params),
-        })
+        let path = condition.path.as_ref().filter(|path| path.is_pattern());
+        Self(condition.has_pattern().then(|| {
+            Arc::new(Compiled {
+                path: path.and_then(|path| compile(&path.value).ok()),
+                headers: values(&condition.headers),
+                query_params: values(&condition.query_params),
+            })
+        }))
+    }
+
+    pub fn fits_path(&self, path: &[u8]) -> bool {
+        self.0.as_ref().is_some_and(|compiled| fits(compiled.path.as_ref(), path))
+    }
+
+    /// Whether a value fits the header condition of that number.
+    pub fn fits_header(&self, number: usize, value: &[u8]) -> bool {
+        self.0.as_ref().is_some_and(|compiled| fits(compiled.headers[number].as_ref(), value))
+    }
+
+    /// The same of a query parameter.
+    pub fn fits_param(&self, number: usize, value: &[u8]) -> bool {
+        self.0.as_ref().is_some_and(|compiled| fits(compiled.query_params[number].as_ref(), value))
     }
 }
 

@@ -13,7 +13,7 @@ use crate::policy::{
 };
 use crate::route::HeaderMatch;
 
-use super::{CompiledSource, LimitEntry, Load, Pace};
+use super::{CompiledSource, LimitEntry};
 
 /// What the TrafficPolicies of a service say.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,10 +40,6 @@ pub struct TrafficEntry {
     pub balancing: Option<Stated<Box<Balancing>>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capacity: Option<Stated<BTreeMap<ClusterName, Capacity>>>,
-    #[serde(skip)]
-    pub load: Load,
-    #[serde(skip)]
-    pub pace: Pace,
 }
 
 /// As `policy::Importance`, with workspaces replaced by what they own.
@@ -114,8 +110,6 @@ impl TrafficEntry {
             fallback: None,
             balancing: None,
             capacity: None,
-            load: Load::default(),
-            pace: Pace::default(),
         }
     }
 
@@ -175,13 +169,9 @@ impl TrafficEntry {
         Self { adaptive: None, importance: None, balancing: None, capacity: None, ..self }
     }
 
-    /// Goes on counting where the entry before stopped.
-    pub(super) fn take_over(&mut self, before: &Self) {
-        self.load = before.load.clone();
-        self.pace = before.pace.clone();
-        if self.limits == before.limits {
-            self.limits = before.limits.clone();
-        }
+    /// The service's rate limits, in the policy's order.
+    pub fn rate_limits(&self) -> &[LimitEntry] {
+        self.limits.as_ref().map_or(&[], |limits| &limits.says)
     }
 }
 

@@ -11,11 +11,12 @@ use rialto_types::quota::{Demands, Shares, WHOLE};
 use rialto_types::snapshot::{Entry, Snapshot};
 use serde_json::json;
 
-use crate::authorize::{Caller, Operation};
+use crate::authorize::{Call, Caller, Operation};
 use crate::choose::HttpRequest;
 use crate::limits;
 use crate::quota::{Divider, Holder, Told};
 use crate::rate;
+use crate::runtime::{GatewayView, Runtime};
 use crate::testing::world::{World, parse};
 use crate::traffic::Gateway;
 
@@ -41,6 +42,7 @@ pub(super) struct Federation {
 
 struct Member {
     snapshot: Snapshot,
+    runtime: Runtime,
     /// None while the process is down.
     holder: Option<Holder>,
     part: u32,
@@ -70,6 +72,7 @@ impl Federation {
         for name in gateways {
             let member = Member {
                 snapshot: federation.snapshot(gateways),
+                runtime: Runtime::default(),
                 holder: None,
                 part: 0,
                 is_cut: false,
@@ -134,10 +137,8 @@ impl Federation {
         }
         let mut holder = Holder::new(now);
         // What was spent is forgotten, too.
-        let entries = serde_json::to_string(&member.snapshot.entries()).expect("JSON");
-        let entries: Vec<Entry> = serde_json::from_str(&entries).expect("entries");
-        member.snapshot = Snapshot::from_entries(member.snapshot.revision, entries);
-        holder.serve(&member.snapshot, &cluster(name), now);
+        member.runtime = Runtime::default().for_snapshot(&member.snapshot);
+        holder.serve(&member.snapshot, &member.runtime, &cluster(name), now);
         member.part = holder.tick(now).demands[0].held;
         member.holder = Some(holder);
     }
@@ -229,12 +230,18 @@ impl Federation {
             let caller = Caller { identity: None, cluster: cluster(name), address: None };
             let http = HttpRequest::new("GET", "/", None, &[]);
             let operation = Operation { service: &service, backend: &service, http: Some(http) };
-            let metered = rate::Metered { caller: &caller, operation, headers: None };
+            let metered = Call { caller: &caller, operation, headers: None };
             let room = || Ok::<_, rate::Exceeded>(());
             let local = LocalTable { cluster: cluster(name), ..self.world.table.clone() };
             for call in 0..calls {
                 let now = now + STEP * call / calls;
-                let taken = rate::take(&member.snapshot, &local, &metered, now, room);
+                let Member { snapshot, runtime, .. } = &*member;
+                let taken = rate::take(
+                    GatewayView { snapshot, local: &local, runtime },
+                    &metered,
+                    now,
+                    room,
+                );
                 let count = if taken.is_ok() { &mut member.served } else { &mut member.refused };
                 *count += 1;
             }

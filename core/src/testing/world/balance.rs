@@ -12,16 +12,16 @@ use serde_json::Value;
 
 use super::words::Words;
 use super::{World, duration, parse};
-use crate::authorize::{Caller, Operation};
-use crate::capacity::{self, Rooms};
+use crate::authorize::{Call, Caller, Operation};
+use crate::capacity::{self, Reserved};
 use crate::choose::{self, Serving};
 use crate::health::Outcome;
-use crate::rate::{self, Exceeded, Metered};
+use crate::rate::{self, Exceeded};
 
 #[derive(Default)]
 pub(super) struct Held {
     serving: Vec<(SocketAddr, Serving)>,
-    rooms: Vec<Rooms>,
+    rooms: Vec<Reserved>,
     /// The last table that the gateway took in.
     table: Option<LocalTable>,
 }
@@ -93,7 +93,7 @@ impl World {
         words.end();
         for _ in 0..times {
             let names = (&service, &service);
-            let serving = choose::serve(&self.snapshot, names, (port, address), self.now);
+            let serving = choose::serve(self.view(), names, (port, address), self.now);
             self.balance.serving.extend(serving.map(|serving| (address, serving)));
         }
         String::new()
@@ -134,21 +134,21 @@ impl World {
         words.end();
         let caller = Caller { identity: None, cluster: self.table.cluster.clone(), address: None };
         let operation = Operation { service: &service, backend: &service, http: None };
-        let call = Metered { caller: &caller, operation, headers: None };
-        let (snapshot, table) = (&self.snapshot, &self.table);
+        let call = Call { caller: &caller, operation, headers: None };
+        let view = self.view();
         let (mut streams, mut refusal) = (Vec::new(), String::new());
         for _ in 0..count {
-            match rate::take(snapshot, table, &call, self.now, || Ok(())) {
+            match rate::take(view, &call, self.now, || Ok(())) {
                 Ok(()) => streams.push((self.now, 0)),
                 Err(Exceeded { refusal: said, .. }) => refusal = format!("\n{} {said}", said.code),
             }
         }
         let opened = format!("{} of {count} open", streams.len());
-        if !rate::bytes::are_limited(snapshot, &call) {
+        if !rate::bytes::are_limited(view, &call) {
             streams.clear();
         }
         while let Some((at, sent)) = streams.iter_mut().min().filter(|(at, _)| *at < end) {
-            let turn = rate::bytes::turn(snapshot, table, &call, 65_536, *at);
+            let turn = rate::bytes::turn(view, &call, 65_536, *at);
             *at += turn.wait;
             *sent += if *at <= end { turn.bytes } else { 0 };
         }
@@ -174,8 +174,7 @@ impl World {
         let (mut taken, mut refusal) = (0, None);
         for nth in 0..count {
             let now = self.now + over * nth / count;
-            let (names, clusters) = ((&service, &service), (&self.table.cluster, &from));
-            match capacity::enter(&self.snapshot, names, clusters, now) {
+            match capacity::enter(self.view(), (&service, &service), &from, now) {
                 Ok(rooms) => {
                     taken += 1;
                     self.balance.rooms.push(rooms);

@@ -1,42 +1,63 @@
-//! A request that nobody can serve: another service or a stated answer stands in.
+//! A request that nobody can serve: another service or a static response stands in.
+//!
+//! A request to a fallback service is a call of that service: its routes and all its policies
+//! apply. The caller must also be allowed to call the service that it dialled.
 
-use rialto_core::authorize::Operation;
+use rialto_core::admission;
+use rialto_core::authorize::{Call, Operation};
 use rialto_core::fallback;
+use rialto_core::runtime::GatewayView;
+use rialto_types::error::Code;
+use rialto_types::id::ServiceName;
 use rialto_types::snapshot::FallbackEntry;
 
-use super::http_request;
-use super::placing::{Ended, Placing};
-use crate::http::alarm::Alarm;
-use crate::http::exchange::{Request, Response};
+use super::Dialler;
+use super::attempt::{Ended, Ends};
+use super::routed::Routed;
+use crate::call::{Stopped, permit};
+use crate::http::answer::Answer;
+use crate::http::exchange::{Response, Terms};
+use crate::http::policy::http_request;
 use crate::http::side::{Sink, Source};
-use crate::shared::Attempts;
+use crate::http::traced;
+use crate::observe::Flow;
 
-impl Placing<'_> {
-    /// As [`Self::run`], with what stands in for the service.
-    pub(super) async fn run_or_fall_back(
-        &mut self,
-        request: &mut Request<'_, impl Source>,
-        client: &mut impl Sink,
-        alarm: &mut Alarm<'_>,
+impl Routed<'_> {
+    /// What the caller gets instead of the gateway's `answer`. A fallback has no fallback.
+    pub(super) async fn fall_back<R: Source, W: Sink>(
+        &self,
+        answer: Answer,
+        flow: &mut Flow,
+        terms: Terms<'_>,
+        ends: &mut Ends<'_, '_, '_, R, W>,
     ) -> Result<Response, Ended> {
-        let answer = match self.run(request, client, alarm).await {
-            Err(Ended::Answer(answer)) => answer,
-            placed => return placed,
-        };
-        let service = self.flow.service();
-        let http = Some(http_request(self.head, &[]));
+        let shared = &self.http.shared;
+        let service = self.dialler.service;
+        let caller = &flow.caller().clone();
+        let http = Some(http_request(self.head(), &[]));
         let operation = Operation { service, backend: service, http };
-        let (snapshot, caller) = (&self.tables.snapshot, self.flow.caller());
-        match fallback::of(snapshot, caller, &operation, answer.code) {
-            Some(FallbackEntry::Service(service)) if request.can_repeat() => {
-                self.dialler.service = service;
-                self.attempts = Attempts::default();
-                // What the client is told if that cannot serve either.
-                self.last = Some(answer);
-                self.entered = None;
-                self.run(request, client, alarm).await
+        let checked = shared.snapshot_count();
+        let tables = shared.tables();
+        let stand_in = fallback::of(&tables.snapshot, caller, &operation, answer.code);
+        match stand_in.filter(|_| !flow.has_fallen_back()) {
+            Some(FallbackEntry::Service(other)) if ends.request.can_repeat() => {
+                let call = Call { caller, operation, headers: None };
+                let check = |view: GatewayView<'_>| admission::check_access(view.snapshot, &call);
+                let sent = tokio::select! {
+                    biased;
+                    rejection = permit::revoked(shared, checked, check) => Err(rejection),
+                    result = self.send_to(other, flow, terms, ends) => Ok(result),
+                };
+                match sent {
+                    Err(rejection) => Err(Ended::of(Stopped::Revoked(rejection), flow)),
+                    // The caller asked for the first service, and wants to know why that is down.
+                    Ok(Err(Ended::Answer(second))) if is_unserved(&second) => {
+                        Err(Ended::Answer(answer))
+                    }
+                    Ok(result) => result,
+                }
             }
-            Some(FallbackEntry::Answer(stated)) if !self.asked.is_grpc() => {
+            Some(FallbackEntry::Answer(stated)) if !self.head().is_grpc() => {
                 Err(Ended::Answer(answer.replaced_by(stated)))
             }
             Some(FallbackEntry::Service(_) | FallbackEntry::Answer(_)) | None => {
@@ -44,4 +65,24 @@ impl Placing<'_> {
             }
         }
     }
+
+    async fn send_to<R: Source, W: Sink>(
+        &self,
+        service: &ServiceName,
+        flow: &mut Flow,
+        terms: Terms<'_>,
+        ends: &mut Ends<'_, '_, '_, R, W>,
+    ) -> Result<Response, Ended> {
+        flow.falls_back_to(service.clone());
+        let dialler = Dialler { service, ..self.dialler };
+        let (routed, head) = Routed::new(self.http, self.tables, dialler, self.head())?;
+        ends.request.replace_head(head);
+        traced::tell(flow, ends.request);
+        routed.send(flow, terms, ends).await
+    }
+}
+
+/// Whether a service could not be tried at all.
+fn is_unserved(answer: &Answer) -> bool {
+    matches!(answer.code, Code::NoHealthyEndpoint | Code::NotExported | Code::RouteWithoutBackend)
 }

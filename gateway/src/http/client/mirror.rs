@@ -5,26 +5,28 @@ use std::io;
 use std::net::IpAddr;
 use std::pin::pin;
 use std::rc::Rc;
-use std::sync::Arc;
 
 use bytes::Bytes;
+use rialto_core::retry::{Kind, Retries};
 use rialto_core::{authorize, choose};
 use rialto_types::id::ServiceName;
 use rialto_types::snapshot::Mirror;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
-use super::placing::{Pace, Placing};
-use super::{Dialler, headers_for_routes};
-use crate::http::Http;
+use super::Dialler;
+use super::attempt::{Ends, Sending};
+use super::routed::headers_for_routes;
+use crate::call::outbound::Outbound;
 use crate::http::alarm::Alarm;
 use crate::http::chunks::Chunks;
 use crate::http::exchange::{Request, Terms};
 use crate::http::head::RequestHead;
 use crate::http::side::{Sink, Source};
+use crate::http::{Http, policy};
 use crate::limits;
 use crate::metrics::ReasonLabel;
 use crate::observe::Flow;
-use crate::shared::{Attempts, Tables};
+use crate::shared::{Ask, Tables};
 
 /// Sends each mirror a copy, in a task of its own.
 pub(super) fn send_copies<'a>(
@@ -45,7 +47,7 @@ pub(super) fn send_copies<'a>(
         }
         let snapshot = choose::alone(&tables.snapshot, &mirror.service);
         let copy = Copy {
-            tables: Tables { snapshot, local: Arc::clone(&tables.local) },
+            tables: Rc::new(Tables { snapshot, ..tables.clone() }),
             address: dialler.address,
             is_http2: dialler.is_http2,
             service: mirror.service.clone(),
@@ -84,7 +86,7 @@ impl Drop for UnderWay {
 
 /// A request of a client that is served already.
 struct Copy {
-    tables: Tables,
+    tables: Rc<Tables>,
     address: IpAddr,
     is_http2: bool,
     /// The mirror: what it costs is not the service's.
@@ -105,31 +107,30 @@ impl Copy {
         let timer = pin!(Alarm::timer());
         let mut terms = Terms::of(&head, http.timeouts.get());
         terms.may_switch = false;
-        let mut placing = Placing {
-            http,
-            tables,
-            dialler: Dialler {
-                address: self.address,
-                service: &self.service,
-                port: self.port,
-                is_http2: self.is_http2,
-            },
-            asked: &head,
-            head: &head,
-            headers: &headers_for_routes(tables, &self.service, &head),
-            draw: rand::random(),
-            attempts: Attempts::default(),
-            last: None,
+        let Self { address, port, is_http2, .. } = self;
+        let service = &self.service;
+        let dialler = Dialler { address, service, port, is_http2 };
+        let headers = headers_for_routes(tables, dialler, &head);
+        let kind = choose::Flow::Http(policy::http_request(&head, &headers));
+        let draw = rand::random();
+        let outbound = Outbound {
+            shared: &http.shared,
             flow: &mut flow,
-            lane: &mut None,
-            started: Instant::now(),
-            pace: Pace::once(),
-            terms,
-            entered: None,
-            is_disturbed: false,
+            ask: Ask { service, port, flow: kind, caller: address, draw },
+            request: Some(policy::view(&head)),
+            routed_by: Some(tables),
+            time_max: head.time_max(),
+            retries: Retries::new(Kind::Mirror, draw),
         };
-        let mut request = Request::new(&mut self.content, self.head, head.framing());
-        placing.run(&mut request, &mut Nowhere, &mut Alarm::new(timer)).await.is_ok()
+        let ends = &mut Ends {
+            request: &mut Request::new(&mut self.content, self.head, head.framing()),
+            client: &mut Nowhere,
+            alarm: &mut Alarm::new(timer),
+            lane: &mut None,
+        };
+        let mut sending =
+            Sending { http, dialler, head: &head, terms, attempt_time_max: None, ends };
+        matches!(outbound.run(&mut sending).await, Ok(Ok(_)))
     }
 }
 

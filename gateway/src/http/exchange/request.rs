@@ -39,6 +39,11 @@ impl<'a, C: Source> Request<'a, C> {
         }
     }
 
+    /// For watching the sender while the request is held back.
+    pub(crate) fn source(&mut self) -> &mut C {
+        self.source
+    }
+
     /// Whether all of it can be sent again.
     pub(crate) fn can_repeat(&self) -> bool {
         self.replay.is_whole()

@@ -44,7 +44,8 @@ impl World {
                 };
                 local.services.insert(shadow(), vec![endpoint].into());
             }
-            let tables = Tables { snapshot: Arc::new(snapshot), local: Arc::new(local) };
+            let runtime = tables.runtime.for_snapshot(&snapshot);
+            let tables = Tables { snapshot: Arc::new(snapshot), local: Arc::new(local), runtime };
             gateway.worker.shared().replace_tables(tables);
         }
     }

@@ -113,3 +113,27 @@ async fn a_route_may_forbid_repeats() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn a_retry_avoids_the_endpoint_that_failed_and_grpc_statuses_count_as_their_http_codes() {
+    const UNAVAILABLE: &str = "HTTP/1.1 200 OK\r\ncontent-type: application/grpc\r\n\
+                               grpc-status: 14\r\nContent-Length: 0\r\n\r\n";
+    local(async {
+        for (cluster, failure) in [("east", UNAVAILABLE), ("west", UNAVAILABLE), ("west", BUSY)] {
+            let bad = Server::start(move |_| failure.into()).await;
+            let good = Server::start(|_| text("served")).await;
+            let mut world = World::of(&[]);
+            world.serve_at(cluster, &[bad.origin.address, good.origin.address]);
+            world.rules = vec![retry(json!({ "codes": [503], "backoff": "1ms" }))];
+            world.traffic = json!({ "ejection": { "policy": "p", "says": { "maxPercent": 0 } } });
+            world.start().await;
+            let mut client = Client::of(&world).await;
+            for _ in 0..40 {
+                client.send(POST).await;
+                assert_eq!(client.answer().await, (200, "served".into()), "{cluster}");
+            }
+            assert!(bad.request_count() > 0);
+        }
+    })
+    .await;
+}

@@ -163,9 +163,12 @@ fn an_over_long_header_is_refused_by_its_length_alone() {
 
 #[test]
 fn every_error_becomes_a_refusal_that_is_worth_a_retry_or_not() {
-    assert_eq!(Error::NotUnderstood(0xff).refusal().code.retry(), Retry::OtherGateway);
+    assert_eq!(
+        Error::NotUnderstood(0xff).refusal().code.retry(),
+        rialto_core::refusal::RetryScope::OtherGateway
+    );
     assert_eq!(Error::TooManyHops(9).refusal().code, RefusalCode::Loop);
-    assert_eq!(Error::Trace.refusal().code.retry(), Retry::Never);
+    assert_eq!(Error::Trace.refusal().code.retry(), rialto_core::refusal::RetryScope::Never);
 }
 
 proptest! {

@@ -16,9 +16,9 @@ fn a_regular_expression_fits_a_whole_value() {
         ("/a$", "/a", "/a\n"),
     ] {
         assert_eq!(check("f", pattern), Ok(()), "{pattern}");
-        let (condition, patterns) = (of_path(pattern), Patterns::default());
-        assert!(patterns.fits_path(&condition, fitting.as_bytes()), "{pattern} {fitting}");
-        assert!(!patterns.fits_path(&condition, other.as_bytes()), "{pattern} {other}");
+        let patterns = Patterns::of(&of_path(pattern));
+        assert!(patterns.fits_path(fitting.as_bytes()), "{pattern} {fitting}");
+        assert!(!patterns.fits_path(other.as_bytes()), "{pattern} {other}");
     }
 }
 

@@ -3,8 +3,10 @@
 
 use rialto_core::authorize::{self, Caller};
 use rialto_core::choose;
+use rialto_core::refusal::Rejection;
 
 use crate::metrics::{Side, SideReason};
+use crate::observe::Flow;
 use crate::shared::{FlowGuard, Shared, Tables};
 use crate::tunnel::header::{Answer, Open, Refusal, RefusalCode};
 use crate::tunnel::pool::PeerId;
@@ -49,7 +51,7 @@ pub(crate) fn believe(tables: &Tables, peer: &PeerId, open: &Open) -> Result<Cal
 }
 
 /// A decision of `core`, as it is told to the peer.
-pub(crate) fn convert(refusal: &choose::Refusal) -> Refusal {
+fn convert(refusal: &choose::Refusal) -> Refusal {
     Refusal::new(RefusalCode::of(refusal.code), refusal.text.clone())
 }
 
@@ -67,8 +69,19 @@ pub(crate) async fn turn_away(
     refuse(send, recv, refusal).await;
 }
 
+/// The same for a connection or a flow of datagrams, which counts it.
+pub(crate) async fn refuse_flow(
+    flow: &mut Flow,
+    send: &mut SendStream,
+    recv: &mut RecvStream,
+    rejection: Rejection,
+) {
+    flow.fail(rejection.refusal.code(), rejection.refusal.label());
+    refuse(send, recv, rejection.into()).await;
+}
+
 /// Answers that nothing was delivered.
-pub(crate) async fn refuse(send: &mut SendStream, recv: &mut RecvStream, refusal: Refusal) {
+async fn refuse(send: &mut SendStream, recv: &mut RecvStream, refusal: Refusal) {
     recv.stop(ResetCode::Cancelled);
     let answer = Answer::Refused(refusal).encode();
     // Who no longer listens needs no answer.

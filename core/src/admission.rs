@@ -1,0 +1,195 @@
+//! Whether a call may reach an endpoint. The gateway that connects to the endpoint asks, for every
+//! protocol and every way in.
+//!
+//! ```text
+//!   authorization ─> circuit breaker ─> adaptive limit ─> rate limit ─> capacity ─> Permit
+//!         │             │      └─> Wait        │               │            │
+//!         └─────────────┴──────────────────────┴───────────────┴────────────┴─> Rejection
+//! ```
+//!
+//! Requests meet all five. Connections meet authorization, the circuit breaker and rate limits.
+//! Flows of datagrams meet authorization; their bytes are limited one datagram at a time. A call
+//! that is refused spends no token of a rate limit.
+//!
+//! A permit lasts only while [`recheck`] passes, which the gateway asks for each new snapshot.
+
+use std::task::{Poll, Waker};
+use std::time::{Duration, Instant};
+
+use rialto_types::error::Code;
+use rialto_types::service::Transport;
+use rialto_types::snapshot::Snapshot;
+
+use crate::adapt::{self, Awaited};
+use crate::authorize::{Call, authorize};
+use crate::breaker::{self, Queued, Slots};
+use crate::capacity::{self, Reserved};
+use crate::choose;
+use crate::rate::{self, Exceeded};
+use crate::refusal::{RefusalCode, Rejection};
+use crate::runtime::GatewayView;
+
+/// The result of asking for admission.
+#[derive(Debug)]
+pub enum Admission {
+    Permit(Permit),
+    Wait(Box<Wait>),
+    Refused(Rejection),
+}
+
+/// An admitted call. It counts against its service's limits until this is dropped.
+#[derive(Debug, Default)]
+pub struct Permit {
+    _slots: Slots,
+    _capacity: Reserved,
+    awaited: Awaited,
+    idle_max: Option<Duration>,
+}
+
+/// A request in the queue of a circuit breaker. It leaves the queue when this is dropped.
+#[derive(Debug)]
+pub struct Wait {
+    slots: Slots,
+    queued: Queued,
+    tokens: Tokens,
+}
+
+/// Whether a call still has to pay its rate limits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Tokens {
+    Due,
+    /// An earlier attempt of the same call was admitted here.
+    Paid,
+}
+
+/// Asks for admission of a call to an endpoint of the own cluster.
+pub fn admit(
+    view: GatewayView<'_>,
+    call: &Call<'_>,
+    transport: Transport,
+    tokens: Tokens,
+    now: Instant,
+) -> Admission {
+    if let Err(rejection) = check_access(view.snapshot, call) {
+        return Admission::Refused(rejection);
+    }
+    if transport == Transport::Udp || view.snapshot.traffic.is_empty() {
+        return Admission::Permit(Permit::default());
+    }
+    let mut slots = Slots::default();
+    let limited = match slots.acquire(view, call, Waker::noop()) {
+        Ok(Some(queued)) => return Admission::Wait(Box::new(Wait { slots, queued, tokens })),
+        Ok(None) => pass_limits(view, call, slots, tokens, now),
+        Err(refusal) => Err(Rejection::of(refusal, "breaker")),
+    };
+    limited.map_or_else(Admission::Refused, Admission::Permit)
+}
+
+/// Whether an admitted call may go on under a newer snapshot: the caller's cluster is still a
+/// member, the access policies still allow the call, and the own cluster still exports the
+/// backend's port. A lowered limit ends no call.
+pub fn recheck(
+    view: GatewayView<'_>,
+    call: &Call<'_>,
+    transport: Transport,
+    port: u16,
+) -> Result<(), Rejection> {
+    let from = &call.caller.cluster;
+    if *from != view.local.cluster && !view.snapshot.clusters.contains_key(from) {
+        let text = format!("cluster `{from}` has left the federation");
+        return Err(Rejection::new(Code::IdentityRefused, "bad_caller", text));
+    }
+    check_access(view.snapshot, call)?;
+    let backend = call.operation.backend;
+    choose::find_export(view.snapshot, &view.local.cluster, backend, transport, port)
+        .map(drop)
+        .map_err(|refusal| Rejection::of(refusal, "not_exported"))
+}
+
+/// The first step of admission alone. It is for calls that a policy covers although they reach no
+/// endpoint of that service here, such as those that its fallback serves.
+pub fn check_access(snapshot: &Snapshot, call: &Call<'_>) -> Result<(), Rejection> {
+    let verdict = authorize(snapshot, call.caller, &call.operation);
+    match verdict.refusal(call.caller) {
+        Some(refusal) => Err(Rejection::of(refusal, verdict.reason.label())),
+        None => Ok(()),
+    }
+}
+
+impl Wait {
+    /// Asks again, by the policies of the moment. If the request still has to wait, the waker is
+    /// woken when its turn may have come.
+    pub fn poll(
+        &mut self,
+        view: GatewayView<'_>,
+        call: &Call<'_>,
+        waker: &Waker,
+        now: Instant,
+    ) -> Poll<Result<Permit, Rejection>> {
+        check_access(view.snapshot, call)?;
+        let acquired = self.slots.acquire(view, call, waker);
+        if acquired.map_err(|refusal| Rejection::of(refusal, "breaker"))?.is_some() {
+            return Poll::Pending;
+        }
+        Poll::Ready(pass_limits(view, call, std::mem::take(&mut self.slots), self.tokens, now))
+    }
+
+    /// How long the request may wait.
+    pub fn time_max(&self) -> Duration {
+        self.queued.time_max
+    }
+
+    /// What its caller gets after that time.
+    pub fn expire(self) -> Rejection {
+        Rejection::of(self.queued.refusal, "pending")
+    }
+}
+
+impl Permit {
+    /// After how long without a byte the call's connection is closed.
+    pub fn idle_max(&self) -> Option<Duration> {
+        self.idle_max
+    }
+
+    /// Tells the adaptive limit how the request goes.
+    pub fn awaited(&self) -> &Awaited {
+        &self.awaited
+    }
+}
+
+/// The steps behind the circuit breaker.
+fn pass_limits(
+    view: GatewayView<'_>,
+    call: &Call<'_>,
+    slots: Slots,
+    tokens: Tokens,
+    now: Instant,
+) -> Result<Permit, Rejection> {
+    let operation = &call.operation;
+    let is_request = operation.http.is_some();
+    let awaited = if is_request { adapt::enter(view, call, now) } else { Ok(Awaited::default()) };
+    let awaited = awaited.map_err(|refusal| Rejection::of(refusal, "adaptive"))?;
+    let reserve = || {
+        if !is_request {
+            return Ok(Reserved::default());
+        }
+        let services = (operation.service, operation.backend);
+        capacity::enter(view, services, &call.caller.cluster, now)
+            .map_err(|refusal| Rejection::of_code(RefusalCode::AtCapacity, refusal.text))
+    };
+    let capacity = match tokens {
+        Tokens::Due => rate::take(view, call, now, reserve)?,
+        Tokens::Paid => reserve()?,
+    };
+    let idle_max = breaker::idle_max(view, call);
+    Ok(Permit { _slots: slots, _capacity: capacity, awaited, idle_max })
+}
+
+impl From<Exceeded> for Rejection {
+    fn from(exceeded: Exceeded) -> Self {
+        Self { retry_after: Some(exceeded.wait), ..Self::of(exceeded.refusal, "limit") }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,49 @@
+//! Tells a frozen endpoint from an impatient caller.
+//!
+//! A request whose caller gave up counts against its endpoint only if the endpoint responded to
+//! nobody meanwhile, and the caller waited much longer than the endpoint's recent responses took.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use crate::limits;
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Responsiveness(BTreeMap<SocketAddr, Responses>);
+
+#[derive(Debug, Clone, Copy)]
+struct Responses {
+    latest: Instant,
+    /// The longest recent latency. It fades with each faster response.
+    slowest: Duration,
+}
+
+impl Responsiveness {
+    /// A response began at `at`.
+    pub(super) fn responded(&mut self, address: SocketAddr, took: Duration, at: Instant) {
+        if let Some(responses) = self.0.get_mut(&address) {
+            responses.latest = responses.latest.max(at);
+            responses.slowest = took.max(responses.slowest - responses.slowest / 16);
+            return;
+        }
+        if self.0.len() >= limits::RESPONSIVE_ENDPOINTS_MAX {
+            // Endpoints come and go; those that still serve are back with their next response.
+            self.0.clear();
+        }
+        self.0.insert(address, Responses { latest: at, slowest: took });
+    }
+
+    /// Whether a request that went unanswered for so long shows that the endpoint stands still.
+    pub(super) fn is_frozen(&self, address: SocketAddr, waited: Duration, now: Instant) -> bool {
+        let Some(responses) = self.0.get(&address) else {
+            return waited >= limits::FROZEN_WAIT_UNKNOWN_MIN;
+        };
+        now.saturating_duration_since(responses.latest) >= waited
+            && waited >= limits::ABANDONED_WAIT_MIN
+            && waited >= responses.slowest.saturating_mul(limits::FROZEN_LATENCY_FACTOR)
+    }
+}
+
+#[cfg(test)]
+mod tests;

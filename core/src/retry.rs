@@ -1,0 +1,304 @@
+//! Whether a call is tried again after a failed attempt, when, and without which target.
+//!
+//! ```text
+//!   choose (without what is excluded) ──> attempt ──> handle_failure ──> Retry ─┐
+//!      ^                                                    └──> GiveUp         │
+//!      └────────────────────────────────────────────────────────────────────────┘
+//! ```
+//!
+//! - **Failover**: a call that was certainly not delivered always goes to another endpoint, gateway
+//!   or cluster. The payload of a connection is sent only after it was accepted, so connections
+//!   also fail over after silence.
+//! - **Retry**: a request that may have been delivered is sent again only if its method is
+//!   idempotent, or if its route names the status that it got (Gateway API, HTTPRouteRetry). Once
+//!   a service has worked on it, the retry also needs room in the retry budget.
+//!
+//! The transcripts in `testdata/retry/` show the rules.
+
+use std::fmt;
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use rialto_types::id::ClusterName;
+use rialto_types::route::HttpRetry;
+
+use crate::budget::Budget;
+use crate::choose::{Excluded, PeerId, mix};
+use crate::limits;
+use crate::refusal::{RefusalCode, RetryScope};
+
+/// What is being tried.
+#[derive(Debug, Clone, Copy)]
+pub enum Kind<'a> {
+    /// A connection or a flow of datagrams, at its source gateway.
+    Flow,
+    /// An HTTP request, at its source gateway.
+    Request { is_idempotent: bool, route: Option<&'a HttpRetry>, budget: Budget<'a> },
+    /// The copy of a request for a mirror: it fails over, and is never sent twice.
+    Mirror,
+    /// Any call at its destination gateway, which only looks for an endpoint that takes it.
+    Inbound,
+}
+
+/// Why an attempt gave the caller nothing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Failure {
+    /// A gateway refused the call before delivering it.
+    Refused(RefusalCode),
+    /// The endpoint or gateway could not be connected.
+    NotConnected,
+    /// The gateway neither accepted nor refused in time, or the connection to it broke first.
+    NotAccepted,
+    /// The connection broke after the request was accepted and before a response began.
+    Reset,
+    /// The attempt's time was over before a response began.
+    TimedOut,
+    /// A response that [`Retries::retries_status`] chose to discard.
+    Status,
+    /// The target of a flow of datagrams is gone.
+    TargetGone { has_answered: bool },
+}
+
+/// A failed attempt.
+#[derive(Debug, Clone)]
+pub struct Attempt<'a> {
+    pub target: Tried,
+    /// The target's cluster.
+    pub cluster: &'a ClusterName,
+    pub failure: Failure,
+    /// Whether everything that the caller has sent is still at hand.
+    pub can_replay: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Decision {
+    Retry { backoff: Duration },
+    GiveUp(Obstacle),
+}
+
+/// Why a call is not tried again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Obstacle {
+    RefusedEverywhere,
+    NotIdempotent,
+    BodyNotKept,
+    NoRetryInRoute,
+    RetriesUsed,
+    BudgetSpent,
+    AttemptsUsed,
+    Deadline,
+}
+
+/// A target that later attempts leave out.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Tried {
+    Endpoint(SocketAddr),
+    Gateway(PeerId),
+    Cluster(ClusterName),
+}
+
+/// The attempts of one call.
+#[derive(Debug)]
+pub struct Retries<'a> {
+    kind: Kind<'a>,
+    /// Spreads the backoff of calls that failed together.
+    draw: u64,
+    deadline: Option<Instant>,
+    failed: u32,
+    /// Attempts that were made although an earlier one may have been delivered.
+    resent: u32,
+    excluded: Vec<Tried>,
+    /// Those of the excluded that may only be slow or reconnecting.
+    doubtful: Vec<Tried>,
+    readmitted: Vec<Tried>,
+    met_overload: bool,
+}
+
+impl<'a> Retries<'a> {
+    pub fn new(kind: Kind<'a>, draw: u64) -> Self {
+        Self {
+            kind,
+            draw,
+            deadline: None,
+            failed: 0,
+            resent: 0,
+            excluded: Vec::new(),
+            doubtful: Vec::new(),
+            readmitted: Vec::new(),
+            met_overload: false,
+        }
+    }
+
+    /// No attempt begins at or after this time.
+    pub fn handle_deadline(&mut self, deadline: Option<Instant>) {
+        self.deadline = deadline;
+    }
+
+    pub fn handle_failure(&mut self, attempt: Attempt<'_>, now: Instant) -> Decision {
+        if attempt.failure == (Failure::TargetGone { has_answered: true }) {
+            // A flow may last for days: what failed before it was served has had its time.
+            *self = Self::new(self.kind, self.draw);
+        }
+        self.failed += 1;
+        let is_resend = self.may_be_delivered(attempt.failure);
+        let backoff = if is_resend { self.backoff() } else { Duration::ZERO };
+        if let Err(obstacle) = self.check(&attempt, is_resend, now + backoff) {
+            return Decision::GiveUp(obstacle);
+        }
+        self.resent += u32::from(is_resend);
+        self.leave_out(attempt, is_resend);
+        Decision::Retry { backoff }
+    }
+
+    /// Whether a response with this status is discarded for another attempt. If so, the retry is
+    /// taken from the budget, and [`Failure::Status`] has to follow.
+    pub fn retries_status(&self, status: u16, now: Instant) -> bool {
+        let Kind::Request { route: Some(route), budget, .. } = self.kind else { return false };
+        route.codes.contains(&status)
+            && self.has_retries_left()
+            && self.failed + 1 < self.attempts_max()
+            && self.deadline.is_none_or(|deadline| now + self.backoff() < deadline)
+            && budget.withdraw()
+    }
+
+    /// Whether a call whose gateway is silent may go elsewhere instead of waiting for it.
+    pub fn may_leave_silence(&self) -> bool {
+        match self.kind {
+            Kind::Request { is_idempotent, .. } => is_idempotent && self.has_retries_left(),
+            Kind::Flow => true,
+            Kind::Mirror | Kind::Inbound => false,
+        }
+    }
+
+    /// Nobody else can serve: admits the doubtful targets again. Returns whether there were any.
+    pub fn handle_no_target(&mut self) -> bool {
+        if self.doubtful.is_empty() {
+            return false;
+        }
+        self.excluded.retain(|tried| !self.doubtful.contains(tried));
+        self.readmitted.append(&mut self.doubtful);
+        true
+    }
+
+    /// What the next attempt leaves out.
+    pub fn excluded(&self) -> &[Tried] {
+        &self.excluded
+    }
+
+    /// Every target that has failed, whether it is left out or not.
+    pub fn tried(&self) -> impl Iterator<Item = &Tried> {
+        self.excluded.iter().chain(&self.readmitted)
+    }
+
+    /// After an overload, a call that finds no target fails at once and waits for no connection.
+    pub fn fails_fast(&self) -> bool {
+        self.met_overload
+    }
+
+    pub fn attempts_max(&self) -> u32 {
+        match self.kind {
+            Kind::Request { .. } | Kind::Mirror => limits::REQUEST_ATTEMPTS_MAX,
+            Kind::Flow => limits::FLOW_ATTEMPTS_MAX,
+            Kind::Inbound => limits::ENDPOINT_ATTEMPTS_MAX,
+        }
+    }
+
+    fn may_be_delivered(&self, failure: Failure) -> bool {
+        match failure {
+            Failure::Refused(_) | Failure::NotConnected | Failure::TargetGone { .. } => false,
+            Failure::NotAccepted => !matches!(self.kind, Kind::Flow),
+            Failure::Reset | Failure::TimedOut | Failure::Status => true,
+        }
+    }
+
+    /// The budget comes last, because asking it spends it.
+    fn check(&self, attempt: &Attempt<'_>, is_resend: bool, at: Instant) -> Result<(), Obstacle> {
+        let require = |holds: bool, obstacle| if holds { Ok(()) } else { Err(obstacle) };
+        let failure = attempt.failure;
+        if let Failure::Refused(code) = failure {
+            require(code.retry() != RetryScope::Never, Obstacle::RefusedEverywhere)?;
+        }
+        require(attempt.can_replay, Obstacle::BodyNotKept)?;
+        require(self.failed < self.attempts_max(), Obstacle::AttemptsUsed)?;
+        require(self.deadline.is_none_or(|deadline| at < deadline), Obstacle::Deadline)?;
+        if !is_resend || failure == Failure::Status {
+            return Ok(());
+        }
+        let Kind::Request { is_idempotent, route, budget } = self.kind else {
+            return Err(Obstacle::NotIdempotent);
+        };
+        require(is_idempotent, Obstacle::NotIdempotent)?;
+        require(failure != Failure::TimedOut || route.is_some(), Obstacle::NoRetryInRoute)?;
+        require(self.has_retries_left(), Obstacle::RetriesUsed)?;
+        require(failure == Failure::NotAccepted || budget.withdraw(), Obstacle::BudgetSpent)
+    }
+
+    fn leave_out(&mut self, attempt: Attempt<'_>, is_resend: bool) {
+        let Attempt { target, cluster, failure, .. } = attempt;
+        if let Failure::Refused(code) = failure {
+            self.met_overload |= matches!(code, RefusalCode::AtCapacity | RefusalCode::Overloaded);
+            let is_whole_cluster = code.retry() == RetryScope::OtherCluster;
+            self.excluded.push(if is_whole_cluster {
+                Tried::Cluster(cluster.clone())
+            } else {
+                target
+            });
+            return;
+        }
+        // A gateway may answer later. An endpoint is asked twice only if a route's retry says so.
+        if matches!(target, Tried::Gateway(_)) || (is_resend && self.route().is_some()) {
+            self.doubtful.push(target.clone());
+        }
+        self.excluded.push(target);
+    }
+
+    fn route(&self) -> Option<&'a HttpRetry> {
+        match self.kind {
+            Kind::Request { route, .. } => route,
+            Kind::Flow | Kind::Mirror | Kind::Inbound => None,
+        }
+    }
+
+    /// Without a route's retry, only the number of attempts and the budget are limits.
+    fn has_retries_left(&self) -> bool {
+        let max = |route: &HttpRetry| route.attempts.unwrap_or(limits::ROUTE_RETRIES_DEFAULT);
+        self.route().is_none_or(|route| self.resent < max(route))
+    }
+
+    /// Doubles with each retry, plus up to a half by chance.
+    fn backoff(&self) -> Duration {
+        let Some(route) = self.route() else { return Duration::ZERO };
+        let first = route.backoff.unwrap_or(limits::ROUTE_BACKOFF_DEFAULT);
+        let least = first.saturating_mul(1 << self.resent.min(16)).min(limits::ROUTE_BACKOFF_MAX);
+        let permille = mix(self.draw, u64::from(self.resent)) % 500;
+        least + least.mul_f64(permille as f64 / 1_000.0)
+    }
+}
+
+impl Tried {
+    pub fn as_excluded(&self) -> Excluded<'_> {
+        match self {
+            Self::Endpoint(address) => Excluded::Endpoint(*address),
+            Self::Gateway(PeerId { cluster, gateway }) => Excluded::Gateway { cluster, gateway },
+            Self::Cluster(cluster) => Excluded::Cluster(cluster),
+        }
+    }
+}
+
+impl fmt::Display for Obstacle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::RefusedEverywhere => "every gateway would refuse it",
+            Self::NotIdempotent => "it may have been processed and is not idempotent",
+            Self::BodyNotKept => "its body is too large to be sent again",
+            Self::NoRetryInRoute => "its route has no `retry`",
+            Self::RetriesUsed => "its route's `retry.attempts` allows no more",
+            Self::BudgetSpent => "the service's `retryBudget` is spent",
+            Self::AttemptsUsed => "it has had as many attempts as any call gets",
+            Self::Deadline => "its time is over",
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,124 @@
+//! What a gateway counts while it serves: calls in flight, token buckets and wait queues.
+//!
+//! ```text
+//!   Snapshot (immutable: what policies say) ──┐
+//!   LocalTable (immutable: endpoints) ────────┼──> GatewayView ──> admission, retry
+//!   Runtime (counters, shared by workers) ────┘
+//! ```
+//!
+//! The gateway owns one [`Runtime`] and derives the next from it for each new snapshot, so that
+//! counters survive every change that does not concern them. This is the only module of `core` with
+//! atomics and locks; the rules that use them stand in the modules above it.
+
+mod adaptive;
+mod concurrency;
+mod endpoints;
+mod failures;
+mod rate;
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
+
+use rialto_types::id::ServiceName;
+use rialto_types::local::LocalTable;
+use rialto_types::map::Map;
+use rialto_types::snapshot::{LimitEntry, Snapshot, TrafficEntry};
+
+pub(crate) use adaptive::{AdaptiveLimit, AwaitedResponse, SampleWindow};
+pub(crate) use concurrency::{ConcurrencyLimit, QueueTicket, Slot, WaitQueue};
+pub(crate) use endpoints::{CountedCall, EndpointLoad, EndpointStats};
+pub use failures::RecentFailures;
+pub(crate) use rate::{RateGate, RateLimiter, TokenBucket};
+
+/// Everything that a gateway decides a call by, at one moment.
+#[derive(Debug, Clone, Copy)]
+pub struct GatewayView<'a> {
+    pub snapshot: &'a Snapshot,
+    pub local: &'a LocalTable,
+    pub runtime: &'a Runtime,
+}
+
+/// The counters of one gateway, for the policies of one snapshot. Clones share the counters.
+#[derive(Debug, Clone, Default)]
+pub struct Runtime {
+    /// The policies that `services` was made for.
+    policies: Map<ServiceName, TrafficEntry>,
+    services: Map<ServiceName, ServiceState>,
+    failures: Arc<RecentFailures>,
+}
+
+/// The counters of a service that has a TrafficPolicy.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ServiceState {
+    pub(crate) requests: ConcurrencyLimit,
+    pub(crate) connections: ConcurrencyLimit,
+    pub(crate) queue: WaitQueue,
+    pub(crate) adaptive: AdaptiveLimit,
+    pub(crate) capacity_in_flight: ConcurrencyLimit,
+    pub(crate) capacity_rate: Arc<RateGate>,
+    pub(crate) endpoints: EndpointStats,
+    /// What is spent of the service's own retry budget, in hundredths of a retry.
+    pub(crate) retries_spent: Arc<AtomicU32>,
+    /// One for each rate limit, in the policy's order.
+    pub(crate) limiters: Vec<Arc<RateLimiter>>,
+}
+
+impl Runtime {
+    /// The counters for a new snapshot. The cost grows with the policies that changed.
+    #[must_use]
+    pub fn for_snapshot(&self, snapshot: &Snapshot) -> Self {
+        let mut next = Self { policies: snapshot.traffic.clone(), ..self.clone() };
+        for difference in snapshot.traffic.since(&self.policies) {
+            let service = difference.key;
+            let Some(entry) = snapshot.traffic.get(service) else {
+                next.services.remove(service);
+                continue;
+            };
+            let state = self.services.get(service).cloned().unwrap_or_default();
+            let before = self.policies.get(service).map_or(&[][..], TrafficEntry::rate_limits);
+            let limiters = carry_over(before, &state.limiters, entry.rate_limits());
+            next.services.insert(service.clone(), ServiceState { limiters, ..state });
+        }
+        next
+    }
+
+    /// The endpoints at which requests failed a moment ago.
+    pub fn failures(&self) -> &RecentFailures {
+        &self.failures
+    }
+
+    pub(crate) fn service(&self, service: &ServiceName) -> Option<&ServiceState> {
+        self.services.get(service)
+    }
+}
+
+impl<'a> GatewayView<'a> {
+    /// A service's TrafficPolicy and its counters; `None` if it has no policy.
+    pub(crate) fn policy(
+        &self,
+        service: &ServiceName,
+    ) -> Option<(&'a TrafficEntry, &'a ServiceState)> {
+        Some((self.snapshot.traffic.get(service)?, self.runtime.service(service)?))
+    }
+}
+
+/// The limiters for a new list of rate limits. A limit keeps its buckets if it is unchanged, or if
+/// only the callers that it names have changed, wherever it stands in the list.
+fn carry_over(
+    before: &[LimitEntry],
+    limiters: &[Arc<RateLimiter>],
+    after: &[LimitEntry],
+) -> Vec<Arc<RateLimiter>> {
+    let mut unclaimed: Vec<_> = before.iter().zip(limiters).collect();
+    let mut kept = vec![None; after.len()];
+    for is_match in [LimitEntry::eq, LimitEntry::has_same_rate] {
+        for (limit, kept) in after.iter().zip(&mut kept).filter(|(_, kept)| kept.is_none()) {
+            let found = unclaimed.iter().position(|(old, _)| is_match(old, limit));
+            *kept = found.map(|at| Arc::clone(unclaimed.remove(at).1));
+        }
+    }
+    kept.into_iter().map(Option::unwrap_or_default).collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,91 @@
+//! The state of a service's adaptive concurrency limit. Its rules are in [`crate::adapt`].
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct AdaptiveLimit(Arc<Counts>);
+
+#[derive(Debug, Default)]
+struct Counts {
+    /// Requests whose response has not begun.
+    waiting: AtomicU32,
+    /// How many of them are allowed; zero until something was measured.
+    max: AtomicU32,
+    refused: AtomicU32,
+    #[expect(clippy::disallowed_types, reason = "workers share it, and only ever try the lock")]
+    window: std::sync::Mutex<SampleWindow>,
+}
+
+/// What was measured since the limit was last adjusted, and what is known from before.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct SampleWindow {
+    pub(crate) began: Option<Instant>,
+    pub(crate) answers: u32,
+    pub(crate) waited: Duration,
+    /// The most requests that waited at once.
+    pub(crate) peak: u32,
+    /// When the limit was last lowered. Requests from before do not count.
+    pub(crate) lowered: Option<Instant>,
+    /// The latency of the service while no request queues at its endpoints.
+    pub(crate) usual: Duration,
+    /// During a probe with a lower limit: the latency before the probe.
+    pub(crate) trying: Option<Duration>,
+    pub(crate) tried: Option<Instant>,
+}
+
+/// A request that counts as waiting for its response until this is dropped.
+#[derive(Debug)]
+pub(crate) struct AwaitedResponse {
+    limit: AdaptiveLimit,
+    pub(crate) since: Instant,
+}
+
+impl AdaptiveLimit {
+    /// Counts a request in, unless `max` are waiting.
+    pub(crate) fn acquire(&self, max: u32, now: Instant) -> Option<AwaitedResponse> {
+        let take = |held: u32| (held < max).then(|| held + 1);
+        let taken = self.0.waiting.fetch_update(Relaxed, Relaxed, take);
+        if taken.is_err() {
+            self.0.refused.fetch_add(1, Relaxed);
+        }
+        taken.is_ok().then(|| AwaitedResponse { limit: self.clone(), since: now })
+    }
+
+    pub(crate) fn waiting(&self) -> u32 {
+        self.0.waiting.load(Relaxed)
+    }
+
+    pub(crate) fn max(&self) -> Option<u32> {
+        Some(self.0.max.load(Relaxed)).filter(|max| *max > 0)
+    }
+
+    pub(crate) fn set_max(&self, max: u32) {
+        self.0.max.store(max, Relaxed);
+    }
+
+    /// How many requests were refused since this was last called.
+    pub(crate) fn take_refused(&self) -> u32 {
+        self.0.refused.swap(0, Relaxed)
+    }
+
+    /// Updates the window. If another worker holds it, the sample is dropped: no request waits.
+    pub(crate) fn measure(&self, update: impl FnOnce(&mut SampleWindow)) {
+        if let Ok(mut window) = self.0.window.try_lock() {
+            update(&mut window);
+        }
+    }
+}
+
+impl AwaitedResponse {
+    pub(crate) fn limit(&self) -> &AdaptiveLimit {
+        &self.limit
+    }
+}
+
+impl Drop for AwaitedResponse {
+    fn drop(&mut self) {
+        self.limit.0.waiting.fetch_sub(1, Relaxed);
+    }
+}

@@ -1,0 +1,118 @@
+//! Calls in flight, and the queue of requests that wait for one of them to end.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
+use std::sync::{Arc, PoisonError};
+use std::task::Waker;
+
+/// Counts calls in flight. The maximum is the policy's, and comes with each call.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ConcurrencyLimit(Arc<AtomicU32>);
+
+/// One call in flight, counted until this is dropped.
+#[derive(Debug)]
+pub(crate) struct Slot {
+    limit: ConcurrencyLimit,
+    /// Woken when the slot is free again.
+    queue: Option<WaitQueue>,
+}
+
+impl ConcurrencyLimit {
+    /// Takes a slot, unless `max` are taken.
+    pub(crate) fn acquire(&self, max: u32, queue: Option<&WaitQueue>) -> Option<Slot> {
+        self.0.fetch_update(SeqCst, SeqCst, |taken| (taken < max).then(|| taken + 1)).ok()?;
+        Some(Slot { limit: self.clone(), queue: queue.cloned() })
+    }
+}
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        self.limit.0.fetch_sub(1, SeqCst);
+        self.queue.iter().for_each(WaitQueue::wake_first);
+    }
+}
+
+/// Requests that wait for a slot: by priority, and then in order of arrival.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct WaitQueue(Arc<Queue>);
+
+#[derive(Debug, Default)]
+struct Queue {
+    /// The priority of the first request, or 0 if none waits. An empty queue costs no lock.
+    first: AtomicU32,
+    #[expect(clippy::disallowed_types, reason = "all workers of a gateway share one queue")]
+    waiters: std::sync::Mutex<Waiters>,
+}
+
+#[derive(Debug, Default)]
+struct Waiters {
+    arrivals: u64,
+    by_position: BTreeMap<Position, Waker>,
+}
+
+type Position = (Reverse<u32>, u64);
+
+impl WaitQueue {
+    /// Whether a request of at least this priority waits. Priorities begin at 1.
+    pub(crate) fn has_waiter(&self, priority: u32) -> bool {
+        self.0.first.load(SeqCst) >= priority
+    }
+
+    /// Joins the queue behind the requests of the same priority, unless `max` wait.
+    pub(crate) fn join(&self, priority: u32, max: u32) -> Option<QueueTicket> {
+        let position = self.change(|waiters| {
+            waiters.arrivals += 1;
+            let position = (Reverse(priority), waiters.arrivals);
+            (waiters.by_position.len() < max as usize).then(|| {
+                waiters.by_position.insert(position, Waker::noop().clone());
+                position
+            })
+        })?;
+        Some(QueueTicket { queue: self.clone(), position })
+    }
+
+    fn change<T>(&self, change: impl FnOnce(&mut Waiters) -> T) -> T {
+        let mut waiters = self.0.waiters.lock().unwrap_or_else(PoisonError::into_inner);
+        let changed = change(&mut waiters);
+        let first = waiters.by_position.keys().next();
+        self.0.first.store(first.map_or(0, |(Reverse(priority), _)| *priority), SeqCst);
+        changed
+    }
+
+    fn wake_first(&self) {
+        if self.0.first.load(SeqCst) > 0
+            && let Some(waker) = self.change(|waiters| waiters.by_position.values().next().cloned())
+        {
+            waker.wake();
+        }
+    }
+}
+
+/// A request's position in the queue, held until this is dropped.
+#[derive(Debug)]
+pub(crate) struct QueueTicket {
+    queue: WaitQueue,
+    position: Position,
+}
+
+impl QueueTicket {
+    /// Whether no request is ahead. The waker is woken when that changes or a slot is freed.
+    pub(crate) fn is_first(&self, waker: &Waker) -> bool {
+        self.queue.change(|waiters| {
+            waiters.by_position.insert(self.position, waker.clone());
+            waiters.by_position.keys().next() == Some(&self.position)
+        })
+    }
+
+    pub(crate) fn is_in(&self, queue: &WaitQueue) -> bool {
+        Arc::ptr_eq(&self.queue.0, &queue.0)
+    }
+}
+
+impl Drop for QueueTicket {
+    fn drop(&mut self) {
+        self.queue.change(|waiters| waiters.by_position.remove(&self.position));
+        self.queue.wake_first();
+    }
+}

@@ -1,0 +1,173 @@
+//! The token buckets of rate limits, kept as the time at which each is full again (GCRA).
+
+use std::num::NonZeroU32;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+use rialto_types::snapshot::{LimitEntry, LimitKey};
+
+use crate::limits;
+
+/// The state of one rate limit in one gateway.
+#[derive(Debug, Default)]
+pub(crate) struct RateLimiter {
+    buckets: OnceLock<Buckets>,
+    /// This gateway's share of a federated limit, out of `quota::WHOLE`; zero until one is set.
+    share: AtomicU32,
+    /// What callers asked of a federated limit, granted or not.
+    demand: AtomicU64,
+    began: OnceLock<Instant>,
+    /// When the endpoints were last found busy, in milliseconds since `began`; zero is never.
+    busy_ms: AtomicU64,
+}
+
+#[derive(Debug)]
+struct Buckets {
+    began: Instant,
+    /// A full bucket says nothing, so another key may take its place.
+    cells: Box<[BucketCell]>,
+}
+
+#[derive(Debug, Default)]
+struct BucketCell {
+    key: AtomicU64,
+    /// When the bucket is full again, in nanoseconds since `Buckets::began`.
+    full_at: AtomicU64,
+}
+
+/// The bucket of one caller, or of all callers, at one moment.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct TokenBucket<'a> {
+    cell: &'a BucketCell,
+    now_ns: u64,
+}
+
+impl RateLimiter {
+    pub(crate) fn share(&self) -> Option<NonZeroU32> {
+        NonZeroU32::new(self.share.load(Relaxed))
+    }
+
+    /// Whether the endpoints are busy, or were found so within that time.
+    pub(crate) fn were_busy(&self, are_busy: bool, within: Duration, now: Instant) -> bool {
+        let passed = now.saturating_duration_since(*self.began.get_or_init(|| now));
+        let now_ms = u64::try_from(passed.as_millis()).unwrap_or(u64::MAX).saturating_add(1);
+        if are_busy {
+            self.busy_ms.store(now_ms, Relaxed);
+            return true;
+        }
+        let last_ms = self.busy_ms.load(Relaxed);
+        last_ms > 0 && u128::from(now_ms.saturating_sub(last_ms)) < within.as_millis()
+    }
+
+    pub(crate) fn add_demand(&self, amount: u64) {
+        self.demand.fetch_add(amount, Relaxed);
+    }
+
+    /// The demand since this was last called.
+    pub(crate) fn take_demand(&self) -> u64 {
+        self.demand.swap(0, Relaxed)
+    }
+
+    /// Sets this gateway's share of a federated limit. A larger share gives no burst, and tokens
+    /// spent under the smaller one come back at the new rate.
+    pub(crate) fn resize(&self, limit: &LimitEntry, share: u32, now: Instant) {
+        let before = self.share.swap(share, Relaxed);
+        if before == 0 || share <= before {
+            return;
+        }
+        let full_ns = limit.per.as_nanos() * u128::from(limit.burst.get());
+        let full_ns = u64::try_from(full_ns / u128::from(limit.amount.get())).unwrap_or(u64::MAX);
+        let scaled = |ns: u64| {
+            let scaled = u128::from(ns) * u128::from(before) / u128::from(share);
+            u64::try_from(scaled).unwrap_or(u64::MAX)
+        };
+        let grown = |spent_ns: u64| match spent_ns.checked_sub(full_ns) {
+            Some(owed_ns) => full_ns.saturating_add(scaled(owed_ns)),
+            None => full_ns - scaled(full_ns - spent_ns),
+        };
+        if limit.each.is_none() {
+            return self.bucket(limit, 0, now).change(grown);
+        }
+        let Some(buckets) = self.buckets.get() else { return };
+        let now_ns = nanos_since(buckets.began, now);
+        for cell in &buckets.cells {
+            let bucket = TokenBucket { cell, now_ns };
+            bucket.change(|spent_ns| if spent_ns == 0 { 0 } else { grown(spent_ns) });
+        }
+    }
+
+    /// The bucket of the callers with this key.
+    pub(crate) fn bucket(&self, limit: &LimitEntry, key: u64, now: Instant) -> TokenBucket<'_> {
+        let is_common = matches!(limit.each, None | Some(LimitKey::Endpoint));
+        let count = if is_common { 1 } else { limits::RATE_BUCKETS_MAX };
+        let buckets = self.buckets.get_or_init(|| Buckets {
+            began: now,
+            cells: (0..count).map(|_| BucketCell::default()).collect(),
+        });
+        let now_ns = nanos_since(buckets.began, now);
+        TokenBucket { cell: buckets.find(key, now_ns), now_ns }
+    }
+}
+
+impl Buckets {
+    /// The key's own cell, or a full one. If all nearby cells are in use, the first is shared.
+    fn find(&self, key: u64, now_ns: u64) -> &BucketCell {
+        let count = self.cells.len();
+        let first = usize::try_from(key % count as u64).unwrap_or(0);
+        let near = || (0..limits::RATE_PROBES_MAX).map(|step| &self.cells[(first + step) % count]);
+        if let Some(own) = near().find(|cell| cell.key.load(Relaxed) == key) {
+            return own;
+        }
+        let is_free = |cell: &&BucketCell| cell.full_at.load(Relaxed) <= now_ns;
+        let Some(free) = near().find(is_free) else { return &self.cells[first] };
+        free.key.store(key, Relaxed);
+        free
+    }
+}
+
+impl TokenBucket<'_> {
+    /// How long the bucket takes to be full again, in nanoseconds.
+    pub(crate) fn spent_ns(&self) -> u64 {
+        self.cell.full_at.load(Relaxed).saturating_sub(self.now_ns)
+    }
+
+    /// Takes the tokens that come back in this time.
+    pub(crate) fn spend(&self, interval_ns: u64) {
+        self.change(|spent_ns| spent_ns.saturating_add(interval_ns));
+    }
+
+    fn change(&self, spent_ns: impl Fn(u64) -> u64) {
+        let change =
+            |at: u64| Some(self.now_ns.saturating_add(spent_ns(at.saturating_sub(self.now_ns))));
+        let _ = self.cell.full_at.fetch_update(Relaxed, Relaxed, change);
+    }
+}
+
+/// A single bucket whose rate comes with each call.
+#[derive(Debug, Default)]
+pub(crate) struct RateGate {
+    began: OnceLock<Instant>,
+    /// When the bucket is full again, in nanoseconds since `began`.
+    full_at: AtomicU64,
+}
+
+impl RateGate {
+    /// Spends one interval, unless more than `burst` is spent already.
+    pub(crate) fn pass(&self, interval: Duration, burst: Duration, now: Instant) -> bool {
+        let now = nanos_since(*self.began.get_or_init(|| now), now);
+        let spend = |full_at: u64| {
+            let full_at = full_at.max(now);
+            (full_at - now <= nanos(burst)).then(|| full_at.saturating_add(nanos(interval)))
+        };
+        self.full_at.fetch_update(Relaxed, Relaxed, spend).is_ok()
+    }
+}
+
+fn nanos_since(began: Instant, now: Instant) -> u64 {
+    nanos(now.saturating_duration_since(began))
+}
+
+fn nanos(time: Duration) -> u64 {
+    u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
+}

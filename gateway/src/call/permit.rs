@@ -1,0 +1,128 @@
+//! Getting a permit from `core::admission`, and keeping a call running only while it holds.
+
+use std::future::poll_fn;
+use std::pin::pin;
+use std::time::Instant;
+
+use rialto_core::admission::{self, Admission, Permit, Tokens, Wait};
+use rialto_core::authorize::Call;
+use rialto_core::refusal::Rejection;
+use rialto_core::runtime::GatewayView;
+use rialto_types::service::Transport;
+use tokio::time::{sleep, sleep_until};
+
+use super::{Hold, Protocol, Stopped};
+use crate::shared::Shared;
+
+/// A permit, with the snapshot under which it was last checked.
+pub(super) struct Admitted {
+    pub(super) permit: Permit,
+    pub(super) checked: u64,
+    /// Whether it waited in a queue, during which endpoints may have changed.
+    pub(super) has_waited: bool,
+}
+
+/// What is asked for admission.
+#[derive(Clone, Copy)]
+pub(super) struct Applicant<'a> {
+    pub(super) shared: &'a Shared,
+    pub(super) call: &'a Call<'a>,
+    pub(super) transport: Transport,
+}
+
+impl Applicant<'_> {
+    /// Asks by the current snapshot, and waits in a queue if it says so.
+    pub(super) async fn admit(
+        self,
+        protocol: &mut impl Protocol,
+        tokens: Tokens,
+        deadline: Option<tokio::time::Instant>,
+    ) -> Result<Admitted, Stopped> {
+        let Self { shared, call, transport } = self;
+        let now = Instant::now();
+        let admission = shared.look(|it| admission::admit(it.view(), call, transport, tokens, now));
+        // Not the current count: an export that is removed during the wait must be noticed.
+        let checked = shared.snapshot_count();
+        match admission {
+            Admission::Permit(permit) => Ok(Admitted { permit, checked, has_waited: false }),
+            Admission::Refused(rejection) => Err(Stopped::Rejected(rejection)),
+            Admission::Wait(wait) => {
+                // On the heap, so that calls that never wait have no room for timers.
+                let held = hold(protocol, Hold::Queue, deadline, self.wait(wait));
+                let permit = Box::pin(held).await?.map_err(Stopped::Rejected)?;
+                Ok(Admitted { permit, checked, has_waited: true })
+            }
+        }
+    }
+
+    /// Runs an attempt at an endpoint until it ends or its permit is revoked.
+    pub(super) async fn while_permitted<T>(
+        self,
+        checked: u64,
+        port: u16,
+        attempt: impl Future<Output = T>,
+    ) -> Result<T, Stopped> {
+        let recheck =
+            |view: GatewayView<'_>| admission::recheck(view, self.call, self.transport, port);
+        tokio::select! {
+            biased;
+            rejection = revoked(self.shared, checked, recheck) => Err(Stopped::Revoked(rejection)),
+            done = attempt => Ok(done),
+        }
+    }
+
+    async fn wait(self, mut wait: Box<Wait>) -> Result<Permit, Rejection> {
+        let mut expiry = pin!(sleep(wait.time_max()));
+        loop {
+            let changed = self.shared.snapshot_changed(self.shared.snapshot_count());
+            let turn = poll_fn(|context| {
+                let waker = context.waker();
+                self.shared.look(|it| wait.poll(it.view(), self.call, waker, Instant::now()))
+            });
+            tokio::select! {
+                biased;
+                admitted = turn => return admitted,
+                () = &mut expiry => return Err(wait.expire()),
+                () = changed => {}
+            }
+        }
+    }
+}
+
+/// Resolves when a snapshot after the one with the count `checked` fails the check.
+pub(crate) async fn revoked(
+    shared: &Shared,
+    mut checked: u64,
+    check: impl Fn(GatewayView<'_>) -> Result<(), Rejection>,
+) -> Rejection {
+    loop {
+        shared.snapshot_changed(checked).await;
+        checked = shared.snapshot_count();
+        if let Err(rejection) = shared.look(|tables| check(tables.view())) {
+            tracing::info!(reason = %rejection.text, "open call closed by a configuration change");
+            return Rejection { reason: "revoked", ..rejection };
+        }
+    }
+}
+
+/// Holds a call back until `until` resolves, its caller leaves, or its deadline passes.
+pub(super) async fn hold<T>(
+    protocol: &mut impl Protocol,
+    why: Hold,
+    deadline: Option<tokio::time::Instant>,
+    until: impl Future<Output = T>,
+) -> Result<T, Stopped> {
+    let end = deadline.unwrap_or_else(tokio::time::Instant::now);
+    tokio::select! {
+        biased;
+        stopped = protocol.hold(why) => Err(stopped),
+        () = sleep_until(end), if deadline.is_some() => {
+            let reason = if why == Hold::Queue { "pending" } else { "fault" };
+            let text = "a TrafficPolicy has the request wait longer than its route or caller \
+                        allows; `rialto describe service` shows it";
+            let code = rialto_types::error::Code::UpstreamTimeout;
+            Err(Stopped::Rejected(Rejection::new(code, reason, text)))
+        }
+        done = until => Ok(done),
+    }
+}

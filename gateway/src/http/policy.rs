@@ -1,0 +1,35 @@
+//! A request's headers as routes and policies see them.
+
+use rialto_core::authorize::Headers;
+use rialto_core::choose::HttpRequest;
+use rialto_core::normalize::MethodOverride;
+
+use super::head::RequestHead;
+use crate::call::RequestView;
+
+/// The request as admission judges it.
+pub(super) fn view(head: &RequestHead) -> RequestView<'_> {
+    RequestView { http: http_request(head, &[]), headers: head }
+}
+
+impl Headers for RequestHead {
+    fn value(&self, wanted: &str) -> Option<&[u8]> {
+        let mut fields = self.fields().end_to_end();
+        fields.find(|(name, _)| name.eq_ignore_ascii_case(wanted)).map(|(_, value)| value)
+    }
+}
+
+/// The request as routes match it.
+pub(super) fn http_request<'a>(
+    head: &'a RequestHead,
+    headers: &'a [(&'a str, &'a [u8])],
+) -> HttpRequest<'a> {
+    let method_override = MethodOverride::from_headers(head.fields().end_to_end());
+    HttpRequest {
+        method: head.method(),
+        path: head.path(),
+        query: head.query(),
+        headers,
+        method_override,
+    }
+}
