@@ -36,8 +36,6 @@ fn decisions_are_pure() {
         "std::io",
         "std::process",
         "std::thread",
-        "std::sync::Mutex",
-        "std::sync::RwLock",
         "TcpStream",
         "TcpListener",
         "UdpSocket",
@@ -53,6 +51,30 @@ fn decisions_are_pure() {
     });
     let findings = search(pure, |line| WORLD.iter().copied().find(|word| has_word(line, word)));
     report(&findings, "take time, chance and bytes as arguments; see core/clippy.toml");
+}
+
+/// Clippy resolves the names, so that no import or alias hides a counter or lock from it. This shows
+/// that the rules of `api/types/clippy.toml` are in force.
+#[test]
+fn counters_and_locks_in_documents_are_rejected() {
+    const SOURCE: &str = "use std::sync::{atomic as a, Mutex as M};\n\
+                          pub struct Document(pub a::AtomicU64, pub M<u8>);";
+    let folder = tempfile::tempdir().expect("a folder");
+    std::fs::write(folder.path().join("document.rs"), SOURCE).expect("writes");
+    let output = std::process::Command::new("clippy-driver")
+        .args(["--crate-type=lib", "--edition=2024", "--emit=metadata", "document.rs"])
+        .env("CLIPPY_CONF_DIR", tree::root().join("api/types"))
+        .current_dir(folder.path())
+        .output()
+        .expect("clippy is installed");
+    let said = String::from_utf8_lossy(&output.stderr);
+    for reason in ["documents hold no counter", "documents hold no lock"] {
+        assert!(said.contains(reason), "{said}");
+    }
+    let files = files();
+    let documents = files.iter().filter(|file| file.path.starts_with("api/types/src/"));
+    let findings = search(documents, |line| line.contains("disallowed_types").then_some("allowed"));
+    report(&findings, "keep the counter in core/src/runtime");
 }
 
 #[test]

@@ -99,7 +99,7 @@ pub(crate) async fn revoked(
         shared.snapshot_changed(checked).await;
         checked = shared.snapshot_count();
         if let Err(rejection) = shared.look(|tables| check(tables.view())) {
-            tracing::info!(reason = %rejection.text, "open call closed by a configuration change");
+            tracing::debug!(reason = %rejection.text, "open call closed by a configuration change");
             return Rejection { reason: "revoked", ..rejection };
         }
     }
