@@ -19,6 +19,12 @@ TEST_OPTIONS := $(if $(shell command -v promtool),\
 export KUBEBOX EAST WEST BRIDGE IMAGE KEEP METRICS_SERVER
 # For `make test-upgrade`.
 export FROM
+# For `make test-clients` and `make test-soak`.
+export SEED RIALTO_RELEASED
+DURATION ?= 1h
+RUN_SUITE := PATH="$(VENV)/bin:$$PATH" tests/run.sh
+# Nothing is built for a RIALTO that is given.
+BUILD_UNLESS_GIVEN := $(if $(findstring command,$(origin RIALTO)),,build)
 
 # Debian packages: the demo prints commands that use the first; the tests start the second as well.
 DEMO_PACKAGES := curl bind9-dnsutils iproute2
@@ -32,7 +38,7 @@ UI_SOURCES := api/openapi.json ui/index.html ui/vite.config.ts \
 
 .DEFAULT_GOAL := help
 .PHONY: help demo test test-kubernetes test-upgrade test-programs test-telemetry \
-  test-throughput test-overload test-rust test-page bench bench-page bench-kubernetes screenshots check build ui \
+  test-clients test-soak test-throughput test-overload test-rust test-page bench bench-page bench-kubernetes screenshots check build ui \
   check-format check-rust check-page check-scripts page deb test-deb image-root \
   setup-demo setup-test setup-python
 
@@ -54,15 +60,21 @@ test-rust:
 test-throughput: setup-test ## large downloads, a lossy link and UDP at 20 Mbit/s; needs idle cores
 	$(CARGO) test $(WORKSPACE) --test it -- --ignored ::throughput_
 
-# EAST and WEST are kubeconfigs, BRIDGE is HOST:PORT; or KUBEBOX makes two clusters. Nothing is built
-# for a RIALTO that is given.
-test-kubernetes: $(if $(findstring command,$(origin RIALTO)),,build) ## on real clusters: KUBEBOX=PATH, or EAST=, WEST= and BRIDGE=
+# EAST and WEST are kubeconfigs, BRIDGE is HOST:PORT; or KUBEBOX makes two clusters.
+test-kubernetes: $(BUILD_UNLESS_GIVEN) ## on real clusters: KUBEBOX=PATH, or EAST=, WEST= and BRIDGE=
 	RIALTO=$(RIALTO) deploy/test-kubernetes.sh $(CHECKS)
+
+test-clients: setup-test setup-python $(BUILD_UNLESS_GIVEN) ## real clients, directly and through two gateways; every policy on every path
+	@$(call install,redis-server)
+	RIALTO=$(RIALTO) $(RUN_SUITE) clients $(ARGS)
+
+test-soak: setup-demo setup-python $(BUILD_UNLESS_GIVEN) ## mixed load on the demo, with changes and restarts: DURATION=1h; needs Go
+	RIALTO=$(RIALTO) $(RUN_SUITE) soak $(DURATION)
 
 test-upgrade: setup-test ## from an earlier release and back, under load: FROM=COMMIT
 	deploy/test-upgrade.sh
 
-test-programs: setup-test $(if $(findstring command,$(origin RIALTO)),,build) ## grpc-go, WebSockets and h2load across clusters; needs Go
+test-programs: setup-test $(BUILD_UNLESS_GIVEN) ## grpc-go, WebSockets and h2load across clusters; needs Go
 	RIALTO=$(RIALTO) deploy/test-programs.sh
 
 test-telemetry: setup-test build ## into Jaeger, a collector, rsyslog and Prometheus; needs Go

@@ -15,3 +15,5 @@ git archive "$from" | tar -x -C "$released/source"
 
 RIALTO_RELEASED="$released/target/debug/rialto" \
   cargo test --workspace --locked --test it -- released:: --ignored --nocapture "$@"
+make --no-print-directory test-clients ARGS="-k earlier_release" \
+  RIALTO="${CARGO_TARGET_DIR:-target}/debug/rialto" RIALTO_RELEASED="$released/target/debug/rialto"

@@ -1,0 +1,1 @@
+"""The differential suite: what works directly works through two gateways."""

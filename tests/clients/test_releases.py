@@ -1,0 +1,86 @@
+"""Gateways of an earlier release, whose binary RIALTO_RELEASED names, carry calls with ours."""
+
+import os
+import subprocess
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+
+from clients import test_grpc, test_http
+from clients.test_sockets import TCP, UDP, udp_scenario, websocket
+from clients.testbed import Scenario, Testbed
+from harness.federation import Federation, write
+
+pytestmark = pytest.mark.slow
+
+DIRECTIONS = ["earlier-calls-ours", "ours-calls-earlier"]
+
+
+def http(name: str, version: str, port: str) -> Callable[[Testbed], Scenario]:
+    return lambda testbed: test_http.scenario(testbed, name, version, port)
+
+
+def grpc(name: str) -> Callable[[Testbed], Scenario]:
+    return lambda testbed: test_grpc.scenario(testbed, test_grpc.PLANS[name], "grpc-go", "grpc-go")
+
+
+def tcp(name: str) -> Callable[[Testbed], Scenario]:
+    return lambda testbed: Scenario(testbed.echo("tcp", "tcp"), TCP[name], bool)
+
+
+# What the earlier releases get right by themselves. Large bodies need flow control to agree.
+HTTP = [
+    "methods",
+    "request-headers",
+    "response-trailers",
+    "large-bodies",
+    "duplex",
+    "paused-reader",
+]
+SCENARIOS: dict[str, Callable[[Testbed], Scenario]] = {
+    **{f"http1-{name}": http(name, "1", "http") for name in HTTP},
+    **{f"http2-{name}": http(name, "2", "http2") for name in HTTP},
+    **{
+        f"grpc-{it}": grpc(it)
+        for it in ("large-messages", "error", "trailers-only", "paused-reader")
+    },
+    **{f"tcp-{it}": tcp(it) for it in ("both-ways-at-once", "client-half-closes", "paused-reader")},
+    "udp": lambda testbed: udp_scenario(testbed, UDP["sizes"]),
+    "websocket": lambda testbed: Scenario(testbed.echo("websocket", "http"), websocket, bool),
+}
+
+
+def is_first_release(binary: str, directory: Path) -> bool:
+    """It has only HTTP/1.1 and TCP over QUIC, and no setting that chooses a transport."""
+    config = write(directory / "probe.yaml", {"tunnel": {"carriers": "unknown"}})
+    refusal = subprocess.run(
+        [binary, "gateway", "--config", config], capture_output=True, text=True
+    )
+    return "unknown field" in refusal.stderr
+
+
+@pytest.fixture(scope="module", params=DIRECTIONS)
+def mixed(
+    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Testbed]:
+    earlier = os.environ.get("RIALTO_RELEASED")
+    if not earlier:
+        pytest.skip("RIALTO_RELEASED names no binary of an earlier release")
+    ours = os.environ["RIALTO"]
+    calling, serving = (earlier, ours) if request.param == DIRECTIONS[0] else (ours, earlier)
+    directory = tmp_path_factory.mktemp("mixed")
+    with ExitStack() as stack:
+        federation = Federation(stack, directory, ours, 20 + 10 * DIRECTIONS.index(request.param))
+        home = federation.join("home", "auto", serving)
+        transports = ["auto"] if is_first_release(earlier, directory) else ["quic", "tcp"]
+        callers = [federation.join(f"by-{it}", it, calling) for it in transports]
+        yield Testbed(federation, home, callers)
+
+
+@pytest.mark.parametrize("name", SCENARIOS)
+def test_earlier_release(mixed: Testbed, name: str) -> None:
+    if len(mixed.callers) == 1 and not name.startswith(("http1-", "tcp-")):
+        pytest.skip("the first release does not have this protocol")
+    mixed.compare(SCENARIOS[name](mixed))

@@ -1,0 +1,1 @@
+"""Processes and federations for the tests of the whole system."""

@@ -1,0 +1,201 @@
+"""A federation on loopback addresses, for a process that has a network namespace of its own."""
+
+import json
+import re
+import urllib.request
+from contextlib import ExitStack
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from harness.processes import Address, output_of, running, wait_for
+
+NAMESPACE = "tests"
+# Every connection on loopback comes from this address, unless the client binds another.
+CALLER = {"address": "127.0.0.1", "namespace": NAMESPACE, "account": "client"}
+TUNNEL_PORT = 7443
+
+Json = dict[str, Any]
+
+
+def write(path: Path, content: object) -> Path:
+    """Replaces a YAML file in one step, as a process that watches it requires."""
+    aside = path.with_suffix(".new")
+    aside.write_text(json.dumps(content))
+    return aside.rename(path)
+
+
+def resource(kind: str, name: str, spec: Json, namespace: str = NAMESPACE) -> Json:
+    group = "gateway.networking.k8s.io/v1" if kind.endswith("Route") else "rialto.dev/v1alpha1"
+    metadata = {"namespace": namespace, "name": name}
+    return {"apiVersion": group, "kind": kind, "metadata": metadata, "spec": spec}
+
+
+def reference(service: str) -> Json:
+    return {"group": "multicluster.x-k8s.io", "kind": "ServiceImport", "name": service}
+
+
+@dataclass
+class Cluster:
+    """One node: agent, gateway and DNS proxy."""
+
+    name: str
+    host: str
+    transport: str
+    registry: Path
+    pid: int = 0
+    services: dict[str, Json] = field(default_factory=dict)
+
+    def add_service(self, name: str, port: int, protocols: list[str], host: str | None) -> None:
+        """Adds a service with one endpoint at `host`, or with none; `publish` exports it."""
+        self.services[name] = {
+            "namespace": NAMESPACE,
+            "name": name,
+            "export": True,
+            "ports": [{"name": it, "port": port, "protocol": it} for it in protocols],
+            "endpoints": [{"address": host}] if host else [],
+        }
+        if protocols != ["udp"]:
+            # A busy machine must not make an endpoint look unhealthy.
+            self.services[name]["check"] = {"type": "tcp", "interval": "1m", "timeout": "30s"}
+
+    def publish(self) -> None:
+        services = list(self.services.values())
+        write(self.registry, {"allowLoopback": True, "services": services, "callers": [CALLER]})
+
+    def resolve(self, services: list[str]) -> dict[str, str]:
+        """The virtual IPs of services, from this cluster's DNS proxy."""
+        names = [f"{service}.{NAMESPACE}.svc.clusterset.local" for service in services]
+
+        def ask() -> dict[str, str] | None:
+            hosts = output_of(["dig", f"@{self.host}", "-p", "5353", "+short", *names]).split()
+            return dict(zip(services, hosts, strict=True)) if len(hosts) == len(names) else None
+
+        return wait_for(f"{names[0]} in {self.name}", ask)
+
+    def page(self, port: int, path: str) -> str:
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with opener.open(f"http://{self.host}:{port}{path}", timeout=30) as response:
+            return str(response.read().decode())
+
+    def assert_transport(self, peer: "Cluster") -> None:
+        """Both the kernel and the gateway must say that the configured transport leads to peer."""
+        if self.transport == "auto":
+            return
+        sockets = output_of(
+            ["ss", "-Htnp", "state", "established", f"dst {peer.host}:{TUNNEL_PORT}"]
+        )
+        has_tcp = f"pid={self.pid}," in sockets
+        assert has_tcp == (self.transport == "tcp"), f"{self.name} to {peer.name}: {sockets}"
+
+        def reported() -> set[str]:
+            lines = re.findall(r"^\w+_peer_carrier\{(.*)\} 1$", self.page(9903, "/metrics"), re.M)
+            ours = [line for line in lines if f'"{peer.name}"' in line]
+            return set(re.findall(r'carrier="(\w+)"', " ".join(ours)))
+
+        assert wait_for("the transport's metric", reported) == {self.transport}
+
+
+class Federation:
+    """One control plane node and the clusters that join it. They end with `stack`."""
+
+    def __init__(self, stack: ExitStack, directory: Path, binary: str, block: int) -> None:
+        """Uses the addresses 127.BLOCK.0.0 to 127.BLOCK+9.255.255."""
+        self.stack = stack
+        self.directory = directory
+        self.binary = binary
+        self.block = block
+        self.clusters: list[Cluster] = []
+        self.host = f"127.{block}.0.1"
+        config = {
+            "listen": f"{self.host}:7600",
+            "rest": f"{self.host}:7601",
+            "admin": f"{self.host}:7602",
+            "data": str(directory / "bridge"),
+            "adminTokenFile": str(directory / "admin.token"),
+        }
+        command = [binary, "bridge", "--config", str(write(directory / "bridge.yaml", config))]
+        stack.enter_context(running(command, directory / "bridge.log"))
+        wait_for("the control plane", lambda: self.rialto("status"))
+
+    def rialto(self, *arguments: str) -> str:
+        server = ["--server", f"http://{self.host}:7601"]
+        token = ["--token-file", str(self.directory / "admin.token")]
+        return output_of([self.binary, *arguments, *server, *token])
+
+    def apply(self, resources: list[Json]) -> None:
+        """Returns when every gateway serves the resources."""
+        self.rialto("apply", "--wait", "-f", self.file_of(resources))
+
+    def delete(self, resources: list[Json]) -> None:
+        self.rialto("delete", "--wait", "-f", self.file_of(resources))
+
+    def file_of(self, resources: list[Json]) -> str:
+        path = self.directory / "resources.yaml"
+        path.write_text("\n---\n".join(json.dumps(it) for it in resources))
+        return str(path)
+
+    def join(self, name: str, transport: str, binary: str | None = None) -> Cluster:
+        """Starts a cluster whose gateway uses `quic`, `tcp`, or either (`auto`)."""
+        number = len(self.clusters) + 1
+        home = self.directory / name
+        home.mkdir()
+        cluster = Cluster(name, f"127.{self.block}.{number}.1", transport, home / "registry.yaml")
+        cluster.publish()
+        spec = {
+            "vipRange": f"127.{self.block + number}.0.0/16",
+            "vipRange6": f"fd52:{self.block}:{number}::/64",
+        }
+        declared = resource("Cluster", name, spec) | {"metadata": {"name": name}}
+        self.rialto("apply", "-f", self.file_of([declared]))
+        (home / "token").write_text(self.rialto("join", "token", "--cluster", name))
+        config = write(home / "node.yaml", node_config(cluster, home))
+        command = [binary or self.binary, "node", "--config", str(config)]
+        cluster.pid = self.stack.enter_context(running(command, home / "node.log")).pid
+        for port in (9902, 9903, 9904):
+            wait_for(f"{name} (see {home}/node.log)", partial(cluster.page, port, "/readyz"))
+        self.clusters.append(cluster)
+        return cluster
+
+    def address(self, caller: Cluster, service: str, port: int, protocol: str) -> Address:
+        """Where callers in a cluster reach a service, once their gateway has an endpoint for it."""
+        address = Address(caller.resolve([service])[service], port)
+        source = f"{NAMESPACE}/{CALLER['account']}@{caller.name}"
+        target = f"{NAMESPACE}/{service}:{port}{'/udp' if protocol == 'udp' else ''}"
+        explain = ["explain", "--from", source, "--to", target]
+        wait_for(f"a path from {caller.name} to {service}", lambda: self.rialto(*explain))
+        return address
+
+
+def node_config(cluster: Cluster, home: Path) -> Json:
+    host = cluster.host
+    socket = str(home / "agent.sock")
+    tunnel = {"listen": f"{host}:{TUNNEL_PORT}"}
+    if cluster.transport != "auto":
+        tunnel["carriers"] = cluster.transport
+    return {
+        "agent": {
+            "dataFolder": str(home / "agent"),
+            "registry": {"static": str(cluster.registry)},
+            "socket": socket,
+            "tokenFile": str(home / "token"),
+            "listen": f"{host}:9905",
+            "admin": f"{host}:9902",
+        },
+        "gateway": {
+            "id": "gateway",
+            "dataFolder": str(home / "gateway"),
+            "agentSocket": socket,
+            "tunnel": tunnel,
+            "admin": f"{host}:9903",
+        },
+        "dns": {
+            "id": "dns",
+            "dataFolder": str(home / "dns"),
+            "agentSocket": socket,
+            "listen": [f"{host}:5353"],
+            "upstreams": [],
+            "admin": f"{host}:9904",
+        },
+    }

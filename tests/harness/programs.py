@@ -1,0 +1,44 @@
+"""Where the clients and servers are. A test whose program is missing is skipped."""
+
+import os
+import shutil
+import sys
+from pathlib import Path
+
+import pytest
+
+SOURCES = Path(__file__).parent.parent / "programs"
+
+
+def installed(name: str, package: str) -> str:
+    path = shutil.which(name)
+    if path is None:
+        pytest.skip(f"`{name}` is not installed (Debian: {package})")
+    return path
+
+
+def built(name: str, needs: str) -> str:
+    path = Path(os.environ["PROGRAMS"], name)
+    if not path.exists():
+        pytest.skip(f"needs {needs}")
+    return str(path)
+
+
+def node(script: str) -> list[str]:
+    return [installed("node", "nodejs"), str(SOURCES / "node" / script)]
+
+
+def java(main: str) -> list[str]:
+    classes = built("java", "a JDK and Maven")
+    options = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Dfile.encoding=UTF-8"]
+    return ["java", *options, "-cp", f"{classes}:{classes}/*", main]
+
+
+def python(script: str) -> list[str]:
+    return [sys.executable, str(SOURCES / script)]
+
+
+def grpc(library: str) -> list[str]:
+    if library == "grpc-go":
+        return [built("go", "Go")]
+    return python("grpc_peer.py") if library == "grpcio" else java("GrpcPeer")

@@ -1,0 +1,47 @@
+#!/usr/bin/env bash
+# Builds the programs of tests/programs/ whose compilers are installed, then runs a suite.
+# The Makefile calls it with RIALTO set and with the packages of requirements.txt on PATH.
+#
+#   run.sh clients [PYTEST ARGUMENT...]   the differential suite
+#   run.sh fast [PYTEST ARGUMENT...]      the part of it that runs in the gate
+#   run.sh soak [ARGUMENT...]             see soak.py
+set -euo pipefail
+suite=$1
+shift
+RIALTO="$(realpath "$RIALTO")"
+[ -z "${RIALTO_RELEASED:-}" ] || RIALTO_RELEASED="$(realpath "$RIALTO_RELEASED")"
+cd "$(dirname "$0")/.."
+cache="$(realpath -m "${CARGO_TARGET_DIR:-target}")/tests"
+# Built anew for each run, so that a program is never older than its source.
+PROGRAMS="$(mktemp -d)"
+trap 'rm -rf "$PROGRAMS"' EXIT
+export RIALTO PROGRAMS PYTHONDONTWRITEBYTECODE=1 PATH="$PATH:/usr/sbin:/sbin"
+cd tests
+
+if command -v go >/dev/null; then
+  go build -C programs/go -buildvcs=false -o "$PROGRAMS/go" .
+fi
+if [ "$suite" = soak ]; then
+  python soak.py "$@"
+  exit
+fi
+
+if [ "$suite" = fast ]; then
+  set -- -m 'not slow' "$@"
+elif command -v mvn >/dev/null && command -v javac >/dev/null; then
+  libraries="$cache/java-$(cksum <programs/java/pom.xml | cut -d ' ' -f 1)"
+  if [ ! -d "$libraries" ]; then
+    mvn --quiet --batch-mode --file programs/java/pom.xml dependency:copy-dependencies \
+      -DoutputDirectory="$libraries.new"
+    mv "$libraries.new" "$libraries"
+  fi
+  cp -r "$libraries" "$PROGRAMS/java"
+  javac -cp "$PROGRAMS/java/*" -d "$PROGRAMS/java" programs/java/*.java
+fi
+
+# In a network namespace of its own every port is free and nothing outside can be reached.
+# The first process of a PID namespace takes all others with it when it ends.
+isolated=(unshare --net --pid --fork --kill-child --mount-proc)
+[ "$(id -u)" = 0 ] || isolated+=(--map-root-user)
+ulimit -n "$(ulimit -Hn)"
+"${isolated[@]}" bash -c 'ip link set lo up && python -m pytest "$@"; exit' pytest "$@"
