@@ -19,6 +19,10 @@ use crate::metrics::Metrics;
 use crate::tunnel::{Carriers, Settings, quic};
 pub use crate::udp_flows::UdpLimits;
 
+mod http;
+
+pub use http::{Http, Http1, Http2, InvalidLimit};
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Config {
@@ -45,6 +49,9 @@ pub struct Config {
     pub capture: Capture,
     #[serde(default)]
     pub udp: UdpLimits,
+    /// Limits for HTTP/1.1 and HTTP/2.
+    #[serde(default)]
+    pub http: Http,
     /// Health and metrics; on loopback, because they are not protected.
     #[serde(default = "admin_default")]
     pub admin: SocketAddr,
@@ -121,6 +128,8 @@ pub enum Error {
     NoId,
     #[error(transparent)]
     NoAgent(#[from] NoAgent),
+    #[error(transparent)]
+    Http(#[from] InvalidLimit),
     #[error("tunnel.mtuMax is {0}; it must be from 1,200 (RFC 9000) to 8,972 (jumbo frames)")]
     Mtu(u16),
     #[error("workers is {0}; it must be from 1 to {max}", max = limits::WORKERS_MAX)]
@@ -180,6 +189,7 @@ impl Config {
         if self.otlp.is_none() && self.access_log == AccessLogTarget::Otlp {
             return Err(Error::NoCollector("`accessLog: otlp`"));
         }
+        self.http.check()?;
         self.introducer()?;
         self.id()?;
         Ok(())

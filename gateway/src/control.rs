@@ -106,6 +106,7 @@ impl Gateway {
             identity: identity.clone(),
             carrier,
             capture: config.capture,
+            http: config.http,
             cluster: cluster.clone(),
             metrics: Arc::clone(&metrics),
             access_log,

@@ -4,10 +4,11 @@ use std::fmt::Write;
 use std::time::Duration;
 
 const OK: u16 = 0;
+const CANCELLED: u16 = 1;
 const UNKNOWN: u16 = 2;
 pub(crate) const DEADLINE_EXCEEDED: u16 = 4;
 const PERMISSION_DENIED: u16 = 7;
-const RESOURCE_EXHAUSTED: u16 = 8;
+pub(crate) const RESOURCE_EXHAUSTED: u16 = 8;
 const UNIMPLEMENTED: u16 = 12;
 const INTERNAL: u16 = 13;
 pub(crate) const UNAVAILABLE: u16 = 14;
@@ -25,6 +26,27 @@ pub(crate) fn status_of(http: u16) -> u16 {
         500.. => UNAVAILABLE,
         _ => UNKNOWN,
     }
+}
+
+/// The status that a gRPC client reports for a stream that was reset with this HTTP/2 error code
+/// (gRPC's PROTOCOL-HTTP2, "Errors").
+pub(crate) fn status_of_reset(code: u32) -> u16 {
+    const REFUSED_STREAM: u32 = 0x7;
+    const CANCEL: u32 = 0x8;
+    const ENHANCE_YOUR_CALM: u32 = 0xb;
+    const INADEQUATE_SECURITY: u32 = 0xc;
+    match code {
+        REFUSED_STREAM => UNAVAILABLE,
+        CANCEL => CANCELLED,
+        ENHANCE_YOUR_CALM => RESOURCE_EXHAUSTED,
+        INADEQUATE_SECURITY => PERMISSION_DENIED,
+        _ => INTERNAL,
+    }
+}
+
+/// Whether a `content-type` is gRPC itself. gRPC-Web has its status in the body, not in trailers.
+pub(crate) fn is_native(content_type: &[u8]) -> bool {
+    content_type.strip_prefix(b"application/grpc").is_some_and(|rest| !rest.starts_with(b"-web"))
 }
 
 /// As people write it; a number that gRPC does not know is what it calls unknown.
@@ -72,6 +94,20 @@ pub(crate) fn parse_timeout(value: &[u8]) -> Option<Duration> {
         b'n' => Duration::from_nanos(count),
         _ => return None,
     })
+}
+
+/// A value for `grpc-timeout`, rounded up to the finest unit that fits into eight digits.
+pub(crate) fn format_timeout(timeout: Duration) -> String {
+    const EIGHT_DIGITS: u128 = 99_999_999;
+    let units = [('u', 1_000), ('m', 1_000_000), ('S', 1_000_000_000), ('M', 60_000_000_000)];
+    for (unit, nanos) in units {
+        // The protocol asks for a positive number.
+        let count = timeout.as_nanos().div_ceil(nanos).max(1);
+        if count <= EIGHT_DIGITS {
+            return format!("{count}{unit}");
+        }
+    }
+    format!("{}H", u128::from(timeout.as_secs().div_ceil(3_600)).min(EIGHT_DIGITS))
 }
 
 /// Text as `grpc-message` has it.

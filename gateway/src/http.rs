@@ -13,13 +13,14 @@
 //!                        +--> Defect: a status and a reason, never a repair
 //! ```
 //!
-//! All messages have the form of HTTP/1.1; what speaks HTTP/2 is translated at its end. Only
-//! `side`, `http2`, `origin`, `near` and `far` touch sockets and streams.
+//! A message from an HTTP/1.1 end travels as it came. A message from an HTTP/2 end travels in the
+//! neutral form (`head::neutral`, `frames`) and is converted only for a reader that needs HTTP/1.1.
+//! Only `side`, `client_sink`, `http2`, `origin`, `near` and `far` touch sockets and streams.
 
 use std::cell::Cell;
 
-use crate::limits;
 use crate::shared::Shared;
+use crate::{config, limits};
 use rialto_core::budget;
 use tokio::sync::Semaphore;
 
@@ -28,11 +29,13 @@ mod answer;
 mod body;
 mod chunks;
 mod client;
+mod client_sink;
 mod collect;
 mod defect;
 mod endpoint;
 mod exchange;
 pub(crate) mod far;
+mod frames;
 pub(crate) mod fuzz;
 mod head;
 mod hop;
@@ -83,20 +86,23 @@ pub(crate) struct Http {
     /// Room for the unread content of peers' requests that wait in line.
     pending_bytes: Semaphore,
     /// Shorter in tests.
-    timeouts: Cell<exchange::Timeouts>,
+    limits: Cell<exchange::RequestLimits>,
+    http2: config::Http2,
 }
 
 impl Http {
     /// For one of so many workers.
-    pub(crate) fn new(shared: Shared, workers: usize) -> Self {
+    pub(crate) fn new(shared: Shared, config: &config::Http, workers: usize) -> Self {
+        let origins = origin::Origins::new(config.http2, shared.metrics().memory.clone());
         Self {
             shared,
-            origins: origin::Origins::default(),
+            origins,
             streams: kept::Streams::default(),
             budget: budget::Common::of_one_in(workers),
             copies: Cell::default(),
             pending_bytes: Semaphore::new(limits::HTTP_PENDING_UNREAD_BYTES_MAX),
-            timeouts: Cell::default(),
+            limits: Cell::new(config.into()),
+            http2: config.http2,
         }
     }
 

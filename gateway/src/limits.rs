@@ -16,18 +16,21 @@ pub(crate) const SUMMARY_BEAT: Duration = Duration::from_secs(1);
 /// Seconds after which who met a bound may ask again: calls end all the time.
 pub(crate) const OVERLOADED_RETRY_AFTER_S: u32 = 1;
 
-/// Bytes of a head; nginx takes 32 KiB, Envoy 60 KiB.
-pub(crate) const HTTP_HEAD_BYTES_MAX: usize = 48 * 1024;
-/// Fields of a head: they are parsed into memory on the stack.
-pub(crate) const HTTP_FIELDS_MAX: usize = 128;
+/// Default size of an HTTP/1.1 message's headers or trailers; nginx allows 32 KiB, Envoy 60 KiB.
+pub(crate) const HTTP1_HEADER_BYTES_MAX: u32 = 48 * 1024;
+/// Default number of its headers; Envoy and Apache allow 100. So many are parsed on the stack.
+pub(crate) const HTTP1_HEADER_COUNT_MAX: u32 = 128;
+/// Default for how long a client may pause its request body: Envoy's stream idle timeout.
+pub(crate) const HTTP1_BODY_IDLE_TIME_MAX: Duration = Duration::from_secs(300);
+/// Default for how long a response may be silent after a FIN that arrived in the middle of it.
+/// Clients that half-close do so right after their request, so this one has almost surely left.
+pub(crate) const HTTP1_HALF_CLOSE_TIME_MAX: Duration = Duration::from_secs(2);
 /// Names in Connection: each is compared with every field of the head.
 pub(crate) const HTTP_CONNECTION_OPTIONS_MAX: usize = 16;
-/// Bytes of all chunk extensions of one content: hardly anyone sends any, and they are relayed.
+/// Bytes by which the chunk extensions of a body may exceed its data: signatures need 100 a chunk.
 pub(crate) const HTTP_CHUNK_EXTENSION_BYTES_MAX: usize = 4 * 1024;
-/// Bytes of a trailer section: it is held back until all of it is verified.
-pub(crate) const HTTP_TRAILER_BYTES_MAX: usize = 8 * 1024;
-/// Interim (1xx) responses before the final one.
-pub(crate) const HTTP_INTERIM_RESPONSES_MAX: usize = 8;
+/// Default number of interim (1xx) responses: servers repeat `102 Processing` during long work.
+pub(crate) const HTTP_INTERIM_RESPONSES_MAX: u32 = 100;
 /// A client connection without a request is closed after this time: longer than the 90 s of Go's
 /// client and the 60 s of most others, so that the client, who knows whether it wants another
 /// request, closes first.
@@ -35,9 +38,11 @@ pub(crate) const HTTP_CLIENT_IDLE: Duration = Duration::from_secs(120);
 /// While the gateway stops, an idle client connection is closed after this time: who was about to
 /// send gets an answer, and with it the word that the connection closes.
 pub(crate) const HTTP_DRAIN_IDLE: Duration = Duration::from_secs(1);
-/// A client that neither sends the content that it owes nor takes its answer for this long is given
-/// up. After such a silence of a service it is looked whether the client is still there.
-pub(crate) const HTTP_IDLE: Duration = Duration::from_secs(60);
+/// After a service was silent for this long, the gateway checks that the client is still there.
+/// Most disconnects are events; this finds the rest.
+pub(crate) const HTTP_CLIENT_CHECK_EVERY: Duration = Duration::from_secs(60);
+/// The same while a service does not read an upload, which hides a peer's reset behind it.
+pub(crate) const HTTP_BLOCKED_CHECK_EVERY: Duration = Duration::from_secs(1);
 /// A WebSocket's client that was told to go has so long to take leave.
 pub(crate) const WEBSOCKET_FAREWELL_TIME_MAX: Duration = Duration::from_secs(5);
 /// An endpoint whose host acknowledges nothing of what was sent to it for this long is gone: it may
@@ -73,18 +78,39 @@ pub(crate) const HTTP_PENDING_READ_BYTES: usize = 64 * 1024;
 /// What the larger ones of a worker may leave unread: below half of a connection's window, at which
 /// the carrier over TCP renews it.
 pub(crate) const HTTP_PENDING_UNREAD_BYTES_MAX: usize = 96 * 1024 * 1024;
-/// Requests that a client of HTTP/2 may have under way on one connection; servers allow 100 to 250.
-pub(crate) const HTTP2_STREAMS_MAX: u32 = 250;
-/// Content of one request that a sender of HTTP/2 may have under way
-/// before it is passed on: pods are near their gateway, where 1 Gbit/s and 1 ms need 128 KiB.
-pub(crate) const HTTP2_STREAM_WINDOW_BYTES: u32 = 256 * 1024;
-/// The same of all on a connection: no number of them that are held back, or whose reader has
-/// stopped, may hold up another.
-pub(crate) const HTTP2_CONNECTION_WINDOW_BYTES: u32 = HTTP2_STREAMS_MAX * HTTP2_STREAM_WINDOW_BYTES;
-/// Bytes of content that wait to be sent on one stream of HTTP/2.
-pub(crate) const HTTP2_SEND_BUFFER_BYTES_MAX: usize = 256 * 1024;
-/// Bytes of all fields of a message of HTTP/2, each with 32 more, as its settings count.
-pub(crate) const HTTP2_FIELDS_BYTES_MAX: u32 = 48 * 1024;
+/// Default number of concurrent streams on a client's connection: a quarter of `FLOWS_MAX`. gRPC
+/// servers set no limit, and a channel that meets one hangs instead of connecting again.
+pub(crate) const HTTP2_STREAMS_MAX: u32 = 8_192;
+/// Default window of a stream, as in nginx and HAProxy: 1 Gbit/s at the 0.5 ms between a workload
+/// and its gateway.
+pub(crate) const HTTP2_STREAM_WINDOW_BYTES: u32 = 64 * 1024;
+/// The largest connection window (RFC 9113 section 6.9.1). The windows of all streams fit into it,
+/// so stalled streams never block another one.
+pub(crate) const HTTP2_CONNECTION_WINDOW_BYTES: u32 = (1 << 31) - 1;
+/// Bytes of one stream that wait for a blocked socket: two frames.
+pub(crate) const HTTP2_SEND_BUFFER_BYTES_MAX: usize = 32 * 1024;
+/// Bytes of small frames that are gathered into one write.
+pub(crate) const HTTP2_WRITE_BATCH_BYTES: usize = 16 * 1024;
+/// Bytes that a connection reads before its streams, and other connections, get their turn.
+pub(crate) const HTTP2_READ_TURN_BYTES: usize = 64 * 1024;
+/// Default size of an HTTP/2 message's headers or trailers: gRPC puts error details there.
+pub(crate) const HTTP2_HEADER_BYTES_MAX: u32 = 128 * 1024;
+/// Default number of its headers: browsers send each cookie as one.
+pub(crate) const HTTP2_HEADER_COUNT_MAX: u32 = 1_024;
+/// Default number of streams that a client may open and reset at once, each second. A cancelled
+/// fan-out has hundreds; a rapid reset attack has hundreds of thousands.
+pub(crate) const HTTP2_RESETS_PER_SECOND_MAX: u32 = 5_000;
+/// Frames that are in flight for a stream which the gateway reset are ignored for this long.
+pub(crate) const HTTP2_RESET_MEMORY: Duration = Duration::from_secs(10);
+/// Streams on which a client may cause a protocol error before its connection is closed.
+pub(crate) const HTTP2_STREAM_ERRORS_MAX: usize = 16_384;
+/// Empty DATA frames that a client may send in a row. Every other frame earns it one more.
+pub(crate) const HTTP2_EMPTY_FRAMES_MAX: usize = 1_000;
+/// Streams on one connection to an endpoint (what RFC 9113 asks servers to allow), and cancelled
+/// ones after which it takes no new stream. The sum is below the 200 resets at which Netty, the
+/// strictest common server, closes a connection that all callers share.
+pub(crate) const HTTP2_ORIGIN_STREAMS_MAX: usize = 100;
+pub(crate) const HTTP2_ORIGIN_CANCELS_MAX: usize = 96;
 /// A connection of HTTP/2 to an endpoint is closed after this time without a request. Servers
 /// announce before they close one, so that it need not be short.
 pub(crate) const HTTP2_ORIGIN_IDLE: Duration = Duration::from_secs(60);

@@ -85,6 +85,7 @@ struct Parts {
     identity: Identity,
     carrier: Settings,
     capture: Capture,
+    http: crate::config::Http,
     tables: Tables,
     metrics: Arc<Metrics>,
     access_log: AccessLog,
@@ -143,7 +144,7 @@ impl Worker {
                 udp: parts.udp,
             });
             Inner {
-                http: Rc::new(Http::new(shared.clone(), workers)),
+                http: Rc::new(Http::new(shared.clone(), &parts.http, workers)),
                 shared,
                 place,
                 gateway,

@@ -56,6 +56,8 @@ gateway:
   memoryBudgetBytes: null
   # Limits on UDP flows in each worker: flowsPerClientMax, outboundFlowsMax, inboundFlowsMax.
   udp: {}
+  # HTTP limits, as in the gateway's configuration: for example {http2: {streamsMax: 1000}}.
+  http: {}
   # `stdout`, `off`, or `otlp`: to the collector below.
   accessLog: stdout
   # The collector of traces, by OTLP over gRPC.

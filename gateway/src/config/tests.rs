@@ -48,3 +48,20 @@ fn values_out_of_range_are_named() {
         assert_eq!(config.check().is_ok(), is_good, "{workers}");
     }
 }
+
+#[test]
+fn http_limits_are_set_one_by_one_and_checked() {
+    let with = |http: &str| parse(&format!("{LEAST}http: {http}\n"));
+    let config = with("{idleTimeMax: 10m, http2: {streamsMax: 100}}");
+    config.check().expect("is usable");
+    assert_eq!(config.http.idle_time_max, Duration::from_secs(600));
+    assert_eq!(config.http.http2, Http2 { streams_max: 100, ..Http2::default() });
+    for (http, error) in [
+        ("{http1: {headerBytesMax: 1}}", "http.http1.headerBytesMax is 1; it must be from 1024"),
+        ("{http2: {pingInterval: 0s}}", "http.http2.pingInterval must be longer than 0s"),
+        ("{http2: {streamWindowBytes: 1048576}}", "http.http2.streamsMax times"),
+    ] {
+        let found = with(http).check().expect_err("out of range").to_string();
+        assert!(found.starts_with(error), "{found}");
+    }
+}

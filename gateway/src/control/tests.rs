@@ -97,6 +97,7 @@ async fn start(folder: &Path) -> (Running, CancellationToken) {
         },
         workers: Some(2),
         capture: Capture::Bind,
+        http: crate::config::Http::default(),
         admin: (Ipv4Addr::LOCALHOST, 0).into(),
         access_log: AccessLogTarget::File(folder.join("access.log")),
         otlp: None,

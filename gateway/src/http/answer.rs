@@ -54,7 +54,8 @@ impl Answer {
     }
 
     pub(crate) fn of_slow_request() -> Self {
-        let text = "the request did not arrive in time; is the client's network all right?";
+        let text = "the request did not arrive within the gateway's `http.headerTimeMax` or \
+                    `http.http1.bodyIdleTimeMax`; check the client's network, or raise the limit";
         Self { status: 408, ..Self::new(Code::RequestMalformed, "slow_request", text) }
     }
 

@@ -6,32 +6,45 @@
 //!                                 +--> complete? anything behind it belongs to the next message
 //! ```
 
-use crate::limits;
-use bytes::{Buf, Bytes, BytesMut};
+use std::fmt::Write;
 
+use crate::limits;
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+
+use super::chunks::Chunks;
 use super::defect::Defect;
-use super::head::Framing;
+use super::frames::{self, Part};
+use super::head::{Framing, HeaderLimits};
+use super::hop::write_field;
 use crate::grpc::parse_status;
 
 mod trailers;
 
-/// What the other side gets of a chunked content.
+/// What the other side gets of a body that is in chunks or in frames.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ChunkedOutput {
-    /// The chunks as they came, verified.
+pub(crate) enum Output {
+    /// The chunks or frames as they came, verified.
     AsReceived,
-    /// The data without sizes and trailers: for clients of HTTP/1.0.
+    /// The data without framing and trailers.
     DataOnly,
+    /// Frames become HTTP/1.1 chunks, without the trailers that HTTP/1.1 forbids.
+    Chunked,
 }
 
 /// Follows one content to its end.
 #[derive(Debug)]
 pub(crate) struct Body {
     state: State,
-    output: ChunkedOutput,
+    output: Output,
+    is_response: bool,
+    /// Complete as soon as the `content-length` is reached, without waiting for trailers.
+    ends_at_length: bool,
     trailers: BytesMut,
+    trailer_bytes_max: usize,
     grpc_status: Option<u16>,
+    reset_code: Option<u32>,
     extension_bytes: usize,
+    content_bytes: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,29 +66,70 @@ enum State {
     ChunkDataReturn,
     /// Between the last chunk and the empty line that ends the trailer section.
     Trailers,
+    Frames(frames::Reader),
     Complete,
 }
 
 const NEXT_CHUNK: State = State::ChunkSize { size: 0, digits: 0 };
 
 impl Body {
-    pub(crate) fn new(framing: Framing, output: ChunkedOutput) -> Self {
+    /// The body of a request, within the default limits.
+    pub(crate) fn new(framing: Framing, output: Output) -> Self {
         let state = match framing {
             Framing::None | Framing::Length(0) => State::Complete,
             Framing::Length(length) => State::Length(length),
             Framing::Chunked => NEXT_CHUNK,
             Framing::UntilClose => State::UntilClose,
+            Framing::Frames(length) => State::Frames(frames::Reader::new(length)),
         };
-        Self { state, output, trailers: BytesMut::new(), grpc_status: None, extension_bytes: 0 }
+        let mut body = Self {
+            state,
+            output,
+            is_response: false,
+            ends_at_length: false,
+            trailers: BytesMut::new(),
+            trailer_bytes_max: 0,
+            grpc_status: None,
+            reset_code: None,
+            extension_bytes: 0,
+            content_bytes: 0,
+        };
+        body.limit_trailers(&HeaderLimits::default());
+        body
+    }
+
+    /// The body of a response. It may end with a reset, and no policy depends on its trailers.
+    pub(crate) fn of_response(framing: Framing, output: Output, limits: &HeaderLimits) -> Self {
+        let mut body = Self { is_response: true, ..Self::new(framing, output) };
+        body.limit_trailers(limits);
+        body
+    }
+
+    /// A body of either direction that has been verified before.
+    pub(crate) fn verified(framing: Framing, output: Output) -> Self {
+        Self::of_response(framing, output, &HeaderLimits::NONE)
+    }
+
+    pub(crate) fn limit_trailers(&mut self, limits: &HeaderLimits) {
+        let is_neutral = matches!(self.state, State::Frames(_));
+        self.trailer_bytes_max = if is_neutral { limits.http2.bytes } else { limits.http1.bytes };
+    }
+
+    /// For an HTTP/1.1 client, which takes a response for complete when it has the stated length.
+    pub(crate) fn end_at_length(&mut self) {
+        self.ends_at_length = true;
+        if matches!(self.state, State::Frames(reader) if reader.is_at_length()) {
+            self.state = State::Complete;
+        }
     }
 
     pub(crate) fn is_complete(&self) -> bool {
         self.state == State::Complete
     }
 
-    /// The trailer section, once the content is complete, where only data was passed on.
-    pub(crate) fn trailers(&self) -> &[u8] {
-        &self.trailers
+    /// The trailers, once the content is complete, where only data was passed on.
+    pub(crate) fn trailers(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
+        trailers::fields(&self.trailers)
     }
 
     /// What the trailers say of a call of gRPC.
@@ -83,32 +137,47 @@ impl Body {
         self.grpc_status
     }
 
-    /// Takes content from the front of `input` and returns what the other side gets of it, which
-    /// can be empty. Each call takes at least one byte, unless the content is complete; call it
-    /// until `input` is empty or the content is complete.
+    /// The HTTP/2 error code, if the body is complete because its sender reset the stream.
+    pub(crate) fn reset_code(&self) -> Option<u32> {
+        self.reset_code
+    }
+
+    /// Bytes passed on so far. The framing of the neutral form does not count.
+    pub(crate) fn content_bytes(&self) -> u64 {
+        self.content_bytes
+    }
+
+    /// Takes content from the front of `input`, until that is empty or the content is complete, and
+    /// appends what the other side gets of it to `out`.
     ///
-    /// Trailers are held back until all of them are verified, so that the other side never sees a
-    /// part of a section that is refused.
-    pub(crate) fn take(&mut self, input: &mut Bytes) -> Result<Bytes, Defect> {
-        match self.state {
-            State::Complete => Ok(Bytes::new()),
-            State::UntilClose => Ok(std::mem::take(input)),
-            State::Length(remaining) => {
-                let (part, left) = cut(input, remaining);
-                self.state = if left == 0 { State::Complete } else { State::Length(left) };
-                Ok(part)
-            }
-            State::Trailers => self.take_trailers(input),
-            State::ChunkSize { .. }
-            | State::ChunkExtension { .. }
-            | State::ChunkSizeReturn { .. }
-            | State::ChunkData(_)
-            | State::ChunkDataEnd
-            | State::ChunkDataReturn => match self.output {
-                ChunkedOutput::AsReceived => self.take_chunks(input),
-                ChunkedOutput::DataOnly => self.take_data(input),
-            },
+    /// Trailers for an HTTP/1.1 reader are held back until all of them are verified, so that it
+    /// never sees a part of a section that is refused.
+    pub(crate) fn take(&mut self, input: &mut Bytes, out: &mut Chunks) -> Result<(), Defect> {
+        while !input.is_empty() {
+            let piece = match self.state {
+                State::Complete => break,
+                State::Frames(reader) => return self.take_frames(reader, input, out),
+                State::UntilClose => std::mem::take(input),
+                State::Length(remaining) => {
+                    let (part, left) = cut(input, remaining);
+                    self.state = if left == 0 { State::Complete } else { State::Length(left) };
+                    part
+                }
+                State::Trailers => self.take_trailers(input)?,
+                State::ChunkSize { .. }
+                | State::ChunkExtension { .. }
+                | State::ChunkSizeReturn { .. }
+                | State::ChunkData(_)
+                | State::ChunkDataEnd
+                | State::ChunkDataReturn => match self.output {
+                    Output::AsReceived | Output::Chunked => self.take_chunks(input)?,
+                    Output::DataOnly => self.take_data(input)?,
+                },
+            };
+            self.content_bytes += piece.len() as u64;
+            out.push(piece);
         }
+        Ok(())
     }
 
     /// The sender has closed its side. Only content that ends so is whole then.
@@ -126,8 +195,76 @@ impl Body {
             | State::ChunkData(_)
             | State::ChunkDataEnd
             | State::ChunkDataReturn
-            | State::Trailers => Err(Defect::Truncated),
+            | State::Trailers
+            | State::Frames(_) => Err(Defect::Truncated),
         }
+    }
+
+    fn take_frames(
+        &mut self,
+        mut reader: frames::Reader,
+        input: &mut Bytes,
+        out: &mut Chunks,
+    ) -> Result<(), Defect> {
+        let mut position = 0;
+        let mut is_complete = false;
+        while position < input.len() && !is_complete {
+            let (part, count) = reader.next(&input[position..])?;
+            let range = position..position + count;
+            position += count;
+            match part {
+                Part::Framing => {}
+                Part::Data => {
+                    self.content_bytes += count as u64;
+                    match self.output {
+                        Output::AsReceived => {}
+                        Output::DataOnly => out.push(input.slice(range)),
+                        Output::Chunked => push_chunk(input.slice(range), out),
+                    }
+                }
+                Part::Trailers if self.trailers.len() + count > self.trailer_bytes_max => {
+                    return Err(Defect::Http2TrailerTooLarge);
+                }
+                Part::Trailers => self.trailers.put_slice(&input[range]),
+            }
+            is_complete = reader.is_complete() || (self.ends_at_length && reader.is_at_length());
+        }
+        self.state = State::Frames(reader);
+        if is_complete {
+            self.end_frames(reader.reset_code(), out)?;
+        }
+        match self.output {
+            Output::AsReceived if position == input.len() => out.push(std::mem::take(input)),
+            Output::AsReceived => out.push(input.split_to(position)),
+            Output::DataOnly | Output::Chunked => input.advance(position),
+        }
+        Ok(())
+    }
+
+    fn end_frames(&mut self, reset_code: Option<u32>, out: &mut Chunks) -> Result<(), Defect> {
+        if reset_code.is_some() && !self.is_response {
+            return Err(Defect::Truncated);
+        }
+        trailers::check_neutral(&self.trailers)?;
+        self.complete();
+        self.reset_code = reset_code;
+        if self.output == Output::Chunked && reset_code.is_none() {
+            let mut last = BytesMut::from(&b"0\r\n"[..]);
+            for (name, value) in self.trailers() {
+                if !trailers::belongs_in_head(name) {
+                    write_field(name, value, &mut last);
+                }
+            }
+            last.put_slice(b"\r\n");
+            out.push(last.freeze());
+        }
+        Ok(())
+    }
+
+    fn complete(&mut self) {
+        self.state = State::Complete;
+        let status = self.trailers().find(|(name, _)| name.eq_ignore_ascii_case(b"grpc-status"));
+        self.grpc_status = status.and_then(|(_, value)| parse_status(value));
     }
 
     fn take_chunks(&mut self, input: &mut Bytes) -> Result<Bytes, Defect> {
@@ -183,7 +320,11 @@ impl Body {
             }
             (State::ChunkExtension { .. }, _) => return Err(Defect::ChunkExtension),
             (State::ChunkSizeReturn { size: 0 }, b'\n') => State::Trailers,
-            (State::ChunkSizeReturn { size }, b'\n') => State::ChunkData(size),
+            (State::ChunkSizeReturn { size }, b'\n') => {
+                let data_bytes = usize::try_from(size).unwrap_or(usize::MAX);
+                self.extension_bytes = self.extension_bytes.saturating_sub(data_bytes);
+                State::ChunkData(size)
+            }
             (State::ChunkDataEnd, b'\r') => State::ChunkDataReturn,
             (State::ChunkDataReturn, b'\n') => NEXT_CHUNK,
             (State::ChunkSizeReturn { .. } | State::ChunkDataEnd | State::ChunkDataReturn, _) => {
@@ -194,6 +335,7 @@ impl Body {
                 | State::UntilClose
                 | State::ChunkData(_)
                 | State::Trailers
+                | State::Frames(_)
                 | State::Complete,
                 _,
             ) => unreachable!("these states take whole slices, not single bytes"),
@@ -202,28 +344,34 @@ impl Body {
     }
 
     fn take_trailers(&mut self, input: &mut Bytes) -> Result<Bytes, Defect> {
+        let is_forbidden =
+            if self.is_response { trailers::affects_framing } else { trailers::belongs_in_head };
         let mut taken = 0;
         for &byte in input.iter() {
             taken += 1;
             self.trailers.extend_from_slice(&[byte]);
-            if trailers::is_complete(&self.trailers)? {
-                self.state = State::Complete;
+            if trailers::is_complete(&self.trailers, is_forbidden)? {
+                self.complete();
                 break;
             }
-            if self.trailers.len() >= limits::HTTP_TRAILER_BYTES_MAX {
+            if self.trailers.len() >= self.trailer_bytes_max {
                 return Err(Defect::TrailerTooLarge);
             }
         }
         input.advance(taken);
-        if self.state == State::Complete {
-            self.grpc_status =
-                trailers::value(&self.trailers, b"grpc-status").and_then(parse_status);
-        }
-        if self.state == State::Complete && self.output == ChunkedOutput::AsReceived {
+        if self.state == State::Complete && self.output != Output::DataOnly {
             return Ok(self.trailers.split().freeze());
         }
         Ok(Bytes::new())
     }
+}
+
+fn push_chunk(data: Bytes, out: &mut Chunks) {
+    let mut size = BytesMut::with_capacity(12);
+    write!(size, "{:x}\r\n", data.len()).expect("the buffer grows");
+    out.push(size.freeze());
+    out.push(data);
+    out.push(Bytes::from_static(b"\r\n"));
 }
 
 fn next_digit(size: u64, digits: u8, byte: u8) -> Result<State, Defect> {

@@ -18,7 +18,7 @@ use tokio::time::timeout;
 use super::alarm::Alarm;
 use super::answer::Answer;
 use super::chunks::Chunks;
-use super::exchange::{Gap, Request, Response, Terms, Timeouts};
+use super::exchange::{Gap, Request, RequestLimits, Response, Terms};
 use super::head::{Framing, RequestHead};
 use super::hop::ClientConnection;
 use super::kept::Lane;
@@ -80,15 +80,15 @@ pub(super) struct Client<'a, R, W> {
     pub(super) sink: W,
     /// The last that a request took to a peer gateway.
     lane: Option<Rc<Lane>>,
-    pub(super) timeouts: Timeouts,
+    pub(super) limits: RequestLimits,
 }
 
 impl<'a, R: Source, W: Sink> Client<'a, R, W> {
     pub(super) fn new(http: &'a Rc<Http>, dialler: Dialler<'a>, source: R, sink: W) -> Self {
         let tables = http.shared.tables();
         let caller = authorize::local_caller(&tables.snapshot, &tables.local, dialler.address);
-        let timeouts = http.timeouts.get();
-        Self { http, tables, caller, dialler, source, sink, lane: None, timeouts }
+        let limits = http.limits.get();
+        Self { http, tables, caller, dialler, source, sink, lane: None, limits }
     }
 
     pub(super) fn shared(&self) -> &'a Shared {
@@ -120,7 +120,7 @@ impl<'a, R: Source, W: Sink> Client<'a, R, W> {
             Ok((routed, bytes)) => {
                 let mut request = Request::new(&mut self.source, bytes, routed.head().framing());
                 traced::tell(&flow, &mut request);
-                let mut terms = Terms::of(routed.head(), self.timeouts);
+                let mut terms = Terms::of(routed.head(), self.limits);
                 terms.client_stays = may_stay;
                 terms.client_version = head.version();
                 terms.shared = Some(&http.shared);
@@ -211,7 +211,7 @@ impl<'a, R: Source, W: Sink> Client<'a, R, W> {
         let mut out = Chunks::default();
         out.push(response);
         let write = self.sink.write(&mut out);
-        matches!(timeout(self.timeouts.idle, write).await, Ok(Ok(())))
+        matches!(timeout(self.limits.idle, write).await, Ok(Ok(())))
     }
 }
 

@@ -1,9 +1,10 @@
 //! Finds the end of a head in the chunks of a connection, strictly, without joining body bytes.
 
-use crate::limits;
 use bytes::{Buf, Bytes, BytesMut};
 
 use super::defect::Defect;
+use super::head::neutral::Flags;
+use super::head::{HeaderLimit, HeaderLimits};
 
 /// Gathers one head. A head that lies in one chunk is returned as a slice of it; only a head that
 /// spans chunks is copied together.
@@ -15,7 +16,11 @@ pub(crate) struct Collector {
     held: BytesMut,
     state: State,
     scanned: usize,
+    field_count: usize,
+    limits: HeaderLimits,
     empty_line_allowed: bool,
+    neutral_allowed: bool,
+    is_neutral: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,7 +56,26 @@ impl Collector {
     }
 
     fn new(empty_line_allowed: bool) -> Self {
-        Self { held: BytesMut::new(), state: State::Start, scanned: 0, empty_line_allowed }
+        Self {
+            held: BytesMut::new(),
+            state: State::Start,
+            scanned: 0,
+            field_count: 0,
+            limits: HeaderLimits::default(),
+            empty_line_allowed,
+            neutral_allowed: false,
+            is_neutral: false,
+        }
+    }
+
+    /// With these limits instead of the defaults.
+    pub(crate) fn within(self, limits: HeaderLimits) -> Self {
+        Self { limits, ..self }
+    }
+
+    /// Also accepts the neutral form, which a client or endpoint on HTTP/1.1 must never send.
+    pub(crate) fn or_neutral(self) -> Self {
+        Self { neutral_allowed: true, ..self }
     }
 
     /// Whether no byte of a message has arrived: a connection that ends here ends in order.
@@ -63,8 +87,13 @@ impl Collector {
     pub(crate) fn push(&mut self, chunk: &mut Bytes) -> Result<Option<Bytes>, Defect> {
         let mut position = 0;
         while let Some(&byte) = chunk.get(position) {
-            if self.scanned == limits::HTTP_HEAD_BYTES_MAX {
-                return Err(Defect::HeadTooLarge);
+            if self.scanned >= self.limit().bytes {
+                let is_neutral = self.is_neutral;
+                return Err(if is_neutral {
+                    Defect::Http2HeadTooLarge
+                } else {
+                    Defect::HeadTooLarge
+                });
             }
             let step = self.step(byte)?;
             position += 1;
@@ -91,8 +120,20 @@ impl Collector {
         Ok(None)
     }
 
+    fn limit(&self) -> HeaderLimit {
+        if self.is_neutral { self.limits.http2 } else { self.limits.http1 }
+    }
+
+    fn begin_field(&mut self) -> Result<(), Defect> {
+        self.field_count += 1;
+        if self.field_count <= self.limit().count {
+            return Ok(());
+        }
+        Err(if self.is_neutral { Defect::Http2TooManyFields } else { Defect::TooManyFields })
+    }
+
     fn plain_run(&self, rest: &[u8]) -> usize {
-        let room = limits::HTTP_HEAD_BYTES_MAX - self.scanned;
+        let room = self.limit().bytes.saturating_sub(self.scanned);
         let rest = &rest[..rest.len().min(room)];
         rest.iter().position(|&byte| is_special(byte)).unwrap_or(rest.len())
     }
@@ -116,11 +157,19 @@ impl Collector {
             (State::Line, b'\r') => self.state = State::LineReturn,
             (State::FieldStart, b'\r') => self.state = State::LastReturn,
             (State::FieldStart, b' ' | b'\t') => return Err(Defect::FoldedField),
+            (State::Start, byte) if self.neutral_allowed && Flags::of(&[byte]).is_some() => {
+                self.is_neutral = true;
+                self.state = State::Line;
+            }
             (_, b'\n') => return Err(Defect::BareLineFeed),
             (_, 0) => return Err(Defect::Nul),
             (_, b'\t') => self.state = State::Line,
             (_, byte) if is_special(byte) => return Err(Defect::ControlCharacter),
-            (State::Start | State::Line | State::FieldStart, _) => self.state = State::Line,
+            (State::FieldStart, _) => {
+                self.begin_field()?;
+                self.state = State::Line;
+            }
+            (State::Start | State::Line, _) => self.state = State::Line,
         }
         Ok(Step::Continue)
     }

@@ -1,4 +1,4 @@
-//! What is wrong with an HTTP/1.1 message: each finding with its status, its metric label and the
+//! What is wrong with an HTTP message: each finding with its status, its metric label and the
 //! sentence that the sender gets.
 
 use rialto_types::error::Code;
@@ -20,16 +20,34 @@ pub(crate) enum Defect {
     EmptyStartLine,
     #[error("a field is continued on the next line; send each field on one line")]
     FoldedField,
-    #[error("the head is too large; send fewer or shorter fields")]
+    #[error(
+        "the headers are too large; send less, or raise the gateway's `http.http1.headerBytesMax`"
+    )]
     HeadTooLarge,
-    #[error("the head has too many fields; send fewer")]
+    #[error(
+        "there are too many headers; send fewer, or raise the gateway's `http.http1.headerCountMax`"
+    )]
     TooManyFields,
+    #[error(
+        "the headers are too large; send less, or raise the gateway's `http.http2.headerBytesMax`"
+    )]
+    Http2HeadTooLarge,
+    #[error(
+        "there are too many headers; send fewer, or raise the gateway's `http.http2.headerCountMax`"
+    )]
+    Http2TooManyFields,
     #[error("the request line is not `METHOD TARGET HTTP/1.1`")]
     RequestLine,
     #[error("the status line is not `HTTP/1.1 CODE REASON`")]
     StatusLine,
     #[error("the request target is neither a path that starts with `/` nor an `http://` URL")]
     Target,
+    #[error(
+        "the request target has a `#`, white space, or a backslash in its path; percent-encode it"
+    )]
+    TargetCharacter,
+    #[error("the request target is longer than 64 KiB, the most that can be sent by HTTP/2")]
+    Http2TargetTooLong,
     #[error("the HTTP version is not supported here; send HTTP/1.1")]
     Version,
     #[error("HTTP/2 is not supported on this port; send HTTP/1.1")]
@@ -64,7 +82,7 @@ pub(crate) enum Defect {
     Expectation,
     #[error("the answer switches protocols although nobody asked for it")]
     UnaskedSwitch,
-    #[error("too many interim responses came before the final one")]
+    #[error("too many interim responses came; raise the gateway's `http.interimResponsesMax`")]
     TooManyInterim,
     #[error("a chunk's size is not a hexadecimal number of 1 to 15 digits")]
     ChunkSize,
@@ -72,8 +90,18 @@ pub(crate) enum Defect {
     ChunkExtension,
     #[error("a chunk's line or data does not end with CR LF")]
     ChunkEnd,
-    #[error("the trailer section is too large")]
+    #[error(
+        "the trailers are too large; send less, or raise the gateway's `http.http1.headerBytesMax`"
+    )]
     TrailerTooLarge,
+    #[error(
+        "the trailers are too large; send less, or raise the gateway's `http.http2.headerBytesMax`"
+    )]
+    Http2TrailerTooLarge,
+    #[error("the body is not as long as its `content-length` says")]
+    LengthMismatch,
+    #[error("a peer gateway sent a body frame that is not valid")]
+    Frame,
     #[error("a trailer is not `NAME: VALUE` on one line")]
     TrailerSyntax,
     #[error("a trailer repeats a field that belongs in the head")]
@@ -86,7 +114,12 @@ impl Defect {
     /// The status for a request with this defect (RFC 9110 section 15).
     pub(crate) fn status(self) -> u16 {
         match self {
-            Self::HeadTooLarge | Self::TooManyFields | Self::TrailerTooLarge => 431,
+            Self::HeadTooLarge
+            | Self::TooManyFields
+            | Self::TrailerTooLarge
+            | Self::Http2HeadTooLarge
+            | Self::Http2TooManyFields
+            | Self::Http2TrailerTooLarge => 431,
             Self::Version | Self::Http2Preface => 505,
             Self::Connect => 501,
             Self::Expectation => 417,
@@ -99,6 +132,10 @@ impl Defect {
             | Self::RequestLine
             | Self::StatusLine
             | Self::Target
+            | Self::TargetCharacter
+            | Self::Http2TargetTooLong
+            | Self::LengthMismatch
+            | Self::Frame
             | Self::SpaceBeforeColon
             | Self::FieldName
             | Self::FieldValue
@@ -140,11 +177,13 @@ impl Defect {
             Self::ControlCharacter => "control_character",
             Self::EmptyStartLine => "empty_start_line",
             Self::FoldedField => "folded_field",
-            Self::HeadTooLarge => "head_too_large",
-            Self::TooManyFields => "too_many_fields",
+            Self::HeadTooLarge | Self::Http2HeadTooLarge => "head_too_large",
+            Self::TooManyFields | Self::Http2TooManyFields => "too_many_fields",
             Self::RequestLine => "request_line",
             Self::StatusLine => "status_line",
-            Self::Target => "target",
+            Self::Target | Self::TargetCharacter | Self::Http2TargetTooLong => "target",
+            Self::LengthMismatch => "length_mismatch",
+            Self::Frame => "frame",
             Self::Version => "version",
             Self::Http2Preface => "http2_preface",
             Self::Connect => "connect",
@@ -166,7 +205,7 @@ impl Defect {
             Self::ChunkSize => "chunk_size",
             Self::ChunkExtension => "chunk_extension",
             Self::ChunkEnd => "chunk_end",
-            Self::TrailerTooLarge => "trailer_too_large",
+            Self::TrailerTooLarge | Self::Http2TrailerTooLarge => "trailer_too_large",
             Self::TrailerSyntax => "trailer_syntax",
             Self::TrailerField => "trailer_field",
             Self::Truncated => "truncated",

@@ -9,24 +9,26 @@
 //! Both directions run at once in one task, because a service may answer before it has read the
 //! whole request, and a client may wait for `100 Continue`.
 
+use std::future::poll_fn;
 use std::io;
 use std::pin::pin;
+use std::task::Poll;
 use std::time::Duration;
 
-use crate::limits;
-use bytes::{Buf, BytesMut};
+use crate::{config, limits};
+use bytes::Buf;
 use futures::FutureExt;
 use rialto_core::outcome::http_status_of_grpc;
 use rialto_types::route::HeaderModifier;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::alarm::Alarm;
-use super::body::{Body, ChunkedOutput};
 use super::chunks::Chunks;
 use super::collect::Collector;
 use super::defect::Defect;
-use super::head::{Framing, RequestHead, ResponseHead, Version, WEBSOCKET};
-use super::hop::{self, ClientConnection};
+use super::head::neutral::Flags;
+use super::head::{Framing, HeaderLimits, RequestHead, ResponseHead, Version, WEBSOCKET};
+use super::hop::ClientConnection;
 use super::replay::Replay;
 use super::side::{NotAccepted, Sink, Source};
 use crate::observe::Observer;
@@ -35,6 +37,7 @@ use crate::throttle::Throttle;
 use crate::tunnel::header::Refusal;
 
 mod content;
+mod convert;
 mod progress;
 mod request;
 mod throttled;
@@ -43,6 +46,7 @@ mod watch;
 mod websocket;
 
 use content::{Content, read_served};
+use convert::Http1Request;
 use progress::Progress;
 pub(crate) use request::{Request, read_request_head};
 use throttled::Throttled;
@@ -78,7 +82,7 @@ pub(crate) struct Terms<'a> {
     pub(crate) deadline: Option<Instant>,
     /// Whether the client is still to be told that the request was taken on.
     pub(crate) is_acceptance_held: bool,
-    pub(crate) timeouts: Timeouts,
+    pub(crate) limits: RequestLimits,
 }
 
 /// How long the peer may take to accept or refuse: as [`crate::tunnel::Connection::unanswered`] has
@@ -93,7 +97,7 @@ pub(crate) struct Silence<'a> {
 }
 
 impl Terms<'_> {
-    pub(crate) fn of(request: &RequestHead, timeouts: Timeouts) -> Self {
+    pub(crate) fn of(request: &RequestHead, limits: RequestLimits) -> Self {
         Self {
             is_head_request: request.is_head_request(),
             client_version: request.version(),
@@ -109,28 +113,41 @@ impl Terms<'_> {
             throttle: None,
             deadline: None,
             is_acceptance_held: false,
-            timeouts,
+            limits,
         }
     }
 }
 
-/// Bounds on time; tests use shorter ones.
+/// The configured limits that apply to one request.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Timeouts {
+pub(crate) struct RequestLimits {
     pub(crate) client_idle: Duration,
     pub(crate) head: Duration,
+    /// How long an HTTP/1.1 client may pause its request body.
     pub(crate) idle: Duration,
     pub(crate) connect: Duration,
+    pub(crate) half_close: Duration,
+    pub(crate) interim_responses: u32,
+    pub(crate) headers: HeaderLimits,
 }
 
-impl Default for Timeouts {
-    fn default() -> Self {
+impl From<&config::Http> for RequestLimits {
+    fn from(config: &config::Http) -> Self {
         Self {
-            client_idle: limits::HTTP_CLIENT_IDLE,
-            head: limits::HTTP_HEAD_TIMEOUT,
-            idle: limits::HTTP_IDLE,
-            connect: limits::ENDPOINT_CONNECT_TIME_MAX,
+            client_idle: config.idle_time_max,
+            head: config.header_time_max,
+            idle: config.http1.body_idle_time_max,
+            connect: config.connect_time_max,
+            half_close: config.http1.half_close_time_max,
+            interim_responses: config.interim_responses_max,
+            headers: config.into(),
         }
+    }
+}
+
+impl Default for RequestLimits {
+    fn default() -> Self {
+        Self::from(&config::Http::default())
     }
 }
 
@@ -185,7 +202,7 @@ pub(crate) enum Failure {
     BadRequest(Defect),
     /// The content of the request stopped coming; the response has not begun.
     SlowRequest,
-    /// The client broke its connection, reads too slowly, or broke the rules amid its answer.
+    /// The client left, or broke the rules amid its answer.
     ClientGone,
     /// The response has begun to reach the client and cannot be completed.
     Interrupted { status: u16, gap: Gap },
@@ -210,6 +227,9 @@ pub(crate) async fn run<C: Source, U: Source>(
 ) -> Result<Response, Failure> {
     let progress = Progress::default();
     progress.can_repeat.set(request.can_repeat());
+    // Only the gateway next to an HTTP/1.1 client limits its pauses.
+    progress.may_pause.set(terms.may_pause || request.source.sends_neutral());
+    request.body.limit_trailers(&terms.limits.headers);
     let (source, sink) = upstream;
     let sink = &mut Throttled { sink, throttle: terms.throttle, progress: &progress };
     let client = &mut Throttled { sink: client, throttle: terms.throttle, progress: &progress };
@@ -267,6 +287,9 @@ async fn upload<C: Source>(
 ) -> Result<(), NotSent> {
     let mut inbox = Chunks::default();
     let mut out = Chunks::default();
+    let needs_http1 = Flags::of(&request.head).is_some() && !sink.takes_neutral();
+    let mut http1 = needs_http1.then(Box::<Http1Request>::default);
+    let mut holds_acceptance = terms.is_acceptance_held;
     out.push(request.head.clone());
     for chunk in request.replay.chunks().unwrap_or_default() {
         out.push(chunk.clone());
@@ -295,8 +318,16 @@ async fn upload<C: Source>(
             }
             progress.move_on();
         }
+        if holds_acceptance && request.content_bytes() > limits::HTTP_ACCEPTANCE_HELD_BYTES_MAX {
+            // The peer stops sending soon unless it hears that the request was accepted.
+            holds_acceptance = false;
+            progress.is_client_due.set(true);
+        }
+        if let Some(http1) = &mut http1 {
+            http1.convert(&mut out).map_err(NotSent::Defect)?;
+        }
         if !out.is_empty() {
-            sink.write(&mut out).await.map_err(|_| NotSent::Upstream)?;
+            write_upstream(sink, &mut out, progress).await.map_err(|_| NotSent::Upstream)?;
             progress.move_on();
         }
         if request.body.is_complete() {
@@ -317,6 +348,26 @@ async fn upload<C: Source>(
     }
 }
 
+/// While the upstream takes nothing, the upload reads nothing and so cannot notice that a peer
+/// gateway gave up. The download checks for that instead.
+async fn write_upstream(
+    sink: &mut impl Sink,
+    out: &mut Chunks,
+    progress: &Progress,
+) -> io::Result<()> {
+    let mut write = pin!(sink.write(out));
+    if let Poll::Ready(written) = poll_fn(|context| Poll::Ready(write.as_mut().poll(context))).await
+    {
+        return written;
+    }
+    loop {
+        match Box::pin(timeout(limits::HTTP_BLOCKED_CHECK_EVERY, &mut write)).await {
+            Ok(written) => return written,
+            Err(_) => progress.is_client_due.set(!progress.switched.get()),
+        }
+    }
+}
+
 /// What a WebSocket's client says, to its end; the service may go on.
 async fn upload_frames<C: Source>(
     request: &mut Request<'_, C>,
@@ -325,7 +376,7 @@ async fn upload_frames<C: Source>(
 ) -> Result<(), NotSent> {
     let mut frames = Chunks::default();
     while request.source.read(&mut frames).await.map_err(|_| NotSent::Client)? {
-        request.content_bytes += frames.remaining() as u64;
+        request.switched_bytes += frames.remaining() as u64;
         sink.write(&mut frames).await.map_err(|_| NotSent::Upstream)?;
         progress.move_on();
     }
@@ -342,7 +393,7 @@ fn read_arrived(
     if ready.remaining() >= limits::HTTP_READ_BYTES_MAX {
         return None;
     }
-    source.read(inbox).now_or_never()
+    source.read_arrived(inbox)
 }
 
 async fn download(
@@ -370,17 +421,11 @@ async fn download(
     }
 
     let framing = head.framing(terms.is_head_request);
-    let (output, client_framing) = match (framing, terms.client_version) {
-        (Framing::Chunked, Version::Http10) => (ChunkedOutput::DataOnly, Framing::UntilClose),
-        _ => (ChunkedOutput::AsReceived, framing),
-    };
+    let client_framing = convert::client_framing(&head, framing, terms);
     let client_stays =
         terms.client_stays && progress.uploaded.get() && client_framing != Framing::UntilClose;
     let connection = if client_stays { ClientConnection::Stays } else { ClientConnection::Closes };
-    let mut bytes = BytesMut::new();
-    hop::write_response(&head, client_framing, connection, terms.changes, &mut bytes);
-    let mut out = Chunks::default();
-    out.push(bytes.freeze());
+    let out = convert::response_head(&head, client_framing, connection, terms);
 
     let gap = if client_framing == Framing::UntilClose { Gap::NeedsReset } else { Gap::Shows };
     if let Some(shared) = terms.shared.filter(|_| head.switch() == Some(WEBSOCKET)) {
@@ -392,15 +437,14 @@ async fn download(
         return Ok(Response::of_switch(&head, content_bytes));
     }
     let mut content = Content {
-        body: Body::new(framing, output),
+        body: convert::response_body(framing, client_framing, terms),
         begins: (head.status(), gap),
         inbox,
         out,
-        bytes: 0,
         is_exact: true,
     };
     content.relay(source, client, progress).await?;
-    let Content { bytes: content_bytes, is_exact, body, .. } = content;
+    let Content { is_exact, body, .. } = content;
     if !client_stays {
         client.finish();
     }
@@ -411,7 +455,7 @@ async fn download(
     Ok(Response {
         status: head.status(),
         grpc_status: body.grpc_status().or_else(|| head.grpc_status()),
-        content_bytes,
+        content_bytes: body.content_bytes(),
         client_stays,
         upstream_is_clean,
     })
@@ -425,8 +469,11 @@ async fn read_head(
     progress: &Progress,
     terms: &Terms<'_>,
 ) -> Result<ResponseHead, Failure> {
-    for _ in 0..=limits::HTTP_INTERIM_RESPONSES_MAX {
-        let mut collector = Collector::for_response();
+    for _ in 0..=terms.limits.interim_responses {
+        let mut collector = Collector::for_response().within(terms.limits.headers);
+        if source.sends_neutral() {
+            collector = collector.or_neutral();
+        }
         let head = loop {
             let Some(mut chunk) = inbox.pop() else {
                 let arrived = read_served(source, inbox, client, progress).await?;
@@ -453,11 +500,9 @@ async fn read_head(
         if !head.is_interim() {
             return Ok(head);
         }
-        if terms.client_version == Version::Http11 {
-            let mut bytes = BytesMut::new();
-            hop::write_response(&head, Framing::None, ClientConnection::Stays, None, &mut bytes);
-            let mut out = Chunks::default();
-            out.push(bytes.freeze());
+        if terms.client_version != Version::Http10 {
+            let mut out =
+                convert::response_head(&head, Framing::None, ClientConnection::Stays, terms);
             client.write(&mut out).await.map_err(|_| Failure::ClientGone)?;
         }
     }

@@ -20,7 +20,7 @@ use super::answer::Answer;
 use super::chunks::Chunks;
 use super::client::record_of;
 use super::endpoint::EndpointCall;
-use super::exchange::{self, Failure, Gap, Request, Response, Terms, Timeouts};
+use super::exchange::{self, Failure, Gap, Request, RequestLimits, Response, Terms};
 use super::head::{Framing, RequestHead};
 use super::hop::{self, ClientConnection, RequestChanges};
 use super::side::{Sink, Source as _, TunnelSink, TunnelSource, abandoned};
@@ -43,7 +43,7 @@ pub(crate) async fn serve(
     recv: RecvStream,
 ) {
     let Admitted { guard, open, caller } = admitted;
-    let timeouts = http.timeouts.get();
+    let limits = http.limits.get();
     let timer = pin!(Alarm::timer());
     let mut stream = Stream {
         http,
@@ -53,7 +53,7 @@ pub(crate) async fn serve(
         source: TunnelSource::new(recv),
         sink: TunnelSink::new(send),
         alarm: Alarm::new(timer),
-        timeouts,
+        limits,
     };
     let mut draining = pin!(http.shared.draining());
     let mut guard = Some(guard);
@@ -101,7 +101,7 @@ struct Stream<'a> {
     source: TunnelSource,
     sink: TunnelSink,
     alarm: Alarm<'a>,
-    timeouts: Timeouts,
+    limits: RequestLimits,
 }
 
 impl Stream<'_> {
@@ -120,27 +120,30 @@ impl Stream<'_> {
     async fn serve_request(&mut self) -> Then {
         let mut flow = Flow::far(self.caller.clone(), &self.open);
         let mut inbox = Chunks::default();
-        let head = exchange::read_request_head(&mut self.source, &mut inbox);
-        let refusal = match timeout(self.timeouts.head, head).await {
+        let head = exchange::read_request_head(&mut self.source, &mut inbox, self.limits.headers);
+        let refusal = match timeout(self.limits.head, head).await {
             Ok(Ok(Some(head))) => {
                 traced::begin(&self.http.shared, &mut flow, Some(&head));
                 return self.serve_head(flow, &head).await;
             }
             Ok(Ok(None)) => return Then::End,
             Ok(Err(defect)) => Refusal::new(RefusalCode::BadHeader, defect.to_string()),
-            Err(_) => Refusal::new(RefusalCode::BadHeader, "no head came in time"),
+            Err(_) => Refusal::new(
+                RefusalCode::BadHeader,
+                "the headers did not arrive within `http.headerTimeMax`",
+            ),
         };
         refuse(self.http, flow, None, &mut self.source, &mut self.sink, refusal).await;
         Then::End
     }
 
     async fn serve_head(&mut self, mut flow: Flow, head: &RequestHead) -> Then {
-        let Self { http, open, source, sink, alarm, timeouts, .. } = self;
+        let Self { http, open, source, sink, alarm, limits, .. } = self;
         let mut bytes = BytesMut::new();
         hop::write_request(head, &default_host(head, open), &RequestChanges::default(), &mut bytes);
         let mut request = Request::new(source, bytes.freeze(), head.framing());
         traced::tell(&flow, &mut request);
-        let mut terms = Terms::of(head, *timeouts);
+        let mut terms = Terms::of(head, *limits);
         terms.client_stays &= open.mode.is_kept();
         terms.shared = Some(&http.shared);
         terms.deadline =
@@ -230,8 +233,7 @@ impl Protocol for Serving<'_, '_> {
     async fn to_endpoint(&mut self, attempt: &ToEndpoint<'_>) -> Result<Self::Done, Failed> {
         let not_connected = || Failed::new(retry::Failure::NotConnected, "connect_failed");
         let call = EndpointCall::new(self.http, attempt, self.head, self.mode == Mode::Http2Kept);
-        let connection =
-            call.connect(self.terms.timeouts.connect).await.ok_or_else(not_connected)?;
+        let connection = call.connect(self.terms.limits.connect).await.ok_or_else(not_connected)?;
         self.accept();
         let is_acceptance_held = is_small(self.head) && connection.is_reused();
         // A peer that has given up must not be served: it may have asked someone else.
@@ -271,8 +273,7 @@ async fn hold_content(http: &Http, head: &RequestHead, source: &mut TunnelSource
     let unread = match (source.read_ahead(limits::HTTP_PENDING_READ_BYTES).await, head.framing()) {
         (Err(_), _) => return Stopped::CallerLeft,
         (Ok(false), _) => 0,
-        (Ok(true), Framing::Length(length)) => length,
-        (Ok(true), _) => u64::MAX,
+        (Ok(true), framing) => framing.length().unwrap_or(u64::MAX),
     };
     let unread = unread.min(limits::TLS_STREAM_WINDOW_BYTES_MAX as u64);
     match http.pending_bytes.try_acquire_many(u32::try_from(unread).expect("at most a window")) {
@@ -292,12 +293,16 @@ async fn hold_content(http: &Http, head: &RequestHead, source: &mut TunnelSource
 fn is_small(head: &RequestHead) -> bool {
     match head.framing() {
         Framing::None => true,
-        Framing::Length(length) => length <= limits::HTTP_ACCEPTANCE_HELD_BYTES_MAX,
+        // The exchange stops holding the acceptance if the body turns out to be large.
+        Framing::Frames(None) => true,
+        Framing::Length(length) | Framing::Frames(Some(length)) => {
+            length <= limits::HTTP_ACCEPTANCE_HELD_BYTES_MAX
+        }
         Framing::Chunked | Framing::UntilClose => false,
     }
 }
 
-/// Only a request of HTTP/1.0 may lack Host, and near gateways send HTTP/1.1.
+/// Source gateways add a missing Host, but nothing that a peer sends is trusted.
 fn default_host(head: &RequestHead, open: &Open) -> Vec<u8> {
     match head.host() {
         Some(_) => Vec::new(),
@@ -350,11 +355,7 @@ async fn conclude(
             }
             return status.into();
         }
-        Failure::BadRequest(defect) => {
-            flow.fail(defect.code(), defect.label());
-            sink.reset(ResetCode::Protocol);
-            return Status::default();
-        }
+        Failure::BadRequest(defect) => Answer::of_defect(defect),
         Failure::SlowRequest => {
             flow.fail(Code::RequestMalformed, "slow_request");
             sink.reset(ResetCode::TimedOut);

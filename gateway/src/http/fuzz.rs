@@ -1,8 +1,9 @@
-//! Any bytes as a message of HTTP/1.1, for fuzzing and for what fuzzing found.
+//! Any bytes as an HTTP/1.1 or neutral message, for fuzzing and for what fuzzing found.
 
 use bytes::Bytes;
 
-use super::body::{Body, ChunkedOutput};
+use super::body::{Body, Output};
+use super::chunks::Chunks;
 use super::collect::Collector;
 use super::defect::Defect;
 use super::head::{RequestHead, ResponseHead};
@@ -16,14 +17,14 @@ pub fn messages(bytes: &[u8]) {
 }
 
 fn request(pieces: &[&[u8]]) -> Result<Vec<u8>, Defect> {
-    read(pieces, Collector::for_request(), |head| {
-        Ok(Body::new(RequestHead::parse(head)?.framing(), ChunkedOutput::AsReceived))
+    read(pieces, Collector::for_request().or_neutral(), |head| {
+        Ok(Body::new(RequestHead::parse(head)?.framing(), Output::AsReceived))
     })
 }
 
 fn response(pieces: &[&[u8]]) -> Result<Vec<u8>, Defect> {
-    read(pieces, Collector::for_response(), |head| {
-        Ok(Body::new(ResponseHead::parse(head)?.framing(false), ChunkedOutput::DataOnly))
+    read(pieces, Collector::for_response().or_neutral(), |head| {
+        Ok(Body::new(ResponseHead::parse(head)?.framing(false), Output::DataOnly))
     })
 }
 
@@ -33,16 +34,14 @@ fn read(
     mut collector: Collector,
     begin: impl Fn(Bytes) -> Result<Body, Defect>,
 ) -> Result<Vec<u8>, Defect> {
-    let (mut body, mut passed) = (None, Vec::new());
+    let (mut body, mut passed) = (None, Chunks::default());
     for piece in pieces {
         let mut rest = Bytes::copy_from_slice(piece);
         if body.is_none() {
             body = collector.push(&mut rest)?.map(&begin).transpose()?;
         }
         let Some(body) = &mut body else { continue };
-        while !rest.is_empty() && !body.is_complete() {
-            passed.extend(body.take(&mut rest)?);
-        }
+        body.take(&mut rest, &mut passed)?;
     }
-    Ok(passed)
+    Ok(std::iter::from_fn(|| passed.pop()).flatten().collect())
 }

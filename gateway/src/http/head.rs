@@ -1,13 +1,19 @@
-//! Heads of requests and responses: parsed once by `httparse`, checked, and kept as the bytes that
-//! came plus positions, so that forwarding copies each field once and allocates nothing per field.
+//! Heads of requests and responses: parsed from HTTP/1.1 or the neutral form, checked, and kept as
+//! bytes plus positions, so that forwarding copies each field once and allocates nothing per field.
+
+use std::mem::MaybeUninit;
 
 use bytes::{Bytes, BytesMut};
 
+use super::defect::Defect;
+use crate::{config, limits};
+
 mod fields;
+pub(crate) mod neutral;
 mod request;
 mod response;
 
-pub(crate) use fields::{FieldKind, Fields, WEBSOCKET, is_token};
+pub(crate) use fields::{FieldKind, Fields, WEBSOCKET, classify, is_token};
 pub(crate) use request::RequestHead;
 pub(crate) use response::ResponseHead;
 
@@ -39,6 +45,8 @@ impl Span {
 pub(crate) enum Version {
     Http10,
     Http11,
+    /// The message is in the neutral form.
+    Http2,
 }
 
 impl Version {
@@ -71,6 +79,85 @@ pub(crate) enum Framing {
     Chunked,
     /// Responses only: the content ends when the connection does.
     UntilClose,
+    /// The neutral form, with the `content-length` if there is one.
+    Frames(Option<u64>),
+}
+
+impl Framing {
+    /// The size of the body, if the head states it.
+    pub(crate) fn length(self) -> Option<u64> {
+        match self {
+            Self::None => Some(0),
+            Self::Length(length) => Some(length),
+            Self::Frames(length) => length,
+            Self::Chunked | Self::UntilClose => None,
+        }
+    }
+}
+
+/// How large headers and trailers may be, by the version of the end that sent them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct HeaderLimits {
+    pub(crate) http1: HeaderLimit,
+    pub(crate) http2: HeaderLimit,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct HeaderLimit {
+    pub(crate) bytes: usize,
+    pub(crate) count: usize,
+}
+
+impl HeaderLimits {
+    /// For a message that has passed the limits already.
+    pub(crate) const NONE: Self = {
+        let none = HeaderLimit { bytes: usize::MAX, count: usize::MAX };
+        Self { http1: none, http2: none }
+    };
+
+    /// Checks the size of an HTTP/2 message's head, and the number of its headers.
+    pub(crate) fn check_http2(&self, bytes: usize, count: usize) -> Result<(), Defect> {
+        if bytes > self.http2.bytes {
+            return Err(Defect::Http2HeadTooLarge);
+        }
+        if count > self.http2.count {
+            return Err(Defect::Http2TooManyFields);
+        }
+        Ok(())
+    }
+}
+
+impl From<&config::Http> for HeaderLimits {
+    fn from(config::Http { http1, http2, .. }: &config::Http) -> Self {
+        let limit =
+            |bytes: u32, count: u32| HeaderLimit { bytes: bytes as usize, count: count as usize };
+        Self {
+            http1: limit(http1.header_bytes_max, http1.header_count_max),
+            http2: limit(http2.header_bytes_max, http2.header_count_max),
+        }
+    }
+}
+
+impl Default for HeaderLimits {
+    fn default() -> Self {
+        Self::from(&config::Http::default())
+    }
+}
+
+type HeaderSlot<'a> = MaybeUninit<httparse::Header<'a>>;
+
+/// Calls `parse` with room for the headers of `head`: on the stack, unless there are too many.
+fn with_header_slots<'a, T>(
+    head: &'a [u8],
+    parse: impl Fn(&mut [HeaderSlot<'a>]) -> Result<T, Defect>,
+) -> Result<T, Defect> {
+    let mut few = [const { MaybeUninit::uninit() }; limits::HTTP1_HEADER_COUNT_MAX as usize];
+    match parse(&mut few) {
+        Err(Defect::TooManyFields) => {
+            parse(&mut vec![MaybeUninit::uninit(); head.split(|byte| *byte == b'\n').count()])
+        }
+        parsed => parsed,
+    }
 }
 
 #[cfg(test)]

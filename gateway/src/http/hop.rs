@@ -13,7 +13,8 @@
 use bytes::{BufMut, BytesMut};
 use rialto_types::route::HeaderModifier;
 
-use super::head::{FieldKind, Fields, Framing, RequestHead, ResponseHead};
+use super::head::neutral::Flags;
+use super::head::{FieldKind, Fields, Framing, RequestHead, ResponseHead, Version, classify};
 
 /// What a route makes of a request.
 #[derive(Debug, Default)]
@@ -23,7 +24,8 @@ pub(crate) struct RequestChanges<'a> {
     pub(crate) fields: Option<&'a HeaderModifier>,
 }
 
-/// Writes the request in origin form. `default_host` is for requests of HTTP/1.0 without Host.
+/// Writes the request in the form that it came in, with its target in origin form. `default_host`
+/// is for requests without Host.
 pub(crate) fn write_request(
     request: &RequestHead,
     default_host: &[u8],
@@ -32,14 +34,16 @@ pub(crate) fn write_request(
 ) {
     const ADDED_BYTES_MAX: usize = 64;
     out.reserve(request.size() + default_host.len() + ADDED_BYTES_MAX);
-    out.put_slice(request.method().as_bytes());
-    out.put_u8(b' ');
-    out.put_slice(changes.path.as_deref().unwrap_or(request.path()).as_bytes());
-    if let Some(query) = request.query() {
-        out.put_u8(b'?');
-        out.put_slice(query.as_bytes());
+    let path = changes.path.as_deref().unwrap_or(request.path());
+    let is_neutral = request.version() == Version::Http2;
+    if is_neutral {
+        Flags { has_body: request.framing() != Framing::None, is_last: false }.write(out);
+        write_method_and_target(request, path, out);
+        out.put_slice(b"\r\n");
+    } else {
+        write_method_and_target(request, path, out);
+        out.put_slice(b" HTTP/1.1\r\n");
     }
-    out.put_slice(b" HTTP/1.1\r\n");
     if let Some(host) = changes.host {
         write_field(b"host", host.as_bytes(), out);
     } else if request.host().is_none() {
@@ -49,15 +53,54 @@ pub(crate) fn write_request(
         write_switch(protocol, out);
     }
     let expects_continue = request.expects_continue();
-    write_fields(request.fields(), changes.fields, out, |kind| match kind {
+    write_fields(request.fields(), changes.fields, out, |kind, _| match kind {
         FieldKind::Host => changes.host.is_none(),
         FieldKind::EndToEnd
         | FieldKind::ContentLength
         | FieldKind::TransferEncoding
         | FieldKind::TraceParent => true,
-        FieldKind::Expect => expects_continue,
+        FieldKind::Expect => expects_continue || is_neutral,
         FieldKind::HopByHop | FieldKind::Connection | FieldKind::Upgrade => false,
     });
+}
+
+/// Writes a request in the neutral form as HTTP/1.1, with its body framed as `framing`.
+pub(crate) fn write_request_as_http1(request: &RequestHead, framing: Framing, out: &mut BytesMut) {
+    out.reserve(request.size() + 64);
+    write_method_and_target(request, request.path(), out);
+    out.put_slice(b" HTTP/1.1\r\n");
+    if framing == Framing::Chunked {
+        write_field(b"transfer-encoding", b"chunked", out);
+    }
+    write_fields(request.fields(), None, out, |kind, name| match kind {
+        FieldKind::ContentLength => framing != Framing::Chunked,
+        FieldKind::Expect => request.expects_continue(),
+        FieldKind::EndToEnd => classify(name) == FieldKind::EndToEnd,
+        FieldKind::Host | FieldKind::TraceParent => true,
+        FieldKind::TransferEncoding
+        | FieldKind::HopByHop
+        | FieldKind::Connection
+        | FieldKind::Upgrade => false,
+    });
+}
+
+/// How HTTP/1.1 frames a body that is framed as `framing`. Trailers need chunks there.
+pub(crate) fn http1_framing(framing: Framing, fields: &Fields) -> Framing {
+    match framing {
+        Framing::Frames(Some(length)) if !fields.expects_trailers() => Framing::Length(length),
+        Framing::Frames(_) => Framing::Chunked,
+        Framing::None | Framing::Length(_) | Framing::Chunked | Framing::UntilClose => framing,
+    }
+}
+
+fn write_method_and_target(request: &RequestHead, path: &str, out: &mut BytesMut) {
+    out.put_slice(request.method().as_bytes());
+    out.put_u8(b' ');
+    out.put_slice(path.as_bytes());
+    if let Some(query) = request.query() {
+        out.put_u8(b'?');
+        out.put_slice(query.as_bytes());
+    }
 }
 
 /// The offer and its acceptance alike.
@@ -83,7 +126,24 @@ impl ClientConnection {
     }
 }
 
-/// Writes the response for a client that gets content framed as `framing`.
+/// Writes a response in the neutral form for a client that reads it.
+pub(crate) fn write_neutral_response(
+    response: &ResponseHead,
+    flags: Flags,
+    changes: Option<&HeaderModifier>,
+    out: &mut BytesMut,
+) {
+    out.reserve(response.size());
+    flags.write(out);
+    if changes.is_none() {
+        return out.put_slice(&response.bytes()[1..]);
+    }
+    put_decimal(response.status(), out);
+    out.put_slice(b"\r\n");
+    write_fields(response.fields(), changes, out, |_, _| true);
+}
+
+/// Writes the response in HTTP/1.1 for a client that gets content framed as `framing`.
 pub(crate) fn write_response(
     response: &ResponseHead,
     framing: Framing,
@@ -105,9 +165,20 @@ pub(crate) fn write_response(
     }
     let states_length = response.status() >= 200 && response.status() != 204;
     let states_coding = states_length && framing != Framing::UntilClose;
-    write_fields(response.fields(), changes, out, |kind| match kind {
-        FieldKind::EndToEnd | FieldKind::Host | FieldKind::Expect | FieldKind::TraceParent => true,
-        FieldKind::ContentLength => states_length,
+    let is_neutral = response.version() == Version::Http2;
+    let mut keeps_length = states_length;
+    if is_neutral && states_length {
+        keeps_length = matches!(framing, Framing::None | Framing::Length(1..));
+        if framing == Framing::Chunked {
+            write_field(b"transfer-encoding", b"chunked", out);
+        } else if framing == Framing::Length(0) {
+            write_field(b"content-length", b"0", out);
+        }
+    }
+    write_fields(response.fields(), changes, out, |kind, name| match kind {
+        FieldKind::EndToEnd => !is_neutral || classify(name) == FieldKind::EndToEnd,
+        FieldKind::Host | FieldKind::Expect | FieldKind::TraceParent => true,
+        FieldKind::ContentLength => keeps_length,
         FieldKind::TransferEncoding => states_coding,
         FieldKind::HopByHop | FieldKind::Connection | FieldKind::Upgrade => false,
     });
@@ -117,10 +188,10 @@ fn write_fields(
     fields: &Fields,
     changes: Option<&HeaderModifier>,
     out: &mut BytesMut,
-    is_forwarded: impl Fn(FieldKind) -> bool,
+    is_forwarded: impl Fn(FieldKind, &[u8]) -> bool,
 ) {
     for (kind, name, value) in fields.iter() {
-        if is_forwarded(kind) && !changes.is_some_and(|changes| changes.replaces(name)) {
+        if is_forwarded(kind, name) && !changes.is_some_and(|changes| changes.replaces(name)) {
             write_field(name, value, out);
         }
     }
@@ -130,7 +201,7 @@ fn write_fields(
     out.put_slice(b"\r\n");
 }
 
-fn write_field(name: &[u8], value: &[u8], out: &mut BytesMut) {
+pub(crate) fn write_field(name: &[u8], value: &[u8], out: &mut BytesMut) {
     out.put_slice(name);
     out.put_slice(b": ");
     out.put_slice(value);

@@ -1,12 +1,11 @@
-//! HTTP/2 at the two ends of a request's way: clients that speak it, and endpoints that do.
+//! HTTP/2 at the two ends of a request's path: clients that speak it, and endpoints that do.
 //!
-//! In between a message has the form of HTTP/1.1, which says all that matters of it: head, content,
-//! trailers, and a break. So choice, policies, repeats and the tunnel know one form only.
+//! What arrives on a stream enters the gateway in the neutral form (`head::neutral`, `frames`).
+//! What leaves on a stream may be in that form or in HTTP/1.1, as its sender spoke.
 //!
 //! ```text
-//!   client's stream --> message::Incoming --> head, chunks ... head, chunks --> message::Outgoing
-//!                       (convert, pure)                                                  |
-//!   client's stream <-- message::Outgoing <-- head, chunks ... head, chunks <-- endpoint's stream
+//!   client's stream --> message::Incoming --> exchange --> message::Outgoing --> endpoint's stream
+//!   client's stream <-- message::Outgoing <-- exchange <-- message::Incoming <-- endpoint's stream
 //! ```
 
 use std::io;
@@ -16,6 +15,10 @@ mod keep_alive;
 mod message;
 pub(crate) mod near;
 pub(crate) mod origin;
+mod response;
+mod settings;
+mod socket;
+mod window;
 
 fn broken(error: h2::Error) -> io::Error {
     io::Error::other(error)

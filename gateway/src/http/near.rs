@@ -18,11 +18,12 @@ use super::alarm::Alarm;
 use super::answer::Answer;
 use super::chunks::Chunks;
 use super::client::{Client, Dialler, Ending};
+use super::client_sink::ClientSink;
 use super::defect::Defect;
 use super::exchange;
 use super::head::RequestHead;
 use super::http2;
-use super::side::{Source, TcpSink, TcpSource};
+use super::side::{Source, TcpSource};
 use crate::ingress::Near;
 use crate::scratch::Scratch;
 use crate::socket::reset;
@@ -34,7 +35,8 @@ pub(crate) async fn serve(http: Rc<Http>, mut near: Near) {
         let source = TcpSource::new(reader, http.shared.scratch());
         let (address, service, port) = (near.source.ip(), &near.service, near.port);
         let dialler = Dialler { address, service, port, is_http2: false };
-        serve_requests(Client::new(&http, dialler, source, TcpSink::new(writer))).await
+        let sink = ClientSink::new(writer, http.limits.get().half_close);
+        serve_requests(Client::new(&http, dialler, source, sink)).await
     };
     match ending {
         Then::Ends(Ending::InOrder) => {}
@@ -59,7 +61,7 @@ enum Next {
     Nothing,
 }
 
-type TcpClient<'a> = Client<'a, TcpSource<'a>, TcpSink<'a>>;
+type TcpClient<'a> = Client<'a, TcpSource<'a>, ClientSink<'a>>;
 
 /// What may end the wait for a client's next request.
 struct Idle<'a, D> {
@@ -82,6 +84,7 @@ async fn serve_requests(mut client: TcpClient<'_>) -> Then {
     let (timer, draining) = (pin!(Alarm::timer()), pin!(shared.draining().fuse()));
     let mut idle = Idle { alarm: Alarm::new(timer), draining };
     loop {
+        client.sink.expect_response();
         let ending = match next(&mut client, &mut idle).await {
             Ok(Next::Nothing) => Some(Ending::InOrder),
             Ok(Next::Request(head)) => client.serve_request(&head, &mut idle.alarm).await,
@@ -100,7 +103,7 @@ async fn next(
     idle: &mut Idle<'_, impl FusedFuture<Output = ()>>,
 ) -> Result<Next, Answer> {
     let mut inbox = Chunks::default();
-    let mut end = Instant::now() + client.timeouts.client_idle;
+    let mut end = Instant::now() + client.limits.client_idle;
     let has_begun = {
         let mut begin = pin!(client.source.read(&mut inbox));
         poll_fn(|context| match begin.as_mut().poll(context) {
@@ -112,8 +115,8 @@ async fn next(
     if !has_begun {
         return Ok(Next::Nothing);
     }
-    let head = exchange::read_request_head(&mut client.source, &mut inbox);
-    match timeout(client.timeouts.head, head).await {
+    let head = exchange::read_request_head(&mut client.source, &mut inbox, client.limits.headers);
+    match timeout(client.limits.head, head).await {
         Ok(Ok(head)) => Ok(head.map_or(Next::Nothing, Next::Request)),
         Ok(Err(Defect::Http2Preface)) => Ok(Next::Http2(client.source.begun_http2())),
         Ok(Err(defect)) => Err(Answer::of_defect(defect)),

@@ -21,7 +21,9 @@ use super::head::RequestHead;
 use super::http2::origin as http2;
 use super::replay;
 use super::side::{Sink, Source, TcpSource};
+use crate::config;
 use crate::limits::{self, ENDPOINT_UNHEARD_MAX as UNHEARD_MAX};
+use crate::memory::MemoryBudget;
 use crate::scratch::Scratch;
 use crate::socket::prepare;
 
@@ -54,7 +56,7 @@ pub(crate) struct Connection {
 #[derive(Debug)]
 enum Carrier {
     Http1(TcpStream),
-    Http2(http2::Room),
+    Http2(http2::StreamSlot),
 }
 
 impl Connection {
@@ -64,6 +66,10 @@ impl Connection {
 }
 
 impl Origins {
+    pub(crate) fn new(config: config::Http2, budget: MemoryBudget) -> Self {
+        Self { http2: http2::Connections::new(config, budget), ..Self::default() }
+    }
+
     /// The freshest idle connection that is still good for the request, or a new one.
     pub(crate) async fn connect(
         &self,
@@ -84,8 +90,25 @@ impl Origins {
         };
         match kept {
             Some(carrier) => Ok(Connection { carrier, endpoint, is_reused: true }),
-            None => self.connect_anew(endpoint, protocol, connect_time_max).await,
+            None => Box::pin(self.join_or_connect(endpoint, protocol, connect_time_max)).await,
         }
+    }
+
+    async fn join_or_connect(
+        &self,
+        endpoint: SocketAddr,
+        protocol: AppProtocol,
+        connect_time_max: Duration,
+    ) -> io::Result<Connection> {
+        let began = Instant::now();
+        if protocol == AppProtocol::Http2
+            && let Some(slot) = self.http2.join_dial(endpoint).await
+        {
+            return Ok(Connection { carrier: Carrier::Http2(slot), endpoint, is_reused: true });
+        }
+        // The dial that this request waited for may have succeeded for others only.
+        let time_left = connect_time_max.saturating_sub(began.elapsed()).max(connect_time_max / 4);
+        self.connect_anew(endpoint, protocol, time_left).await
     }
 
     async fn connect_anew(
@@ -94,13 +117,17 @@ impl Origins {
         protocol: AppProtocol,
         connect_time_max: Duration,
     ) -> io::Result<Connection> {
-        let stream = timeout(connect_time_max, TcpStream::connect(endpoint))
-            .await
-            .map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
-        prepare(&stream);
+        let connect = async {
+            let Ok(stream) = timeout(connect_time_max, TcpStream::connect(endpoint)).await else {
+                let text = "the endpoint accepted no connection within `http.connectTimeMax`";
+                return Err(io::Error::new(io::ErrorKind::TimedOut, text));
+            };
+            stream.inspect(prepare)
+        };
         let carrier = if protocol == AppProtocol::Http2 {
-            Carrier::Http2(self.http2.begin(endpoint, stream).await?)
+            Carrier::Http2(self.http2.dial(endpoint, connect).await?)
         } else {
+            let stream = connect.await?;
             SockRef::from(&stream).set_tcp_user_timeout(Some(UNHEARD_MAX))?;
             Carrier::Http1(stream)
         };
@@ -202,8 +229,8 @@ pub(crate) async fn serve<C: Source>(
                     Err(failure) => return Err(failure),
                 }
             }
-            Carrier::Http2(room) => {
-                let served = http2::serve(room, head, request, client, (terms, alarm)).await;
+            Carrier::Http2(slot) => {
+                let served = http2::serve(slot, head, request, client, (terms, alarm)).await;
                 match served {
                     http2::Served::Done(result) => return result,
                     http2::Served::Untouched => (AppProtocol::Http2, Failure::NotSent),
@@ -216,8 +243,7 @@ pub(crate) async fn serve<C: Source>(
         if !is_reused {
             return Err(failure);
         }
-        connection = origins
-            .connect_anew(endpoint, protocol, terms.timeouts.connect)
+        connection = Box::pin(origins.connect_anew(endpoint, protocol, terms.limits.connect))
             .await
             .map_err(|_| failure)?;
     }

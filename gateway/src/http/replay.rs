@@ -3,7 +3,7 @@
 use crate::limits;
 use bytes::Bytes;
 
-use super::head::{Framing, RequestHead};
+use super::head::RequestHead;
 
 /// The content of a request so far, bounded.
 #[derive(Debug, Default)]
@@ -44,11 +44,8 @@ impl Replay {
 
 /// Whether a request may be sent again if its connection closes at the same moment.
 pub(super) fn can_repeat(request: &RequestHead) -> bool {
-    let fits = match request.framing() {
-        Framing::None => true,
-        Framing::Length(bytes) => bytes <= limits::REPLAY_BYTES_MAX as u64,
-        Framing::Chunked | Framing::UntilClose => false,
-    };
+    let length = request.framing().length();
+    let fits = length.is_some_and(|bytes| bytes <= limits::REPLAY_BYTES_MAX as u64);
     fits && request.is_idempotent()
 }
 

@@ -5,9 +5,7 @@ use std::io;
 use crate::limits;
 use bytes::{Buf as _, Bytes, BytesMut};
 use futures::FutureExt;
-use tokio::io::{AsyncWriteExt, Interest};
-use tokio::net::TcpStream;
-use tokio::net::tcp::{ReadHalf, WriteHalf};
+use tokio::net::tcp::ReadHalf;
 
 use super::chunks::{CHUNKS_IN_PLACE, Chunks};
 use crate::scratch::Scratch;
@@ -18,6 +16,16 @@ use crate::tunnel::{CHUNKS_PER_READ, RecvStream, ResetCode, SendStream, StreamEr
 pub(crate) trait Source {
     /// Waits for bytes and appends them to `chunks`; `false` if the sender has ended in order.
     async fn read(&mut self, chunks: &mut Chunks) -> io::Result<bool>;
+
+    /// The same without waiting, while what was read before has not been passed on yet.
+    fn read_arrived(&mut self, chunks: &mut Chunks) -> Option<io::Result<bool>> {
+        self.read(chunks).now_or_never()
+    }
+
+    /// Whether messages may come in the neutral form: from an HTTP/2 end, or from a peer gateway.
+    fn sends_neutral(&self) -> bool {
+        false
+    }
 
     /// Puts back what was read too far.
     fn unread(&mut self, chunk: Bytes);
@@ -65,9 +73,18 @@ pub(crate) trait Sink {
         Ok(())
     }
 
-    /// Whether the reader has left. A client that has only ended its own side counts as gone, too:
-    /// most that do have closed.
+    /// Whether the reader has left.
     fn is_abandoned(&mut self) -> bool;
+
+    /// Resolves when the reader has left, if its transport reports that as an event.
+    async fn closed(&mut self) {
+        std::future::pending().await
+    }
+
+    /// Whether a request may be written in the neutral form.
+    fn takes_neutral(&self) -> bool {
+        false
+    }
 
     /// Sends what was held back for the next write; `false` if nothing was.
     async fn release(&mut self) -> io::Result<bool> {
@@ -86,8 +103,8 @@ pub(crate) async fn given_up(source: &mut impl Source, sink: &mut impl Sink) {
 /// Resolves when the reader has left.
 pub(crate) async fn abandoned(sink: &mut impl Sink) {
     loop {
-        tokio::time::sleep(limits::HTTP_HELD_LOOK_EVERY).await;
-        if sink.is_abandoned() {
+        let closed = tokio::time::timeout(limits::HTTP_HELD_LOOK_EVERY, sink.closed()).await;
+        if closed.is_ok() || sink.is_abandoned() {
             return;
         }
     }
@@ -136,37 +153,6 @@ impl Source for TcpSource<'_> {
 
     fn has_unread(&self) -> bool {
         !self.unread.is_empty()
-    }
-}
-
-/// The writing half of a TCP connection.
-#[derive(Debug)]
-pub(crate) struct TcpSink<'a> {
-    pub(super) half: WriteHalf<'a>,
-}
-
-impl<'a> TcpSink<'a> {
-    pub(crate) fn new(half: WriteHalf<'a>) -> Self {
-        Self { half }
-    }
-}
-
-impl Sink for TcpSink<'_> {
-    async fn write(&mut self, chunks: &mut Chunks) -> io::Result<()> {
-        self.half.write_all_buf(chunks).await
-    }
-
-    /// The head has said that the connection closes.
-    fn finish(&mut self) {}
-
-    async fn end(&mut self) -> io::Result<()> {
-        self.half.shutdown().await
-    }
-
-    fn is_abandoned(&mut self) -> bool {
-        let stream: &TcpStream = self.half.as_ref();
-        let ready = stream.ready(Interest::READABLE | Interest::WRITABLE).now_or_never();
-        matches!(ready, Some(Ok(ready)) if ready.is_read_closed() || ready.is_write_closed())
     }
 }
 
@@ -273,6 +259,10 @@ impl Source for TunnelSource {
         !self.unread.is_empty()
     }
 
+    fn sends_neutral(&self) -> bool {
+        true
+    }
+
     fn ends_with_message(&self) -> bool {
         !self.is_kept
     }
@@ -308,11 +298,17 @@ pub(crate) struct TunnelSink {
     stream: SendStream,
     /// Goes before what is written next.
     held: Bytes,
+    takes_neutral: bool,
 }
 
 impl TunnelSink {
     pub(crate) fn new(stream: SendStream) -> Self {
-        Self { stream, held: Bytes::new() }
+        Self { stream, held: Bytes::new(), takes_neutral: false }
+    }
+
+    /// States whether the peer reads the neutral form. A gateway of an earlier release does not.
+    pub(crate) fn allow_neutral(&mut self, peer_reads_it: bool) {
+        self.takes_neutral = peer_reads_it;
     }
 
     /// Has `chunk` leave with what is written next.
@@ -352,6 +348,10 @@ impl Sink for TunnelSink {
         // Who has stopped reading refuses even nothing.
         let written = self.stream.write_chunks(&mut [Bytes::new()]).now_or_never();
         matches!(written, Some(Err(_)))
+    }
+
+    fn takes_neutral(&self) -> bool {
+        self.takes_neutral
     }
 
     async fn release(&mut self) -> io::Result<bool> {

@@ -2,6 +2,8 @@
 //!
 //! Whether a path can be compared with a rule is `rialto_core::authorize`'s question.
 
+use bytes::{BufMut, Bytes, BytesMut};
+
 use super::defect::Defect;
 
 /// The parts of a request target, borrowed from the head.
@@ -35,7 +37,7 @@ pub(crate) fn parse<'a>(method: &[u8], target: &'a [u8]) -> Result<Target<'a>, D
     };
     let query_is_plain = query.is_none_or(|query| query.iter().all(|&byte| is_query_byte(byte)));
     if !query_is_plain || !path.iter().all(|&byte| is_path_byte(byte)) {
-        return Err(Defect::Target);
+        return Err(Defect::TargetCharacter);
     }
     Ok(Target { authority, path, query })
 }
@@ -83,13 +85,33 @@ pub(crate) fn check_host(host: &[u8]) -> Result<(), Defect> {
     Ok(())
 }
 
-/// Browsers send `[`, `]`, `^` and `|` as they are, against RFC 3986; all readers agree on them.
-/// A backslash is refused because some readers take it for a slash.
-fn is_path_byte(byte: u8) -> bool {
-    byte.is_ascii_graphic()
-        && !matches!(byte, b'"' | b'#' | b'<' | b'>' | b'\\' | b'`' | b'{' | b'}')
+/// Percent-encodes the bytes of a request line that are not UTF-8, such as a query in Latin-1.
+/// `end` is the position behind the line.
+pub(crate) fn escape_invalid_utf8(head: Bytes, end: usize) -> Bytes {
+    let Some(space) = head[..end].iter().position(|&byte| byte == b' ') else { return head };
+    if std::str::from_utf8(&head[space..end]).is_ok() {
+        return head;
+    }
+    let mut escaped = BytesMut::from(&head[..space]);
+    for chunk in head[space..end].utf8_chunks() {
+        escaped.put_slice(chunk.valid().as_bytes());
+        chunk.invalid().iter().for_each(|&byte| escaped.put_slice(&percent_encoded(byte)));
+    }
+    escaped.put_slice(&head[end..]);
+    escaped.freeze()
 }
 
+pub(crate) fn percent_encoded(byte: u8) -> [u8; 3] {
+    let digit = |value: u8| b"0123456789ABCDEF"[usize::from(value)];
+    [b'%', digit(byte >> 4), digit(byte & 0xf)]
+}
+
+/// A backslash is refused because some servers take it for a slash.
+fn is_path_byte(byte: u8) -> bool {
+    is_query_byte(byte) && byte != b'\\'
+}
+
+/// Clients send more than RFC 3986 allows, such as braces, quotes and UTF-8, and servers accept it.
 fn is_query_byte(byte: u8) -> bool {
-    byte.is_ascii_graphic() && byte != b'#'
+    byte > b' ' && !matches!(byte, b'#' | 0x7f)
 }

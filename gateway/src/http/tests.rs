@@ -12,13 +12,14 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
-use super::exchange::Timeouts;
+use super::exchange::RequestLimits;
 use super::may_be_request;
 use crate::metrics::{ReasonLabel, Side, SideReason};
 use crate::worker::tests::{Origin, Power, World, local, read_all, service};
 
 mod balancing;
 mod changes;
+mod disconnect;
 mod http2;
 mod mirror;
 mod policies;
@@ -556,8 +557,8 @@ async fn a_slow_client_is_told_so_and_an_idle_one_is_let_go() {
         let world = World::with(&[("west", &origin)]).await;
         let short = Duration::from_millis(20);
         let http = world.gateways["east"].worker.http();
-        let timeouts = http.timeouts.get();
-        http.timeouts.set(Timeouts { head: short, client_idle: short, idle: short, ..timeouts });
+        let limits = http.limits.get();
+        http.limits.set(RequestLimits { head: short, client_idle: short, idle: short, ..limits });
 
         let mut idle = Client::of(&world).await;
         assert_eq!(read_all(&mut idle.stream).await.expect("an end").len(), 0);
@@ -571,7 +572,7 @@ async fn a_slow_client_is_told_so_and_an_idle_one_is_let_go() {
         let (status, content) = slow.answer().await;
         assert_eq!(status, 408, "{content}");
         // So short a time could be too short for who is quick.
-        http.timeouts.set(timeouts);
+        http.limits.set(limits);
         let mut quick = Client::of(&world).await;
         quick.send(GET).await;
         assert_eq!(quick.answer().await, (200, GET.into()), "others do not wait");

@@ -520,6 +520,7 @@ pub(crate) struct World {
     /// Further entries of the snapshot.
     pub(crate) entries: Vec<Entry>,
     carriers: Carriers,
+    pub(crate) http: crate::config::Http,
 }
 
 pub(crate) struct Gateway {
@@ -599,6 +600,7 @@ impl World {
             tracers: BTreeMap::new(),
             entries: Vec::new(),
             carriers: Carriers::default(),
+            http: crate::config::Http::default(),
         }
     }
 
@@ -693,6 +695,7 @@ impl World {
                 tracer: self.tracers.get(cluster).map(Tracer::another),
                 udp: self.udp,
                 capture: Capture::Bind,
+                http: self.http,
             });
             let worker = worker.expect("starts");
             tasks.spawn_local(worker.clone().run(received));

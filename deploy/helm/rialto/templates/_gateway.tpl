@@ -24,6 +24,9 @@ udp:
 {{- with .Values.gateway.memoryBudgetBytes }}
 memoryBudgetBytes: {{ int64 . }}
 {{- end }}
+{{- with .Values.gateway.http }}
+http: {{ toJson . }}
+{{- end }}
 {{- with .Values.gateway.accessLog }}
 accessLog: {{ . | quote }}
 {{- end }}

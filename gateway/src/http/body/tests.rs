@@ -57,10 +57,10 @@ fn chunk_lines_with_two_readings_are_refused() {
     ];
     for &(input, defect) in cases {
         for cut in 0..=input.len() {
-            let found = relay(Framing::Chunked, ChunkedOutput::AsReceived, input.as_bytes(), cut);
+            let found = relay(Framing::Chunked, Output::AsReceived, input.as_bytes(), cut);
             assert_eq!(found.err(), Some(defect), "{input:?} cut at {cut}");
         }
-        let data = relay(Framing::Chunked, ChunkedOutput::DataOnly, input.as_bytes(), 0);
+        let data = relay(Framing::Chunked, Output::DataOnly, input.as_bytes(), 0);
         assert_eq!(data.err(), Some(defect), "{input:?} as data");
     }
 }
@@ -68,43 +68,91 @@ fn chunk_lines_with_two_readings_are_refused() {
 #[test]
 fn extensions_and_trailers_are_bounded() {
     let extension = format!("4;{}", "x".repeat(limits::HTTP_CHUNK_EXTENSION_BYTES_MAX + 1));
-    let found = relay(Framing::Chunked, ChunkedOutput::AsReceived, extension.as_bytes(), 0);
+    let found = relay(Framing::Chunked, Output::AsReceived, extension.as_bytes(), 0);
     assert_eq!(found.err(), Some(Defect::ChunkExtension));
-    let many = "1;xx\r\na\r\n".repeat(limits::HTTP_CHUNK_EXTENSION_BYTES_MAX / 2 + 1);
-    let found = relay(Framing::Chunked, ChunkedOutput::AsReceived, many.as_bytes(), 0);
+    let many = "1;xx\r\na\r\n".repeat(limits::HTTP_CHUNK_EXTENSION_BYTES_MAX + 1);
+    let found = relay(Framing::Chunked, Output::AsReceived, many.as_bytes(), 0);
     assert_eq!(found.err(), Some(Defect::ChunkExtension));
-    let trailers = format!("0\r\n{}", "X: a\r\n".repeat(limits::HTTP_TRAILER_BYTES_MAX));
-    let found = relay(Framing::Chunked, ChunkedOutput::AsReceived, trailers.as_bytes(), 0);
+    let trailers = format!("0\r\n{}", "X: a\r\n".repeat(limits::HTTP1_HEADER_BYTES_MAX as usize));
+    let found = relay(Framing::Chunked, Output::AsReceived, trailers.as_bytes(), 0);
     assert_eq!(found.err(), Some(Defect::TrailerTooLarge));
 }
 
 #[test]
-fn nothing_of_refused_trailers_is_passed_on() {
-    let mut body = Body::new(Framing::Chunked, ChunkedOutput::AsReceived);
-    let mut input = Bytes::from_static(b"0\r\nX-Good: a\r\nContent-Le");
-    let mut passed = Vec::new();
-    while !input.is_empty() {
-        passed.extend_from_slice(&body.take(&mut input).expect("not refused yet"));
+fn every_chunk_of_a_long_upload_may_have_a_signature() {
+    let chunk = format!("400;chunk-signature={}\r\n{}\r\n", "a".repeat(64), "x".repeat(1024));
+    let sent = format!("{}0\r\n\r\n", chunk.repeat(200)).into_bytes();
+    assert_eq!(relay(Framing::Chunked, Output::AsReceived, &sent, 0), Ok((sent, Vec::new())));
+}
+
+#[test]
+fn a_response_may_have_any_trailer_that_does_not_affect_framing() {
+    let take = |trailer: &str| {
+        let limits = HeaderLimits::default();
+        let mut body = Body::of_response(Framing::Chunked, Output::AsReceived, &limits);
+        body.take(&mut format!("0\r\n{trailer}: 1\r\n\r\n").into(), &mut Chunks::default())
+    };
+    assert_eq!(take("Set-Cookie"), Ok(()));
+    assert_eq!(take("Content-Length"), Err(Defect::TrailerField));
+}
+
+#[test]
+fn frames_reach_each_kind_of_reader_however_they_are_cut() {
+    let frames = b"\0\0\0\0\x02hi\x01\0\0\0\x18set-cookie: a\r\nx-t: 12\r\n";
+    let sent = [&frames[..], b"rest"].concat();
+    for cut in 0..=sent.len() {
+        let check = |output, passed: &[u8]| {
+            let found = relay(Framing::Frames(Some(2)), output, &sent, cut);
+            assert_eq!(found, Ok((passed.to_vec(), b"rest".to_vec())), "{output:?} cut at {cut}");
+        };
+        check(Output::AsReceived, frames);
+        check(Output::DataOnly, b"hi");
+        let data = if cut == 6 { "1\r\nh\r\n1\r\ni\r\n" } else { "2\r\nhi\r\n" };
+        check(Output::Chunked, format!("{data}0\r\nx-t: 12\r\n\r\n").as_bytes());
     }
-    assert_eq!(passed, b"0\r\n");
+}
+
+#[test]
+fn frames_that_an_http1_endpoint_would_misread_are_refused() {
+    let cases: [(&[u8], Defect); 6] = [
+        (b"\0\0\0\0\x03abc", Defect::LengthMismatch),
+        (b"\0\0\0\0\x01a\x01\0\0\0\0", Defect::LengthMismatch),
+        (b"\0\0\0\0\0", Defect::Frame),
+        (b"\x07\0\0\0\x01a", Defect::Frame),
+        (b"\0\0\0\0\x02ab\x01\0\0\0\x08\r\nGET \r\n", Defect::TrailerSyntax),
+        (b"\0\0\0\0\x02ab\x02\0\0\0\x04\0\0\0\x08", Defect::Truncated),
+    ];
+    for (frames, defect) in cases {
+        let found = relay(Framing::Frames(Some(2)), Output::Chunked, frames, 0);
+        assert_eq!(found.err(), Some(defect), "{frames:?}");
+    }
+}
+
+#[test]
+fn nothing_of_refused_trailers_is_passed_on() {
+    let mut body = Body::new(Framing::Chunked, Output::AsReceived);
+    let mut input = Bytes::from_static(b"0\r\nX-Good: a\r\nContent-Le");
+    let mut passed = Chunks::default();
+    body.take(&mut input, &mut passed).expect("not refused yet");
+    assert_eq!(passed.copy_to_bytes(passed.remaining()), "0\r\n");
 }
 
 #[test]
 fn clients_of_http10_get_the_data_alone() {
     let input = b"4\r\nbody\r\n6;x=y\r\n, more\r\n0\r\nX: a\r\n\r\nrest";
     for cut in 0..=input.len() {
-        let found = relay(Framing::Chunked, ChunkedOutput::DataOnly, input, cut);
+        let found = relay(Framing::Chunked, Output::DataOnly, input, cut);
         assert_eq!(found, Ok((b"body, more".to_vec(), b"rest".to_vec())), "cut at {cut}");
     }
 }
 
 #[test]
 fn only_contents_without_a_length_may_end_with_their_connection() {
-    let mut until_close = Body::new(Framing::UntilClose, ChunkedOutput::AsReceived);
+    let mut until_close = Body::new(Framing::UntilClose, Output::AsReceived);
     assert!(!until_close.is_complete());
     assert_eq!(until_close.end(), Ok(()));
     assert!(until_close.is_complete());
-    let mut length = Body::new(Framing::Length(1), ChunkedOutput::AsReceived);
+    let mut length = Body::new(Framing::Length(1), Output::AsReceived);
     assert_eq!(length.end(), Err(Defect::Truncated));
 }
 
@@ -112,8 +160,10 @@ fn only_contents_without_a_length_may_end_with_their_connection() {
 fn bodies_are_cut_and_not_copied() {
     let input = Bytes::from_static(b"4\r\nbody\r\n0\r\n\r\n");
     let mut rest = input.clone();
-    let mut body = Body::new(Framing::Chunked, ChunkedOutput::AsReceived);
-    let output = body.take(&mut rest).expect("a valid content");
+    let mut body = Body::new(Framing::Chunked, Output::AsReceived);
+    let mut out = Chunks::default();
+    body.take(&mut rest, &mut out).expect("a valid content");
+    let output = out.pop().expect("one chunk");
     assert_eq!(output.as_ptr(), input.as_ptr());
     assert_eq!(output.len(), input.len());
 }
@@ -125,8 +175,9 @@ proptest! {
         cut in 0usize..256,
     ) {
         let cut = cut.min(bytes.len());
-        for output in [ChunkedOutput::AsReceived, ChunkedOutput::DataOnly] {
+        for output in [Output::AsReceived, Output::DataOnly] {
             let _ = relay(Framing::Chunked, output, &bytes, cut);
+            let _ = relay(Framing::Frames(None), output, &bytes, cut);
         }
     }
 
@@ -144,16 +195,16 @@ proptest! {
         sent.push_str(&format!("0\r\n{trailers}\r\n"));
         let input = format!("{sent}{rest}").into_bytes();
         let cut = cut.min(input.len());
-        let relayed = relay(Framing::Chunked, ChunkedOutput::AsReceived, &input, cut);
+        let relayed = relay(Framing::Chunked, Output::AsReceived, &input, cut);
         prop_assert_eq!(relayed, Ok((sent.into_bytes(), rest.clone().into_bytes())));
-        let data = relay(Framing::Chunked, ChunkedOutput::DataOnly, &input, cut);
+        let data = relay(Framing::Chunked, Output::DataOnly, &input, cut);
         prop_assert_eq!(data, Ok((chunks.concat().into_bytes(), rest.into_bytes())));
     }
 }
 
 fn check(framing: Framing, input: &str, passed: &str, rest: &str) {
     for cut in 0..=input.len() {
-        let found = relay(framing, ChunkedOutput::AsReceived, input.as_bytes(), cut);
+        let found = relay(framing, Output::AsReceived, input.as_bytes(), cut);
         let expect = Ok((passed.as_bytes().to_vec(), rest.as_bytes().to_vec()));
         assert_eq!(found, expect, "{framing:?} {input:?} cut at {cut}");
     }
@@ -162,22 +213,19 @@ fn check(framing: Framing, input: &str, passed: &str, rest: &str) {
 /// Feeds `input` in two chunks and then the end; returns what was passed on and what was left.
 fn relay(
     framing: Framing,
-    output: ChunkedOutput,
+    output: Output,
     input: &[u8],
     cut: usize,
 ) -> Result<(Vec<u8>, Vec<u8>), Defect> {
     let mut body = Body::new(framing, output);
-    let mut passed = Vec::new();
+    let mut passed = Chunks::default();
     let mut left = Vec::new();
     for part in [&input[..cut], &input[cut..]] {
         let mut chunk = Bytes::copy_from_slice(part);
-        while !chunk.is_empty() && !body.is_complete() {
-            let before = chunk.len();
-            passed.extend_from_slice(&body.take(&mut chunk)?);
-            assert!(chunk.len() < before, "each call takes at least one byte");
-        }
+        body.take(&mut chunk, &mut passed)?;
+        assert!(chunk.is_empty() || body.is_complete());
         left.extend_from_slice(&chunk);
     }
     body.end()?;
-    Ok((passed, left))
+    Ok((passed.copy_to_bytes(passed.remaining()).to_vec(), left))
 }

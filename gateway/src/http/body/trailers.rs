@@ -1,11 +1,14 @@
-//! The trailer section behind the last chunk (RFC 9112 section 7.1.2).
+//! Trailers: their syntax, and which names HTTP/1.1 allows (RFC 9112 section 7.1.2).
 
 use crate::http::defect::Defect;
-use crate::http::head::is_token;
+use crate::http::head::{is_token, neutral};
 
-/// Whether `section`, which grew by one byte since the last call, ends with its empty line. Each
-/// line is checked when it is whole.
-pub(super) fn is_complete(section: &[u8]) -> Result<bool, Defect> {
+/// Whether a chunked body's `section`, which grew by one byte since the last call, ends with its
+/// empty line. Each line is checked when it is whole.
+pub(super) fn is_complete(
+    section: &[u8],
+    is_forbidden: impl Fn(&[u8]) -> bool,
+) -> Result<bool, Defect> {
     if !section.ends_with(b"\n") {
         return Ok(false);
     }
@@ -15,58 +18,76 @@ pub(super) fn is_complete(section: &[u8]) -> Result<bool, Defect> {
     if line.is_empty() {
         return Ok(true);
     }
-    check_line(line)?;
+    if is_forbidden(checked_name(line)?) {
+        return Err(Defect::TrailerField);
+    }
     Ok(false)
 }
 
-/// The value of a trailer in a section that was verified.
-pub(super) fn value<'a>(section: &'a [u8], wanted: &[u8]) -> Option<&'a [u8]> {
-    section.split(|&byte| byte == b'\n').find_map(|line| {
-        let (name, value) = line.split_at_checked(wanted.len())?;
-        name.eq_ignore_ascii_case(wanted).then(|| value.strip_prefix(b":")).flatten()
-    })
-}
-
-fn check_line(line: &[u8]) -> Result<(), Defect> {
-    let colon = line.iter().position(|&byte| byte == b':').ok_or(Defect::TrailerSyntax)?;
-    let (name, value) = (&line[..colon], &line[colon + 1..]);
-    let value_is_plain = value.iter().all(|&byte| byte == b'\t' || (byte >= b' ' && byte != 0x7f));
-    if !is_token(name) || !value_is_plain {
-        return Err(Defect::TrailerSyntax);
-    }
-    if belongs_in_head(name) {
-        return Err(Defect::TrailerField);
+/// Checks the trailers of a body in the neutral form, which may have any name.
+pub(super) fn check_neutral(mut section: &[u8]) -> Result<(), Defect> {
+    while !section.is_empty() {
+        let (line, rest) = neutral::split_line(section).map_err(|_| Defect::TrailerSyntax)?;
+        checked_name(line)?;
+        section = rest;
     }
     Ok(())
 }
 
+/// The names and values of a section that was checked.
+pub(super) fn fields(section: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
+    section.split(|&byte| byte == b'\n').filter_map(|line| {
+        let colon = line.iter().position(|&byte| byte == b':')?;
+        Some((&line[..colon], line[colon + 1..].trim_ascii()))
+    })
+}
+
+fn checked_name(line: &[u8]) -> Result<&[u8], Defect> {
+    let colon = line.iter().position(|&byte| byte == b':').ok_or(Defect::TrailerSyntax)?;
+    let (name, value) = line.split_at(colon);
+    let value_is_plain = value.iter().all(|&byte| byte == b'\t' || (byte >= b' ' && byte != 0x7f));
+    if !is_token(name) || !value_is_plain {
+        return Err(Defect::TrailerSyntax);
+    }
+    Ok(name)
+}
+
+/// Names that would change how a reader frames the message or treats its connection.
+pub(super) fn affects_framing(name: &[u8]) -> bool {
+    const NAMES: [&[u8]; 8] = [
+        b"connection",
+        b"content-length",
+        b"host",
+        b"keep-alive",
+        b"proxy-connection",
+        b"te",
+        b"transfer-encoding",
+        b"upgrade",
+    ];
+    NAMES.iter().any(|known| name.eq_ignore_ascii_case(known))
+}
+
 /// RFC 9110 section 6.5.1: framing, routing, request modifiers, authentication and content format
 /// are decided before the content; a reader that merges trailers would decide again.
-fn belongs_in_head(name: &[u8]) -> bool {
-    const NAMES: [&[u8]; 20] = [
+pub(super) fn belongs_in_head(name: &[u8]) -> bool {
+    const NAMES: [&[u8]; 13] = [
         b"authorization",
         b"cache-control",
-        b"connection",
         b"content-encoding",
-        b"content-length",
         b"content-range",
         b"content-type",
         b"cookie",
         b"expect",
-        b"host",
-        b"keep-alive",
         b"max-forwards",
         b"range",
         b"set-cookie",
-        b"te",
         b"traceparent",
         b"trailer",
-        b"transfer-encoding",
-        b"upgrade",
         b"www-authenticate",
     ];
     let prefixes: [&[u8]; 3] = [b"proxy-", b"if-", b"x-forwarded-"];
-    NAMES.iter().any(|known| name.eq_ignore_ascii_case(known))
+    affects_framing(name)
+        || NAMES.iter().any(|known| name.eq_ignore_ascii_case(known))
         || prefixes.iter().any(|prefix| {
             name.get(..prefix.len()).is_some_and(|start| start.eq_ignore_ascii_case(prefix))
         })

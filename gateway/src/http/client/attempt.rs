@@ -96,7 +96,7 @@ impl<R: Source, W: Sink> Protocol for Sending<'_, '_, '_, '_, R, W> {
         let Ends { request, client, alarm, .. } = &mut *self.ends;
         traced::tell_attempt(attempt.flow, request);
         let call = EndpointCall::new(self.http, attempt, self.head, self.dialler.is_http2);
-        let result = match call.connect(terms.timeouts.connect).await {
+        let result = match call.connect(terms.limits.connect).await {
             Some(connection) => call.exchange(connection, request, *client, &terms, alarm).await,
             None => Err(Failure::NotSent),
         };
@@ -146,6 +146,7 @@ impl<R: Source, W: Sink> Sending<'_, '_, '_, '_, R, W> {
         };
         let mut source = TunnelSource::new(recv);
         let mut sink = TunnelSink::new(send);
+        sink.allow_neutral(self.http.shared.pool().reads(attempt.peer, Format::EIGHTH));
         sink.hold(next);
         let Ends { request, client, alarm, .. } = &mut *self.ends;
         let response =

@@ -105,7 +105,7 @@ impl Copy {
         let service = self.service.clone();
         let mut flow = Flow::near(caller, self.address, service, self.port, rand::random());
         let timer = pin!(Alarm::timer());
-        let mut terms = Terms::of(&head, http.timeouts.get());
+        let mut terms = Terms::of(&head, http.limits.get());
         terms.may_switch = false;
         let Self { address, port, is_http2, .. } = self;
         let service = &self.service;

@@ -19,7 +19,6 @@ pub(super) struct Content {
     pub(super) inbox: Chunks,
     /// The head at first.
     pub(super) out: Chunks,
-    pub(super) bytes: u64,
     /// Whether nothing came behind it.
     pub(super) is_exact: bool,
 }
@@ -41,19 +40,17 @@ impl Content {
             let is_due = match arrived {
                 None => true,
                 Some(Ok(true)) => false,
-                Some(Ok(false) | Err(_)) => self.bytes > 0,
+                Some(Ok(false) | Err(_)) => self.body.content_bytes() > 0,
             };
             if is_due && !self.out.is_empty() {
                 progress.begun.set(Some(self.begins));
-                progress.client_is_slow.set(true);
                 client.write(&mut self.out).await.map_err(|_| Failure::ClientGone)?;
-                progress.client_is_slow.set(false);
                 progress.move_on();
             }
-            if self.body.is_complete() {
-                return Ok(());
-            }
             let broken = || progress.or_interrupted(Failure::BadResponse(Defect::Truncated));
+            if self.body.is_complete() {
+                return if self.body.reset_code().is_none() { Ok(()) } else { Err(broken()) };
+            }
             let arrived = match arrived {
                 Some(arrived) => arrived,
                 None => read_served(source, &mut self.inbox, client, progress).await?,
@@ -68,14 +65,13 @@ impl Content {
 
     fn take(&mut self, progress: &Progress) -> Result<(), Failure> {
         while let Some(mut chunk) = self.inbox.pop() {
-            while !chunk.is_empty() && !self.body.is_complete() {
-                let piece = self
-                    .body
-                    .take(&mut chunk)
-                    .map_err(|defect| progress.or_interrupted(Failure::BadResponse(defect)))?;
-                self.bytes += piece.len() as u64;
-                self.out.push(piece);
-            }
+            self.body.take(&mut chunk, &mut self.out).map_err(|defect| {
+                if progress.begun.get().is_some() {
+                    // The client cannot be told why any more.
+                    tracing::info!(%defect, "broke off a response that is not valid");
+                }
+                progress.or_interrupted(Failure::BadResponse(defect))
+            })?;
             self.is_exact &= chunk.is_empty();
         }
         Ok(())
@@ -90,14 +86,27 @@ pub(super) async fn read_served(
     progress: &Progress,
 ) -> Result<io::Result<bool>, Failure> {
     let mut read = pin!(source.read(inbox));
+    if let Poll::Ready(arrived) = poll_fn(|context| Poll::Ready(read.as_mut().poll(context))).await
+    {
+        return Ok(arrived);
+    }
     loop {
-        let arrived = poll_fn(|context| match read.as_mut().poll(context) {
-            Poll::Ready(arrived) => Poll::Ready(Some(arrived)),
-            Poll::Pending if progress.is_client_due.take() => Poll::Ready(None),
-            Poll::Pending => Poll::Pending,
-        });
-        if let Some(arrived) = arrived.await {
-            return Ok(arrived);
+        {
+            let mut closed = pin!(client.closed());
+            let arrived = poll_fn(|context| {
+                // After a switch, the end of the client's side is passed on to the service.
+                if !progress.switched.get() && closed.as_mut().poll(context).is_ready() {
+                    return Poll::Ready(Some(Err(Failure::ClientGone)));
+                }
+                match read.as_mut().poll(context) {
+                    Poll::Ready(arrived) => Poll::Ready(Some(Ok(arrived))),
+                    Poll::Pending if progress.is_client_due.take() => Poll::Ready(None),
+                    Poll::Pending => Poll::Pending,
+                }
+            });
+            if let Some(arrived) = arrived.await {
+                return arrived;
+            }
         }
         match client.release().await {
             Ok(true) => {}

@@ -23,8 +23,8 @@ pub(super) struct Progress {
     pub(super) begun: Cell<Option<(u16, Gap)>>,
     /// A read of the client's content waits.
     pub(super) awaits_content: Cell<bool>,
-    /// A write to the client waits.
-    pub(super) client_is_slow: Cell<bool>,
+    /// Whether the request's body may stop for as long as its sender likes.
+    pub(super) may_pause: Cell<bool>,
     /// The service was silent for a while: who asked may wait for a word, or have left meanwhile.
     pub(super) is_client_due: Cell<bool>,
     pub(super) moved: Cell<u64>,
@@ -57,13 +57,9 @@ impl Progress {
         }
     }
 
-    /// What it means that nothing moved for a while. `None` if it is the service's turn: how long
-    /// an answer may take, and be silent in between, is for the route to say.
-    pub(super) fn standstill(&self, may_pause: bool) -> Option<Failure> {
-        if self.client_is_slow.get() {
-            return Some(Failure::ClientGone);
-        }
-        let is_sending_due = !may_pause && self.awaits_content.get() && self.begun.get().is_none();
-        is_sending_due.then_some(Failure::SlowRequest)
+    /// Whether everything waits for a client that owes more of its request. Other waits have no
+    /// limit: a client may read as slowly as it likes, and the route limits the service's time.
+    pub(super) fn is_client_late(&self) -> bool {
+        !self.may_pause.get() && self.awaits_content.get() && self.begun.get().is_none()
     }
 }

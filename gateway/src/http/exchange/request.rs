@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 
-use crate::http::body::{Body, ChunkedOutput};
+use crate::http::body::{Body, Output};
 use crate::http::chunks::Chunks;
 use crate::http::collect::Collector;
 use crate::http::defect::Defect;
-use crate::http::head::{Framing, RequestHead};
+use crate::http::head::{Framing, HeaderLimits, RequestHead};
 use crate::http::replay::Replay;
 use crate::http::side::{Sink, Source, given_up};
 
@@ -19,7 +19,8 @@ pub(crate) struct Request<'a, C> {
     pub(super) is_traced: bool,
     pub(super) body: Body,
     pub(super) replay: Replay,
-    pub(super) content_bytes: u64,
+    /// What its client sent after a switch of protocols.
+    pub(super) switched_bytes: u64,
     /// Whether its connection carries a WebSocket from here on.
     pub(super) has_switched: bool,
 }
@@ -27,14 +28,14 @@ pub(crate) struct Request<'a, C> {
 impl<'a, C: Source> Request<'a, C> {
     /// `source` stands behind the head.
     pub(crate) fn new(source: &'a mut C, head: Bytes, framing: Framing) -> Self {
-        let body = Body::new(framing, ChunkedOutput::AsReceived);
+        let body = Body::new(framing, Output::AsReceived);
         Self {
             source,
             head,
             is_traced: false,
             body,
             replay: Replay::default(),
-            content_bytes: 0,
+            switched_bytes: 0,
             has_switched: false,
         }
     }
@@ -62,7 +63,7 @@ impl<'a, C: Source> Request<'a, C> {
 
     /// Bytes of content read so far.
     pub(crate) fn content_bytes(&self) -> u64 {
-        self.content_bytes
+        self.body.content_bytes() + self.switched_bytes
     }
 
     /// Takes content that has been read already, so that an answer of our own to a small request
@@ -87,9 +88,9 @@ impl<'a, C: Source> Request<'a, C> {
 
     pub(super) fn take(&mut self, inbox: &mut Chunks, out: &mut Chunks) -> Result<(), Defect> {
         while let Some(mut chunk) = inbox.pop() {
-            while !chunk.is_empty() && !self.body.is_complete() {
-                let piece = self.body.take(&mut chunk)?;
-                self.content_bytes += piece.len() as u64;
+            let mut taken = Chunks::default();
+            self.body.take(&mut chunk, &mut taken)?;
+            while let Some(piece) = taken.pop() {
                 self.replay.record(&piece);
                 out.push(piece);
             }
@@ -103,8 +104,12 @@ impl<'a, C: Source> Request<'a, C> {
 pub(crate) async fn read_request_head(
     source: &mut impl Source,
     inbox: &mut Chunks,
+    limits: HeaderLimits,
 ) -> Result<Option<RequestHead>, Defect> {
-    let mut collector = Collector::for_request();
+    let mut collector = Collector::for_request().within(limits);
+    if source.sends_neutral() {
+        collector = collector.or_neutral();
+    }
     loop {
         while let Some(mut chunk) = inbox.pop() {
             let Some(head) = collector.push(&mut chunk)? else { continue };

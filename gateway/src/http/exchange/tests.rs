@@ -75,7 +75,7 @@ async fn interim_responses_are_passed_on_within_bounds() {
     let expect = format!("HTTP/1.1 100 Continue\r\n\r\n{hints}{OK}");
     assert_eq!(case.client.text(), expect);
 
-    let endless = hints.repeat(limits::HTTP_INTERIM_RESPONSES_MAX + 1);
+    let endless = hints.repeat(limits::HTTP_INTERIM_RESPONSES_MAX as usize + 1);
     let mut case = Case::new(GET, [Step::Bytes(&endless), Step::Bytes(OK)]);
     let failure = case.run().await.expect_err("too many");
     assert_eq!(failure, Failure::BadResponse(Defect::TooManyInterim));
@@ -203,12 +203,11 @@ async fn nobody_waits_for_a_client_that_has_left() {
     }
 }
 
-#[tokio::test]
-async fn a_client_that_does_not_read_is_given_up_and_nobody_else_blamed() {
+#[tokio::test(start_paused = true)]
+async fn a_client_may_stop_reading_for_as_long_as_it_likes() {
     let mut case = Case::new(GET, [Step::Bytes(OK)]);
-    case.client.is_stuck = true;
-    case.timeouts.idle = Duration::from_millis(1);
-    assert_eq!(case.run().await, Err(Failure::ClientGone));
+    case.client.is_slow = true;
+    assert_eq!(case.run().await.expect("a response").content_bytes, 2);
 }
 
 #[tokio::test]
@@ -221,7 +220,7 @@ async fn content_that_breaks_the_rules_ends_the_request() {
     assert_eq!(case.run().await, Err(Failure::BadRequest(Defect::Truncated)));
     let mut case = Case::new(POST, [Step::Wait]);
     case.content = vec![Step::Bytes("hi"), Step::Wait];
-    case.timeouts.idle = Duration::from_millis(1);
+    case.limits.idle = Duration::from_millis(1);
     assert_eq!(case.run().await, Err(Failure::SlowRequest));
     let mut case = Case::new(POST, [Step::Wait]);
     case.content = vec![Step::Break];
@@ -266,7 +265,7 @@ async fn another_attempt_sends_everything_again() {
     let mut client_source = Script::new([Step::Bytes("bo"), Step::Bytes("dyGET /next")]);
     let bytes = Bytes::copy_from_slice(POST.as_bytes());
     let mut request = Request::new(&mut client_source, bytes, head.framing());
-    let terms = Terms::of(&head, Timeouts::default());
+    let terms = Terms::of(&head, RequestLimits::default());
     let timer = pin!(Alarm::timer());
     let mut alarm = Alarm::new(timer);
     for steps in [vec![Step::End], vec![Step::Bytes(OK)]] {
@@ -305,7 +304,7 @@ struct Case<'a> {
     upstream: Script,
     upstream_sink: Written,
     client: Written,
-    timeouts: Timeouts,
+    limits: RequestLimits,
     time_max: Option<Duration>,
 }
 
@@ -317,7 +316,7 @@ impl<'a> Case<'a> {
             upstream: Script::new(steps),
             upstream_sink: Written::default(),
             client: Written::default(),
-            timeouts: Timeouts::default(),
+            limits: RequestLimits::default(),
             time_max: None,
         }
     }
@@ -333,7 +332,7 @@ impl<'a> Case<'a> {
         let mut request = Request::new(&mut source, bytes, head.framing());
         let deadline = self.time_max.map(|time| Instant::now() + time);
         let is_acceptance_held = self.client.is_holding;
-        let terms = Terms::of(&head, self.timeouts);
+        let terms = Terms::of(&head, self.limits);
         let terms = Terms { silence, deadline, is_acceptance_held, ..terms };
         let upstream = (&mut self.upstream, &mut self.upstream_sink);
         let timer = pin!(Alarm::timer());
@@ -462,7 +461,7 @@ struct Written {
     writes: usize,
     is_finished: bool,
     is_broken: bool,
-    is_stuck: bool,
+    is_slow: bool,
     is_abandoned: bool,
     is_holding: bool,
     releases: usize,
@@ -476,8 +475,8 @@ impl Written {
 
 impl Sink for Written {
     async fn write(&mut self, chunks: &mut Chunks) -> io::Result<()> {
-        if self.is_stuck {
-            std::future::pending::<()>().await;
+        if self.is_slow {
+            tokio::time::sleep(10 * SILENCE).await;
         }
         if self.is_broken {
             return Err(io::ErrorKind::BrokenPipe.into());

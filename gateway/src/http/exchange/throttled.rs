@@ -61,6 +61,14 @@ impl<S: Sink> Sink for Throttled<'_, S> {
         self.sink.is_abandoned()
     }
 
+    async fn closed(&mut self) {
+        self.sink.closed().await;
+    }
+
+    fn takes_neutral(&self) -> bool {
+        self.sink.takes_neutral()
+    }
+
     async fn release(&mut self) -> io::Result<bool> {
         self.sink.release().await
     }

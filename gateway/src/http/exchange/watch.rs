@@ -41,14 +41,18 @@ impl Watch<'_, '_> {
             self.wait(limits::HTTP_ACCEPTANCE_HELD_MAX).await?;
             self.see_to_client().await;
         }
+        let period = terms.limits.idle.min(limits::HTTP_CLIENT_CHECK_EVERY);
+        let mut quiet = Duration::ZERO;
         loop {
             let moved = self.progress.moved.get();
-            self.wait(terms.timeouts.idle).await?;
+            self.wait(period).await?;
             if self.progress.moved.get() != moved {
+                quiet = Duration::ZERO;
                 continue;
             }
-            if let Some(failure) = self.progress.standstill(terms.may_pause) {
-                return Ok(failure);
+            quiet += period;
+            if quiet >= terms.limits.idle && self.progress.is_client_late() {
+                return Ok(Failure::SlowRequest);
             }
             self.see_to_client().await;
         }

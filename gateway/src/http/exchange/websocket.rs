@@ -65,9 +65,7 @@ pub(super) async fn relay(
             has_left = true;
         }
         if !out.is_empty() {
-            progress.client_is_slow.set(true);
             client.write(&mut out).await.map_err(|_| Failure::ClientGone)?;
-            progress.client_is_slow.set(false);
             progress.move_on();
         }
         let arrived = tokio::select! {

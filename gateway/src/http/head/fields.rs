@@ -1,9 +1,9 @@
 //! The fields of a head: classified by name, those about framing read and checked.
 
-use crate::limits;
+use crate::{grpc, limits};
 use bytes::Bytes;
 
-use super::{Span, Version};
+use super::{Span, Version, neutral};
 use crate::http::defect::Defect;
 
 /// What forwarding does with a field, decided once when the head is parsed.
@@ -61,17 +61,49 @@ impl Fields {
                 kind: classify(name),
             });
         }
-        let mut fields = Self {
+        let mut fields = Self::unchecked(head, list);
+        fields.read_framing(version)?;
+        fields.read_connection()?;
+        Ok(fields)
+    }
+
+    /// Reads the header `lines` of a neutral head, up to and including its empty line.
+    pub(super) fn parse_neutral(head: &Bytes, mut lines: &[u8]) -> Result<Self, Defect> {
+        let mut list = Vec::with_capacity(12);
+        while lines != b"\r\n" {
+            let (line, rest) = neutral::split_line(lines)?;
+            let colon = line.iter().position(|&byte| byte == b':').ok_or(Defect::FieldName)?;
+            let name = &line[..colon];
+            list.push(Field {
+                name: Span::of(name, head),
+                value: Span::of(line[colon + 1..].trim_ascii(), head),
+                kind: classify_neutral(name)?,
+            });
+            lines = rest;
+        }
+        let mut fields = Self::unchecked(head.clone(), list);
+        fields.read_framing(Version::Http2)?;
+        Ok(fields)
+    }
+
+    fn unchecked(head: Bytes, list: Vec<Field>) -> Self {
+        Self {
             head,
             list,
             content_length: None,
             chunked: false,
             close: false,
             offers_upgrade: false,
-        };
-        fields.read_framing(version)?;
-        fields.read_connection()?;
-        Ok(fields)
+        }
+    }
+
+    pub(crate) fn count(&self) -> usize {
+        self.list.len()
+    }
+
+    /// Whether the sender may follow the body with trailers that its reader waits for.
+    pub(crate) fn expects_trailers(&self) -> bool {
+        self.value(b"trailer").is_some() || self.value(b"content-type").is_some_and(grpc::is_native)
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (FieldKind, &[u8], &[u8])> {
@@ -92,7 +124,7 @@ impl Fields {
     }
 
     /// The first value of a field, by its name in lower case.
-    pub(super) fn value(&self, wanted: &[u8]) -> Option<&[u8]> {
+    pub(crate) fn value(&self, wanted: &[u8]) -> Option<&[u8]> {
         let mut fields = self.iter();
         let is_wanted = |name: &[u8]| name.eq_ignore_ascii_case(wanted);
         fields.find(|(_, name, _)| is_wanted(name)).map(|(_, _, value)| value)
@@ -208,7 +240,29 @@ fn is_comma(byte: &u8) -> bool {
     *byte == b','
 }
 
-fn classify(name: &[u8]) -> FieldKind {
+/// HTTP/2 has no hop-by-hop headers: those that it does not forbid belong to the application.
+fn classify_neutral(name: &[u8]) -> Result<FieldKind, Defect> {
+    if !is_token(name) {
+        return Err(Defect::FieldName);
+    }
+    match classify(name) {
+        FieldKind::Connection | FieldKind::Upgrade => Err(Defect::Connection),
+        FieldKind::TransferEncoding => Err(Defect::TransferEncoding),
+        FieldKind::HopByHop => {
+            let is_forbidden = name.eq_ignore_ascii_case(b"keep-alive")
+                || name.eq_ignore_ascii_case(b"proxy-connection");
+            Ok(if is_forbidden { FieldKind::HopByHop } else { FieldKind::EndToEnd })
+        }
+        kind @ (FieldKind::EndToEnd
+        | FieldKind::Host
+        | FieldKind::ContentLength
+        | FieldKind::Expect
+        | FieldKind::TraceParent) => Ok(kind),
+    }
+}
+
+/// What a header of this name is in HTTP/1.1.
+pub(crate) fn classify(name: &[u8]) -> FieldKind {
     const KNOWN: [(&[u8], FieldKind); 10] = [
         (b"host", FieldKind::Host),
         (b"connection", FieldKind::Connection),
@@ -274,6 +328,6 @@ pub(super) fn diagnose(head: &[u8], space: SpaceBeforeColon) -> Defect {
 
 /// RFC 9110 section 5.6.2.
 pub(crate) fn is_token(name: &[u8]) -> bool {
-    !name.is_empty()
-        && name.iter().all(|byte| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(byte))
+    let is_symbol = |byte: &u8| *byte == b'-' || b"!#$%&'*+.^_`|~".contains(byte);
+    !name.is_empty() && name.iter().all(|byte| byte.is_ascii_alphanumeric() || is_symbol(byte))
 }

@@ -1,12 +1,11 @@
 //! A request's head.
 
-use std::mem::MaybeUninit;
 use std::time::Duration;
 
-use crate::limits;
 use bytes::Bytes;
 
 use super::fields::{FieldKind, Fields, SpaceBeforeColon, WEBSOCKET, diagnose, is_token};
+use super::neutral::{self, Flags};
 use super::{Framing, Span, Version};
 use crate::grpc;
 use crate::http::defect::Defect;
@@ -27,31 +26,63 @@ pub(crate) struct RequestHead {
 
 impl RequestHead {
     /// `head` runs from the first byte of the request line to the empty line, as
-    /// [`crate::http::collect::Collector`] returns it.
+    /// [`crate::http::collect::Collector`] returns it. It is in HTTP/1.1 or in the neutral form.
     pub(crate) fn parse(head: Bytes) -> Result<Self, Defect> {
+        if let Some(flags) = Flags::of(&head) {
+            return Self::parse_neutral(&head, flags);
+        }
         if head.starts_with(b"PRI * HTTP/2.0\r\n") {
             return Err(Defect::Http2Preface);
         }
         let head = match head.iter().position(|&byte| byte == b'\r') {
-            Some(end) => super::as_http11(head, end),
+            Some(end) => target::escape_invalid_utf8(super::as_http11(head, end), end),
             None => head,
         };
-        let mut storage = [const { MaybeUninit::uninit() }; limits::HTTP_FIELDS_MAX];
-        let mut parsed = httparse::Request::new(&mut []);
-        let status = parsed
-            .parse_with_uninit_headers(&head, &mut storage)
-            .map_err(|error| defect_of(error, &head))?;
-        let (Some(method), Some(target)) = (parsed.method, parsed.path) else {
-            return Err(Defect::RequestLine);
-        };
-        if !matches!(status, httparse::Status::Complete(length) if length == head.len()) {
+        super::with_header_slots(&head, |slots| {
+            let mut parsed = httparse::Request::new(&mut []);
+            let status = parsed
+                .parse_with_uninit_headers(&head, slots)
+                .map_err(|error| defect_of(error, &head))?;
+            let (Some(method), Some(target)) = (parsed.method, parsed.path) else {
+                return Err(Defect::RequestLine);
+            };
+            if !matches!(status, httparse::Status::Complete(length) if length == head.len()) {
+                return Err(Defect::RequestLine);
+            }
+            if method == "CONNECT" {
+                return Err(Defect::Connect);
+            }
+            let version = Version::of(parsed.version);
+            let fields = Fields::check(head.clone(), parsed.headers, version)?;
+            Self::assemble(&head, method, target, version, fields)
+        })
+    }
+
+    fn parse_neutral(head: &Bytes, flags: Flags) -> Result<Self, Defect> {
+        let (line, lines) = neutral::split_line(&head[1..])?;
+        let line = std::str::from_utf8(line).map_err(|_| Defect::RequestLine)?;
+        let (method, target) = line.split_once(' ').ok_or(Defect::RequestLine)?;
+        if !is_token(method.as_bytes()) {
             return Err(Defect::RequestLine);
         }
         if method == "CONNECT" {
             return Err(Defect::Connect);
         }
-        let version = Version::of(parsed.version);
-        let mut fields = Fields::check(head.clone(), parsed.headers, version)?;
+        let fields = Fields::parse_neutral(head, lines)?;
+        if !flags.has_body && fields.content_length.is_some_and(|length| length > 0) {
+            return Err(Defect::LengthMismatch);
+        }
+        Self::assemble(head, method, target, Version::Http2, fields)
+    }
+
+    /// `method` and `target` are parts of `head`.
+    fn assemble(
+        head: &Bytes,
+        method: &str,
+        target: &str,
+        version: Version,
+        mut fields: Fields,
+    ) -> Result<Self, Defect> {
         let target = target::parse(method.as_bytes(), target.as_bytes())?;
         check_host(&fields, version)?;
         if let Some(authority) = target.authority {
@@ -59,14 +90,14 @@ impl RequestHead {
         }
         let host = fields.of_kind(FieldKind::Host).next();
         Ok(Self {
-            method: Span::of(method.as_bytes(), &head),
-            path: Span::of(target.path, &head),
-            query: target.query.map(|query| Span::of(query, &head)),
-            host: host.map(|host| Span::of(host, &head)),
+            method: Span::of(method.as_bytes(), head),
+            path: Span::of(target.path, head),
+            query: target.query.map(|query| Span::of(query, head)),
+            host: host.map(|host| Span::of(host, head)),
             version,
             expects_continue: expects_continue(&fields, version)?,
             fields,
-            head,
+            head: head.clone(),
         })
     }
 
@@ -93,7 +124,7 @@ impl RequestHead {
         self.query.map(|query| text(query, &self.head))
     }
 
-    /// Absent only in HTTP/1.0.
+    /// May be absent in HTTP/1.0 and HTTP/2.
     pub(crate) fn host(&self) -> Option<&[u8]> {
         self.host.map(|host| host.get(&self.head))
     }
@@ -108,6 +139,9 @@ impl RequestHead {
 
     pub(crate) fn framing(&self) -> Framing {
         match self.fields.content_length {
+            length if Flags::of(&self.head).is_some_and(|it| it.has_body) => {
+                Framing::Frames(length)
+            }
             _ if self.fields.chunked => Framing::Chunked,
             None | Some(0) => Framing::None,
             Some(length) => Framing::Length(length),
@@ -122,7 +156,7 @@ impl RequestHead {
     /// Whether another request may follow on this connection. HTTP/1.0 connections end after one
     /// answer: keeping them open was never part of that version, and only few clients ask for it.
     pub(crate) fn is_persistent(&self) -> bool {
-        self.version == Version::Http11 && !self.fields.close
+        self.version != Version::Http10 && !self.fields.close
     }
 
     /// RFC 9110 section 9.2.2: doing it twice has the effect of doing it once.
@@ -172,7 +206,7 @@ impl RequestHead {
 }
 
 fn text(span: Span, head: &[u8]) -> &str {
-    std::str::from_utf8(span.get(head)).expect("methods and targets were checked to be ASCII")
+    std::str::from_utf8(span.get(head)).expect("methods and targets were checked to be UTF-8")
 }
 
 fn check_host(fields: &Fields, version: Version) -> Result<(), Defect> {
@@ -180,7 +214,7 @@ fn check_host(fields: &Fields, version: Version) -> Result<(), Defect> {
     let Some(host) = hosts.next() else {
         // The authority of an absolute form would do, but RFC 9112 section 3.2 demands Host.
         return match version {
-            Version::Http10 => Ok(()),
+            Version::Http10 | Version::Http2 => Ok(()),
             Version::Http11 => Err(Defect::HostMissing),
         };
     };
@@ -197,10 +231,11 @@ fn expects_continue(fields: &Fields, version: Version) -> Result<bool, Defect> {
         if version == Version::Http10 {
             continue;
         }
-        if !value.eq_ignore_ascii_case(b"100-continue") {
+        let is_continue = value.eq_ignore_ascii_case(b"100-continue");
+        if !is_continue && version == Version::Http11 {
             return Err(Defect::Expectation);
         }
-        expected = true;
+        expected |= is_continue;
     }
     Ok(expected)
 }
@@ -233,7 +268,7 @@ fn diagnose_request_line(line: &[u8]) -> Defect {
     );
     if !is_token(method) {
         Defect::RequestLine
-    } else if target.is_empty() || !target.iter().all(u8::is_ascii_graphic) {
+    } else if target.is_empty() || target.iter().any(u8::is_ascii_control) {
         Defect::Target
     } else if version_is_other {
         Defect::Version

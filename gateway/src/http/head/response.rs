@@ -1,11 +1,9 @@
 //! A response's head. Its origin is as little trusted as a client: what is ambiguous becomes 502.
 
-use std::mem::MaybeUninit;
-
-use crate::limits;
 use bytes::Bytes;
 
 use super::fields::{Fields, SpaceBeforeColon, diagnose};
+use super::neutral::{self, Flags};
 use super::{Framing, Span, Version, as_http11};
 use crate::grpc;
 use crate::http::defect::Defect;
@@ -23,26 +21,53 @@ impl ResponseHead {
     /// `head` is what [`crate::http::collect::Collector`] returned.
     pub(crate) fn parse(head: Bytes) -> Result<Self, Defect> {
         const VERSION_END: usize = b"HTTP/1.1".len();
-        let head = if head.len() > VERSION_END { as_http11(head, VERSION_END) } else { head };
-        let mut storage = [const { MaybeUninit::uninit() }; limits::HTTP_FIELDS_MAX];
-        let mut parsed = httparse::Response::new(&mut []);
-        // A proxy removes such white space (RFC 9112 section 5.1).
-        let outcome = httparse::ParserConfig::default()
-            .allow_spaces_after_header_name_in_responses(true)
-            .parse_response_with_uninit_headers(&mut parsed, &head, &mut storage)
-            .map_err(|error| defect_of(error, &head))?;
-        let Some(status) = parsed.code else { return Err(Defect::StatusLine) };
-        if !matches!(outcome, httparse::Status::Complete(length) if length == head.len())
-            || !(100..=599).contains(&status)
-        {
-            return Err(Defect::StatusLine);
+        if let Some(flags) = Flags::of(&head) {
+            return Self::parse_neutral(head, flags);
         }
-        let version = Version::of(parsed.version);
-        let fields = Fields::check(head.clone(), parsed.headers, version)?;
+        let head = if head.len() > VERSION_END { as_http11(head, VERSION_END) } else { head };
+        let (status, version, fields) = super::with_header_slots(&head, |slots| {
+            let mut parsed = httparse::Response::new(&mut []);
+            // A proxy removes such white space (RFC 9112 section 5.1).
+            let outcome = httparse::ParserConfig::default()
+                .allow_spaces_after_header_name_in_responses(true)
+                .parse_response_with_uninit_headers(&mut parsed, &head, slots)
+                .map_err(|error| defect_of(error, &head))?;
+            let Some(status) = parsed.code else { return Err(Defect::StatusLine) };
+            if !matches!(outcome, httparse::Status::Complete(length) if length == head.len())
+                || !(100..=599).contains(&status)
+            {
+                return Err(Defect::StatusLine);
+            }
+            let version = Version::of(parsed.version);
+            Ok((status, version, Fields::check(head.clone(), parsed.headers, version)?))
+        })?;
         if status == 101 && fields.switch().is_none() {
             return Err(Defect::UnaskedSwitch);
         }
         Ok(Self { reason: Span::of(reason(&head), &head), status, version, fields, head })
+    }
+
+    fn parse_neutral(head: Bytes, flags: Flags) -> Result<Self, Defect> {
+        let (line, lines) = neutral::split_line(&head[1..])?;
+        let status = match line {
+            b"101" => return Err(Defect::UnaskedSwitch),
+            [b'1'..=b'5', b'0'..=b'9', b'0'..=b'9'] => {
+                line.iter().fold(0, |status, digit| status * 10 + u16::from(digit - b'0'))
+            }
+            _ => return Err(Defect::StatusLine),
+        };
+        let mut fields = Fields::parse_neutral(&head, lines)?;
+        fields.close = flags.is_last;
+        Ok(Self { reason: Span::default(), status, version: Version::Http2, fields, head })
+    }
+
+    pub(crate) fn version(&self) -> Version {
+        self.version
+    }
+
+    /// The head as it came.
+    pub(crate) fn bytes(&self) -> &[u8] {
+        &self.head
     }
 
     /// Of an answer of gRPC that has no content; others say it in their trailers.
@@ -90,6 +115,10 @@ impl ResponseHead {
         if answers_head_request || self.status < 200 || matches!(self.status, 204 | 304) {
             return Framing::None;
         }
+        if let Some(flags) = Flags::of(&self.head) {
+            let frames = Framing::Frames(self.fields.content_length);
+            return if flags.has_body { frames } else { Framing::None };
+        }
         match self.fields.content_length {
             _ if self.fields.chunked => Framing::Chunked,
             Some(0) => Framing::None,
@@ -100,7 +129,7 @@ impl ResponseHead {
 
     /// Whether its connection may carry another request once the content has been read to its end.
     pub(crate) fn keeps_connection(&self) -> bool {
-        self.version == Version::Http11 && !self.fields.close && !self.announces_what_cannot_be()
+        self.version != Version::Http10 && !self.fields.close && !self.announces_what_cannot_be()
     }
 
     /// A response without content that states some. It ends with its head (RFC 9112 section 6.3),

@@ -46,9 +46,8 @@ fn attacks_on_requests_get_their_status_and_reason() {
         ("GET /a b HTTP/1.1\r\nHost: a\r\n\r\n", 400, Defect::RequestLine),
         ("GET a HTTP/1.1\r\nHost: a\r\n\r\n", 400, Defect::Target),
         ("GET * HTTP/1.1\r\nHost: a\r\n\r\n", 400, Defect::Target),
-        ("GET /a#b HTTP/1.1\r\nHost: a\r\n\r\n", 400, Defect::Target),
-        ("GET /a\\b HTTP/1.1\r\nHost: a\r\n\r\n", 400, Defect::Target),
-        ("GET /\u{e9} HTTP/1.1\r\nHost: a\r\n\r\n", 400, Defect::Target),
+        ("GET /a#b HTTP/1.1\r\nHost: a\r\n\r\n", 400, Defect::TargetCharacter),
+        ("GET /a\\b HTTP/1.1\r\nHost: a\r\n\r\n", 400, Defect::TargetCharacter),
         ("GET https://a/ HTTP/1.1\r\nHost: a\r\n\r\n", 400, Defect::Target),
         ("GET ftp://a/ HTTP/1.1\r\nHost: a\r\n\r\n", 400, Defect::Target),
         ("GET / HTTP/2.0\r\nHost: a\r\n\r\n", 505, Defect::Version),
@@ -118,20 +117,70 @@ fn attacks_by_fields_get_their_status_and_reason() {
 #[test]
 fn heads_beyond_a_bound_are_refused() {
     let mut many = String::from("GET / HTTP/1.1\r\nHost: a\r\n");
-    for index in 0..limits::HTTP_FIELDS_MAX {
+    for index in 0..limits::HTTP1_HEADER_COUNT_MAX {
         many.push_str(&format!("x-{index}: 1\r\n"));
     }
     many.push_str("\r\n");
     assert_eq!(parse_request(many.as_bytes()).err(), Some(Defect::TooManyFields));
 
     let start = "GET / HTTP/1.1\r\nHost: a\r\nX: ";
-    let fill = limits::HTTP_HEAD_BYTES_MAX - start.len() - "\r\n\r\n".len();
+    let fill = limits::HTTP1_HEADER_BYTES_MAX as usize - start.len() - "\r\n\r\n".len();
     let largest = format!("{start}{}\r\n\r\n", "x".repeat(fill));
     assert!(parse_request(largest.as_bytes()).is_ok());
     let larger = format!("{start}{}\r\n\r\n", "x".repeat(fill + 1));
     assert_eq!(parse_request(larger.as_bytes()).err(), Some(Defect::HeadTooLarge));
-    let endless = vec![b'A'; limits::HTTP_HEAD_BYTES_MAX + 1];
+    let endless = vec![b'A'; limits::HTTP1_HEADER_BYTES_MAX as usize + 1];
     assert_eq!(parse_request(&endless).err(), Some(Defect::HeadTooLarge));
+}
+
+#[test]
+fn targets_that_servers_accept_are_passed_on() {
+    let cases: [(&[u8], &str, Option<&str>); 4] = [
+        ("/caf\u{e9}?q=caf\u{e9}".as_bytes(), "/caf\u{e9}", Some("q=caf\u{e9}")),
+        (b"/a{b}\"c\"`<d>", "/a{b}\"c\"`<d>", None),
+        (b"/a?b={\"c\":1}\\", "/a", Some("b={\"c\":1}\\")),
+        (b"/a?q=caf\xe9", "/a", Some("q=caf%E9")),
+    ];
+    for (target, path, query) in cases {
+        let head = parse_request(&[b"GET ", target, b" HTTP/1.1\r\nHost: a\r\n\r\n"].concat());
+        let head = head.expect("valid");
+        assert_eq!((head.path(), head.query()), (path, query));
+    }
+}
+
+#[test]
+fn more_headers_than_fit_on_the_stack_are_read_where_the_limit_allows() {
+    let lines = "x: 1\r\n".repeat(500);
+    let request = RequestHead::parse(format!("GET / HTTP/1.1\r\nHost: a\r\n{lines}\r\n").into());
+    assert_eq!(request.expect("valid").fields().count(), 501);
+    let response = ResponseHead::parse(format!("HTTP/1.1 200 OK\r\n{lines}\r\n").into());
+    assert_eq!(response.expect("valid").fields().count(), 500);
+}
+
+#[test]
+fn an_http1_client_cannot_send_the_neutral_form() {
+    let neutral = b"\x10GET /\r\nhost: a\r\n\r\n";
+    assert_eq!(parse_request(neutral).err(), Some(Defect::ControlCharacter));
+    let head = RequestHead::parse(Bytes::from_static(neutral)).expect("a peer may");
+    assert_eq!((head.version(), head.framing()), (Version::Http2, Framing::None));
+}
+
+#[test]
+fn a_neutral_request_that_http1_would_read_differently_is_refused() {
+    let cases = [
+        ("\x10POST /\r\ncontent-length: 5\r\n\r\n", Defect::LengthMismatch),
+        ("\x11POST /\r\ntransfer-encoding: chunked\r\n\r\n", Defect::TransferEncoding),
+        ("\x11POST /\r\ncontent-length : 5\r\n\r\n", Defect::FieldName),
+        ("\x10GET /\r\nconnection: upgrade\r\n\r\n", Defect::Connection),
+        ("\x10GET /\r\nx: a\nhost: b\r\n\r\n", Defect::FieldValue),
+        ("\x10GET /\r\nhost: a\r\nhost: b\r\n\r\n", Defect::HostRepeated),
+        ("\x10GET / HTTP/1.0\r\n\r\n", Defect::TargetCharacter),
+        ("\x10GET /\r\n\r\nGET /next\r\n\r\n", Defect::FieldName),
+        ("\x11CONNECT a:1\r\n\r\n", Defect::Connect),
+    ];
+    for (head, defect) in cases {
+        assert_eq!(RequestHead::parse(head.into()).err(), Some(defect), "{head:?}");
+    }
 }
 
 #[test]

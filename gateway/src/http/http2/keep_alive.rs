@@ -1,22 +1,34 @@
 //! Pings find a peer whose process stands still while its kernel goes on acknowledging.
 
 use std::cell::Cell;
+use std::pin::pin;
 
 use h2::{Ping, PingPong};
 use tokio::time::{sleep, timeout};
 
-use crate::limits;
+use crate::config::Http2;
 
-/// Resolves when a ping gets no answer. None is sent while no request is under way: servers of gRPC
-/// end the connection for that.
-pub(super) async fn unanswered(pings: Option<PingPong>, busy: &Cell<usize>) {
+/// Resolves when a ping gets no answer and `signs_of_life` stays the same: the answer may wait
+/// behind data that the peer reads slowly. No ping is sent while no request is under way, because
+/// gRPC servers close the connection for that.
+pub(super) async fn unanswered(
+    pings: Option<PingPong>,
+    config: &Http2,
+    busy: &Cell<usize>,
+    signs_of_life: impl Fn() -> u64,
+) {
     let Some(mut pings) = pings else { return std::future::pending().await };
     loop {
-        sleep(limits::HTTP2_PING_EVERY).await;
-        if busy.get() > 0
-            && timeout(limits::HTTP2_PING_TIME_MAX, pings.ping(Ping::opaque())).await.is_err()
-        {
-            return;
+        sleep(config.ping_interval).await;
+        if busy.get() == 0 {
+            continue;
+        }
+        let mut answer = pin!(pings.ping(Ping::opaque()));
+        let mut seen = signs_of_life();
+        while timeout(config.ping_time_max, &mut answer).await.is_err() {
+            if std::mem::replace(&mut seen, signs_of_life()) == seen {
+                return;
+            }
         }
     }
 }

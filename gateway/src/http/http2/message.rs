@@ -1,167 +1,232 @@
-//! Content between a stream of HTTP/2 and the chunks of HTTP/1.1.
+//! The body of a message, between an HTTP/2 stream and the chunks that an exchange relays.
 
-use std::cell::RefCell;
 use std::future::poll_fn;
 use std::io;
-use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
-use bytes::Bytes;
-use h2::{RecvStream, SendStream};
+use ::http::HeaderMap;
+use bytes::{Buf, Bytes};
+use h2::{Reason, RecvStream, SendStream};
 
 use super::{broken, convert};
-use crate::http::body::{Body, ChunkedOutput};
+use crate::http::body::{Body, Output};
 use crate::http::chunks::Chunks;
 use crate::http::defect::Defect;
+use crate::http::frames;
 use crate::http::head::Framing;
+use crate::limits;
+use crate::memory::{MemoryBudget, Reservation};
 
-/// What comes on a stream, as HTTP/1.1 frames it.
+/// What arrives on a stream.
+///
+/// The sender gets its window back only for data that has been passed on, so a stream never holds
+/// more than its window.
 #[derive(Debug)]
-pub(super) struct Incoming {
+pub(super) struct Incoming<'a> {
     stream: RecvStream,
+    /// A WebSocket's bytes have no frames around them.
+    is_framed: bool,
+    pub(super) queue: frames::Writer,
+    /// Bytes that were taken from the stream, and not yet given back to its window.
+    unreleased: usize,
+    budget: &'a MemoryBudget,
+    /// For what is unreleased, once that is more than most messages ever have.
+    charged: Option<Reservation>,
     state: State,
 }
 
-/// Kept between reads, any of which may be given up while it waits.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug)]
 enum State {
-    Chunks,
-    /// Content of a stated length, or a WebSocket's.
-    Plain,
-    Trailers,
+    Open,
+    /// The stream has ended, and the owner has not asked how.
+    Ending(End),
     Ended,
 }
 
-impl Incoming {
-    pub(super) fn new(stream: RecvStream, is_chunked: bool) -> Self {
-        Self { stream, state: if is_chunked { State::Chunks } else { State::Plain } }
-    }
+/// How a stream ended: with its trailers, if any, or with an error.
+pub(super) type End = Result<Option<HeaderMap>, h2::Error>;
 
-    /// Waits for some of it; `false` at its end.
-    pub(super) async fn read(&mut self, chunks: &mut Chunks) -> io::Result<bool> {
-        poll_fn(|context| self.poll_read(context, chunks)).await
-    }
-
-    fn poll_read(&mut self, context: &mut Context<'_>, out: &mut Chunks) -> Poll<io::Result<bool>> {
-        loop {
-            match self.state {
-                State::Ended => return Poll::Ready(Ok(false)),
-                State::Trailers => {
-                    let trailers = ready!(self.stream.poll_trailers(context)).map_err(broken)?;
-                    self.state = State::Ended;
-                    out.push(convert::last_chunk(trailers.as_ref()));
-                    return Poll::Ready(Ok(true));
-                }
-                State::Chunks | State::Plain => {}
-            }
-            let Some(data) = ready!(self.stream.poll_data(context)) else {
-                let is_chunked = self.state == State::Chunks;
-                self.state = if is_chunked { State::Trailers } else { State::Ended };
-                continue;
-            };
-            let data = data.map_err(broken)?;
-            // Whoever reads has passed on what came before.
-            self.stream.flow_control().release_capacity(data.len()).map_err(broken)?;
-            if data.is_empty() {
-                continue;
-            }
-            if self.state == State::Chunks {
-                out.push(format!("{:x}\r\n", data.len()).into());
-                out.push(data);
-                out.push(Bytes::from_static(b"\r\n"));
-            } else {
-                out.push(data);
-            }
-            return Poll::Ready(Ok(true));
+impl<'a> Incoming<'a> {
+    /// The body of a message in the neutral form; `framing` is what its head says.
+    pub(super) fn new(stream: RecvStream, framing: Framing, budget: &'a MemoryBudget) -> Self {
+        let state = if framing == Framing::None { State::Ended } else { State::Open };
+        Self {
+            stream,
+            is_framed: true,
+            queue: frames::Writer::default(),
+            unreleased: 0,
+            budget,
+            charged: None,
+            state,
         }
+    }
+
+    pub(super) fn of_websocket(stream: RecvStream, budget: &'a MemoryBudget) -> Self {
+        Self { is_framed: false, ..Self::new(stream, Framing::UntilClose, budget) }
+    }
+
+    /// Takes what has arrived out of `h2`. There, each small frame costs hundreds of bytes and
+    /// counts as part of a flood, so the owner calls this even while its reader is blocked.
+    pub(super) fn fill(&mut self, context: &mut Context<'_>) {
+        while matches!(self.state, State::Open) {
+            match self.stream.poll_data(context) {
+                Poll::Pending => return,
+                Poll::Ready(Some(Ok(data))) => {
+                    self.set_unreleased(self.unreleased + data.len());
+                    if self.is_framed {
+                        self.queue.data(data);
+                    } else {
+                        self.queue.raw(&data);
+                    }
+                }
+                Poll::Ready(Some(Err(error))) => self.state = State::Ending(Err(error)),
+                Poll::Ready(None) => match self.stream.poll_trailers(context) {
+                    Poll::Ready(end) => self.state = State::Ending(end),
+                    Poll::Pending => return,
+                },
+            }
+        }
+    }
+
+    /// Gives the sender its window back for all that has left the queue.
+    pub(super) fn release(&mut self) {
+        let passed_on = self.unreleased.saturating_sub(self.queue.queued_bytes());
+        if passed_on > 0 && matches!(self.state, State::Open) {
+            self.set_unreleased(self.unreleased - passed_on);
+            // A stream that was reset needs no window.
+            let _ = self.stream.flow_control().release_capacity(passed_on);
+        }
+    }
+
+    fn set_unreleased(&mut self, bytes: usize) {
+        self.unreleased = bytes;
+        match &mut self.charged {
+            Some(charged) => charged.resize(bytes),
+            None if bytes > limits::READ_COPIED_BYTES_MAX => {
+                self.charged = Some(self.budget.reserve(bytes))
+            }
+            None => {}
+        }
+    }
+
+    /// Appends the next chunk to `out`; `false` after the last one. `on_end` gets the end of the
+    /// stream once, to queue what stands for it. An error reaches it after all the data.
+    pub(super) fn poll_read(
+        &mut self,
+        context: &mut Context<'_>,
+        out: &mut Chunks,
+        on_end: impl FnOnce(End, &mut frames::Writer) -> io::Result<()>,
+    ) -> Poll<io::Result<bool>> {
+        self.fill(context);
+        let is_drained = self.queue.queued_bytes() == 0;
+        let is_due = matches!(&self.state, State::Ending(end) if end.is_ok() || is_drained);
+        if is_due && let State::Ending(end) = std::mem::replace(&mut self.state, State::Ended) {
+            on_end(end, &mut self.queue)?;
+        }
+        match self.queue.pop() {
+            Some(chunk) => {
+                out.push(chunk);
+                Poll::Ready(Ok(true))
+            }
+            None if matches!(self.state, State::Ended) => Poll::Ready(Ok(false)),
+            None => Poll::Pending,
+        }
+    }
+
+    pub(super) fn is_framed(&self) -> bool {
+        self.is_framed
     }
 }
 
-/// What goes out on a stream, taken from the framing of HTTP/1.1.
+/// What goes out on a stream, from a body in any framing.
 #[derive(Debug)]
 pub(super) struct Outgoing {
-    /// Shared with who looks whether the peer has broken it off.
-    stream: Rc<RefCell<SendStream<Bytes>>>,
+    pub(super) stream: SendStream<Bytes>,
     body: Body,
     has_ended: bool,
 }
 
 impl Outgoing {
     /// A stream without content has ended with its head.
-    pub(super) fn new(stream: Rc<RefCell<SendStream<Bytes>>>, framing: Framing) -> Self {
+    pub(super) fn new(stream: SendStream<Bytes>, framing: Framing) -> Self {
         let has_ended = framing == Framing::None;
-        Self { stream, body: Body::new(framing, ChunkedOutput::DataOnly), has_ended }
+        Self { stream, body: Body::verified(framing, Output::DataOnly), has_ended }
     }
 
     pub(super) async fn write(&mut self, chunks: &mut Chunks) -> io::Result<()> {
-        // Held until it is known whether the stream ends with it.
-        let mut last = Bytes::new();
+        let mut data = Chunks::default();
         while let Some(mut chunk) = chunks.pop() {
-            while !chunk.is_empty() && !self.body.is_complete() {
-                let piece = self.body.take(&mut chunk).map_err(invalid)?;
-                if !piece.is_empty() {
-                    self.send(std::mem::replace(&mut last, piece), false).await?;
-                }
-            }
+            self.body.take(&mut chunk, &mut data).map_err(invalid)?;
         }
-        if !self.body.is_complete() || self.has_ended {
-            return self.send(last, false).await;
+        let is_ending = self.body.is_complete() && !self.has_ended;
+        let reset_code = self.body.reset_code();
+        let has_more = reset_code.is_some() || self.body.trailers().next().is_some();
+        let ends_with_data = is_ending && !has_more && !data.is_empty();
+        poll_fn(|context| poll_send(&mut self.stream, &mut data, ends_with_data, context)).await?;
+        if !is_ending {
+            return Ok(());
+        }
+        if let Some(code) = reset_code {
+            self.reset(code.into()).await;
+        } else if has_more {
+            let trailers = convert::trailers(self.body.trailers()).map_err(invalid)?;
+            self.stream.send_trailers(trailers).map_err(broken)?;
+        } else if !ends_with_data {
+            self.stream.send_data(Bytes::new(), true).map_err(broken)?;
         }
         self.has_ended = true;
-        match convert::trailers(self.body.trailers()).map_err(invalid)? {
-            None => self.send(last, true).await,
-            Some(trailers) => {
-                self.send(last, false).await?;
-                self.stream.borrow_mut().send_trailers(trailers).map_err(broken)
-            }
-        }
+        Ok(())
     }
 
     /// Ends content that has no other end.
-    pub(super) fn finish(&mut self) -> io::Result<()> {
-        if std::mem::replace(&mut self.has_ended, true) {
-            return Ok(());
+    pub(super) fn finish(&mut self) {
+        if !std::mem::replace(&mut self.has_ended, true) {
+            // Whoever has reset the stream needs no end.
+            let _ = self.stream.send_data(Bytes::new(), true);
         }
-        self.stream.borrow_mut().send_data(Bytes::new(), true).map_err(broken)
+    }
+
+    pub(super) async fn reset(&mut self, reason: Reason) {
+        // A reset discards what `h2` has queued for the stream: let the connection send that first.
+        tokio::task::yield_now().await;
+        self.stream.send_reset(reason);
     }
 
     pub(super) fn has_ended(&self) -> bool {
         self.has_ended
-    }
-
-    async fn send(&self, mut data: Bytes, ends: bool) -> io::Result<()> {
-        if data.is_empty() {
-            if ends {
-                self.stream.borrow_mut().send_data(data, true).map_err(broken)?;
-            }
-            return Ok(());
-        }
-        poll_fn(|context| poll_send(&mut self.stream.borrow_mut(), &mut data, ends, context)).await
     }
 }
 
 /// Sends all of `data`, as the peer has room for it.
 fn poll_send(
     stream: &mut SendStream<Bytes>,
-    data: &mut Bytes,
+    data: &mut Chunks,
     ends: bool,
     context: &mut Context<'_>,
 ) -> Poll<io::Result<()>> {
     while !data.is_empty() {
-        stream.reserve_capacity(data.len());
-        if stream.capacity() == 0 {
+        stream.reserve_capacity(data.remaining());
+        let mut room = stream.capacity();
+        if room == 0 {
             match ready!(stream.poll_capacity(context)) {
                 Some(room) => room.map_err(broken)?,
                 None => return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into())),
             };
             continue;
         }
-        let piece = data.split_to(stream.capacity().min(data.len()));
-        stream.send_data(piece, ends && data.is_empty()).map_err(broken)?;
+        while room > 0
+            && let Some(mut piece) = data.pop()
+        {
+            if piece.len() > room {
+                data.push_front(piece.split_off(room));
+            }
+            room -= piece.len();
+            stream.send_data(piece, ends && data.is_empty()).map_err(broken)?;
+        }
     }
     Poll::Ready(Ok(()))
 }
 
-fn invalid(defect: Defect) -> io::Error {
+pub(super) fn invalid(defect: Defect) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, defect)
 }

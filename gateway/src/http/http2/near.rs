@@ -6,99 +6,177 @@ use std::io;
 use std::net::IpAddr;
 use std::pin::pin;
 use std::rc::Rc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
-use ::http::{HeaderMap, Request};
+use ::http::Request;
 use bytes::Bytes;
 use futures::FutureExt;
-use h2::server::{Builder, SendResponse};
-use h2::{Reason, RecvStream, SendStream};
+use h2::server::{Connection, SendResponse};
+use h2::{Reason, RecvStream};
 use rialto_core::choose;
 use rialto_core::detect::{self, Sent};
 use rialto_types::id::ServiceName;
 use rialto_types::service::AppProtocol;
-use tokio::io::AsyncReadExt;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::message::{Incoming, Outgoing};
-use super::{broken, convert, keep_alive};
+use super::message::{Incoming, Outgoing, invalid};
+use super::socket::Socket;
+use super::window::StreamWindow;
+use super::{broken, convert, keep_alive, settings};
+use crate::grpc;
 use crate::http::Http;
 use crate::http::alarm::Alarm;
 use crate::http::answer::Answer;
 use crate::http::chunks::Chunks;
 use crate::http::client::{Client, Dialler};
 use crate::http::collect::Collector;
-use crate::http::exchange::Timeouts;
-use crate::http::head::{Framing, RequestHead, ResponseHead};
+use crate::http::head::{Framing, HeaderLimits, RequestHead, ResponseHead};
+use crate::http::hop::ClientConnection;
 use crate::http::side::{Sink, Source};
 use crate::ingress::Near;
-use crate::metrics::Side;
-use crate::{grpc, limits};
+use crate::metrics::{Side, SideReason};
 
 /// Serves a connection to its end; `begun` was read of it already.
 pub(crate) async fn serve(http: Rc<Http>, near: Near, begun: Bytes) {
     let Near { stream, source, service, port } = near;
-    let (reader, writer) = stream.into_split();
-    let carrier = tokio::io::join(io::Cursor::new(begun).chain(reader), writer);
-    let Timeouts { head: begin_max, client_idle: idle_max, .. } = http.timeouts.get();
-    let Ok(Ok(mut connection)) = timeout(begin_max, settings().handshake(carrier)).await else {
-        tracing::debug!("a client's connection of HTTP/2 broke, or came to nothing, at its start");
-        return;
+    let protocol = http.shared.look(|tables| choose::protocol(&tables.snapshot, &service, port));
+    let is_translated = protocol == Some(AppProtocol::Http);
+    let caller = Caller { address: source.ip(), service, port, is_translated, busy: Cell::new(0) };
+    let socket = Socket::of_client(stream, begun);
+    let window =
+        StreamWindow::new(http.http2.stream_window_bytes, http.shared.metrics().memory.usage());
+    let settings = settings::for_client(&http.http2, window.bytes());
+    let handshake = timeout(http.limits.get().head, settings.handshake(socket.clone()));
+    let Ok(Ok(connection)) = socket.drive(handshake).await else {
+        return tracing::debug!("a client's HTTP/2 connection failed during its handshake");
     };
-    let shared = http.shared.clone();
-    let protocol = shared.look(|tables| choose::protocol(&tables.snapshot, &service, port));
-    let spoken = shared.look(|it| detect::spoken(&it.snapshot, &service, port, Sent::Http2));
-    let (address, is_translated) = (source.ip(), protocol == Some(AppProtocol::Http));
-    let caller = Rc::new(Caller { address, service, port, is_translated, busy: Cell::new(0) });
+    socket.drive(accept_streams(&http, &Rc::new(caller), connection, window, &socket)).await;
+}
+
+async fn accept_streams(
+    http: &Rc<Http>,
+    caller: &Rc<Caller>,
+    mut connection: Connection<Socket, Bytes>,
+    mut window: StreamWindow,
+    socket: &Socket,
+) {
+    let (shared, idle_max) = (&http.shared, http.limits.get().client_idle);
+    let spoken =
+        shared.look(|it| detect::spoken(&it.snapshot, &caller.service, caller.port, Sent::Http2));
     let mut draining = pin!(shared.draining().fuse());
     let mut is_ending = false;
-    let mut idle = pin!(sleep_until(Instant::now() + idle_max));
-    let mut unanswered = pin!(keep_alive::unanswered(connection.ping_pong(), &caller.busy));
+    let mut last_request = Instant::now();
+    let mut idle = pin!(sleep_until(last_request + idle_max));
+    let mut guard = FloodGuard::new(last_request);
+    let pings = connection.ping_pong();
+    let signs_of_life = || socket.signs_of_life();
+    let mut unanswered =
+        pin!(keep_alive::unanswered(pings, &http.http2, &caller.busy, signs_of_life));
     loop {
+        let accept = poll_fn(|context| {
+            window.follow(shared.metrics().memory.usage(), |it| {
+                connection.set_initial_window_size(it)
+            });
+            pin!(connection.accept()).poll(context)
+        });
         tokio::select! {
-            () = &mut unanswered => return tracing::debug!("a client answers no ping"),
-            accepted = connection.accept() => match accepted {
-                Some(Ok((request, respond))) => {
-                    idle.as_mut().reset(Instant::now() + idle_max);
-                    start(&http, &caller, request, respond);
-                    // For a gateway of an earlier release, its next connection passes as it is.
-                    if !shared.pool().all_read(spoken.format()) {
-                        connection.graceful_shutdown();
-                    }
+            biased;
+            accepted = accept => {
+                let (request, mut respond) = match accepted {
+                    Some(Ok(stream)) => stream,
+                    Some(Err(error)) => return log_failure(caller, &error),
+                    None => return,
+                };
+                last_request = Instant::now();
+                if respond.poll_reset(&mut Context::from_waker(Waker::noop())).is_pending() {
+                    start(http, caller, request, respond);
+                    guard.note_streams(http, caller);
+                } else if guard.is_flood(http, caller, last_request) {
+                    connection.abrupt_shutdown(Reason::ENHANCE_YOUR_CALM);
                 }
-                Some(Err(error)) => {
-                    tracing::debug!(%error, "a client's connection of HTTP/2 broke");
-                    return;
-                }
-                None => return,
-            },
-            // Its streams go on; those that follow go to another connection.
-            () = &mut draining => connection.graceful_shutdown(),
-            () = &mut idle => {
-                if caller.busy.get() == 0 {
-                    // A client that has not heard it by the second time is gone.
-                    if std::mem::replace(&mut is_ending, true) {
-                        return;
-                    }
+                // For a gateway of an earlier release, its next connection passes as it is.
+                if !shared.pool().all_read(spoken.format()) {
                     connection.graceful_shutdown();
                 }
-                idle.as_mut().reset(Instant::now() + idle_max);
+            }
+            // Its streams go on; those that follow go to another connection.
+            () = &mut draining => connection.graceful_shutdown(),
+            () = &mut unanswered => return tracing::info!(
+                service = %caller.service,
+                limit = "http.http2.pingTimeMax",
+                "closing the HTTP/2 connection of a client that does not answer a ping"
+            ),
+            () = &mut idle => {
+                if last_request.elapsed() >= idle_max {
+                    if caller.busy.get() == 0 {
+                        // A client that has not heard it by the second time is gone.
+                        if std::mem::replace(&mut is_ending, true) {
+                            return;
+                        }
+                        connection.graceful_shutdown();
+                    }
+                    last_request = Instant::now();
+                }
+                idle.as_mut().reset(last_request + idle_max);
             }
         }
     }
 }
 
-/// What makes a peer pay for floods: of streams, resets, headers and empty frames.
-fn settings() -> Builder {
-    let mut settings = Builder::new();
-    settings
-        .max_concurrent_streams(limits::HTTP2_STREAMS_MAX)
-        .initial_window_size(limits::HTTP2_STREAM_WINDOW_BYTES)
-        .initial_connection_window_size(limits::HTTP2_CONNECTION_WINDOW_BYTES)
-        .max_header_list_size(limits::HTTP2_FIELDS_BYTES_MAX)
-        .max_send_buffer_size(limits::HTTP2_SEND_BUFFER_BYTES_MAX)
-        .enable_connect_protocol();
-    settings
+fn log_failure(caller: &Caller, error: &h2::Error) {
+    if error.is_library() && error.reason() == Some(Reason::ENHANCE_YOUR_CALM) {
+        let service = &caller.service;
+        tracing::info!(%service, %error, "closed the HTTP/2 connection of a client that floods it");
+    } else {
+        tracing::debug!(%error, "a client's HTTP/2 connection broke");
+    }
+}
+
+/// Watches how a client uses the streams of its connection.
+struct FloodGuard {
+    /// When the current second began, and how many streams arrived in it that were reset already.
+    second: Instant,
+    resets: u32,
+    has_logged_full: bool,
+}
+
+impl FloodGuard {
+    fn new(now: Instant) -> Self {
+        Self { second: now, resets: 0, has_logged_full: false }
+    }
+
+    /// Counts a stream that was reset before it was accepted; `true` once, when they are too many.
+    fn is_flood(&mut self, http: &Http, caller: &Caller, now: Instant) -> bool {
+        if now.duration_since(self.second) >= Duration::from_secs(1) {
+            self.second = now;
+            self.resets = 0;
+        }
+        self.resets += 1;
+        if self.resets != http.http2.resets_per_second_max + 1 {
+            return false;
+        }
+        let reason = SideReason { side: Side::Near, reason: "too_many_resets" };
+        http.shared.metrics().refusals.get_or_create(&reason).inc();
+        tracing::info!(
+            service = %caller.service,
+            limit = "http.http2.resetsPerSecondMax",
+            "closing the HTTP/2 connection of a client that resets too many streams"
+        );
+        true
+    }
+
+    /// A client at the stream limit makes its calls wait without an error, so only we can tell.
+    fn note_streams(&mut self, http: &Http, caller: &Caller) {
+        let is_full = caller.busy.get() >= http.http2.streams_max as usize;
+        if is_full && !std::mem::replace(&mut self.has_logged_full, true) {
+            tracing::warn!(
+                service = %caller.service,
+                limit = "http.http2.streamsMax",
+                "a client has as many streams as its HTTP/2 connection allows; further calls wait"
+            );
+        }
+    }
 }
 
 /// Who sends the requests of a connection.
@@ -119,187 +197,209 @@ fn start(
     request: Request<RecvStream>,
     mut respond: SendResponse<Bytes>,
 ) {
-    let Some(guard) = http.shared.enter(Side::Near) else {
+    // A stream that its client has reset is free for `h2` at once, while its task may still be
+    // connecting. Without this, resets would get a client around the stream limit.
+    let has_room = caller.busy.get() < 2 * http.http2.streams_max as usize;
+    let Some(guard) = has_room.then(|| http.shared.enter(Side::Near)).flatten() else {
+        let reason = SideReason { side: Side::Near, reason: "too_many_flows" };
+        http.shared.metrics().refusals.get_or_create(&reason).inc();
         // The client may repeat what was refused so, whatever it is.
-        respond.send_reset(Reason::REFUSED_STREAM);
-        return;
+        return respond.send_reset(Reason::REFUSED_STREAM);
     };
-    let (http, caller) = (Rc::clone(http), Rc::clone(caller));
-    caller.busy.set(caller.busy.get() + 1);
-    let shared = http.shared.clone();
+    let is_websocket = convert::asks_for_websocket(&request);
+    let has_body = !request.body().is_end_stream();
+    let head = convert::request_head(&request, has_body);
+    let stream = request.into_body();
+    let shared = &http.shared;
+    let http = Rc::clone(http);
+    let caller = Rc::clone(caller);
+    caller.busy.update(|busy| busy + 1);
     shared.spawn(async move {
         let _guard = guard;
-        serve_request(&http, &caller, request, respond).await;
-        caller.busy.set(caller.busy.get() - 1);
+        let budget = &http.shared.metrics().memory;
+        let body = RefCell::new(match (is_websocket, has_body) {
+            (true, _) => Incoming::of_websocket(stream, budget),
+            (false, true) => Incoming::new(stream, Framing::Frames(None), budget),
+            (false, false) => Incoming::new(stream, Framing::None, budget),
+        });
+        let mut served = pin!(serve_request(&http, &caller, head, &body, respond));
+        poll_fn(|context| {
+            let polled = served.as_mut().poll(context);
+            if polled.is_pending() {
+                body.borrow_mut().fill(context);
+            }
+            polled
+        })
+        .await;
+        caller.busy.update(|busy| busy - 1);
     });
 }
 
 async fn serve_request(
     http: &Rc<Http>,
     caller: &Caller,
-    mut request: Request<RecvStream>,
+    head: Bytes,
+    body: &RefCell<Incoming<'_>>,
     respond: SendResponse<Bytes>,
 ) {
-    let (began, has_content) = (Instant::now(), !request.body().is_end_stream());
-    if has_content {
-        convert::make_room_for_trailers(request.headers_mut());
-    }
-    let head = convert::request_head(&request, has_content);
-    let head = RequestHead::parse(head);
-    let answering = Rc::new(RefCell::new(Answering { respond, stream: None }));
-    let is_chunked = head.as_ref().is_ok_and(|head| head.framing() == Framing::Chunked);
-    let source = RequestSource {
-        content: Incoming::new(request.into_body(), is_chunked),
-        unread: Chunks::default(),
-        answering: Rc::clone(&answering),
-    };
+    let began = Instant::now();
+    let parsed = RequestHead::parse(head);
     let sink = ResponseSink {
-        answering,
-        answers_head_request: head.as_ref().is_ok_and(RequestHead::is_head_request),
-        head: Collector::for_response(),
-        content: None,
+        respond,
+        answers_head_request: parsed.as_ref().is_ok_and(RequestHead::is_head_request),
+        is_websocket: !body.borrow().is_framed(),
+        head: response_collector(),
+        body: None,
     };
     let Caller { address, ref service, port, .. } = *caller;
     let dialler = Dialler { address, service, port, is_http2: !caller.is_translated };
-    let mut client = Client::new(http, dialler, source, sink);
-    let (ending, is_grpc) = match &head {
-        Ok(head) => {
-            let timer = pin!(Alarm::timer());
-            let ending = client.serve_request(head, &mut Alarm::new(timer)).await;
-            (ending, head.is_grpc())
+    let mut client = Client::new(http, dialler, RequestSource(body), sink);
+    let head = match &parsed {
+        Ok(head) => head,
+        Err(defect) => {
+            client.refuse_head(&Answer::of_defect(*defect)).await;
+            return;
         }
-        Err(defect) => (Some(client.refuse_head(&Answer::of_defect(*defect)).await), false),
     };
-    if !client.sink.has_ended() {
+    if let Err(defect) = client.limits.headers.check_http2(head.size(), head.fields().count()) {
+        let answer = Answer::of_defect(defect);
+        // Sent here because the request is known, so that a gRPC client gets the text as its
+        // status. The sink ignores the second copy.
+        let mut out = Chunks::default();
+        out.push(answer.encode(ClientConnection::Stays, Some(head)));
+        let _ = client.sink.write(&mut out).await;
+        client.refuse_head(&answer).await;
+        return;
+    }
+    let timer = pin!(Alarm::timer());
+    let ending = client.serve_request(head, &mut Alarm::new(timer)).await;
+    if !client.sink.body.as_ref().is_some_and(Outgoing::has_ended) {
         tracing::trace!(?ending, "a response is broken off");
-        let time_max = head.as_ref().ok().and_then(RequestHead::time_max);
-        let is_over = time_max.is_some_and(|time_max| began.elapsed() >= time_max);
+        let is_over = head.time_max().is_some_and(|time_max| began.elapsed() >= time_max);
         let status = if is_over { grpc::DEADLINE_EXCEEDED } else { grpc::UNAVAILABLE };
-        client.sink.break_off(is_grpc.then_some(status));
+        client.sink.break_off(head.is_grpc().then_some(status)).await;
     }
 }
 
-/// A stream on which the response goes out, and on which a client says that it wants none.
-struct Answering {
-    respond: SendResponse<Bytes>,
-    /// Once the head has gone out.
-    stream: Option<Rc<RefCell<SendStream<Bytes>>>>,
+/// The body of a client's request.
+struct RequestSource<'a, 'b>(&'a RefCell<Incoming<'b>>);
+
+impl RequestSource<'_, '_> {
+    fn poll_read(&self, context: &mut Context<'_>, out: &mut Chunks) -> Poll<io::Result<bool>> {
+        let body = &mut *self.0.borrow_mut();
+        let is_framed = body.is_framed();
+        body.poll_read(context, out, |end, queue| {
+            let trailers = end.map_err(broken)?;
+            if is_framed {
+                queue.end(trailers.iter().flat_map(convert::pairs));
+            }
+            Ok(())
+        })
+    }
 }
 
-impl Answering {
-    fn poll_broken_off(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        let reset = match &self.stream {
-            Some(stream) => stream.borrow_mut().poll_reset(context),
+impl Source for RequestSource<'_, '_> {
+    async fn read(&mut self, chunks: &mut Chunks) -> io::Result<bool> {
+        self.0.borrow_mut().release();
+        poll_fn(|context| self.poll_read(context, chunks)).await
+    }
+
+    fn read_arrived(&mut self, chunks: &mut Chunks) -> Option<io::Result<bool>> {
+        match self.poll_read(&mut Context::from_waker(Waker::noop()), chunks) {
+            Poll::Ready(arrived) => Some(arrived),
+            Poll::Pending => None,
+        }
+    }
+
+    fn unread(&mut self, chunk: Bytes) {
+        self.0.borrow_mut().queue.push_front(chunk);
+    }
+
+    /// A stream carries one request, so a body that stays unread harms no other.
+    fn has_unread(&self) -> bool {
+        false
+    }
+
+    fn sends_neutral(&self) -> bool {
+        true
+    }
+}
+
+/// Sends a response, in the neutral form or in HTTP/1.1, on the client's stream.
+struct ResponseSink {
+    respond: SendResponse<Bytes>,
+    answers_head_request: bool,
+    is_websocket: bool,
+    head: Collector,
+    /// Once the head has gone out.
+    body: Option<Outgoing>,
+}
+
+fn response_collector() -> Collector {
+    Collector::for_response().within(HeaderLimits::NONE).or_neutral()
+}
+
+impl ResponseSink {
+    fn send_head(&mut self, head: Bytes) -> io::Result<()> {
+        let head = ResponseHead::parse(head).map_err(invalid)?;
+        let response = convert::response(&head, self.is_websocket).map_err(invalid)?;
+        if head.is_interim() {
+            self.head = response_collector();
+            return self.respond.send_informational(response).map_err(broken);
+        }
+        let framing = head.framing(self.answers_head_request);
+        let stream = self.respond.send_response(response, framing == Framing::None);
+        self.body = Some(Outgoing::new(stream.map_err(broken)?, framing));
+        Ok(())
+    }
+
+    /// Tells the client that the rest of the response will not come; a gRPC client, why.
+    async fn break_off(&mut self, grpc_status: Option<u16>) {
+        let Some(body) = &mut self.body else {
+            return self.respond.send_reset(Reason::INTERNAL_ERROR);
+        };
+        let message = "the response broke off on its way; see the gateway's access log";
+        let trailers = grpc_status.map(|status| convert::grpc_trailers(status, message));
+        if trailers.is_none_or(|trailers| body.stream.send_trailers(trailers).is_err()) {
+            body.reset(Reason::INTERNAL_ERROR).await;
+        }
+    }
+
+    fn poll_reset(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        let reset = match &mut self.body {
+            Some(body) => body.stream.poll_reset(context),
             None => self.respond.poll_reset(context),
         };
         reset.map(drop)
     }
 }
 
-/// The content of a client's request.
-struct RequestSource {
-    content: Incoming,
-    unread: Chunks,
-    answering: Rc<RefCell<Answering>>,
-}
-
-impl Source for RequestSource {
-    async fn read(&mut self, chunks: &mut Chunks) -> io::Result<bool> {
-        if let Some(chunk) = self.unread.pop() {
-            chunks.push(chunk);
-            return Ok(true);
-        }
-        self.content.read(chunks).await
-    }
-
-    fn unread(&mut self, chunk: Bytes) {
-        self.unread.push(chunk);
-    }
-
-    fn has_unread(&self) -> bool {
-        !self.unread.is_empty()
-    }
-
-    async fn broken_off(&mut self) {
-        poll_fn(|context| self.answering.borrow_mut().poll_broken_off(context)).await;
-    }
-}
-
-/// Takes a response of HTTP/1.1 and sends it as one of HTTP/2.
-struct ResponseSink {
-    answering: Rc<RefCell<Answering>>,
-    answers_head_request: bool,
-    head: Collector,
-    /// Once the head has gone out.
-    content: Option<Outgoing>,
-}
-
-impl ResponseSink {
-    fn send_head(&mut self, head: Bytes) -> io::Result<()> {
-        let invalid = |defect| io::Error::new(io::ErrorKind::InvalidData, defect);
-        let head = ResponseHead::parse(head).map_err(invalid)?;
-        let response = convert::response(&head).map_err(invalid)?;
-        let mut answering = self.answering.borrow_mut();
-        if head.is_interim() {
-            self.head = Collector::for_response();
-            return answering.respond.send_informational(response).map_err(broken);
-        }
-        let framing = head.framing(self.answers_head_request);
-        let ends = framing == Framing::None;
-        let stream = answering.respond.send_response(response, ends).map_err(broken)?;
-        let stream = Rc::new(RefCell::new(stream));
-        answering.stream = Some(Rc::clone(&stream));
-        self.content = Some(Outgoing::new(stream, framing));
-        Ok(())
-    }
-
-    fn has_ended(&self) -> bool {
-        self.content.as_ref().is_some_and(Outgoing::has_ended)
-    }
-
-    /// Whoever waits for the rest learns that none comes; a call of gRPC, why.
-    fn break_off(&mut self, grpc_status: Option<u16>) {
-        let mut answering = self.answering.borrow_mut();
-        let Some(stream) = answering.stream.clone() else {
-            return answering.respond.send_reset(Reason::INTERNAL_ERROR);
-        };
-        let mut stream = stream.borrow_mut();
-        let mut trailers = HeaderMap::new();
-        if let Some(status) = grpc_status {
-            trailers.insert("grpc-status", status.into());
-        }
-        if trailers.is_empty() || stream.send_trailers(trailers).is_err() {
-            stream.send_reset(Reason::INTERNAL_ERROR);
-        }
-    }
-}
-
 impl Sink for ResponseSink {
     async fn write(&mut self, chunks: &mut Chunks) -> io::Result<()> {
-        while self.content.is_none() {
+        loop {
+            if let Some(body) = &mut self.body {
+                return body.write(chunks).await;
+            }
             let Some(mut chunk) = chunks.pop() else { return Ok(()) };
-            let head = self.head.push(&mut chunk);
-            let head = head.map_err(|defect| io::Error::new(io::ErrorKind::InvalidData, defect))?;
+            let head = self.head.push(&mut chunk).map_err(invalid)?;
             chunks.push_front(chunk);
             if let Some(head) = head {
                 self.send_head(head)?;
             }
         }
-        match &mut self.content {
-            Some(content) => content.write(chunks).await,
-            None => Ok(()),
-        }
     }
 
     fn finish(&mut self) {
-        if let Some(content) = &mut self.content {
-            // Whoever has broken the stream off needs no end.
-            let _ = content.finish();
+        if let Some(body) = &mut self.body {
+            body.finish();
         }
     }
 
-    /// The source of the request hears of it at once.
     fn is_abandoned(&mut self) -> bool {
-        false
+        self.closed().now_or_never().is_some()
+    }
+
+    async fn closed(&mut self) {
+        poll_fn(|context| self.poll_reset(context)).await;
     }
 }

@@ -5,26 +5,26 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use socket2::SockRef;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncWriteExt, Interest};
 use tokio::net::TcpStream;
 use tokio::net::tcp::WriteHalf;
 use tokio::time::{Instant, timeout};
 
 use crate::http::chunks::Chunks;
-use crate::http::side::{Sink, TcpSink};
+use crate::http::side::Sink;
 use crate::socket::{Facts, Silence};
 
-/// As [`TcpSink`], for a connection that the kernel cuts once nothing of what was sent to it is
-/// acknowledged for `unheard_max`. It does the same to an endpoint that takes nothing because it is
+/// The kernel cuts this connection once nothing that was sent on it is acknowledged for
+/// `unheard_max`. It does the same to an endpoint that takes nothing because it is
 /// busy, which may be so for as long as its host answers.
 pub(super) struct EndpointSink<'a> {
-    sink: TcpSink<'a>,
+    half: WriteHalf<'a>,
     unheard_max: Duration,
 }
 
 impl<'a> EndpointSink<'a> {
     pub(super) fn new(half: WriteHalf<'a>, unheard_max: Duration) -> Self {
-        Self { sink: TcpSink::new(half), unheard_max }
+        Self { half, unheard_max }
     }
 
     /// Writes to who is slow.
@@ -34,10 +34,10 @@ impl<'a> EndpointSink<'a> {
             Some(facts) => silence.observe(&facts, Instant::now()),
             None => Duration::ZERO,
         };
-        look(self.sink.half.as_ref());
+        look(self.half.as_ref());
         loop {
-            let written = timeout(self.unheard_max / 2, self.sink.half.write_all_buf(chunks)).await;
-            let stream: &TcpStream = self.sink.half.as_ref();
+            let written = timeout(self.unheard_max / 2, self.half.write_all_buf(chunks)).await;
+            let stream: &TcpStream = self.half.as_ref();
             match written {
                 Ok(written) if is_patient => {
                     SockRef::from(stream).set_tcp_user_timeout(Some(self.unheard_max))?;
@@ -61,22 +61,21 @@ impl<'a> EndpointSink<'a> {
 
 impl Sink for EndpointSink<'_> {
     async fn write(&mut self, chunks: &mut Chunks) -> io::Result<()> {
-        match self.sink.half.write_all_buf(chunks).now_or_never() {
+        match self.half.write_all_buf(chunks).now_or_never() {
             Some(written) => written,
             None => self.wait(chunks).await,
         }
     }
 
-    fn finish(&mut self) {
-        self.sink.finish();
-    }
+    fn finish(&mut self) {}
 
     async fn end(&mut self) -> io::Result<()> {
-        self.sink.end().await
+        self.half.shutdown().await
     }
 
     fn is_abandoned(&mut self) -> bool {
-        self.sink.is_abandoned()
+        let ready = self.half.ready(Interest::WRITABLE).now_or_never();
+        matches!(ready, Some(Ok(ready)) if ready.is_write_closed())
     }
 }
 

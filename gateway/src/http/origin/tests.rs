@@ -6,7 +6,7 @@ use tokio::sync::Notify;
 
 use super::*;
 use crate::http::chunks::Chunks;
-use crate::http::exchange::Timeouts;
+use crate::http::exchange::RequestLimits;
 use crate::http::head::RequestHead;
 
 const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
@@ -131,7 +131,7 @@ async fn a_connection_on_which_somebody_logged_in_serves_nobody_else() {
 async fn what_cannot_be_repeated_gets_no_connection_that_may_be_about_to_close() {
     let (origins, listener) = start().await;
     let endpoint = address(&listener);
-    let connect_time_max = Timeouts::default().connect;
+    let connect_time_max = RequestLimits::default().connect;
     let connection = origins.connect_anew(endpoint, AppProtocol::Http, connect_time_max).await;
     let _accepted = listener.accept().await.expect("a connection");
     origins.put(endpoint, stream_of(connection.expect("connected")));
@@ -151,7 +151,7 @@ async fn idle_connections_are_bounded_per_endpoint() {
     let (origins, listener) = start().await;
     let endpoint = address(&listener);
     for _ in 0..limits::HTTP_ORIGIN_IDLE_PER_ENDPOINT_MAX + 1 {
-        let connect_time_max = Timeouts::default().connect;
+        let connect_time_max = RequestLimits::default().connect;
         let connection = origins.connect_anew(endpoint, AppProtocol::Http, connect_time_max).await;
         let (accepted, _) = listener.accept().await.expect("a connection");
         origins.put(endpoint, stream_of(connection.expect("connected")));
@@ -189,11 +189,11 @@ fn parse(request: &str) -> RequestHead {
 
 async fn ask(origins: &Origins, endpoint: SocketAddr, request: &str) -> Result<Response, Failure> {
     let head = parse(request);
-    let terms = Terms::of(&head, Timeouts::default());
+    let terms = Terms::of(&head, RequestLimits::default());
     let mut nothing = Nothing;
     let bytes = Bytes::copy_from_slice(request.as_bytes());
     let mut request = Request::new(&mut nothing, bytes, head.framing());
-    let connect_time_max = terms.timeouts.connect;
+    let connect_time_max = terms.limits.connect;
     let connection = origins.connect(endpoint, AppProtocol::Http, &head, connect_time_max).await;
     let connection = connection.expect("somebody listens");
     let (client, scratch) = (&mut Nowhere, &Scratch::default());

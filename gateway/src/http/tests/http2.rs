@@ -3,11 +3,14 @@
 use ::http::{HeaderMap, Method, Request, Response, StatusCode};
 use bytes::Bytes;
 use h2::client::SendRequest;
+use h2::server::SendResponse;
 use h2::{Reason, RecvStream, SendStream};
 
 use super::*;
 
 mod floods;
+mod neutral;
+mod sharing;
 
 /// A call's answer: status, content, trailers.
 type Told = (StatusCode, String, HeaderMap);
@@ -60,7 +63,7 @@ fn grpc(path: &str) -> Request<()> {
 
 /// An endpoint that speaks HTTP/2 and serves each call by `serve`.
 pub(super) async fn endpoint<F: Future<Output = ()>>(
-    serve: impl Fn(Request<RecvStream>, h2::server::SendResponse<Bytes>) -> F + Clone + 'static,
+    serve: impl Fn(Request<RecvStream>, SendResponse<Bytes>) -> F + Clone + 'static,
 ) -> Origin {
     Origin::start(move |stream| {
         let serve = serve.clone();
@@ -135,7 +138,7 @@ async fn each_version_reaches_services_of_the_other() {
             let caller = Caller::of(&world).await;
             let request = Request::post("http://reviews:9080/a?b").header("x", "1").body(());
             let (status, content, _) = caller.call(request.expect("valid"), "hi").await;
-            let expect = "POST /a?b HTTP/1.1\r\nhost: reviews:9080\r\ntransfer-encoding: chunked\
+            let expect = "POST /a?b HTTP/1.1\r\ntransfer-encoding: chunked\r\nhost: reviews:9080\
                           \r\nx: 1\r\n\r\n2\r\nhi\r\n0\r\n\r\n";
             assert_eq!((status.as_u16(), &*content), (200, expect));
 

@@ -368,11 +368,14 @@ async fn a_request_that_is_lost_on_demand_gets_nothing_until_its_client_gives_up
     local(async {
         let (server, _gate) = slow_server().await;
         let lost = fault(json!({ "loss": true }), Duration::from_secs(3_600));
-        let world = world("west", &server, lost).await;
+        let mut world = world("west", &server, lost).await;
         let mut client = Client::of(&world).await;
         client.send(GET).await;
-        client.stream.shutdown().await.expect("gives up");
-        client.stream.read_u8().await.expect_err("no answer");
+        client.stream.shutdown().await.expect("half-closes");
+        // The gateway holds the request, and asks whether the client is still there.
+        assert_eq!(client.stream.read_u8().await.expect("the probe"), b'H');
+        drop(client);
+        world.gateways.get_mut("east").expect("there").stop().await.expect("no flow is left");
         assert_eq!(server.request_count(), 0);
     })
     .await;

@@ -1,67 +1,77 @@
 use ::http::request::Builder;
 
 use super::*;
-use crate::http::head::Framing;
-
-fn asked(request: Builder, has_content: bool) -> RequestHead {
-    let request = request.body(()).expect("a valid request");
-    RequestHead::parse(request_head(&request, has_content)).expect("a valid head")
-}
 
 fn text(bytes: &Bytes) -> &str {
     std::str::from_utf8(bytes).expect("text")
 }
 
+fn parse(head: &'static str) -> RequestHead {
+    RequestHead::parse(head.into()).expect("a valid head")
+}
+
 #[test]
-fn a_request_reads_as_if_it_had_come_in_http1() {
-    let request = Request::post("http://reviews:9080/a?b=c")
+fn a_request_keeps_all_its_headers_in_the_neutral_form() {
+    let sent = Request::post("http://reviews:9080/a?b=c")
         .header("host", "ignored")
         .header("cookie", "a=1")
-        .header("x", "1")
+        .header("proxy-status", "1")
         .header("cookie", "b=2")
+        .header("expect", "anything")
         .header("te", "trailers");
-    let request = request.body(()).expect("a valid request");
+    let head = request_head(&sent.body(()).expect("a valid request"), true);
     assert_eq!(
-        text(&request_head(&request, true)),
-        "POST /a?b=c HTTP/1.1\r\nhost: reviews:9080\r\ntransfer-encoding: chunked\r\nx: 1\r\n\
+        text(&head),
+        "\x11POST /a?b=c\r\nhost: reviews:9080\r\nproxy-status: 1\r\nexpect: anything\r\n\
          te: trailers\r\ncookie: a=1; b=2\r\n\r\n"
     );
-    let head = asked(Request::get("http://a/").header("content-length", "3"), true);
-    assert_eq!(head.framing(), Framing::Length(3));
-    assert_eq!(asked(Request::get("http://a/"), false).framing(), Framing::None);
+    let request = request(&RequestHead::parse(head).expect("valid"), || None).expect("fits");
+    let names: Vec<_> = request.headers().keys().map(HeaderName::as_str).collect();
+    assert_eq!(names, ["proxy-status", "expect", "te", "cookie"]);
 }
 
 #[test]
 fn an_endpoint_gets_a_request_without_what_was_of_the_hop() {
-    let head = "POST /a.B/C?d HTTP/1.1\r\nHost: a:1\r\nConnection: x-hop\r\nX-Hop: 1\r\nTE: x\r\n\
-                Content-Type: application/grpc\r\nTransfer-Encoding: chunked\r\nX: 1\r\n\r\n";
-    let head = RequestHead::parse(Bytes::from_static(head.as_bytes())).expect("a valid head");
-    let request = request(&head).expect("fits");
-    assert_eq!(request.uri(), "http://a:1/a.B/C?d");
-    let fields: Vec<_> = request.headers().iter().map(|(name, _)| name.as_str()).collect();
-    assert_eq!(fields, ["content-type", "x", "te"]);
-}
-
-#[test]
-fn an_answer_without_content_says_so_to_who_speaks_http1() {
-    let response = |status: u16| Response::builder().status(status).body(()).expect("valid");
-    assert_eq!(
-        text(&response_head(&response(200), false, false)),
-        "HTTP/1.1 200 \r\ncontent-length: 0\r\n\r\n"
+    let head = parse(
+        "POST /a.B/C?d HTTP/1.1\r\nHost: a:1\r\nConnection: x-hop\r\nX-Hop: 1\r\nTE: x\r\n\
+         Content-Type: application/grpc\r\nTransfer-Encoding: chunked\r\nX: 1\r\n\r\n",
     );
-    for (status, is_head) in [(200, true), (204, false), (304, false)] {
-        let head = response_head(&response(status), false, is_head);
-        assert_eq!(text(&head), format!("HTTP/1.1 {status} \r\n\r\n"));
-    }
+    let request = request(&head, || None).expect("fits");
+    assert_eq!(request.uri(), "http://a:1/a.B/C?d");
+    let names: Vec<_> = request.headers().keys().map(HeaderName::as_str).collect();
+    assert_eq!(names, ["content-type", "x", "te"]);
 }
 
 #[test]
-fn trailers_come_through_both_ways() {
-    let section = b"grpc-status: 5\r\ngrpc-message: not found\r\n\r\n";
-    let fields = trailers(section).expect("valid").expect("some");
-    assert_eq!(fields["grpc-status"], "5");
-    assert_eq!(text(&last_chunk(Some(&fields))).as_bytes(), [b"0\r\n", &section[..]].concat());
-    assert_eq!(trailers(b"\r\n").expect("valid"), None);
+fn only_what_h2_cannot_send_of_a_target_is_percent_encoded() {
+    let head = parse("GET /\u{e9}{\"a\"}`<?b={\"\u{e9}\"}> HTTP/1.1\r\nHost: a\r\n\r\n");
+    let request = request(&head, || None).expect("fits");
+    assert_eq!(request.uri(), "http://a/\u{e9}{\"a\"}%60%3C?b={%22\u{e9}%22}%3E");
+}
+
+#[test]
+fn an_endpoint_is_told_the_time_that_is_left_and_never_more() {
+    let timeout = |head, left_ms| {
+        let request = request(&parse(head), || Some(Duration::from_millis(left_ms))).expect("fits");
+        request.headers().get(GRPC_TIMEOUT).cloned()
+    };
+    let head = "\x10POST /\r\ngrpc-timeout: 500S\r\n\r\n";
+    assert_eq!(timeout(head, 1_500).expect("stated"), "1500000u");
+    assert_eq!(timeout(head, 400_000).expect("stated"), "400000m");
+    assert_eq!(timeout(head, 0).expect("stated"), "1u");
+    assert_eq!(timeout(head, 500_001).expect("stated"), "500S");
+    assert_eq!(timeout("\x10POST /\r\n\r\n", 1), None);
+}
+
+#[test]
+fn only_a_switch_tells_a_client_that_its_websocket_is_open() {
+    let status = |head: &'static str| {
+        let head = ResponseHead::parse(head.into()).expect("valid");
+        response(&head, true).expect("fits").status()
+    };
+    assert_eq!(status("HTTP/1.1 101 \r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n"), 200);
+    assert_eq!(status("HTTP/1.1 200 OK\r\n\r\n"), 502);
+    assert_eq!(status("HTTP/1.1 403 No\r\n\r\n"), 403);
 }
 
 #[test]

@@ -1,4 +1,5 @@
 use super::*;
+use crate::limits;
 
 #[tokio::test(start_paused = true)]
 async fn a_peer_that_stands_still_is_found_while_requests_wait_for_it() {
@@ -6,7 +7,9 @@ async fn a_peer_that_stands_still_is_found_while_requests_wait_for_it() {
     let (client, server) = tokio::join!(h2::client::handshake(near), h2::server::handshake(far));
     let ((_requests, mut client), mut server) = (client.expect("begun"), server.expect("begun"));
     let (busy, long) = (Cell::new(1), 3 * limits::HTTP2_PING_EVERY + limits::HTTP2_PING_TIME_MAX);
-    let mut unanswered = Box::pin(unanswered(client.ping_pong(), &busy));
+    let (config, is_reading, reads) = (Http2::default(), Cell::new(true), Cell::new(0));
+    let signs_of_life = || reads.replace(reads.get() + u64::from(is_reading.get()));
+    let mut unanswered = Box::pin(unanswered(client.ping_pong(), &config, &busy, signs_of_life));
     tokio::spawn(client);
     tokio::select! {
         _ = server.accept() => panic!("nothing is asked"),
@@ -15,5 +18,7 @@ async fn a_peer_that_stands_still_is_found_while_requests_wait_for_it() {
     busy.set(0);
     timeout(long, &mut unanswered).await.expect_err("nobody waits for it");
     busy.set(1);
+    timeout(long, &mut unanswered).await.expect_err("the ping waits behind data that is read");
+    is_reading.set(false);
     timeout(long, unanswered).await.expect("found");
 }

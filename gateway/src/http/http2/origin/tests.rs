@@ -17,10 +17,8 @@ async fn requests_to_a_host_that_is_gone_end_with_its_connection() {
         (h2::server::handshake(stream).await.expect("HTTP/2"), kernel)
     };
     let connections = Connections::default();
-    let client = async {
-        let stream = TcpStream::connect(endpoint).await.expect("connects");
-        connections.begin(endpoint, stream).await.expect("HTTP/2")
-    };
+    let client =
+        async { connections.dial(endpoint, TcpStream::connect(endpoint)).await.expect("HTTP/2") };
     let test = async {
         let ((_server, kernel), mut room) = tokio::join!(server, client);
         // From here on the server's kernel sees nothing of this connection, and answers nothing.

@@ -10,15 +10,32 @@ const PING: u8 = 6;
 const GOAWAY: u8 = 7;
 const CONTINUATION: u8 = 9;
 const END_HEADERS: u8 = 4;
+const RESETS_MAX: u32 = 200;
 /// `POST http://a/` in HPACK.
 const HEAD: &[u8] = b"\x83\x86\x84\x01\x01a";
 
 #[tokio::test]
-async fn requests_that_are_reset_at_once_end_the_connection() {
+async fn a_flood_of_requests_that_are_reset_at_once_ends_the_connection() {
+    check(cancelled(4 * RESETS_MAX), GOAWAY).await;
+}
+
+#[tokio::test]
+async fn a_cancelled_fan_out_leaves_the_connection_open() {
+    check([cancelled(RESETS_MAX), frame(PING, 0, 0, b"still up")].concat(), PING).await;
+}
+
+#[tokio::test]
+async fn empty_frames_between_others_leave_the_connection_open() {
+    let pair = [frame(DATA, 0, 1, &[]), frame(DATA, 0, 1, b"x")].concat();
+    let frames =
+        [frame(HEADERS, END_HEADERS, 1, HEAD), pair.repeat(2_000), frame(PING, 0, 0, b"still up")];
+    check(frames.concat(), PING).await;
+}
+
+fn cancelled(count: u32) -> Vec<u8> {
     let cancel = u32::from(Reason::CANCEL).to_be_bytes();
     let pair = |id| [frame(HEADERS, END_HEADERS, id, HEAD), frame(RST_STREAM, 0, id, &cancel)];
-    let flood = (1..2_000).step_by(2).flat_map(pair).flatten().collect();
-    check(flood, GOAWAY).await;
+    (1..2 * count).step_by(2).flat_map(pair).flatten().collect()
 }
 
 #[tokio::test]
@@ -36,7 +53,7 @@ async fn empty_frames_without_an_end_end_the_connection() {
 #[tokio::test]
 async fn a_small_head_that_unpacks_to_a_large_one_is_answered_by_the_gateway() {
     // One field of 100 bytes goes into the table, and each further byte names it again.
-    let head = [HEAD, b"\x40\x01x\x64", &[b'v'; 100], &[0xbe; 400]].concat();
+    let head = [HEAD, b"\x40\x01x\x64", &[b'v'; 100], &[0xbe; 2_000]].concat();
     check(frame(HEADERS, END_HEADERS, 1, &head), HEADERS).await;
 }
 
@@ -48,7 +65,11 @@ async fn a_ping_is_answered() {
 /// The endpoint answers only whole requests, and none of these is.
 async fn check(frames: Vec<u8>, expected: u8) {
     local(async {
-        let world = world(AppProtocol::Http2, "east", &[saying("one").await]).await;
+        let mut world = World::new(&["east"]);
+        world.protocol = AppProtocol::Http2;
+        world.http.http2.resets_per_second_max = RESETS_MAX;
+        world.serve("east", &saying("one").await);
+        world.start().await;
         let mut client = world.connect("east").await;
         let preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
         // The gateway need not read all of it.

@@ -1,0 +1,137 @@
+//! The writing half of an HTTP/1.1 client's connection, which notices when the client leaves.
+//!
+//! A client that closes its connection and one that only half-closes it both send a FIN. The
+//! difference shows when the gateway writes: a closed socket answers with a reset. Every response
+//! begins with `HTTP/1.1`, so after a FIN the gateway sends the `H` early. A client that has left
+//! resets the connection at once; one that half-closed gets its response as usual.
+
+use std::io;
+use std::time::Duration;
+
+use bytes::Buf;
+use futures::FutureExt;
+use tokio::io::{AsyncWriteExt, Interest};
+use tokio::net::TcpStream;
+use tokio::net::tcp::WriteHalf;
+use tokio::time::timeout;
+
+use super::chunks::Chunks;
+use super::side::Sink;
+
+/// Ready when the peer has sent a FIN or a reset, whether or not data is unread. Sockets are not
+/// registered for priority data, so only the closed state wakes this interest.
+const READ_CLOSED: Interest = Interest::PRIORITY;
+
+#[derive(Debug)]
+pub(super) struct ClientSink<'a> {
+    half: WriteHalf<'a>,
+    position: Position,
+    fin: Fin,
+    half_close_time_max: Duration,
+}
+
+/// Where the next write starts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Position {
+    BeforeHead,
+    /// The first byte of the head was sent as a probe.
+    AfterProbe,
+    InResponse,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Fin {
+    NotSeen,
+    Seen,
+    /// Something was written after the FIN: a client that has left answers it with a reset.
+    Probed,
+}
+
+impl<'a> ClientSink<'a> {
+    pub(super) fn new(half: WriteHalf<'a>, half_close_time_max: Duration) -> Self {
+        Self { half, position: Position::BeforeHead, fin: Fin::NotSeen, half_close_time_max }
+    }
+
+    /// The next write starts a response.
+    pub(super) fn expect_response(&mut self) {
+        self.position = Position::BeforeHead;
+    }
+
+    fn probe(&mut self) -> io::Result<()> {
+        match self.half.try_write(b"H") {
+            Ok(_) => self.position = Position::AfterProbe,
+            // An earlier response is still being sent, which has the same effect.
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+            Err(error) => return Err(error),
+        }
+        self.fin = Fin::Probed;
+        Ok(())
+    }
+}
+
+impl Sink for ClientSink<'_> {
+    async fn write(&mut self, chunks: &mut Chunks) -> io::Result<()> {
+        if chunks.is_empty() {
+            return Ok(());
+        }
+        let is_interim = self.position != Position::InResponse && is_interim_head(chunks.chunk());
+        if self.position == Position::AfterProbe {
+            chunks.advance(1);
+        }
+        self.position = if is_interim { Position::BeforeHead } else { Position::InResponse };
+        if self.fin == Fin::Seen {
+            self.fin = Fin::Probed;
+        }
+        self.half.write_all_buf(chunks).await
+    }
+
+    /// The head has said that the connection closes.
+    fn finish(&mut self) {}
+
+    async fn end(&mut self) -> io::Result<()> {
+        self.half.shutdown().await
+    }
+
+    fn is_abandoned(&mut self) -> bool {
+        let interest = match self.fin {
+            Fin::Probed => Interest::ERROR,
+            Fin::NotSeen | Fin::Seen => READ_CLOSED | Interest::ERROR,
+        };
+        self.half.ready(interest).now_or_never().is_some()
+    }
+
+    async fn closed(&mut self) {
+        if self.fin == Fin::NotSeen {
+            // An error shows again below.
+            let _ = self.half.ready(READ_CLOSED).await;
+            self.fin = Fin::Seen;
+        }
+        if self.fin == Fin::Seen && self.position == Position::BeforeHead && self.probe().is_err() {
+            return;
+        }
+        let time_max = (self.fin == Fin::Seen).then_some(self.half_close_time_max);
+        Box::pin(reset(self.half.as_ref(), time_max)).await;
+    }
+}
+
+/// Waits for the client's reset, or for `time_max` where nothing could be sent to provoke one.
+async fn reset(stream: &TcpStream, time_max: Option<Duration>) {
+    let reset = stream.ready(Interest::ERROR).map(drop);
+    let Some(time_max) = time_max else { return reset.await };
+    if timeout(time_max, reset).await.is_err() {
+        tracing::debug!(
+            limit = "http.http1.halfCloseTimeMax",
+            "a client closed its side during a response, which then stayed silent"
+        );
+    }
+}
+
+/// Whether another head follows this chunk.
+fn is_interim_head(chunk: &[u8]) -> bool {
+    chunk.starts_with(b"HTTP/1.1 1")
+        && !chunk.starts_with(b"HTTP/1.1 101")
+        && chunk.ends_with(b"\r\n\r\n")
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,94 @@
+//! What changes about a message on its way to a reader of another HTTP version.
+
+use bytes::BytesMut;
+
+use super::Terms;
+use crate::http::body::{Body, Output};
+use crate::http::chunks::Chunks;
+use crate::http::defect::Defect;
+use crate::http::head::neutral::Flags;
+use crate::http::head::{Framing, RequestHead, ResponseHead, Version};
+use crate::http::hop::{self, ClientConnection};
+
+/// Turns a request in the neutral form into HTTP/1.1, for an endpoint that speaks it or for a
+/// gateway of an earlier release.
+#[derive(Debug, Default)]
+pub(super) struct Http1Request {
+    /// Once the head is converted.
+    body: Option<Body>,
+}
+
+impl Http1Request {
+    /// Converts `chunks` in place. The first chunk of the first call is the whole head.
+    pub(super) fn convert(&mut self, chunks: &mut Chunks) -> Result<(), Defect> {
+        let mut neutral = std::mem::take(chunks);
+        while let Some(mut chunk) = neutral.pop() {
+            if let Some(body) = &mut self.body {
+                body.take(&mut chunk, chunks)?;
+                continue;
+            }
+            let head = RequestHead::parse(chunk)?;
+            let framing = hop::http1_framing(head.framing(), head.fields());
+            let mut bytes = BytesMut::new();
+            hop::write_request_as_http1(&head, framing, &mut bytes);
+            chunks.push(bytes.freeze());
+            let output =
+                if framing == Framing::Chunked { Output::Chunked } else { Output::DataOnly };
+            self.body = Some(Body::verified(head.framing(), output));
+        }
+        Ok(())
+    }
+}
+
+/// How the client gets the body of a response that came framed as `framing`.
+pub(super) fn client_framing(head: &ResponseHead, framing: Framing, terms: &Terms<'_>) -> Framing {
+    if terms.client_version == Version::Http2 {
+        return framing;
+    }
+    // HTTP/1.1 must say that there is no body, except where none can be.
+    let may_have_body = !terms.is_head_request && !matches!(head.status(), ..200 | 204 | 304);
+    match hop::http1_framing(framing, head.fields()) {
+        Framing::Chunked if terms.client_version == Version::Http10 => Framing::UntilClose,
+        Framing::None if may_have_body => Framing::Length(0),
+        framing @ (Framing::None
+        | Framing::Length(_)
+        | Framing::Chunked
+        | Framing::UntilClose
+        | Framing::Frames(_)) => framing,
+    }
+}
+
+/// Reads a response's body that is framed as `from` for a client that gets it framed as `to`.
+pub(super) fn response_body(from: Framing, to: Framing, terms: &Terms<'_>) -> Body {
+    let output = match (from, to) {
+        _ if from == to => Output::AsReceived,
+        (_, Framing::Chunked) => Output::Chunked,
+        _ => Output::DataOnly,
+    };
+    let mut body = Body::of_response(from, output, &terms.limits.headers);
+    if matches!(to, Framing::Length(_)) {
+        body.end_at_length();
+    }
+    body
+}
+
+/// The head of a response as the client gets it, ready for the body to be appended.
+pub(super) fn response_head(
+    head: &ResponseHead,
+    client_framing: Framing,
+    connection: ClientConnection,
+    terms: &Terms<'_>,
+) -> Chunks {
+    let changes = terms.changes.filter(|_| !head.is_interim());
+    let mut bytes = BytesMut::new();
+    if head.version() == Version::Http2 && terms.client_version == Version::Http2 {
+        let has_body = client_framing != Framing::None;
+        let flags = Flags { has_body, is_last: connection == ClientConnection::Closes };
+        hop::write_neutral_response(head, flags, changes, &mut bytes);
+    } else {
+        hop::write_response(head, client_framing, connection, changes, &mut bytes);
+    }
+    let mut out = Chunks::default();
+    out.push(bytes.freeze());
+    out
+}

@@ -1,0 +1,202 @@
+//! The TCP connection below an HTTP/2 connection.
+//!
+//! `h2` flushes after nearly every frame and reads for as long as there is input. This socket
+//! gathers the frames of one turn into one write, and ends a turn after a limited read.
+
+use std::cell::RefCell;
+use std::future::poll_fn;
+use std::io::{self, IoSlice};
+use std::net::Shutdown;
+use std::pin::{Pin, pin};
+use std::rc::Rc;
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use socket2::SockRef;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+
+use crate::limits;
+use crate::socket::Facts;
+
+mod empty_frames;
+
+use empty_frames::EmptyFrames;
+
+/// Clones are handles on the same connection. It only works inside of [`Socket::drive`].
+#[derive(Debug, Clone)]
+pub(super) struct Socket(Rc<RefCell<State>>);
+
+#[derive(Debug)]
+struct State {
+    stream: TcpStream,
+    /// Read before the connection was known to be HTTP/2.
+    begun: Bytes,
+    /// What may still be read in this turn.
+    read_bytes_left: usize,
+    empty_frames: EmptyFrames,
+    unsent: Vec<u8>,
+    is_blocked: bool,
+    /// A write failed while `h2` was not asking.
+    failure: Option<io::ErrorKind>,
+    signs_of_life: u64,
+}
+
+impl Socket {
+    /// `begun` is what was read already, from the start of the preface.
+    pub(super) fn of_client(stream: TcpStream, begun: Bytes) -> Self {
+        Self::new(stream, begun, EmptyFrames::of_client())
+    }
+
+    pub(super) fn of_endpoint(stream: TcpStream) -> Self {
+        Self::new(stream, Bytes::new(), EmptyFrames::of_endpoint())
+    }
+
+    fn new(stream: TcpStream, begun: Bytes, empty_frames: EmptyFrames) -> Self {
+        Self(Rc::new(RefCell::new(State {
+            stream,
+            begun,
+            read_bytes_left: 0,
+            empty_frames,
+            unsent: Vec::new(),
+            is_blocked: false,
+            failure: None,
+            signs_of_life: 0,
+        })))
+    }
+
+    /// Runs `connection`. Each poll of it is a turn, at whose end its frames are sent.
+    pub(super) async fn drive<T>(&self, connection: impl Future<Output = T>) -> T {
+        let mut connection = pin!(connection);
+        poll_fn(|context| {
+            self.0.borrow_mut().read_bytes_left = limits::HTTP2_READ_TURN_BYTES;
+            let polled = connection.as_mut().poll(context);
+            let mut state = self.0.borrow_mut();
+            if let Poll::Ready(Err(error)) = state.poll_send_unsent(context) {
+                state.failure = Some(error.kind());
+                state.unsent.clear();
+                context.waker().wake_by_ref();
+            }
+            polled
+        })
+        .await
+    }
+
+    /// Grows whenever the peer sends something, or reads from a full socket.
+    pub(super) fn signs_of_life(&self) -> u64 {
+        self.0.borrow().signs_of_life
+    }
+
+    pub(super) fn facts(&self) -> Option<Facts> {
+        Facts::of(&self.0.borrow().stream)
+    }
+
+    /// Ends both directions; the task that drives the connection then sees its end.
+    pub(super) fn shut_down(&self) {
+        // A connection that is broken already needs no end.
+        let _ = SockRef::from(&self.0.borrow().stream).shutdown(Shutdown::Both);
+    }
+}
+
+impl State {
+    fn poll_send_unsent(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        while !self.unsent.is_empty() {
+            ready!(self.poll_send(context, &[]))?;
+        }
+        Poll::Ready(Ok(()))
+    }
+
+    /// One write of what is unsent and then `more`. Returns how much of `more` it took.
+    fn poll_send(
+        &mut self,
+        context: &mut Context<'_>,
+        more: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let more = |index: usize| more.get(index).copied().unwrap_or(IoSlice::new(&[]));
+        let slices = [IoSlice::new(&self.unsent), more(0), more(1)];
+        let polled = Pin::new(&mut self.stream).poll_write_vectored(context, &slices);
+        let was_blocked = std::mem::replace(&mut self.is_blocked, polled.is_pending());
+        let count = ready!(polled)?;
+        if count == 0 {
+            return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
+        }
+        self.signs_of_life += u64::from(was_blocked);
+        let of_unsent = count.min(self.unsent.len());
+        self.unsent.drain(..of_unsent);
+        Poll::Ready(Ok(count - of_unsent))
+    }
+}
+
+impl AsyncRead for Socket {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let state = &mut *self.0.borrow_mut();
+        if state.read_bytes_left == 0 {
+            context.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        let start = buffer.filled().len();
+        if state.begun.is_empty() {
+            let polled = Pin::new(&mut state.stream).poll_read(context, buffer);
+            if let (Poll::Pending, Some(failure)) = (&polled, state.failure) {
+                return Poll::Ready(Err(failure.into()));
+            }
+            ready!(polled)?;
+        } else {
+            buffer.put_slice(&state.begun.split_to(state.begun.len().min(buffer.remaining())));
+        }
+        let read = &mut buffer.filled_mut()[start..];
+        state.empty_frames.hide(read);
+        state.read_bytes_left = state.read_bytes_left.saturating_sub(read.len());
+        state.signs_of_life += 1;
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl AsyncWrite for Socket {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.poll_write_vectored(context, &[IoSlice::new(bytes)])
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let state = &mut *self.0.borrow_mut();
+        if let Some(failure) = state.failure {
+            return Poll::Ready(Err(failure.into()));
+        }
+        let bytes: usize = slices.iter().map(|slice| slice.len()).sum();
+        while state.unsent.len() + bytes > limits::HTTP2_WRITE_BATCH_BYTES {
+            let count = ready!(state.poll_send(context, slices))?;
+            if count > 0 {
+                return Poll::Ready(Ok(count));
+            }
+        }
+        slices.iter().for_each(|slice| state.unsent.extend_from_slice(slice));
+        Poll::Ready(Ok(bytes))
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
+    /// The end of the turn sends what is unsent.
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let state = &mut *self.0.borrow_mut();
+        ready!(state.poll_send_unsent(context))?;
+        Pin::new(&mut state.stream).poll_shutdown(context)
+    }
+}

@@ -1,0 +1,45 @@
+//! The window that a connection grants each of its streams, which follows the memory budget.
+//!
+//! HTTP/2 has one initial window for all streams of a connection, and `h2` cannot grow one stream's
+//! window beyond it. So the window has two sizes: the configured one, and a reduced one for as long
+//! as the budget is short.
+
+use rialto_core::memory::{Priority, Usage};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct StreamWindow {
+    full: u32,
+    is_reduced: bool,
+}
+
+impl StreamWindow {
+    /// `full` is at least the protocol's default of 65,535 bytes, which applies until the peer has
+    /// acknowledged the settings.
+    pub(super) fn new(full: u32, usage: Usage) -> Self {
+        Self { full, is_reduced: false }.at(usage)
+    }
+
+    /// `h2` sends no update for less than a third of a window, and does not look again when the
+    /// window shrinks. A reduction to a third or less could therefore stall a stream for good.
+    pub(super) fn bytes(self) -> u32 {
+        if self.is_reduced { self.full / 8 * 3 } else { self.full }
+    }
+
+    /// Calls `announce` if the window has to change. That fails while the peer has not acknowledged
+    /// the last change, and is tried again by the next call.
+    pub(super) fn follow<E>(&mut self, usage: Usage, announce: impl FnOnce(u32) -> Result<(), E>) {
+        let wanted = self.at(usage);
+        if wanted != *self && announce(wanted.bytes()).is_ok() {
+            *self = wanted;
+        }
+    }
+
+    /// It is restored at a lower usage than it is reduced at, so that it does not flap.
+    fn at(self, usage: Usage) -> Self {
+        let priority = if self.is_reduced { Priority::Low } else { Priority::Normal };
+        Self { is_reduced: usage.free(priority) == 0, ..self }
+    }
+}
+
+#[cfg(test)]
+mod tests;

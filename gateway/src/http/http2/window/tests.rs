@@ -1,0 +1,28 @@
+use super::*;
+
+fn percent(used: usize) -> Usage {
+    Usage { limit: 800, used: 8 * used }
+}
+
+#[test]
+fn the_window_shrinks_when_the_budget_is_short_and_returns_when_it_is_ample() {
+    let mut window = StreamWindow::new(65_536, percent(0));
+    let mut announced = Vec::new();
+    for used in [30, 40, 90, 30, 20, 30] {
+        window.follow(percent(used), |bytes| {
+            announced.push((used, bytes));
+            Ok::<(), ()>(())
+        });
+    }
+    assert_eq!(announced, [(40, 24_576), (20, 65_536)]);
+    assert_eq!(StreamWindow::new(65_536, percent(40)).bytes(), 24_576);
+}
+
+#[test]
+fn a_change_that_cannot_be_announced_is_tried_again() {
+    let mut window = StreamWindow::new(65_536, percent(0));
+    window.follow(percent(90), |_| Err(()));
+    assert_eq!(window.bytes(), 65_536);
+    window.follow(percent(90), |_| Ok::<(), ()>(()));
+    assert_eq!(window.bytes(), 24_576);
+}

@@ -1,0 +1,51 @@
+//! An HTTP/1.1 client that leaves frees its request at once; one that half-closes is served.
+
+use tokio::sync::mpsc;
+
+use super::*;
+
+#[tokio::test]
+async fn the_service_learns_that_its_caller_has_left_and_nothing_is_retried() {
+    local(async {
+        for cluster in ["east", "west"] {
+            let (events, mut seen) = mpsc::channel(4);
+            let silent = Origin::start(move |mut stream| {
+                let events = events.clone();
+                async move {
+                    read_request(&mut stream).await.expect("a request");
+                    events.try_send("asked").expect("the test waits");
+                    let _ = read_all(&mut stream).await;
+                    events.try_send("closed").expect("the test waits");
+                }
+            });
+            let mut world = World::of(&[]);
+            world.serve(cluster, &silent.await);
+            world.start().await;
+            for _ in 0..6 {
+                let mut client = Client::of(&world).await;
+                client.send(GET).await;
+                assert_eq!(seen.recv().await, Some("asked"));
+                drop(client);
+                assert_eq!(seen.recv().await, Some("closed"));
+            }
+            assert_eq!(world.gateways[cluster].metrics.ejections.get(), 0, "{cluster}");
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_client_that_half_closes_gets_all_its_responses() {
+    local(async {
+        for cluster in ["east", "west"] {
+            let server = Server::start(|request| text(&request)).await;
+            let world = World::with(&[(cluster, &server)]).await;
+            let mut client = Client::of(&world).await;
+            client.send(&format!("{GET}{POST}")).await;
+            client.stream.shutdown().await.expect("half-closes");
+            let all = read_all(&mut client.stream).await.expect("an end");
+            assert_eq!(String::from_utf8_lossy(&all), text(GET) + &text(POST), "{cluster}");
+        }
+    })
+    .await;
+}
