@@ -3,12 +3,12 @@
 //! A buffer may grow to a fraction of what is still free below a threshold of the budget. Each new
 //! buffer therefore gets less than the one before it, and their sum never reaches the threshold.
 //!
-//! ```text
-//!   0            1/4        3/8                  5/8                     1
-//!   ├─ spare credit ┤          │                    │                      │
-//!   ├─ any window or buffer ───┤                    │  minimum windows and │
-//!   ├─ windows of readers that have kept up ────────┤  allocation overhead │
-//! ```
+//! | threshold | what may grow below it |
+//! | --- | --- |
+//! | 1/4 | spare credit of connections |
+//! | 3/8 | any window or buffer |
+//! | 5/8 | windows of readers that have kept up |
+//! | 7/8 | windows that a whole connection shares |
 
 use crate::limits;
 
@@ -34,6 +34,8 @@ pub enum Priority {
     Normal,
     /// Windows of readers that have kept up for a long time. Stalled readers cannot use it up.
     High,
+    /// Windows that all flows of a connection share: when one is full, they all wait.
+    Shared,
 }
 
 impl Usage {
@@ -48,8 +50,14 @@ impl Usage {
             Priority::Low => 2,
             Priority::Normal => 3,
             Priority::High => 5,
+            Priority::Shared => 7,
         };
         (self.limit / 8 * eighths).saturating_sub(self.used)
+    }
+
+    /// The next size of a window that a connection's flows share and that has `held` bytes now.
+    pub fn shared_window(self, held: usize, wanted: usize) -> usize {
+        wanted.min(held.saturating_add(self.share(Priority::Shared)))
     }
 
     /// How many bytes to read from a socket at once. A flow holds them while its writer is blocked.

@@ -273,6 +273,10 @@ impl Control {
             counting.report_traffic().await;
             "the report of traffic"
         });
+        tasks.spawn(async move {
+            crate::memory::keep_trimming().await;
+            "the task that returns free memory"
+        });
         let sharing = Arc::clone(self);
         tasks.spawn(async move {
             sharing.quotas.follow().await;

@@ -188,8 +188,20 @@ pub(crate) const TUNNEL_STREAM_WINDOW_BYTES: u32 = 4 * 1024 * 1024;
 /// Bytes of all streams of a connection that wait for others that precede them. A lost packet is
 /// repeated after a round trip or two: 1 Gbit/s at 200 ms.
 pub(crate) const TUNNEL_REORDER_BYTES_MAX: usize = 64 * 1024 * 1024;
-/// The same for all streams of a connection: 64 readers must stall before they hold up others.
-pub(crate) const TUNNEL_CONNECTION_WINDOW_BYTES: u32 = 256 * 1024 * 1024;
+/// QUIC's window for all streams of a connection, at least. Credit per stream keeps it from filling.
+pub(crate) const TUNNEL_CONNECTION_WINDOW_BYTES: usize = 256 * 1024 * 1024;
+/// The same for a peer without such credit, before the memory budget adds to it.
+pub(crate) const TUNNEL_V1_CONNECTION_WINDOW_BYTES: u32 = TUNNEL_STREAM_WINDOW_BYTES;
+/// A stream of such a peer may be stalled once its reader has taken this much: no socket takes less.
+pub(crate) const TUNNEL_V1_STALL_BYTES_MIN: u64 = 16 * 1024;
+/// A reader may always take this much of a stream at once: one full write to its socket.
+pub(crate) const TUNNEL_READ_BYTES_MIN: usize = 64 * 1024;
+/// How often streams give back credit that they did not use: longer than any round trip.
+pub(crate) const CREDIT_SWEEP_INTERVAL: Duration = Duration::from_secs(1);
+/// A connection gives back its spare credit after so many of those intervals without a flow.
+pub(crate) const CREDIT_IDLE_SWEEPS: u32 = 10;
+/// Bytes of credit updates that may wait for a peer: some twenty for each stream.
+pub(crate) const CREDIT_UNSENT_BYTES_MAX: usize = 1024 * 1024;
 /// Ports that are tried where any will do, until one is free for UDP and TCP.
 pub(crate) const TUNNEL_PORT_ATTEMPTS_MAX: usize = 16;
 /// One direction of a flow that passes so many bytes in this time is bulk: 20 Mbit/s. It leaves the
@@ -200,6 +212,8 @@ pub(crate) const BULK_TIME: Duration = Duration::from_millis(100);
 pub(crate) const MOVES_WAITING_MAX: usize = 64;
 /// Flows that a peer may have open on one connection.
 pub(crate) const TUNNEL_STREAMS_MAX: u32 = 4_096;
+/// Entries that a connection's table of streams keeps allocated once its flows have left.
+pub(crate) const TUNNEL_STREAM_TABLE_ENTRIES: usize = 64;
 /// Handshakes under way at once, in all, and so many before addresses must be proved first.
 pub(crate) const TUNNEL_HANDSHAKES_MAX: usize = 256;
 pub(crate) const TUNNEL_HANDSHAKES_FREE: usize = 64;
@@ -231,14 +245,15 @@ pub(crate) const TUNNEL_HOPS_MAX: u8 = 3;
 
 // the tunnel over TCP
 
-/// Bytes that one stream may have under way or unread on a short path, and at first on any; the
-/// protocol fixes it. 10 Gbit/s at 0.8 ms.
-pub(crate) const TLS_STREAM_WINDOW_BYTES: usize = 1024 * 1024;
-/// The same on a long path, granted once the stream is read: 640 Mbit/s at 100 ms.
+/// The initial and smallest window of a stream in version 1 of the protocol, which fixes it.
+pub(crate) const TLS_V1_STREAM_WINDOW_BYTES: usize = 1024 * 1024;
+/// The most that a stream's window holds before its reader has taken much, in any version.
 pub(crate) const TLS_STREAM_WINDOW_BYTES_MAX: usize = 8 * 1024 * 1024;
-/// The same for all streams of a connection; the protocol fixes it, too. 32 readers must stall on
-/// a long path before they hold up others.
-pub(crate) const TLS_CONNECTION_WINDOW_BYTES: usize = 256 * 1024 * 1024;
+/// The window of a connection in version 1, and how much is read before it is renewed.
+pub(crate) const TLS_V1_CONNECTION_WINDOW_BYTES: usize = 256 * 1024 * 1024;
+pub(crate) const TLS_V1_CONNECTION_RENEWAL_BYTES: usize = 4 * 1024 * 1024;
+/// Unread pieces of a stream are joined up to this size, so that tiny ones waste no memory.
+pub(crate) const TLS_JOINED_BYTES_MAX: usize = 4 * 1024;
 /// Bytes of one stream that wait to be sent: a few reads of its source.
 pub(crate) const TLS_STREAM_QUEUE_BYTES_MAX: usize = 256 * 1024;
 /// Bytes of all streams that wait; past it a stream may only queue the lesser amount, a record's
@@ -403,6 +418,12 @@ pub(crate) const ENDPOINT_CONNECT_TIME_MAX: Duration = Duration::from_secs(1);
 pub(crate) const READ_COPIED_BYTES_MAX: usize = 8 * 1024;
 /// Bytes that a relay reads from a socket at once.
 pub(crate) const RELAY_READ_BYTES_MAX: usize = 64 * 1024;
+/// Unsent bytes that the kernel takes for a workload's connection. Without a limit it takes 4 MiB
+/// from a stalled reader's stream, which counts against the container and makes the reader look fast.
+pub(crate) const TCP_UNSENT_BYTES_MAX: u32 = 128 * 1024;
+/// How often freed memory is returned to the system, if the process has grown by this much.
+pub(crate) const MEMORY_TRIM_INTERVAL: Duration = Duration::from_secs(10);
+pub(crate) const MEMORY_TRIM_GROWTH_BYTES_MIN: usize = 8 * 1024 * 1024;
 /// A TCP connection of which nothing was heard is probed after this time, and again every quarter.
 pub(crate) const TCP_KEEPALIVE: Duration = Duration::from_secs(60);
 /// Connections that wait to be accepted on one listener.

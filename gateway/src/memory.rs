@@ -16,6 +16,9 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use rialto_core::memory::{Usage, default_budget};
 
 mod cgroup;
+mod trim;
+
+pub(crate) use trim::keep_trimming;
 
 /// A handle on the budget; clones share it.
 #[derive(Debug, Clone)]

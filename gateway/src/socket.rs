@@ -12,7 +12,7 @@ mod facts;
 
 pub(crate) use facts::{Facts, Silence};
 
-/// Small writes leave at once, and a peer that vanished is noticed.
+/// Small writes leave at once, the kernel queues little, and a peer that vanished is noticed.
 pub(crate) fn prepare(stream: &TcpStream) {
     if let Err(error) = set_options(&SockRef::from(stream)) {
         tracing::debug!(%error, "socket option not set");
@@ -25,6 +25,7 @@ pub(crate) fn set_options(socket: &Socket) -> io::Result<()> {
         .with_time(limits::TCP_KEEPALIVE)
         .with_interval(limits::TCP_KEEPALIVE / 4);
     socket.set_tcp_nodelay(true)?;
+    socket.set_tcp_notsent_lowat(limits::TCP_UNSENT_BYTES_MAX)?;
     socket.set_tcp_keepalive(&keepalive)
 }
 

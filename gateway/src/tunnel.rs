@@ -11,6 +11,7 @@
 
 mod burst;
 mod congestion;
+mod credit;
 pub(crate) mod datagrams;
 mod endpoint;
 mod error;
@@ -33,6 +34,7 @@ use std::time::Duration;
 use crate::limits;
 use tokio::time::{Instant, sleep};
 
+pub use credit::Version;
 pub use endpoint::{Carriers, Endpoint, Incoming, Settings, bind_seats};
 pub use error::{ConnectionLost, ResetCode, StreamError};
 pub use load::Load;

@@ -11,6 +11,8 @@ pub struct SendCredit {
     /// Since the last call of `release_unused`.
     sent: usize,
     has_waited: bool,
+    /// Whether it has only the initial credit, which the receiver does not count.
+    is_initial: bool,
 }
 
 impl Default for SendCredit {
@@ -21,7 +23,7 @@ impl Default for SendCredit {
 
 impl SendCredit {
     pub fn new(available: usize) -> Self {
-        Self { available, borrowed: 0, sent: 0, has_waited: false }
+        Self { available, borrowed: 0, sent: 0, has_waited: false, is_initial: true }
     }
 
     pub fn available(&self) -> usize {
@@ -30,6 +32,7 @@ impl SendCredit {
 
     pub fn handle_grant(&mut self, bytes: usize) {
         self.available = self.available.saturating_add(bytes);
+        self.is_initial = false;
     }
 
     /// Counts bytes that were sent; they must have been available.
@@ -52,15 +55,15 @@ impl SendCredit {
             return 0;
         }
         self.borrowed += loan;
-        self.available += loan;
+        self.handle_grant(loan);
         loan
     }
 
     /// Called at regular intervals. Gives up credit beyond what the stream sent in the last
     /// interval, so that an idle stream does not hold the receiver's budget, and returns how much.
     pub fn release_unused(&mut self) -> usize {
-        let kept = std::mem::take(&mut self.sent).max(limits::WINDOW_INITIAL_BYTES);
-        if std::mem::take(&mut self.has_waited) || self.available == 0 {
+        let kept = std::mem::take(&mut self.sent).max(limits::WINDOW_BYTES_MIN);
+        if std::mem::take(&mut self.has_waited) || self.available == 0 || self.is_initial {
             return 0;
         }
         self.borrowed = 0;

@@ -28,3 +28,12 @@ fn reads_get_smaller_as_the_budget_fills() {
     let size = |used| Usage { limit: 256 * MIB, used: used * MIB }.read_size(64 * 1024);
     assert_eq!([size(0), size(100), size(300)], [64 * 1024, 16 * 1024, 4 * 1024]);
 }
+
+#[test]
+fn a_shared_window_grows_in_steps_and_is_not_taken_away_by_others() {
+    let window = |used, held, wanted| {
+        Usage { limit: 256 * MIB, used: used * MIB }.shared_window(held * MIB, wanted * MIB) / MIB
+    };
+    assert_eq!([window(0, 0, 8), window(0, 0, 100), window(300, 40, 100)], [8, 28, 40]);
+    assert_eq!(window(300, 40, 4), 4);
+}

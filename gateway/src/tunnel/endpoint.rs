@@ -54,7 +54,7 @@ impl Endpoint {
             None => bind_seats(settings, 1).map_err(failed)?.remove(0),
         };
         let listen = seat.local_address().map_err(failed)?;
-        let by_tls = || tls::Endpoint::bind(listen, tls);
+        let by_tls = || tls::Endpoint::bind(listen, &settings.quic, tls);
         if settings.carriers == Carriers::Tcp {
             return Ok(Self { quic: None, tls: Some(by_tls().map_err(failed)?) });
         }

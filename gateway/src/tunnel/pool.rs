@@ -460,16 +460,23 @@ impl Pool {
         }
     }
 
-    /// Cuts the connections for which `is_over` holds: given the peer's certificates, and whether a
-    /// newer connection of the same peer stands.
-    pub fn cut(&self, reason: &str, is_over: impl Fn(&[CertificateDer<'static>], bool) -> bool) {
-        let peers = self.shared.peers.borrow();
-        for peer in peers.values() {
-            let newest = peer.members.iter().map(|member| member.connection.id()).max();
-            for Member { connection, .. } in &peer.members {
-                if is_over(connection.peer_certificates(), newest > Some(connection.id())) {
-                    connection.close(reason);
-                }
+    /// Cuts the connections for whose peer certificates `is_over` holds.
+    pub fn cut(&self, reason: &str, is_over: impl Fn(&[CertificateDer<'static>]) -> bool) {
+        for member in self.shared.peers.borrow().values().flat_map(|peer| &peer.members) {
+            if is_over(member.connection.peer_certificates()) {
+                member.connection.close(reason);
+            }
+        }
+    }
+
+    /// Cuts all connections of each peer that has none with a valid certificate. Old connections of
+    /// a peer that has renewed keep their flows.
+    pub fn cut_expired(&self, has_expired: impl Fn(&[CertificateDer<'static>]) -> bool) {
+        for peer in self.shared.peers.borrow().values() {
+            let connections = peer.members.iter().map(|member| &member.connection);
+            let open = connections.filter(|connection| !connection.is_closed());
+            if open.clone().all(|connection| has_expired(connection.peer_certificates())) {
+                open.for_each(|connection| connection.close("the peer's certificate expired"));
             }
         }
     }
@@ -573,10 +580,12 @@ fn best(peer: &Peer) -> Option<&Member> {
 }
 
 /// Most new flows are small, so they stay away from bulk.
-fn rank(member: &Member, preferred: CarrierKind) -> (bool, bool, usize, usize, usize) {
+fn rank(member: &Member, preferred: CarrierKind) -> (bool, bool, bool, usize, usize, usize) {
     let load = member.connection.load();
     let is_other = member.connection.carrier() != preferred;
-    (member.is_suspect(), is_other, load.bulk(), load.blocked(), load.halves())
+    // It may be at its limit of streams, where a new flow waits for the end of another.
+    let is_full = load.halves() >= limits::TUNNEL_STREAMS_MAX as usize;
+    (member.is_suspect(), is_full, is_other, load.bulk(), load.blocked(), load.halves())
 }
 
 #[cfg(test)]

@@ -31,6 +31,7 @@ mod stray;
 mod stream;
 mod wait;
 mod watch;
+mod windows;
 
 use link::Held;
 
@@ -45,6 +46,7 @@ pub(super) use stream::{RecvStream, SendStream};
 /// Application close codes of a connection.
 const CLOSE_NORMAL: VarInt = VarInt::from_u32(0);
 const CLOSE_SILENT: VarInt = VarInt::from_u32(1);
+const CLOSE_PROTOCOL: VarInt = VarInt::from_u32(2);
 
 /// RFC 9000 18.2: the default of `max_ack_delay`, part of the probe timeout.
 const ACK_DELAY_MAX: Duration = Duration::from_millis(25);
@@ -181,16 +183,6 @@ fn probe_timeout(round_trip: Duration) -> Duration {
 
 fn silence_max(round_trip: Duration) -> Duration {
     limits::PEER_SILENCE_MIN.max(limits::PEER_SILENCE_PTOS * probe_timeout(round_trip))
-}
-
-/// On a long path the sender must hold what is in flight and what may have to be repeated.
-fn send_window(round_trip: Duration, congestion_window: u64, short: u64) -> u64 {
-    if round_trip < limits::TUNNEL_SHORT_PATH {
-        return short;
-    }
-    congestion_window
-        .saturating_mul(2)
-        .clamp(short, limits::TUNNEL_SEND_WINDOW_BYTES_MAX.max(short))
 }
 
 fn convert_lost(error: &ConnectionError) -> ConnectionLost {

@@ -5,6 +5,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
+use rialto_core::memory::ReceiveWindow;
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
@@ -200,6 +201,13 @@ impl RecvCarrier {
             Self::Tls(stream) => stream.id(),
         }
     }
+
+    fn with_window<T>(&self, work: impl FnOnce(&mut ReceiveWindow) -> T) -> Option<T> {
+        match self {
+            Self::Quic(stream) => stream.with_window(work),
+            Self::Tls(stream) => stream.with_window(work),
+        }
+    }
 }
 
 impl RecvStream {
@@ -284,6 +292,9 @@ impl RecvStream {
     /// Returns what was read of `next` already.
     fn go_on(&mut self, mut next: Self) -> Bytes {
         next.half.set_bulk(self.burst.is_bulk());
+        if let Some(previous) = self.inner.with_window(|window| window.clone()) {
+            next.inner.with_window(|window| window.continue_from(&previous));
+        }
         if self.takes_beside {
             next.expect_beside();
         }

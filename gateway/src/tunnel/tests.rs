@@ -11,6 +11,8 @@ use super::header::{Answer, Mode, Open, Refusal, RefusalCode, Start};
 use super::quic::{DialError, Tls};
 use super::*;
 
+mod memory;
+
 #[tokio::test]
 async fn an_end_in_one_direction_leaves_the_other_open() {
     on_each_carrier(async |carrier| {
@@ -352,7 +354,7 @@ async fn a_restarted_gateway_tells_its_old_peers_at_once() {
 async fn whoever_waits_for_the_end_waits_until_the_peer_has_everything() {
     let (near, far) = connected(CarrierKind::Quic).await;
     let (mut send, recv) = near.open().await.expect("opens");
-    let sent = Bytes::from(vec![7; 512 * 1024]);
+    let sent = Bytes::from(vec![7; 32 * 1024]);
     send.write_chunk(sent.clone()).await.expect("fits the window");
     send.finish().expect("finishes");
     drop((send, recv));
@@ -388,6 +390,33 @@ async fn a_stream_that_the_peer_has_left_keeps_nobody_from_the_end() {
         drop((answer, request));
         tokio::time::timeout(limits::PEER_SILENCE_MIN, far.drained()).await.expect("nothing left");
         near.close("done");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_stream_that_arrives_while_a_connection_drains_is_waited_for() {
+    on_each_carrier(async |carrier| {
+        let (near, far) = connected(carrier).await;
+        let mut drained = std::pin::pin!(near.drained());
+        assert!(futures::poll!(&mut drained).is_pending());
+        let (mut send, mut recv) = far.open().await.expect("opens");
+        send.write_chunk("ping".into()).await.expect("writes");
+        let echoes = async {
+            let (mut echo, mut request) = near.accept().await.expect("accepts");
+            for _ in 0..20 {
+                let ping = request.read_chunk().await.expect("reads").expect("is open");
+                echo.write_chunk(ping).await.expect("writes");
+                let ping = recv.read_chunk().await.expect("reads").expect("is open");
+                send.write_chunk(ping).await.expect("writes");
+            }
+        };
+        tokio::select! {
+            () = &mut drained => panic!("drained with an open flow"),
+            () = echoes => {}
+        }
+        drop((send, recv));
+        drained.await;
     })
     .await;
 }

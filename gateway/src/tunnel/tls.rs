@@ -9,15 +9,15 @@
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use rialto_core::memory::Path;
 use rustls::pki_types::CertificateDer;
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio_util::task::TaskTracker;
 
 use super::{ConnectionId, ConnectionLost, ConnectionStats, Load};
-use crate::limits;
 use crate::socket::Facts;
 
 mod driver;
@@ -66,20 +66,22 @@ impl Connection {
     fn start(
         socket: TcpStream,
         session: Session,
+        mut flows: Flows,
         remote_address: SocketAddr,
         drivers: &TaskTracker,
         #[cfg(test)] frozen: &Arc<std::sync::atomic::AtomicBool>,
     ) -> Arc<Self> {
-        let has_dialled = matches!(session.tls(), rustls::Connection::Client(_));
+        let facts = Facts::of(&socket).unwrap_or_default();
+        flows.handle_tick(path(&facts), Instant::now());
         let certificates = session.tls().peer_certificates().unwrap_or_default().to_vec();
         let shared = Arc::new(Shared {
-            flows: Mutex::new(Flows::new(has_dialled)),
+            flows: Mutex::new(flows),
             changed: Notify::new(),
             farewell: Mutex::default(),
             received: AtomicU64::new(0),
             sent: AtomicU64::new(0),
             silence_us: AtomicU64::new(0),
-            facts: Mutex::new(Facts::of(&socket).unwrap_or_default()),
+            facts: Mutex::new(facts),
             #[cfg(test)]
             frozen: Arc::clone(frozen),
         });
@@ -185,7 +187,24 @@ impl Connection {
     }
 
     pub(super) async fn drained(&self) {
-        self.load.idle().await;
+        loop {
+            self.load.idle().await;
+            let peer_opens = self.flows().peer_opens();
+            // The peer answers the first ping before it has acted on the messages in front of it,
+            // and ahead of the streams that it opened until then.
+            self.delivered().await;
+            self.delivered().await;
+            let flows = self.flows();
+            if flows.lost().is_some()
+                || (flows.peer_opens() == peer_opens && self.load.halves() == 0)
+            {
+                return;
+            }
+        }
+    }
+
+    /// Resolves when the peer has received everything that is queued now, or is gone.
+    async fn delivered(&self) {
         self.flows().drain();
         loop {
             let changed = self.shared.changed.notified();
@@ -239,12 +258,7 @@ impl Shared {
         if let Some(told) = told {
             *facts = told;
         }
-        let window = if facts.round_trip < limits::TUNNEL_SHORT_PATH {
-            limits::TLS_STREAM_WINDOW_BYTES
-        } else {
-            limits::TLS_STREAM_WINDOW_BYTES_MAX
-        };
-        self.flows().set_window(window);
+        self.flows().handle_tick(path(&facts), Instant::now());
         facts.timeout
     }
 
@@ -252,6 +266,10 @@ impl Shared {
     fn is_frozen(&self) -> bool {
         self.frozen.load(Ordering::Relaxed)
     }
+}
+
+fn path(facts: &Facts) -> Path {
+    Path { round_trip: facts.round_trip, round_trip_min: facts.round_trip_min }
 }
 
 #[cfg(test)]

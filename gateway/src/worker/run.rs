@@ -191,7 +191,7 @@ impl Worker {
 
     fn recheck_identities(&self) {
         let bundle = self.inner.identity.bundle();
-        self.shared().pool().cut("trust was withdrawn", |certificates, _| {
+        self.shared().pool().cut("trust was withdrawn", |certificates| {
             // An old connection outlives its certificate; only who vouched for it is asked.
             let Ok(not_after) = identity::peer::not_after(certificates) else { return true };
             let now = identity::now().min(not_after);
@@ -200,13 +200,13 @@ impl Worker {
         });
     }
 
-    /// Past its certificate's end, and the grace after it, a connection lives only beside a newer
-    /// one of the same peer.
+    /// Past its certificate's end, and the grace after it, a connection lives only beside one of
+    /// the same peer whose certificate is valid.
     fn cut_expired(&self) {
-        self.shared().pool().cut("the peer's certificate expired", |certificates, has_newer| {
+        self.shared().pool().cut_expired(|certificates| {
             let not_after = identity::peer::not_after(certificates);
             let grace = self.inner.identity.grace();
-            !has_newer && not_after.is_ok_and(|end| end.plus(grace) < identity::now())
+            not_after.is_ok_and(|end| end.plus(grace) < identity::now())
         });
     }
 

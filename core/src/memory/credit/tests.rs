@@ -47,6 +47,6 @@ fn an_idle_stream_returns_its_credit_and_may_borrow_again() {
     let mut credit = SendCredit::default();
     send_until_blocked(&mut credit, 512 * KIB);
     credit.handle_grant(1_024 * KIB);
-    assert_eq!([credit.release_unused(), credit.release_unused()], [0, 992 * KIB]);
-    assert_eq!(send_until_blocked(&mut credit, 512 * KIB).0, (32 + 128) * KIB);
+    assert_eq!([credit.release_unused(), credit.release_unused()], [0, 1_008 * KIB]);
+    assert_eq!(send_until_blocked(&mut credit, 512 * KIB).0, (16 + 128) * KIB);
 }

@@ -6,6 +6,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use rand::RngExt;
+use tokio::sync::oneshot;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::{
@@ -32,12 +33,29 @@ pub(super) struct Wishes {
 }
 
 /// What a slot dials.
+#[derive(Clone)]
 struct Target {
     /// The first slot of a peer is the one that tries things out.
     number: usize,
     peer: PeerId,
     address: SocketAddr,
     renew: Rc<Notify>,
+}
+
+/// A connection on its way from the task that dialled it to its slot. If the slot does not take it,
+/// it is retired.
+struct Unclaimed {
+    pool: Pool,
+    peer: PeerId,
+    connection: Option<Connection>,
+}
+
+impl Drop for Unclaimed {
+    fn drop(&mut self) {
+        if let Some(connection) = &self.connection {
+            self.pool.retire(&self.peer, connection);
+        }
+    }
 }
 
 impl Pool {
@@ -162,24 +180,42 @@ impl Pool {
         self.shared.peers.borrow_mut().get_mut(&target.peer).map(work)
     }
 
+    /// Safe to cancel, as the loser of a race is. The peer uses a connection as soon as it has our
+    /// greeting, so from then on the connection is retired in order and never dropped.
     async fn dial_by(&self, carrier: CarrierKind, target: &Target) -> Result<Connection, Error> {
-        let Target { peer, address, renew, .. } = target;
-        within(limits::HANDSHAKE_TIME_MAX, async {
-            let name = trust_domain(&peer.cluster);
-            let dialled = self.shared.endpoint.dial(carrier, *address, name.as_str()).await;
-            let connection = dialled.map_err(|error| match error {
-                DialError::Handshake { source, .. } => Error::Handshake(source),
-                DialError::Start { .. } => Error::Dial(error),
-            })?;
-            let found = self.identify(&connection)?;
-            if found != *peer {
-                let error = Error::OtherPeer { expected: peer.clone(), found };
-                connection.close("another peer was dialled");
-                return Err(error);
-            }
-            self.greet(found, connection, Some(Rc::clone(renew))).await
-        })
-        .await
+        let (mut result, dialled) = oneshot::channel();
+        let pool = self.clone();
+        let target = target.clone();
+        self.spawn(async move {
+            let greeted = within(limits::HANDSHAKE_TIME_MAX, async {
+                let connection = tokio::select! {
+                    connection = pool.connect(carrier, &target) => connection?,
+                    () = result.closed() => return Err(Error::Handshake(ConnectionLost::ClosedHere)),
+                };
+                pool.greet(target.peer.clone(), connection, Some(Rc::clone(&target.renew))).await
+            });
+            let greeted = greeted.await.map(Some);
+            let unclaimed = |connection| Unclaimed { pool, peer: target.peer, connection };
+            let _ = result.send(greeted.map(unclaimed));
+        });
+        let closed = || Error::Handshake(ConnectionLost::ClosedHere);
+        dialled.await.map_err(|_| closed())??.connection.take().ok_or_else(closed)
+    }
+
+    async fn connect(&self, carrier: CarrierKind, target: &Target) -> Result<Connection, Error> {
+        let Target { peer, address, .. } = target;
+        let name = trust_domain(&peer.cluster);
+        let dialled = self.shared.endpoint.dial(carrier, *address, name.as_str()).await;
+        let connection = dialled.map_err(|error| match error {
+            DialError::Handshake { source, .. } => Error::Handshake(source),
+            DialError::Start { .. } => Error::Dial(error),
+        })?;
+        let found = self.identify(&connection)?;
+        if found != *peer {
+            connection.close("another peer was dialled");
+            return Err(Error::OtherPeer { expected: peer.clone(), found });
+        }
+        Ok(connection)
     }
 
     /// Lets a connection end with its flows. `retire` on the member has told the peer.

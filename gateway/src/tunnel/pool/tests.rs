@@ -410,6 +410,49 @@ async fn bulk_stays_where_it_is_alone_and_new_flows_keep_away() {
     .await;
 }
 
+#[tokio::test]
+async fn a_dial_that_is_given_up_keeps_the_flows_that_the_peer_has_opened() {
+    local(async |carrier| {
+        let authority = Authority::new();
+        let mut west = Gateway::start(carrier, &authority, "west", "w1");
+        let mut east = Gateway::start(carrier, &authority, "east", "e1");
+        east.dial(&west);
+        // The accepting side has the greeting first, and uses the connection at once.
+        west.up(1).await;
+        east.pool.set_peers(&BTreeMap::new());
+        let mut opened = west.pool.open(&east.id).await.expect("connected");
+        opened.send.write_chunk("POST".into()).await.expect("writes");
+        let (_, mut send, recv) = east.until(stream).await;
+        send.write_chunk("done".into()).await.expect("writes");
+        assert_eq!(opened.recv.read_chunk().await.expect("reads"), Some("done".into()));
+        let Opened { send: far_send, recv: far_recv, connection } = opened;
+        drop((send, recv, far_send, far_recv));
+        connection.closed().await;
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn all_connections_of_a_peer_end_together_unless_one_has_a_valid_certificate() {
+    local(async |carrier| {
+        let authority = Authority::new();
+        let west = Gateway::start(carrier, &authority, "west", "w1");
+        let mut east = Gateway::start(carrier, &authority, "east", "e1");
+        east.dial(&west);
+        east.up(2).await;
+        let open = || {
+            let peers = east.pool.shared.peers.borrow();
+            peers[&west.id].members.iter().filter(|member| member.is_usable()).count()
+        };
+        let is_first = Cell::new(true);
+        east.pool.cut_expired(|_| is_first.replace(false));
+        assert_eq!(open(), 2);
+        east.pool.cut_expired(|_| true);
+        assert_eq!(open(), 0);
+    })
+    .await;
+}
+
 /// Both ends of a flow.
 struct Both {
     near: Opened,

@@ -29,7 +29,9 @@ use super::repeat::{Repeats, Small};
 use super::socket::{Buffers, Sent, Socket, from_kernel};
 use super::stray::{OwnIds, Strays};
 use super::wait::Waiters;
-use super::{CLOSE_NORMAL, CLOSE_SILENT, Settings, send_window, silence_max};
+use super::windows::Windows;
+use super::{CLOSE_NORMAL, CLOSE_SILENT, Settings, silence_max};
+use crate::memory::MemoryBudget;
 use crate::tunnel::ConnectionLost;
 
 /// What the endpoint's handles and its driver have in common.
@@ -51,6 +53,8 @@ pub(super) struct Table {
     pub(super) is_closed: bool,
     /// Handles by which connections can still be made.
     pub(super) handles: usize,
+    budget: MemoryBudget,
+    send_window_bytes: u64,
 }
 
 impl fmt::Debug for Shared {
@@ -60,7 +64,7 @@ impl fmt::Debug for Shared {
 }
 
 impl Table {
-    pub(super) fn new(endpoint: quinn_proto::Endpoint) -> Self {
+    pub(super) fn new(endpoint: quinn_proto::Endpoint, settings: &Settings) -> Self {
         Self {
             endpoint,
             links: Vec::new(),
@@ -69,6 +73,8 @@ impl Table {
             emptying: Waiters::default(),
             is_closed: false,
             handles: 0,
+            budget: settings.budget.clone(),
+            send_window_bytes: settings.send_window_bytes,
         }
     }
 
@@ -79,7 +85,8 @@ impl Table {
         queue: &Arc<Queue>,
         now: Instant,
     ) -> Arc<Link> {
-        let link = Arc::new(Link::new(connection, handle, Arc::clone(queue), now));
+        let windows = Windows::new(&self.budget, self.send_window_bytes);
+        let link = Arc::new(Link::new(connection, handle, windows, Arc::clone(queue), now));
         if self.links.len() <= handle.0 {
             self.links.resize(handle.0 + 1, None);
         }
@@ -127,7 +134,6 @@ impl Driver {
             ids,
             strays: Arc::clone(&settings.strays),
             alarm: Alarm::new(super::now())?,
-            send_window_bytes: settings.send_window_bytes,
             queued: Vec::new(),
             heard: Vec::new(),
             deadlines: Deadlines::default(),
@@ -178,7 +184,6 @@ struct Turn {
     heard: Vec<ConnectionHandle>,
     deadlines: Deadlines,
     next_watch: Instant,
-    send_window_bytes: u64,
     buffers: Buffers,
     packets: Vec<u8>,
     /// What is in `packets` and had no room in the kernel.
@@ -230,7 +235,7 @@ impl Turn {
         }
         if now >= self.next_watch {
             self.next_watch = now + limits::TUNNEL_WATCH_INTERVAL;
-            table.links().for_each(|link| watch(link, self.send_window_bytes, now));
+            table.links().for_each(|link| watch(link, now));
         }
     }
 
@@ -276,6 +281,7 @@ impl Turn {
     }
 
     fn send_all_of(&mut self, shared: &Shared, state: &mut State, now: Instant) -> Sent {
+        state.send_credit();
         let mut lone = None;
         for count in 0..limits::TUNNEL_SENDS_PER_TURN {
             self.packets.clear();
@@ -345,10 +351,10 @@ impl Turn {
             self.strays.count_untaken(received, self.ids);
             return;
         }
-        let mut left = BytesMut::from(received);
         let mut answer = Vec::new();
         for datagram in received.chunks(meta.stride.max(1)) {
-            let data = left.split_to(datagram.len());
+            // A buffer for each, or one unread datagram would keep the whole message allocated.
+            let data = BytesMut::from(datagram);
             let ecn = meta.ecn.map(from_kernel);
             let event = table.endpoint.handle(now, meta.addr, meta.dst_ip, ecn, data, &mut answer);
             match event {
@@ -387,8 +393,8 @@ impl Turn {
 }
 
 /// Ends the connection after max(1 s, 3 probe timeouts) in which nothing was received, and fits the
-/// send window to the path.
-fn watch(link: &Link, send_window_bytes: u64, now: Instant) {
+/// windows to the path and the memory budget.
+fn watch(link: &Link, now: Instant) {
     let mut state = link.lock();
     if !state.is_connected() || state.lost().is_some() {
         return;
@@ -401,6 +407,7 @@ fn watch(link: &Link, send_window_bytes: u64, now: Instant) {
         return;
     }
     state.loss.look(stats.path.sent_packets, stats.path.lost_packets);
-    let window = send_window(stats.path.rtt, stats.path.cwnd, send_window_bytes);
-    state.connection.set_send_window(window);
+    if state.resize_windows(&stats.path, now) {
+        link.queue(&mut state);
+    }
 }

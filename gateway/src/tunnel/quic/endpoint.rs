@@ -16,10 +16,12 @@ use super::socket::Socket;
 use super::steer::Seat;
 use super::stray::{self, OwnIds};
 use super::{CLOSE_NORMAL, Connection, congestion, convert_lost};
-use crate::tunnel::ConnectionLost;
+use crate::tunnel::credit::Protocols;
+use crate::tunnel::{ConnectionLost, Version};
 
-/// The application protocol of the tunnel; a change to the stream header's meaning changes it.
-const ALPN: &[u8] = b"rialto/1";
+/// A change to flow control or to the stream header's meaning needs a new version.
+pub(super) const PROTOCOLS: Protocols =
+    Protocols([(Version::V2, b"rialto/2"), (Version::V1, b"rialto/1")]);
 
 /// The two sides' TLS settings. Verifiers and certificates are the caller's; protocol name and
 /// resumption are set here, because a resumed handshake would skip the verifiers.
@@ -69,14 +71,15 @@ impl Endpoint {
         let ids = settings.secret.ids().of(seat.lane);
         let endpoint = quinn_proto::Endpoint::new(
             Arc::new(endpoint_config(settings, ids)),
-            Some(Arc::new(server_config(&tls.server, &transport)?)),
+            Some(Arc::new(server_config(&tls.server, &transport, settings.version_max)?)),
             !socket.may_fragment(),
             None,
         );
-        let mut client = client_config(&tls.client, &transport)?;
+        let mut client = client_config(&tls.client, &transport, settings.version_max)?;
         let lane = seat.lane;
         client.initial_dst_cid_provider(Arc::new(move || lane.first_id()));
-        let (queue, table) = (Arc::new(Queue::default()), Mutex::new(Table::new(endpoint)));
+        let queue = Arc::new(Queue::default());
+        let table = Mutex::new(Table::new(endpoint, settings));
         let shared = Arc::new(Shared { socket, queue, table });
         let handle = Handle::new(Arc::clone(&shared));
         tokio::spawn(Driver::new(shared, ids, settings).map_err(socket_error)?);
@@ -281,9 +284,10 @@ fn endpoint_config(settings: &Settings, ids: OwnIds) -> quinn_proto::EndpointCon
 fn server_config(
     tls: &rustls::ServerConfig,
     transport: &Arc<TransportConfig>,
+    version_max: Version,
 ) -> Result<quinn_proto::ServerConfig, BindError> {
     let mut tls = tls.clone();
-    tls.alpn_protocols = vec![ALPN.to_vec()];
+    tls.alpn_protocols = PROTOCOLS.up_to(version_max);
     tls.send_tls13_tickets = 0;
     tls.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
     tls.max_early_data_size = 0;
@@ -297,9 +301,10 @@ fn server_config(
 fn client_config(
     tls: &rustls::ClientConfig,
     transport: &Arc<TransportConfig>,
+    version_max: Version,
 ) -> Result<quinn_proto::ClientConfig, BindError> {
     let mut tls = tls.clone();
-    tls.alpn_protocols = vec![ALPN.to_vec()];
+    tls.alpn_protocols = PROTOCOLS.up_to(version_max);
     tls.resumption = rustls::client::Resumption::disabled();
     tls.enable_early_data = false;
     let crypto = QuicClientConfig::try_from(tls).map_err(|_| BindError::Tls)?;
@@ -315,9 +320,11 @@ fn transport(settings: &Settings) -> TransportConfig {
     let mut transport = TransportConfig::default();
     transport
         .max_concurrent_bidi_streams(limits::TUNNEL_STREAMS_MAX.into())
-        .max_concurrent_uni_streams(1u32.into())
+        // One for credit and one for messages.
+        .max_concurrent_uni_streams(2u32.into())
         .stream_receive_window(limits::TUNNEL_STREAM_WINDOW_BYTES.into())
-        .receive_window(limits::TUNNEL_CONNECTION_WINDOW_BYTES.into())
+        // Raised when the handshake has shown the version; it could not be lowered.
+        .receive_window(limits::TUNNEL_V1_CONNECTION_WINDOW_BYTES.into())
         .send_window(settings.send_window_bytes)
         .max_idle_timeout(Some(idle))
         .keep_alive_interval(Some(limits::TUNNEL_KEEP_ALIVE))

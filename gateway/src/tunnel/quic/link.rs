@@ -14,9 +14,11 @@ use rustc_hash::FxHashMap;
 use super::repeat::{Loss, Small};
 use super::wait::{Waiters, keep};
 use super::watch::Watch;
+use super::windows::{CREDIT_STREAM_INDEX, Windows};
 use super::{CLOSE_NORMAL, convert_lost};
 use crate::limits;
 use crate::tunnel::ConnectionLost;
+use crate::tunnel::credit::StreamCredit;
 
 /// The connections that have something to send, and the task that sends it.
 #[derive(Debug, Default)]
@@ -64,13 +66,16 @@ pub(super) struct State {
     pub(super) loss: Loss,
     /// Bytes that readers hold because others that precede them are missing.
     pub(super) reordered: usize,
+    pub(super) windows: Windows,
+    /// Streams of the peer that were accepted, by direction.
+    pub(super) accepted: [u64; 2],
     /// Frames with streams' data that had been sent when it was last asked.
     frames: u64,
     is_connected: bool,
     lost: Option<ConnectionLost>,
     /// The stream for messages, which stays open as long as the connection.
     control: Option<StreamId>,
-    slots: FxHashMap<StreamId, Slot>,
+    pub(super) slots: FxHashMap<StreamId, Slot>,
     /// For streams of either direction that the peer opens, and that it lets us open.
     accepting: [Waiters; 2],
     opening: [Waiters; 2],
@@ -84,6 +89,9 @@ pub(super) struct State {
 #[derive(Debug, Default)]
 pub(super) struct Slot {
     pub(super) halves: u8,
+    pub(super) credit: StreamCredit,
+    /// Bytes that the reader has taken; zero again once the stream has ended.
+    pub(super) read: u64,
     pub(super) reader: Option<Waker>,
     pub(super) writer: Option<Waker>,
     /// What came beside the stream; absent where nobody takes it.
@@ -100,6 +108,7 @@ impl Link {
     pub(super) fn new(
         connection: quinn_proto::Connection,
         handle: ConnectionHandle,
+        windows: Windows,
         queue: Arc<Queue>,
         now: Instant,
     ) -> Self {
@@ -110,6 +119,8 @@ impl Link {
             watch: Watch::new(now),
             loss: Loss::default(),
             reordered: 0,
+            windows,
+            accepted: [0; 2],
             frames: 0,
             is_connected: false,
             lost: None,
@@ -177,8 +188,9 @@ impl Link {
             let opened = state.connection.streams().open(direction);
             match opened {
                 Some(id) => {
-                    if direction == Dir::Uni {
-                        state.control = Some(id);
+                    match direction {
+                        Dir::Uni => state.control = Some(id),
+                        Dir::Bi => self.handle_opened(&mut state),
                     }
                     Poll::Ready(Ok(id))
                 }
@@ -192,14 +204,38 @@ impl Link {
         std::future::poll_fn(|context| {
             let mut state = self.lock();
             // What came before the end is still served.
-            let accepted = state.connection.streams().accept(direction);
+            let mut accepted = state.connection.streams().accept(direction);
+            if direction == Dir::Uni
+                && state.windows.has_credit_stream()
+                && accepted.is_some_and(|id| id.index() == CREDIT_STREAM_INDEX)
+            {
+                accepted = state.connection.streams().accept(direction);
+            }
             match (accepted, &state.lost) {
-                (Some(id), _) => Poll::Ready(Ok(id)),
+                (Some(id), _) => {
+                    state.accepted[direction as usize] = id.index() + 1;
+                    if direction == Dir::Bi {
+                        self.handle_opened(&mut state);
+                    }
+                    Poll::Ready(Ok(id))
+                }
                 (None, Some(lost)) => Poll::Ready(Err(lost.clone())),
                 (None, None) => state.accepting[direction as usize].wait(context),
             }
         })
         .await
+    }
+
+    fn handle_opened(&self, state: &mut State) {
+        state.windows.flow_control.handle_opened();
+        self.queue_credit(state);
+    }
+
+    /// Has the driver send the credit updates that are due, if there are any.
+    pub(super) fn queue_credit(&self, state: &mut State) {
+        if state.windows.flow_control.has_updates() {
+            self.queue(state);
+        }
     }
 
     /// Resolves when the peer has acknowledged all that was written to streams, or is gone.
@@ -257,13 +293,15 @@ impl State {
     pub(super) fn is_delivered(&mut self) -> bool {
         let control = self.control;
         let is_open = control.is_some_and(|id| self.connection.send_stream(id).stopped().is_ok());
-        self.connection.streams().send_streams() <= usize::from(is_open)
+        let endless = usize::from(is_open) + usize::from(self.windows.has_credit_stream());
+        self.connection.streams().send_streams() <= endless
     }
 
     /// The connection is over: everybody who waits for it learns why.
     pub(super) fn end(&mut self, lost: ConnectionLost) {
         self.lost.get_or_insert(lost);
-        for (_, mut slot) in self.slots.drain() {
+        self.windows.flow_control.handle_lost();
+        for slot in self.slots.values_mut() {
             slot.reader.take().into_iter().chain(slot.writer.take()).for_each(Waker::wake);
         }
         self.accepting.iter_mut().chain(&mut self.opening).for_each(Waiters::wake);
@@ -277,6 +315,7 @@ impl State {
             match event {
                 Event::Connected => {
                     self.is_connected = true;
+                    self.start_credit();
                     self.changing.wake();
                 }
                 Event::ConnectionLost { reason } => self.end(convert_lost(&reason)),
@@ -309,6 +348,14 @@ impl State {
 
     fn tell_stream(&mut self, event: &StreamEvent) {
         match *event {
+            // The first data of a stream is reported as its opening.
+            StreamEvent::Opened { dir: Dir::Uni } => {
+                self.receive_credit();
+                self.accepting[Dir::Uni as usize].wake();
+            }
+            StreamEvent::Readable { id } if self.windows.is_credit_stream(id) => {
+                self.receive_credit();
+            }
             StreamEvent::Opened { dir } => self.accepting[dir as usize].wake(),
             StreamEvent::Available { dir } => self.opening[dir as usize].wake(),
             StreamEvent::Readable { id } => self.wake_slot(id, |slot| slot.reader.take()),

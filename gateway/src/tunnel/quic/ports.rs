@@ -5,6 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 
 use super::endpoint::{self, BindError, DialError, Incoming, Tls};
+use super::secret::Secret;
 use super::settings::Settings;
 use super::steer::Seat;
 use crate::tunnel::Connection;
@@ -28,7 +29,10 @@ impl Endpoint {
         };
         let own = match seat.to_dial().map_err(failed)? {
             Some(seat) => {
-                let endpoint = endpoint::Endpoint::bind(settings, &seat, tls)?;
+                // With the listener's key, this port would hand out the reset token of any of the
+                // listener's connections (RFC 9000 21.11). The port ends with the process anyway.
+                let settings = Settings { secret: Secret::draw(), ..settings.clone() };
+                let endpoint = endpoint::Endpoint::bind(&settings, &seat, tls)?;
                 endpoint.stop_accepting();
                 Some(endpoint)
             }

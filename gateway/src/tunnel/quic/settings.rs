@@ -8,6 +8,7 @@ use super::steer::Seat;
 use super::stray::Strays;
 use crate::limits;
 use crate::memory::MemoryBudget;
+use crate::tunnel::Version;
 
 /// The defaults are the measured ones.
 #[derive(Debug, Clone)]
@@ -24,6 +25,8 @@ pub struct Settings {
     pub secret: Secret,
     /// What the windows of both transports are taken from.
     pub budget: MemoryBudget,
+    /// The newest version of the tunnel protocol that both transports offer.
+    pub version_max: Version,
 }
 
 impl Settings {
@@ -36,6 +39,7 @@ impl Settings {
             strays: Arc::default(),
             secret: Secret::draw(),
             budget: MemoryBudget::default(),
+            version_max: Version::default(),
         }
     }
 }

@@ -173,7 +173,12 @@ impl ConnectionIdGenerator for Ids {
         }
     }
 
+    /// Workers share the key for stateless resets, so none may answer for another's connection
+    /// (RFC 9000 21.11). A datagram that was joined with others can reach the wrong one.
     fn validate(&self, id: &ConnectionId) -> Result<(), InvalidCid> {
+        if id.first().is_none_or(|first| first % self.lane.count != self.lane.index) {
+            return Err(InvalidCid);
+        }
         self.ids.validate(id)
     }
 

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use bytes::{Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use quinn_proto::coding::Codec;
 use quinn_proto::{ReadError, StreamId, VarInt, WriteError};
+use rialto_core::memory::ReceiveWindow;
 
 use super::Connection;
 use super::link::{Link, State};
@@ -41,11 +42,15 @@ impl SendStream {
         if let Some(lost) = state.lost() {
             return Poll::Ready(Err(StreamError::ConnectionLost(lost.clone())));
         }
-        let written = state.connection.send_stream(self.id).write_chunks(chunks);
+        if self.ended {
+            return Poll::Ready(Err(StreamError::Closed));
+        }
+        let written = write(&mut state, self.id, chunks);
+        link.queue_credit(&mut state);
         match written {
             Ok(written) => {
                 link.queue(&mut state);
-                Poll::Ready(Ok(Written { bytes: written.bytes, chunks: written.chunks }))
+                Poll::Ready(Ok(written))
             }
             Err(WriteError::Blocked) => {
                 keep(&mut state.slot(self.id).writer, context.waker());
@@ -94,6 +99,37 @@ impl SendStream {
             link.queue(&mut state);
         }
     }
+}
+
+/// Writes as much as the stream's credit and QUIC's own windows allow.
+fn write(state: &mut State, id: StreamId, chunks: &mut [Bytes]) -> Result<Written, WriteError> {
+    let State { connection, windows, slots, .. } = state;
+    let mut stream = connection.send_stream(id);
+    let Some(slot) = slots.get_mut(&id).filter(|_| windows.has_credit_stream()) else {
+        let written = stream.write_chunks(chunks)?;
+        return Ok(Written { bytes: written.bytes, chunks: written.chunks });
+    };
+    windows.flow_control.borrow(id.into(), &mut slot.credit, chunks.iter().map(Bytes::len).sum());
+    let mut left = slot.credit.send.available();
+    let fits =
+        |chunk: &&Bytes| left.checked_sub(chunk.len()).inspect(|rest| left = *rest).is_some();
+    let whole = chunks.iter().take_while(fits).count();
+    let written = if whole > 0 || chunks.is_empty() {
+        let written = stream.write_chunks(&mut chunks[..whole])?;
+        Written { bytes: written.bytes, chunks: written.chunks }
+    } else if left > 0 {
+        let bytes = stream.write_chunks(&mut [chunks[0].slice(..left)])?.bytes;
+        chunks[0].advance(bytes);
+        Written { bytes, chunks: 0 }
+    } else {
+        return Err(match stream.stopped() {
+            Ok(None) => WriteError::Blocked,
+            Ok(Some(code)) => WriteError::Stopped(code),
+            Err(_) => WriteError::ClosedStream,
+        });
+    };
+    slot.credit.send.spend(written.bytes);
+    Ok(written)
 }
 
 impl Drop for SendStream {
@@ -183,11 +219,35 @@ impl RecvStream {
             }
         }
         state.reordered = state.reordered + self.reorder.bytes() - held;
+        self.count(&mut state, &room[..taken]);
+        link.queue_credit(&mut state);
         match self.end {
             _ if taken > 0 => Poll::Ready(Ok(Some(taken))),
             Some(end) => Poll::Ready(end.result()),
             None => wait(&mut state, self.id, context),
         }
+    }
+
+    /// Grants credit for the read before this one, and notes what this one took.
+    fn count(&self, state: &mut State, taken: &[Bytes]) {
+        let State { windows, slots, .. } = state;
+        let Some(slot) = slots.get_mut(&self.id) else { return };
+        let bytes: usize = taken.iter().map(Bytes::len).sum();
+        slot.read += bytes as u64;
+        if self.end.is_some() && taken.is_empty() {
+            windows.flow_control.close(&mut slot.credit);
+            slot.read = 0;
+        } else if self.end.is_none() && windows.has_credit_stream() {
+            windows.flow_control.handle_reader(self.id.into(), &mut slot.credit);
+            slot.credit.handle_read(bytes);
+        }
+    }
+
+    pub(in crate::tunnel) fn with_window<T>(
+        &self,
+        work: impl FnOnce(&mut ReceiveWindow) -> T,
+    ) -> Option<T> {
+        self.connection.link.lock().slot_of(self.id).map(|slot| work(&mut slot.credit.window))
     }
 
     /// What has come beside the stream; the waker is the one that waits for the stream.
@@ -232,6 +292,7 @@ impl Drop for RecvStream {
         self.stop(ResetCode::Cancelled);
         let mut state = self.connection.link.lock();
         state.reordered -= self.reorder.bytes();
+        self.count(&mut state, &[]);
         state.leave(self.id);
     }
 }

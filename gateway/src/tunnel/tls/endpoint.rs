@@ -10,13 +10,16 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio_util::task::TaskTracker;
 
-use super::{Connection, Session};
+use super::{Connection, Flows, Session};
 use crate::limits;
-use crate::tunnel::ConnectionLost;
-use crate::tunnel::quic::{DialError, Tls};
+use crate::memory::MemoryBudget;
+use crate::tunnel::credit::Protocols;
+use crate::tunnel::quic::{DialError, Settings, Tls};
+use crate::tunnel::{ConnectionLost, Version};
 
-/// The application protocol; a change to frames or to the stream header's meaning changes it.
-const ALPN: &[u8] = b"rialto-tcp/1";
+/// A change to the meaning of frames or of the stream header needs a new version.
+const PROTOCOLS: Protocols =
+    Protocols([(Version::V2, b"rialto-tcp/2"), (Version::V1, b"rialto-tcp/1")]);
 
 /// The listener and everything that runs over TCP.
 #[derive(Debug)]
@@ -31,6 +34,7 @@ pub struct Endpoint {
 struct Common {
     client: Arc<rustls::ClientConfig>,
     server: Arc<rustls::ServerConfig>,
+    budget: MemoryBudget,
     drivers: TaskTracker,
     connections: Arc<Mutex<Vec<Weak<Connection>>>>,
     #[cfg(test)]
@@ -39,10 +43,11 @@ struct Common {
 
 impl Endpoint {
     /// Must be called on the runtime that will drive the endpoint.
-    pub fn bind(address: SocketAddr, tls: &Tls) -> io::Result<Self> {
+    pub fn bind(address: SocketAddr, settings: &Settings, tls: &Tls) -> io::Result<Self> {
         let common = Common {
-            client: client_config(&tls.client),
-            server: server_config(&tls.server),
+            client: client_config(&tls.client, settings.version_max),
+            server: server_config(&tls.server, settings.version_max),
+            budget: settings.budget.clone(),
             drivers: TaskTracker::new(),
             connections: Arc::default(),
             #[cfg(test)]
@@ -149,12 +154,15 @@ impl Common {
         prepare(&socket).map_err(failed)?;
         let mut session = Session::new(tls);
         session.handshake(&socket).await.map_err(failed)?;
-        if session.tls().alpn_protocol() != Some(ALPN) {
+        let version = session.tls().alpn_protocol().and_then(|name| PROTOCOLS.version_of(name));
+        let Some(version) = version else {
             return Err(ConnectionLost::Carrier("peer speaks another protocol".into()));
-        }
+        };
+        let has_dialled = matches!(session.tls(), rustls::Connection::Client(_));
         let connection = Connection::start(
             socket,
             session,
+            Flows::new(has_dialled, version, &self.budget),
             address,
             &self.drivers,
             #[cfg(test)]
@@ -172,18 +180,18 @@ impl Common {
 }
 
 /// A resumed handshake would skip the verifiers, so there is none, here and below.
-fn server_config(tls: &rustls::ServerConfig) -> Arc<rustls::ServerConfig> {
+fn server_config(tls: &rustls::ServerConfig, version_max: Version) -> Arc<rustls::ServerConfig> {
     let mut tls = tls.clone();
-    tls.alpn_protocols = vec![ALPN.to_vec()];
+    tls.alpn_protocols = PROTOCOLS.up_to(version_max);
     tls.send_tls13_tickets = 0;
     tls.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
     tls.max_early_data_size = 0;
     Arc::new(tls)
 }
 
-fn client_config(tls: &rustls::ClientConfig) -> Arc<rustls::ClientConfig> {
+fn client_config(tls: &rustls::ClientConfig, version_max: Version) -> Arc<rustls::ClientConfig> {
     let mut tls = tls.clone();
-    tls.alpn_protocols = vec![ALPN.to_vec()];
+    tls.alpn_protocols = PROTOCOLS.up_to(version_max);
     tls.resumption = rustls::client::Resumption::disabled();
     tls.enable_early_data = false;
     Arc::new(tls)

@@ -7,16 +7,22 @@
 use std::collections::{HashMap, VecDeque};
 use std::hash::{BuildHasherDefault, Hasher};
 use std::task::{Context, Poll, Waker};
+use std::time::Instant;
 
 use bytes::Bytes;
+use rialto_core::memory::{Path, ReceiveWindow};
 
 use super::frame::{self, CONTROL, Data, Frame, HEAD_BYTES, Part};
 use super::record::Record;
 use crate::limits;
-use crate::tunnel::{ConnectionLost, ResetCode, StreamError, Written};
+use crate::memory::MemoryBudget;
+use crate::tunnel::credit::{FlowControl, Kind, Update};
+use crate::tunnel::{ConnectionLost, ResetCode, StreamError, Version, Written};
 
+mod shared_window;
 mod stream;
 
+use shared_window::SharedWindow;
 use stream::Stream;
 
 /// Why the peer's frames end the connection.
@@ -41,18 +47,15 @@ pub(super) struct Flows {
     openers: VecDeque<Waker>,
     accepted: VecDeque<u32>,
     acceptor: Option<Waker>,
+    peer_opens: u32,
     /// Streams with something to send, each once, in their turn.
     ready: VecDeque<u32>,
     queued: usize,
     /// Frames that go before all data.
     frames: Vec<u8>,
-    /// What may still be sent, and what the peer may still send, on all streams together.
-    credit: usize,
-    granted: usize,
-    /// What was read and is not yet granted again.
-    consumed: usize,
-    /// What a stream may have under way or unread.
-    window: usize,
+    flow_control: FlowControl,
+    /// Only in version 1.
+    shared_window: Option<SharedWindow>,
     pings: u32,
     answer_due: Option<u32>,
     drain: Drain,
@@ -72,9 +75,9 @@ enum Drain {
 }
 
 impl Flows {
-    pub(super) fn new(has_dialled: bool) -> Self {
+    pub(super) fn new(has_dialled: bool, version: Version, budget: &MemoryBudget) -> Self {
         let mut streams = HashMap::default();
-        streams.insert(CONTROL, Stream::new(true));
+        streams.insert(CONTROL, Stream::new(true, version));
         Self {
             streams,
             next: if has_dialled { 1 } else { 2 },
@@ -82,13 +85,12 @@ impl Flows {
             openers: VecDeque::new(),
             accepted: VecDeque::new(),
             acceptor: None,
+            peer_opens: 0,
             ready: VecDeque::new(),
             queued: 0,
             frames: Vec::new(),
-            credit: limits::TLS_CONNECTION_WINDOW_BYTES,
-            granted: limits::TLS_CONNECTION_WINDOW_BYTES,
-            consumed: 0,
-            window: limits::TLS_STREAM_WINDOW_BYTES,
+            flow_control: FlowControl::new(version, budget),
+            shared_window: (version == Version::V1).then(|| SharedWindow::new(budget)),
             pings: 0,
             answer_due: None,
             drain: Drain::Unasked,
@@ -108,6 +110,7 @@ impl Flows {
             return;
         }
         self.lost = Some(lost);
+        self.flow_control.handle_lost();
         self.streams.values_mut().for_each(Stream::wake);
         self.acceptor.take().into_iter().chain(self.openers.drain(..)).for_each(Waker::wake);
         self.wake_driver();
@@ -127,7 +130,8 @@ impl Flows {
         let id = self.next;
         self.next = id.wrapping_add(2);
         self.opened += 1;
-        self.streams.insert(id, Stream::new(false));
+        self.streams.insert(id, Stream::new(false, self.flow_control.version()));
+        self.flow_control.handle_opened();
         Poll::Ready(Ok(id))
     }
 
@@ -163,12 +167,19 @@ impl Flows {
         } else {
             limits::TLS_STREAM_QUEUE_BYTES_MIN
         };
-        let room = sending.credit.min(most.saturating_sub(sending.queued));
+        let room = most.saturating_sub(sending.queued);
+        // The peer could not place a loan to a stream that it does not know yet.
+        if sending.is_announced {
+            let wanted = chunks.iter().map(Bytes::len).sum::<usize>().min(room);
+            self.flow_control.borrow(id.into(), &mut stream.credit, wanted);
+        }
+        let room = room.min(stream.credit.send.available());
         if room == 0 {
             sending.waker = Some(context.waker().clone());
             return Poll::Pending;
         }
         let written = sending.put(chunks, room);
+        stream.credit.send.spend(written.bytes);
         self.queued += written.bytes;
         self.send_soon(id);
         Poll::Ready(Ok(written))
@@ -195,33 +206,39 @@ impl Flows {
         &mut self,
         id: u32,
         context: &Context<'_>,
-        take: impl FnOnce(&mut VecDeque<Bytes>) -> (usize, usize),
+        room: &mut [Bytes],
     ) -> Poll<Result<Option<usize>, StreamError>> {
-        let Some(stream) = self.streams.get_mut(&id) else {
+        let Some(Stream { receiving, credit, .. }) = self.streams.get_mut(&id) else {
             return Poll::Ready(Err(StreamError::Closed));
         };
-        let receiving = &mut stream.receiving;
-        if receiving.chunks.is_empty() {
-            let end = receiving.end(self.lost.as_ref());
-            if end.is_none() {
-                receiving.waker = Some(context.waker().clone());
-            }
-            return end.map_or(Poll::Pending, Poll::Ready);
+        if receiving.is_open() {
+            self.flow_control.handle_reader(id.into(), credit);
         }
-        let (count, bytes) = take(&mut receiving.chunks);
-        let grant = receiving.consume(bytes, self.window);
-        if let Some(bytes) = grant {
-            Frame::Credit { stream: id, bytes }.encode(&mut self.frames);
-        }
-        if self.consume(bytes) || grant.is_some() {
+        let taken = receiving.take(room, credit.read_size());
+        credit.handle_read(taken.bytes);
+        let poll = if taken.chunks > 0 {
+            Poll::Ready(Ok(Some(taken.chunks)))
+        } else if let Some(end) = receiving.end(self.lost.as_ref()) {
+            self.flow_control.close(credit);
+            Poll::Ready(end)
+        } else {
+            receiving.waker = Some(context.waker().clone());
+            Poll::Pending
+        };
+        if self.consume(taken.bytes) || self.flow_control.has_updates() {
             self.wake_driver();
         }
-        Poll::Ready(Ok(Some(count)))
+        poll
+    }
+
+    pub(super) fn window(&mut self, id: u32) -> Option<&mut ReceiveWindow> {
+        self.streams.get_mut(&id).map(|stream| &mut stream.credit.window)
     }
 
     /// The reader wants nothing more.
     pub(super) fn stop(&mut self, id: u32, code: ResetCode) {
         let Some(stream) = self.streams.get_mut(&id) else { return };
+        self.flow_control.close(&mut stream.credit);
         let is_told = stream.sending.is_announced && stream.receiving.is_open();
         let Some(unread) = stream.receiving.stop(code) else { return };
         if is_told {
@@ -268,13 +285,9 @@ impl Flows {
 
     /// Counts what was read, and returns whether the peer is to be told of new credit.
     fn consume(&mut self, bytes: usize) -> bool {
-        self.consumed += bytes;
-        if self.consumed < limits::TLS_CONNECTION_WINDOW_BYTES / 2 {
-            return false;
-        }
-        let bytes = u32::try_from(self.consumed).expect("at most the window");
+        let grant = self.shared_window.as_mut().and_then(|window| window.consume(bytes));
+        let Some(bytes) = grant else { return false };
         Frame::ConnectionCredit { bytes }.encode(&mut self.frames);
-        self.granted += std::mem::take(&mut self.consumed);
         true
     }
 
@@ -296,9 +309,17 @@ impl Flows {
         }
     }
 
-    /// What a stream may have under way: more on a long path, granted as it is read.
-    pub(super) fn set_window(&mut self, window: usize) {
-        self.window = window;
+    /// Takes the kernel's latest view of the path, and gives back unused credit. Called at the start
+    /// of a turn, so the driver need not be woken.
+    pub(super) fn handle_tick(&mut self, path: Path, now: Instant) {
+        self.flow_control.set_path(path);
+        let has_flows = self.streams.len() > 1;
+        let streams =
+            self.streams.iter_mut().map(|(id, stream)| ((*id).into(), &mut stream.credit));
+        self.flow_control.sweep(streams, has_flows, now);
+        if !has_flows {
+            self.streams.shrink_to(limits::TUNNEL_STREAM_TABLE_ENTRIES);
+        }
     }
 
     /// Asks the peer for a sign of life.
@@ -312,6 +333,11 @@ impl Flows {
     pub(super) fn drain(&mut self) {
         self.drain = Drain::Due;
         self.wake_driver();
+    }
+
+    /// How many streams the peer has opened, modulo 2^32.
+    pub(super) fn peer_opens(&self) -> u32 {
+        self.peer_opens
     }
 
     pub(super) fn is_drained(&self) -> bool {
@@ -329,6 +355,7 @@ impl Flows {
         if let Some(number) = self.answer_due.take() {
             Frame::Pong { number }.encode(&mut self.frames);
         }
+        self.encode_updates();
         let taken = record.put_frames(&self.frames);
         self.frames.drain(..taken);
         while record.room() > 0
@@ -349,24 +376,36 @@ impl Flows {
         !record.is_empty()
     }
 
+    fn encode_updates(&mut self) {
+        for update in self.flow_control.take_updates() {
+            Frame::Credit(update).encode(&mut self.frames);
+        }
+    }
+
     /// Lets a stream have what is left of the record; `false` if the connection has no credit.
     fn fill_from(&mut self, id: u32, record: &mut Record) -> bool {
         let Some(stream) = self.streams.get_mut(&id) else { return true };
         let sending = &mut stream.sending;
-        if self.credit == 0 && sending.queued > 0 {
+        let credit = self.shared_window.as_ref().map_or(usize::MAX, |window| window.credit);
+        if credit == 0 && sending.queued > 0 {
             return false;
         }
         sending.is_ready = false;
         if sending.is_over() {
             return true;
         }
-        let length = record.room().min(self.credit).min(sending.queued);
+        let length = record.room().min(credit).min(sending.queued);
         let is_last = sending.is_finishing() && length == sending.queued;
         let is_first = !std::mem::replace(&mut sending.is_announced, true);
         record.put_head(Data { stream: id, is_first, is_last }, length);
         sending.take(length, |piece| record.put_payload(piece));
         self.queued -= length;
-        self.credit -= length;
+        if let Some(window) = &mut self.shared_window {
+            window.credit -= length;
+        }
+        if is_first || stream.credit.send.available() > 0 {
+            sending.wake_writer();
+        }
         if is_first && let Some(code) = stream.receiving.stopped() {
             Frame::Stop { stream: id, code: code.number() }.encode(&mut self.frames);
         }
@@ -399,13 +438,11 @@ impl Flows {
                     self.forget(id);
                 }
             }
-            Part::Frame(Frame::Credit { stream: id, bytes }) => {
-                if let Some(stream) = self.streams.get_mut(&id) {
-                    stream.sending.handle_credit(bytes as usize);
-                }
-            }
+            Part::Frame(Frame::Credit(update)) => return self.handle_credit(update),
             Part::Frame(Frame::ConnectionCredit { bytes }) => {
-                self.credit = self.credit.saturating_add(bytes as usize);
+                if let Some(window) = &mut self.shared_window {
+                    window.credit = window.credit.saturating_add(bytes as usize);
+                }
             }
             Part::Frame(Frame::Ping { number }) => self.answer_due = Some(number),
             Part::Frame(Frame::Pong { number }) => {
@@ -421,14 +458,35 @@ impl Flows {
         Ok(())
     }
 
+    fn handle_credit(&mut self, update: Update) -> Result<(), Ended> {
+        let mut stream = u32::try_from(update.stream).ok().and_then(|id| self.streams.get_mut(&id));
+        let credit = stream.as_mut().map(|stream| &mut stream.credit);
+        self.flow_control.handle(update, credit).map_err(|_| Ended::Credit)?;
+        if let Some(stream) = stream {
+            stream.check_credit()?;
+            if update.kind == Kind::Grant {
+                stream.sending.wake_writer();
+            }
+        }
+        // Answers count towards `is_flooded`.
+        self.encode_updates();
+        Ok(())
+    }
+
     fn handle_data(&mut self, data: Data, bytes: &[u8]) -> Result<(), Ended> {
         let id = data.stream;
-        self.granted = self.granted.checked_sub(bytes.len()).ok_or(Ended::Credit)?;
+        if let Some(window) = &mut self.shared_window {
+            window.handle_received(bytes.len())?;
+        }
         if data.is_first && id != CONTROL {
             self.handle_opened(id)?;
         }
         let taken = match self.streams.get_mut(&id) {
-            Some(stream) => stream.receiving.handle_data(bytes, data.is_last)?,
+            Some(stream) => {
+                let taken = stream.receiving.handle_data(bytes, data.is_last);
+                stream.check_credit()?;
+                taken
+            }
             // Refused, or forgotten after its end.
             None => 0,
         };
@@ -451,8 +509,10 @@ impl Flows {
             Frame::Reset { stream: id, code }.encode(&mut self.frames);
             return Ok(());
         }
-        self.streams.insert(id, Stream::new(true));
+        self.streams.insert(id, Stream::new(true, self.flow_control.version()));
+        self.flow_control.handle_opened();
         self.accepted.push_back(id);
+        self.peer_opens = self.peer_opens.wrapping_add(1);
         self.acceptor.take().into_iter().for_each(Waker::wake);
         Ok(())
     }

@@ -6,6 +6,7 @@
 use bytes::BufMut;
 
 use crate::limits;
+use crate::tunnel::credit::{self, Update};
 
 /// Bytes in front of each payload.
 pub(super) const HEAD_BYTES: usize = 8;
@@ -16,11 +17,12 @@ pub(super) const CONTROL: u32 = 0;
 const DATA: u8 = 1;
 const RESET: u8 = 2;
 const STOP: u8 = 3;
-const CREDIT: u8 = 4;
 const CONNECTION_CREDIT: u8 = 5;
 const PING: u8 = 6;
 const PONG: u8 = 7;
 const CLOSE: u8 = 8;
+/// 4, and 9 up to this one, are the kinds of credit updates.
+const LAST_KIND: u8 = credit::Kind::ReturnSpare as u8;
 
 /// Marks the first frame of a flow: ids may be used again, so it is never inferred from them.
 const FIRST: u8 = 1;
@@ -48,12 +50,8 @@ pub(super) enum Frame {
         stream: u32,
         code: u32,
     },
-    /// So many bytes more may be sent on the stream.
-    Credit {
-        stream: u32,
-        bytes: u32,
-    },
-    /// The same for all streams together.
+    Credit(Update),
+    /// So many bytes more may be sent on all streams together; only in version 1.
     ConnectionCredit {
         bytes: u32,
     },
@@ -96,7 +94,9 @@ impl Frame {
         let (kind, stream, number) = match self {
             Self::Reset { stream, code } => (RESET, *stream, *code),
             Self::Stop { stream, code } => (STOP, *stream, *code),
-            Self::Credit { stream, bytes } => (CREDIT, *stream, *bytes),
+            Self::Credit(Update { kind, stream, bytes }) => {
+                (*kind as u8, u32::try_from(*stream).expect("an id of this transport"), *bytes)
+            }
             Self::ConnectionCredit { bytes } => (CONNECTION_CREDIT, CONTROL, *bytes),
             Self::Ping { number } => (PING, CONTROL, *number),
             Self::Pong { number } => (PONG, CONTROL, *number),
@@ -163,7 +163,7 @@ impl Decoder {
                     }
                     self.data = Some((data, head.length));
                 }
-                RESET..=CLOSE => {
+                RESET..=LAST_KIND => {
                     if head.length > limits::TLS_CLOSE_BYTES_MAX
                         || (head.length != 4 && head.kind != CLOSE)
                     {
@@ -244,10 +244,12 @@ impl Head {
 
     fn frame(&self, payload: &[u8]) -> Frame {
         let stream = self.stream;
+        if let Some(kind) = credit::Kind::from_number(self.kind) {
+            return Frame::Credit(Update { kind, stream: stream.into(), bytes: number(payload) });
+        }
         match self.kind {
             RESET => Frame::Reset { stream, code: number(payload) },
             STOP => Frame::Stop { stream, code: number(payload) },
-            CREDIT => Frame::Credit { stream, bytes: number(payload) },
             CONNECTION_CREDIT => Frame::ConnectionCredit { bytes: number(payload) },
             PING => Frame::Ping { number: number(payload) },
             PONG => Frame::Pong { number: number(payload) },

@@ -1,10 +1,10 @@
 //! The halves of a stream, as handles on the connection's flows.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
+use rialto_core::memory::ReceiveWindow;
 
 use super::Connection;
 use crate::tunnel::{ResetCode, StreamError, Written};
@@ -74,17 +74,14 @@ impl RecvStream {
         context: &mut Context<'_>,
         chunks: &mut [Bytes],
     ) -> Poll<Result<Option<usize>, StreamError>> {
-        let take = |arrived: &mut VecDeque<Bytes>| {
-            let count = chunks.len().min(arrived.len());
-            let taken = chunks.iter_mut().zip(arrived.drain(..count));
-            let bytes = taken.map(|(room, chunk)| {
-                *room = chunk;
-                room.len()
-            });
-            let bytes = bytes.sum();
-            (count, bytes)
-        };
-        self.connection.flows().poll_read(self.id, context, take)
+        self.connection.flows().poll_read(self.id, context, chunks)
+    }
+
+    pub(in crate::tunnel) fn with_window<T>(
+        &self,
+        work: impl FnOnce(&mut ReceiveWindow) -> T,
+    ) -> Option<T> {
+        self.connection.flows().window(self.id).map(work)
     }
 
     pub(in crate::tunnel) fn stop(&mut self, code: ResetCode) {

@@ -94,6 +94,25 @@ async fn two_workers_dial_both_workers_of_a_peer() {
     tokio::join!(accept(&far[0]), accept(&far[1]), dial(&near[0]), dial(&near[1]));
 }
 
+#[tokio::test]
+async fn the_dialling_port_sends_no_reset_for_a_connection_of_the_listener() {
+    use quinn_proto::ConnectionIdGenerator as _;
+    let any = (Ipv4Addr::LOCALHOST, 0).into();
+    let seat = bind_seats(any, 2).expect("binds").remove(0);
+    let settings = Settings { seat: Some(seat.clone()), ..Settings::new(any) };
+    let worker = Endpoint::bind(&settings, &Authority::new().tls("far")).expect("binds");
+    let id = settings.secret.ids().of(seat.lane).generator().generate_cid();
+    let packet = [&[0x40][..], &id, &[0; 100]].concat();
+    let client = UdpSocket::bind(any).await.expect("binds");
+    let own = worker.own.as_ref().expect("two workers").local_address().expect("bound");
+    let listener = worker.local_address().expect("bound");
+    for address in [own, listener] {
+        client.send_to(&packet, address).await.expect("sends");
+    }
+    assert_eq!(client.recv_from(&mut [0; 1_500]).await.expect("a reset").1, listener);
+    assert!(client.try_recv(&mut [0; 1_500]).is_err());
+}
+
 /// Passes datagrams of one client on, from another address each time that it forgets.
 struct Nat {
     address: SocketAddr,

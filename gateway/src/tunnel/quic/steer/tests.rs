@@ -119,3 +119,11 @@ fn long(kind: u8, id: &[u8]) -> Vec<u8> {
     let length = u8::try_from(id.len()).expect("short");
     [&[0xc0 | kind << 4, 0, 0, 0, 1, length][..], id, &[0; 24]].concat()
 }
+
+#[test]
+fn a_worker_does_not_answer_for_the_ids_of_another() {
+    let [mut first, second] = [0, 1].map(|index| Ids::new(7, Lane { index, count: 2, towards: 0 }));
+    let id = first.generate_cid();
+    assert!(first.validate(&id).is_ok());
+    assert!(second.validate(&id).is_err());
+}

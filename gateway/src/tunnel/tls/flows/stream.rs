@@ -3,16 +3,18 @@
 use std::collections::VecDeque;
 use std::task::Waker;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 
 use super::Ended;
 use crate::limits;
-use crate::tunnel::{ConnectionLost, ResetCode, StreamError, Written};
+use crate::tunnel::credit::StreamCredit;
+use crate::tunnel::{ConnectionLost, ResetCode, StreamError, Version, Written};
 
 #[derive(Debug)]
 pub(super) struct Stream {
     pub(super) sending: Sending,
     pub(super) receiving: Receiving,
+    pub(super) credit: StreamCredit,
 }
 
 #[derive(Debug)]
@@ -20,8 +22,6 @@ pub(super) struct Sending {
     state: SendState,
     queue: VecDeque<Bytes>,
     pub(super) queued: usize,
-    /// What may still be queued: the peer's grants less what was queued.
-    pub(super) credit: usize,
     /// Whether the peer knows of the stream.
     pub(super) is_announced: bool,
     /// Whether its turn to send is coming.
@@ -45,8 +45,8 @@ pub(super) struct Receiving {
     state: ReceiveState,
     pub(super) chunks: VecDeque<Bytes>,
     unread: usize,
-    /// What the peer may still send.
-    granted: usize,
+    /// All bytes that have arrived.
+    received: u64,
     stopped: Option<ResetCode>,
     pub(super) is_dropped: bool,
     pub(super) waker: Option<Waker>,
@@ -60,13 +60,16 @@ enum ReceiveState {
 }
 
 impl Stream {
-    pub(super) fn new(is_announced: bool) -> Self {
+    pub(super) fn new(is_announced: bool, version: Version) -> Self {
         Self {
+            credit: match version {
+                Version::V1 => StreamCredit::fixed(limits::TLS_V1_STREAM_WINDOW_BYTES),
+                Version::V2 => StreamCredit::default(),
+            },
             sending: Sending {
                 state: SendState::Open,
                 queue: VecDeque::new(),
                 queued: 0,
-                credit: limits::TLS_STREAM_WINDOW_BYTES,
                 is_announced,
                 is_ready: false,
                 is_dropped: false,
@@ -76,7 +79,7 @@ impl Stream {
                 state: ReceiveState::Open,
                 chunks: VecDeque::new(),
                 unread: 0,
-                granted: limits::TLS_STREAM_WINDOW_BYTES,
+                received: 0,
                 stopped: None,
                 is_dropped: false,
                 waker: None,
@@ -94,6 +97,15 @@ impl Stream {
             && self.sending.is_over()
             && self.receiving.is_dropped
             && self.receiving.state != ReceiveState::Open
+    }
+
+    /// Fails if the peer has sent more than its credit.
+    pub(super) fn check_credit(&self) -> Result<(), Ended> {
+        if self.receiving.received > self.credit.window.limit() {
+            Err(Ended::Credit)
+        } else {
+            Ok(())
+        }
     }
 
     /// Breaks the sending direction off; returns whether the peer is to be told.
@@ -139,7 +151,6 @@ impl Sending {
             }
         }
         self.queued += written.bytes;
-        self.credit -= written.bytes;
         written
     }
 
@@ -158,7 +169,11 @@ impl Sending {
             put(piece);
         }
         self.queued -= length;
-        if self.queued <= limits::TLS_STREAM_QUEUE_BYTES_MAX / 2 && self.credit > 0 {
+    }
+
+    /// Wakes the writer if the queue has room for it.
+    pub(super) fn wake_writer(&mut self) {
+        if self.queued <= limits::TLS_STREAM_QUEUE_BYTES_MAX / 2 {
             self.waker.take().into_iter().for_each(Waker::wake);
         }
     }
@@ -195,11 +210,6 @@ impl Sending {
         self.waker.take().into_iter().for_each(Waker::wake);
     }
 
-    pub(super) fn handle_credit(&mut self, bytes: usize) {
-        self.credit = self.credit.saturating_add(bytes);
-        self.waker.take().into_iter().for_each(Waker::wake);
-    }
-
     /// Returns whether the peer still waits for an end.
     pub(super) fn handle_stop(&mut self, code: ResetCode) -> bool {
         if self.is_over() {
@@ -226,17 +236,6 @@ impl Receiving {
         }
     }
 
-    /// Counts what was read; returns what the peer is to be granted, once it is worth a frame.
-    pub(super) fn consume(&mut self, bytes: usize, window: usize) -> Option<u32> {
-        self.unread -= bytes;
-        let grant = window.saturating_sub(self.granted + self.unread);
-        if self.state != ReceiveState::Open || grant < window / 2 {
-            return None;
-        }
-        self.granted += grant;
-        u32::try_from(grant).ok()
-    }
-
     /// Returns what was never read; `None` if it was over or stopped before.
     pub(super) fn stop(&mut self, code: ResetCode) -> Option<usize> {
         if self.stopped.is_some() || (self.state != ReceiveState::Open && self.unread == 0) {
@@ -260,23 +259,49 @@ impl Receiving {
     }
 
     /// Returns how much of it is kept to be read.
-    pub(super) fn handle_data(&mut self, bytes: &[u8], is_last: bool) -> Result<usize, Ended> {
-        self.granted = self.granted.checked_sub(bytes.len()).ok_or(Ended::Credit)?;
+    pub(super) fn handle_data(&mut self, bytes: &[u8], is_last: bool) -> usize {
+        self.received += bytes.len() as u64;
         if self.state != ReceiveState::Open {
-            return Ok(0);
+            return 0;
         }
         if is_last {
             self.state = ReceiveState::Ended;
         }
         let is_wanted = self.stopped.is_none() && !bytes.is_empty();
         if is_wanted {
-            self.chunks.push_back(Bytes::copy_from_slice(bytes));
-            self.unread += bytes.len();
+            self.keep(bytes);
         }
         if is_wanted || is_last {
             self.waker.take().into_iter().for_each(Waker::wake);
         }
-        Ok(if is_wanted { bytes.len() } else { 0 })
+        if is_wanted { bytes.len() } else { 0 }
+    }
+
+    fn keep(&mut self, bytes: &[u8]) {
+        self.unread += bytes.len();
+        match self.chunks.back_mut() {
+            Some(last) if last.len() + bytes.len() <= limits::TLS_JOINED_BYTES_MAX => {
+                let mut joined = BytesMut::from(std::mem::take(last));
+                joined.extend_from_slice(bytes);
+                *last = joined.freeze();
+            }
+            _ => self.chunks.push_back(Bytes::copy_from_slice(bytes)),
+        }
+    }
+
+    /// Moves chunks into `room` until it is full or has `bytes_max`. Returns chunks and bytes.
+    pub(super) fn take(&mut self, room: &mut [Bytes], bytes_max: usize) -> Written {
+        let mut taken = Written { bytes: 0, chunks: 0 };
+        while taken.chunks < room.len()
+            && taken.bytes < bytes_max
+            && let Some(chunk) = self.chunks.pop_front()
+        {
+            taken.bytes += chunk.len();
+            room[taken.chunks] = chunk;
+            taken.chunks += 1;
+        }
+        self.unread -= taken.bytes;
+        taken
     }
 
     /// Returns what was never read.

@@ -11,6 +11,7 @@ use super::*;
 struct Pair {
     flows: [Flows; 2],
     decoders: [Decoder; 2],
+    budget: MemoryBudget,
 }
 
 const NEAR: usize = 0;
@@ -18,7 +19,22 @@ const FAR: usize = 1;
 
 impl Pair {
     fn new() -> Self {
-        Self { flows: [Flows::new(true), Flows::new(false)], decoders: Default::default() }
+        Self::of(Version::V2)
+    }
+
+    fn of(version: Version) -> Self {
+        let budget = MemoryBudget::default();
+        let flows = [true, false].map(|has_dialled| Flows::new(has_dialled, version, &budget));
+        Self { flows, decoders: Default::default(), budget }
+    }
+
+    /// Writes until the peer's credit is used up; returns how much that was.
+    fn write_until_blocked(&mut self, side: usize, id: u32) -> usize {
+        let writes = std::iter::repeat_with(|| {
+            self.settle();
+            self.write(side, id, 256 * 1024)
+        });
+        writes.take_while(|written| *written > 0).sum()
     }
 
     fn open(&mut self, side: usize) -> u32 {
@@ -38,17 +54,16 @@ impl Pair {
 
     /// Everything that is there, at most so many chunks; `None` at the end.
     fn read(&mut self, side: usize, id: u32, most: usize) -> Option<usize> {
-        let mut total = 0;
-        let take = |arrived: &mut VecDeque<Bytes>| {
-            let count = arrived.len().min(most);
-            total = arrived.drain(..count).map(|chunk| chunk.len()).sum();
-            (count, total)
-        };
-        match self.flows[side].poll_read(id, &context(), take) {
-            Poll::Ready(Ok(None)) => None,
-            Poll::Ready(Ok(Some(_))) | Poll::Pending => Some(total),
-            Poll::Ready(Err(_)) => None,
+        let mut room = vec![Bytes::new(); most];
+        match self.flows[side].poll_read(id, &context(), &mut room) {
+            Poll::Ready(Ok(None) | Err(_)) => None,
+            Poll::Ready(Ok(Some(_))) | Poll::Pending => Some(room.iter().map(Bytes::len).sum()),
         }
+    }
+
+    /// Reads until nothing is left; returns how much that was.
+    fn read_all(&mut self, side: usize, id: u32) -> usize {
+        std::iter::from_fn(|| self.read(side, id, 16).filter(|bytes| *bytes > 0)).sum()
     }
 
     /// One record from a side to the other; `false` if it had nothing to say.
@@ -81,7 +96,7 @@ fn context() -> Context<'static> {
 
 #[test]
 fn a_small_flow_is_sent_within_two_records_of_bulk() {
-    let mut pair = Pair::new();
+    let mut pair = Pair::of(Version::V1);
     let bulk: Vec<u32> = (0..2).map(|_| pair.open(NEAR)).collect();
     for id in &bulk {
         assert_eq!(pair.write(NEAR, *id, 10 << 20), limits::TLS_STREAM_QUEUE_BYTES_MAX);
@@ -96,32 +111,37 @@ fn a_small_flow_is_sent_within_two_records_of_bulk() {
 
 #[test]
 fn a_stalled_reader_is_sent_its_window_and_holds_up_nobody() {
-    let mut pair = Pair::new();
-    let (stalled, lively) = (pair.open(NEAR), pair.open(NEAR));
-    let mut sent = 0;
-    loop {
-        let written = pair.write(NEAR, stalled, 1 << 20);
-        if written == 0 {
-            break;
+    for (version, window) in [(Version::V1, 1024 * 1024), (Version::V2, 160 * 1024)] {
+        let mut pair = Pair::of(version);
+        let (stalled, lively) = (pair.open(NEAR), pair.open(NEAR));
+        assert_eq!(pair.write_until_blocked(NEAR, stalled), window);
+        assert_eq!(pair.flows[NEAR].queued, 0);
+        for _ in 0..10 {
+            let written = pair.write_until_blocked(NEAR, lively);
+            assert_eq!(pair.read_all(FAR, lively), written);
+            assert!(written > 0);
         }
-        sent += written;
+        assert_eq!(pair.read_all(FAR, stalled), window);
+        assert!(pair.write_until_blocked(NEAR, stalled) > 0);
+    }
+}
+
+#[test]
+fn version_1_renews_its_shared_window_while_most_of_it_is_stalled() {
+    let mut window = SharedWindow::new(&MemoryBudget::default());
+    window.handle_received(limits::TLS_V1_CONNECTION_WINDOW_BYTES).expect("granted");
+    assert_eq!(window.consume(1_000), Some(1_000));
+}
+
+#[test]
+fn tiny_unread_pieces_are_joined() {
+    let mut pair = Pair::new();
+    let id = pair.open(NEAR);
+    for _ in 0..1_000 {
+        pair.write(NEAR, id, 1);
         pair.settle();
     }
-    assert_eq!(sent, limits::TLS_STREAM_WINDOW_BYTES);
-    assert_eq!(pair.flows[NEAR].queued, 0);
-    for _ in 0..100 {
-        let written = pair.write(NEAR, lively, 1 << 20);
-        pair.settle();
-        assert_eq!(pair.read(FAR, lively, usize::MAX), Some(written));
-        pair.settle();
-        assert!(written > 0);
-    }
-    // Once it reads, it goes on; on a long path with more than before.
-    pair.flows[FAR].set_window(limits::TLS_STREAM_WINDOW_BYTES_MAX);
-    assert_eq!(pair.read(FAR, stalled, usize::MAX), Some(sent));
-    pair.settle();
-    let credit = pair.flows[NEAR].streams[&stalled].sending.credit;
-    assert_eq!(credit, limits::TLS_STREAM_WINDOW_BYTES_MAX);
+    assert_eq!(pair.read(FAR, id, 1), Some(1_000));
 }
 
 #[test]
@@ -130,7 +150,7 @@ fn a_peer_that_passes_its_bounds_is_cut() {
     let id = pair.open(NEAR);
     pair.write(NEAR, id, 1);
     // A sender that grants itself credit.
-    pair.flows[NEAR].streams.get_mut(&id).expect("open").sending.handle_credit(1 << 20);
+    pair.flows[NEAR].streams.get_mut(&id).expect("open").credit.send.handle_grant(1 << 20);
     let ended = loop {
         pair.write(NEAR, id, 1 << 20);
         if let Err(ended) = pair.carry(NEAR) {
@@ -151,7 +171,7 @@ fn a_peer_that_passes_its_bounds_is_cut() {
 
 #[test]
 fn too_many_streams_are_refused_and_nothing_is_kept_of_them() {
-    let mut far = Flows::new(false);
+    let mut far = Flows::new(false, Version::V2, &MemoryBudget::default());
     let most = 2 * limits::TUNNEL_STREAMS_MAX;
     for number in 0..most + 100 {
         let data = Data { stream: 2 * number + 1, is_first: true, is_last: false };
@@ -183,8 +203,8 @@ fn drained_means_that_the_peer_has_it_all() {
         pair.carry(NEAR).expect("valid");
         pair.carry(FAR).expect("valid");
     }
-    assert_eq!(pair.read(FAR, id, usize::MAX), Some(written));
-    assert_eq!(pair.read(FAR, id, usize::MAX), None);
+    assert_eq!(pair.read_all(FAR, id), written);
+    assert_eq!(pair.read(FAR, id, 1), None);
 }
 
 /// What the two ends may do with their streams.
@@ -216,8 +236,11 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
     /// Whatever the ends do, in whatever order: no frame is refused, and nothing is left over.
     #[test]
-    fn every_stream_is_forgotten_in_the_end(steps in prop::collection::vec(step(), 1..200)) {
-        let mut pair = Pair::new();
+    fn every_stream_is_forgotten_in_the_end(
+        version in prop_oneof![Just(Version::V1), Just(Version::V2)],
+        steps in prop::collection::vec(step(), 1..200),
+    ) {
+        let mut pair = Pair::of(version);
         let mut held: [Vec<u32>; 2] = Default::default();
         for (side, which, step) in steps {
             if let Step::Open = step {
@@ -271,12 +294,16 @@ proptest! {
             }
         }
         for (near, far) in [(NEAR, FAR), (FAR, NEAR)] {
-            let Flows { streams, opened, queued, credit, .. } = &pair.flows[near];
+            let Flows { streams, opened, queued, shared_window, .. } = &pair.flows[near];
             prop_assert_eq!((streams.len(), *opened, *queued), (1, 0, 0), "{:?}", streams);
             // Whatever was sent and not read was given back.
-            let Flows { granted, consumed, .. } = &pair.flows[far];
-            prop_assert_eq!(*credit, *granted);
-            prop_assert_eq!(granted + consumed, limits::TLS_CONNECTION_WINDOW_BYTES);
+            if let (Some(ours), Some(theirs)) = (shared_window, &pair.flows[far].shared_window) {
+                prop_assert_eq!(ours.credit, theirs.granted);
+                let whole = theirs.granted + theirs.consumed;
+                prop_assert_eq!(whole, limits::TLS_V1_CONNECTION_WINDOW_BYTES);
+            }
         }
+        pair.flows.iter_mut().for_each(|flows| flows.lose(ConnectionLost::ClosedHere));
+        prop_assert_eq!(pair.budget.usage().used, 0);
     }
 }

@@ -2,11 +2,14 @@ use proptest::prelude::*;
 
 use super::*;
 
+const CREDIT: u8 = credit::Kind::Grant as u8;
+
 fn sample() -> (Vec<u8>, Vec<Frame>, Vec<u8>) {
     let frames = vec![
         Frame::Ping { number: 7 },
         Frame::Pong { number: u32::MAX },
-        Frame::Credit { stream: 9, bytes: 1 << 20 },
+        Frame::Credit(Update { kind: credit::Kind::Grant, stream: 9, bytes: 1 << 20 }),
+        Frame::Credit(Update { kind: credit::Kind::ReturnSpare, stream: 0, bytes: 1 }),
         Frame::ConnectionCredit { bytes: 5 },
         Frame::Reset { stream: 9, code: 1 },
         Frame::Stop { stream: 9, code: 0 },

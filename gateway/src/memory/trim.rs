@@ -1,0 +1,39 @@
+//! Returns freed memory to the operating system.
+//!
+//! glibc's allocator shrinks a heap only from its end, so one live allocation keeps everything
+//! below it resident. `malloc_trim` releases every free page.
+
+use crate::limits;
+
+/// Runs for ever. Trims while the process is noticeably larger than it has been.
+pub(crate) async fn keep_trimming() {
+    let mut lowest = usize::MAX;
+    loop {
+        let resident = resident_bytes();
+        lowest = lowest.min(resident.unwrap_or(usize::MAX));
+        if resident.is_none_or(|bytes| bytes - lowest >= limits::MEMORY_TRIM_GROWTH_BYTES_MIN) {
+            // It fails only while the runtime shuts down.
+            let _ = tokio::task::spawn_blocking(trim).await;
+        }
+        tokio::time::sleep(limits::MEMORY_TRIM_INTERVAL).await;
+    }
+}
+
+/// The resident memory of this process that no file backs.
+fn resident_bytes() -> Option<usize> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:"))?;
+    let kibibytes: usize = line.split_whitespace().next()?.parse().ok()?;
+    Some(kibibytes * 1024)
+}
+
+#[cfg(target_env = "gnu")]
+#[expect(unsafe_code, reason = "glibc's allocator has no safe binding; see decision 0084")]
+fn trim() {
+    // SAFETY: `malloc_trim` takes no pointer, is thread-safe and touches only memory that is free.
+    unsafe { nix::libc::malloc_trim(0) };
+}
+
+/// musl's allocator unmaps free memory by itself.
+#[cfg(not(target_env = "gnu"))]
+fn trim() {}

@@ -1,0 +1,268 @@
+//! Flow control of a connection's streams under the memory budget, for both transports.
+//!
+//! ```text
+//!   sender                                  receiver
+//!   sends the initial window
+//!                   <── Grant ──────────    the reader has passed data on
+//!                   <── GrantSpare ─────    credit for whichever stream needs it first
+//!   runs out ────────── Borrow ─────────>   moves spare credit to the stream, without a round trip
+//!   is idle ─────────── Return ─────────>   frees the stream's part of the budget
+//!   has no flows ────── ReturnSpare ────>
+//! ```
+//!
+//! The sizes are decided by `rialto_core::memory`. The transports carry the updates in order.
+
+use std::time::Instant;
+
+use rialto_core::memory::{Path, ReceiveWindow, SendCredit, Usage};
+
+use crate::limits;
+use crate::memory::{MemoryBudget, Reservation};
+
+/// The version of the tunnel protocol, which the TLS handshake negotiates (ALPN).
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Version {
+    /// Large windows that the protocol fixes.
+    V1,
+    /// Small initial windows, and all kinds of credit updates.
+    #[default]
+    V2,
+}
+
+/// The ALPN names of one transport, the preferred version first.
+pub(super) struct Protocols(pub(super) [(Version, &'static [u8]); 2]);
+
+impl Protocols {
+    pub(super) fn up_to(&self, version_max: Version) -> Vec<Vec<u8>> {
+        let offered = self.0.iter().filter(|(version, _)| *version <= version_max);
+        offered.map(|(_, name)| name.to_vec()).collect()
+    }
+
+    pub(super) fn version_of(&self, negotiated: &[u8]) -> Option<Version> {
+        self.0.iter().find(|(_, name)| *name == negotiated).map(|(version, _)| *version)
+    }
+}
+
+/// A change of credit. The updates of spare credit name no stream.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Update {
+    pub(super) kind: Kind,
+    pub(super) stream: u64,
+    pub(super) bytes: u32,
+}
+
+/// The numbers are the wire form on both transports.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    Grant = 4,
+    Borrow = 9,
+    Return = 10,
+    GrantSpare = 11,
+    ReturnSpare = 12,
+}
+
+impl Kind {
+    pub(super) fn from_number(number: u8) -> Option<Self> {
+        let all = [Self::Grant, Self::Borrow, Self::Return, Self::GrantSpare, Self::ReturnSpare];
+        all.into_iter().find(|kind| *kind as u8 == number)
+    }
+}
+
+/// The peer used spare credit that it did not have.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Overdrawn;
+
+/// The flow control of one connection.
+#[derive(Debug)]
+pub(super) struct FlowControl {
+    version: Version,
+    /// The windows of all streams, and `spare_granted`.
+    reservation: Reservation,
+    path: Path,
+    /// What our streams may borrow, and what the peer's may.
+    spare: usize,
+    spare_granted: usize,
+    updates: Vec<Update>,
+    next_sweep: Option<Instant>,
+    idle_sweeps: u32,
+}
+
+/// The credit of one stream in both directions.
+#[derive(Debug, Default)]
+pub(super) struct StreamCredit {
+    pub(super) send: SendCredit,
+    pub(super) window: ReceiveWindow,
+    /// This stream's part of the connection's reservation.
+    reserved: usize,
+    /// What the reader took last. It holds these bytes until it comes back for more.
+    taken: usize,
+    is_closed: bool,
+}
+
+impl StreamCredit {
+    /// For a protocol in which both directions start with a window of this size.
+    pub(super) fn fixed(size: usize) -> Self {
+        let window = ReceiveWindow::at_least(size);
+        Self { send: SendCredit::new(size), window, ..Self::default() }
+    }
+
+    /// How many bytes the reader should take at once.
+    pub(super) fn read_size(&self) -> usize {
+        self.window.step().max(limits::TUNNEL_READ_BYTES_MIN)
+    }
+
+    pub(super) fn handle_read(&mut self, bytes: usize) {
+        self.taken += bytes;
+    }
+}
+
+impl FlowControl {
+    pub(super) fn new(version: Version, budget: &MemoryBudget) -> Self {
+        Self {
+            version,
+            reservation: budget.reserve(0),
+            path: Path::default(),
+            spare: 0,
+            spare_granted: 0,
+            updates: Vec::new(),
+            next_sweep: None,
+            idle_sweeps: 0,
+        }
+    }
+
+    pub(super) fn version(&self) -> Version {
+        self.version
+    }
+
+    pub(super) fn usage(&self) -> Usage {
+        self.reservation.usage()
+    }
+
+    pub(super) fn set_path(&mut self, path: Path) {
+        self.path = path;
+    }
+
+    pub(super) fn has_updates(&self) -> bool {
+        !self.updates.is_empty()
+    }
+
+    /// What is to be sent to the peer.
+    pub(super) fn take_updates(&mut self) -> impl Iterator<Item = Update> {
+        self.updates.drain(..)
+    }
+
+    /// A flow was opened by either side.
+    pub(super) fn handle_opened(&mut self) {
+        self.idle_sweeps = 0;
+        self.refill_spare();
+    }
+
+    /// Borrows spare credit if the stream cannot send `wanted` bytes otherwise.
+    pub(super) fn borrow(&mut self, id: u64, stream: &mut StreamCredit, wanted: usize) {
+        let loan = stream.send.borrow(wanted, self.spare);
+        self.spare -= loan;
+        self.push(Kind::Borrow, id, loan);
+    }
+
+    /// The reader is back for more, so it has passed on what it took before.
+    pub(super) fn handle_reader(&mut self, id: u64, stream: &mut StreamCredit) {
+        if stream.window.consume(std::mem::take(&mut stream.taken)) && !stream.is_closed {
+            let grant = stream.window.update(self.path, self.usage(), Instant::now());
+            self.push(Kind::Grant, id, grant);
+            self.charge(stream);
+        }
+    }
+
+    /// Nothing more will be read from the stream.
+    pub(super) fn close(&mut self, stream: &mut StreamCredit) {
+        stream.is_closed = true;
+        self.charge(stream);
+    }
+
+    /// The connection is lost. Its streams keep their part until their readers leave.
+    pub(super) fn handle_lost(&mut self) {
+        self.set_spare_granted(0);
+    }
+
+    /// Takes an update from the peer; `stream` is absent if it has ended here.
+    pub(super) fn handle(
+        &mut self,
+        update: Update,
+        stream: Option<&mut StreamCredit>,
+    ) -> Result<(), Overdrawn> {
+        let bytes = update.bytes as usize;
+        if matches!(update.kind, Kind::Borrow | Kind::ReturnSpare) {
+            self.set_spare_granted(self.spare_granted.checked_sub(bytes).ok_or(Overdrawn)?);
+        }
+        match (update.kind, stream) {
+            (Kind::Grant, Some(stream)) => stream.send.handle_grant(bytes),
+            (Kind::Borrow, Some(stream)) => {
+                stream.window.handle_borrowed(bytes);
+                self.charge(stream);
+                self.refill_spare();
+            }
+            (Kind::Return, Some(stream)) => {
+                stream.window.handle_returned(bytes);
+                self.charge(stream);
+            }
+            (Kind::GrantSpare, _) => self.spare = self.spare.saturating_add(bytes),
+            (Kind::ReturnSpare, _) | (Kind::Grant | Kind::Borrow | Kind::Return, None) => {}
+        }
+        Ok(())
+    }
+
+    /// Gives back unused credit, if it is time. `has_flows` is false if only the streams of the
+    /// connection itself are open.
+    pub(super) fn sweep<'a>(
+        &mut self,
+        streams: impl Iterator<Item = (u64, &'a mut StreamCredit)>,
+        has_flows: bool,
+        now: Instant,
+    ) {
+        if self.version == Version::V1 || self.next_sweep.is_some_and(|next| now < next) {
+            return;
+        }
+        self.next_sweep = Some(now + limits::CREDIT_SWEEP_INTERVAL);
+        for (id, stream) in streams {
+            self.push(Kind::Return, id, stream.send.release_unused());
+        }
+        if has_flows {
+            self.handle_opened();
+        } else if self.idle_sweeps < limits::CREDIT_IDLE_SWEEPS {
+            self.idle_sweeps += 1;
+        } else {
+            let spare = std::mem::take(&mut self.spare);
+            self.push(Kind::ReturnSpare, 0, spare);
+        }
+    }
+
+    fn refill_spare(&mut self) {
+        let wanted = self.path.spare_credit(self.spare_granted, self.usage());
+        if self.version > Version::V1 && self.spare_granted < wanted / 4 * 3 {
+            self.push(Kind::GrantSpare, 0, wanted - self.spare_granted);
+            self.set_spare_granted(wanted);
+        }
+    }
+
+    fn set_spare_granted(&mut self, bytes: usize) {
+        self.reservation.resize(self.reservation.bytes() - self.spare_granted + bytes);
+        self.spare_granted = bytes;
+    }
+
+    fn charge(&mut self, stream: &mut StreamCredit) {
+        let bytes = if stream.is_closed { 0 } else { stream.window.reserved() };
+        self.reservation.resize(self.reservation.bytes() - stream.reserved + bytes);
+        stream.reserved = bytes;
+    }
+
+    fn push(&mut self, kind: Kind, stream: u64, bytes: usize) {
+        if bytes > 0 {
+            // Only a peer that grants absurd amounts can have more returned to it than this.
+            let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
+            self.updates.push(Update { kind, stream, bytes });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,133 @@
+//! Flow control between two real endpoints.
+
+use futures::FutureExt;
+
+use super::*;
+use crate::memory::MemoryBudget;
+
+const KIB: usize = 1024;
+const MIB: usize = 1024 * KIB;
+
+#[tokio::test]
+async fn stalled_readers_stay_within_the_budget_and_hold_up_nobody() {
+    on_each_carrier(async |carrier| {
+        let budget = MemoryBudget::new(16 * MIB);
+        let (near, far) = connected_as(carrier, [Version::V2; 2], &budget).await;
+        let mut stalled = Vec::new();
+        let mut unread = 0;
+        for _ in 0..200 {
+            let mut flow = Flow::open(&near, &far).await;
+            flow.download(100 * KIB).await;
+            unread += flow.fill();
+            stalled.push(flow);
+        }
+        Flow::open(&near, &far).await.download(MIB).await;
+        unread += stalled.iter_mut().map(Flow::fill).sum::<usize>();
+        assert!(unread < 16 * MIB, "{carrier}: {unread}");
+        assert!(unread <= budget.usage().used + 201 * 16 * KIB, "{carrier}: {unread}, {budget:?}");
+        drop(stalled);
+        near.close("done");
+        assert_eq!(budget.usage().used, 0, "{carrier}");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn flows_make_progress_when_the_budget_is_used_up() {
+    on_each_carrier(async |carrier| {
+        let budget = MemoryBudget::new(16 * MIB);
+        let _all = budget.reserve(16 * MIB);
+        let (near, far) = connected_as(carrier, [Version::V2; 2], &budget).await;
+        Flow::open(&near, &far).await.download(MIB).await;
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_writer_without_credit_learns_that_its_reader_left() {
+    on_each_carrier(async |carrier| {
+        let (near, far) = connected(carrier).await;
+        let Flow { near, far: (mut send, _recv) } = Flow::open(&near, &far).await;
+        let write = send.write_chunk(vec![0; 64 * MIB].into());
+        let (written, ()) = tokio::join!(biased; write, async { drop(near) });
+        assert!(matches!(written, Err(StreamError::Stopped(_))), "{written:?}");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn version_1_is_spoken_with_an_older_peer_whoever_dials() {
+    on_each_carrier(async |carrier| {
+        for versions in [[Version::V1, Version::V2], [Version::V2, Version::V1]] {
+            let (near, far) = connected_as(carrier, versions, &MemoryBudget::default()).await;
+            let mut flow = Flow::open(&near, &far).await;
+            // More than version 2 allows without a reader.
+            flow.far.0.write_chunk(vec![0; MIB].into()).await.expect("fits the fixed window");
+            Flow::open(&near, &far).await.download(6 * MIB).await;
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn the_window_for_an_older_peer_makes_room_for_its_stalled_readers() {
+    let budget = MemoryBudget::default();
+    let (near, far) = connected_as(CarrierKind::Quic, [Version::V2, Version::V1], &budget).await;
+    let mut stalled = Vec::new();
+    for _ in 0..2 {
+        let mut flow = Flow::open(&near, &far).await;
+        flow.download(64 * KIB).await;
+        flow.far.0.write_chunk(vec![0; 3 * MIB].into()).await.expect("writes");
+        stalled.push(flow);
+    }
+    Flow::open(&near, &far).await.download(64 * KIB).await;
+    assert!(budget.usage().used >= 8 * MIB, "{budget:?}");
+}
+
+/// Both ends of a stream that the dialling side opened.
+struct Flow {
+    near: (SendStream, RecvStream),
+    far: (SendStream, RecvStream),
+}
+
+impl Flow {
+    async fn open(near: &Connection, far: &Connection) -> Self {
+        let mut near = near.open().await.expect("opens");
+        near.0.write_chunk("request".into()).await.expect("writes");
+        Self { near, far: far.accept().await.expect("accepts") }
+    }
+
+    async fn download(&mut self, bytes: usize) {
+        let read = async {
+            let mut left = bytes;
+            while left > 0 {
+                left -= self.near.1.read_chunk().await.expect("reads").expect("is open").len();
+            }
+        };
+        let (written, ()) = tokio::join!(self.far.0.write_chunk(vec![0; bytes].into()), read);
+        written.expect("writes");
+    }
+
+    /// Writes what the stream takes without waiting, and returns how much that was.
+    fn fill(&mut self) -> usize {
+        let write = || self.far.0.write_chunks(&mut [vec![0; 64 * KIB].into()]).now_or_never();
+        std::iter::from_fn(write).map(|written| written.expect("writes").bytes).sum()
+    }
+}
+
+/// A connection whose dialling side has this budget.
+async fn connected_as(
+    carrier: CarrierKind,
+    [near, far]: [Version; 2],
+    budget: &MemoryBudget,
+) -> (Connection, Connection) {
+    let authority = Authority::new();
+    let bind = |name, version_max, budget| {
+        let any = (Ipv4Addr::LOCALHOST, 0).into();
+        let quic = quic::Settings { version_max, budget, ..quic::Settings::new(any) };
+        let settings = Settings { carriers: carrier.into(), quic };
+        Endpoint::bind(&settings, &authority.tls(name)).expect("binds")
+    };
+    let near = bind("east.rialto", near, budget.clone());
+    connect(&near, &bind("west.rialto", far, MemoryBudget::default())).await
+}
