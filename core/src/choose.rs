@@ -53,7 +53,7 @@ pub use balancing::{Serving, serve};
 pub use changes::{Changes, changes, preflight};
 pub use cluster::{Placed, order};
 pub use mirror::alone;
-pub use route::has_sessions;
+pub use route::pins_sessions;
 pub use session::{ServedBy, Session};
 pub use trace::{Off, Stage, Trace};
 

@@ -45,6 +45,7 @@ pub(crate) mod near;
 mod origin;
 mod policy;
 mod replay;
+mod session;
 mod side;
 mod target;
 mod traced;

@@ -100,19 +100,11 @@ impl<'a> Changes<'a> {
     }
 
     /// What becomes of the fields of the answer to `http`.
-    pub fn response_fields(
-        &self,
-        http: &HttpRequest<'_>,
-        session: Option<&Session<'_>>,
-    ) -> Option<Cow<'a, HeaderModifier>> {
+    pub fn response_fields(&self, http: &HttpRequest<'_>) -> Option<Cow<'a, HeaderModifier>> {
         let stated = self.response_modifier();
-        let cors = self.cors();
-        if cors.is_none() && session.is_none() {
-            return stated.map(Cow::Borrowed);
-        }
+        let Some(cors) = self.cors() else { return stated.map(Cow::Borrowed) };
         let mut fields = stated.cloned().unwrap_or_default();
-        cors.iter().for_each(|cors| cors::change(cors, http, &mut fields));
-        session.iter().for_each(|session| session.change(&mut fields));
+        cors::change(cors, http, &mut fields);
         Some(Cow::Owned(fields))
     }
 
@@ -133,7 +125,7 @@ impl<'a> Changes<'a> {
 
     /// The headers that the rule adds to a redirect or an error of the gateway itself.
     pub fn own_fields(&self, http: &HttpRequest<'_>) -> Vec<HeaderField> {
-        let modifier = self.response_fields(http, None);
+        let modifier = self.response_fields(http);
         modifier.iter().flat_map(|modifier| modifier.written()).cloned().collect()
     }
 

@@ -129,9 +129,15 @@ fn timeout(rule: &RouteRule) -> Option<Duration> {
 }
 
 /// Whether a route of the service keeps clients with their endpoints.
-pub fn has_sessions(snapshot: &Snapshot, service: &ServiceName) -> bool {
+pub(super) fn has_sessions(snapshot: &Snapshot, service: &ServiceName) -> bool {
     let mut rules = snapshot.routes.get(service).into_iter().flat_map(|entry| &entry.rules);
     rules.any(|rule| rule.session.is_some())
+}
+
+/// Whether a route of the service pins sessions to their endpoints.
+pub fn pins_sessions(snapshot: &Snapshot, service: &ServiceName) -> bool {
+    let mut rules = snapshot.routes.get(service).into_iter().flat_map(|entry| &entry.rules);
+    rules.any(|rule| rule.session_secret.is_some())
 }
 
 /// The rule that fits first; `None` if no route is attached to the port.

@@ -37,7 +37,7 @@ pub struct ServedBy<'a> {
     pub backend: &'a ServiceName,
     pub port: u16,
     pub cluster: &'a ClusterName,
-    /// `None` if a gateway of an earlier release chose the endpoint.
+    /// `None` if the destination gateway did not name it.
     pub endpoint: Option<EndpointId>,
 }
 
@@ -71,15 +71,17 @@ impl<'a> Session<'a> {
         let new = Pin::new(served);
         let is_of_rule = |pin: &Pin| backend_of(self.rule, dialled_port, pin).is_some();
         let old = self.token.pins().iter().position(is_of_rule);
-        // A fallback service may have served instead.
-        if self.rule.session_secret.is_some() && is_of_rule(&new) {
+        // The destination gateway's own responses, such as a 429, name no endpoint.
+        let knows_more =
+            |old: usize| served.endpoint.is_none() && self.token.pins()[old].has_place_of(&new);
+        if self.rule.session_secret.is_some() && !old.is_some_and(knows_more) {
             self.token.set_pin(old, new);
         }
         self
     }
 
     /// Adds the token to the response, unless the client already has it.
-    pub(super) fn change(&self, response: &mut HeaderModifier) {
+    pub fn change(&self, response: &mut HeaderModifier) {
         if self.received == Some(self.token) {
             return;
         }

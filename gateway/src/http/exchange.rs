@@ -30,6 +30,7 @@ use super::head::neutral::Flags;
 use super::head::{Framing, HeaderLimits, RequestHead, ResponseHead, Version, WEBSOCKET};
 use super::hop::ClientConnection;
 use super::replay::Replay;
+use super::session::SessionHeaders;
 use super::side::{NotAccepted, Sink, Source};
 use crate::observe::Observer;
 use crate::shared::Shared;
@@ -72,6 +73,7 @@ pub(crate) struct Terms<'a> {
     pub(crate) silence: Option<Silence<'a>>,
     /// What a route makes of the response.
     pub(crate) changes: Option<&'a HeaderModifier>,
+    pub(crate) session: Option<&'a SessionHeaders<'a>>,
     /// Asked when a response has come that could still be left for another attempt: whether it is.
     pub(crate) leaves: Option<&'a dyn Fn(u16) -> bool>,
     /// Told when the response begins.
@@ -108,6 +110,7 @@ impl Terms<'_> {
             client_stays: request.is_persistent(),
             silence: None,
             changes: None,
+            session: None,
             leaves: None,
             observer: None,
             throttle: None,

@@ -10,9 +10,11 @@ use std::time::Duration;
 use crate::limits;
 use bytes::BytesMut;
 use rialto_core::authorize::Caller;
+use rialto_core::choose::{self, affinity::EndpointId};
 use rialto_core::refusal::Rejection;
 use rialto_core::retry;
 use rialto_types::error::{Chain, Code};
+use rialto_types::format::Format;
 use tokio::time::{Instant, timeout};
 
 use super::alarm::Alarm;
@@ -23,6 +25,7 @@ use super::endpoint::EndpointCall;
 use super::exchange::{self, Failure, Gap, Request, RequestLimits, Response, Terms};
 use super::head::{Framing, RequestHead};
 use super::hop::{self, ClientConnection, RequestChanges};
+use super::session::SessionHeaders;
 use super::side::{Sink, Source as _, TunnelSink, TunnelSource, abandoned};
 use super::{Http, Status, policy, traced};
 use crate::call::inbound::Inbound;
@@ -45,7 +48,11 @@ pub(crate) async fn serve(
     let Admitted { guard, open, caller } = admitted;
     let limits = http.limits.get();
     let timer = pin!(Alarm::timer());
+    let names_endpoint = open.affinity.is_some()
+        && http.shared.pool().reads(peer, Format::EIGHTH)
+        && http.shared.look(|tables| choose::pins_sessions(&tables.snapshot, &open.service));
     let mut stream = Stream {
+        names_endpoint,
         http,
         tables: http.shared.tables(),
         open,
@@ -102,6 +109,8 @@ struct Stream<'a> {
     sink: TunnelSink,
     alarm: Alarm<'a>,
     limits: RequestLimits,
+    /// Whether the peer expects responses to name their endpoint, and removes that header.
+    names_endpoint: bool,
 }
 
 impl Stream<'_> {
@@ -149,8 +158,17 @@ impl Stream<'_> {
         terms.deadline =
             open.deadline_ms.map(|left| Instant::now() + Duration::from_millis(left.into()));
         let mode = open.mode;
-        let mut serving =
-            Serving { http, head, mode, terms, request, sink, alarm, is_accepted: false };
+        let mut serving = Serving {
+            http,
+            head,
+            mode,
+            names_endpoint: self.names_endpoint,
+            terms,
+            request,
+            sink,
+            alarm,
+            is_accepted: false,
+        };
         let request = Some(policy::view(head));
         let inbound = Inbound { shared: &http.shared, flow: &mut flow, open, request };
         let served = inbound.run(&mut serving).await;
@@ -209,6 +227,7 @@ struct Serving<'a, 't> {
     http: &'a Http,
     head: &'a RequestHead,
     mode: Mode,
+    names_endpoint: bool,
     terms: Terms<'a>,
     request: Request<'a, TunnelSource>,
     sink: &'a mut TunnelSink,
@@ -245,7 +264,10 @@ impl Protocol for Serving<'_, '_> {
         if is_given_up {
             return Ok(Err(Failure::ClientGone));
         }
-        let terms = Terms { is_acceptance_held, ..self.terms };
+        let session = self
+            .names_endpoint
+            .then(|| SessionHeaders::NameEndpoint(EndpointId::of(attempt.address)));
+        let terms = Terms { is_acceptance_held, session: session.as_ref(), ..self.terms };
         match call.exchange(connection, &mut self.request, self.sink, &terms, self.alarm).await {
             // Another endpoint may do what this one, about to stop, did not begin.
             Err(Failure::NotSent) if self.request.can_repeat() => Err(not_connected()),

@@ -207,3 +207,18 @@ fn a_token_hides_its_endpoint_and_cannot_be_altered() {
         assert!(cut.is_none_or(|token| token.pins().is_empty()));
     }
 }
+
+#[test]
+fn a_response_that_names_no_endpoint_keeps_the_pin() {
+    let (world, mut browsers) = (shop(), Browser::many());
+    browsers[0].get(&world, "/");
+    let headers = [("cookie", browsers[0].cookie.as_bytes())];
+    let http = HttpRequest::new("GET", "/", None, &headers);
+    let changes = choose::changes(&world.snapshot, &parse("shop/cart"), 80, http).expect("a rule");
+    let session = changes.session(&http, at(8), 1).expect("a session");
+    let backend = &parse("shop/v1");
+    let served = ServedBy { backend, port: 80, cluster: &parse("east"), endpoint: None };
+    let mut response = HeaderModifier::default();
+    session.pinned_to(&served, 80).change(&mut response);
+    assert_eq!(response, HeaderModifier::default());
+}

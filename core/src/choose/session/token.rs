@@ -42,6 +42,10 @@ impl Pin {
         Self { place, endpoint: served.endpoint.map_or(0, EndpointId::number) }
     }
 
+    pub(super) fn has_place_of(&self, other: &Self) -> bool {
+        self.place == other.place
+    }
+
     pub(super) fn is_backend(&self, service: &ServiceName, port: u16) -> bool {
         self.place >> 32 == backend_hash(service, port)
     }

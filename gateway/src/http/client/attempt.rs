@@ -4,6 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use rialto_core::choose::Session;
 use rialto_core::choose::affinity::Key;
 use rialto_core::refusal::{RefusalCode, Rejection};
 use rialto_core::{detect, retry};
@@ -21,6 +22,7 @@ use crate::http::endpoint::EndpointCall;
 use crate::http::exchange::{self, Failure, Gap, Request, Response, Silence, Terms};
 use crate::http::head::RequestHead;
 use crate::http::kept::{Lane, Way};
+use crate::http::session::SessionHeaders;
 use crate::http::side::{Sink, Source, TunnelSink, TunnelSource};
 use crate::http::{Http, origin, traced};
 use crate::observe::Flow;
@@ -81,6 +83,7 @@ pub(super) struct Sending<'s, 'a, 'r, 't, R, W> {
     /// As the service gets it.
     pub(super) head: &'s RequestHead,
     pub(super) terms: Terms<'s>,
+    pub(super) session: Option<&'s Session<'s>>,
     /// The route's limit for each attempt.
     pub(super) attempt_time_max: Option<Duration>,
     pub(super) ends: &'s mut Ends<'a, 'r, 't, R, W>,
@@ -92,7 +95,14 @@ impl<R: Source, W: Sink> Protocol for Sending<'_, '_, '_, '_, R, W> {
     async fn to_endpoint(&mut self, attempt: &ToEndpoint<'_>) -> Result<Self::Done, Failed> {
         let plan = attempt.plan.expect("the outbound loop has a plan");
         let leaves = |status| plan.retries.retries_status(status, Instant::now().into_std());
-        let terms = Terms { leaves: Some(&leaves), deadline: self.deadline(plan), ..self.terms };
+        let session =
+            self.session.map(|it| SessionHeaders::for_endpoint(it, self.dialler.port, attempt));
+        let terms = Terms {
+            session: session.as_ref(),
+            leaves: Some(&leaves),
+            deadline: self.deadline(plan),
+            ..self.terms
+        };
         let Ends { request, client, alarm, .. } = &mut *self.ends;
         traced::tell_attempt(attempt.flow, request);
         let call = EndpointCall::new(self.http, attempt, self.head, self.dialler.is_http2);
@@ -137,7 +147,9 @@ impl<R: Source, W: Sink> Sending<'_, '_, '_, '_, R, W> {
             heard: &|| connection.stats().bytes_received,
             leaves: &|| attempt.leaves_silence(),
         };
+        let session = SessionHeaders::for_peer(self.session, self.dialler.port, attempt);
         let terms = Terms {
+            session: session.as_ref(),
             silence: Some(silence),
             leaves: Some(&|status| plan.retries.retries_status(status, Instant::now().into_std())),
             observer: Some(&flow.observer(None)),

@@ -128,8 +128,15 @@ impl Copy {
             alarm: &mut Alarm::new(timer),
             lane: &mut None,
         };
-        let mut sending =
-            Sending { http, dialler, head: &head, terms, attempt_time_max: None, ends };
+        let mut sending = Sending {
+            http,
+            dialler,
+            head: &head,
+            terms,
+            session: None,
+            attempt_time_max: None,
+            ends,
+        };
         matches!(outbound.run(&mut sending).await, Ok(Ok(_)))
     }
 }

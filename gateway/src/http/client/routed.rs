@@ -76,7 +76,7 @@ impl<'a> Routed<'a> {
         let request = http_request(self.asked, &self.headers);
         let draw = rand::random();
         let session = changes.and_then(|it| it.session(&request, identity::now(), draw));
-        let mut filters = changes.and_then(|it| it.response_fields(&request, session.as_ref()));
+        let mut filters = changes.and_then(|it| it.response_fields(&request));
         if let (Some(own), Some(outer)) = (&mut filters, terms.changes) {
             own.to_mut().append(outer);
         }
@@ -102,8 +102,15 @@ impl<'a> Routed<'a> {
             retries: Retries::new(kind, draw),
         };
         let attempt_time_max = changes.and_then(|it| it.attempt_timeout());
-        let mut sending =
-            Sending { http, dialler, head, terms, attempt_time_max, ends: &mut *ends };
+        let mut sending = Sending {
+            http,
+            dialler,
+            head,
+            terms,
+            session: session.as_ref(),
+            attempt_time_max,
+            ends: &mut *ends,
+        };
         let sent = outbound.run(&mut sending).await;
         let mut result = sent.unwrap_or_else(|stopped| Err(Ended::of(stopped, flow)));
         if let Err(Ended::Answer(answer)) = result {

@@ -9,6 +9,7 @@ use crate::http::defect::Defect;
 use crate::http::head::neutral::Flags;
 use crate::http::head::{Framing, RequestHead, ResponseHead, Version};
 use crate::http::hop::{self, ClientConnection};
+use crate::http::session::response_changes;
 
 /// Turns a request in the neutral form into HTTP/1.1, for an endpoint that speaks it or for a
 /// gateway of an earlier release.
@@ -79,7 +80,8 @@ pub(super) fn response_head(
     connection: ClientConnection,
     terms: &Terms<'_>,
 ) -> Chunks {
-    let changes = terms.changes.filter(|_| !head.is_interim());
+    let changes = response_changes(terms.changes, terms.session, head);
+    let changes = changes.as_deref().filter(|_| !head.is_interim());
     let mut bytes = BytesMut::new();
     if head.version() == Version::Http2 && terms.client_version == Version::Http2 {
         let has_body = client_framing != Framing::None;

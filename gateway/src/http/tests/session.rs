@@ -1,6 +1,7 @@
 //! Clients that stay with their endpoint by a cookie.
 
 use rialto_types::route::SessionPersistence;
+use rialto_types::snapshot::SessionSecret;
 
 use super::*;
 
@@ -10,6 +11,7 @@ async fn ask(world: &World, cookie: Option<&str>) -> (String, Option<String>) {
     let cookie = cookie.map(|cookie| format!("\r\nCookie: a=b; {cookie}")).unwrap_or_default();
     client.send(&GET.replace("\r\n\r\n", &format!("{cookie}\r\n\r\n"))).await;
     let head = client.head().await;
+    assert!(!head.contains("rialto-endpoint"), "{head}");
     let mut content = vec![0; content_length(&head)];
     client.stream.read_exact(&mut content).await.expect("content");
     let told = head.lines().find_map(|line| line.strip_prefix("set-cookie: "));
@@ -18,28 +20,30 @@ async fn ask(world: &World, cookie: Option<&str>) -> (String, Option<String>) {
 }
 
 #[tokio::test]
-async fn a_client_with_a_session_stays_with_its_endpoint_near_and_far() {
+async fn a_session_stays_with_its_endpoint_in_either_cluster_when_endpoints_are_added() {
     local(async {
         for cluster in ["east", "west"] {
             let mut origins = Vec::new();
-            for name in ["0", "1", "2", "3"] {
+            for name in ["0", "1", "2", "3", "4", "5"] {
                 origins.push(Server::start(move |_| text(name)).await.origin);
             }
             let mut world = World::with(&[]).await;
-            world.serve_all(cluster, &origins);
+            world.serve_all(cluster, &origins[..2]);
             let session = Some(SessionPersistence::default());
-            world.rules = vec![RouteRule { session, ..route() }];
+            let session_secret = Some(SessionSecret([7; 16]));
+            world.rules = vec![RouteRule { session, session_secret, ..route() }];
             world.apply();
-            let mut served = std::collections::BTreeSet::new();
-            for _ in 0..16 {
+            let mut sessions = Vec::new();
+            for _ in 0..24 {
                 let (endpoint, cookie) = ask(&world, None).await;
-                let cookie = cookie.expect("a session begins");
-                for _ in 0..3 {
-                    assert_eq!(ask(&world, Some(&cookie)).await, (endpoint.clone(), None));
-                }
-                served.insert(endpoint);
+                sessions.push((endpoint, cookie.expect("a session begins")));
             }
-            assert!(served.len() > 1, "all at one endpoint of {cluster}");
+            assert!(sessions.iter().any(|it| it.0 != sessions[0].0), "all at one endpoint");
+            world.serve_all(cluster, &origins);
+            world.apply();
+            for (endpoint, cookie) in sessions {
+                assert_eq!(ask(&world, Some(&cookie)).await, (endpoint, None), "{cluster}");
+            }
         }
     })
     .await;
