@@ -111,6 +111,14 @@ class Demo:
         lines = re.findall(r'^\w+_peer_carrier\{(.*"west".*)\} 1$', metrics, re.M)
         return set(re.findall(r'carrier="(\w+)"', " ".join(lines)))
 
+    def restart(self, name: str) -> None:
+        """`rialto demo stop` would kill the gateway before its time for open calls is over."""
+        began = time.monotonic()
+        os.kill(int(self.process(name).name), signal.SIGTERM)
+        wait_for(f"{name} to end", lambda: re.search(rf"{name} +ended", self.run("ps")))
+        report(f"{name} ended after {time.monotonic() - began:.1f} s")
+        self.run("start", name)
+
     def process(self, name: str) -> Path:
         config = str(self.folder / f"settings/{name}.yaml").encode()
         for process in Path("/proc").glob("[0-9]*"):
@@ -160,9 +168,7 @@ def disturbances(demo: Demo) -> Iterator[str]:
         demo.register("changing", {"http": PORTS["http"], "tcp": 9000 + number % 100})
         yield "configuration changes"
         if number % CHANGES_PER_RESTART == 1:
-            name = next(restarted)
-            report(demo.run("stop", name).split(";")[0])
-            report(demo.run("start", name).strip())
+            demo.restart(next(restarted))
             yield "gateway restarts"
 
 

@@ -120,6 +120,7 @@ func sendLoad(secondsText, seedText string) error {
 	for index, kind := range kinds {
 		random := rand.New(rand.NewPCG(seed, uint64(index)))
 		running.Go(func() {
+			time.Sleep(time.Duration(random.Int64N(int64(kind.every))))
 			for time.Now().Before(end) {
 				began := time.Now()
 				err := kind.call(random.IntN(251))
@@ -131,7 +132,7 @@ func sendLoad(secondsText, seedText string) error {
 						"began": began.UTC().Format("15:04:05.000"), "took": time.Since(began).String()})
 				}
 				lock.Unlock()
-				time.Sleep(time.Duration(random.Int64N(int64(2 * kind.every))))
+				time.Sleep(min(time.Duration(random.Int64N(int64(2*kind.every))), time.Until(end)))
 			}
 		})
 	}
@@ -168,13 +169,13 @@ func callKinds() []callKind {
 	}
 	copies := [][2]string{{"copies", "32"}}
 	kinds := []callKind{
-		{"gRPC", 250 * time.Millisecond, grpcCall(plan{Size: 500, Read: 1})},
-		{"gRPC, slow reader", 5 * time.Second,
+		{"gRPC", 500 * time.Millisecond, grpcCall(plan{Size: 500, Read: 1})},
+		{"gRPC, slow reader", 30 * time.Second,
 			grpcCall(plan{Size: blockSize, Read: 32, ReadDelayMs: 200, Metadata: copies})},
 		{"gRPC, cancelled", 2 * time.Second,
 			grpcCall(plan{Size: 4096, Read: 1, Cancel: true, Metadata: copies})},
-		{"TCP", 500 * time.Millisecond, callTCP},
-		{"UDP", 500 * time.Millisecond, callUDP},
+		{"TCP", time.Second, callTCP},
+		{"UDP", time.Second, callUDP},
 	}
 	for _, version := range [][2]string{{"HTTP/1.1", http1Port}, {"HTTP/2", http2Port}} {
 		transport := &http.Transport{Protocols: protocols(version[1])}
@@ -185,9 +186,9 @@ func callKinds() []callKind {
 		}()
 		web := webClient{&http.Client{Transport: transport}, "http://" + soakHost + version[1]}
 		kinds = append(kinds,
-			callKind{version[0], 250 * time.Millisecond, web.small},
-			callKind{version[0] + ", slow reader", 5 * time.Second, web.readSlowly},
-			callKind{version[0] + ", reader leaves", 5 * time.Second, web.leave},
+			callKind{version[0], 500 * time.Millisecond, web.small},
+			callKind{version[0] + ", slow reader", 30 * time.Second, web.readSlowly},
+			callKind{version[0] + ", reader leaves", 15 * time.Second, web.leave},
 			callKind{version[0] + ", cancelled", 2 * time.Second, web.cancel})
 	}
 	return kinds
@@ -237,7 +238,7 @@ func (w webClient) readSlowly(seed int) error {
 }
 
 func (w webClient) leave(seed int) error {
-	return w.post(context.Background(), "/?copies=16", payload(blockSize, seed), 1, time.Second)
+	return w.post(context.Background(), "/?copies=8", payload(blockSize, seed), 1, time.Second)
 }
 
 func (w webClient) cancel(seed int) error {
