@@ -18,6 +18,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use crate::fold::Target;
 use crate::provider::CheckSpec;
 
+mod grpc;
 mod load;
 mod probe;
 

@@ -124,6 +124,9 @@ pub enum Probe {
     Tcp,
     /// Healthy if `GET` of this path answers 200 to 399.
     Http { path: String },
+    /// Healthy if `grpc.health.v1.Health/Check` says that this service is `SERVING`. The empty
+    /// name stands for the whole server.
+    Grpc { service: String },
 }
 
 /// One thing that is wrong with a registry, for a person to put right.

@@ -9,7 +9,7 @@ use tokio::net::{TcpSocket, TcpStream};
 
 use rialto_types::usage::Usage;
 
-use super::load;
+use super::{grpc, load};
 use crate::limits;
 use crate::provider::Probe;
 
@@ -22,6 +22,7 @@ pub(super) async fn look(probe: &Probe, address: SocketAddr) -> Result<Usage, St
             is_open(address).await.map_err(not_connected)?;
             Ok(Usage::default())
         }
+        Probe::Grpc { service } => grpc::check(address, service).await,
         Probe::Http { path } => {
             let stream = TcpStream::connect(address).await.map_err(not_connected)?;
             match get(stream, address, path).await {

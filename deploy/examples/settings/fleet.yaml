@@ -21,6 +21,14 @@ services:
   - {name: postgres, port: 5432}
   endpoints:
   - {address: 10.0.0.8}
+- namespace: books
+  name: search
+  ports:
+  - {name: grpc, port: 50051, protocol: grpc}
+  # grpc.health.v1; without `service` it asks about the whole server.
+  check: {type: grpc, service: books.v1.Search}
+  endpoints:
+  - {address: 10.0.0.9}
 # Who calls from which address; an address that is not here has no proven identity.
 callers:
 - {address: 10.0.0.7, namespace: books, account: productpage}

@@ -136,6 +136,9 @@ struct CheckItem {
     kind: CheckKind,
     #[serde(default)]
     path: Option<String>,
+    /// The name that a gRPC check asks about; by default the whole server.
+    #[serde(default)]
+    service: Option<String>,
     /// The service port to check; by default the first.
     #[serde(default)]
     port: Option<NonZeroU16>,
@@ -156,6 +159,7 @@ enum CheckKind {
     #[default]
     Tcp,
     Http,
+    Grpc,
     None,
 }
 
@@ -424,14 +428,17 @@ impl Reader<'_> {
         let mut fault = |name: &str, message: String| {
             self.fault(place, format!("services[{service}].check.{name}"), message);
         };
-        let probe = match (item.kind, item.path) {
-            (CheckKind::None, None) => return None,
-            (CheckKind::Tcp, None) => Probe::Tcp,
-            (CheckKind::Http, path) => Probe::Http { path: path.unwrap_or_else(|| "/".into()) },
-            (CheckKind::None | CheckKind::Tcp, Some(_)) => {
-                fault("path", "only a check of `type: http` has a path".into());
-                Probe::Tcp
-            }
+        if item.path.is_some() && !matches!(item.kind, CheckKind::Http) {
+            fault("path", "only a check of `type: http` has a path".into());
+        }
+        if item.service.is_some() && !matches!(item.kind, CheckKind::Grpc) {
+            fault("service", "only a check of `type: grpc` has a service".into());
+        }
+        let probe = match item.kind {
+            CheckKind::None => return None,
+            CheckKind::Tcp => Probe::Tcp,
+            CheckKind::Http => Probe::Http { path: item.path.unwrap_or_else(|| "/".into()) },
+            CheckKind::Grpc => Probe::Grpc { service: item.service.unwrap_or_default() },
         };
         if let Probe::Http { path } = &probe
             && (!path.starts_with('/') || path.parse::<http::uri::PathAndQuery>().is_err())

@@ -31,6 +31,7 @@ pub(super) const GRPC: &[&str] = &[
     "bridge/src/service",
     "bridge/src/members",
     "bridge/src/run",
+    "agent/src/check/grpc",
     "agent/src/feed",
     "agent/src/link",
     "agent/src/control",
