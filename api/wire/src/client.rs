@@ -22,6 +22,7 @@ use rialto_types::rollout::{RolloutRequest, Rollouts, Steer};
 use rialto_types::session::SignInCode;
 use rialto_types::traffic::{self, Traffic};
 use rialto_types::upgrade::Upgrade;
+use rialto_types::view::services::Services;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -280,6 +281,14 @@ impl Client {
         let query: Vec<_> =
             pairs.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
         self.call(Method::GET, &with_query("/api/v1/traffic", &query), None::<&()>, &[]).await
+    }
+
+    /// One page of the services whose name contains `search`, those with most errors first.
+    pub async fn services_by_errors(&self, search: &str) -> Answer<Services> {
+        let limit = limits::REST_PAGE_MAX.to_string();
+        let query = [("search", search.into()), ("sort", "errors".into()), ("limit", limit)];
+        let path = with_query("/api/v1/views/services", &query);
+        self.call(Method::GET, &path, None::<&()>, &[]).await
     }
 
     /// A one-use code to sign a browser in with.

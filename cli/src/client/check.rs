@@ -5,6 +5,7 @@ use rialto_types::error::Code;
 use rialto_types::object::{Document, Kind};
 use rialto_types::traffic::{self, Traffic};
 use rialto_types::upgrade::Upgrade;
+use rialto_types::view::services::ServiceRow;
 use rialto_wire::client::{Client, Error};
 use serde::Serialize;
 
@@ -85,6 +86,8 @@ struct Seen {
     /// `None` where this member cannot tell.
     traffic: Option<Traffic>,
     services: Vec<Document>,
+    /// The services with most errors, as the web UI judges them.
+    judged: Vec<ServiceRow>,
     /// Routes, policies and exports.
     rules: Vec<Document>,
 }
@@ -100,6 +103,7 @@ impl Seen {
             clusters: client.list(Kind::Cluster, None).await?.items,
             traffic: client.traffic(&traffic::Query::default()).await.ok(),
             services: client.list(Kind::Service, None).await?.items,
+            judged: client.services_by_errors("").await.map(|it| it.items).unwrap_or_default(),
             rules: Vec::new(),
         };
         for kind in Kind::ROUTES.into_iter().chain(RULES) {
@@ -148,7 +152,7 @@ fn findings(seen: &Seen) -> Vec<Finding> {
     findings.extend(parts::data_planes(&seen.status));
     findings.extend(clusters::inside(&seen.clusters));
     findings.extend(clusters::between(&seen.clusters, seen.traffic.as_ref()));
-    findings.extend(services::services(&seen.services));
+    findings.extend(services::services(&seen.services, &seen.judged));
     findings.extend(rules::rules(&seen.rules, now()));
     findings
 }

@@ -24,6 +24,7 @@ use crate::print::{self, Format, Style, Table};
 
 mod capacity;
 mod in_force;
+mod requests;
 
 /// Show one object with all that concerns it: state, related objects, last changes
 #[derive(Debug, clap::Args)]
@@ -54,6 +55,9 @@ struct Described {
     /// Why endpoints of the service fail, by cluster.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     failing: BTreeMap<ResourceName, String>,
+    /// What callers of the service got in the last 30 seconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    requests: Option<requests::Requests>,
     /// From and to the gateways of a cluster.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     links: Vec<LinkRates>,
@@ -76,9 +80,11 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
     let links = if key.kind == Kind::Cluster { links(&client, &key).await } else { vec![] };
     let failing = if key.kind == Kind::Service { why(&client, &key).await? } else { [].into() };
     let rollout = if key.kind == Kind::Service { rollout::of(&client, &key).await } else { None };
+    let requests = requests::of(&client, &key).await;
     // Only a service has related policies.
     let capacity = capacity::of(&client, &key, &related).await;
-    let described = Described { object, related, failing, links, capacity, rollout, changes };
+    let described =
+        Described { object, related, failing, requests, links, capacity, rollout, changes };
     let text = match printer.format {
         Format::Table | Format::Wide => render(&key, &described, printer.style)?,
         Format::Name => format!("{}\n", target::name(&described.object)),
@@ -89,13 +95,22 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
 }
 
 fn render(key: &Key, described: &Described, style: Style) -> Result<String, Failure> {
-    let Described { object, related, failing: failing_in, links, capacity, rollout, changes } =
-        described;
+    let Described {
+        object,
+        related,
+        failing: failing_in,
+        requests,
+        links,
+        capacity,
+        rollout,
+        changes,
+    } = described;
     let mut text = head(key, object, style)?;
     match key.kind {
         Kind::Service => {
             text.push_str(&service(object, style));
             text.push_str(&failing(failing_in, style));
+            text.extend(requests.iter().map(|requests| requests.render(style)));
             text.push_str(&capacity::render(capacity, style));
             text.push_str(&routes_and_policies(related, style));
             text.push_str(&in_force::defaults(related, style));

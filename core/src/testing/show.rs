@@ -402,10 +402,12 @@ fn row(row: &ServiceRow) -> String {
     let cells: Vec<String> = row.clusters.iter().map(cell).collect();
     let workspace = row.workspace.as_ref().map(|w| format!(" of {w}")).unwrap_or_default();
     let remote = row.remote_share.map(|share| format!(", {share:.2} remote")).unwrap_or_default();
+    let failing =
+        row.failing_requests.as_ref().map(|text| format!(" [{text}]")).unwrap_or_default();
     let (level, text, ports) = (row.level.as_str(), &row.text, &row.ports);
     let (namespace, name) = (&row.namespace, &row.name);
     format!(
-        "{namespace}/{name}{workspace} {ports} {level}: {text} ({}){remote}\n",
+        "{namespace}/{name}{workspace} {ports} {level}: {text} ({}){remote}{failing}\n",
         cells.join("; ")
     )
 }

@@ -131,6 +131,18 @@ pub(super) fn service(
     (level, text)
 }
 
+/// How many of a service's requests fail, and in which clusters; `None` if few enough do.
+pub(super) fn failing_requests(cells: &[Cell<'_>], rates: Option<&Rates>) -> Option<String> {
+    let in_cluster =
+        |cell: &Cell<'_>| Some(format!("{}: {}", cell.cluster, cell.calls.trouble()?.1));
+    let clusters: Vec<String> = cells.iter().filter_map(in_cluster).collect();
+    let Some((_, overall)) = Calls::of(rates).trouble() else {
+        return (!clusters.is_empty()).then(|| clusters.join("; "));
+    };
+    let says_more = cells.len() > 1 && !clusters.is_empty();
+    Some(if says_more { format!("{overall} ({})", clusters.join("; ")) } else { overall })
+}
+
 /// Few of many requests, but most of those that one cluster serves.
 fn in_one_cluster(cells: &[Cell<'_>]) -> Option<(Level, String)> {
     cells.iter().filter(|cell| cell.is_exported).find_map(|cell| {

@@ -207,6 +207,7 @@ fn row(
         workspace: service.workspace.clone(),
         level,
         text,
+        failing_requests: level::failing_requests(cells, rates.as_ref()),
         clusters: shown.collect(),
         ports: text::ports(&service.ports),
         rates,

@@ -102,6 +102,9 @@ pub struct ServiceRow {
     pub level: Level,
     /// Why, in a few words.
     pub text: String,
+    /// Present if too many of its requests failed in the last 30 seconds: how many, and where.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failing_requests: Option<String>,
     /// The clusters that have it.
     pub clusters: Vec<ServiceInClusterCell>,
     /// `9080/http`, several with commas.

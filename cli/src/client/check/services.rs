@@ -6,6 +6,7 @@ use rialto_types::error::Code;
 use rialto_types::id::ClusterName;
 use rialto_types::object::Document;
 use rialto_types::service::ServiceStatus;
+use rialto_types::view::{self, services::ServiceRow};
 
 use super::{Finding, Level};
 use crate::client::get::columns::{endpoint_count, status};
@@ -14,7 +15,7 @@ use crate::print;
 
 const SERVICES: &str = "services";
 
-pub(super) fn services(services: &[Document]) -> Vec<Finding> {
+pub(super) fn services(services: &[Document], judged: &[ServiceRow]) -> Vec<Finding> {
     let mut findings = Vec::new();
     let mut exported = 0;
     let mut unknown: BTreeMap<ClusterName, usize> = BTreeMap::new();
@@ -31,6 +32,10 @@ pub(super) fn services(services: &[Document]) -> Vec<Finding> {
             *unknown.entry((*cluster).clone()).or_default() += 1;
         }
         findings.extend(serving.fault(&name));
+        // Without any healthy endpoint it is plain that requests fail, and why.
+        let row = judged.iter().find(|row| format!("{}/{}", row.namespace, row.name) == name);
+        let is_dead = serving.healthy.is_empty() && !serving.dead.is_empty();
+        findings.extend(row.filter(|_| !is_dead).and_then(|row| failing_requests(&name, row)));
     }
     findings.extend(unknown.into_iter().map(|(cluster, count)| {
         let services = print::count(count, "service", "services");
@@ -48,6 +53,17 @@ pub(super) fn services(services: &[Document]) -> Vec<Finding> {
         findings.push(Finding::new(SERVICES, Level::Good, text));
     }
     findings
+}
+
+/// Endpoints may pass their health checks and still fail their callers.
+fn failing_requests(name: &str, row: &ServiceRow) -> Option<Finding> {
+    let text = format!("{name}: {}", row.failing_requests.as_ref()?);
+    let level = if row.level == view::Level::Failing { Level::Failed } else { Level::Warning };
+    let fix = format!(
+        "`rialto describe service {name}` shows its last changes and injected faults, \
+         `rialto top` its callers"
+    );
+    Some(Finding::new(SERVICES, level, text).fix(fix))
 }
 
 /// The clusters that export a service, by what their endpoints can do: each is sent callers.

@@ -57,6 +57,7 @@ fn findings_are_grouped_with_code_and_fix() {
         status: status(),
         clusters: vec![],
         traffic: None,
+        judged: vec![],
         services: vec![
             service("reviews", 0, &[]),
             service("details", 2, &["port 80 is tcp in east and http in west"]),
@@ -110,7 +111,8 @@ fn a_federation_that_is_well_has_no_finding_but_good_ones() {
     status.subscribers.truncate(1);
     let services = vec![service("reviews", 2, &[])];
     let (clusters, traffic) = (vec![], None);
-    let seen = Seen { status, upgrade: None, clusters, traffic, services, rules: vec![] };
+    let seen =
+        Seen { status, upgrade: None, clusters, traffic, services, judged: vec![], rules: vec![] };
     let findings = findings(&seen);
     assert!(findings.iter().all(|finding| finding.level == Level::Good), "{findings:?}");
 }
@@ -137,11 +139,11 @@ fn each_cluster_that_exports_a_service_is_judged() {
         two("details", Some(0), Some(2)),
         two("ratings", Some(0), None),
         two("reviews", Some(1), None),
-    ])));
+    ], &[])));
     expect![[r#"
         Good 1 service, 1 exported, healthy in every cluster that exports them
     "#]]
-    .assert_eq(&told(&services(&[two("details", Some(1), Some(2))])));
+    .assert_eq(&told(&services(&[two("details", Some(1), Some(2))], &[])));
 }
 
 fn reference(name: &str) -> Value {
@@ -207,4 +209,22 @@ fn calls_that_fail_on_demand_are_told_of_until_that_ends() {
         Good 1 object; each can do what it says
     "#]]
     .assert_eq(&told(&rules(&policy, end)));
+}
+
+#[test]
+fn a_service_whose_endpoints_are_healthy_and_whose_requests_fail_is_not_healthy() {
+    let found = |level: &str, failing: Option<&str>| {
+        let row = json!({
+            "namespace": "books", "name": "reviews", "level": level, "text": "", "clusters": [],
+            "ports": "80/http", "failingRequests": failing,
+        });
+        let judged = [serde_json::from_value(row).expect("a row")];
+        let found = services(&[service("reviews", 2, &[])], &judged).into_iter();
+        found.map(|finding| (finding.level, finding.text)).collect::<Vec<_>>()
+    };
+    let text = |share: &str| format!("books/reviews: {share}");
+    let (all, some) = ("100 % of requests fail", "10 % of requests fail");
+    assert_eq!(found("failing", Some(all)), [(Level::Failed, text(all))]);
+    assert_eq!(found("degraded", Some(some)), [(Level::Warning, text(some))]);
+    assert_eq!(found("healthy", None)[0].0, Level::Good);
 }

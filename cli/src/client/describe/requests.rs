@@ -1,0 +1,51 @@
+//! What a service's callers got lately, which its health checks do not show.
+
+use rialto_types::object::{Key, Kind};
+use rialto_types::traffic::Rates;
+use rialto_wire::client::Client;
+use serde::Serialize;
+
+use crate::print::Style;
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Requests {
+    rates: Rates,
+    /// Present if too many of them failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failing: Option<String>,
+}
+
+/// `None` for other kinds, and where no gateway reports.
+pub(super) async fn of(client: &Client, key: &Key) -> Option<Requests> {
+    let namespace = key.namespace.as_ref().filter(|_| key.kind == Kind::Service)?;
+    let rows = client.services_by_errors(&format!("{namespace} {}", key.name)).await.ok()?.items;
+    let row = rows.into_iter().find(|row| row.namespace == *namespace && row.name == key.name)?;
+    Some(Requests { rates: row.rates?, failing: row.failing_requests })
+}
+
+impl Requests {
+    pub(super) fn render(&self, style: Style) -> String {
+        let Rates { requests, errors, refused, .. } = self.rates;
+        let heading = style.heading("requests in the last 30s");
+        let failing = self.failing.iter().map(|text| format!("  {} {text}\n", style.bad("✕")));
+        let failing: String = failing.collect();
+        format!("\n{heading}\n  {requests} in all, {errors} failed, {refused} refused\n{failing}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failing_requests_are_marked() {
+        let rates = Rates { requests: 40, errors: 40, ..Rates::default() };
+        let requests = Requests { rates, failing: Some("100 % of requests fail".into()) };
+        assert_eq!(
+            requests.render(Style::default()),
+            "\nrequests in the last 30s\n  40 in all, 40 failed, 0 refused\n  \
+             ✕ 100 % of requests fail\n"
+        );
+    }
+}
