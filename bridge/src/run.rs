@@ -42,7 +42,7 @@ use crate::raft::transport::forward::Forward;
 use crate::raft::transport::server;
 use crate::raft::{Change, Failure, MemberId, Options, Raft, Role as RaftRole, Start};
 use crate::service::{
-    ControlService, Ends, JoinService, MembersService, RestService, Service, Subscribers,
+    ControlService, Ends, JoinService, MembersService, RestService, Service, Subscribers, Watches,
 };
 use crate::session::Sessions;
 use crate::start::{self, Prepared};
@@ -171,6 +171,7 @@ fn begin(
         traffic: Traffic::new(),
         prometheus: config.prometheus.clone(),
         quotas: Quotas::default(),
+        watches: Watches::default(),
         authority: prepared.authority.clone(),
         subscribers: Subscribers::default(),
         sessions: Sessions::default(),

@@ -57,6 +57,7 @@ pub(crate) use control::{ControlService, Subscribers};
 pub(crate) use join::JoinService;
 pub(crate) use members::MembersService;
 pub(crate) use rest::RestService;
+pub(crate) use rollout::Watches;
 
 /// Everything that answering needs; one per process.
 #[derive(Debug)]
@@ -70,6 +71,7 @@ pub(crate) struct Service {
     pub(crate) traffic: Traffic,
     pub(crate) prometheus: Option<Site>,
     pub(crate) quotas: Quotas,
+    pub(crate) watches: Watches,
     pub(crate) publisher: Publisher,
     pub(crate) authority: Arc<Authority>,
     pub(crate) subscribers: Subscribers,

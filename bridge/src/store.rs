@@ -152,7 +152,9 @@ fn apply(state: &mut State, index: u64, command: Command) -> Outcome {
             | Action::Delete { .. }
             | Action::Shift { .. }
             | Action::ShiftClusters { .. }
+            | Action::ShiftService { .. }
             | Action::BeginRollout { .. }
+            | Action::BeginServiceRollout { .. }
             | Action::SteerRollout { .. }
             | Action::SetDrained { .. }
     );

@@ -105,6 +105,17 @@ pub(crate) const QUOTAS_MAX: usize = 1_024;
 pub(crate) const ROLLOUTS_MAX: usize = 1_024;
 /// The time after a step in which gateways learn of it and count what is still of the step before.
 pub(crate) const ROLLOUT_SETTLES: Duration = Duration::from_secs(4);
+/// How much longer than `every` a step may wait for its guards by default: enough for 100 requests
+/// at 1 % of five requests a second.
+pub(crate) const ROLLOUT_OVERTIME_DEFAULT: Duration = Duration::from_secs(3_600);
+/// A request without response headers for so long counts as failed for the guards. Few callers
+/// wait longer, and long polls are allowed for by comparing with the other backends.
+pub(crate) const ROLLOUT_UNANSWERED_FAILS: Duration = Duration::from_secs(30);
+/// The standard errors by which a share must exceed that of the other backends to be no chance.
+/// The guards look every two seconds, so the usual two or three would roll healthy backends back.
+pub(crate) const ROLLOUT_SIGNIFICANCE: f64 = 3.5;
+/// The share of 4xx responses that is taken as normal when no other backend got any requests.
+pub(crate) const ROLLOUT_CLIENT_ERRORS_ASSUMED: f64 = 0.5;
 
 // sessions of browsers
 

@@ -43,7 +43,7 @@ pub mod rollout;
 pub(crate) mod service;
 mod sessions;
 mod shared;
-mod shift;
+pub mod shift;
 pub(crate) mod told;
 mod upgrade;
 
@@ -141,7 +141,12 @@ impl Applied {
                 (api::Outcome::Changed, None, None)
             }
         };
+        let shown = after.as_ref().or(before.as_ref()).and_then(Document::key);
+        let is_other_route = |key: &Key| {
+            Kind::ROUTES.contains(&key.kind) && shown.as_ref().is_some_and(|it| it != key)
+        };
         Ok(api::Written {
+            other_routes: self.changed.into_iter().filter(is_other_route).collect(),
             outcome,
             revision: self.revision,
             before,
@@ -272,7 +277,11 @@ impl State {
             Action::Revert { to } => self.revert(to, at),
             Action::Shift { parent, weights } => self.shift(&parent, &weights, at),
             Action::ShiftClusters { parent, weights } => self.shift_clusters(&parent, &weights, at),
+            Action::ShiftService { parent, backends } => self.shift_service(&parent, &backends, at),
             Action::BeginRollout { parent, to, plan } => self.begin_rollout(&parent, to, plan, at),
+            Action::BeginServiceRollout { parent, to, plan, deadline } => {
+                self.begin_service_rollout(&parent, to, plan, deadline, at)
+            }
             Action::SteerRollout { parent, began, order } => {
                 self.steer_rollout(&parent, began, order, at)
             }

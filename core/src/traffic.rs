@@ -20,7 +20,7 @@ use rialto_types::id::{ClusterName, InstanceId, ServiceName, SpiffeId};
 
 pub use past::{Point, Questions};
 pub use ring::{Page, Refused, Rings, Told};
-pub use window::{Silent, Sources, Window};
+pub use window::{Cursor, Silent, Sources, Window};
 
 /// Which gateway of the federation.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

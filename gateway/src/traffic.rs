@@ -319,6 +319,7 @@ impl Counter {
             bytes_from_client: self.bytes_from_client.take(),
             bytes_to_client: self.bytes_to_client.take(),
             latency: Histogram::from_counts(self.latency.each_ref().map(Cell::take)),
+            ..Counts::default()
         };
         let traced = self.traced.each_ref().map(Cell::take);
         Taken { counts, latency_sum: self.latency_sum.take(), traced }

@@ -37,6 +37,9 @@ pub struct Written {
     /// The object after; absent if it was deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<Document>,
+    /// Further routes that the same shift created, changed or deleted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub other_routes: Vec<Key>,
     /// What is odd but allowed: a route to a service that nobody exports, for example.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,

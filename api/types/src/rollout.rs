@@ -92,11 +92,12 @@ impl Quantile {
         }
     }
 
-    pub fn of(self, rates: &Rates) -> Option<f64> {
+    /// The share of requests that are faster.
+    pub fn share(self) -> f64 {
         match self {
-            Self::P50 => rates.p50_ms,
-            Self::P95 => rates.p95_ms,
-            Self::P99 => rates.p99_ms,
+            Self::P50 => 0.50,
+            Self::P95 => 0.95,
+            Self::P99 => 0.99,
         }
     }
 }
@@ -177,6 +178,11 @@ pub struct RolloutRequest {
     /// service.
     pub to: ResourceName,
     pub plan: Plan,
+    /// The longest that a step may last. If the guards cannot judge the backend by then, the
+    /// rollout rolls back. One hour more than `plan.every` by default.
+    #[serde(default, skip_serializing_if = "Option::is_none", with = "duration::option")]
+    #[schemars(with = "Option<duration::Text>")]
+    pub deadline: Option<Duration>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// Also to a backend that no cluster exports yet, whose share fails until one does.
@@ -259,6 +265,11 @@ pub struct Rollout {
     /// Who is to get its traffic.
     pub to: ResourceName,
     pub plan: Plan,
+    /// The longest that a step may last; absent if the rollout began before the upgrade to
+    /// format 8 was finished.
+    #[serde(default, skip_serializing_if = "Option::is_none", with = "duration::option")]
+    #[schemars(with = "Option<duration::Text>")]
+    pub deadline: Option<Duration>,
     pub phase: Phase,
     /// The present step, the first being 1.
     pub step: u32,

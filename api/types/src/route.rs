@@ -282,6 +282,12 @@ impl HttpRule {
             && self.session_persistence.is_none()
     }
 
+    /// Whether it takes every request: it has no matches, or one such as `PathPrefix /`.
+    pub fn matches_everything(&self) -> bool {
+        let is_empty = |condition: &HttpMatch| condition.normalized() == HttpMatch::default();
+        self.matches.is_empty() || self.matches.iter().any(is_empty)
+    }
+
     /// Whether the gateway answers by itself.
     pub fn redirects(&self) -> bool {
         self.filters.iter().any(|filter| filter.request_redirect.is_some())
@@ -341,6 +347,14 @@ impl HttpRouteSpec {
 }
 
 impl HttpMatch {
+    /// The same match without `PathPrefix /`, which Gateway API makes the default path.
+    #[must_use]
+    pub fn normalized(&self) -> Self {
+        let is_default =
+            |path: &PathMatch| path.kind == PathMatchKind::PathPrefix && path.value == "/";
+        Self { path: self.path.clone().filter(|path| !is_default(path)), ..self.clone() }
+    }
+
     fn check(&self, field: &str) -> Result<(), Fault> {
         if let Some(path) = &self.path {
             path.check(&format!("{field}.path.value"))?;

@@ -92,6 +92,10 @@ pub struct Counts {
     /// Why, for those of them of which the gateway knows it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty", deserialize_with = "known_codes")]
     pub refused_by: BTreeMap<Code, u64>,
+    /// Responses of the service itself with a status of 4xx, or its equivalent in gRPC. Neither
+    /// among the errors nor among the refused.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub client_errors: u64,
     #[serde(skip_serializing_if = "is_zero")]
     pub bytes_from_client: u64,
     #[serde(skip_serializing_if = "is_zero")]
@@ -99,6 +103,10 @@ pub struct Counts {
     /// Of HTTP requests: how long a TCP flow lives says nothing of its service.
     #[serde(skip_serializing_if = "Histogram::is_empty")]
     pub latency: Histogram,
+    /// HTTP requests that still wait for their response headers at the end of the interval, by how
+    /// long they have waited at least. A gauge, without those that began in this interval.
+    #[serde(skip_serializing_if = "Histogram::is_empty")]
+    pub unanswered: Histogram,
 }
 
 impl Counts {
@@ -116,7 +124,9 @@ impl Counts {
         }
         self.bytes_from_client = self.bytes_from_client.saturating_add(other.bytes_from_client);
         self.bytes_to_client = self.bytes_to_client.saturating_add(other.bytes_to_client);
+        self.client_errors = self.client_errors.saturating_add(other.client_errors);
         self.latency.merge(&other.latency);
+        self.unanswered.merge(&other.unanswered);
     }
 }
 

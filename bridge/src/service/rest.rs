@@ -384,15 +384,11 @@ impl ControlPlane for RestService {
         }
         if let Some(header) = header {
             let state = self.0.store.copy();
-            let shifted = state.shifted_by_header(&parent, &weights, header);
-            let (resource, precondition) = shifted.map_err(Problem::from)?;
-            return self.put(resource, precondition, context).await;
+            let proposal = state.propose_shift_by_header(&parent, &weights, header);
+            return self.0.write_proposal(proposal.map_err(Problem::from)?, context).await;
         }
-        let action = match names_clusters {
-            true => Action::ShiftClusters { parent, weights },
-            false => Action::Shift { parent, weights },
-        };
-        let mut written = self.0.write(action, context).await?;
+        let proposal = self.0.store.read().propose_shift(&parent, &weights, self.0.store.format());
+        let mut written = self.0.write_proposal(proposal, context).await?;
         if is_moving && written.outcome != api::Outcome::Unchanged {
             written.warnings.push("this ends the rollout that is under way".into());
         }

@@ -1,9 +1,14 @@
 //! Rollouts: what the leader does for them, and what people ask of them. What is to be done is
 //! decided in `core::rollout`.
 
-use rialto_core::rollout::{self, Next, Seen};
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+
+use rialto_core::rollout::{self, Next, Seen, Watch};
 use rialto_core::state::command::Action;
 use rialto_core::state::rollout::{ACTOR, Order, Rollout};
+use rialto_core::state::shift::Proposal;
+use rialto_core::traffic::Window;
 use rialto_types::api::Written;
 use rialto_types::error::Problem;
 use rialto_types::id::{Revision, ServiceName};
@@ -17,19 +22,46 @@ use super::{Answer, Service};
 use crate::limits;
 use crate::raft;
 
+/// What this member has counted for each open rollout.
+#[derive(Debug, Default)]
+pub(crate) struct Watches(Mutex<BTreeMap<ServiceName, Watch>>);
+
+impl Watches {
+    fn observe(&self, service: &ServiceName, rollout: &Rollout, window: &Window) -> Seen {
+        let mut watches = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        watches.entry(service.clone()).or_default().observe(service, rollout, window, now())
+    }
+
+    fn retain(&self, open: &[(ServiceName, Rollout)]) {
+        let mut watches = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        watches.retain(|service, _| open.iter().any(|(open, _)| open == service));
+    }
+}
+
 impl Service {
-    /// While this member leads, moves every rollout on.
+    /// Counts the traffic of every rollout's step. While this member leads, it moves them on, too.
+    /// Followers count as well, so that a new leader knows what came before its five minutes.
     pub(crate) async fn watch_rollouts(&self) {
         let mut looks = tokio::time::interval(limits::TRAFFIC_STEP);
         looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             looks.tick().await;
-            if self.leads() && !self.open_rollouts().is_empty() {
-                // A new leader may not have applied yet what the last one did.
-                match self.catch_up().await {
-                    Ok(()) => self.move_on().await,
-                    Err(problem) => tracing::debug!(%problem, "rollouts wait for a majority"),
+            let open = self.open_rollouts();
+            self.watches.retain(&open);
+            if open.is_empty() {
+                continue;
+            }
+            if !self.leads() {
+                let window = self.traffic().await;
+                for (service, rollout) in &open {
+                    self.watches.observe(service, rollout, &window);
                 }
+                continue;
+            }
+            // A new leader may not have applied yet what the last one did.
+            match self.catch_up().await {
+                Ok(()) => self.move_on().await,
+                Err(problem) => tracing::debug!(%problem, "rollouts wait for a majority"),
             }
         }
     }
@@ -52,7 +84,7 @@ impl Service {
         let window = self.traffic().await;
         for (service, rollout) in self.open_rollouts() {
             let by_hand = self.store.read().changed_by_hand(&service);
-            let seen = Seen::of(&service, &rollout, &window, now());
+            let seen = self.watches.observe(&service, &rollout, &window);
             let Next::Order(order) = rollout::next(&rollout, by_hand, &seen, now()) else {
                 continue;
             };
@@ -80,21 +112,32 @@ impl Service {
         context: Context,
     ) -> Answer<Written> {
         self.catch_up().await?;
-        let RolloutRequest { to, plan, force, .. } = request;
-        let weights = [(to.clone(), 1)].into();
-        let to = {
+        let RolloutRequest { to, plan, deadline, force, .. } = request;
+        let proposal = {
             let state = self.store.read();
-            if state.names_clusters(&parent, &weights) {
-                let cluster = to.as_str().parse().ok();
-                BackendRef { cluster, ..BackendRef::new(parent.name.clone(), 1) }
+            let weights = [(to.clone(), 1)].into();
+            let to = if state.names_clusters(&parent, &weights) {
+                BackendRef::in_cluster(&parent, &to, 1)
             } else {
                 if !force {
                     state.check_shift(&parent, &weights).map_err(Problem::from)?;
                 }
                 BackendRef::new(to, 1)
-            }
+            };
+            state.propose_rollout(&parent, to, plan, deadline, self.store.format())
         };
-        self.write(Action::BeginRollout { parent, to, plan }, context).await
+        self.write_proposal(proposal, context).await
+    }
+
+    /// Writes a shift, and adds what it does not move to the warnings.
+    pub(super) async fn write_proposal(
+        &self,
+        proposal: Proposal,
+        context: Context,
+    ) -> Answer<Written> {
+        let mut written = self.write(proposal.action, context).await?;
+        written.warnings.extend(proposal.warnings);
+        Ok(written)
     }
 
     pub(super) async fn steer_rollout(
@@ -116,8 +159,8 @@ impl Service {
         let state = self.store.copy();
         let items = state.rollouts().map(|(service, held)| {
             let window = window.as_ref().filter(|_| held.phase.is_open());
-            let seen = window.map(|window| Seen::of(service, held, window, now()));
-            rollout::shown(&state, service, held, seen.unwrap_or_default(), now())
+            let seen = window.map(|window| self.watches.observe(service, held, window));
+            rollout::shown(&state, service, held, &seen.unwrap_or_default(), now())
         });
         Ok(Rollouts { items: items.collect() })
     }

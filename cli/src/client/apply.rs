@@ -105,6 +105,10 @@ impl Done {
         match printer.format {
             Format::Table | Format::Wide => {
                 printer.data(&outcome(&key, &written, dry_run, printer.style)?)?;
+                let verb = if dry_run { "would change" } else { "changed" };
+                for other in &written.other_routes {
+                    printer.data(&format!("{other} {verb} with it\n"))?;
+                }
             }
             Format::Name => printer.data(&format!("{key}\n"))?,
             Format::Json | Format::Yaml => {}

@@ -143,7 +143,8 @@ async fn by_steps(arguments: &Shift, plan: Plan) -> Result<Exit, Failure> {
     };
     let (client, printer) = arguments.api.open()?;
     let (to, reason) = (to.clone(), change.reason.clone());
-    let request = RolloutRequest { to, plan, reason, force: *force };
+    let deadline = arguments.steps.deadline;
+    let request = RolloutRequest { to, plan, deadline, reason, force: *force };
     let written = client.begin_rollout(service, &request, &change.write_options()).await?;
     let has_weights = written.outcome == Outcome::Unchanged;
     let mut done = apply::Done::default();

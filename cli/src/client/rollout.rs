@@ -31,11 +31,15 @@ pub(crate) struct Steps {
     /// Requests that the backend must have got before the next step; 100 unless said otherwise
     #[arg(long, value_name = "COUNT", requires = "guards")]
     requests: Option<u64>,
+    /// Roll back if the guards cannot judge a step within this time; one hour more than `--every`
+    /// by default
+    #[arg(long, value_name = "TIME", requires = "guards", value_parser = duration::parse)]
+    pub(super) deadline: Option<Duration>,
 }
 
 impl Steps {
     pub(super) fn plan(&self) -> Option<Plan> {
-        let Self { steps, every, guards, requests } = self.clone();
+        let Self { steps, every, guards, requests, .. } = self.clone();
         (!steps.is_empty()).then(|| Plan {
             steps,
             every: every.unwrap_or(crate::limits::ROLLOUT_STEP_DEFAULT),

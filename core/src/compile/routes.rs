@@ -190,7 +190,7 @@ fn http_rules(
             continue;
         }
         for condition in &rule.matches {
-            let condition = (*condition != HttpMatch::default()).then(|| condition.clone());
+            let condition = Some(condition.normalized()).filter(|it| *it != HttpMatch::default());
             rules.push(RouteRule { condition, ..compiled.clone() });
         }
     }

@@ -1,12 +1,12 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
-use rialto_types::traffic::{Counts, Entry, Key, Report};
+use rialto_types::traffic::{Counts, Entry, Histogram, Key, Rates, Report};
 
 use super::*;
 use crate::testing::session::Session;
 use crate::testing::transcript;
-use crate::traffic::{Gateway, Rings, Sources};
+use crate::traffic::{Gateway, Rings, Sources, Window};
 
 #[test]
 fn transcripts() {
@@ -24,8 +24,8 @@ struct Leader {
 }
 
 impl Leader {
-    /// `look SERVICE`, `seen REQUESTS ERRORS P99-MS`, `seen nothing`, `silent GATEWAY`, or what a
-    /// session understands.
+    /// `look SERVICE`, `seen REQUESTS ERRORS P99-MS`, `seen nothing`, `silent GATEWAY`,
+    /// `canary|baseline REQUESTS FIELD=COUNT...`, or what a session understands.
     fn run(&mut self, line: &str) -> String {
         let words: Vec<&str> = line.split_whitespace().collect();
         match words[..] {
@@ -37,9 +37,20 @@ impl Leader {
             ["seen", requests, errors, p99] => {
                 let number = |word: &str| word.parse().expect("a number");
                 let (requests, errors) = (number(requests), number(errors));
-                let p99_ms = p99.parse().ok();
-                let rates = Rates { requests, errors, p99_ms, ..Rates::default() };
-                self.seen = Seen { rates: Some(rates), silent: None };
+                let mut canary = Counts { requests, errors, ..Counts::default() };
+                if let Ok(ms) = p99.parse() {
+                    (0..requests).for_each(|_| canary.latency.add(Duration::from_millis(ms)));
+                }
+                self.seen = Seen { rates: Some(Rates::default()), canary, ..Seen::default() };
+                String::new()
+            }
+            ["canary", ..] => {
+                self.seen.rates = Some(Rates::default());
+                self.seen.canary = counts(&words[1..]);
+                String::new()
+            }
+            ["baseline", ..] => {
+                self.seen.baseline = counts(&words[1..]);
                 String::new()
             }
             ["silent", gateway] => {
@@ -54,7 +65,7 @@ impl Leader {
         let state = &self.session.state;
         let Some(rollout) = state.rollout(service) else { return "no rollout".into() };
         if !rollout.phase.is_open() {
-            let shown = shown(state, service, rollout, Seen::default(), self.session.now);
+            let shown = shown(state, service, rollout, &Seen::default(), self.session.now);
             return format!("{:?}: {}", shown.phase, shown.why);
         }
         let began = rollout.began;
@@ -78,59 +89,145 @@ fn some_time() -> Instant {
     Instant::now()
 }
 
-/// A window in which `east/gw` told of the last minute that each of the backends of `books/reviews`
-/// got 10 requests every two seconds.
-fn window(backends: &[&str], expected: &[&str]) -> Window {
-    let start = some_time();
-    let mut rings = Rings::new(start);
-    let gateway = |id: &str| Gateway {
-        cluster: "east".parse().expect("a name"),
-        id: id.parse().expect("a name"),
+/// `REQUESTS [errors=N] [refused=N] [4xx=N] [took:TIME=N] [waiting:TIME=N]`; the others took 10 ms.
+fn counts(words: &[&str]) -> Counts {
+    let mut counts = Counts { requests: words[0].parse().expect("a number"), ..Counts::default() };
+    let add = |histogram: &mut Histogram, time: &str, count: u64| {
+        (0..count).for_each(|_| histogram.add(duration::parse(time).expect("a time")));
     };
-    for step in 1..=30_u64 {
-        let entry = |backend: &&str| Entry {
+    for (name, count) in words[1..].iter().map(|word| word.split_once('=').expect("FIELD=COUNT")) {
+        let count = count.parse().expect("a number");
+        match name.split_once(':').unwrap_or((name, "")) {
+            ("errors", _) => counts.errors = count,
+            ("refused", _) => counts.refused = count,
+            ("4xx", _) => counts.client_errors = count,
+            ("took", time) => add(&mut counts.latency, time, count),
+            ("waiting", time) => add(&mut counts.unanswered, time, count),
+            _ => panic!("`{name}` is no field"),
+        }
+    }
+    let quick = counts.requests - counts.latency.count();
+    add(&mut counts.latency, "10ms", quick);
+    counts
+}
+
+/// A rollout of `books/reviews` to `reviews-v3`, and a gateway that reports every two seconds.
+struct Observed {
+    session: Session,
+    start: Instant,
+    rings: Rings,
+    seconds: u64,
+    watch: Watch,
+    expected: Vec<&'static str>,
+}
+
+impl Observed {
+    fn new(plan: &str) -> Self {
+        let mut session = Session::default();
+        session.run("bootstrap 1 demo");
+        session.run("put Cluster east {}");
+        session.run("report east 1.1 service books/reviews http:80 exported");
+        session.run(&format!("rollout books/reviews reviews-v3 {plan}"));
+        let start = some_time();
+        let rings = Rings::new(start);
+        Self { session, start, rings, seconds: 0, watch: Watch::default(), expected: vec!["gw"] }
+    }
+
+    /// Each interval has these counts, by backend. Gives what is seen at the end.
+    fn pass(&mut self, seconds: u64, backends: &[(&str, &str)]) -> Seen {
+        let entry = |(backend, words): &(&str, &str)| Entry {
             key: Key {
-                service: "books/reviews".parse().expect("a service"),
+                service: service(),
                 backend: Some(format!("books/{backend}").parse().expect("a service")),
                 cluster: Some("west".parse().expect("a name")),
                 caller: None,
             },
-            counts: Counts { requests: 10, ..Counts::default() },
+            counts: counts(&words.split(' ').collect::<Vec<_>>()),
         };
-        let report = Report {
-            epoch: 1,
-            end_ms: step * 2_000,
-            span_ms: 2_000,
-            entries: backends.iter().map(entry).collect(),
-            ..Report::default()
+        let gateway = |id: &str| Gateway {
+            cluster: "east".parse().expect("a name"),
+            id: id.parse().expect("a name"),
         };
-        let now = start + Duration::from_secs(2 * step);
-        rings.push(gateway("gw"), report, now).expect("in order");
+        let mut seen = Seen::default();
+        for _ in 0..seconds / 2 {
+            self.seconds += 2;
+            self.session.run("wait 2s");
+            let entries = backends.iter().map(entry).collect();
+            let end_ms = self.seconds * 1_000;
+            let report = Report { epoch: 1, end_ms, span_ms: 2_000, entries, ..Report::default() };
+            let now = self.start + Duration::from_secs(self.seconds);
+            self.rings.push(gateway("gw"), report, now).expect("in order");
+            let expected: BTreeSet<Gateway> = self.expected.iter().map(|id| gateway(id)).collect();
+            let sources = Sources { rings: &[&self.rings], expected, silent: Vec::new() };
+            let window = Window::merge(&sources, now);
+            let rollout = self.session.state.rollout(&service()).expect("it began");
+            // Asking twice counts nothing twice.
+            self.watch.observe(&service(), rollout, &window, self.session.now);
+            seen = self.watch.observe(&service(), rollout, &window, self.session.now);
+        }
+        seen
     }
-    let expected: BTreeSet<Gateway> = expected.iter().map(|id| gateway(id)).collect();
-    let sources = Sources { rings: &[&rings], expected, silent: Vec::new() };
-    Window::merge(&sources, start + Duration::from_secs(60))
+
+    fn next(&self, seen: &Seen) -> Next {
+        let rollout = self.session.state.rollout(&service()).expect("it began");
+        next(rollout, None, seen, self.session.now)
+    }
+}
+
+fn service() -> ServiceName {
+    "books/reviews".parse().expect("a service")
+}
+
+fn requests(seen: &Seen) -> Option<u64> {
+    seen.rates.as_ref().map(|rates| rates.requests)
 }
 
 #[test]
 fn only_requests_to_the_new_backend_since_the_step_began_count() {
-    let mut session = Session::default();
-    session.run("put Cluster east {}");
-    session.run("report east 1.1 service books/reviews http:80 exported");
-    session.run("rollout books/reviews reviews-v3 10,100 5m errors<1%");
-    let service = "books/reviews".parse().expect("a service");
-    let rollout = session.state.rollout(&service).expect("it began");
-    let both = window(&["reviews-v1", "reviews-v3"], &["gw"]);
-    let requests = |window: &Window, after_s| {
-        let now = session.now.plus(Duration::from_secs(after_s));
-        Seen::of(&service, rollout, window, now).rates.map(|rates| rates.requests)
-    };
-    assert_eq!(requests(&both, 3), None, "gateways still learn of the step");
-    assert_eq!(requests(&both, 14), Some(50));
-    assert_eq!(requests(&both, 24), Some(100));
-    assert_eq!(requests(&window(&["reviews-v1"], &["gw"]), 24), Some(0));
-    let now = session.now.plus(Duration::from_secs(24));
-    let seen = Seen::of(&service, rollout, &window(&["reviews-v3"], &["gw", "gw-2"]), now);
-    let silent = seen.silent.expect("gw-2 says nothing");
+    let both = [("reviews-v1", "10"), ("reviews-v3", "10")];
+    let mut observed = Observed::new("10,100 5m errors<1%");
+    assert_eq!(requests(&observed.pass(2, &both)), None, "gateways still learn of the step");
+    assert_eq!(requests(&observed.pass(12, &both)), Some(50));
+    assert_eq!(requests(&observed.pass(10, &both)), Some(100));
+    assert_eq!(requests(&observed.pass(10, &both[..1])), Some(100));
+
+    let began = observed.session.state.rollout(&service()).expect("it began").began;
+    let order = Order::Step(2);
+    observed.session.apply(crate::state::Action::SteerRollout { parent: service(), began, order });
+    let seen = observed.pass(6, &both);
+    assert_eq!((requests(&seen), seen.baseline.requests), (Some(10), 200));
+
+    observed.expected.push("gw-2");
+    let silent = observed.pass(2, &both).silent.expect("gw-2 says nothing");
     assert_eq!(silent, "gateway gw-2 of east has not reported its traffic");
+}
+
+#[test]
+fn a_step_with_little_traffic_counts_beyond_five_minutes() {
+    let mut observed = Observed::new("1,100 5m errors<1% p99<200ms");
+    let mut seen = observed.pass(4, &[]);
+    for _ in 0..100 {
+        assert!(matches!(observed.next(&seen), Next::Wait(_)));
+        observed.pass(6, &[]);
+        seen = observed.pass(2, &[("reviews-v3", "1")]);
+    }
+    assert_eq!(observed.next(&seen), Next::Order(Order::Step(2)));
+}
+
+#[test]
+fn a_long_step_does_not_dilute_a_new_failure() {
+    let mut observed = Observed::new("1,100 1h errors<1%");
+    observed.pass(60, &[("reviews-v3", "10000")]);
+    observed.pass(300, &[("reviews-v3", "10")]);
+    let seen = observed.pass(10, &[("reviews-v3", "10 errors=10")]);
+    let why = "50 of 1500 requests failed, against `errors<1%`".into();
+    assert_eq!(observed.next(&seen), Next::Order(Order::GoBack { why }));
+}
+
+#[test]
+fn requests_that_wait_count_once_and_only_if_they_are_of_this_rollout() {
+    let mut observed = Observed::new("1,100 1h errors<1%");
+    let seen = observed.pass(20, &[("reviews-v3", "10 waiting:4s=3 waiting:10m=7")]);
+    assert_eq!(seen.canary.unanswered.count(), 3);
+    assert!(observed.pass(2, &[("reviews-v3", "10")]).canary.unanswered.is_empty());
 }

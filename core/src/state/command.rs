@@ -2,9 +2,11 @@
 //! that every member applies the same.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 pub use rialto_types::api::Precondition;
 use rialto_types::cluster::JoinTokenSpec;
+use rialto_types::duration;
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, InstanceId, ResourceName, Revision, ServiceName, Timestamp};
 use rialto_types::object::{Key, Resource};
@@ -77,7 +79,21 @@ pub enum Action {
         parent: ServiceName,
         weights: BTreeMap<ResourceName, u32>,
     },
-    /// Traffic of `parent` goes to a backend step by step; the first step is made.
+    /// Divides the traffic of every port and rule of `parent` between backends.
+    ShiftService {
+        parent: ServiceName,
+        backends: Vec<BackendRef>,
+    },
+    /// Begins a rollout of every port and rule of `parent`, and makes its first step.
+    BeginServiceRollout {
+        parent: ServiceName,
+        to: BackendRef,
+        plan: Plan,
+        /// The longest that a step may last.
+        #[serde(with = "duration")]
+        deadline: Duration,
+    },
+    /// Begins a rollout of the one route of `parent`, and makes its first step.
     BeginRollout {
         parent: ServiceName,
         to: BackendRef,
@@ -192,6 +208,7 @@ impl Action {
     pub fn format(&self) -> Format {
         match self {
             Action::ApplyReport(report) => report.format(),
+            Action::ShiftService { .. } | Action::BeginServiceRollout { .. } => Format::EIGHTH,
             Action::BeginRollout { .. } | Action::SteerRollout { .. } => Format::FIFTH,
             Action::ReplaceToken { .. } | Action::ShiftClusters { .. } => Format::FOURTH,
             Action::RemoveMember { .. } | Action::Refound(_) => Format::THIRD,
@@ -241,10 +258,13 @@ impl Action {
             }
             Action::FinishUpgrade { .. } => "finish the upgrade".into(),
             Action::Revert { to } => format!("revert to {to}"),
-            Action::Shift { parent, .. } | Action::ShiftClusters { parent, .. } => {
+            Action::Shift { parent, .. }
+            | Action::ShiftClusters { parent, .. }
+            | Action::ShiftService { parent, .. } => {
                 format!("shift {parent}")
             }
-            Action::BeginRollout { parent, to, .. } => {
+            Action::BeginRollout { parent, to, .. }
+            | Action::BeginServiceRollout { parent, to, .. } => {
                 format!("begin the rollout of {parent} to {}", to.share_name())
             }
             Action::SteerRollout { parent, .. } => format!("steer the rollout of {parent}"),

@@ -168,7 +168,7 @@ pub(super) fn is_revertible(key: &Key) -> bool {
 }
 
 impl Effect {
-    fn absorb(&mut self, other: Effect) {
+    pub(super) fn absorb(&mut self, other: Effect) {
         self.changes.extend(other.changes);
         self.touched.extend(other.touched);
         self.services.extend(other.services);

@@ -1,15 +1,19 @@
 //! Rollouts: each step is an ordinary shift, and the record of where it stands changes with it, in
 //! one command. So no leader can find the weights of one step beside the record of another.
 
+mod service;
+
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use crate::limits;
-use rialto_types::id::{ResourceName, Revision, ServiceName, Timestamp};
+use rialto_types::id::{ClusterName, ResourceName, Revision, ServiceName, Timestamp};
 use rialto_types::object::{Document, Key, Resource};
 use rialto_types::rollout::{Phase, Plan, Steer};
 use rialto_types::route::BackendRef;
 use serde::{Deserialize, Serialize};
 
+use self::service::Scope;
 use super::shift::has_parent;
 use super::{Action, At, Done, Effect, Refused, State};
 
@@ -40,6 +44,9 @@ pub struct Rollout {
     /// Why it ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub why: Option<String>,
+    /// Absent from rollouts of formats before the eighth, which move one rule of `route`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    scope: Option<Scope>,
 }
 
 /// What becomes of a rollout next.
@@ -73,10 +80,21 @@ impl Rollout {
         shares(&self.before)
     }
 
-    /// The weights of the present step: the others divide the rest as they did before.
-    fn divided(&self) -> Vec<BackendRef> {
+    /// The longest that a step may last.
+    pub fn deadline(&self) -> Option<Duration> {
+        self.scope.as_ref().map(|scope| scope.deadline)
+    }
+
+    /// When the deadline of the present step began to run: with the step, or after a pause.
+    pub fn running_since(&self) -> Timestamp {
+        let resumed = self.scope.as_ref().and_then(|scope| scope.resumed);
+        resumed.map_or(self.since, |resumed| resumed.max(self.since))
+    }
+
+    /// The weights of a rule at the present step: the others divide the rest as they did before.
+    fn divided(&self, before: &[BackendRef]) -> Vec<BackendRef> {
         let percent = u64::from(self.percent());
-        let others = self.before.iter().filter(|held| !is_same(held, &self.to));
+        let others = before.iter().filter(|held| !is_same(held, &self.to));
         let others: Vec<&BackendRef> = others.collect();
         let whole: u64 = others.iter().map(|held| u64::from(held.weight)).sum();
         let rest = others.iter().map(|held| u64::from(held.weight) * (100 - percent));
@@ -156,14 +174,23 @@ impl State {
     }
 
     fn is_as_left(&self, service: &ServiceName, rollout: &Rollout) -> bool {
-        let Some(held) = self.shiftable(service) else { return false };
-        let sorted = |backends: Vec<BackendRef>| {
-            let named = backends.into_iter().map(|it| (it.name, it.cluster, it.weight));
-            let mut named: Vec<_> = named.filter(|(_, _, weight)| *weight > 0).collect();
-            named.sort();
-            named
-        };
-        sorted(held) == sorted(rollout.divided())
+        if let Some(scope) = &rollout.scope {
+            return self.has_step_weights(rollout, scope);
+        }
+        let held = self.single_rule(service);
+        held.is_some_and(|held| serving(&held) == serving(&rollout.divided(&rollout.before)))
+    }
+
+    fn check_new_rollout(&self, parent: &ServiceName, plan: &Plan) -> Result<(), Refused> {
+        if let Some((field, why)) = plan.fault() {
+            let hint = "`rialto shift --help` has examples";
+            return Err(refused(parent, format!("`{field}`: {why}"), hint));
+        }
+        if self.rollouts.get(parent).is_some_and(|held| held.phase.is_open()) {
+            let reason = "a rollout of it is under way".into();
+            return Err(refused(parent, reason, "`rialto rollout stop` ends it"));
+        }
+        Ok(())
     }
 
     pub(super) fn begin_rollout(
@@ -173,41 +200,19 @@ impl State {
         plan: Plan,
         at: At,
     ) -> Result<Effect, Refused> {
-        if let Some((field, why)) = plan.fault() {
-            let hint = "`rialto shift --help` has examples";
-            return Err(refused(parent, format!("`{field}`: {why}"), hint));
-        }
-        if self.rollouts.get(parent).is_some_and(|held| held.phase.is_open()) {
-            let reason = "a rollout of it is under way".into();
-            return Err(refused(parent, reason, "`rialto rollout stop` ends it"));
-        }
+        self.check_new_rollout(parent, &plan)?;
         let makes_route = self.route_of(parent)?.is_none();
-        let before = self.shiftable(parent).ok_or_else(|| self.why_not_shiftable(parent, at))?;
-        let mut rollout = Rollout {
-            before,
-            route: super::service_key(parent.clone()),
-            made: None,
-            to,
-            plan,
-            began: at.revision,
-            began_at: at.stated,
-            step: 1,
-            since: at.stated,
-            phase: Phase::Running,
-            why: None,
-        };
-        let is_other = |held: &&BackendRef| held.weight > 0 && !is_same(held, &rollout.to);
-        if !rollout.before.iter().any(|held| is_other(&held)) {
-            let reason = format!("nobody but {} gets its traffic", rollout.to.share_name());
-            return Err(refused(parent, reason, "name the backend that is to take over"));
+        let before = self.single_rule(parent).ok_or_else(|| self.why_not_shiftable(parent, at))?;
+        let mut rollout = Rollout::new(parent, to, plan, before, at);
+        if !has_others(&rollout.before, &rollout.to) {
+            return Err(nothing_to_move(parent, &rollout.to));
         }
         self.make_room_for_rollout(parent)?;
         let mut effect = self.make_step(parent, &rollout, at)?;
         let route = self.route_of(parent)?.map(Resource::key);
         rollout.route = route.unwrap_or(rollout.route);
         rollout.made = makes_route.then_some(at.revision);
-        let steps: Vec<String> = rollout.plan.steps.iter().map(|it| format!("{it}%")).collect();
-        effect.summary = told(parent, &rollout, &format!("begins, by {}", steps.join(", ")));
+        effect.summary = begins(parent, &rollout);
         self.rollouts.insert(parent.clone(), rollout);
         Ok(effect)
     }
@@ -228,7 +233,10 @@ impl State {
         rollout: &Rollout,
         at: At,
     ) -> Result<Effect, Refused> {
-        let backends = rollout.divided();
+        if let Some(scope) = &rollout.scope {
+            return Ok(self.rewrite_rules(scope.step(rollout), &[], &[], at).audited());
+        }
+        let backends = rollout.divided(&rollout.before);
         Ok(self.divide(parent, &shares(&backends), backends, at)?.audited())
     }
 
@@ -279,7 +287,9 @@ impl State {
                 return Err(overtaken(parent));
             }
             Order::Finish => {
-                let why = format!("the last step held, {}%", rollout.percent());
+                let unmoved = rollout.scope.iter().flat_map(|scope| &scope.unmoved);
+                let unmoved: String = unmoved.map(|what| format!("; not moved: {what}")).collect();
+                let why = format!("the last step held, {}%{unmoved}", rollout.percent());
                 (quiet(), rollout.end(Phase::Done, "is done", why, at))
             }
             Order::GoBack { .. } if !is_as_left => return Err(overtaken(parent)),
@@ -293,7 +303,7 @@ impl State {
                 (quiet(), "pauses".into())
             }
             Order::Steer(Steer::Resume) => {
-                rollout.phase = Phase::Running;
+                rollout.resume(at);
                 (quiet(), "goes on".into())
             }
             Order::Steer(Steer::Stop) if is_as_left => {
@@ -339,6 +349,9 @@ impl State {
         rollout: &Rollout,
         at: At,
     ) -> Result<Effect, Refused> {
+        if let Some(scope) = &rollout.scope {
+            return Ok(self.restore_rules(parent, scope, at).audited());
+        }
         if self.is_untouched(rollout) {
             return Ok(self.remove(&rollout.route).audited());
         }
@@ -348,12 +361,67 @@ impl State {
 }
 
 impl Rollout {
+    /// At its first step.
+    fn new(
+        parent: &ServiceName,
+        to: BackendRef,
+        plan: Plan,
+        before: Vec<BackendRef>,
+        at: At,
+    ) -> Self {
+        Self {
+            before,
+            route: super::service_key(parent.clone()),
+            made: None,
+            to,
+            plan,
+            began: at.revision,
+            began_at: at.stated,
+            step: 1,
+            since: at.stated,
+            phase: Phase::Running,
+            why: None,
+            scope: None,
+        }
+    }
+
+    fn resume(&mut self, at: At) {
+        if let (Phase::Paused, Some(scope)) = (self.phase, &mut self.scope) {
+            scope.resumed = Some(at.stated);
+        }
+        self.phase = Phase::Running;
+    }
+
     /// Gives what the history says of it.
     fn end(&mut self, phase: Phase, what: &str, why: String, at: At) -> String {
         let told = format!("{what}: {why}");
         (self.phase, self.since, self.why) = (phase, at.stated, Some(why));
         told
     }
+}
+
+/// The backends that get traffic, in an order of their own.
+fn serving(backends: &[BackendRef]) -> Vec<(&ResourceName, Option<&ClusterName>, u32)> {
+    let serving = backends.iter().filter(|backend| backend.weight > 0);
+    let mut serving: Vec<_> =
+        serving.map(|it| (&it.name, it.cluster.as_ref(), it.weight)).collect();
+    serving.sort();
+    serving
+}
+
+/// Whether any backend but `to` gets traffic.
+fn has_others(backends: &[BackendRef], to: &BackendRef) -> bool {
+    backends.iter().any(|held| held.weight > 0 && !is_same(held, to))
+}
+
+fn nothing_to_move(parent: &ServiceName, to: &BackendRef) -> Refused {
+    let reason = format!("nobody but {} gets its traffic", to.share_name());
+    refused(parent, reason, "name the backend that is to take over")
+}
+
+fn begins(parent: &ServiceName, rollout: &Rollout) -> String {
+    let steps: Vec<String> = rollout.plan.steps.iter().map(|it| format!("{it}%")).collect();
+    told(parent, rollout, &format!("begins, by {}", steps.join(", ")))
 }
 
 fn told(parent: &ServiceName, rollout: &Rollout, what: &str) -> String {

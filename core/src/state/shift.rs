@@ -1,68 +1,23 @@
-//! Shift: the weights of a service's one route, rewritten in one step.
+//! Shifts: a service's traffic is divided between backends by rewriting its routes in one command.
+
+mod end;
+pub(super) mod rules;
+pub(super) mod service;
+mod single;
 
 use std::collections::BTreeMap;
 
 use crate::limits;
 use rialto_types::id::{ClusterName, ResourceName, ServiceName};
-use rialto_types::object::{Key, Metadata, Resource, Spec};
-use rialto_types::route::{
-    BackendRef, HttpRouteSpec, HttpRule, ParentRef, RefGroup, RefKind, TcpRouteSpec, TcpRule,
-};
-use rialto_types::service::AppProtocol;
+use rialto_types::object::Resource;
+use rialto_types::route::BackendRef;
 
-use super::objects::Term;
-use super::{At, Effect, Refused, State, object};
+use super::{Refused, State};
+
+pub use end::{Ending, Unshift, unshift};
+pub use service::Proposal;
 
 impl State {
-    pub(super) fn shift(
-        &mut self,
-        parent: &ServiceName,
-        weights: &BTreeMap<ResourceName, u32>,
-        at: At,
-    ) -> Result<Effect, Refused> {
-        let backends = weights.iter().map(|(name, weight)| BackendRef::new(name.clone(), *weight));
-        self.divide(parent, weights, backends.collect(), at)
-    }
-
-    /// The same between clusters that have the service.
-    pub(super) fn shift_clusters(
-        &mut self,
-        parent: &ServiceName,
-        weights: &BTreeMap<ResourceName, u32>,
-        at: At,
-    ) -> Result<Effect, Refused> {
-        let backends =
-            weights.iter().map(|(name, weight)| BackendRef::in_cluster(parent, name, *weight));
-        self.divide(parent, weights, backends.collect(), at)
-    }
-
-    pub(super) fn divide(
-        &mut self,
-        parent: &ServiceName,
-        weights: &BTreeMap<ResourceName, u32>,
-        backends: Vec<BackendRef>,
-        at: At,
-    ) -> Result<Effect, Refused> {
-        check_weights(parent, weights)?;
-        let resource = match self.route_of(parent)? {
-            Some(route) => rewritten(parent, route, backends)?,
-            None => self.fresh_route(parent, backends)?,
-        };
-        let key = resource.key();
-        let held = self.objects.get(&key);
-        let warnings = self.warnings(&resource);
-        let mut effect = if held.is_some_and(|held| object::is_same_intent(held, &resource)) {
-            self.unchanged(&key)
-        } else {
-            let mut effect = self.write(resource, at);
-            let shares: Vec<String> = weights.iter().map(|(n, w)| format!("{n}={w}")).collect();
-            effect.summary = format!("shifted {parent} to {} by {key}", shares.join(", "));
-            effect
-        };
-        effect.warnings = warnings;
-        Ok(effect)
-    }
-
     /// Whether a shift names clusters that export the service, and no service of such names.
     pub fn names_clusters(
         &self,
@@ -79,6 +34,20 @@ impl State {
             is_known && !self.is_exported(&service)
         };
         !weights.is_empty() && weights.iter().all(is_cluster)
+    }
+
+    /// The backends that the names stand for: services, or this service in clusters.
+    pub(super) fn shares(
+        &self,
+        parent: &ServiceName,
+        weights: &BTreeMap<ResourceName, u32>,
+    ) -> Vec<BackendRef> {
+        let is_of_clusters = self.names_clusters(parent, weights);
+        let share = |(name, weight): (&ResourceName, &u32)| match is_of_clusters {
+            true => BackendRef::in_cluster(parent, name, *weight),
+            false => BackendRef::new(name.clone(), *weight),
+        };
+        weights.iter().map(share).collect()
     }
 
     /// Whether each backend that is to serve is exported somewhere: one wrong word would take its
@@ -102,88 +71,6 @@ impl State {
             "compare the name with `rialto get services`; `--force` shifts all the same"
         };
         Err(refused(parent, reason, hint))
-    }
-
-    /// The backends whose weights a shift would rewrite: those of the service's one route, or the
-    /// service itself. `None` if a shift would be refused.
-    pub fn shiftable(&self, parent: &ServiceName) -> Option<Vec<BackendRef>> {
-        let Some(route) = self.route_of(parent).ok()? else {
-            let fresh = BackendRef::new(parent.name.clone(), 1);
-            return self.fresh_route(parent, Vec::new()).is_ok().then(|| vec![fresh]);
-        };
-        match &route.spec {
-            Spec::HttpRoute(spec) => {
-                let is_open = spec.rules.iter().map(|rule| rule.matches.is_empty());
-                let rule = open_rule(parent, &route.key(), is_open).ok()?;
-                Some(spec.rules[rule].backend_refs.clone())
-            }
-            Spec::GrpcRoute(spec) => {
-                let is_open = spec.rules.iter().map(|rule| rule.matches.is_empty());
-                let rule = open_rule(parent, &route.key(), is_open).ok()?;
-                Some(spec.rules[rule].backend_refs.clone())
-            }
-            Spec::TcpRoute(_) | Spec::TlsRoute(_) | Spec::UdpRoute(_) => {
-                route.spec.backends().first().map(|backends| backends.to_vec())
-            }
-            Spec::Cluster(_)
-            | Spec::JoinToken(_)
-            | Spec::Workspace(_)
-            | Spec::ServiceExport(_)
-            | Spec::FailoverPolicy(_)
-            | Spec::AccessPolicy(_)
-            | Spec::TrafficPolicy(_) => None,
-        }
-    }
-
-    pub(super) fn route_of(&self, parent: &ServiceName) -> Result<Option<&Resource>, Refused> {
-        let naming = self.objects.naming(&Term::Service(parent.clone()));
-        let mut routes = naming.filter(|route| has_parent(route, parent));
-        let (first, second) = (routes.next(), routes.next());
-        match (first, second) {
-            (Some(first), Some(second)) => {
-                let reason = format!("both {} and {} route it", first.key(), second.key());
-                Err(refused(parent, reason, "edit the weights in the one that you mean"))
-            }
-            (first, _) => Ok(first),
-        }
-    }
-
-    pub(super) fn fresh_route(
-        &self,
-        parent: &ServiceName,
-        backend_refs: Vec<BackendRef>,
-    ) -> Result<Resource, Refused> {
-        let ports = self.definition(parent).all_ports();
-        if ports.is_empty() {
-            let reason = "nobody exports it, so its protocol is not known".into();
-            return Err(refused(parent, reason, "export it, or apply a route of your own"));
-        }
-        let parent_refs = vec![ParentRef {
-            group: RefGroup::Multicluster,
-            kind: RefKind::ServiceImport,
-            name: parent.name.clone(),
-            namespace: None,
-            port: None,
-        }];
-        let is_http = ports.iter().any(|port| port.app_protocol.is_stated_http());
-        let spec = if is_http {
-            let rule = HttpRule { backend_refs, ..HttpRule::default() };
-            Spec::HttpRoute(HttpRouteSpec { parent_refs, rules: vec![rule] })
-        } else {
-            let rules = vec![TcpRule { name: None, backend_refs }];
-            let spec = TcpRouteSpec { parent_refs, rules };
-            let is_udp = ports.iter().all(|port| port.app_protocol == AppProtocol::Udp);
-            if is_udp { Spec::UdpRoute(spec) } else { Spec::TcpRoute(spec) }
-        };
-        let metadata = Metadata::new(Some(parent.namespace.clone()), parent.name.clone());
-        let resource = Resource { metadata, spec };
-        let key: Key = resource.key();
-        if self.objects.get(&key).is_some() {
-            let reason = format!("no route has it as parent, but {key} exists for another");
-            return Err(refused(parent, reason, "apply a route of your own under another name"));
-        }
-        self.check_quota(key.kind)?;
-        Ok(resource)
     }
 }
 
@@ -212,39 +99,6 @@ pub(super) fn has_parent(route: &Resource, parent: &ServiceName) -> bool {
     route.parents().iter().any(|reference| reference.service(namespace) == *parent)
 }
 
-/// The route with new weights in the one rule that takes what no match of another rule takes.
-fn rewritten(
-    parent: &ServiceName,
-    route: &Resource,
-    fresh: Vec<BackendRef>,
-) -> Result<Resource, Refused> {
-    let mut resource = route.clone();
-    let key = route.key();
-    let backends = match &mut resource.spec {
-        Spec::HttpRoute(spec) => {
-            let is_open = spec.rules.iter().map(|rule| rule.matches.is_empty());
-            let rule = open_rule(parent, &key, is_open)?;
-            &mut spec.rules[rule].backend_refs
-        }
-        Spec::GrpcRoute(spec) => {
-            let is_open = spec.rules.iter().map(|rule| rule.matches.is_empty());
-            let rule = open_rule(parent, &key, is_open)?;
-            &mut spec.rules[rule].backend_refs
-        }
-        Spec::TcpRoute(spec) | Spec::UdpRoute(spec) => &mut spec.rules[0].backend_refs,
-        Spec::TlsRoute(spec) => &mut spec.rules[0].backend_refs,
-        Spec::Cluster(_)
-        | Spec::JoinToken(_)
-        | Spec::Workspace(_)
-        | Spec::ServiceExport(_)
-        | Spec::FailoverPolicy(_)
-        | Spec::AccessPolicy(_)
-        | Spec::TrafficPolicy(_) => unreachable!("only routes have parents"),
-    };
-    *backends = weighted(backends, fresh);
-    Ok(resource)
-}
-
 /// The fresh shares; those of backends that are held keep what else is said of them.
 pub(super) fn weighted(held: &[BackendRef], fresh: Vec<BackendRef>) -> Vec<BackendRef> {
     let fresh = fresh.into_iter().map(|fresh| {
@@ -253,21 +107,6 @@ pub(super) fn weighted(held: &[BackendRef], fresh: Vec<BackendRef>) -> Vec<Backe
         held.map_or(fresh.clone(), |held| BackendRef { weight: fresh.weight, ..held })
     });
     fresh.collect()
-}
-
-/// The one rule that takes what no match of another rule takes: of each it is said whether it does.
-fn open_rule(
-    parent: &ServiceName,
-    key: &Key,
-    is_open: impl Iterator<Item = bool>,
-) -> Result<usize, Refused> {
-    let mut open = is_open.enumerate().filter(|(_, is_open)| *is_open).map(|(at, _)| at);
-    let reason = match (open.next(), open.next()) {
-        (Some(rule), None) => return Ok(rule),
-        (None, _) => format!("every rule of {key} has matches"),
-        (Some(_), Some(_)) => format!("{key} has several rules without matches"),
-    };
-    Err(refused(parent, reason, "edit the rule that you mean"))
 }
 
 pub(super) fn refused(parent: &ServiceName, reason: String, hint: &str) -> Refused {

@@ -19,6 +19,7 @@ use rialto_types::snapshot::HeadlessEndpoint;
 use serde_json::Value;
 
 use crate::state::command::{Bootstrap, Put, RedeemToken, Refound};
+use crate::state::shift::Proposal;
 use crate::state::told::Told;
 use crate::state::trust::{Issuer, Member};
 use crate::state::{Action, Applied, Command, Precondition, State, codec};
@@ -84,6 +85,7 @@ impl Session {
             }
             "show" => self.show(&key(&words)),
             "list" => self.list(&words),
+            "routes" => self.routes(words[0]),
             "history" => self.history(words[0].parse().expect("a count")),
             "changed-since" => self.changed_since(words[0]),
             "drain-effect" => {
@@ -109,14 +111,12 @@ impl Session {
                 let kind = ValueMatchKind::Exact;
                 let header = HeaderMatch { kind, name: name.into(), value: value.into() };
                 let parent = words[0].parse().expect("a service");
-                match self.state.shifted_by_header(&parent, &weights(&words[2..]), header) {
-                    Ok((resource, precondition)) => {
-                        let put = Put { resource, precondition, fresh_issuer: None };
-                        self.apply(Action::Put(Box::new(put))).to_string()
-                    }
+                match self.state.propose_shift_by_header(&parent, &weights(&words[2..]), header) {
+                    Ok(proposal) => self.propose(proposal),
                     Err(refused) => Told(&Problem::from(refused)).to_string(),
                 }
             }
+            "shift" | "rollout" => self.move_traffic(verb, &words),
             "steer" => {
                 let steer = Steer::ALL.into_iter().find(|it| it.as_str() == words[1]);
                 let service = words[0].parse().expect("a service");
@@ -136,6 +136,49 @@ impl Session {
                 applied.to_string()
             }
         }
+    }
+
+    /// `shift SERVICE NAME=WEIGHT...`, or `rollout SERVICE TO STEPS EVERY [within=TIME] GUARD...`.
+    fn move_traffic(&mut self, verb: &str, words: &[&str]) -> String {
+        let parent = words[0].parse().expect("a service");
+        let stored = self.state.stored_format();
+        if verb == "shift" {
+            return self.propose(self.state.propose_shift(&parent, &weights(&words[1..]), stored));
+        }
+        let deadline = words.get(4).and_then(|word| word.strip_prefix("within=")).map(time);
+        let guards = &words[4 + usize::from(deadline.is_some())..];
+        let plan = Plan {
+            steps: words[2].split(',').map(|step| step.parse().expect("a percent")).collect(),
+            every: time(words[3]),
+            guards: guards.iter().map(|text| text.parse().expect("a guard")).collect(),
+            requests: limits::ROLLOUT_REQUESTS_DEFAULT,
+        };
+        self.propose(self.state.propose_rollout(&parent, backend(words[1]), plan, deadline, stored))
+    }
+
+    fn propose(&mut self, Proposal { action, warnings }: Proposal) -> String {
+        let mut applied = self.apply(action);
+        if applied.outcome.is_ok() {
+            applied.warnings.extend(warnings);
+        }
+        applied.to_string()
+    }
+
+    /// One line for each rule of the service's routes, with its backends.
+    fn routes(&self, service: &str) -> String {
+        let service: ServiceName = service.parse().expect("a service");
+        let mut text = String::new();
+        let routes = Kind::ROUTES.into_iter().flat_map(|kind| self.state.resources(kind));
+        for route in routes.filter(|it| it.parents().iter().any(|it| it.name == service.name)) {
+            let ports = route.parents().iter().filter_map(|parent| parent.port);
+            let ports: String = ports.map(|port| format!(" :{port}")).collect();
+            for (index, backends) in route.spec.backends().into_iter().enumerate() {
+                let share = |it: &BackendRef| format!(" {}={}", it.share_name(), it.weight);
+                let shares: String = backends.iter().map(share).collect();
+                text += &format!("{}{ports} rule {index}:{shares}\n", route.key());
+            }
+        }
+        if text.is_empty() { "no routes".into() } else { text }
     }
 
     /// `SERVICE stop`, or `SERVICE` and a request in JSON.
@@ -244,7 +287,9 @@ fn action(verb: &str, rest: &str, words: &[&str], now: Timestamp) -> Action {
             federation: words[1].into(),
             issuer: issuer("rialto"),
             admin_token_hash: "hash".into(),
-            format: Format::OWN,
+            format: words.get(2).map_or(Format::OWN, |number| {
+                Format::from(number.parse::<u32>().expect("a format"))
+            }),
         }),
         "finish-upgrade" => Action::FinishUpgrade { format: Format::OWN },
         "put" => put(rest),
@@ -276,20 +321,6 @@ fn action(verb: &str, rest: &str, words: &[&str], now: Timestamp) -> Action {
         "shift-clusters" => Action::ShiftClusters {
             parent: words[0].parse().expect("a service"),
             weights: weights(&words[1..]),
-        },
-        "shift" => Action::Shift {
-            parent: words[0].parse().expect("a service"),
-            weights: weights(&words[1..]),
-        },
-        "rollout" => Action::BeginRollout {
-            parent: words[0].parse().expect("a service"),
-            to: backend(words[1]),
-            plan: Plan {
-                steps: words[2].split(',').map(|step| step.parse().expect("a percent")).collect(),
-                every: time(words[3]),
-                guards: words[4..].iter().map(|text| text.parse().expect("a guard")).collect(),
-                requests: limits::ROLLOUT_REQUESTS_DEFAULT,
-            },
         },
         "drain" | "undrain" => Action::SetDrained {
             cluster: words[0].parse().expect("a cluster"),

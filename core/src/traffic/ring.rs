@@ -59,7 +59,9 @@ pub(super) struct Kept {
     pub(super) refused_by: Box<[(Code, u64)]>,
     pub(super) bytes_from_client: u64,
     pub(super) bytes_to_client: u64,
+    client_errors: u64,
     pub(super) latency: Box<[(u8, u64)]>,
+    unanswered: Box<[(u8, u64)]>,
 }
 
 /// A report as one member tells another: with an age, because clocks differ.
@@ -287,8 +289,6 @@ impl Interval {
 
 impl Kept {
     fn new(key: Option<Arc<Key>>, counts: &Counts) -> Self {
-        let index = |bucket| u8::try_from(bucket).expect("fewer buckets than that");
-        let latency = counts.latency.filled().map(|(bucket, count)| (index(bucket), count));
         Self {
             key,
             requests: counts.requests,
@@ -297,15 +297,13 @@ impl Kept {
             refused_by: counts.refused_by.iter().map(|(code, count)| (*code, *count)).collect(),
             bytes_from_client: counts.bytes_from_client,
             bytes_to_client: counts.bytes_to_client,
-            latency: latency.collect(),
+            client_errors: counts.client_errors,
+            latency: sparse(&counts.latency),
+            unanswered: sparse(&counts.unanswered),
         }
     }
 
-    fn counts(&self) -> Counts {
-        let mut latency = [0; BUCKETS];
-        for (bucket, count) in &self.latency {
-            latency[usize::from(*bucket)] = *count;
-        }
+    pub(super) fn counts(&self) -> Counts {
         Counts {
             requests: self.requests,
             errors: self.errors,
@@ -313,9 +311,24 @@ impl Kept {
             refused_by: self.refused_by.iter().copied().collect(),
             bytes_from_client: self.bytes_from_client,
             bytes_to_client: self.bytes_to_client,
-            latency: Histogram::from_counts(latency),
+            client_errors: self.client_errors,
+            latency: dense(&self.latency),
+            unanswered: dense(&self.unanswered),
         }
     }
+}
+
+fn sparse(histogram: &Histogram) -> Box<[(u8, u64)]> {
+    let index = |bucket| u8::try_from(bucket).expect("fewer buckets than that");
+    histogram.filled().map(|(bucket, count)| (index(bucket), count)).collect()
+}
+
+fn dense(filled: &[(u8, u64)]) -> Histogram {
+    let mut counts = [0; BUCKETS];
+    for (bucket, count) in filled {
+        counts[usize::from(*bucket)] = *count;
+    }
+    Histogram::from_counts(counts)
 }
 
 fn millis(duration: Duration) -> u64 {

@@ -8,7 +8,8 @@ use crate::limits;
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, InstanceId};
 use rialto_types::traffic::{
-    BUCKETS, FlowRates, Gap, Link, LinkRates, Query, Rates, Series, Traffic, quantile_ms,
+    BUCKETS, Counts, FlowRates, Gap, Histogram, Link, LinkRates, Query, Rates, Series, Traffic,
+    quantile_ms,
 };
 
 use super::ring::{Interval, Kept, PAST, Rings};
@@ -41,6 +42,11 @@ pub struct Window {
     /// How long ago the last step ended: by then every gateway that reports at all has.
     end: Duration,
 }
+
+/// Where a reader of successive windows has got to: the end of the last interval that it read, by
+/// gateway and run of that gateway.
+#[derive(Debug, Clone, Default)]
+pub struct Cursor(BTreeMap<(Gateway, u64), Duration>);
 
 /// One gateway's part of the window.
 #[derive(Debug, Clone)]
@@ -171,6 +177,39 @@ impl Window {
         all
     }
 
+    /// Visits what was counted in the intervals after the cursor, each with how long ago its
+    /// interval ended, and moves the cursor to the end of the window.
+    pub fn read_new(
+        &self,
+        cursor: &mut Cursor,
+        of: impl Fn(&Flow<'_>) -> bool,
+        mut visit: impl FnMut(&Flow<'_>, Duration, Counts),
+    ) {
+        let before = std::mem::take(&mut cursor.0);
+        for counted in &self.gateways {
+            for run in counted.intervals.chunk_by(|a, b| a.interval.epoch == b.interval.epoch) {
+                let key = (counted.gateway.clone(), run[0].interval.epoch);
+                let read = before.get(&key).copied();
+                for placed in run.iter().filter(|placed| Some(placed.interval.end) > read) {
+                    counted.visit(placed, &of, &mut visit);
+                }
+                let end = run.iter().map(|placed| placed.interval.end).chain(read).max();
+                let held = cursor.0.entry(key).or_default();
+                *held = end.unwrap_or_default().max(*held);
+            }
+        }
+    }
+
+    /// The requests of the flows chosen that wait for a response now, by how long they have waited.
+    pub fn unanswered(&self, of: impl Fn(&Flow<'_>) -> bool) -> Histogram {
+        let mut all = Histogram::default();
+        for counted in self.gateways.iter().filter(|counted| counted.is_current()) {
+            let Some(last) = counted.intervals.last() else { continue };
+            counted.visit(last, &of, &mut |_, _, counts| all.merge(&counts.unanswered));
+        }
+        all
+    }
+
     /// The last five minutes of the flows chosen, in equal steps.
     pub fn series(&self, of: impl Fn(&Flow<'_>) -> bool) -> Series {
         let mut steps = vec![Step::default(); limits::TRAFFIC_STEPS];
@@ -270,6 +309,20 @@ impl Counted {
             backend: key.and_then(|key| key.backend.as_ref()),
             to: key.and_then(|key| key.cluster.as_ref()),
             caller: key.and_then(|key| key.caller.as_ref()),
+        }
+    }
+
+    fn visit(
+        &self,
+        placed: &Placed,
+        of: &impl Fn(&Flow<'_>) -> bool,
+        visit: &mut impl FnMut(&Flow<'_>, Duration, Counts),
+    ) {
+        for kept in &placed.interval.entries {
+            let flow = self.flow(kept);
+            if of(&flow) {
+                visit(&flow, placed.age, kept.counts());
+            }
         }
     }
 

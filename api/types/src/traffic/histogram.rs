@@ -55,6 +55,19 @@ impl Histogram {
         self.counts.iter().fold(0, |sum, count| sum.saturating_add(*count))
     }
 
+    /// How many are in the bucket of this latency, or in a later one.
+    pub fn count_from(&self, latency: Duration) -> u64 {
+        let counts = self.counts[Self::bucket_of(latency)..].iter();
+        counts.fold(0, |sum, count| sum.saturating_add(*count))
+    }
+
+    /// The same without the buckets after that of this latency.
+    #[must_use]
+    pub fn up_to(mut self, latency: Duration) -> Self {
+        self.counts[Self::bucket_of(latency) + 1..].fill(0);
+        self
+    }
+
     /// The buckets that hold something, by index.
     pub fn filled(&self) -> impl Iterator<Item = (usize, u64)> {
         self.counts.iter().copied().enumerate().filter(|(_, count)| *count > 0)

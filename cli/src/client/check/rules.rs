@@ -8,9 +8,7 @@ use rialto_types::error::Code;
 use rialto_types::id::{ServiceName, Timestamp};
 use rialto_types::object::{Document, Kind};
 use rialto_types::policy::{FailoverPolicySpec, TrafficPolicySpec};
-use rialto_types::route::{
-    GrpcRouteSpec, HttpMatch, HttpRouteSpec, HttpRule, PathMatch, PathMatchKind,
-};
+use rialto_types::route::{GrpcRouteSpec, HttpRouteSpec, HttpRule};
 use serde::de::DeserializeOwned;
 
 use super::{Finding, Level};
@@ -62,9 +60,7 @@ fn unmatched(objects: &[Document]) -> Vec<Finding> {
     let of_http = of_kind::<HttpRouteSpec>(objects, Kind::HttpRoute).into_iter();
     for (route, spec) in of_http.chain(of_grpc.map(|(route, spec)| (route, spec.to_http()))) {
         let Some(namespace) = &route.metadata.namespace else { continue };
-        let takes_all =
-            |rule: &HttpRule| rule.matches.is_empty() || rule.matches.iter().any(is_of_all);
-        let takes_all = spec.rules.iter().any(takes_all);
+        let takes_all = spec.rules.iter().any(HttpRule::matches_everything);
         for parent in &spec.parent_refs {
             let of_service = routes.entry(parent.service(namespace)).or_default();
             of_service.push((route, parent.port, takes_all));
@@ -88,17 +84,6 @@ fn unmatched(objects: &[Document]) -> Vec<Finding> {
         }
     }
     findings
-}
-
-/// Whether every request fits.
-fn is_of_all(condition: &HttpMatch) -> bool {
-    let HttpMatch { path, headers, query_params, method } = condition;
-    let fits_every_path =
-        |path: &PathMatch| path.kind == PathMatchKind::PathPrefix && path.value == "/";
-    path.as_ref().is_none_or(fits_every_path)
-        && headers.is_empty()
-        && query_params.is_empty()
-        && method.is_none()
 }
 
 /// Services whose calls fail because somebody wants it for a while.

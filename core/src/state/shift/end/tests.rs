@@ -1,8 +1,8 @@
 use expect_test::{Expect, expect};
-use rialto_types::object::{Document, Kind};
+use rialto_types::object::{Document, Key, Kind, Resource};
 use serde_json::{Value, json};
 
-use super::{End, end};
+use super::{Ending, unshift};
 
 fn reference(name: &str) -> Value {
     json!({ "group": "multicluster.x-k8s.io", "kind": "ServiceImport", "name": name })
@@ -21,21 +21,23 @@ fn route(name: &str, parents: &[&str], rules: Value) -> Document {
 
 /// What becomes of the route; of one that is kept, the backends of each rule.
 fn check(routes: &[Document], expect: Expect) {
-    check_end(routes, false, expect);
+    check_end(routes, Ending::All, expect);
 }
 
-fn check_end(routes: &[Document], header_only: bool, expect: Expect) {
+fn check_end(routes: &[Document], ending: Ending, expect: Expect) {
     let service = "books/reviews".parse().expect("a name");
+    let routes = routes.iter().map(|route| route.clone().into_resource().expect("a route"));
     let backends = |rule: &Value| rule["backendRefs"].as_array().map(|them| names(them));
-    expect.assert_eq(&match end(&service, header_only, routes.to_vec()) {
-        Ok(None) => "nothing to end".into(),
-        Ok(Some(End { key, rest: None, .. })) => format!("delete {key}"),
-        Ok(Some(End { key, rest: Some(route), .. })) => {
-            let spec = route.to_document(None).spec;
-            let rules = spec["rules"].as_array().expect("rules").iter();
-            format!("{key} keeps {}", rules.filter_map(backends).collect::<Vec<_>>().join("; "))
-        }
-        Err(failure) => failure.render(),
+    let line = |(key, rest): (Key, Option<Resource>)| {
+        let Some(route) = rest else { return format!("delete {key}") };
+        let spec = route.to_document(None).spec;
+        let rules = spec["rules"].as_array().expect("rules").iter();
+        format!("{key} keeps {}", rules.filter_map(backends).collect::<Vec<_>>().join("; "))
+    };
+    expect.assert_eq(&match unshift(&service, ending, &routes.collect::<Vec<_>>()) {
+        Ok(end) if end.routes.is_empty() => "nothing to end".into(),
+        Ok(end) => end.routes.into_iter().map(line).collect::<Vec<_>>().join("\n"),
+        Err(problem) => problem.detail,
     });
 }
 
@@ -71,32 +73,48 @@ fn the_end_of_a_shift_takes_away_what_the_shift_made_and_nothing_else() {
     check(&[mixed], expect!["HTTPRoute books/reviews keeps reviews-v3; reviews"]);
 
     let steady = route("reviews", &["reviews"], json!([canary, shares]));
-    check_end(&[steady], true, expect!["HTTPRoute books/reviews keeps reviews-v1,reviews-v3"]);
-    check_end(std::slice::from_ref(&shifted), true, expect!["nothing to end"]);
+    check_end(
+        &[steady],
+        Ending::ByHeader,
+        expect!["HTTPRoute books/reviews keeps reviews-v1,reviews-v3"],
+    );
+    check_end(std::slice::from_ref(&shifted), Ending::ByHeader, expect!["nothing to end"]);
     let mut by_tcp = shifted.clone();
     by_tcp.kind = "TCPRoute".into();
     by_tcp.api_version = Kind::TcpRoute.api_version().into();
     check(std::slice::from_ref(&by_tcp), expect!["delete TCPRoute books/reviews"]);
-    check_end(&[by_tcp], true, expect!["nothing to end"]);
+    check_end(std::slice::from_ref(&by_tcp), Ending::ByHeader, expect!["nothing to end"]);
     let alone = route("reviews", &["reviews"], json!([canary, rest]));
-    check_end(&[alone], true, expect!["delete HTTPRoute books/reviews"]);
+    check_end(&[alone], Ending::ByHeader, expect!["delete HTTPRoute books/reviews"]);
 
     check(
-        &[shifted.clone(), ruled],
+        &[shifted.clone(), by_tcp],
         expect![[r#"
-            both HTTPRoute books/reviews and HTTPRoute books/mine route books/reviews
-              hint      edit or delete the one that you mean"#]],
+            delete HTTPRoute books/reviews
+            delete TCPRoute books/reviews"#]],
     );
     check(
         &[route("both", &["reviews", "details"], json!([shares]))],
-        expect![[r#"
-            HTTPRoute books/both routes other services, too
-              hint      take books/reviews out of it"#]],
+        expect!["HTTPRoute books/both routes other services, too"],
+    );
+    // Without the default rule, requests that are no PUT would be refused.
+    check(
+        &[shifted, route("some", &["reviews"], json!([admin]))],
+        expect!["HTTPRoute books/reviews keeps reviews"],
+    );
+}
+
+#[test]
+fn every_rule_that_a_shift_moved_comes_back_however_it_says_all_requests() {
+    let shares = json!([reference("reviews-v1"), reference("reviews-v3")]);
+    let rule =
+        |prefix| json!({ "matches": [{ "path": { "value": prefix } }], "backendRefs": shares });
+    check(
+        &[route("reviews", &["reviews"], json!([rule("/")]))],
+        expect!["delete HTTPRoute books/reviews"],
     );
     check(
-        &[route("some", &["reviews"], json!([admin]))],
-        expect![[r#"
-            HTTPRoute books/some has not one rule for all other requests, which a shift divides
-              hint      edit the rule that you mean"#]],
+        &[route("reviews", &["reviews"], json!([rule("/api"), rule("/")]))],
+        expect!["HTTPRoute books/reviews keeps reviews; reviews"],
     );
 }

@@ -1,0 +1,155 @@
+//! Whether the new backend of a rollout passes its guards.
+//!
+//! Errors always count. Refusals, 4xx responses and requests that wait for a long time are part of
+//! many healthy services, so they count as far as the new backend has more of them than the others.
+
+use std::time::Duration;
+
+use rialto_types::rollout::{Guard, Plan, Quantile};
+use rialto_types::traffic::Counts;
+
+use super::Seen;
+use crate::limits;
+
+/// The reason to roll back, if a guard is broken.
+pub(super) fn broken(plan: &Plan, seen: &Seen) -> Option<String> {
+    seen.rates.as_ref()?;
+    let recent = Some(&seen.recent).filter(|recent| recent.requests >= plan.requests);
+    let samples = || std::iter::once(&seen.canary).chain(recent);
+    plan.guards.iter().find_map(|guard| {
+        samples().find_map(|canary| {
+            let sample = Sample { canary, baseline: &seen.baseline, least: plan.requests };
+            let what = match *guard {
+                Guard::Errors { below_ppm } => sample.too_many_failures(below_ppm),
+                Guard::Latency { quantile, below } => sample.too_slow(quantile, below),
+            }?;
+            Some(format!("{what}, against `{guard}`"))
+        })
+    })
+}
+
+/// Why the guards cannot say yet that the backend is healthy.
+pub(super) fn undecided(plan: &Plan, seen: &Seen) -> Option<String> {
+    let sample = Sample { canary: &seen.canary, baseline: &seen.baseline, least: plan.requests };
+    let (count, least) = (seen.canary.requests, plan.requests);
+    let waiting = sample.unanswered(limits::TRAFFIC_STEP);
+    if count < least {
+        let waiting =
+            if waiting > 0 { format!("; {waiting} have no response yet") } else { "".into() };
+        return Some(format!("too few requests to judge: {count} of {least}{waiting}"));
+    }
+    plan.guards.iter().find_map(|guard| match *guard {
+        Guard::Errors { below_ppm } => {
+            let failed = seen.canary.errors + sample.refused() + sample.client_errors() + waiting;
+            let could_break = sample.reaches(failed, count + waiting, below_ppm);
+            could_break.then(|| format!("{waiting} requests have no response yet"))
+        }
+        Guard::Latency { .. } => seen
+            .canary
+            .latency
+            .is_empty()
+            .then(|| format!("`{guard}` cannot be judged: only HTTP requests have a latency")),
+    })
+}
+
+/// Requests of the new backend, and those of the others to compare with.
+struct Sample<'a> {
+    canary: &'a Counts,
+    baseline: &'a Counts,
+    /// The requests that a step needs.
+    least: u64,
+}
+
+impl Sample<'_> {
+    fn too_many_failures(&self, below_ppm: u32) -> Option<String> {
+        let hanging = self.unanswered(limits::ROLLOUT_UNANSWERED_FAILS);
+        let causes = [
+            (self.refused(), "refused or abandoned"),
+            (self.client_errors(), "with more 4xx responses than other backends give"),
+            (hanging, "still without a response"),
+        ];
+        let failed = causes.iter().fold(self.canary.errors, |sum, (n, _)| sum.saturating_add(*n));
+        let requests = self.canary.requests.saturating_add(hanging);
+        if !self.reaches(failed, requests, below_ppm) {
+            return None;
+        }
+        let causes = causes.iter().filter(|(count, _)| *count > 0);
+        let causes: Vec<String> = causes.map(|(count, why)| format!("{count} {why}")).collect();
+        let causes =
+            if causes.is_empty() { "".into() } else { format!(" ({})", causes.join(", ")) };
+        Some(format!("{failed} of {requests} requests failed{causes}"))
+    }
+
+    /// Failures count before there are enough requests if all that are missing could succeed and
+    /// the guard would still be broken.
+    fn reaches(&self, failed: u64, requests: u64, below_ppm: u32) -> bool {
+        let limit = u128::from(below_ppm) * u128::from(requests.max(self.least));
+        failed > 0 && u128::from(failed) * 1_000_000 >= limit
+    }
+
+    /// A request that still waits will take at least as long as it has waited.
+    fn too_slow(&self, quantile: Quantile, below: Duration) -> Option<String> {
+        let mut latency = self.canary.latency.clone();
+        latency.merge(&self.canary.unanswered);
+        let requests = self.canary.requests.saturating_add(self.canary.unanswered.count());
+        let found = latency.quantile_ms(quantile.share()).filter(|_| requests >= self.least)?;
+        let name = quantile.as_str();
+        (found >= below.as_secs_f64() * 1_000.0)
+            .then(|| format!("{name} is {found:.0} ms over {requests} requests"))
+    }
+
+    /// Refusals count like errors, unless the other backends' requests are refused too.
+    fn refused(&self) -> u64 {
+        if self.baseline.refused == 0 {
+            return self.canary.refused;
+        }
+        let share = |counts: &Counts| Share { count: counts.refused, of: counts.requests };
+        share(self.canary).excess_over(share(self.baseline))
+    }
+
+    fn client_errors(&self) -> u64 {
+        let share = |counts: &Counts| Share { count: counts.client_errors, of: counts.requests };
+        if self.baseline.requests > 0 {
+            return share(self.canary).excess_over(share(self.baseline));
+        }
+        let of = self.canary.requests;
+        let count = (of as f64 * limits::ROLLOUT_CLIENT_ERRORS_ASSUMED) as u64;
+        share(self.canary).excess_over(Share { count, of })
+    }
+
+    /// Requests that have waited at least so long, beyond those that the other backends let wait.
+    fn unanswered(&self, waited: Duration) -> u64 {
+        let waiting = self.canary.unanswered.count_from(waited);
+        let share = |counts: &Counts| Share {
+            count: counts.latency.count_from(waited) + counts.unanswered.count_from(waited),
+            of: counts.requests + counts.unanswered.count_from(waited),
+        };
+        if share(self.baseline).count == 0 {
+            return waiting;
+        }
+        share(self.canary).excess_over(share(self.baseline)).min(waiting)
+    }
+}
+
+/// So many of so many requests.
+#[derive(Debug, Clone, Copy)]
+struct Share {
+    count: u64,
+    of: u64,
+}
+
+impl Share {
+    /// How many more there are than the baseline's share explains; 0 if chance may explain them
+    /// (a z-test of two proportions).
+    fn excess_over(self, baseline: Self) -> u64 {
+        if self.of == 0 || baseline.of == 0 {
+            return 0;
+        }
+        let (own, others) = (self.of as f64, baseline.of as f64);
+        let difference = self.count as f64 / own - baseline.count as f64 / others;
+        let pooled = (self.count as f64 + baseline.count as f64) / (own + others);
+        let variance = pooled * (1.0 - pooled) * (1.0 / own + 1.0 / others);
+        let is_significant = difference > limits::ROLLOUT_SIGNIFICANCE * variance.max(0.0).sqrt();
+        if is_significant { (difference * own).round() as u64 } else { 0 }
+    }
+}

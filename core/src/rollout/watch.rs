@@ -1,0 +1,110 @@
+//! Sums up what gateways report of a rollout's traffic, beyond the five minutes that a window has.
+
+use std::time::Duration;
+
+use rialto_types::id::{Revision, ServiceName, Timestamp};
+use rialto_types::traffic::{Counts, Gap, Histogram, Rates};
+
+use crate::limits;
+use crate::state::rollout::Rollout;
+use crate::traffic::{Cursor, Flow, Window};
+
+/// What one control plane node has counted for a rollout. It is not replicated: a node that
+/// restarts counts from what the other nodes' windows still have.
+#[derive(Debug, Default)]
+pub struct Watch {
+    /// The revision that began the rollout, and the step that `canary` is of.
+    step: (Revision, u32),
+    cursor: Cursor,
+    canary: Counts,
+    baseline: Counts,
+}
+
+/// What is known of a rollout's traffic at one moment.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Seen {
+    /// The new backend's requests since the step began; `None` if only gateways that do not report
+    /// carried them.
+    pub rates: Option<Rates>,
+    /// A gateway that does not report its traffic.
+    pub silent: Option<String>,
+    /// The new backend's requests since the step began, and those that wait now.
+    pub(super) canary: Counts,
+    /// The last five minutes of `canary`: a long step must not dilute a new failure.
+    pub(super) recent: Counts,
+    /// The requests of the service's other backends, from five minutes before the rollout on.
+    pub(super) baseline: Counts,
+}
+
+impl Watch {
+    /// Adds what is new in the window.
+    pub fn observe(
+        &mut self,
+        service: &ServiceName,
+        rollout: &Rollout,
+        window: &Window,
+        now: Timestamp,
+    ) -> Seen {
+        if self.step.0 != rollout.began {
+            *self = Self::default();
+        }
+        if self.step != (rollout.began, rollout.step) {
+            self.step = (rollout.began, rollout.step);
+            self.canary = Counts::default();
+        }
+        let backend = rollout.to.service(&service.namespace);
+        let is_to = |flow: &Flow<'_>| match &rollout.to.cluster {
+            Some(cluster) => flow.to == Some(cluster),
+            None => flow.backend == Some(&backend),
+        };
+        // What was refused before a backend was chosen says nothing about any of them.
+        let is_placed = |flow: &Flow<'_>| match &rollout.to.cluster {
+            Some(_) => flow.to.is_some(),
+            None => flow.backend.is_some(),
+        };
+        let of_service = |flow: &Flow<'_>| flow.service == Some(service) && is_placed(flow);
+        let of_canary = |flow: &Flow<'_>| of_service(flow) && is_to(flow);
+        let over = watched(rollout, now);
+        let is_of_step = |age: Duration| over.is_some_and(|over| age < over);
+
+        window.read_new(&mut self.cursor, of_service, |flow, age, counts| {
+            let ended = Counts { unanswered: Histogram::default(), ..counts };
+            if !is_to(flow) {
+                self.baseline.merge(&ended);
+            } else if is_of_step(age) {
+                self.canary.merge(&ended);
+            }
+        });
+        let mut recent = Counts::default();
+        window.read_new(&mut Cursor::default(), of_canary, |_, age, counts| {
+            if is_of_step(age) {
+                recent.merge(&counts);
+            }
+        });
+        // Requests that are older than the rollout went to an earlier version of the backend.
+        recent.unanswered = window.unanswered(of_canary).up_to(rollout.began_at.age(now));
+        let canary = Counts { unanswered: recent.unanswered.clone(), ..self.canary.clone() };
+        let unanswered = window.unanswered(|flow| of_service(flow) && !is_to(flow));
+        let baseline = Counts { unanswered, ..self.baseline.clone() };
+
+        let rates =
+            over.and_then(|over| window.rates(over.min(limits::TRAFFIC_OVER_MAX), of_canary));
+        let rates = rates.map(|rates| with_totals(&rates, &canary));
+        // A member that is silent is no gap by itself: its gateways tell others, or are silent.
+        let is_gateway = |gap: &&Gap| gap.gateway.is_some();
+        let silent = window.gaps().iter().find(is_gateway).map(|gap| gap.text.clone());
+        Seen { rates, silent, canary, recent, baseline }
+    }
+}
+
+/// How far back metrics are of the present step; `None` while gateways still learn of it.
+pub(super) fn watched(rollout: &Rollout, now: Timestamp) -> Option<Duration> {
+    rollout.since.age(now).checked_sub(limits::ROLLOUT_SETTLES).filter(|over| !over.is_zero())
+}
+
+/// The present rates, with the counts of the whole step.
+fn with_totals(rates: &Rates, step: &Counts) -> Rates {
+    let Counts { requests, errors, refused, .. } = *step;
+    let error_share = errors as f64 / requests.max(1) as f64;
+    Rates { requests, errors, refused, error_share, ..rates.clone() }
+}

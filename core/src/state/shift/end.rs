@@ -1,0 +1,81 @@
+//! The end of a shift: the service serves itself again.
+
+use rialto_types::error::{Code, Problem};
+use rialto_types::id::ServiceName;
+use rialto_types::object::{Key, Resource, Spec};
+use rialto_types::route::{BY_HEADER, BackendRef};
+
+use super::has_parent;
+use super::rules::{self, Rule};
+
+/// Which shifts end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Ending {
+    All,
+    /// Only the shift for callers who send a header.
+    ByHeader,
+}
+
+/// The writes that end a shift.
+#[derive(Debug, Default, PartialEq)]
+pub struct Unshift {
+    /// Each route that changes, with what remains of it; `None` deletes it.
+    pub routes: Vec<(Key, Option<Resource>)>,
+    /// The rules that keep other backends.
+    pub warnings: Vec<String>,
+}
+
+/// Undoes what a shift does, given the routes of the service's namespace. A route that does more
+/// than choose backends stays.
+pub fn unshift(
+    service: &ServiceName,
+    ending: Ending,
+    routes: &[Resource],
+) -> Result<Unshift, Problem> {
+    let before: Vec<&Resource> = routes.iter().filter(|it| has_parent(it, service)).collect();
+    let mut after: Vec<Resource> = before.iter().map(|route| without_by_header(route)).collect();
+    let own = vec![BackendRef::new(service.name.clone(), 1)];
+    let mut unshift = Unshift::default();
+    if ending == Ending::All {
+        let Some(selection) = rules::select(service, &after.iter().collect::<Vec<_>>()) else {
+            let text = format!(
+                "{service} has no rule for all requests, and its rules do not share backends"
+            );
+            return Err(Problem::new(Code::Conflict, text).with_hint("edit the rule that you mean"));
+        };
+        for (route, rule) in selection.moved.iter().map(|rule| (&rule.id.route, &rule.id)) {
+            let route = after.iter_mut().find(|held| held.key() == *route);
+            rules::set_backends(route.expect("the rule is of these routes"), rule, own.clone());
+        }
+        let elsewhere = selection.unmoved.iter().filter(|rule| rule.backends != own);
+        unshift.warnings = elsewhere.map(Rule::stays).collect();
+    }
+    let remaining: Vec<&Resource> = after.iter().collect();
+    for (before, after) in before.into_iter().zip(&after) {
+        let is_changed = before != after;
+        let is_idle = rules::of(after).iter().all(|rule| rule.backends == own)
+            && (after.spec.backends().is_empty() || rules::is_removable(after, &remaining));
+        let is_removed = is_idle && (is_changed || ending == Ending::All);
+        if !is_changed && !is_removed {
+            continue;
+        }
+        let key = after.key();
+        if after.parents().iter().any(|parent| parent.name != service.name) {
+            let problem = Problem::new(Code::Conflict, format!("{key} routes other services, too"));
+            return Err(problem.with_hint(format!("take {service} out of it")));
+        }
+        unshift.routes.push((key, (!is_removed).then(|| after.clone())));
+    }
+    Ok(unshift)
+}
+
+fn without_by_header(route: &Resource) -> Resource {
+    let mut route = route.clone();
+    if let Spec::HttpRoute(spec) = &mut route.spec {
+        spec.rules.retain(|rule| rule.name.as_ref().is_none_or(|name| name.as_str() != BY_HEADER));
+    }
+    route
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,221 @@
+//! Which rules of a service's routes a shift moves.
+//!
+//! The default rule says which backends serve the service at present. Rules that lead to those
+//! backends too move with it. Rules that somebody pointed elsewhere stay, and are named.
+
+use std::collections::BTreeSet;
+
+use rialto_types::id::{ClusterName, ResourceName, ServiceName};
+use rialto_types::object::{Key, Kind, Resource, Spec};
+use rialto_types::route::{BY_HEADER, BackendRef, HttpMatch, HttpRule};
+use serde::{Deserialize, Serialize};
+
+/// Identifies a rule by its matches, which do not change when other rules are added.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(in crate::state) struct RuleId {
+    pub(in crate::state) route: Key,
+    /// Empty for a rule that takes every request.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    matches: Vec<HttpMatch>,
+}
+
+/// A rule of a route of any kind.
+#[derive(Debug, Clone)]
+pub(in crate::state) struct Rule {
+    pub(in crate::state) id: RuleId,
+    pub(in crate::state) backends: Vec<BackendRef>,
+    index: usize,
+    name: Option<ResourceName>,
+    selects: Selects,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Selects {
+    Everything,
+    /// A part of the service: paths, methods or server names.
+    Operations,
+    /// Some callers: headers or query parameters.
+    Callers,
+}
+
+/// The rules of a service, divided by what a shift does with them.
+#[derive(Debug, Default)]
+pub(super) struct Selection {
+    /// The default rule is first.
+    pub(super) moved: Vec<Rule>,
+    pub(super) unmoved: Vec<Rule>,
+}
+
+/// `None` if there are rules, but it is unclear which of them are the service's default.
+pub(super) fn select(service: &ServiceName, routes: &[&Resource]) -> Option<Selection> {
+    let mut rules: Vec<Rule> = routes.iter().flat_map(|route| of(route)).collect();
+    if routes.is_empty() {
+        return Some(Selection::default());
+    }
+    rules.sort_by_key(|rule| (rule.selects != Selects::Everything, rank(rule.id.route.kind)));
+    let default = rules.iter().find(|rule| !rule.is_pinned())?.clone();
+    rules.retain(|rule| rule.id == default.id || !rule.serving().is_empty());
+    let (moved, unmoved): (Vec<Rule>, Vec<Rule>) =
+        rules.into_iter().partition(|rule| rule.follows(&default, service));
+    let is_clear = default.selects == Selects::Everything || unmoved.iter().all(Rule::is_pinned);
+    is_clear.then_some(Selection { moved, unmoved })
+}
+
+fn rank(kind: Kind) -> Option<usize> {
+    let order = [Kind::HttpRoute, Kind::GrpcRoute, Kind::TcpRoute, Kind::TlsRoute, Kind::UdpRoute];
+    order.iter().position(|it| *it == kind)
+}
+
+/// The rules of a route that send traffic to backends. Of rules with the same matches only the
+/// first gets any.
+pub(in crate::state) fn of(route: &Resource) -> Vec<Rule> {
+    let key = route.key();
+    let Some(http) = http_rules(&route.spec) else {
+        let is_named = key.kind == Kind::TlsRoute;
+        let rule = |backends: &&[BackendRef]| Rule {
+            id: RuleId { route: key.clone(), matches: Vec::new() },
+            backends: backends.to_vec(),
+            index: 0,
+            name: None,
+            selects: if is_named { Selects::Operations } else { Selects::Everything },
+        };
+        return route.spec.backends().first().map(rule).into_iter().collect();
+    };
+    let mut rules: Vec<Rule> = Vec::new();
+    for (index, rule) in http.into_iter().enumerate().filter(|(_, rule)| !rule.redirects()) {
+        let selects_callers =
+            |it: &HttpMatch| !it.headers.is_empty() || !it.query_params.is_empty();
+        let (selects, matches) = if rule.matches_everything() {
+            (Selects::Everything, Vec::new())
+        } else if rule.matches.iter().all(selects_callers) {
+            (Selects::Callers, rule.matches)
+        } else {
+            (Selects::Operations, rule.matches)
+        };
+        let id = RuleId { route: key.clone(), matches };
+        if rules.iter().all(|earlier| earlier.id != id) {
+            rules.push(Rule { id, backends: rule.backend_refs, index, name: rule.name, selects });
+        }
+    }
+    rules
+}
+
+fn http_rules(spec: &Spec) -> Option<Vec<HttpRule>> {
+    if let Spec::GrpcRoute(spec) = spec {
+        return Some(spec.to_http().rules);
+    }
+    let Spec::HttpRoute(spec) = spec else { return None };
+    Some(spec.rules.clone())
+}
+
+/// Replaces the backends of a rule, if the route has that rule.
+pub(super) fn set_backends(route: &mut Resource, id: &RuleId, backends: Vec<BackendRef>) {
+    let Some(Rule { index, .. }) = of(route).into_iter().find(|rule| rule.id == *id) else {
+        return;
+    };
+    match &mut route.spec {
+        Spec::HttpRoute(spec) => spec.rules[index].backend_refs = backends,
+        Spec::GrpcRoute(spec) => spec.rules[index].backend_refs = backends,
+        Spec::TcpRoute(spec) | Spec::UdpRoute(spec) => spec.rules[index].backend_refs = backends,
+        Spec::TlsRoute(spec) => spec.rules[index].backend_refs = backends,
+        Spec::Cluster(_)
+        | Spec::JoinToken(_)
+        | Spec::Workspace(_)
+        | Spec::ServiceExport(_)
+        | Spec::FailoverPolicy(_)
+        | Spec::AccessPolicy(_)
+        | Spec::TrafficPolicy(_) => {}
+    }
+}
+
+/// Whether the route does nothing but choose backends, so that it can be deleted when the service
+/// is to serve itself again. It must stay beside a route with matches on the same port: requests
+/// that match nothing would be refused without it.
+pub(super) fn is_removable(route: &Resource, routes: &[&Resource]) -> bool {
+    let is_plain = |route: &Resource| match http_rules(&route.spec).as_deref() {
+        Some([rule]) => rule.is_plain() && rule.matches_everything(),
+        Some(_) => false,
+        None => route.key().kind != Kind::TlsRoute,
+    };
+    let layer = |route: &Resource| match route.key().kind {
+        Kind::GrpcRoute => Kind::HttpRoute,
+        Kind::TlsRoute => Kind::TcpRoute,
+        kind @ (Kind::HttpRoute
+        | Kind::TcpRoute
+        | Kind::UdpRoute
+        | Kind::Cluster
+        | Kind::JoinToken
+        | Kind::Workspace
+        | Kind::Service
+        | Kind::ServiceExport
+        | Kind::FailoverPolicy
+        | Kind::AccessPolicy
+        | Kind::TrafficPolicy) => kind,
+    };
+    let shares_port = |other: &Resource| {
+        let mut pairs = route
+            .parents()
+            .iter()
+            .flat_map(|one| other.parents().iter().map(move |other| one.port.zip(other.port)));
+        pairs.any(|ports| ports.is_none_or(|(one, other)| one == other))
+    };
+    let mut beside = routes.iter().filter(|other| other.key() != route.key());
+    let needs_it =
+        |other: &&Resource| layer(other) == layer(route) && shares_port(other) && !is_plain(other);
+    (is_plain(route) || route.key().kind == Kind::TlsRoute && routes.len() == 1)
+        && !beside.any(needs_it)
+}
+
+impl Rule {
+    /// The backends that get traffic.
+    fn serving(&self) -> BTreeSet<(&ResourceName, Option<&ClusterName>)> {
+        let serving = self.backends.iter().filter(|backend| backend.weight > 0);
+        serving.map(|backend| (&backend.name, backend.cluster.as_ref())).collect()
+    }
+
+    /// Whether it gives some callers a backend of their own, such as a preview for testers.
+    fn is_pinned(&self) -> bool {
+        let is_by_header = self.name.as_ref().is_some_and(|name| name.as_str() == BY_HEADER);
+        is_by_header || (self.selects == Selects::Callers && self.backends.len() == 1)
+    }
+
+    fn follows(&self, default: &Self, service: &ServiceName) -> bool {
+        let own = self.serving();
+        let defaults = default.serving();
+        let is_unrouted = own == BTreeSet::from([(&service.name, None)]);
+        let is_same = match self.selects {
+            Selects::Everything => own == defaults || !own.is_disjoint(&defaults),
+            Selects::Operations | Selects::Callers => own == defaults,
+        };
+        !self.is_pinned() && (is_same || is_unrouted)
+    }
+
+    /// The rule's backends after a shift to `shares`.
+    pub(super) fn shifted(&self, shares: &[BackendRef]) -> Vec<BackendRef> {
+        let mut backends = super::weighted(&self.backends, shares.to_vec());
+        // With a single backend it would look pinned, and the next shift would leave it behind.
+        if let ([only], Selects::Callers) = (&backends[..], self.selects) {
+            let former = self.backends.iter().find(|it| it.share_name() != only.share_name());
+            backends.extend(former.map(|former| BackendRef { weight: 0, ..former.clone() }));
+        }
+        backends
+    }
+
+    /// Such as "rule `api` of HTTPRoute books/reviews".
+    pub(super) fn label(&self) -> String {
+        let route = &self.id.route;
+        match (&self.name, route.kind) {
+            (Some(name), _) => format!("rule `{name}` of {route}"),
+            (None, Kind::HttpRoute | Kind::GrpcRoute) => format!("rule {} of {route}", self.index),
+            (None, _) => route.to_string(),
+        }
+    }
+
+    /// Says where its traffic stays.
+    pub(super) fn stays(&self) -> String {
+        let serving = self.backends.iter().filter(|backend| backend.weight > 0);
+        let names: Vec<String> = serving.map(|backend| backend.share_name().to_string()).collect();
+        format!("{} stays with {}", self.label(), names.join(", "))
+    }
+}

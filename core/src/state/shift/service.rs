@@ -1,0 +1,365 @@
+//! A shift of a whole service: its rules are rewritten, and ports without a route get one.
+
+use std::collections::BTreeMap;
+use std::num::NonZeroU16;
+
+use rialto_types::format::Format;
+use rialto_types::id::{ResourceName, ServiceName};
+use rialto_types::object::{Key, Kind, Metadata, Resource, Spec};
+use rialto_types::route::{
+    BackendRef, HttpRouteSpec, HttpRule, ParentRef, RefGroup, RefKind, TcpRouteSpec, TcpRule,
+};
+use rialto_types::service::{AppProtocol, ServicePort};
+
+use super::rules::{self, Rule, RuleId};
+use super::{check_weights, has_parent, refused};
+use crate::limits;
+use crate::state::objects::Term;
+use crate::state::{Action, At, Done, Effect, Refused, State, object};
+
+/// A command for the log, and what it leaves where it is.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Proposal {
+    pub action: Action,
+    pub warnings: Vec<String>,
+}
+
+/// What a shift to some backends touches.
+#[derive(Debug)]
+pub(in crate::state) struct ShiftPlan {
+    /// Rules of existing routes, then those of `created`. Never empty.
+    pub(in crate::state) moved: Vec<Rule>,
+    /// Routes for ports that have none, with the service itself as backend.
+    pub(in crate::state) created: Vec<Resource>,
+    /// One sentence for each rule or port that stays.
+    pub(in crate::state) unmoved: Vec<String>,
+}
+
+impl State {
+    /// The command for a shift while the control plane stores format `stored`. The names are those
+    /// of clusters if [`State::names_clusters`] says so.
+    pub fn propose_shift(
+        &self,
+        parent: &ServiceName,
+        weights: &BTreeMap<ResourceName, u32>,
+        stored: Format,
+    ) -> Proposal {
+        let backends = self.shares(parent, weights);
+        let is_single = self.shifts_single_rule(parent, stored);
+        let warnings = self.shift_warnings(parent, &backends, stored);
+        let (parent, weights) = (parent.clone(), weights.clone());
+        let action = match (is_single, self.names_clusters(&parent, &weights)) {
+            (false, _) => Action::ShiftService { parent, backends },
+            (true, true) => Action::ShiftClusters { parent, weights },
+            (true, false) => Action::Shift { parent, weights },
+        };
+        Proposal { action, warnings }
+    }
+
+    /// Until an upgrade is finished, a shift uses the commands of the release before if they apply.
+    pub(in crate::state) fn shifts_single_rule(
+        &self,
+        parent: &ServiceName,
+        stored: Format,
+    ) -> bool {
+        let has_route = !self.routes_of(parent).is_empty();
+        stored < Format::EIGHTH && (!has_route || self.single_rule(parent).is_some())
+    }
+
+    /// What a shift to these backends does not move.
+    pub(in crate::state) fn shift_warnings(
+        &self,
+        parent: &ServiceName,
+        backends: &[BackendRef],
+        stored: Format,
+    ) -> Vec<String> {
+        let Ok(ShiftPlan { moved, created, mut unmoved }) = self.plan_shift(parent, backends)
+        else {
+            return Vec::new();
+        };
+        if self.shifts_single_rule(parent, stored) {
+            let describe = |rule: &Rule| match created.iter().find(|it| it.key() == rule.id.route) {
+                Some(route) => port_list(&self.routed_ports(parent, route)),
+                None => rule.label(),
+            };
+            unmoved.extend(moved.iter().skip(1).map(|rule| {
+                format!("{} cannot move before `rialto upgrade finish`", describe(rule))
+            }));
+        }
+        unmoved.iter().map(|what| format!("not moved: {what}")).collect()
+    }
+
+    /// The backends of the service's default rule, or the service itself. `None` if a shift would
+    /// be refused.
+    pub fn shiftable(&self, parent: &ServiceName) -> Option<Vec<BackendRef>> {
+        let plan = self.plan_shift(parent, &[]).ok()?;
+        plan.moved.into_iter().next().map(|rule| rule.backends)
+    }
+
+    pub(in crate::state) fn shift_service(
+        &mut self,
+        parent: &ServiceName,
+        backends: &[BackendRef],
+        at: At,
+    ) -> Result<Effect, Refused> {
+        let weights = backends.iter().map(|backend| (backend.share_name(), backend.weight));
+        let weights: BTreeMap<ResourceName, u32> = weights.collect();
+        check_weights(parent, &weights)?;
+        let plan = self.plan_shift(parent, backends)?;
+        let changes = plan.moved.iter().map(|rule| (rule.id.clone(), rule.shifted(backends)));
+        let mut effect = self.rewrite_rules(changes.collect(), &plan.created, &[], at);
+        let shares: Vec<String> = weights.iter().map(|(n, w)| format!("{n}={w}")).collect();
+        let routes: Vec<String> = effect.changes.iter().map(|it| it.key.to_string()).collect();
+        effect.summary =
+            format!("shifted {parent} to {} by {}", shares.join(", "), routes.join(", "));
+        Ok(effect)
+    }
+
+    pub(in crate::state) fn routes_of(&self, parent: &ServiceName) -> Vec<&Resource> {
+        let naming = self.objects.naming(&Term::Service(parent.clone()));
+        naming.filter(|route| has_parent(route, parent)).collect()
+    }
+
+    pub(in crate::state) fn plan_shift(
+        &self,
+        parent: &ServiceName,
+        backends: &[BackendRef],
+    ) -> Result<ShiftPlan, Refused> {
+        let routes = self.routes_of(parent);
+        let selection = rules::select(parent, &routes).ok_or_else(|| {
+            let reason = "it has no rule for all requests, and its rules do not share backends";
+            refused(parent, reason.into(), "edit the weights in the rule that you mean")
+        })?;
+        let ports = self.definition(parent).all_ports();
+        if routes.is_empty() && ports.is_empty() {
+            let reason = "nobody exports it, so its protocol is not known".into();
+            return Err(refused(parent, reason, "export it, or apply a route of your own"));
+        }
+        let mut unmoved: Vec<String> = selection.unmoved.iter().map(Rule::stays).collect();
+        let is_routed = |port: &ServicePort| routes.iter().any(|route| covers(route, parent, port));
+        let mut unrouted: Vec<&ServicePort> = ports.iter().filter(|it| !is_routed(it)).collect();
+        let mut moved = selection.moved;
+
+        // Traffic stays where a backend lacks the port. If that leaves nothing, everything moves
+        // and the routes' own warnings say what fails.
+        let lacks_port = |port: &ServicePort| self.without_port(parent, backends, &[port.clone()]);
+        let lacks_ports = |rule: &Rule| {
+            let route = self.objects.get(&rule.id.route)?;
+            self.without_port(parent, &rule.shifted(backends), &self.routed_ports(parent, route))
+        };
+        let can_move = moved.iter().any(|rule| lacks_ports(rule).is_none())
+            || unrouted.iter().any(|port| lacks_port(port).is_none());
+        if can_move {
+            moved.retain(|rule| {
+                let Some(backend) = lacks_ports(rule) else { return true };
+                unmoved.push(format!("{}, because {backend} lacks its ports", rule.stays()));
+                false
+            });
+            unrouted.retain(|port| {
+                let Some(backend) = lacks_port(port) else { return true };
+                let (port, own) = (port_list(&[(*port).clone()]), &parent.name);
+                unmoved.push(format!("{port} stays with {own}, because {backend} lacks it"));
+                false
+            });
+        }
+        let created = self.new_routes(parent, &ports, &unrouted)?;
+        moved.extend(created.iter().flat_map(rules::of));
+        Ok(ShiftPlan { moved, created, unmoved })
+    }
+
+    /// The ports of the service whose traffic a route takes.
+    fn routed_ports(&self, parent: &ServiceName, route: &Resource) -> Vec<ServicePort> {
+        let ports = self.definition(parent).all_ports().into_iter();
+        let kind = route.key().kind;
+        let is_of_kind =
+            |port: &ServicePort| kind == Kind::HttpRoute && port.app_protocol.is_http();
+        let takes = |port: &ServicePort| {
+            names_port(route, parent, port) && (is_of_kind(port) || carries(kind, port))
+        };
+        ports.filter(takes).collect()
+    }
+
+    /// A backend that is to get traffic and has none of the ports.
+    fn without_port(
+        &self,
+        parent: &ServiceName,
+        backends: &[BackendRef],
+        ports: &[ServicePort],
+    ) -> Option<ResourceName> {
+        let lacks = |backend: &&BackendRef| {
+            let offered = self.definition(&backend.service(&parent.namespace)).all_ports();
+            let is_offered = |port: &ServicePort| {
+                offered.iter().any(|it| {
+                    it.port == backend.port.unwrap_or(port.port)
+                        && it.app_protocol.transport() == port.app_protocol.transport()
+                })
+            };
+            // Nothing is known of a backend that nobody exports yet.
+            !offered.is_empty() && !ports.is_empty() && !ports.iter().any(is_offered)
+        };
+        let mut serving = backends.iter().filter(|backend| backend.weight > 0);
+        serving.find(lacks).map(|backend| backend.name.clone())
+    }
+
+    /// One route of each kind that the ports need.
+    fn new_routes(
+        &self,
+        parent: &ServiceName,
+        all: &[ServicePort],
+        unrouted: &[&ServicePort],
+    ) -> Result<Vec<Resource>, Refused> {
+        let mut created = Vec::new();
+        for kind in [Kind::HttpRoute, Kind::TcpRoute, Kind::UdpRoute] {
+            let wanted = unrouted.iter().filter(|port| kind_for(port) == kind);
+            let wanted: Vec<NonZeroU16> = wanted.map(|port| port.port).collect();
+            if wanted.is_empty() {
+                continue;
+            }
+            // A route without ports also takes ports that are added later. It names its ports
+            // where it would otherwise take one that is not to move, or has another route.
+            let is_spared = |port: &ServicePort| carries(kind, port) && !unrouted.contains(&port);
+            let ports: Vec<Option<NonZeroU16>> = match all.iter().any(is_spared) {
+                true => wanted.into_iter().map(Some).collect(),
+                false => vec![None],
+            };
+            if ports.len() > limits::ROUTE_PARENTS_MAX {
+                let max = limits::ROUTE_PARENTS_MAX;
+                let reason = format!("a new {kind} would have to name more than {max} ports");
+                return Err(refused(parent, reason, "apply routes of your own for these ports"));
+            }
+            self.check_quota(kind)?;
+            created.push(new_route(parent, kind, self.free_name(parent, kind)?, &ports));
+        }
+        Ok(created)
+    }
+
+    fn free_name(&self, parent: &ServiceName, kind: Kind) -> Result<ResourceName, Refused> {
+        let key = |name: &ResourceName| Key {
+            kind,
+            namespace: Some(parent.namespace.clone()),
+            name: name.clone(),
+        };
+        let names = [Some(parent.name.clone()), format!("{}-shift", parent.name).parse().ok()];
+        let free = names.into_iter().flatten().find(|name| self.objects.get(&key(name)).is_none());
+        free.ok_or_else(|| {
+            let reason = format!("some ports need a new route, but {} exists", key(&parent.name));
+            refused(parent, reason, "apply a route of your own under another name")
+        })
+    }
+
+    /// Gives rules new backends, adds the routes `created` and deletes the routes `removed`. The
+    /// effect shows the first route that changed.
+    pub(in crate::state) fn rewrite_rules(
+        &mut self,
+        changes: Vec<(RuleId, Vec<BackendRef>)>,
+        created: &[Resource],
+        removed: &[Key],
+        at: At,
+    ) -> Effect {
+        let mut routes: Vec<Resource> = Vec::new();
+        for (id, backends) in changes {
+            if routes.iter().all(|route| route.key() != id.route) {
+                let new = created.iter().find(|route| route.key() == id.route);
+                routes.extend(new.or_else(|| self.objects.get(&id.route)).cloned());
+            }
+            if let Some(route) = routes.iter_mut().find(|route| route.key() == id.route) {
+                rules::set_backends(route, &id, backends);
+            }
+        }
+        let mut total = Effect::new(Done::Accepted, String::new());
+        for route in routes {
+            let key = route.key();
+            let held = self.objects.get(&key);
+            let mut warnings = self.warnings(&route);
+            let effect = if removed.contains(&key) {
+                warnings.clear();
+                self.remove(&key)
+            } else if held.is_some_and(|held| object::is_same_intent(held, &route)) {
+                self.unchanged(&key)
+            } else {
+                self.write(route, at)
+            };
+            let is_first_change = total.changes.is_empty() && !effect.changes.is_empty();
+            if is_first_change || total.done == Done::Accepted {
+                total.done = effect.done.clone();
+                total.warnings = warnings;
+            }
+            total.absorb(effect);
+        }
+        total
+    }
+
+    /// Whether a route that a shift created still does nothing else.
+    pub(in crate::state) fn is_removable(&self, parent: &ServiceName, key: &Key) -> bool {
+        self.objects.get(key).is_some_and(|route| {
+            route.metadata.labels.is_empty()
+                && route.metadata.annotations.is_empty()
+                && route.parents().iter().all(|reference| reference.name == parent.name)
+                && rules::is_removable(route, &self.routes_of(parent))
+        })
+    }
+}
+
+/// The kind of route that a shift creates for a port.
+fn kind_for(port: &ServicePort) -> Kind {
+    match port.app_protocol {
+        AppProtocol::Http | AppProtocol::Http2 | AppProtocol::Auto => Kind::HttpRoute,
+        AppProtocol::Tcp | AppProtocol::Detect => Kind::TcpRoute,
+        AppProtocol::Udp => Kind::UdpRoute,
+    }
+}
+
+/// Whether a route of this kind can take all traffic of a port. An HTTPRoute takes only the
+/// requests of a `detect` port, and leaves its other connections.
+fn carries(kind: Kind, port: &ServicePort) -> bool {
+    match port.app_protocol {
+        AppProtocol::Http => kind == Kind::HttpRoute,
+        AppProtocol::Http2 | AppProtocol::Auto => kind != Kind::UdpRoute,
+        AppProtocol::Tcp | AppProtocol::Detect => matches!(kind, Kind::TcpRoute | Kind::TlsRoute),
+        AppProtocol::Udp => kind == Kind::UdpRoute,
+    }
+}
+
+fn covers(route: &Resource, parent: &ServiceName, port: &ServicePort) -> bool {
+    names_port(route, parent, port) && carries(route.key().kind, port)
+}
+
+fn names_port(route: &Resource, parent: &ServiceName, port: &ServicePort) -> bool {
+    let mut parents = route.parents().iter().filter(|reference| reference.name == parent.name);
+    parents.any(|reference| reference.port.is_none_or(|named| named == port.port))
+}
+
+/// Such as "port 5672/TCP".
+fn port_list(ports: &[ServicePort]) -> String {
+    let name = |port: &ServicePort| {
+        let transport = if port.app_protocol == AppProtocol::Udp { "UDP" } else { "TCP" };
+        format!("{}/{transport}", port.port)
+    };
+    let word = if ports.len() == 1 { "port" } else { "ports" };
+    format!("{word} {}", ports.iter().map(name).collect::<Vec<_>>().join(", "))
+}
+
+fn new_route(
+    parent: &ServiceName,
+    kind: Kind,
+    name: ResourceName,
+    ports: &[Option<NonZeroU16>],
+) -> Resource {
+    let reference = |port: &Option<NonZeroU16>| ParentRef {
+        group: RefGroup::Multicluster,
+        kind: RefKind::ServiceImport,
+        name: parent.name.clone(),
+        namespace: None,
+        port: *port,
+    };
+    let parent_refs = ports.iter().map(reference).collect();
+    let backend_refs = vec![BackendRef::new(parent.name.clone(), 1)];
+    let spec = if kind == Kind::HttpRoute {
+        let rule = HttpRule { backend_refs, ..HttpRule::default() };
+        Spec::HttpRoute(HttpRouteSpec { parent_refs, rules: vec![rule] })
+    } else {
+        let spec = TcpRouteSpec { parent_refs, rules: vec![TcpRule { name: None, backend_refs }] };
+        if kind == Kind::UdpRoute { Spec::UdpRoute(spec) } else { Spec::TcpRoute(spec) }
+    };
+    Resource { metadata: Metadata::new(Some(parent.namespace.clone()), name), spec }
+}
