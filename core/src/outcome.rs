@@ -82,6 +82,12 @@ pub fn is_grpc_failure(status: u16) -> bool {
     status <= 16 && matches!(http_status_of_grpc(status), 500 | 503 | 504)
 }
 
+/// Whether the service rejected the request: 4xx, or a gRPC status that is neither success nor its
+/// own failure.
+pub fn is_client_error(status: u16, grpc_status: Option<u16>) -> bool {
+    (400..500).contains(&status) || grpc_status.is_some_and(|it| it != 0 && !is_grpc_failure(it))
+}
+
 /// The HTTP status by which a route's `retry.codes` names a gRPC status, as `google.rpc.Code` maps
 /// them.
 pub fn http_status_of_grpc(status: u16) -> u16 {

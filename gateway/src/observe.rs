@@ -8,7 +8,7 @@ use rialto_core::adapt::Awaited;
 use rialto_core::authorize::{Call, Caller, Operation};
 use rialto_core::choose::{self, Serving, affinity};
 use rialto_core::health;
-use rialto_core::outcome::Outcome;
+use rialto_core::outcome::{self, Outcome};
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, ServiceName, Timestamp};
 use rialto_types::service::Transport;
@@ -19,7 +19,7 @@ use crate::access_log::{HttpRecord, Record};
 use crate::metrics::{FlowLabels, Side, SideReason};
 use crate::shared::{Chosen, Shared, Tables};
 use crate::trace::{self, Trace};
-use crate::traffic::{self, Counter, Traced, Traffic};
+use crate::traffic::{self, Counter, Traced, Traffic, Unanswered};
 use crate::tunnel::header::{Backend, Mode, Open};
 use crate::tunnel::pool::PeerId;
 
@@ -35,6 +35,8 @@ pub(crate) struct Bytes {
 pub(crate) struct Timing {
     sent: Cell<Option<std::time::Instant>>,
     response: Cell<Option<(u16, std::time::Instant)>>,
+    /// Counts the request as waiting until its response begins; only at the source gateway.
+    unanswered: RefCell<Option<Unanswered>>,
 }
 
 impl Timing {
@@ -80,6 +82,7 @@ impl Observer<'_> {
     pub(crate) fn answered(&self, status: u16) {
         let now = std::time::Instant::now();
         self.timing.response.set(Some((status, now)));
+        self.timing.unanswered.take();
         self.serving.inspect(|serving| serving.answered(now));
         match self.awaited {
             Some(awaited) if status >= 500 => awaited.failed(now),
@@ -318,7 +321,7 @@ impl Flow {
         }
         let (side, metrics) = (self.side, shared.metrics());
         let counted =
-            (side == Side::Near).then(|| self.count(outcome, http.is_some(), shared.traffic()));
+            (side == Side::Near).then(|| self.count(outcome, http.as_ref(), shared.traffic()));
         let common = shared.common(side);
         common.bytes_to_service.inc_by(self.bytes.from_client);
         common.bytes_to_caller.inc_by(self.bytes.to_client);
@@ -391,6 +394,11 @@ impl Flow {
         })
     }
 
+    /// Reports the request as waiting where it is being tried, until a response begins.
+    pub(crate) fn await_response(&self, traffic: &Traffic) {
+        self.timing.unanswered.replace(Some(Unanswered::new(self.counter(traffic))));
+    }
+
     /// How the call ended for its caller.
     fn outcome(&self, http: Option<&HttpRecord<'_>>) -> Outcome {
         if self.is_abandoned {
@@ -411,12 +419,16 @@ impl Flow {
     fn count(
         &self,
         outcome: Outcome,
-        is_request: bool,
+        http: Option<&HttpRecord<'_>>,
         traffic: &Traffic,
     ) -> (Rc<Counter>, traffic::Ended) {
         let ended = traffic::Ended::of(outcome);
         let counter = self.counter(traffic);
-        if is_request {
+        if let Some(http) = http {
+            let is_rejected = |status| outcome::is_client_error(status, http.grpc_status);
+            if outcome == Outcome::Served && http.status.is_some_and(is_rejected) {
+                counter.client_error();
+            }
             counter.request_ended(ended, self.latency());
             counter.passed(self.bytes.from_client, self.bytes.to_client);
         } else {

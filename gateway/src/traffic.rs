@@ -12,6 +12,7 @@
 mod merge;
 mod outbox;
 mod totals;
+mod unanswered;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashMap};
@@ -32,6 +33,7 @@ use crate::tunnel::pool::{MemberReport, PeerId};
 pub(crate) use merge::merge;
 pub(crate) use outbox::Outbox;
 pub(crate) use totals::Totals;
+pub(crate) use unanswered::Unanswered;
 
 /// The counters of one worker.
 #[derive(Debug)]
@@ -117,6 +119,8 @@ pub(crate) struct Counter {
     errors: Cell<u64>,
     refused: Cell<u64>,
     refused_by: RefCell<BTreeMap<Code, u64>>,
+    client_errors: Cell<u64>,
+    unanswered: unanswered::Gauge,
     bytes_from_client: Cell<u64>,
     bytes_to_client: Cell<u64>,
     latency: [Cell<u64>; BUCKETS],
@@ -193,7 +197,7 @@ impl Traffic {
         let mut counters = self.counters.borrow_mut();
         counters.retain(|_, same_hash| {
             same_hash.retain(|counter| {
-                let taken = counter.take();
+                let taken = counter.take(now);
                 let Some(key) = counter.key.as_ref().filter(|_| !taken.counts.is_empty()) else {
                     // Nobody used it for a whole interval, and no flow holds it.
                     return Rc::strong_count(counter) > 1;
@@ -205,7 +209,7 @@ impl Traffic {
             !same_hash.is_empty()
         });
         self.count.set(counters.values().map(Vec::len).sum());
-        let taken = self.other.take();
+        let taken = self.other.take(now);
         totals.add(None, &taken);
         report.other = taken.counts;
         report
@@ -257,6 +261,8 @@ impl Counter {
             errors: Cell::default(),
             refused: Cell::default(),
             refused_by: RefCell::default(),
+            client_errors: Cell::default(),
+            unanswered: unanswered::Gauge::default(),
             bytes_from_client: Cell::default(),
             bytes_to_client: Cell::default(),
             latency: [const { Cell::new(0) }; BUCKETS],
@@ -279,6 +285,11 @@ impl Counter {
         self.flow_ended(ended);
         add(&self.latency[Histogram::bucket_of(latency)], 1);
         self.latency_sum.set(self.latency_sum.get().saturating_add(latency));
+    }
+
+    /// The service answered a request with 4xx.
+    pub(crate) fn client_error(&self) {
+        add(&self.client_errors, 1);
     }
 
     /// Counts a TCP flow: how long it lived says nothing of its service.
@@ -310,7 +321,7 @@ impl Counter {
     }
 
     /// What was counted, from zero again.
-    fn take(&self) -> Taken {
+    fn take(&self, now: Instant) -> Taken {
         let counts = Counts {
             requests: self.requests.take(),
             errors: self.errors.take(),
@@ -319,7 +330,8 @@ impl Counter {
             bytes_from_client: self.bytes_from_client.take(),
             bytes_to_client: self.bytes_to_client.take(),
             latency: Histogram::from_counts(self.latency.each_ref().map(Cell::take)),
-            ..Counts::default()
+            client_errors: self.client_errors.take(),
+            unanswered: self.unanswered.ages(now),
         };
         let traced = self.traced.each_ref().map(Cell::take);
         Taken { counts, latency_sum: self.latency_sum.take(), traced }

@@ -104,6 +104,7 @@ impl Outbound<'_> {
                 Target::Remote(peer) => {
                     progress.admitted = None;
                     self.flow.tries_peer(peer);
+                    self.await_response();
                     self.explain_in_trace(&tables);
                     let Self { shared, flow, ask, retries, .. } = &self;
                     let plan = Plan { retries, deadline: progress.deadline };
@@ -229,6 +230,7 @@ impl Outbound<'_> {
     ) -> Result<Result<P::Done, Failed>, Stopped> {
         let Admitted { permit, checked, .. } = progress.admitted.as_ref().expect("admitted before");
         self.flow.tries_endpoint(tables, port, address);
+        self.await_response();
         self.explain_in_trace(tables);
         let plan = Some(Plan { retries: &self.retries, deadline: progress.deadline });
         let attempt = ToEndpoint { address, port, flow: self.flow, permit, tables, plan };
@@ -236,6 +238,12 @@ impl Outbound<'_> {
         let applicant =
             Applicant { shared: self.shared, call, transport: self.ask.flow.transport() };
         applicant.while_permitted(*checked, port, protocol.to_endpoint(&attempt)).await
+    }
+
+    fn await_response(&self) {
+        if matches!(self.ask.flow, rialto_core::choose::Flow::Http(_)) {
+            self.flow.await_response(self.shared.traffic());
+        }
     }
 
     fn explain_in_trace(&self, tables: &Tables) {

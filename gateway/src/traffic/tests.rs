@@ -224,3 +224,24 @@ async fn reports_wait_for_the_bridge_and_the_oldest_gives_way() {
         })
         .await;
 }
+
+#[test]
+fn requests_without_a_response_are_reported_with_their_age_until_they_get_one() {
+    let traffic = Traffic::new();
+    let counter = count(&traffic, "reviews", Ended::Served, 1);
+    let waiting_for = |at_s: u64, age_s: u64| {
+        let entries = report(&traffic, Duration::from_secs(at_s)).entries;
+        let age = Duration::from_secs(age_s);
+        entries.iter().map(|entry| entry.counts.unanswered.count_from(age)).sum::<u64>()
+    };
+    let [first, second, quick] = [(); 3].map(|()| Unanswered::new(Rc::clone(&counter)));
+    drop(quick);
+    assert_eq!(waiting_for(2, 0), 0, "they may have just begun");
+    assert_eq!(waiting_for(4, 2), 2);
+    let later = Unanswered::new(Rc::clone(&counter));
+    drop(first);
+    assert_eq!(waiting_for(40, 30), 1);
+    assert_eq!(waiting_for(42, 2), 2);
+    drop((second, later));
+    assert_eq!(waiting_for(44, 0), 0);
+}
