@@ -8,6 +8,9 @@
 //! Twice the usual time is fine: endpoints have something to do at every moment, and nobody stands
 //! in line for long. What is usual is learned from answers while nobody is refused. Under a load
 //! that does not end it is tried from time to time whether fewer at once are answered sooner.
+//!
+//! A higher average alone is no overload: more of the requests may be of a slow kind. It is one if
+//! the fastest responses are delayed too, as in a queue, or if waiting requests keep piling up.
 
 use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant};
@@ -16,11 +19,12 @@ use rialto_types::error::Code;
 use rialto_types::policy::{Adaptive, Class};
 use rialto_types::route::HeaderMatch;
 use rialto_types::snapshot::TrafficEntry;
+use rialto_types::traffic::Histogram;
 
 use crate::authorize::{Call, comes_from, is_path_certainly_within, is_path_within};
 use crate::choose::Refusal;
 use crate::limits;
-use crate::runtime::{AdaptiveLimit, AwaitedResponse, GatewayView, SampleWindow};
+use crate::runtime::{AdaptiveLimit, AwaitedResponse, GatewayView, SampleWindow, Slowdown};
 
 /// The place of a request among those that wait for their answers.
 #[derive(Debug, Default)]
@@ -145,6 +149,7 @@ fn measure(
     let began = *window.began.get_or_insert(since);
     window.answers += 1;
     window.waited += now.saturating_duration_since(since);
+    window.latencies.add(now.saturating_duration_since(since));
     window.peak = window.peak.max(limit.waiting());
     let passed = now.saturating_duration_since(began);
     if passed < limits::ADAPTIVE_LOOK || window.answers < limits::ADAPTIVE_ANSWERS_MIN {
@@ -153,6 +158,8 @@ fn measure(
     let seen = Seen {
         held: bound(limit, bounds),
         took: window.waited / window.answers,
+        fast: Duration::from_secs_f64(window.latencies.quantile_ms(0.1).unwrap_or(0.0) / 1e3),
+        concurrency: window.waited.div_duration_f64(passed),
         peak: window.peak,
         has_refused: limit.take_refused() > 0,
     };
@@ -166,6 +173,7 @@ fn measure(
         began: Some(now),
         answers: 0,
         waited: Duration::ZERO,
+        latencies: Histogram::default(),
         peak: 0,
         ..window.clone()
     };
@@ -176,12 +184,17 @@ struct Seen {
     held: u32,
     /// What an answer took on average.
     took: Duration,
+    /// What the fastest tenth of the answers took at most.
+    fast: Duration,
+    /// How many of the answered requests waited at once, on average.
+    concurrency: f64,
     peak: u32,
     has_refused: bool,
 }
 
 fn next(window: &mut SampleWindow, seen: &Seen, least: u32, now: Instant) -> u32 {
-    let Seen { held, took, peak, has_refused } = *seen;
+    let Seen { held, took, fast, peak, has_refused, .. } = *seen;
+    window.usual_fast = window.usual_fast.min(fast);
     if let Some(before) = window.trying {
         if took < before * 4 / 5 && held > least {
             (window.usual, window.trying) = (took, Some(took));
@@ -192,6 +205,7 @@ fn next(window: &mut SampleWindow, seen: &Seen, least: u32, now: Instant) -> u32
     }
     if window.usual.is_zero() {
         window.usual = took;
+        window.usual_fast = fast;
     }
     let bearable = window.usual * 2;
     if took < window.usual {
@@ -199,19 +213,55 @@ fn next(window: &mut SampleWindow, seen: &Seen, least: u32, now: Instant) -> u32
     } else if !has_refused && took <= bearable {
         window.usual += (took - window.usual) / 10;
     }
+    if !has_refused && took <= bearable {
+        window.usual_fast += (fast - window.usual_fast) / 10;
+    }
     let is_due = |tried| now.saturating_duration_since(tried) >= limits::ADAPTIVE_TRY_EVERY;
-    if has_refused && window.tried.is_none_or(is_due) {
+    window.refusing = if has_refused { window.refusing.saturating_add(1) } else { 0 };
+    if window.refusing >= limits::ADAPTIVE_TRY_AFTER && window.tried.is_none_or(is_due) {
         (window.trying, window.tried) = (Some(took), Some(now));
         return held.min(peak) / 2;
     }
     let bearable = window.usual * 2;
-    if took > bearable {
+    if took <= bearable {
+        window.slowdown = None;
+    } else if is_overloaded(window, seen, least, now) {
         let waits = held.min(peak);
         let share = bearable.as_nanos() * 1_000 / took.as_nanos();
         let share = u32::try_from(share).unwrap_or(1_000).max(100);
         return waits.saturating_mul(share) / 1_000 + waits.isqrt();
     }
     if has_refused { held + held.isqrt() } else { held }
+}
+
+/// Whether a high average latency comes from too many requests. If it stays high for another
+/// reason, it becomes the usual one.
+fn is_overloaded(window: &mut SampleWindow, seen: &Seen, least: u32, now: Instant) -> bool {
+    let delay = seen.took.saturating_sub(window.usual);
+    let is_queueing = seen.fast.saturating_sub(window.usual_fast) >= delay / 4;
+    let is_busy = seen.concurrency >= f64::from(least) / 2.0;
+    if is_busy && (is_queueing || window.backlog_until.is_some_and(|until| now < until)) {
+        window.slowdown = None;
+        return true;
+    }
+    let slowdown = window.slowdown.get_or_insert(Slowdown { since: now, early_peak: seen.peak });
+    let watched = now.saturating_duration_since(slowdown.since);
+    if watched <= limits::ADAPTIVE_BACKLOG_WATCH {
+        slowdown.early_peak = slowdown.early_peak.max(seen.peak);
+    }
+    if watched < 2 * limits::ADAPTIVE_BACKLOG_WATCH {
+        return false;
+    }
+    let is_piling_up =
+        seen.peak > (slowdown.early_peak.saturating_mul(3) / 2).saturating_add(least);
+    window.slowdown = None;
+    if is_piling_up {
+        window.backlog_until = Some(now + limits::ADAPTIVE_TRY_EVERY);
+    } else {
+        window.usual = seen.took;
+        window.usual_fast = seen.fast;
+    }
+    is_piling_up
 }
 
 #[cfg(test)]

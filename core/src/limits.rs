@@ -75,6 +75,11 @@ pub(crate) const ADAPTIVE_ANSWERS_MIN: u32 = 25;
 /// Under a load that does not end, this often it is tried whether fewer requests at once are
 /// answered sooner: each time some are refused that need not be.
 pub(crate) const ADAPTIVE_TRY_EVERY: Duration = Duration::from_secs(30);
+/// It is tried after so many looks in a row with refusals: a chance peak is no lasting load.
+pub(crate) const ADAPTIVE_TRY_AFTER: u32 = 4;
+/// When only some requests have become slow, their number is compared after this time and after
+/// twice this time. Slow requests of up to this duration have stopped piling up by then.
+pub(crate) const ADAPTIVE_BACKLOG_WATCH: Duration = Duration::from_secs(5);
 /// A limit for busy endpoints holds for so long after they were busy last. It is learned some ten
 /// seconds late that they are busy again.
 pub(crate) const USAGE_HELD: Duration = Duration::from_secs(60);

@@ -24,7 +24,7 @@ use rialto_types::local::LocalTable;
 use rialto_types::map::Map;
 use rialto_types::snapshot::{LimitEntry, Snapshot, TrafficEntry};
 
-pub(crate) use adaptive::{AdaptiveLimit, AwaitedResponse, SampleWindow};
+pub(crate) use adaptive::{AdaptiveLimit, AwaitedResponse, SampleWindow, Slowdown};
 pub(crate) use concurrency::{ConcurrencyLimit, QueueTicket, Slot, WaitQueue};
 pub(crate) use endpoints::{CountedCall, EndpointLoad, EndpointStats};
 pub use failures::RecentFailures;

@@ -20,7 +20,8 @@ fn transcripts() {
     });
 }
 
-/// `service WORKERS TIME [GATEWAYS]`, `takes TIME`, `ask REQUESTS-A-SECOND`, `for TIME`.
+/// `service WORKERS TIME [GATEWAYS]`, `takes TIME`, `ask REQUESTS-A-SECOND`, `for TIME`,
+/// `slow PERCENT TIME [WORKERS]` (some requests take longer, with workers of their own if named).
 fn run(held: &mut Option<Queue>, line: &str) -> String {
     let words: Vec<&str> = line.split_whitespace().collect();
     if words[0] == "service" {
@@ -31,6 +32,10 @@ fn run(held: &mut Option<Queue>, line: &str) -> String {
     let queue = held.as_mut().expect("`service` comes first");
     match words[0] {
         "takes" => queue.takes = time(words[1]),
+        "slow" => {
+            queue.slow = (parse(words[1]), time(words[2]));
+            queue.slow_workers = vec![queue.now; words.get(3).map_or(0, |count| parse(count))];
+        }
         "ask" => queue.rate = parse(words[1]),
         "for" => return queue.pass(time(words[1])),
         other => panic!("`{other}`"),
@@ -77,6 +82,10 @@ struct Queue {
     /// When each worker is free again.
     workers: Vec<Instant>,
     takes: Duration,
+    /// The percentage of slow requests, and what they take.
+    slow: (u64, Duration),
+    /// If there are any, slow requests use only these.
+    slow_workers: Vec<Instant>,
     rate: u32,
     due: Instant,
     /// Requests in the order in which they are answered, with what they are.
@@ -109,6 +118,8 @@ impl Queue {
             gateways: (0..gateways).map(|_| gateway()).collect(),
             workers: vec![now; workers],
             takes,
+            slow: (0, takes),
+            slow_workers: Vec::new(),
             rate: 0,
             due: now,
             under_way: VecDeque::new(),
@@ -121,6 +132,15 @@ impl Queue {
         self.random ^= self.random >> 7;
         self.random ^= self.random << 17;
         self.random >> 11
+    }
+
+    /// When a request that comes now is answered.
+    fn work(&mut self, is_slow: bool, now: Instant) -> Instant {
+        let is_apart = is_slow && !self.slow_workers.is_empty();
+        let workers = if is_apart { &mut self.slow_workers } else { &mut self.workers };
+        let free = workers.iter_mut().min().expect("a worker");
+        *free = now.max(*free) + if is_slow { self.slow.1 } else { self.takes };
+        *free
     }
 
     fn pass(&mut self, time: Duration) -> String {
@@ -153,9 +173,9 @@ impl Queue {
             let call = Call { caller: &caller, operation, headers: None };
             match enter(self.gateways[gateway].view(), &call, now) {
                 Ok(awaited) => {
-                    let free = self.workers.iter_mut().min().expect("a worker");
-                    *free = now.max(*free) + self.takes;
-                    self.under_way.push_back((*free, now, path, awaited));
+                    let at = self.work(draw / 1_000 % 100 < self.slow.0, now);
+                    let place = self.under_way.partition_point(|(other, ..)| *other <= at);
+                    self.under_way.insert(place, (at, now, path, awaited));
                 }
                 Err(_) => refused[place(path)] += 1,
             }

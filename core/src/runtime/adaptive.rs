@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
+use rialto_types::traffic::Histogram;
+
 #[derive(Debug, Clone, Default)]
 pub(crate) struct AdaptiveLimit(Arc<Counts>);
 
@@ -24,6 +26,7 @@ pub(crate) struct SampleWindow {
     pub(crate) began: Option<Instant>,
     pub(crate) answers: u32,
     pub(crate) waited: Duration,
+    pub(crate) latencies: Histogram,
     /// The most requests that waited at once.
     pub(crate) peak: u32,
     /// When the limit was last lowered. Requests from before do not count.
@@ -33,6 +36,21 @@ pub(crate) struct SampleWindow {
     /// During a probe with a lower limit: the latency before the probe.
     pub(crate) trying: Option<Duration>,
     pub(crate) tried: Option<Instant>,
+    /// The windows in a row in which requests were refused.
+    pub(crate) refusing: u32,
+    /// The latency of the fastest tenth of the responses while no request queues.
+    pub(crate) usual_fast: Duration,
+    /// Set while the average latency is high although the fastest responses are as fast as usual.
+    pub(crate) slowdown: Option<Slowdown>,
+    /// Until then such a slowdown counts as overload, because its requests were piling up.
+    pub(crate) backlog_until: Option<Instant>,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Slowdown {
+    pub(crate) since: Instant,
+    /// The most requests that waited at once in the first half of the time that it is watched.
+    pub(crate) early_peak: u32,
 }
 
 /// A request that counts as waiting for its response until this is dropped.
