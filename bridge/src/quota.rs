@@ -1,4 +1,4 @@
-//! The federation's limits: what gateways told this member of them, and the shares that they get.
+//! Rate limits that gateways share: what gateways told this member of them, and the shares that they get.
 //!
 //! ```text
 //!  gateway ── demands ──▶ told ──▶ leader: core::quota::Divider

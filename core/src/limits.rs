@@ -102,6 +102,15 @@ pub(crate) const QUOTA_RESERVE: u32 = 50;
 pub(crate) const QUOTA_ROUNDS_MAX: usize = 16;
 /// Limits of which a gateway tells, of 100 bytes each; the others are divided equally.
 pub(crate) const QUOTAS_MAX: usize = 1_024;
+/// Callers of one limit whose demand is reported and divided, of 30 bytes each. If more of them
+/// need over an equal share, the others get an equal share.
+pub(crate) const QUOTA_KEYS_MAX: usize = 1_024;
+/// The same for all limits in one message.
+pub(crate) const QUOTA_MESSAGE_KEYS_MAX: usize = 8_192;
+/// Demand below this many millionths of a limit is not reported: 1 %.
+pub(crate) const QUOTA_DEMAND_MIN: u32 = 10_000;
+/// Demand is averaged over the time in which a bucket fills, and at least over this time.
+pub(crate) const QUOTA_AVERAGE_MIN: Duration = Duration::from_secs(1);
 
 // rollouts
 

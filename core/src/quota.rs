@@ -1,4 +1,4 @@
-//! Limits of the whole federation, divided between the gateways that serve.
+//! Rate limits, divided between the gateways that serve.
 //!
 //! ```text
 //!  gateway: Holder ── demands ──▶ its member ──▶ leader: Divider
@@ -6,35 +6,46 @@
 //!               └────────── shares ◀── its member ◀──┘
 //! ```
 //!
-//! What all gateways let through is never more than the limit:
+//! A limit with one bucket for the whole federation is leased, so that the shares add up to no more
+//! than the limit:
 //!
 //! - A share grows only by what others are known to have given back.
 //! - A silent gateway keeps its room. After a lease without a word it goes on with an equal part:
 //!   first those give back that have more, then the others take it.
 //! - One member divides, the leader. A new one lets nobody have more until whoever it does not hear
 //!   has come to its equal part.
+//! - The exception is a gateway that starts: it has an equal part until it hears the leader.
+//!
+//! A limit with a bucket for each cluster or caller is pooled (`pool`): each gateway may use what
+//! the others do not, so a caller on a single connection gets the whole limit.
 
 mod divide;
 mod hold;
+mod pool;
 
 use std::collections::BTreeSet;
 
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::object::{Kind, Spec};
 use rialto_types::quota::WHOLE;
-use rialto_types::snapshot::{FallbackEntry, Snapshot};
+use rialto_types::snapshot::{FallbackEntry, LimitEntry, LimitKey, Snapshot};
 
 use crate::state::State;
 
 pub use divide::{Divider, Told};
 pub use hold::Holder;
 
-/// Whether any policy has such a limit: otherwise nobody need speak of it.
+/// Whether any policy has a rate limit: otherwise nobody need speak of it.
 pub fn is_used(state: &State) -> bool {
     state.resources(Kind::TrafficPolicy).any(|resource| {
         let Spec::TrafficPolicy(spec) = &resource.spec else { return false };
-        spec.limits.iter().any(|limit| !limit.scope.is_cluster())
+        !spec.limits.is_empty()
     })
+}
+
+/// Whether a limit has one bucket for the whole federation. All others are pooled.
+pub(crate) fn is_leased(limit: &LimitEntry) -> bool {
+    !limit.scope.is_cluster() && matches!(limit.each, None | Some(LimitKey::Endpoint))
 }
 
 /// What each of so many gateways has when nobody divides.

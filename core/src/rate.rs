@@ -1,13 +1,14 @@
 //! Whether a call is within the limits of its service (GCRA).
 //!
 //! Requests of a limit may come evenly, each one interval behind the other, and `burst` of them
-//! early. Each gateway of the cluster that serves has an equal part of the limit, as the snapshot
-//! names them, and its share of a limit of the whole federation (`quota`). A request that came by a
-//! route is judged for the service dialled and for the backend. Who is refused by one limit spends
-//! nothing of the others. A limit for busy endpoints holds while the agent says that they are.
+//! early. Each gateway has a share of the limit that follows the demand (`quota`), or an equal
+//! share while nobody divides it. A request that came by a route is judged for the service dialled
+//! and for the backend. Who is refused by one limit spends nothing of the others.
+//! A limit for busy endpoints holds while the agent says that they are.
 //! Connections count as requests do; [`bytes`] says what becomes of too many bytes.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::num::NonZeroU32;
 use std::time::{Duration, Instant};
 
 use rialto_types::duration;
@@ -21,8 +22,8 @@ use rialto_types::usage::Usage;
 
 use crate::authorize::{Call, comes_from, is_path_within, namespace_of};
 use crate::choose::Refusal;
-use crate::limits;
 use crate::runtime::{GatewayView, RateLimiter, TokenBucket};
+use crate::{limits, quota};
 
 pub mod bytes;
 
@@ -90,7 +91,8 @@ fn rates<'a>(
     });
     holding.map(move |(entry, limit, limiter)| {
         let gateways = snapshot.clusters.get(&local.cluster).map_or(1, |it| it.gateways.len());
-        let part = if limit.scope.is_cluster() { None } else { limiter.share() };
+        let bucket = limiter.bucket(limit, key(limit, call), now);
+        let part = bucket.share().or_else(|| limiter.share());
         let equal = (1, gateways.max(1) as u128);
         let (mut parts, of) = part.map_or(equal, |part| (part.get().into(), WHOLE.into()));
         if limit.each == Some(LimitKey::Endpoint) {
@@ -100,7 +102,8 @@ fn rates<'a>(
             entry,
             limit,
             limiter,
-            bucket: limiter.bucket(limit, key(limit, call), now),
+            bucket,
+            share: part,
             amount: u128::from(limit.amount.get()) * parts,
             per_ns: (limit.per.as_nanos() * of).max(1),
             burst: capped((u128::from(limit.burst.get()) * parts).div_ceil(of)),
@@ -114,6 +117,8 @@ struct Rate<'a> {
     limit: &'a LimitEntry,
     limiter: &'a RateLimiter,
     bucket: TokenBucket<'a>,
+    /// Out of `WHOLE`; `None` for an equal share that nobody divides.
+    share: Option<NonZeroU32>,
     /// So much in so long: the time of a single byte may be less than a nanosecond.
     amount: u128,
     per_ns: u128,
@@ -143,10 +148,14 @@ impl Rate<'_> {
         self.bucket.spend(self.time_ns(amount).max(1));
     }
 
-    /// Shares of a limit of the whole federation follow what is asked for.
+    /// Shares follow what is asked for.
     fn ask(&self, amount: u64) {
-        if !self.limit.scope.is_cluster() {
+        let Some(share) = self.share else { return };
+        if quota::is_leased(self.limit) {
             self.limiter.add_demand(amount);
+        } else {
+            let whole_ns = u128::from(self.time_ns(amount)) * u128::from(share.get());
+            self.bucket.add_demand(capped(whole_ns / u128::from(WHOLE)));
         }
     }
 
@@ -200,7 +209,8 @@ pub fn unmeasured<'a>(
     })
 }
 
-/// Stands for those with whom the caller shares the limit.
+/// Stands for those with whom the caller shares the limit. All gateways compute the same number,
+/// by which the control plane adds up a caller's demand.
 fn key(limit: &LimitEntry, Call { caller, headers, .. }: &Call<'_>) -> u64 {
     let Some(each) = &limit.each else { return 0 };
     let mut hasher = DefaultHasher::new();

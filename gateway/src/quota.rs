@@ -1,4 +1,4 @@
-//! This gateway's shares of the federation's limits, which all its workers count by.
+//! This gateway's shares of the rate limits, which all its workers count by.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;

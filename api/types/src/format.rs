@@ -33,7 +33,8 @@ impl Format {
     pub const SIXTH: Self = Self(6);
     /// Limits for busy endpoints, and for each endpoint; importance by headers.
     pub const SEVENTH: Self = Self(7);
-    /// Shifts that move every port and rule of a service; rollout steps with a deadline.
+    /// Shifts that move every port and rule of a service; rollout steps with a deadline; rate
+    /// limits that are divided for each caller.
     pub const EIGHTH: Self = Self(8);
     /// What this release reads and writes.
     pub const OWN: Self = Self::EIGHTH;

@@ -1,4 +1,4 @@
-//! Limits that hold for the whole federation: what gateways ask of them, and the shares they get.
+//! Rate limits that several gateways keep together: their demands, and the shares they get.
 //!
 //! A share is so many parts of a million of the limit, whatever that is: who divides need not know
 //! the policy, and a changed one finds its shares in place.
@@ -6,6 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::id::ServiceName;
+use crate::policy::Scope;
 
 /// The parts of a whole limit.
 pub const WHOLE: u32 = 1_000_000;
@@ -35,6 +36,36 @@ pub struct Demands {
     /// The newest division that it has.
     pub seen: Round,
     pub demands: Vec<Demand>,
+    /// Releases before format 8 ignore these, and the gateway then keeps an equal share.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pooled: Vec<PoolDemand>,
+}
+
+/// What callers ask at one gateway of a limit that has a bucket per cluster or per caller.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PoolDemand {
+    #[serde(flatten)]
+    pub quota: Quota,
+    pub scope: Scope,
+    /// Gateways that share the limit, this one too, as its snapshot has them.
+    pub sharers: u32,
+    /// The busiest buckets: the hash of the caller, and the demand in parts of [`WHOLE`].
+    pub keys: Vec<(u64, u32)>,
+    /// Whether a bucket that needs more than an equal share is missing from `keys`.
+    pub truncated: bool,
+}
+
+/// What one gateway may use of each bucket of such a limit.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PoolShare {
+    #[serde(flatten)]
+    pub quota: Quota,
+    /// The share of every bucket that is not in `keys`.
+    pub default: u32,
+    /// Buckets that other gateways use too, each with its smaller share.
+    pub keys: Vec<(u64, u32)>,
 }
 
 /// What it says of one limit.
@@ -57,6 +88,8 @@ pub struct Demand {
 pub struct Shares {
     pub round: Round,
     pub shares: Vec<Share>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pooled: Vec<PoolShare>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -8,6 +8,7 @@ use crate::traffic::Gateway;
 use rialto_types::quota::{Demand, Demands, Quota, Round, Share, Shares, WHOLE};
 
 use super::equal_part;
+use super::pool::Pools;
 
 /// What a gateway said, and when.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,6 +25,7 @@ pub struct Divider {
     /// How many gateways there are: none can make the others believe in more.
     sharers_max: u32,
     gateways: BTreeMap<Gateway, Known>,
+    pools: Pools,
 }
 
 #[derive(Debug)]
@@ -37,7 +39,13 @@ impl Divider {
     /// Of the leader of this term, which knows nothing yet.
     pub fn new(term: u64, now: Instant) -> Self {
         let round = Round { term, number: 0 };
-        Self { began: now, round, sharers_max: u32::MAX, gateways: BTreeMap::new() }
+        Self {
+            began: now,
+            round,
+            sharers_max: u32::MAX,
+            gateways: BTreeMap::new(),
+            pools: Pools::default(),
+        }
     }
 
     pub fn term(&self) -> u64 {
@@ -52,6 +60,7 @@ impl Divider {
     /// Takes what a gateway said; the newest counts.
     pub fn hear(&mut self, gateway: Gateway, mut told: Told) {
         told.demands.demands.truncate(limits::QUOTAS_MAX);
+        told.demands.pooled.truncate(limits::QUOTAS_MAX);
         told.demands.demands.sort_unstable_by(|one, other| one.quota.cmp(&other.quota));
         let known = self.gateways.entry(gateway);
         let known = known.or_insert_with(|| Known { told: told.clone(), given: VecDeque::new() });
@@ -83,6 +92,13 @@ impl Divider {
             if known.given.len() > limits::QUOTA_ROUNDS_MAX {
                 known.given.pop_front();
             }
+        }
+        let heard = self.gateways.iter().filter(|(_, it)| it.silence(now) < limits::QUOTA_SILENCE);
+        let demands = heard.map(|(gateway, known)| (gateway, &known.told.demands.pooled[..]));
+        for (gateway, pooled) in self.pools.divide(demands, self.sharers_max, now) {
+            let shares = divided.entry(gateway.clone()).or_default();
+            shares.round = self.round;
+            shares.pooled = pooled;
         }
         divided
     }
@@ -159,7 +175,7 @@ fn allot(free: u64, claims: &[Claim], may_grow: bool) -> Vec<u32> {
     parts.collect()
 }
 
-/// Everybody gets what is asked of it, and some of what is left; if that is more than there is, all
+/// Everybody gets what is asked of it and a quarter more; if that is more than there is, all get
 /// the same share of it. A little is kept for each, so that a first caller is served.
 fn by_demand(free: u64, claims: &[Claim]) -> Vec<u64> {
     let count = u64::try_from(claims.len()).unwrap_or(u64::MAX).max(1);
@@ -167,11 +183,27 @@ fn by_demand(free: u64, claims: &[Claim]) -> Vec<u64> {
     let wants = claims.iter().map(|claim| u64::from(claim.asked).max(least));
     let wanted = wants.clone().sum::<u64>().max(1);
     if wanted <= free {
-        let left = free - wanted;
-        // Half goes where more is likely to come, half to where it might.
-        return wants.map(|want| want + left / 2 * want / wanted + left / 2 / count).collect();
+        let headroom = (free - wanted).min(wanted / 4);
+        return raise_lowest(wants.map(|want| want + headroom * want / wanted).collect(), free);
     }
     let asked: u64 = claims.iter().map(|claim| u64::from(claim.asked)).sum();
     let rest = free - least * count;
     claims.iter().map(|claim| least + rest * u64::from(claim.asked) / asked.max(1)).collect()
+}
+
+/// Gives what is left of `free` to those with least. So calls that fit an equal share can move to
+/// any gateway at any moment, as they do when another one restarts.
+fn raise_lowest(parts: Vec<u64>, free: u64) -> Vec<u64> {
+    let mut descending = parts.clone();
+    descending.sort_unstable_by(|one, other| other.cmp(one));
+    let (mut left, mut count) = (free, descending.len() as u64);
+    for part in descending {
+        if part * count <= left {
+            break;
+        }
+        left = left.saturating_sub(part);
+        count -= 1;
+    }
+    let level = left.checked_div(count).unwrap_or(0);
+    parts.into_iter().map(|part| part.max(level)).collect()
 }

@@ -1,4 +1,4 @@
-//! What one gateway lets through of the federation's limits.
+//! What one gateway lets through of the limits that it shares with others.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,16 +9,17 @@ use rialto_types::id::ClusterName;
 use rialto_types::quota::{Demand, Demands, Quota, Round, Shares};
 use rialto_types::snapshot::{LimitEntry, Snapshot};
 
-use super::{clusters_of, equal_part};
+use super::pool::Pooled;
+use super::{clusters_of, equal_part, is_leased};
 use crate::runtime::{RateLimiter, Runtime};
 
 /// The shares of one gateway.
 #[derive(Debug)]
 pub struct Holder {
-    began: Instant,
     ticked: Instant,
     seen: Round,
     held: BTreeMap<Quota, Held>,
+    pooled: BTreeMap<Quota, Pooled>,
 }
 
 #[derive(Debug)]
@@ -35,17 +36,18 @@ struct Held {
 
 impl Holder {
     pub fn new(now: Instant) -> Self {
-        Self { began: now, ticked: now, seen: Round::default(), held: BTreeMap::new() }
+        Self { ticked: now, seen: Round::default(), held: BTreeMap::new(), pooled: BTreeMap::new() }
     }
 
     /// Whether there is no limit to share.
     pub fn is_idle(&self) -> bool {
-        self.held.is_empty()
+        self.held.is_empty() && self.pooled.is_empty()
     }
 
-    /// What this gateway may let through of each limit.
+    /// What this gateway may let through of each limit; of a pooled one, for a new caller.
     pub fn shares(&self) -> impl Iterator<Item = (&Quota, u32)> {
-        self.held.iter().map(|(quota, held)| (quota, held.part))
+        let pooled = self.pooled.iter().map(|(quota, pooled)| (quota, pooled.default_share()));
+        self.held.iter().map(|(quota, held)| (quota, held.part)).chain(pooled)
     }
 
     /// Takes up the limits of a snapshot, before any flow is judged by it.
@@ -57,51 +59,60 @@ impl Holder {
         now: Instant,
     ) {
         let mut before = std::mem::take(&mut self.held);
+        let mut pooled_before = std::mem::take(&mut self.pooled);
+        let mut limits = Vec::new();
         for (service, entry) in snapshot.traffic.iter() {
             let Some(state) = runtime.service(service) else { continue };
-            let limits = entry.rate_limits().iter().zip(&state.limiters);
-            let shared = (0..).zip(limits).filter(|(_, (limit, _))| !limit.scope.is_cluster());
-            let mut shared = shared.peekable();
-            if shared.peek().is_none() {
+            if entry.rate_limits().is_empty() {
                 continue;
             }
             let clusters = clusters_of(snapshot, service);
-            if !clusters.contains(own) {
-                continue;
-            }
-            let gateways = clusters.iter().filter_map(|name| snapshot.clusters.get(*name));
-            let gateways = gateways.map(|cluster| cluster.gateways.len()).sum::<usize>();
-            let sharers = u32::try_from(gateways).unwrap_or(u32::MAX).max(1);
-            for (place, (limit, limiter)) in shared {
-                let quota = Quota { service: service.clone(), place };
-                let held = before.remove(&quota).unwrap_or_else(|| self.begin(limit, sharers, now));
-                let held =
-                    Held { limit: limit.clone(), limiter: Arc::clone(limiter), sharers, ..held };
-                limiter.resize(limit, held.part, now);
-                self.held.insert(quota, held);
+            let gateways = |name: &ClusterName| {
+                snapshot.clusters.get(name).map_or(0, |cluster| cluster.gateways.len())
+            };
+            let everywhere: usize = clusters.iter().map(|name| gateways(name)).sum();
+            let serves = clusters.contains(own);
+            for (place, (limit, limiter)) in
+                (0..).zip(entry.rate_limits().iter().zip(&state.limiters))
+            {
+                let sharers = if limit.scope.is_cluster() { gateways(own) } else { everywhere };
+                let sharers = u32::try_from(sharers).unwrap_or(u32::MAX).max(1);
+                if serves && (sharers > 1 || is_leased(limit)) {
+                    limits.push((
+                        Quota { service: service.clone(), place },
+                        limit,
+                        limiter,
+                        sharers,
+                    ));
+                } else if limiter.share().is_some() {
+                    limiter.set_key_shares(limit, 0, &BTreeMap::new(), now);
+                }
             }
         }
-    }
-
-    /// A limit that is new to all gateways is divided equally. One that has just started cannot
-    /// know that, and others may have its part.
-    fn begin(&self, limit: &LimitEntry, sharers: u32, now: Instant) -> Held {
-        let equal = equal_part(sharers);
-        let is_new_here = now.saturating_duration_since(self.began) < limits::QUOTA_SETTLES;
-        let (part, told) = if is_new_here {
-            (equal / limits::QUOTA_RESERVE, self.began.checked_sub(limits::LEASE))
-        } else {
-            (equal, Some(now))
-        };
-        let told = told.unwrap_or(self.began);
-        Held { limit: limit.clone(), limiter: Arc::default(), sharers, part, told, asked: 0 }
+        for (quota, limit, limiter, sharers) in limits {
+            if !is_leased(limit) {
+                let before = pooled_before.remove(&quota);
+                self.pooled.insert(quota, Pooled::new(limit, limiter, sharers, before, now));
+                continue;
+            }
+            // A new limit is divided equally. A gateway that has just started does the same, though
+            // others may have its part for a moment: refusing calls far below the limit is worse.
+            let kept = before.remove(&quota).map(|held| (held.part, held.told, held.asked));
+            let (part, told, asked) = kept.unwrap_or((equal_part(sharers), now, 0));
+            limiter.resize(limit, part, now);
+            let limiter = Arc::clone(limiter);
+            self.held
+                .insert(quota, Held { limit: limit.clone(), limiter, sharers, part, told, asked });
+        }
     }
 
     /// Takes the shares that the bridge gives, unless newer ones are held.
     pub fn take(&mut self, shares: &Shares, now: Instant) {
-        let is_leased = |held: &Held| now.saturating_duration_since(held.told) < limits::LEASE;
+        let is_valid = |held: &Held| now.saturating_duration_since(held.told) < limits::LEASE;
+        let has_valid =
+            self.held.values().any(is_valid) || self.pooled.values().any(|it| it.is_valid(now));
         // A control plane that began anew counts from the beginning.
-        if shares.round <= self.seen && self.held.values().any(is_leased) {
+        if shares.round <= self.seen && has_valid {
             return;
         }
         self.seen = shares.round;
@@ -109,6 +120,10 @@ impl Holder {
             let Some(held) = self.held.get_mut(&share.quota) else { continue };
             held.told = now;
             held.resize(share.part, now);
+        }
+        for share in &shares.pooled {
+            let Some(pooled) = self.pooled.get_mut(&share.quota) else { continue };
+            pooled.take(share, now);
         }
     }
 
@@ -123,7 +138,15 @@ impl Holder {
             Demand { quota: quota.clone(), asked, held: part, sharers }
         });
         let demands = demands.take(limits::QUOTAS_MAX).collect();
-        Demands { seen: self.seen, demands }
+        let mut room = limits::QUOTA_MESSAGE_KEYS_MAX;
+        let pooled = self.pooled.iter_mut().map(|(quota, pooled)| {
+            let demand = pooled.tick(quota, passed, room, now);
+            room -= demand.keys.len();
+            demand
+        });
+        let mut pooled: Vec<_> = pooled.collect();
+        pooled.truncate(limits::QUOTAS_MAX);
+        Demands { seen: self.seen, demands, pooled }
     }
 }
 

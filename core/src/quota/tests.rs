@@ -9,7 +9,7 @@ use crate::testing::world::{World, parse};
 
 use super::*;
 
-mod federation;
+pub(super) mod federation;
 
 use federation::Federation;
 
@@ -84,19 +84,24 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
     #[test]
-    fn gateways_never_have_more_than_the_limit_whatever_happens(
+    fn gateways_have_more_than_the_limit_only_while_one_starts(
         events in prop::collection::vec((event(), 100..12_000_u64), 1..12),
     ) {
         let mut federation = Federation::new(100, &GATEWAYS);
         GATEWAYS.iter().for_each(|name| federation.ask(name, 50));
         federation.pass(Duration::from_secs(5));
+        // For how much longer each gateway that started may have an equal part beyond the limit.
+        let mut starting_ms = [0_u64; GATEWAYS.len()];
         for (event, then_ms) in events {
             match event {
                 Event::Ask(at, requests) => federation.ask(GATEWAYS[at], requests),
                 Event::Cut(at) => federation.connect(GATEWAYS[at], false),
                 Event::Join(at) => federation.connect(GATEWAYS[at], true),
                 Event::Stop(at) => federation.stop(GATEWAYS[at]),
-                Event::Start(at) => federation.start(GATEWAYS[at]),
+                Event::Start(at) => {
+                    federation.start(GATEWAYS[at]);
+                    starting_ms[at] = 12_000;
+                }
                 Event::Elect(seconds) => {
                     federation.depose();
                     federation.pass(Duration::from_secs(seconds));
@@ -107,9 +112,11 @@ proptest! {
             federation.served();
             federation.pass(Duration::from_millis(then_ms));
             let most = std::mem::take(&mut federation.most);
-            prop_assert!(most <= WHOLE, "{most} after {event:?}");
+            let fifths = 5 + starting_ms.iter().filter(|left| **left > 0).count() as u64;
+            starting_ms = starting_ms.map(|left| left.saturating_sub(then_ms));
+            prop_assert!(u64::from(most) <= u64::from(WHOLE) * fifths / 5, "{most} after {event:?}");
             // And a burst, of which each gateway has one request at least.
-            let allowed = 100 * then_ms / 1_000 + 20 + 2 * GATEWAYS.len() as u64;
+            let allowed = (100 * then_ms / 1_000 + 20) * fifths / 5 + 2 * GATEWAYS.len() as u64;
             let served = u64::from(federation.served());
             prop_assert!(served <= allowed, "{served} of {allowed} in {then_ms} ms");
         }
@@ -127,6 +134,35 @@ proptest! {
         federation.pass(Duration::from_secs(10));
         let served = federation.served();
         prop_assert!((950..=1_030).contains(&served), "{served}");
+    }
+}
+
+#[test]
+fn calls_that_fit_an_equal_share_are_never_refused_while_gateways_restart() {
+    let gateways = ["west/g1", "west/g2"];
+    for down in [Duration::from_millis(100), Duration::from_secs(3), Duration::from_secs(20)] {
+        let mut federation = Federation::new(300, &gateways);
+        federation.ask(gateways[0], 110);
+        let mut passed = Duration::ZERO;
+        let mut pass = |federation: &mut Federation, time| {
+            federation.pass(time);
+            passed += time;
+        };
+        pass(&mut federation, Duration::from_secs(10));
+        for [stopped, other] in [gateways, ["west/g2", "west/g1"]] {
+            federation.stop(stopped);
+            federation.ask(stopped, 0);
+            federation.ask(other, 110);
+            pass(&mut federation, down);
+            federation.start(stopped);
+            federation.ask(stopped, 110);
+            federation.ask(other, 0);
+            pass(&mut federation, Duration::from_secs(10));
+            federation.ask(stopped, 0);
+            federation.ask(other, 110);
+        }
+        let asked = u32::try_from(passed.as_millis() * 110 / 1_000).expect("few");
+        assert_eq!(federation.served(), asked, "down for {down:?}");
     }
 }
 

@@ -1,5 +1,6 @@
 //! The token buckets of rate limits, kept as the time at which each is full again (GCRA).
 
+use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
@@ -13,7 +14,7 @@ use crate::limits;
 #[derive(Debug, Default)]
 pub(crate) struct RateLimiter {
     buckets: OnceLock<Buckets>,
-    /// This gateway's share of a federated limit, out of `quota::WHOLE`; zero until one is set.
+    /// This gateway's share of the limit, out of `quota::WHOLE`; zero stands for an equal share.
     share: AtomicU32,
     /// What callers asked of a federated limit, granted or not.
     demand: AtomicU64,
@@ -34,6 +35,10 @@ struct BucketCell {
     key: AtomicU64,
     /// When the bucket is full again, in nanoseconds since `Buckets::began`.
     full_at: AtomicU64,
+    /// This gateway's share of this bucket; zero stands for the limiter's.
+    share: AtomicU32,
+    /// What was asked of it, granted or not, in nanoseconds of the whole limit.
+    demand_ns: AtomicU64,
 }
 
 /// The bucket of one caller, or of all callers, at one moment.
@@ -97,6 +102,46 @@ impl RateLimiter {
         }
     }
 
+    /// The demand on each bucket since this was last called, in nanoseconds of the whole limit.
+    pub(crate) fn take_key_demands(&self) -> impl Iterator<Item = (u64, u64)> {
+        let cells = self.buckets.get().into_iter().flat_map(|buckets| &buckets.cells);
+        let used = cells.filter(|cell| cell.demand_ns.load(Relaxed) > 0);
+        used.map(|cell| (cell.key.load(Relaxed), cell.demand_ns.swap(0, Relaxed)))
+    }
+
+    /// Sets this gateway's share of each bucket; a `default` of zero stands for an equal share.
+    /// Spent tokens stay spent, so what a caller took beyond a smaller share is paid back.
+    pub(crate) fn set_key_shares(
+        &self,
+        limit: &LimitEntry,
+        default: u32,
+        keys: &BTreeMap<u64, u32>,
+        now: Instant,
+    ) {
+        let default_before = self.share.swap(default, Relaxed);
+        let or = |share: u32, default: u32| if share == 0 { default } else { share };
+        if let Some(buckets) = self.buckets.get() {
+            let now_ns = nanos_since(buckets.began, now);
+            for cell in &buckets.cells {
+                let share = keys.get(&cell.key.load(Relaxed)).copied().unwrap_or(0);
+                let before = or(cell.share.swap(share, Relaxed), default_before);
+                let after = or(share, default);
+                if before != after && before > 0 && after > 0 {
+                    let scaled = |ns: u64| u128::from(ns) * u128::from(before) / u128::from(after);
+                    let bucket = TokenBucket { cell, now_ns };
+                    bucket.change(|ns| u64::try_from(scaled(ns)).unwrap_or(u64::MAX));
+                }
+            }
+        }
+        // A caller that other gateways serve may come here next.
+        for (key, share) in keys {
+            let cell = self.bucket(limit, *key, now).cell;
+            if cell.key.load(Relaxed) == *key {
+                cell.share.store(*share, Relaxed);
+            }
+        }
+    }
+
     /// The bucket of the callers with this key.
     pub(crate) fn bucket(&self, limit: &LimitEntry, key: u64, now: Instant) -> TokenBucket<'_> {
         let is_common = matches!(limit.each, None | Some(LimitKey::Endpoint));
@@ -119,14 +164,29 @@ impl Buckets {
         if let Some(own) = near().find(|cell| cell.key.load(Relaxed) == key) {
             return own;
         }
-        let is_free = |cell: &&BucketCell| cell.full_at.load(Relaxed) <= now_ns;
-        let Some(free) = near().find(is_free) else { return &self.cells[first] };
+        let is_full = |cell: &&BucketCell| cell.full_at.load(Relaxed) <= now_ns;
+        let is_unused = |cell: &&BucketCell| {
+            is_full(cell) && cell.share.load(Relaxed) == 0 && cell.demand_ns.load(Relaxed) == 0
+        };
+        let free = near().find(is_unused).or_else(|| near().find(is_full));
+        let Some(free) = free else { return &self.cells[first] };
         free.key.store(key, Relaxed);
+        free.share.store(0, Relaxed);
+        free.demand_ns.store(0, Relaxed);
         free
     }
 }
 
 impl TokenBucket<'_> {
+    /// This gateway's share of this bucket, if it differs from that of the others.
+    pub(crate) fn share(&self) -> Option<NonZeroU32> {
+        NonZeroU32::new(self.cell.share.load(Relaxed))
+    }
+
+    pub(crate) fn add_demand(&self, whole_ns: u64) {
+        self.cell.demand_ns.fetch_add(whole_ns, Relaxed);
+    }
+
     /// How long the bucket takes to be full again, in nanoseconds.
     pub(crate) fn spent_ns(&self) -> u64 {
         self.cell.full_at.load(Relaxed).saturating_sub(self.now_ns)

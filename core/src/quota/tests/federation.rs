@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use rialto_types::id::ServiceName;
+use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::local::LocalTable;
 use rialto_types::quota::{Demands, Shares, WHOLE};
 use rialto_types::snapshot::{Entry, Snapshot};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::authorize::{Call, Caller, Operation};
 use crate::choose::HttpRequest;
@@ -24,9 +24,9 @@ const STEP: Duration = Duration::from_millis(50);
 /// Steps that a message takes.
 const WAY: u32 = 1;
 
-pub(super) struct Federation {
+pub(in crate::quota) struct Federation {
     world: World,
-    requests: u32,
+    limit: Value,
     steps: u32,
     gateways: BTreeMap<String, Member>,
     leader: Option<Divider>,
@@ -37,7 +37,7 @@ pub(super) struct Federation {
     to_members: VecDeque<(u32, String, Demands)>,
     to_gateways: VecDeque<(u32, String, Shares)>,
     /// The most that all gateways had together since it was asked last.
-    pub(super) most: u32,
+    pub(in crate::quota) most: u32,
 }
 
 struct Member {
@@ -47,19 +47,25 @@ struct Member {
     holder: Option<Holder>,
     part: u32,
     is_cut: bool,
-    asked: u32,
-    /// Requests that are due, in thousandths.
-    due: u32,
+    /// By the caller's cluster: requests a second, and those that are due in thousandths.
+    asked: BTreeMap<ClusterName, (u32, u32)>,
     served: u32,
     refused: u32,
 }
 
 impl Federation {
     /// `gateways` as CLUSTER/ID.
-    pub(super) fn new(requests: u32, gateways: &[&str]) -> Self {
+    pub(in crate::quota) fn new(requests: u32, gateways: &[&str]) -> Self {
+        let burst = requests / 5;
+        let limit =
+            json!({ "requests": requests, "per": "1s", "burst": burst, "scope": "Federation" });
+        Self::with_limit(limit, gateways)
+    }
+
+    pub(in crate::quota) fn with_limit(limit: Value, gateways: &[&str]) -> Self {
         let mut federation = Self {
             world: World::new(),
-            requests,
+            limit,
             steps: 0,
             gateways: BTreeMap::new(),
             leader: None,
@@ -76,8 +82,7 @@ impl Federation {
                 holder: None,
                 part: 0,
                 is_cut: false,
-                asked: 0,
-                due: 0,
+                asked: BTreeMap::new(),
                 served: 0,
                 refused: 0,
             };
@@ -102,34 +107,28 @@ impl Federation {
         let clusters = clusters.collect::<String>();
         let service = format!("service b/reviews ports=80/http clusters={names}");
         let mut snapshot = World::of(&format!("{clusters}{service}")).snapshot;
-        let limit = json!({
-            "requests": self.requests,
-            "per": "1s",
-            "burst": self.requests / 5,
-            "scope": "Federation",
-        });
-        let limits = json!({ "policy": "limits", "says": [limit] });
+        let limits = json!({ "policy": "limits", "says": [self.limit] });
         let entry = json!({ "service": "b/reviews", "limits": limits });
         snapshot.insert(Entry::Traffic(serde_json::from_value(entry).expect("an entry")));
         snapshot
     }
 
     /// Another member leads from now on.
-    pub(super) fn elect(&mut self) {
+    pub(in crate::quota) fn elect(&mut self) {
         self.term += 1;
         self.leader = Some(Divider::new(self.term, self.world.now));
     }
 
     /// Nobody leads.
-    pub(super) fn depose(&mut self) {
+    pub(in crate::quota) fn depose(&mut self) {
         self.leader = None;
     }
 
-    pub(super) fn leads(&self) -> bool {
+    pub(in crate::quota) fn leads(&self) -> bool {
         self.leader.is_some()
     }
 
-    pub(super) fn start(&mut self, name: &str) {
+    pub(in crate::quota) fn start(&mut self, name: &str) {
         let now = self.world.now;
         let member = self.gateways.get_mut(name).expect("a gateway");
         if member.holder.is_some() {
@@ -139,26 +138,32 @@ impl Federation {
         // What was spent is forgotten, too.
         member.runtime = Runtime::default().for_snapshot(&member.snapshot);
         holder.serve(&member.snapshot, &member.runtime, &cluster(name), now);
-        member.part = holder.tick(now).demands[0].held;
+        member.part = holder.shares().map(|(_, part)| part).sum();
         member.holder = Some(holder);
     }
 
-    pub(super) fn stop(&mut self, name: &str) {
+    pub(in crate::quota) fn stop(&mut self, name: &str) {
         let member = self.gateways.get_mut(name).expect("a gateway");
         (member.holder, member.part) = (None, 0);
     }
 
     /// Whether the control plane and the gateway hear each other.
-    pub(super) fn connect(&mut self, name: &str, is_connected: bool) {
+    pub(in crate::quota) fn connect(&mut self, name: &str, is_connected: bool) {
         self.gateways.get_mut(name).expect("a gateway").is_cut = !is_connected;
     }
 
     /// So many requests a second come to the gateway.
-    pub(super) fn ask(&mut self, name: &str, requests: u32) {
-        self.gateways.get_mut(name).expect("a gateway").asked = requests;
+    pub(in crate::quota) fn ask(&mut self, name: &str, requests: u32) {
+        self.ask_as("callers", name, requests);
     }
 
-    pub(super) fn pass(&mut self, time: Duration) {
+    /// The same from callers of this cluster.
+    pub(in crate::quota) fn ask_as(&mut self, caller: &str, name: &str, requests: u32) {
+        let member = self.gateways.get_mut(name).expect("a gateway");
+        member.asked.entry(parse(caller)).or_default().0 = requests;
+    }
+
+    pub(in crate::quota) fn pass(&mut self, time: Duration) {
         let until = self.world.now + time;
         while self.world.now < until {
             self.step();
@@ -176,7 +181,7 @@ impl Federation {
             let Some(holder) = &mut member.holder else { continue };
             if (self.steps + at * 3).is_multiple_of(every) {
                 let demands = holder.tick(now);
-                member.part = demands.demands[0].held;
+                member.part = holder.shares().map(|(_, part)| part).sum();
                 self.to_members.push_back((self.steps + WAY, name.clone(), demands));
             }
         }
@@ -221,19 +226,23 @@ impl Federation {
         let (now, service) = (self.world.now, service());
         let step_ms = u32::try_from(STEP.as_millis()).expect("few");
         for (name, member) in &mut self.gateways {
-            member.due += member.asked * step_ms;
-            let (calls, left) = (member.due / 1_000, member.due % 1_000);
-            member.due = left;
+            let mut callers = Vec::new();
+            for (caller, (asked, due)) in &mut member.asked {
+                *due += *asked * step_ms;
+                callers.extend((0..*due / 1_000).map(|_| caller.clone()));
+                *due %= 1_000;
+            }
             if member.holder.is_none() {
                 continue;
             }
-            let caller = Caller { identity: None, cluster: cluster(name), address: None };
+            let calls = u32::try_from(callers.len()).expect("few");
             let http = HttpRequest::new("GET", "/", None, &[]);
             let operation = Operation { service: &service, backend: &service, http: Some(http) };
-            let metered = Call { caller: &caller, operation, headers: None };
             let room = || Ok::<_, rate::Exceeded>(());
             let local = LocalTable { cluster: cluster(name), ..self.world.table.clone() };
-            for call in 0..calls {
+            for (call, cluster) in (0..).zip(callers) {
+                let caller = Caller { identity: None, cluster, address: None };
+                let metered = Call { caller: &caller, operation, headers: None };
                 let now = now + STEP * call / calls;
                 let Member { snapshot, runtime, .. } = &*member;
                 let taken = rate::take(
@@ -249,12 +258,12 @@ impl Federation {
     }
 
     /// What was served since this was asked last.
-    pub(super) fn served(&mut self) -> u32 {
+    pub(in crate::quota) fn served(&mut self) -> u32 {
         self.gateways.values_mut().map(|member| std::mem::take(&mut member.served)).sum()
     }
 
     /// What each gateway has and served in the seconds that passed.
-    pub(super) fn show(&mut self, time: Duration) -> String {
+    pub(in crate::quota) fn show(&mut self, time: Duration) -> String {
         let rate = |count: &mut u32| f64::from(std::mem::take(count)) / time.as_secs_f64();
         let percent = |part: u32| 100.0 * f64::from(part) / f64::from(WHOLE);
         let (mut text, mut all) = (String::new(), 0.0);
@@ -271,7 +280,7 @@ impl Federation {
     }
 }
 
-fn cluster(name: &str) -> rialto_types::id::ClusterName {
+fn cluster(name: &str) -> ClusterName {
     parse(name.split_once('/').expect("CLUSTER/ID").0)
 }
 
