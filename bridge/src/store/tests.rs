@@ -95,7 +95,8 @@ fn kept(format: &str) -> PathBuf {
 /// - 5: ports and a route of UDP, policies of traffic, of which one is gone, and a rollout;
 /// - 6: balancing, capacity, a limit of the whole federation, bounds that adapt, and idle times;
 /// - 7: a limit for busy endpoints, and importance by a header;
-/// - 7, upgraded: founded by the first release; a line of requests, a limit of bytes, and loss.
+/// - 7, upgraded: founded by the first release; a line of requests, a limit of bytes, and loss;
+/// - 8: shifts and rollouts of three kinds of ports, a deadline, and a prefix that is stripped.
 ///
 /// `history.json` is what that release said of it.
 #[tokio::test]
@@ -109,6 +110,7 @@ async fn what_earlier_releases_stored_is_read_and_would_be_written_again() {
         ("format-6", 1, 36),
         ("format-7", 3, 35),
         ("format-7-upgraded", 1, 9),
+        ("format-8", 2, 25),
     ];
     for (format, member, applied) in folders {
         let folder = stored(format);

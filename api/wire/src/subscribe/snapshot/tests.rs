@@ -222,3 +222,14 @@ fn what_was_kept_with_a_limit_for_busy_endpoints_is_served() {
     assert_eq!(details.importance.as_ref().expect("kept").says[0].headers.len(), 1);
     assert!(snapshot.owners.is_some());
 }
+
+#[test]
+fn what_was_kept_with_a_secret_for_sessions_is_served() {
+    check("format-8", &expect![[""]]);
+    let (_, Assembled { snapshot, .. }) = served("format-8");
+    let rules = |service: &str| {
+        &snapshot.routes.get(&service.parse().expect("a name")).expect("kept").rules
+    };
+    assert!(rules("books/cart").iter().any(|rule| rule.session_secret.is_some()));
+    assert_eq!(rules("books/reviews").len(), 3, "one each for HTTP, TCP and UDP");
+}
