@@ -105,9 +105,9 @@ impl Done {
         match printer.format {
             Format::Table | Format::Wide => {
                 printer.data(&outcome(&key, &written, dry_run, printer.style)?)?;
-                let verb = if dry_run { "would change" } else { "changed" };
+                let verb = if dry_run { "would be" } else { "is" };
                 for other in &written.other_routes {
-                    printer.data(&format!("{other} {verb} with it\n"))?;
+                    printer.data(&format!("{other} {verb} written with it\n"))?;
                 }
             }
             Format::Name => printer.data(&format!("{key}\n"))?,
