@@ -1,4 +1,4 @@
-//! Rate limits that gateways share: what gateways told this member of them, and the shares that they get.
+//! Shared rate limits: the demands that gateways report to this member, and their shares.
 //!
 //! ```text
 //!  gateway ── demands ──▶ told ──▶ leader: core::quota::Divider
