@@ -225,7 +225,22 @@ fn what_was_kept_with_a_limit_for_busy_endpoints_is_served() {
 
 #[test]
 fn what_was_kept_with_a_secret_for_sessions_is_served() {
-    check("format-8", &expect![[""]]);
+    check(
+        "format-8",
+        &expect![[r#"
+        1.8 1.25
+        cluster/east
+        names
+        service/books/cart
+        service/books/details
+        service/books/details-v2
+        service/books/reviews
+        service/books/reviews-v2
+        route/books/cart
+        route/books/details
+        route/books/reviews
+    "#]],
+    );
     let (_, Assembled { snapshot, .. }) = served("format-8");
     let rules = |service: &str| {
         &snapshot.routes.get(&service.parse().expect("a name")).expect("kept").rules
