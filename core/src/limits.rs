@@ -282,6 +282,8 @@ pub(crate) const ENDPOINT_ATTEMPTS_MAX: u32 = 3;
 /// A caller that leaves before it has waited this long has cancelled, not given up. Hedging and
 /// page changes are faster; hardly any timeout is.
 pub(crate) const ABANDONED_WAIT_MIN: Duration = Duration::from_millis(50);
+/// The same in the middle of a body, where a lost packet or a slow disk also causes a pause.
+pub(crate) const STALLED_BODY_WAIT_MIN: Duration = Duration::from_millis(250);
 /// How many times its slowest recent response an endpoint must be silent to count as frozen.
 pub(crate) const FROZEN_LATENCY_FACTOR: u32 = 4;
 /// The same wait for an endpoint that has never responded to this worker.

@@ -61,6 +61,16 @@ impl Outcome {
         }
     }
 
+    /// Of a response that its caller left. `stalled` is how long the service had owed the next bytes
+    /// of a body whose length it had declared; a stream owes nothing.
+    pub fn of_abandoned_response(status: u16, stalled: Duration) -> Self {
+        if stalled >= limits::STALLED_BODY_WAIT_MIN {
+            Self::Failed(Cause::Unanswered { waited: stalled })
+        } else {
+            Self::of_response(status, None)
+        }
+    }
+
     /// Of a request whose caller's own deadline has passed. Servers report that as an
     /// error or reset the stream, which says no more of them than that they had not answered.
     #[must_use]

@@ -35,6 +35,8 @@ pub(crate) struct Bytes {
 pub(crate) struct Timing {
     sent: Cell<Option<std::time::Instant>>,
     response: Cell<Option<(u16, std::time::Instant)>>,
+    /// Since when more of a body of a declared length is awaited.
+    stalled: Cell<Option<std::time::Instant>>,
     /// Counts the request as waiting until its response begins; only at the source gateway.
     unanswered: RefCell<Option<Unanswered>>,
 }
@@ -89,6 +91,14 @@ impl Observer<'_> {
             Some(awaited) => awaited.answered(now),
             None => {}
         }
+    }
+
+    pub(crate) fn awaits_body(&self) {
+        self.timing.stalled.set(Some(std::time::Instant::now()));
+    }
+
+    pub(crate) fn body_arrived(&self) {
+        self.timing.stalled.set(None);
     }
 
     /// Nothing more comes; `None` if the attempt showed nothing of its endpoint.
@@ -404,7 +414,10 @@ impl Flow {
         if self.is_abandoned {
             let waited = || self.timing.waited(std::time::Instant::now()).unwrap_or_default();
             return match self.timing.response() {
-                Some((status, _)) => Outcome::of_response(status, None),
+                Some((status, _)) => {
+                    let stalled = self.timing.stalled.get().map(|since| since.elapsed());
+                    Outcome::of_abandoned_response(status, stalled.unwrap_or_default())
+                }
                 None => Outcome::of_abandoned(waited()),
             };
         }

@@ -26,6 +26,7 @@ use super::side::{Sink, Source};
 use super::{Http, Status, traced};
 use crate::access_log::HttpRecord;
 use crate::grpc;
+use crate::limits;
 use crate::observe::Flow;
 use crate::shared::{Shared, Tables};
 
@@ -184,6 +185,11 @@ impl<'a, R: Source, W: Sink> Client<'a, R, W> {
                 (Some(Ending::Broken), Status::default())
             }
             Err(Ended::ClientGone) => {
+                // A gRPC client cancels its call when the deadline passes.
+                let elapsed = flow.started().elapsed() + limits::DEADLINE_SKEW;
+                if asked.time_max().is_some_and(|time_max| elapsed >= time_max) {
+                    flow.fail(Code::UpstreamTimeout, "timed_out");
+                }
                 flow.abandon();
                 let http = flow.timing().response().map(|(status, _)| status);
                 (Some(Ending::Broken), Status { http, grpc: None })

@@ -53,6 +53,7 @@ pub(crate) async fn serve(
         && http.shared.look(|tables| choose::pins_sessions(&tables.snapshot, &open.service));
     let mut stream = Stream {
         names_endpoint,
+        peer,
         http,
         tables: http.shared.tables(),
         open,
@@ -109,6 +110,7 @@ struct Stream<'a> {
     sink: TunnelSink,
     alarm: Alarm<'a>,
     limits: RequestLimits,
+    peer: &'a PeerId,
     /// Whether the peer expects responses to name their endpoint, and removes that header.
     names_endpoint: bool,
 }
@@ -198,14 +200,16 @@ impl Stream<'_> {
         stopped: Stopped,
         is_accepted: bool,
     ) {
-        let Self { http, source, sink, .. } = self;
+        let Self { http, peer, source, sink, .. } = self;
         if matches!(stopped, Stopped::CallerLeft) {
             flow.abandon();
             return end(http, flow, Some(head), Status::default());
         }
         let rejection = stopped.into_rejection();
-        // A refusal has no room for `Retry-After`, and no other cluster would take the request.
-        if !is_accepted && rejection.code != Code::LimitReached {
+        // An older gateway would not pass `Retry-After` on from a refusal.
+        let needs_response =
+            rejection.retry_after.is_some() && !http.shared.pool().reads(peer, Format::EIGHTH);
+        if !is_accepted && !needs_response {
             return refuse(http, flow, Some(head), source, sink, rejection.into()).await;
         }
         source.stop(ResetCode::Cancelled);

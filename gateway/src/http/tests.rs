@@ -22,6 +22,7 @@ mod changes;
 mod disconnect;
 mod http2;
 mod mirror;
+mod outcomes;
 mod policies;
 mod retry;
 mod session;

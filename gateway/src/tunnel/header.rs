@@ -57,6 +57,7 @@ const FIELD_HTTP2: u8 = 13;
 const FIELD_CODE: u8 = 1 | MUST;
 const FIELD_REASON: u8 = 2;
 const FIELD_KEPT: u8 = 3;
+const FIELD_RETRY_AFTER: u8 = 4;
 
 /// What flows on the stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -245,6 +246,9 @@ impl Answer {
                 let mut writer = Writer::new(KIND_REFUSED);
                 writer.field(FIELD_CODE, &refusal.code.number().to_be_bytes());
                 writer.field(FIELD_REASON, truncate(&refusal.reason).as_bytes());
+                if let Some(milliseconds) = refusal.retry_after_ms {
+                    writer.field(FIELD_RETRY_AFTER, &milliseconds.to_be_bytes());
+                }
                 writer.finish()
             }
         }
@@ -253,6 +257,7 @@ impl Answer {
     fn decode(kind: u8, mut fields: &[u8]) -> Result<Self, Error> {
         let mut seen = 0u128;
         let (mut code, mut reason, mut is_kept) = (None, String::new(), false);
+        let mut retry_after_ms = None;
         while let Some((field, value)) = next_field(&mut fields, &mut seen)? {
             match field {
                 FIELD_CODE if kind == KIND_REFUSED => {
@@ -260,6 +265,9 @@ impl Answer {
                 }
                 FIELD_REASON if kind == KIND_REFUSED => {
                     reason = truncate(text_value("reason", value)?).to_owned();
+                }
+                FIELD_RETRY_AFTER if kind == KIND_REFUSED => {
+                    retry_after_ms = Some(u32::from_be_bytes(exact("retry after", value)?));
                 }
                 FIELD_KEPT if kind == KIND_ACCEPTED => is_kept = true,
                 unknown if unknown & MUST != 0 => return Err(Error::NotUnderstood(unknown)),
@@ -270,7 +278,7 @@ impl Answer {
             return Ok(if is_kept { Self::Kept } else { Self::Accepted });
         }
         let code = RefusalCode::from_number(code.ok_or(Error::Missing("code"))?);
-        Ok(Self::Refused(Refusal { code, reason }))
+        Ok(Self::Refused(Refusal { code, reason, retry_after_ms }))
     }
 }
 

@@ -10,9 +10,10 @@ use crate::http::body::Body;
 use crate::http::chunks::Chunks;
 use crate::http::defect::Defect;
 use crate::http::side::{Sink, Source};
+use crate::observe::Observer;
 
 /// The content of a response on its way to the client.
-pub(super) struct Content {
+pub(super) struct Content<'a> {
     pub(super) body: Body,
     /// What the client sees with its first bytes.
     pub(super) begins: (u16, Gap),
@@ -21,9 +22,11 @@ pub(super) struct Content {
     pub(super) out: Chunks,
     /// Whether nothing came behind it.
     pub(super) is_exact: bool,
+    /// Only for a body of a declared length: a stream may be silent for as long as it likes.
+    pub(super) observer: Option<&'a Observer<'a>>,
 }
 
-impl Content {
+impl Content<'_> {
     pub(super) async fn relay(
         &mut self,
         source: &mut impl Source,
@@ -53,7 +56,12 @@ impl Content {
             }
             let arrived = match arrived {
                 Some(arrived) => arrived,
-                None => read_served(source, &mut self.inbox, client, progress).await?,
+                None => {
+                    self.observer.inspect(|observer| observer.awaits_body());
+                    let arrived = read_served(source, &mut self.inbox, client, progress).await?;
+                    self.observer.inspect(|observer| observer.body_arrived());
+                    arrived
+                }
             };
             match arrived {
                 Ok(true) => progress.move_on(),

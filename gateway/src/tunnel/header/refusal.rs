@@ -1,5 +1,7 @@
 //! A refusal as one gateway sends it to another.
 
+use std::time::Duration;
+
 use rialto_core::refusal::{RefusalCode, Rejection};
 
 /// A refusal as it is sent: the code for machines, the reason for people.
@@ -8,22 +10,27 @@ use rialto_core::refusal::{RefusalCode, Rejection};
 pub struct Refusal {
     pub code: RefusalCode,
     pub reason: String,
+    /// When a rate limit has room again. Gateways before the eighth format ignore it.
+    pub retry_after_ms: Option<u32>,
 }
 
 impl Refusal {
     pub fn new(code: RefusalCode, reason: impl Into<String>) -> Self {
-        Self { code, reason: reason.into() }
+        Self { code, reason: reason.into(), retry_after_ms: None }
     }
 }
 
 impl From<Rejection> for Refusal {
     fn from(rejection: Rejection) -> Self {
-        Self::new(rejection.refusal, rejection.text)
+        let milliseconds = rejection.retry_after.map(|wait| wait.as_nanos().div_ceil(1_000_000));
+        let retry_after_ms = milliseconds.map(|ms| u32::try_from(ms).unwrap_or(u32::MAX));
+        Self { retry_after_ms, ..Self::new(rejection.refusal, rejection.text) }
     }
 }
 
 impl From<Refusal> for Rejection {
     fn from(refusal: Refusal) -> Self {
-        Self::of_code(refusal.code, refusal.reason)
+        let retry_after = refusal.retry_after_ms.map(|ms| Duration::from_millis(ms.into()));
+        Self { retry_after, ..Self::of_code(refusal.code, refusal.reason) }
     }
 }

@@ -92,7 +92,8 @@ fn answers_round_trip() {
     }
     for number in 0..20 {
         let refusal = Refusal::new(RefusalCode::from_number(number), "because");
-        let answer = Answer::Refused(refusal);
+        let retry_after_ms = (number % 2 == 0).then_some(1_500);
+        let answer = Answer::Refused(Refusal { retry_after_ms, ..refusal });
         assert_eq!(decode_answer(&answer.encode()), Ok(answer));
         assert_eq!(RefusalCode::from_number(number).number(), number);
     }
