@@ -78,9 +78,9 @@ pub(crate) const HTTP_PENDING_READ_BYTES: usize = 64 * 1024;
 /// What the larger ones of a worker may leave unread: below half of a connection's window, at which
 /// the carrier over TCP renews it.
 pub(crate) const HTTP_PENDING_UNREAD_BYTES_MAX: usize = 96 * 1024 * 1024;
-/// Default number of concurrent streams on a client's connection: a quarter of `FLOWS_MAX`. gRPC
+/// Default number of concurrent streams on a client's connection: an eighth of `FLOWS_MAX`. gRPC
 /// servers set no limit, and a channel that meets one hangs instead of connecting again.
-pub(crate) const HTTP2_STREAMS_MAX: u32 = 8_192;
+pub(crate) const HTTP2_STREAMS_MAX: u32 = 4_096;
 /// Default window of a stream, as in nginx and HAProxy: 1 Gbit/s at the 0.5 ms between a workload
 /// and its gateway.
 pub(crate) const HTTP2_STREAM_WINDOW_BYTES: u32 = 64 * 1024;
