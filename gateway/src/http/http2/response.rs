@@ -34,6 +34,7 @@ pub(super) struct ResponseReader<'a> {
     is_untouched: Cell<bool>,
 }
 
+#[expect(clippy::large_enum_variant, reason = "a box would cost every request an allocation")]
 enum State<'a> {
     Head(ResponseFuture),
     Body(Incoming<'a>),
