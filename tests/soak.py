@@ -114,7 +114,9 @@ class Demo:
     def restart(self, name: str) -> None:
         """`rialto demo stop` would kill the gateway before its time for open calls is over."""
         began = time.monotonic()
-        os.kill(int(self.process(name).name), signal.SIGTERM)
+        process = self.process(name)
+        os.kill(int(process.name), signal.SIGTERM)
+        wait_for(f"{name} to exit", lambda: has_exited(process))
         wait_for(f"{name} to end", lambda: re.search(rf"{name} +ended", self.run("ps")))
         report(f"{name} ended after {time.monotonic() - began:.1f} s")
         self.run("start", name)
@@ -127,6 +129,10 @@ class Demo:
                 if arguments[1:2] == [b"gateway"] and config in arguments:
                     return process
         raise RuntimeError(f"{name} does not run")
+
+
+def has_exited(process: Path) -> bool:
+    return not process.exists() or "(zombie)" in (process / "status").read_text()
 
 
 def usage(process: Path) -> Usage:
