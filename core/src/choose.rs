@@ -460,7 +460,7 @@ fn protocol_of(entry: &ServiceEntry, port: u16) -> Option<AppProtocol> {
 /// Whether a client that dials this port should find somebody. Where every endpoint fails its
 /// checks, as each cluster says itself, a TCP client is better refused than accepted and cut off;
 /// an HTTP client gets an answer that says why. Who is not heard may be heard again while a client
-/// waits, and a route may lead elsewhere.
+/// waits, and a route or a fallback may lead elsewhere.
 pub fn is_served(
     snapshot: &Snapshot,
     table: &LocalTable,
@@ -469,8 +469,11 @@ pub fn is_served(
     now: Instant,
 ) -> bool {
     let Some(entry) = snapshot.services.get(service) else { return false };
-    let is_http = protocol_of(entry, port).is_none_or(AppProtocol::is_stated_http);
-    if is_http || snapshot.routes.contains_key(service) {
+    let protocol = protocol_of(entry, port);
+    let is_http = protocol.is_none_or(AppProtocol::is_stated_http);
+    let has_fallback = protocol.is_some_and(AppProtocol::is_http)
+        && snapshot.traffic.get(service).is_some_and(|policies| policies.fallback.is_some());
+    if is_http || has_fallback || snapshot.routes.contains_key(service) {
         return true;
     }
     let is_able = |cluster: &ClusterName| {
