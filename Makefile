@@ -38,7 +38,8 @@ UI_SOURCES := api/openapi.json ui/index.html ui/vite.config.ts \
 
 .DEFAULT_GOAL := help
 .PHONY: help demo test test-kubernetes test-upgrade test-programs test-telemetry \
-  test-clients test-soak test-throughput test-overload test-rust test-page bench bench-page bench-kubernetes screenshots check build ui \
+  test-clients test-clients-fast test-soak \
+  test-throughput test-overload test-rust test-page bench bench-page bench-kubernetes screenshots check build ui \
   check-format check-rust check-page check-scripts page deb test-deb image-root \
   setup-demo setup-test setup-python
 
@@ -49,13 +50,17 @@ demo: setup-demo page ## set up, then a whole federation on this machine
 	$(CARGO) build $(WORKSPACE) --profile demo
 	$(or $(CARGO_TARGET_DIR),target)/demo/rialto demo $(ARGS)
 
-test: setup-test page ## set up, then the gate's tests; those of the web page if npm is there
+test: setup-test setup-python page ## set up, then the gate's tests; those of the web page if npm is there
 	@page=; if $(has_node); then page=test-page; \
 	else echo "skipped: the tests of the web page: $(node_missing)" >&2; fi; \
-	$(MAKE) --no-print-directory --keep-going test-rust $$page
+	$(MAKE) --no-print-directory --keep-going test-rust test-clients-fast $$page
 
 test-rust:
 	$(CARGO) $(TEST_RUNNER) $(WORKSPACE) --no-fail-fast $(TEST_OPTIONS)
+
+# On the binary that `test-rust` has built.
+test-clients-fast: setup-python
+	RIALTO=$(DEBUG_RIALTO) $(RUN_SUITE) fast $(ARGS)
 
 test-throughput: setup-test ## large downloads, a lossy link and UDP at 20 Mbit/s; needs idle cores
 	$(CARGO) test $(WORKSPACE) --test it -- --ignored ::throughput_

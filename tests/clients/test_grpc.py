@@ -58,8 +58,9 @@ PLANS = {
     "http-names-in-trailers": Plan(metadata=[(f"trailer-{name}", "x") for name in HTTP_NAMES]),
     "large-metadata": Plan(metadata=both(("large", "v" * 15_000))),
     "much-metadata": Plan(metadata=both(*((f"n{it}", "v") for it in range(50)))),
-    "hundreds-of-streams": Plan(calls=300),
     "mass-cancellation": Plan(calls=200, cancel=True),
+    # This one and those below are not part of the gate.
+    "hundreds-of-streams": Plan(calls=300),
     "thousands-of-streams": Plan(calls=2000),
     "cancellation-at-once": Plan(calls=200, read=0, cancel=True),
     "cancellation-of-stalled-streams": Plan(
@@ -69,7 +70,7 @@ PLANS = {
     "slow-reader": Plan(size=65_000, metadata=[("copies", "200")], read=200, readDelayMs=10),
     "paused-reader": Plan(size=65_000, metadata=[("copies", "200")], read=200, pauseMs=2000),
 }
-SLOW = list(PLANS)[list(PLANS).index("thousands-of-streams") :]
+SLOW = list(PLANS)[list(PLANS).index("hundreds-of-streams") :]
 # Each library is the client once and the server once; the first pair runs in the gate.
 PAIRS = [("grpc-go", "grpcio"), ("grpcio", "grpc-java"), ("grpc-java", "grpc-go")]
 

@@ -13,14 +13,16 @@ FAST = [
     *("methods", "statuses", "escaped-targets", "unescaped-targets", "request-headers"),
     *("response-headers", "request-trailers", "response-trailers", "early-hints"),
     *("expect-continue", "large-bodies", "duplex", "events", "vanishing-reader"),
-    *("vanishing-writer", "vanishing-server", "mass-cancellation", "hundreds-at-once"),
+    *("vanishing-writer", "vanishing-server", "mass-cancellation"),
 ]
 SLOW = [
     *("slow-reader", "paused-reader", "slow-writer", "slow-server", "stalled-neighbours"),
-    "thousands-at-once",
+    *("hundreds-at-once", "thousands-at-once"),
 ]
 # HTTP/1.1 has no trailers after a length, and forbids some names in trailers.
 HTTP2_ONLY = ["trailers-after-length", "odd-trailers"]
+# Over HTTP/2 the gateway rejects these characters, which the manual lists among the fixed limits.
+HTTP1_ONLY = ["quotes-in-query"]
 # The HTTP version of both ends, and the protocol that the service's port states.
 PORTS = [("1", "http"), ("2", "http2"), ("1", "auto"), ("2", "auto")]
 
@@ -45,7 +47,7 @@ def scenario(testbed: Testbed, name: str, version: str, port: str, timeout: int 
     [
         case(name, version, port, slow=name in SLOW or port == "auto")
         for version, port in PORTS
-        for name in FAST + SLOW + (HTTP2_ONLY if version == "2" else [])
+        for name in FAST + SLOW + (HTTP2_ONLY if version == "2" else HTTP1_ONLY)
     ],
 )
 def test_node(testbed: Testbed, name: str, version: str, port: str) -> None:

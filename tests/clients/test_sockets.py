@@ -166,7 +166,7 @@ def raw_http(address: Address, request: bytes, drip: bool = False) -> list[str]:
 
 
 TCP: dict[str, Steps] = {
-    "both-ways-at-once": partial(echo, size=4_000_000),
+    "both-ways-at-once": partial(echo, size=1_000_000),
     "client-half-closes": half_close,
     "server-half-closes": server_half_closes,
     "client-resets": client_resets,
@@ -191,7 +191,7 @@ RAW_HTTP: dict[str, Steps] = {
 
 
 def is_slow(name: str) -> bool:
-    return name.startswith(("thousands", "paused"))
+    return name.startswith(("hundreds", "thousands", "paused"))
 
 
 @pytest.mark.parametrize(

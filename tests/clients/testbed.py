@@ -16,8 +16,8 @@ from harness.federation import Cluster, Federation
 from harness.processes import Address, Command, accepts, running, wait_for
 
 SERVER_HOST = "127.0.0.2"
-# The only headers that may differ: those of one hop (RFC 9110, 7.6.1), those that name the address
-# that was dialled or the time, and those that the manual says a gateway adds.
+# The only headers that may differ: those of one hop (RFC 9110, 7.6.1), and those that name the
+# address that was dialled or the time.
 VARYING_HEADERS = {
     *("connection", "keep-alive", "transfer-encoding", "te", "upgrade", "http2-settings"),
     *("host", ":authority", "date"),

@@ -151,7 +151,8 @@ const scenarios = {
     ),
   'escaped-targets': () =>
     inTurn(['/a%2Fb', '//a', '/a/../b', '/a;b=c', '/?', '/?a=%zz', `/${'p'.repeat(7000)}`], call),
-  'unescaped-targets': () => inTurn(['/a{b}', '/a|b^c', '/?q="x"', '/?q=<x>', '/?a[]=`'], call),
+  'unescaped-targets': () => inTurn(['/a{b}', '/a|b^c', '/?a[]=`'], call),
+  'quotes-in-query': () => inTurn(['/?q="x"', '/?q=<x>'], call),
   'request-headers': () => inTurn([ODD, MANY, LARGE], (headers) => call('/echo', { headers })),
   'response-headers': () =>
     inTurn([ODD, MANY, LARGE, { 'set-cookie': ['a=1', 'b=2'] }], (headers) => respond({ headers })),
