@@ -75,8 +75,9 @@ pub(crate) const HTTP_ACCEPTANCE_HELD_MAX: Duration = Duration::from_millis(20);
 pub(crate) const HTTP_ACCEPTANCE_HELD_BYTES_MAX: u64 = 16 * 1024;
 /// Content that is read of a peer's request while it waits in line: all of most.
 pub(crate) const HTTP_PENDING_READ_BYTES: usize = 64 * 1024;
-/// What the larger ones of a worker may leave unread: below half of a connection's window, at which
-/// the carrier over TCP renews it.
+/// What one larger request may leave unread, and all of a worker: part of the window that the
+/// streams of an older peer's connection share.
+pub(crate) const HTTP_PENDING_STREAM_BYTES_MAX: usize = 8 * 1024 * 1024;
 pub(crate) const HTTP_PENDING_UNREAD_BYTES_MAX: usize = 96 * 1024 * 1024;
 /// Default number of concurrent streams on a client's connection: an eighth of `FLOWS_MAX`. gRPC
 /// servers set no limit, and a channel that meets one hangs instead of connecting again.
@@ -188,14 +189,20 @@ pub(crate) const TUNNEL_STREAM_WINDOW_BYTES: u32 = 4 * 1024 * 1024;
 /// Bytes of all streams of a connection that wait for others that precede them. A lost packet is
 /// repeated after a round trip or two: 1 Gbit/s at 200 ms.
 pub(crate) const TUNNEL_REORDER_BYTES_MAX: usize = 64 * 1024 * 1024;
-/// QUIC's window for all streams of a connection, at least. Credit per stream keeps it from filling.
+/// QUIC's least window for all streams of a connection. Credit per stream keeps it from filling.
 pub(crate) const TUNNEL_CONNECTION_WINDOW_BYTES: usize = 256 * 1024 * 1024;
 /// The same for a peer without such credit, before the memory budget adds to it.
 pub(crate) const TUNNEL_V1_CONNECTION_WINDOW_BYTES: u32 = TUNNEL_STREAM_WINDOW_BYTES;
-/// A stream of such a peer may be stalled once its reader has taken this much: no socket takes less.
+/// A stream of such a peer may be stalled once its reader has taken this much: any socket does.
 pub(crate) const TUNNEL_V1_STALL_BYTES_MIN: u64 = 16 * 1024;
 /// A reader may always take this much of a stream at once: one full write to its socket.
 pub(crate) const TUNNEL_READ_BYTES_MIN: usize = 64 * 1024;
+/// Smaller writes may use twice the send window, so that they do not queue behind bulk.
+pub(crate) const TUNNEL_SMALL_WRITE_BYTES: usize = 4 * 1024;
+/// A QUIC connection that has had so many stream halves at once is replaced when it is found idle,
+/// which is checked this often: `quinn-proto` keeps some KiB of each stream until the end.
+pub(crate) const TUNNEL_REPLACE_HALVES_MIN: usize = 128;
+pub(crate) const TUNNEL_REPLACE_INTERVAL: Duration = Duration::from_secs(5);
 /// How often streams give back credit that they did not use: longer than any round trip.
 pub(crate) const CREDIT_SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 /// A connection gives back its spare credit after so many of those intervals without a flow.
@@ -247,11 +254,11 @@ pub(crate) const TUNNEL_HOPS_MAX: u8 = 3;
 
 /// The initial and smallest window of a stream in version 1 of the protocol, which fixes it.
 pub(crate) const TLS_V1_STREAM_WINDOW_BYTES: usize = 1024 * 1024;
-/// The most that a stream's window holds before its reader has taken much, in any version.
-pub(crate) const TLS_STREAM_WINDOW_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// The window of a connection in version 1, and how much is read before it is renewed.
 pub(crate) const TLS_V1_CONNECTION_WINDOW_BYTES: usize = 256 * 1024 * 1024;
 pub(crate) const TLS_V1_CONNECTION_RENEWAL_BYTES: usize = 4 * 1024 * 1024;
+/// How often a connection times a ping, to learn the round trip beyond a TCP proxy.
+pub(crate) const TLS_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// Unread pieces of a stream are joined up to this size, so that tiny ones waste no memory.
 pub(crate) const TLS_JOINED_BYTES_MAX: usize = 4 * 1024;
 /// Bytes of one stream that wait to be sent: a few reads of its source.
@@ -419,8 +426,11 @@ pub(crate) const READ_COPIED_BYTES_MAX: usize = 8 * 1024;
 /// Bytes that a relay reads from a socket at once.
 pub(crate) const RELAY_READ_BYTES_MAX: usize = 64 * 1024;
 /// Unsent bytes that the kernel takes for a workload's connection. Without a limit it takes 4 MiB
-/// from a stalled reader's stream, which counts against the container and makes the reader look fast.
+/// from a stalled reader's stream, which counts against the container and hides the stall.
 pub(crate) const TCP_UNSENT_BYTES_MAX: u32 = 128 * 1024;
+/// Free bytes that the end of each heap may keep: two windows of a short path.
+#[cfg(target_env = "gnu")]
+pub(crate) const MEMORY_HEAP_SLACK_BYTES: i32 = 2 * 1024 * 1024;
 /// How often freed memory is returned to the system, if the process has grown by this much.
 pub(crate) const MEMORY_TRIM_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) const MEMORY_TRIM_GROWTH_BYTES_MIN: usize = 8 * 1024 * 1024;

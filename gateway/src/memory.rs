@@ -1,8 +1,8 @@
 //! The memory budget of the gateway process: one counter that all workers charge their buffers to.
 //!
-//! Whoever holds a flow's bytes, or has allowed a peer to send some, keeps a [`Reservation`] of that
-//! size. `rialto_core::memory` decides how large a buffer may become. A charge never fails and never
-//! waits: every flow can always make progress with a minimum buffer.
+//! Whoever holds a flow's bytes, or has allowed a peer to send some, keeps a [`Reservation`] of
+//! that size. `rialto_core::memory` decides how large a buffer may become. A charge never fails and
+//! never waits: every flow can always make progress with a minimum buffer.
 
 use std::fmt;
 use std::sync::Arc;

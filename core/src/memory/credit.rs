@@ -41,8 +41,8 @@ impl SendCredit {
         self.sent = self.sent.saturating_add(bytes);
     }
 
-    /// Borrows from the connection's `spare` credit if `wanted` bytes are not available, and returns
-    /// how much. Each loan doubles the stream's total, up to a fraction of the spare credit.
+    /// Borrows from the connection's `spare` credit if `wanted` bytes are not available.
+    /// Returns the loan, which doubles the stream's total, up to a fraction of the spare credit.
     pub fn borrow(&mut self, wanted: usize, spare: usize) -> usize {
         if wanted <= self.available {
             return 0;

@@ -301,7 +301,7 @@ async fn hold_content(http: &Http, head: &RequestHead, source: &mut TunnelSource
         (Ok(false), _) => 0,
         (Ok(true), framing) => framing.length().unwrap_or(u64::MAX),
     };
-    let unread = unread.min(limits::TLS_STREAM_WINDOW_BYTES_MAX as u64);
+    let unread = unread.min(limits::HTTP_PENDING_STREAM_BYTES_MAX as u64);
     match http.pending_bytes.try_acquire_many(u32::try_from(unread).expect("at most a window")) {
         Ok(_room) => {
             source.broken_off().await;

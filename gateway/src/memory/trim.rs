@@ -7,6 +7,7 @@ use crate::limits;
 
 /// Runs for ever. Trims while the process is noticeably larger than it has been.
 pub(crate) async fn keep_trimming() {
+    configure();
     let mut lowest = usize::MAX;
     loop {
         let resident = resident_bytes();
@@ -27,6 +28,19 @@ fn resident_bytes() -> Option<usize> {
     Some(kibibytes * 1024)
 }
 
+/// Fixes two thresholds that glibc otherwise moves by itself. Too low, a bulk flow makes the heap
+/// shrink and grow with every window; too high, the end of a worker's heap is never released.
+#[cfg(target_env = "gnu")]
+#[expect(unsafe_code, reason = "glibc's allocator has no safe binding; see decision 0084")]
+fn configure() {
+    use nix::libc::{M_MMAP_THRESHOLD, M_TRIM_THRESHOLD, mallopt};
+    // SAFETY: `mallopt` takes no pointer, and other threads are correct with the old or new value.
+    unsafe {
+        mallopt(M_TRIM_THRESHOLD, limits::MEMORY_HEAP_SLACK_BYTES);
+        mallopt(M_MMAP_THRESHOLD, limits::MEMORY_HEAP_SLACK_BYTES);
+    }
+}
+
 #[cfg(target_env = "gnu")]
 #[expect(unsafe_code, reason = "glibc's allocator has no safe binding; see decision 0084")]
 fn trim() {
@@ -37,3 +51,6 @@ fn trim() {
 /// musl's allocator unmaps free memory by itself.
 #[cfg(not(target_env = "gnu"))]
 fn trim() {}
+
+#[cfg(not(target_env = "gnu"))]
+fn configure() {}

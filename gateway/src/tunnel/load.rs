@@ -9,6 +9,7 @@ use super::moves::Moves;
 #[derive(Debug, Default)]
 pub struct Load {
     halves: AtomicUsize,
+    halves_peak: AtomicUsize,
     blocked: AtomicUsize,
     bulk: AtomicUsize,
     /// How its flows go on over other connections.
@@ -21,6 +22,11 @@ impl Load {
     /// Stream halves that are open, ours and the peer's.
     pub fn halves(&self) -> usize {
         self.halves.load(Ordering::Relaxed)
+    }
+
+    /// The most that were ever open at once.
+    pub fn halves_peak(&self) -> usize {
+        self.halves_peak.load(Ordering::Relaxed)
     }
 
     /// Streams whose last write had to wait for room: each has a queue in front of a new flow.
@@ -66,7 +72,10 @@ impl Load {
     }
 
     pub(super) fn open_half(self: &Arc<Self>) -> Half {
-        self.halves.fetch_add(1, Ordering::Relaxed);
+        let halves = self.halves.fetch_add(1, Ordering::Relaxed) + 1;
+        if halves > self.halves_peak() {
+            self.halves_peak.store(halves, Ordering::Relaxed);
+        }
         Half { load: Arc::clone(self), blocked: false, bulk: false }
     }
 }

@@ -126,6 +126,7 @@ impl Pool {
                 connection.closed().await
             }
             () = write_messages(control, messages) => connection.closed().await,
+            () = replace_when_grown(&connection, renew.as_deref()) => connection.closed().await,
             () = retired_and_empty(&connection) => {
                 connection.close("retired");
                 connection.closed().await
@@ -228,6 +229,21 @@ async fn write_messages(mut control: SendStream, mut messages: mpsc::Receiver<Pe
             tracing::debug!(error = %Chain(&error), "peer message not sent");
         }
     }
+}
+
+/// Has the dialling side replace an idle QUIC connection that once had many streams, because only
+/// its end frees their memory. Never resolves.
+async fn replace_when_grown(connection: &Connection, renew: Option<&Notify>) {
+    let load = connection.load();
+    if let Some(renew) = renew.filter(|_| connection.carrier() == CarrierKind::Quic) {
+        while load.halves() > 0 || load.halves_peak() < limits::TUNNEL_REPLACE_HALVES_MIN {
+            tokio::time::sleep(limits::TUNNEL_REPLACE_INTERVAL).await;
+        }
+        if !load.is_retired() {
+            renew.notify_one();
+        }
+    }
+    std::future::pending().await
 }
 
 async fn retired_and_empty(connection: &Connection) {

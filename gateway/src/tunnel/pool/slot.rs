@@ -183,6 +183,7 @@ impl Pool {
     /// Safe to cancel, as the loser of a race is. The peer uses a connection as soon as it has our
     /// greeting, so from then on the connection is retired in order and never dropped.
     async fn dial_by(&self, carrier: CarrierKind, target: &Target) -> Result<Connection, Error> {
+        let closed = || Error::Handshake(ConnectionLost::ClosedHere);
         let (mut result, dialled) = oneshot::channel();
         let pool = self.clone();
         let target = target.clone();
@@ -190,7 +191,7 @@ impl Pool {
             let greeted = within(limits::HANDSHAKE_TIME_MAX, async {
                 let connection = tokio::select! {
                     connection = pool.connect(carrier, &target) => connection?,
-                    () = result.closed() => return Err(Error::Handshake(ConnectionLost::ClosedHere)),
+                    () = result.closed() => return Err(closed()),
                 };
                 pool.greet(target.peer.clone(), connection, Some(Rc::clone(&target.renew))).await
             });
@@ -198,7 +199,6 @@ impl Pool {
             let unclaimed = |connection| Unclaimed { pool, peer: target.peer, connection };
             let _ = result.send(greeted.map(unclaimed));
         });
-        let closed = || Error::Handshake(ConnectionLost::ClosedHere);
         dialled.await.map_err(|_| closed())??.connection.take().ok_or_else(closed)
     }
 

@@ -453,6 +453,24 @@ async fn all_connections_of_a_peer_end_together_unless_one_has_a_valid_certifica
     .await;
 }
 
+#[tokio::test]
+async fn a_quic_connection_that_had_many_streams_is_replaced_when_it_is_idle() {
+    once(async {
+        let authority = Authority::new();
+        let west = Gateway::start(Carriers::Quic, &authority, "west", "w1");
+        let mut east = Gateway::start(Carriers::Quic, &authority, "east", "e1");
+        east.dial(&west);
+        east.up(2).await;
+        let connection = east.pool.open(&west.id).await.expect("connected").connection;
+        let halves = (0..limits::TUNNEL_REPLACE_HALVES_MIN).map(|_| connection.open());
+        drop(futures::future::join_all(halves).await);
+        east.up(1).await;
+        connection.load().retired().await;
+        assert!(east.pool.is_connected(&west.id));
+    })
+    .await;
+}
+
 /// Both ends of a flow.
 struct Both {
     near: Opened,

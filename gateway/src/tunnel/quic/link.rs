@@ -71,6 +71,9 @@ pub(super) struct State {
     pub(super) accepted: [u64; 2],
     /// Frames with streams' data that had been sent when it was last asked.
     frames: u64,
+    tickets: u64,
+    /// Writers that can go on, with their tickets; empty between two calls of `tell`.
+    writable: Vec<(Option<u64>, Waker)>,
     is_connected: bool,
     lost: Option<ConnectionLost>,
     /// The stream for messages, which stays open as long as the connection.
@@ -94,6 +97,8 @@ pub(super) struct Slot {
     pub(super) read: u64,
     pub(super) reader: Option<Waker>,
     pub(super) writer: Option<Waker>,
+    /// The writer's place among those that are blocked, until it has written something.
+    pub(super) ticket: Option<u64>,
     /// What came beside the stream; absent where nobody takes it.
     pub(super) datagrams: Option<VecDeque<Bytes>>,
 }
@@ -122,6 +127,8 @@ impl Link {
             windows,
             accepted: [0; 2],
             frames: 0,
+            tickets: 0,
+            writable: Vec::new(),
             is_connected: false,
             lost: None,
             control: None,
@@ -278,6 +285,20 @@ impl State {
         self.slots.get_mut(&id)
     }
 
+    pub(super) fn block_writer(&mut self, id: StreamId, waker: &Waker) {
+        self.tickets += 1;
+        let slot = self.slots.entry(id).or_default();
+        slot.ticket.get_or_insert(self.tickets);
+        keep(&mut slot.writer, waker);
+    }
+
+    /// Has `tell` wake the stream's writer in its turn.
+    pub(super) fn unblock_writer(&mut self, id: StreamId) {
+        if let Some(slot) = self.slots.get_mut(&id) {
+            self.writable.extend(slot.writer.take().map(|writer| (slot.ticket, writer)));
+        }
+    }
+
     /// One half of a stream is gone from here.
     pub(super) fn leave(&mut self, id: StreamId) {
         if let Some(slot) = self.slots.get_mut(&id) {
@@ -324,6 +345,10 @@ impl State {
                 Event::HandshakeDataReady | Event::DatagramsUnblocked => {}
             }
         }
+        // The first writers take all room in the send window. `quinn-proto` reports the last one
+        // first, which would let a few of them starve the rest.
+        self.writable.sort_unstable_by_key(|(ticket, _)| *ticket);
+        self.writable.drain(..).for_each(|(_, writer)| writer.wake());
         if !self.draining.is_empty() && self.is_delivered() {
             self.draining.wake();
         }
@@ -358,16 +383,16 @@ impl State {
             }
             StreamEvent::Opened { dir } => self.accepting[dir as usize].wake(),
             StreamEvent::Available { dir } => self.opening[dir as usize].wake(),
-            StreamEvent::Readable { id } => self.wake_slot(id, |slot| slot.reader.take()),
+            StreamEvent::Readable { id } => self.wake_reader(id),
             StreamEvent::Writable { id } | StreamEvent::Stopped { id, .. } => {
-                self.wake_slot(id, |slot| slot.writer.take());
+                self.unblock_writer(id);
             }
             StreamEvent::Finished { .. } => {}
         }
     }
 
-    fn wake_slot(&mut self, id: StreamId, waker: impl FnOnce(&mut Slot) -> Option<Waker>) {
-        if let Some(waker) = self.slots.get_mut(&id).and_then(waker) {
+    fn wake_reader(&mut self, id: StreamId) {
+        if let Some(waker) = self.slots.get_mut(&id).and_then(|slot| slot.reader.take()) {
             waker.wake();
         }
     }

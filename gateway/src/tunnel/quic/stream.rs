@@ -45,7 +45,12 @@ impl SendStream {
         if self.ended {
             return Poll::Ready(Err(StreamError::Closed));
         }
-        let written = write(&mut state, self.id, chunks);
+        let wanted = chunks.iter().map(Bytes::len).sum();
+        let written = if wanted < limits::TUNNEL_SMALL_WRITE_BYTES {
+            state.with_extra_room(|state| write(state, self.id, chunks, wanted))
+        } else {
+            write(&mut state, self.id, chunks, wanted)
+        };
         link.queue_credit(&mut state);
         match written {
             Ok(written) => {
@@ -53,7 +58,7 @@ impl SendStream {
                 Poll::Ready(Ok(written))
             }
             Err(WriteError::Blocked) => {
-                keep(&mut state.slot(self.id).writer, context.waker());
+                state.block_writer(self.id, context.waker());
                 Poll::Pending
             }
             Err(WriteError::Stopped(code)) => {
@@ -102,14 +107,21 @@ impl SendStream {
 }
 
 /// Writes as much as the stream's credit and QUIC's own windows allow.
-fn write(state: &mut State, id: StreamId, chunks: &mut [Bytes]) -> Result<Written, WriteError> {
+fn write(
+    state: &mut State,
+    id: StreamId,
+    chunks: &mut [Bytes],
+    wanted: usize,
+) -> Result<Written, WriteError> {
     let State { connection, windows, slots, .. } = state;
     let mut stream = connection.send_stream(id);
-    let Some(slot) = slots.get_mut(&id).filter(|_| windows.has_credit_stream()) else {
+    let slot = slots.get_mut(&id).ok_or(WriteError::ClosedStream)?;
+    if !windows.has_credit_stream() {
         let written = stream.write_chunks(chunks)?;
+        slot.ticket = None;
         return Ok(Written { bytes: written.bytes, chunks: written.chunks });
-    };
-    windows.flow_control.borrow(id.into(), &mut slot.credit, chunks.iter().map(Bytes::len).sum());
+    }
+    windows.flow_control.borrow(id.into(), &mut slot.credit, wanted);
     let mut left = slot.credit.send.available();
     let fits =
         |chunk: &&Bytes| left.checked_sub(chunk.len()).inspect(|rest| left = *rest).is_some();
@@ -129,6 +141,7 @@ fn write(state: &mut State, id: StreamId, chunks: &mut [Bytes]) -> Result<Writte
         });
     };
     slot.credit.send.spend(written.bytes);
+    slot.ticket = None;
     Ok(written)
 }
 

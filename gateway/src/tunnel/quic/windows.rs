@@ -122,6 +122,14 @@ impl State {
         }
     }
 
+    /// Runs a write with twice the send window.
+    pub(super) fn with_extra_room<T>(&mut self, write: impl FnOnce(&mut Self) -> T) -> T {
+        self.connection.set_send_window(self.windows.send_window.saturating_mul(2));
+        let written = write(self);
+        self.connection.set_send_window(self.windows.send_window);
+        written
+    }
+
     pub(super) fn receive_credit(&mut self) {
         let Some(stream) = &mut self.windows.credit_stream else { return };
         let id = StreamId::new(!self.connection.side(), Dir::Uni, CREDIT_STREAM_INDEX);
@@ -156,12 +164,10 @@ impl State {
             // The loan has overtaken the task that accepts the stream.
             self.slot(id);
         }
-        let mut slot = self.slots.get_mut(&id);
-        if update.kind == Kind::Grant
-            && let Some(writer) = slot.as_mut().and_then(|slot| slot.writer.take())
-        {
-            writer.wake();
+        if update.kind == Kind::Grant {
+            self.unblock_writer(id);
         }
+        let slot = self.slots.get_mut(&id);
         if self.windows.flow_control.handle(update, slot.map(|slot| &mut slot.credit)).is_err() {
             self.fail("peer used more spare credit than it was granted");
         }

@@ -84,6 +84,43 @@ async fn the_window_for_an_older_peer_makes_room_for_its_stalled_readers() {
     assert!(budget.usage().used >= 8 * MIB, "{budget:?}");
 }
 
+#[tokio::test]
+async fn writers_that_wait_for_the_send_window_take_turns() {
+    const WRITERS: usize = 40;
+    let (near, far) =
+        connected_as(CarrierKind::Quic, [Version::V1; 2], &MemoryBudget::default()).await;
+    let (wrote, mut order) = tokio::sync::mpsc::channel(3 * WRITERS);
+    let mut flows = Vec::new();
+    for _ in 0..=WRITERS {
+        flows.push(Flow::open(&near, &far).await);
+    }
+    let mut small = flows.pop().expect("one more");
+    flows[0].fill();
+    let written = small.far.0.write_chunk("small".into()).now_or_never();
+    assert!(matches!(written, Some(Ok(()))), "a small write does not wait: {written:?}");
+    let mut tasks = tokio::task::JoinSet::new();
+    for (number, mut flow) in flows.into_iter().enumerate() {
+        let wrote = wrote.clone();
+        tasks.spawn(async move {
+            let reads = async { while let Ok(Some(_)) = flow.near.1.read_chunk().await {} };
+            let writes = async {
+                while flow.far.0.write_chunks(&mut [vec![0; MIB].into()]).await.is_ok() {
+                    let _ = wrote.try_send(number);
+                }
+            };
+            tokio::join!(reads, writes);
+        });
+    }
+    let mut served = std::collections::BTreeSet::new();
+    for _ in 0..3 * WRITERS {
+        served.insert(order.recv().await.expect("they go on"));
+        if served.len() == WRITERS {
+            return;
+        }
+    }
+    panic!("only {served:?} have written");
+}
+
 /// Both ends of a stream that the dialling side opened.
 struct Flow {
     near: (SendStream, RecvStream),

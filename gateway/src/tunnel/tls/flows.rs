@@ -1,5 +1,5 @@
 //! The flows of one connection: what waits to be sent, what has arrived, and the credit of both.
-//! No socket and no clock; the driver carries frames in and out.
+//! It has no socket; the driver carries frames in and out.
 //!
 //! What is queued is covered by the peer's credit for its stream, so that a stalled reader holds
 //! nothing of the queue that others share.
@@ -19,9 +19,11 @@ use crate::memory::MemoryBudget;
 use crate::tunnel::credit::{FlowControl, Kind, Update};
 use crate::tunnel::{ConnectionLost, ResetCode, StreamError, Version, Written};
 
+mod probe;
 mod shared_window;
 mod stream;
 
+use probe::Probe;
 use shared_window::SharedWindow;
 use stream::Stream;
 
@@ -57,6 +59,7 @@ pub(super) struct Flows {
     /// Only in version 1.
     shared_window: Option<SharedWindow>,
     pings: u32,
+    probe: Probe,
     answer_due: Option<u32>,
     drain: Drain,
     lost: Option<ConnectionLost>,
@@ -92,6 +95,7 @@ impl Flows {
             flow_control: FlowControl::new(version, budget),
             shared_window: (version == Version::V1).then(|| SharedWindow::new(budget)),
             pings: 0,
+            probe: Probe::default(),
             answer_due: None,
             drain: Drain::Unasked,
             lost: None,
@@ -309,10 +313,14 @@ impl Flows {
         }
     }
 
-    /// Takes the kernel's latest view of the path, and gives back unused credit. Called at the start
-    /// of a turn, so the driver need not be woken.
+    /// Takes the kernel's latest view of the path, and gives back unused credit. Called at the
+    /// start of a turn, so the driver need not be woken.
     pub(super) fn handle_tick(&mut self, path: Path, now: Instant) {
-        self.flow_control.set_path(path);
+        self.flow_control.set_path(self.probe.correct(path));
+        if self.probe.is_due(now) {
+            self.ping();
+            self.probe.handle_ping(self.pings, now);
+        }
         let has_flows = self.streams.len() > 1;
         let streams =
             self.streams.iter_mut().map(|(id, stream)| ((*id).into(), &mut stream.credit));
@@ -446,6 +454,7 @@ impl Flows {
             }
             Part::Frame(Frame::Ping { number }) => self.answer_due = Some(number),
             Part::Frame(Frame::Pong { number }) => {
+                self.probe.handle_pong(number, Instant::now());
                 // A peer answers only the latest of several.
                 if let Drain::Asked(asked) = self.drain
                     && number.wrapping_sub(asked) < u32::MAX / 2
