@@ -85,9 +85,9 @@ pub(super) fn compile(
     has_route.then(|| RouteEntry { service: service.clone(), rules })
 }
 
-/// Derived from the sealed key of the federation's CA, which is random and the same on every control
-/// plane node. `None` until the upgrade is finished, because earlier gateways would replace the
-/// tokens that it seals.
+/// Derived from the sealed key of the federation's CA, which is random and the same on every
+/// control plane node. `None` until the upgrade is finished, because earlier gateways would replace
+/// the tokens that it seals.
 pub(super) fn session_secret(state: &State) -> Option<SessionSecret> {
     let federation = state.federation().filter(|_| state.agreed_format() >= Format::EIGHTH)?;
     let hasher = SipHasher24::new_with_key(b"session tokens 1");

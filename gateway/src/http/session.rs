@@ -1,7 +1,8 @@
 //! The response headers of session persistence.
 //!
 //! The source gateway issues a session's token, but only the destination gateway knows the endpoint
-//! in another cluster. It names the endpoint in a response header, which the source gateway removes.
+//! in another cluster. It names the endpoint in a response header, which the source gateway
+//! removes.
 
 use std::borrow::Cow;
 

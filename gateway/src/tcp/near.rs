@@ -4,6 +4,7 @@ use std::cell::Cell;
 
 use rialto_core::retry::{Kind, Retries};
 use rialto_core::{authorize, choose};
+use rialto_types::error::Code;
 use tokio::net::TcpStream;
 
 use super::copy::{self, Broken, Counts, Passed};
@@ -63,7 +64,12 @@ pub(crate) async fn serve(
             flow.fail(rejection.code, rejection.reason);
             client.endpoint.iter().for_each(reset);
             // A policy that refuses a connection may allow the requests on it.
-            let may_be_http = client.endpoint.is_none() && client.may_be_http(None).await;
+            let is_policy = matches!(
+                rejection.code,
+                Code::AccessDenied | Code::Overloaded | Code::LimitReached
+            );
+            let may_be_http =
+                is_policy && client.endpoint.is_none() && client.may_be_http(None).await;
             if !may_be_http {
                 reset(&client.stream);
             }

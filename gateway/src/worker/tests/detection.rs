@@ -56,6 +56,22 @@ async fn a_silent_client_is_carried_as_tcp_only_once_either_end_shows_another_pr
     .await;
 }
 
+#[tokio::test]
+async fn a_silent_client_is_reset_if_no_endpoint_serves() {
+    local(async {
+        let mut world = World::new(&["east", "west"]);
+        world.protocol = AppProtocol::Detect;
+        world.rules = vec![http_rule()];
+        world.serve_at("east", &[]);
+        world.start().await;
+        let (_client, near) = silent_client().await;
+        let detection = crate::tcp::detection::Detection::new(service(), PORT);
+        let shared = world.gateways["east"].worker.shared().clone();
+        assert!(crate::tcp::near::serve(shared, near, Some(&detection)).await.is_none());
+    })
+    .await;
+}
+
 fn http_rule() -> RouteRule {
     let backend = WeightedBackend { service: service(), port: None, cluster: None, weight: 1 };
     let source = "HTTPRoute books/reviews rule 0".into();
