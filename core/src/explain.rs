@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use rialto_types::api::{ExplainRequest, ExplainStep, Explanation};
 use rialto_types::error::Code;
-use rialto_types::id::Timestamp;
+use rialto_types::id::{ClusterName, ServiceName, Timestamp};
 use rialto_types::local::LocalTable;
 use rialto_types::service::{AppProtocol, Transport, dns_name};
 use rialto_types::snapshot::Snapshot;
@@ -104,13 +104,7 @@ fn place(
     let Some(View { table, health }) = view else {
         let (backend, port) = choose::choose_backend(snapshot, &wish, draw, steps)?;
         let denied = judge(backend, steps).or_else(|| disturb(backend, steps));
-        let cluster = &request.from_cluster;
-        let outcome = format!(
-            "to `{backend}` port {port}; no gateway of `{cluster}` answered, so which cluster \
-             serves is Unknown"
-        );
-        steps.step(Stage::Health, format_args!("Unknown: no gateway of {cluster} answered"));
-        return Ok((outcome, denied));
+        return Ok((without_view(&request.from_cluster, backend, port, steps), denied));
     };
     let choice = match choose::choose_traced(snapshot, table, health, &wish, now, draw, steps) {
         Ok(choice) => choice,
@@ -123,11 +117,24 @@ fn place(
     };
     let denied = judge(choice.backend, steps).or_else(|| disturb(choice.backend, steps));
     if denied.is_none() {
-        let budget = snapshot.traffic.get(&request.service).and_then(|it| it.retry_budget.as_ref());
-        let has_budget = budget.is_none_or(|budget| budget.says.burst > 0);
-        retries::explain(http, changes.and_then(|it| it.retry()), has_budget, now, steps);
+        let policy = snapshot.traffic.get(&request.service);
+        retries::explain(http, changes.and_then(|it| it.retry()), policy, now, steps);
     }
     Ok((format!("to `{}` port {}: {}", choice.backend, choice.port, choice.target), denied))
+}
+
+/// Where a call goes as far as the control plane knows.
+fn without_view(
+    cluster: &ClusterName,
+    backend: &ServiceName,
+    port: u16,
+    steps: &mut Vec<ExplainStep>,
+) -> String {
+    steps.step(Stage::Health, format_args!("Unknown: no gateway of {cluster} answered"));
+    format!(
+        "to `{backend}` port {port}; no gateway of `{cluster}` answered, so which cluster serves \
+         is Unknown"
+    )
 }
 
 fn flow<'a>(

@@ -61,8 +61,8 @@ impl Outcome {
         }
     }
 
-    /// Of a response that its caller left. `stalled` is how long the service had owed the next bytes
-    /// of a body whose length it had declared; a stream owes nothing.
+    /// Of a response that its caller left. `stalled` is how long the service had owed the next
+    /// bytes of a body whose length it had declared; a stream owes nothing.
     pub fn of_abandoned_response(status: u16, stalled: Duration) -> Self {
         if stalled >= limits::STALLED_BODY_WAIT_MIN {
             Self::Failed(Cause::Unanswered { waited: stalled })

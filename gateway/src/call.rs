@@ -1,5 +1,5 @@
-//! The one path of every call: TCP, UDP and HTTP, from a local caller, a peer gateway, a fallback or
-//! a mirror.
+//! The one path of every call: TCP, UDP and HTTP, from a local caller, a peer gateway, a fallback
+//! or a mirror.
 //!
 //! ```text
 //!   outbound:  choose ─> inject fault ─┬─> admit ─> Protocol::to_endpoint ─┬─> done

@@ -53,8 +53,8 @@ fn decisions_are_pure() {
     report(&findings, "take time, chance and bytes as arguments; see core/clippy.toml");
 }
 
-/// Clippy resolves the names, so that no import or alias hides a counter or lock from it. This shows
-/// that the rules of `api/types/clippy.toml` are in force.
+/// Clippy resolves the names, so that no import or alias hides a counter or lock from it. This
+/// shows that the rules of `api/types/clippy.toml` are in force.
 #[test]
 fn counters_and_locks_in_documents_are_rejected() {
     const SOURCE: &str = "use std::sync::{atomic as a, Mutex as M};\n\

@@ -4,6 +4,7 @@ use std::time::Instant;
 
 use rialto_types::api::ExplainStep;
 use rialto_types::route::HttpRetry;
+use rialto_types::snapshot::TrafficEntry;
 
 use crate::budget;
 use crate::choose::{HttpRequest, PeerId, Stage, Trace as _};
@@ -12,10 +13,12 @@ use crate::retry::{Attempt, Decision, Failure, Kind, Obstacle, Retries, Tried};
 pub(super) fn explain(
     http: Option<HttpRequest<'_>>,
     route: Option<&HttpRetry>,
-    has_budget: bool,
+    policy: Option<&TrafficEntry>,
     now: Instant,
     steps: &mut Vec<ExplainStep>,
 ) {
+    let budget = policy.and_then(|policy| policy.retry_budget.as_ref());
+    let has_budget = budget.is_none_or(|budget| budget.says.burst > 0);
     let probe = Probe { http, route, has_budget, now };
     let mut step = |text: String| steps.step(Stage::Retry, format_args!("{text}"));
     let Some(_) = http else {

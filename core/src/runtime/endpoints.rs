@@ -84,7 +84,7 @@ impl Table {
         near.map(|index| (index, &self.loads[index]))
     }
 
-    /// The key's own entry, or an unused one. If all nearby entries are in use, the first is shared.
+    /// The key's own entry, or an unused one. If all nearby ones are in use, the first is shared.
     fn find(&self, key: u64, now: Instant) -> usize {
         if let Some((own, _)) = self.near(key).find(|(_, load)| load.has(key)) {
             return own;

@@ -1,5 +1,5 @@
-//! The source gateway's loop: a local workload's call goes to an endpoint here or to a peer gateway,
-//! and elsewhere if that fails.
+//! The source gateway's loop: a local workload's call goes to an endpoint here or to a peer
+//! gateway, and elsewhere if that fails.
 
 use std::net::SocketAddr;
 use std::rc::Rc;

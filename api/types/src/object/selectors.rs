@@ -3,21 +3,21 @@
 //! A selector that is absent matches everything. An empty one would be stored as absent, so
 //! removing the last allowed caller would allow every caller. The typed spec cannot tell the two
 //! apart, so this check reads the document.
+//!
+//! A route's `matches` is exempt: the Gateway API defines its empty lists as matching everything.
 
 use serde_json::Value;
 
 /// Each list that selects callers, requests or clusters, and what its absence matches.
-const SELECTORS: [(&str, &str); 10] = [
+const SELECTORS: [(&str, &str); 8] = [
     ("from", "every caller"),
     ("identities", "every identity"),
     ("workspaces", "every workspace"),
     ("clusters", "every cluster"),
     ("to", "every request"),
-    ("matches", "every request"),
     ("methods", "every method"),
     ("paths", "every path"),
     ("headers", "any headers"),
-    ("queryParams", "any query"),
 ];
 
 /// The field and reason of the first empty selector below `field`.
@@ -25,6 +25,9 @@ pub(super) fn check(field: &str, value: &Value) -> Result<(), (String, String)> 
     match value {
         Value::Object(fields) => fields.iter().try_for_each(|(name, value)| {
             let field = format!("{field}.{name}");
+            if name == "matches" {
+                return Ok(());
+            }
             match SELECTORS.iter().find(|(selector, _)| selector == name) {
                 Some((_, all)) if value.as_array().is_some_and(Vec::is_empty) => {
                     let reason = format!(

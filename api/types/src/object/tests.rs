@@ -61,7 +61,7 @@ fn read_only_kinds_are_refused() {
 }
 
 #[test]
-fn an_empty_selector_is_rejected_in_every_kind() {
+fn an_empty_selector_is_rejected_in_policies_and_exports() {
     let target = r#"[{"group":"multicluster.x-k8s.io","kind":"ServiceImport","name":"a"}]"#;
     for (kind, fields, field) in [
         (Kind::AccessPolicy, r#""rules":[{"from":[]}]"#, "rules[0].from"),
@@ -76,16 +76,12 @@ fn an_empty_selector_is_rejected_in_every_kind() {
         (Kind::AccessPolicy, r#""rules":[{"to":[{"paths":[]}]}]"#, "rules[0].to[0].paths"),
         (Kind::TrafficPolicy, r#""limits":[{"requests":1,"from":[]}]"#, "limits[0].from"),
         (Kind::TrafficPolicy, r#""importance":[{"class":"High","paths":[]}]"#, "importance[0].pa"),
-        (Kind::HttpRoute, r#""rules":[{"matches":[]}]"#, "rules[0].matches"),
-        (Kind::HttpRoute, r#""rules":[{"matches":[{"queryParams":[]}]}]"#, "rules[0].matches[0]"),
-        (Kind::GrpcRoute, r#""rules":[{"matches":[{"headers":[]}]}]"#, "rules[0].matches[0].he"),
         (Kind::ServiceExport, r#""clusters":[]"#, "clusters"),
     ] {
         let required = match kind.as_str() {
             "AccessPolicy" => format!(r#""targetRefs":{target},"action":"ALLOW","#),
             "TrafficPolicy" => format!(r#""targetRefs":{target},"#),
-            "ServiceExport" => String::new(),
-            _ => format!(r#""parentRefs":{target},"#),
+            _ => String::new(),
         };
         let document = format!(
             r#"{{"apiVersion":"{}","kind":"{kind}","metadata":{{"name":"a","namespace":"b"}},
@@ -125,4 +121,11 @@ fn a_field_without_a_value_is_refused_where_it_would_turn_something_off() {
     }
     assert_eq!(empty_field(Kind::TrafficPolicy, r#""adaptive":{}"#), None);
     assert_eq!(empty_field(Kind::HttpRoute, r#""rules":[{"name":null}]"#), None);
+}
+
+#[test]
+fn a_route_may_have_empty_matches_as_the_gateway_api_allows() {
+    let spec =
+        serde_json::json!({ "rules": [{ "matches": [] }, { "matches": [{ "headers": [] }] }] });
+    assert_eq!(selectors::check("spec", &spec), Ok(()));
 }
