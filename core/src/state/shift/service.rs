@@ -142,7 +142,8 @@ impl State {
 
         // Traffic stays where a backend lacks the port. If that leaves nothing, everything moves
         // and the routes' own warnings say what fails.
-        let lacks_port = |port: &ServicePort| self.without_port(parent, backends, &[port.clone()]);
+        let lacks_port =
+            |port: &ServicePort| self.without_port(parent, backends, std::slice::from_ref(port));
         let lacks_ports = |rule: &Rule| {
             let route = self.objects.get(&rule.id.route)?;
             self.without_port(parent, &rule.shifted(backends), &self.routed_ports(parent, route))
