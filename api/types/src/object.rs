@@ -26,7 +26,6 @@ use crate::route::{
 use crate::service::ServiceExportSpec;
 use crate::text;
 
-mod nulls;
 mod selectors;
 
 /// The kinds of resource that the API knows.
@@ -496,7 +495,7 @@ impl Document {
         let subject = self.subject();
         check_metadata(kind, &self.metadata, &subject)?;
         let spec = if self.spec.is_null() { Value::Object(Default::default()) } else { self.spec };
-        let selectors = selectors::check("spec", &spec).and_then(|()| nulls::check(kind, &spec));
+        let selectors = selectors::check("spec", &spec);
         let spec = match kind {
             Kind::Cluster => Spec::Cluster(parse(&subject, spec)?),
             Kind::Workspace => Spec::Workspace(parse(&subject, spec)?),

@@ -160,6 +160,11 @@ fn resource(tree: &Located) -> Result<Resource, (Place, String)> {
     if let Some(metadata) = json.get_mut("metadata").and_then(Value::as_object_mut) {
         KUBERNETES_SETS.iter().for_each(|name| drop(metadata.remove(*name)));
     }
+    if let Some(field) = bare_section("spec", &json["spec"]) {
+        let reason = "has no value, which would leave it off; write `{}` for its defaults, or \
+                      remove the field";
+        return Err((tree.place_of(&field), format!("field `{field}`: {reason}")));
+    }
     let json = json.to_string();
     let parsed = Document::from_json(json.as_bytes()).and_then(Document::into_resource);
     parsed.map_err(|error| {
@@ -173,6 +178,25 @@ fn resource(tree: &Located) -> Result<Resource, (Place, String)> {
         };
         (place, explained(error))
     })
+}
+
+/// The path of a section that `{}` turns on and that has a key but no value, such as `adaptive:`.
+/// Its author may have meant the defaults. The REST API reads `null` as absent, as JSON clients
+/// expect, so only files are checked.
+fn bare_section(path: &str, value: &Value) -> Option<String> {
+    const SECTIONS: [&str; 3] = ["adaptive", "retry", "sessionPersistence"];
+    match value {
+        Value::Array(items) => {
+            let mut items = items.iter().enumerate();
+            items.find_map(|(index, item)| bare_section(&format!("{path}[{index}]"), item))
+        }
+        Value::Object(fields) => fields.iter().find_map(|(name, value)| {
+            let path = format!("{path}.{name}");
+            let is_bare = value.is_null() && SECTIONS.contains(&name.as_str());
+            if is_bare { Some(path) } else { bare_section(&path, value) }
+        }),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => None,
+    }
 }
 
 /// The name in serde's "unknown field `NAME`".

@@ -93,37 +93,6 @@ fn an_empty_selector_is_rejected_in_policies_and_exports() {
 }
 
 #[test]
-fn a_field_without_a_value_is_refused_where_it_would_turn_something_off() {
-    let target = r#"[{"group":"multicluster.x-k8s.io","kind":"ServiceImport","name":"a"}]"#;
-    let empty_field = |kind: Kind, fields: &str| {
-        let refs = if kind == Kind::TrafficPolicy { "targetRefs" } else { "parentRefs" };
-        let text = format!(
-            r#"{{"apiVersion":"{}","kind":"{kind}","metadata":{{"namespace":"b","name":"a"}},
-                "spec":{{"{refs}":{target},{fields}}}}}"#,
-            kind.api_version()
-        );
-        let document: Document = serde_json::from_str(&text).expect("a document");
-        match document.into_resource() {
-            Ok(_) => None,
-            Err(Error::Field { field, reason, .. }) if reason.contains("no value") => Some(field),
-            Err(other) => panic!("{fields}: {other}"),
-        }
-    };
-    for part in ["adaptive", "breaker", "ejection", "retryBudget", "balancing", "fallback"] {
-        let found = empty_field(Kind::TrafficPolicy, &format!(r#""{part}":null"#));
-        assert_eq!(found, Some(format!("spec.{part}")));
-    }
-    let found = empty_field(Kind::TrafficPolicy, r#""limits":[{"requests":5,"each":null}]"#);
-    assert_eq!(found.as_deref(), Some("spec.limits[0].each"));
-    for part in ["retry", "timeouts", "sessionPersistence"] {
-        let found = empty_field(Kind::HttpRoute, &format!(r#""rules":[{{"{part}":null}}]"#));
-        assert_eq!(found, Some(format!("spec.rules[0].{part}")));
-    }
-    assert_eq!(empty_field(Kind::TrafficPolicy, r#""adaptive":{}"#), None);
-    assert_eq!(empty_field(Kind::HttpRoute, r#""rules":[{"name":null}]"#), None);
-}
-
-#[test]
 fn a_route_may_have_empty_matches_as_the_gateway_api_allows() {
     let spec =
         serde_json::json!({ "rules": [{ "matches": [] }, { "matches": [{ "headers": [] }] }] });

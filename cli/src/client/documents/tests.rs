@@ -191,3 +191,14 @@ fn no_resource_at_all_is_said() -> std::io::Result<()> {
     assert!(failure.text.starts_with("no resource in "), "{failure:?}");
     Ok(())
 }
+
+#[test]
+fn a_section_that_its_defaults_would_turn_on_needs_a_value() {
+    let with = |key: &str| parse("a.yaml", &format!("{ROUTE}    {key}\n")).map(drop);
+    for key in ["retry", "sessionPersistence"] {
+        let faults = with(&format!("{key}:")).expect_err("no value");
+        assert!(faults[0].contains(&format!("`spec.rules[0].{key}`: has no value")), "{faults:?}");
+        assert_eq!(with(&format!("{key}: {{}}")), Ok(()));
+    }
+    assert_eq!(with("timeouts:"), Ok(()));
+}
