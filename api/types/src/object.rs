@@ -495,7 +495,9 @@ impl Document {
         let subject = self.subject();
         check_metadata(kind, &self.metadata, &subject)?;
         let spec = if self.spec.is_null() { Value::Object(Default::default()) } else { self.spec };
-        let selectors = selectors::check("spec", &spec);
+        // The REST API defines an export's empty `clusters` as all of them; only files are checked.
+        let is_export = kind == Kind::ServiceExport;
+        let selectors = if is_export { Ok(()) } else { selectors::check("spec", &spec) };
         let spec = match kind {
             Kind::Cluster => Spec::Cluster(parse(&subject, spec)?),
             Kind::Workspace => Spec::Workspace(parse(&subject, spec)?),

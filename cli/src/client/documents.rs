@@ -165,6 +165,12 @@ fn resource(tree: &Located) -> Result<Resource, (Place, String)> {
                       remove the field";
         return Err((tree.place_of(&field), format!("field `{field}`: {reason}")));
     }
+    let clusters = json["spec"]["clusters"].as_array();
+    if json["kind"] == "ServiceExport" && clusters.is_some_and(Vec::is_empty) {
+        let reason = "field `spec.clusters`: is an empty list; to export from no cluster, delete \
+                      the ServiceExport; to export from every cluster, leave `clusters` out";
+        return Err((tree.place_of("spec.clusters"), reason.into()));
+    }
     let json = json.to_string();
     let parsed = Document::from_json(json.as_bytes()).and_then(Document::into_resource);
     parsed.map_err(|error| {

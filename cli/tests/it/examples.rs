@@ -82,6 +82,7 @@ fn the_guide_tells_of_no_metric_that_is_gone() {
     let sources = [
         "bridge/src/metrics.rs",
         "agent/src/metrics.rs",
+        "gateway/src/memory.rs",
         "gateway/src/metrics.rs",
         "gateway/src/metrics/shares.rs",
         "gateway/src/traffic/totals.rs",

@@ -61,7 +61,7 @@ fn read_only_kinds_are_refused() {
 }
 
 #[test]
-fn an_empty_selector_is_rejected_in_policies_and_exports() {
+fn an_empty_selector_is_rejected_in_policies() {
     let target = r#"[{"group":"multicluster.x-k8s.io","kind":"ServiceImport","name":"a"}]"#;
     for (kind, fields, field) in [
         (Kind::AccessPolicy, r#""rules":[{"from":[]}]"#, "rules[0].from"),
@@ -76,12 +76,10 @@ fn an_empty_selector_is_rejected_in_policies_and_exports() {
         (Kind::AccessPolicy, r#""rules":[{"to":[{"paths":[]}]}]"#, "rules[0].to[0].paths"),
         (Kind::TrafficPolicy, r#""limits":[{"requests":1,"from":[]}]"#, "limits[0].from"),
         (Kind::TrafficPolicy, r#""importance":[{"class":"High","paths":[]}]"#, "importance[0].pa"),
-        (Kind::ServiceExport, r#""clusters":[]"#, "clusters"),
     ] {
         let required = match kind.as_str() {
             "AccessPolicy" => format!(r#""targetRefs":{target},"action":"ALLOW","#),
-            "TrafficPolicy" => format!(r#""targetRefs":{target},"#),
-            _ => String::new(),
+            _ => format!(r#""targetRefs":{target},"#),
         };
         let document = format!(
             r#"{{"apiVersion":"{}","kind":"{kind}","metadata":{{"name":"a","namespace":"b"}},

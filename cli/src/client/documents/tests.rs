@@ -202,3 +202,11 @@ fn a_section_that_its_defaults_would_turn_on_needs_a_value() {
     }
     assert_eq!(with("timeouts:"), Ok(()));
 }
+
+#[test]
+fn an_export_from_an_empty_list_of_clusters_is_rejected() {
+    let export = "{apiVersion: multicluster.x-k8s.io/v1beta1, kind: ServiceExport, \
+                  metadata: {name: a, namespace: b}, spec: {clusters: []}}";
+    let faults = parse("a.yaml", export).map(drop).expect_err("it would export from all");
+    assert!(faults[0].contains("`spec.clusters`: is an empty list"), "{faults:?}");
+}
