@@ -106,6 +106,17 @@ pub fn recheck(
         .map_err(|refusal| Rejection::of(refusal, "not_exported"))
 }
 
+/// Charges the rate limits of a service for a request that its fallback is to serve. Its other
+/// limits protect endpoints that the request does not reach.
+pub fn admit_fallback(
+    view: GatewayView<'_>,
+    call: &Call<'_>,
+    now: Instant,
+) -> Result<(), Rejection> {
+    check_access(view.snapshot, call)?;
+    rate::take(view, call, now, || Ok(()))
+}
+
 /// The first step of admission alone. It is for calls that a policy covers although they reach no
 /// endpoint of that service here, such as those that its fallback serves.
 pub fn check_access(snapshot: &Snapshot, call: &Call<'_>) -> Result<(), Rejection> {

@@ -37,6 +37,8 @@ pub(crate) struct Timing {
     response: Cell<Option<(u16, std::time::Instant)>>,
     /// Since when more of a body of a declared length is awaited.
     stalled: Cell<Option<std::time::Instant>>,
+    /// Bytes of the body so far, for a response that never ends.
+    relayed: Cell<u64>,
     /// Counts the request as waiting until its response begins; only at the source gateway.
     unanswered: RefCell<Option<Unanswered>>,
 }
@@ -91,6 +93,10 @@ impl Observer<'_> {
             Some(awaited) => awaited.answered(now),
             None => {}
         }
+    }
+
+    pub(crate) fn relayed(&self, total: u64) {
+        self.timing.relayed.set(total);
     }
 
     pub(crate) fn awaits_body(&self) {
@@ -319,7 +325,10 @@ impl Flow {
     }
 
     /// The request has ended.
-    pub(crate) fn end_http(self, http: HttpRecord<'_>, shared: &Shared) {
+    pub(crate) fn end_http(mut self, mut http: HttpRecord<'_>, shared: &Shared) {
+        // A response that broke off has still had a status and carried bytes.
+        http.status = http.status.or(self.timing.response().map(|(status, _)| status));
+        self.bytes.to_client = self.bytes.to_client.max(self.timing.relayed.get());
         self.end_as(Some(http), shared);
     }
 

@@ -15,6 +15,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::call::Failed;
+use crate::call::outbound::revoked_by_peer;
 use crate::observe::Flow;
 use crate::shared::Shared;
 use crate::socket::prepare;
@@ -29,8 +30,12 @@ mod server_name;
 type Relayed = Result<(), copy::Broken>;
 
 fn record(flow: &mut Flow, relayed: Relayed) {
-    if let Err(broken) = relayed {
-        tracing::debug!(error = %Chain(&broken), "flow broke off");
+    let Err(broken) = relayed else { return };
+    tracing::debug!(error = %Chain(&broken), "flow broke off");
+    if matches!(&broken, copy::Broken::Tunnel(error) if error.is_revocation()) {
+        let rejection = revoked_by_peer();
+        flow.fail(rejection.code, rejection.reason);
+    } else {
         flow.fail(Code::UpstreamFailed, broken.label());
     }
 }

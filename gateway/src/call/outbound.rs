@@ -360,3 +360,9 @@ pub(crate) fn silent() -> Failed {
                 processed; is that cluster in reach?";
     Failed::with(Failure::NotAccepted, Rejection::new(Code::UpstreamTimeout, "silence", text))
 }
+
+/// The destination gateway has reset a call that a configuration change forbids.
+pub(crate) fn revoked_by_peer() -> Rejection {
+    let text = "a changed policy or export has ended the call; `rialto explain` says which";
+    Rejection::new(Code::AccessDenied, "revoked", text)
+}

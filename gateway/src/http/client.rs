@@ -191,8 +191,7 @@ impl<'a, R: Source, W: Sink> Client<'a, R, W> {
                     flow.fail(Code::UpstreamTimeout, "timed_out");
                 }
                 flow.abandon();
-                let http = flow.timing().response().map(|(status, _)| status);
-                (Some(Ending::Broken), Status { http, grpc: None })
+                (Some(Ending::Broken), Status::default())
             }
         }
     }

@@ -445,7 +445,8 @@ async fn download(
         inbox,
         out,
         is_exact: true,
-        observer: terms.observer.filter(|_| framing.length().is_some()),
+        observer: terms.observer,
+        has_length: framing.length().is_some(),
     };
     content.relay(source, client, progress).await?;
     let Content { is_exact, body, .. } = content;

@@ -215,7 +215,7 @@ impl Stream<'_> {
         source.stop(ResetCode::Cancelled);
         if flow.timing().response().is_some() {
             flow.fail(rejection.code, rejection.reason);
-            sink.reset(ResetCode::Reset);
+            sink.reset(ResetCode::Revoked);
             return end(http, flow, Some(head), Status::default());
         }
         if !is_accepted {

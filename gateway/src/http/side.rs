@@ -165,11 +165,23 @@ pub(crate) struct TunnelSource {
     room: Vec<Bytes>,
     /// Whether another message may follow.
     is_kept: bool,
+    is_revoked: bool,
 }
 
 impl TunnelSource {
     pub(crate) fn new(stream: RecvStream) -> Self {
-        Self { stream, unread: Chunks::default(), room: Vec::new(), is_kept: false }
+        Self {
+            stream,
+            unread: Chunks::default(),
+            room: Vec::new(),
+            is_kept: false,
+            is_revoked: false,
+        }
+    }
+
+    /// Whether a read has failed because the peer revoked the request's permit.
+    pub(crate) fn is_revoked(&self) -> bool {
+        self.is_revoked
     }
 
     /// Whether the peer takes another request behind this one.
@@ -232,16 +244,18 @@ impl Source for TunnelSource {
         }
         if self.room.is_empty() {
             let mut few = [const { Bytes::new() }; CHUNKS_IN_PLACE];
-            let Some(count) = self.stream.read_chunks(&mut few).await? else { return Ok(false) };
+            let read = self.stream.read_chunks(&mut few).await;
+            let read = read.inspect_err(|error| self.is_revoked = error.is_revocation());
+            let Some(count) = read? else { return Ok(false) };
             few.into_iter().take(count).for_each(|chunk| chunks.push(chunk));
             if count == CHUNKS_IN_PLACE {
                 self.room.resize(2 * count, Bytes::new());
             }
             return Ok(true);
         }
-        let Some(count) = self.stream.read_chunks(&mut self.room).await? else {
-            return Ok(false);
-        };
+        let read = self.stream.read_chunks(&mut self.room).await;
+        let read = read.inspect_err(|error| self.is_revoked = error.is_revocation());
+        let Some(count) = read? else { return Ok(false) };
         for chunk in &mut self.room[..count] {
             chunks.push(std::mem::take(chunk));
         }

@@ -29,8 +29,8 @@ pub(crate) async fn serve(shared: &Shared, admitted: Admitted, send: SendStream,
                 Some(endpoint) => {
                     flow.fail(rejection.code, rejection.reason);
                     reset(endpoint);
-                    stream.send.reset(ResetCode::Reset);
-                    stream.recv.stop(ResetCode::Reset);
+                    stream.send.reset(ResetCode::Revoked);
+                    stream.recv.stop(ResetCode::Revoked);
                 }
                 None => {
                     peer::refuse_flow(&mut flow, &mut stream.send, &mut stream.recv, rejection)

@@ -19,6 +19,8 @@ pub enum ResetCode {
     ShuttingDown,
     /// A bound on memory or number was met.
     Overloaded,
+    /// A configuration change has forbidden the call.
+    Revoked,
     /// A code of a newer peer.
     Other(u32),
 }
@@ -32,6 +34,7 @@ impl ResetCode {
             Self::TimedOut => 3,
             Self::ShuttingDown => 4,
             Self::Overloaded => 5,
+            Self::Revoked => 6,
             Self::Other(number) => number,
         }
     }
@@ -44,6 +47,7 @@ impl ResetCode {
             3 => Self::TimedOut,
             4 => Self::ShuttingDown,
             5 => Self::Overloaded,
+            6 => Self::Revoked,
             other => Self::Other(u32::try_from(other).unwrap_or(u32::MAX)),
         }
     }
@@ -58,6 +62,7 @@ impl fmt::Display for ResetCode {
             Self::TimedOut => f.write_str("timed out"),
             Self::ShuttingDown => f.write_str("shutting down"),
             Self::Overloaded => f.write_str("overloaded"),
+            Self::Revoked => f.write_str("revoked"),
             Self::Other(number) => write!(f, "code {number}"),
         }
     }
@@ -77,6 +82,11 @@ pub enum StreamError {
 }
 
 impl StreamError {
+    /// Whether the peer ended the call because a configuration change forbids it.
+    pub fn is_revocation(&self) -> bool {
+        matches!(self, Self::Reset(ResetCode::Revoked) | Self::Stopped(ResetCode::Revoked))
+    }
+
     /// The code with which the failure is handed on to the other side of a relay.
     pub fn reset_code(&self) -> ResetCode {
         match self {

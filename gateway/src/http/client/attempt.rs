@@ -121,13 +121,21 @@ impl<R: Source, W: Sink> Protocol for Sending<'_, '_, '_, '_, R, W> {
 
 impl<R: Source, W: Sink> Forward for Sending<'_, '_, '_, '_, R, W> {
     async fn to_peer(&mut self, attempt: &ToPeer<'_>) -> Result<Self::Done, Failed> {
-        let result = self.exchange_with_peer(attempt).await;
+        let mut is_revoked = false;
+        let result = self.exchange_with_peer(attempt, &mut is_revoked).await;
+        if is_revoked {
+            return Ok(Err(Ended::of(Stopped::Revoked(outbound::revoked_by_peer()), attempt.flow)));
+        }
         self.conclude(attempt.flow, result)
     }
 }
 
 impl<R: Source, W: Sink> Sending<'_, '_, '_, '_, R, W> {
-    async fn exchange_with_peer(&mut self, attempt: &ToPeer<'_>) -> Result<Response, Failure> {
+    async fn exchange_with_peer(
+        &mut self,
+        attempt: &ToPeer<'_>,
+        is_revoked: &mut bool,
+    ) -> Result<Response, Failure> {
         let ToPeer { flow, plan, .. } = *attempt;
         self.check_release(attempt)?;
         traced::tell_attempt(flow, self.ends.request);
@@ -161,8 +169,8 @@ impl<R: Source, W: Sink> Sending<'_, '_, '_, '_, R, W> {
         sink.allow_neutral(self.http.shared.pool().reads(attempt.peer, Format::EIGHTH));
         sink.hold(next);
         let Ends { request, client, alarm, .. } = &mut *self.ends;
-        let response =
-            exchange::run(request, (&mut source, &mut sink), *client, &terms, alarm).await?;
+        let result = exchange::run(request, (&mut source, &mut sink), *client, &terms, alarm).await;
+        let response = result.inspect_err(|_| *is_revoked = source.is_revoked())?;
         if response.upstream_is_clean && source.is_kept() {
             let opened =
                 Opened { send: sink.into_stream(), recv: source.into_stream(), connection };

@@ -1,7 +1,9 @@
 //! A request that nobody can serve: another service or a static response stands in.
 //!
 //! A request to a fallback service is a call of that service: its routes and all its policies
-//! apply. The caller must also be allowed to call the service that it dialled.
+//! apply. The access policies and rate limits of the service that was dialled apply, too.
+
+use std::time::Instant;
 
 use rialto_core::admission;
 use rialto_core::authorize::{Call, Operation};
@@ -41,7 +43,9 @@ impl Routed<'_> {
         let stand_in = fallback::of(&tables.snapshot, caller, &operation, answer.code);
         match stand_in.filter(|_| !flow.has_fallen_back()) {
             Some(FallbackEntry::Service(other)) if ends.request.can_repeat() => {
-                let call = Call { caller, operation, headers: None };
+                let call = Call { caller, operation, headers: Some(self.head()) };
+                let admitted = admission::admit_fallback(tables.view(), &call, Instant::now());
+                admitted.map_err(|rejection| Ended::Answer(rejection.into()))?;
                 let check = |view: GatewayView<'_>| admission::check_access(view.snapshot, &call);
                 let sent = tokio::select! {
                     biased;

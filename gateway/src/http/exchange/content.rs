@@ -22,8 +22,9 @@ pub(super) struct Content<'a> {
     pub(super) out: Chunks,
     /// Whether nothing came behind it.
     pub(super) is_exact: bool,
-    /// Only for a body of a declared length: a stream may be silent for as long as it likes.
     pub(super) observer: Option<&'a Observer<'a>>,
+    /// A body of a declared length is owed; a stream may be silent for as long as it likes.
+    pub(super) has_length: bool,
 }
 
 impl Content<'_> {
@@ -48,6 +49,7 @@ impl Content<'_> {
             if is_due && !self.out.is_empty() {
                 progress.begun.set(Some(self.begins));
                 client.write(&mut self.out).await.map_err(|_| Failure::ClientGone)?;
+                self.observer.inspect(|observer| observer.relayed(self.body.content_bytes()));
                 progress.move_on();
             }
             let broken = || progress.or_interrupted(Failure::BadResponse(Defect::Truncated));
@@ -57,9 +59,10 @@ impl Content<'_> {
             let arrived = match arrived {
                 Some(arrived) => arrived,
                 None => {
-                    self.observer.inspect(|observer| observer.awaits_body());
+                    let observer = self.observer.filter(|_| self.has_length);
+                    observer.inspect(|observer| observer.awaits_body());
                     let arrived = read_served(source, &mut self.inbox, client, progress).await?;
-                    self.observer.inspect(|observer| observer.body_arrived());
+                    observer.inspect(|observer| observer.body_arrived());
                     arrived
                 }
             };

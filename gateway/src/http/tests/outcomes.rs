@@ -27,7 +27,7 @@ async fn left_after(cluster: &'static str, response: &'static str, wait: Duratio
 }
 
 /// What the source gateway has counted since it was last asked.
-fn counts(world: &World) -> Counts {
+pub(super) fn counts(world: &World) -> Counts {
     let east = &world.gateways["east"];
     let now = std::time::Instant::now();
     let report = east.worker.shared().traffic().report(&[], &east.metrics.traffic, now);
@@ -47,6 +47,7 @@ async fn a_request_that_hangs_has_failed_and_a_stream_that_its_caller_leaves_was
             let half = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nx";
             let stalled = left_after(cluster, half, Duration::from_millis(300)).await;
             assert_eq!((stalled.requests, stalled.errors), (1, 1), "{cluster}");
+            assert_eq!(stalled.bytes_to_client, 1, "{cluster}");
         }
     })
     .await;

@@ -122,6 +122,8 @@ async fn a_deny_ends_open_requests_streams_and_websockets_on_both_ends() {
                 } else {
                     let rest = read_all(&mut client.stream).await.unwrap_or_default();
                     assert!(!rest.ends_with(b"0\r\n\r\n"), "it must not look complete");
+                    let counts = super::outcomes::counts(&world);
+                    assert_eq!((counts.errors, counts.refused), (0, 1), "{cluster} {response}");
                 }
             }
         }
@@ -143,6 +145,23 @@ async fn a_deny_of_the_service_dialled_ends_the_stream_that_its_fallback_serves(
         world.apply();
         read_all(&mut client.stream).await.expect_err("reset");
         progress.notified().await;
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn the_rate_limit_of_the_service_dialled_holds_while_its_fallback_serves() {
+    local(async {
+        let server = Server::start(|_| text("")).await;
+        let mut world = falling_back("west", &server).await;
+        let limit = json!([{ "requests": 1, "per": "1h", "burst": 1 }]);
+        world.traffic["limits"] = json!({ "policy": "p", "says": limit });
+        world.apply();
+        let mut client = Client::of(&world).await;
+        for status in [200, 429] {
+            client.send(GET).await;
+            assert_eq!(client.answer().await.0, status);
+        }
     })
     .await;
 }
