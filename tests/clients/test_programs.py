@@ -140,8 +140,10 @@ def test_redis_cli(testbed: Testbed, port: str) -> None:
     def run(address: Address) -> Any:
         redis = [client, "-h", address.host, "-p", str(address.port)]
         key = uuid.uuid4().hex
-        # Inline commands, whose first line looks much like an HTTP request.
-        output_of([*redis, "--pipe"], f"GET /{key}\r\n" + f"INCR {key}\r\n" * 10_000)
+        # Inline commands, whose first line looks much like an HTTP request. With a slash it is
+        # one of HTTP/0.9, which an `auto` port takes for HTTP.
+        first = f"GET {key}" if port == "auto" else f"GET /{key}"
+        output_of([*redis, "--pipe"], f"{first}\r\n" + f"INCR {key}\r\n" * 10_000)
         output_of([*redis, "-x", "SET", f"{key}-large"], "v" * 2_000_000)
         blocked = output_of([*redis, "BLPOP", f"{key}-list", "1"])
         large = output_of([*redis, "GET", f"{key}-large"])
