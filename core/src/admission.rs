@@ -21,7 +21,7 @@ use rialto_types::service::Transport;
 use rialto_types::snapshot::Snapshot;
 
 use crate::adapt::{self, Awaited};
-use crate::authorize::{Call, authorize};
+use crate::authorize::{Call, Caller, authorize};
 use crate::breaker::{self, Queued, Slots};
 use crate::capacity::{self, Reserved};
 use crate::choose;
@@ -125,6 +125,17 @@ pub fn check_access(snapshot: &Snapshot, call: &Call<'_>) -> Result<(), Rejectio
         Some(refusal) => Err(Rejection::of(refusal, verdict.reason.label())),
         None => Ok(()),
     }
+}
+
+/// Adds the address of an unknown caller to a peer gateway's denial. Only the source gateway knows
+/// it, and an operator needs it to register the workload.
+pub fn name_caller(mut rejection: Rejection, caller: &Caller) -> Rejection {
+    if let (Code::AccessDenied, None, Some(address)) =
+        (rejection.code, &caller.identity, caller.address)
+    {
+        rejection.text = format!("{}; the call came from {address}", rejection.text);
+    }
+    rejection
 }
 
 impl Wait {

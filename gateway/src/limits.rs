@@ -50,6 +50,9 @@ pub(crate) const WEBSOCKET_FAREWELL_TIME_MAX: Duration = Duration::from_secs(5);
 pub(crate) const ENDPOINT_UNHEARD_MAX: Duration = Duration::from_secs(60);
 /// The same on a connection of HTTP/2, which many requests share and none replaces by a new one.
 pub(crate) const HTTP2_UNHEARD_MAX: Duration = Duration::from_secs(5);
+/// The same for a request that can be repeated, on a connection from the pool: a new connection
+/// would have shown at once that the endpoint is gone.
+pub(crate) const HTTP_POOLED_UNHEARD_MAX: Duration = HTTP2_UNHEARD_MAX;
 /// Between two pings of HTTP/2: servers of gRPC end connections that ping more than every 5 min.
 pub(crate) const HTTP2_PING_EVERY: Duration = Duration::from_secs(310);
 /// For the answer to one, which may wait behind content.
@@ -425,6 +428,8 @@ pub(crate) const ENDPOINT_CONNECT_TIME_MAX: Duration = Duration::from_secs(1);
 pub(crate) const READ_COPIED_BYTES_MAX: usize = 8 * 1024;
 /// Bytes that a relay reads from a socket at once.
 pub(crate) const RELAY_READ_BYTES_MAX: usize = 64 * 1024;
+/// How long a stalled reader may still take what a relay holds after the sender has reset.
+pub(crate) const RELAY_BROKEN_GRACE: Duration = Duration::from_secs(1);
 /// Unsent bytes that the kernel takes for a workload's connection. Without a limit it takes 4 MiB
 /// from a stalled reader's stream, which counts against the container and hides the stall.
 pub(crate) const TCP_UNSENT_BYTES_MAX: u32 = 128 * 1024;

@@ -420,6 +420,10 @@ impl Flow {
 
     /// How the call ended for its caller.
     fn outcome(&self, http: Option<&HttpRecord<'_>>) -> Outcome {
+        if self.is_abandoned && http.is_none() {
+            // Many clients close their connections with a reset.
+            return Outcome::Served;
+        }
         if self.is_abandoned {
             let waited = || self.timing.waited(std::time::Instant::now()).unwrap_or_default();
             return match self.timing.response() {

@@ -32,11 +32,15 @@ type Relayed = Result<(), copy::Broken>;
 fn record(flow: &mut Flow, relayed: Relayed) {
     let Err(broken) = relayed else { return };
     tracing::debug!(error = %Chain(&broken), "flow broke off");
-    if matches!(&broken, copy::Broken::Tunnel(error) if error.is_revocation()) {
-        let rejection = revoked_by_peer();
-        flow.fail(rejection.code, rejection.reason);
-    } else {
-        flow.fail(Code::UpstreamFailed, broken.label());
+    match &broken {
+        copy::Broken::Tunnel(error) if error.is_revocation() => {
+            let rejection = revoked_by_peer();
+            flow.fail(rejection.code, rejection.reason);
+        }
+        copy::Broken::Client(_) => flow.abandon(),
+        copy::Broken::Endpoint(_) | copy::Broken::Tunnel(_) | copy::Broken::Idle => {
+            flow.fail(Code::UpstreamFailed, broken.label());
+        }
     }
 }
 

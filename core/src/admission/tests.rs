@@ -270,3 +270,13 @@ impl Waiter {
         Some(admitted.expect("admitted"))
     }
 }
+
+#[test]
+fn a_peers_denial_names_the_address_of_a_caller_without_identity() {
+    let denied = || Rejection::new(Code::AccessDenied, "denied", "no rule fits");
+    let cluster = "east".parse().expect("a name");
+    let unknown = Caller { identity: None, cluster, address: Some([10, 1, 0, 3].into()) };
+    assert_eq!(name_caller(denied(), &unknown).text, "no rule fits; the call came from 10.1.0.3");
+    let identity = "spiffe://east.rialto/ns/books/sa/front".parse().ok();
+    assert_eq!(name_caller(denied(), &Caller { identity, ..unknown }).text, "no rule fits");
+}

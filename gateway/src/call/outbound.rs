@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
-use rialto_core::admission::Tokens;
+use rialto_core::admission::{self, Tokens};
 use rialto_core::fault::{self, Drawn, End};
 use rialto_core::refusal::{RefusalCode, Rejection};
 use rialto_core::retry::{Attempt, Decision, Failure, Obstacle, Retries, Tried};
@@ -153,9 +153,18 @@ impl Outbound<'_> {
                 let reason = if has_tried { "all_tried" } else { "no_choice" };
                 // How the last attempt failed says more than that nobody is left.
                 let last = progress.last.take();
-                Err(Stopped::Rejected(last.unwrap_or_else(|| Rejection::of(refusal, reason))))
+                let rejection = last.unwrap_or_else(|| Rejection::of(refusal, reason));
+                Err(Stopped::Rejected(self.denied_anyway(tables, &rejection).unwrap_or(rejection)))
             }
         }
+    }
+
+    /// A caller without access is told so, whether or not the service has a healthy endpoint.
+    fn denied_anyway(&self, tables: &Tables, rejection: &Rejection) -> Option<Rejection> {
+        let call = as_call(self.flow, self.request);
+        let is_unavailable = rejection.code == Code::NoHealthyEndpoint;
+        let denial = is_unavailable.then(|| admission::check_access(&tables.snapshot, &call).err());
+        denial.flatten().filter(|denial| denial.code == Code::AccessDenied)
     }
 
     /// Sets the deadline and injects a fault, once for all attempts.
@@ -263,6 +272,7 @@ impl Outbound<'_> {
         progress: &mut Progress,
     ) -> Result<(), Stopped> {
         let Failed { failure, reason, rejection, can_replay } = failed;
+        let rejection = rejection.map(|it| admission::name_caller(it, self.flow.caller()));
         progress.last = rejection.or(progress.last.take());
         let cluster = match &chosen.target {
             Target::Local(_) => &tables.local.cluster,

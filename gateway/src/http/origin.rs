@@ -210,8 +210,9 @@ pub(crate) async fn serve<C: Source>(
             Carrier::Http1(mut stream) => {
                 let result = {
                     let (reader, writer) = stream.split();
+                    let may_be_stale = is_reused && replay::can_repeat(head);
                     let upstream = (
-                        &mut TcpSource::new(reader, scratch),
+                        &mut TcpSource::new(reader, scratch).may_be_stale(may_be_stale),
                         &mut EndpointSink::new(writer, UNHEARD_MAX),
                     );
                     exchange::run(request, upstream, client, terms, alarm).await

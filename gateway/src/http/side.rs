@@ -9,6 +9,7 @@ use tokio::net::tcp::ReadHalf;
 
 use super::chunks::{CHUNKS_IN_PLACE, Chunks};
 use crate::scratch::Scratch;
+use crate::socket::Facts;
 use crate::tunnel::header::{self, Answer, ReadError, Refusal};
 use crate::tunnel::{CHUNKS_PER_READ, RecvStream, ResetCode, SendStream, StreamError};
 
@@ -41,6 +42,11 @@ pub(crate) trait Source {
     /// Resolves when who sent the request wants no answer any more, as far as its carrier tells.
     async fn broken_off(&mut self) {
         std::future::pending().await
+    }
+
+    /// Whether waiting is pointless, because the sender's host has not acknowledged the request.
+    fn is_unreachable(&self) -> bool {
+        false
     }
 
     /// Waits until the other side has taken on the request, or has refused it undelivered.
@@ -116,11 +122,17 @@ pub(crate) struct TcpSource<'a> {
     half: ReadHalf<'a>,
     scratch: &'a Scratch,
     unread: Chunks,
+    may_be_stale: bool,
 }
 
 impl<'a> TcpSource<'a> {
     pub(crate) fn new(half: ReadHalf<'a>, scratch: &'a Scratch) -> Self {
-        Self { half, scratch, unread: Chunks::default() }
+        Self { half, scratch, unread: Chunks::default(), may_be_stale: false }
+    }
+
+    /// States whether the connection is given up early if its peer's host stays silent.
+    pub(crate) fn may_be_stale(self, may_be_stale: bool) -> Self {
+        Self { may_be_stale, ..self }
     }
 }
 
@@ -153,6 +165,13 @@ impl Source for TcpSource<'_> {
 
     fn has_unread(&self) -> bool {
         !self.unread.is_empty()
+    }
+
+    fn is_unreachable(&self) -> bool {
+        let is_silent = |facts: Facts| {
+            facts.awaits_host && facts.since_heard >= limits::HTTP_POOLED_UNHEARD_MAX
+        };
+        self.may_be_stale && Facts::of(self.half.as_ref()).is_some_and(is_silent)
     }
 }
 

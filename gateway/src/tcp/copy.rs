@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use crate::limits;
 use bytes::{Buf, Bytes};
-use tokio::io::{AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncWrite, AsyncWriteExt, Interest};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 
@@ -90,8 +90,10 @@ impl<'a> Passed<'a> {
 /// Why a flow ended before both directions had.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Broken {
-    #[error("a socket of the flow broke")]
-    Socket(#[source] io::Error),
+    #[error("the client's connection broke")]
+    Client(#[source] io::Error),
+    #[error("the endpoint's connection broke")]
+    Endpoint(#[source] io::Error),
     #[error("the flow's tunnel stream broke")]
     Tunnel(#[source] StreamError),
     #[error("nothing passed for as long as its service's policy allows")]
@@ -102,7 +104,7 @@ impl Broken {
     /// The counter's label.
     pub(crate) fn label(&self) -> &'static str {
         match self {
-            Self::Socket(_) => "socket_broke",
+            Self::Client(_) | Self::Endpoint(_) => "socket_broke",
             Self::Idle => "idle",
             Self::Tunnel(StreamError::Reset(_) | StreamError::Stopped(_)) => "reset_by_peer",
             Self::Tunnel(StreamError::ConnectionLost(_)) => "connection_lost",
@@ -112,16 +114,19 @@ impl Broken {
 
     fn code(&self) -> ResetCode {
         match self {
-            Self::Socket(_) | Self::Idle => ResetCode::Reset,
+            Self::Client(_) | Self::Endpoint(_) | Self::Idle => ResetCode::Reset,
             Self::Tunnel(error) => error.reset_code(),
         }
     }
 }
 
+/// Says whose socket has failed: [`Broken::Client`] or [`Broken::Endpoint`].
+type Owner = fn(io::Error) -> Broken;
+
 /// Between a socket and a tunnel stream.
 pub(crate) async fn through(
     scratch: &Scratch,
-    socket: &mut TcpStream,
+    (socket, owner): (&mut TcpStream, Owner),
     send: &mut SendStream,
     recv: &mut RecvStream,
     counts: &Counts<'_>,
@@ -131,12 +136,12 @@ pub(crate) async fn through(
     let both = async {
         tokio::try_join!(
             async {
-                to_tunnel(scratch, &mut read, send, counts).await?;
+                to_tunnel(scratch, (&mut read, owner), send, counts).await?;
                 socket_ended.set(true);
                 Ok::<_, Broken>(())
             },
             async {
-                to_socket(recv, &mut write, counts).await?;
+                to_socket(recv, (&mut write, owner), counts).await?;
                 tunnel_ended.set(true);
                 Ok(())
             },
@@ -165,16 +170,29 @@ pub(crate) async fn between(
     endpoint: &mut TcpStream,
     counts: &Counts<'_>,
 ) -> Result<(), Broken> {
-    let (mut client_read, mut client_write) = client.split();
-    let (mut endpoint_read, mut endpoint_write) = endpoint.split();
+    let (client_read, client_write) = client.split();
+    let (endpoint_read, endpoint_write) = endpoint.split();
+    let (of_client, of_endpoint): (Owner, Owner) = (Broken::Client, Broken::Endpoint);
     let both = async {
         tokio::try_join!(
-            pass(scratch, &mut client_read, &mut endpoint_write, counts, &counts.read),
-            pass(scratch, &mut endpoint_read, &mut client_write, counts, &counts.written),
+            pass(
+                scratch,
+                (client_read, of_client),
+                (endpoint_write, of_endpoint),
+                counts,
+                &counts.read
+            ),
+            pass(
+                scratch,
+                (endpoint_read, of_endpoint),
+                (client_write, of_client),
+                counts,
+                &counts.written
+            ),
         )
     };
     let outcome = tokio::select! {
-        ended = both => ended.map(drop).map_err(Broken::Socket),
+        ended = both => ended.map(drop),
         idle = counts.quiet() => Err(idle),
     };
     if outcome.is_err() {
@@ -186,25 +204,29 @@ pub(crate) async fn between(
 
 async fn to_tunnel(
     scratch: &Scratch,
-    socket: &mut ReadHalf<'_>,
+    (socket, owner): (&mut ReadHalf<'_>, Owner),
     send: &mut SendStream,
     counts: &Counts<'_>,
 ) -> Result<(), Broken> {
     loop {
         let read = scratch.read(socket, limits::RELAY_READ_BYTES_MAX).await;
-        let mut chunk = read.map_err(Broken::Socket)?;
+        let mut chunk = read.map_err(owner)?;
         if chunk.is_empty() {
             return send.finish().map_err(Broken::Tunnel);
         }
         while let Some(piece) = counts.next_of(&mut chunk, &counts.read).await {
-            send.write_chunk(piece).await.map_err(Broken::Tunnel)?;
+            tokio::select! {
+                biased;
+                written = send.write_chunk(piece) => written.map_err(Broken::Tunnel)?,
+                error = after_grace(failure_of(socket.as_ref())) => return Err(owner(error)),
+            }
         }
     }
 }
 
 async fn to_socket(
     recv: &mut RecvStream,
-    socket: &mut WriteHalf<'_>,
+    (socket, owner): (&mut WriteHalf<'_>, Owner),
     counts: &Counts<'_>,
 ) -> Result<(), Broken> {
     // Most flows wait most of the time, with little; there is more room where they come in bulk.
@@ -215,17 +237,35 @@ async fn to_socket(
             let mut all = Bytes::from(chunks.concat());
             chunks.fill(Bytes::new());
             while let Some(piece) = counts.next_of(&mut all, &counts.written).await {
-                socket.write_all(&piece).await.map_err(Broken::Socket)?;
+                socket.write_all(&piece).await.map_err(owner)?;
             }
         } else {
             counts.written.add(chunks.iter().map(Bytes::len).sum());
-            write_all(socket, chunks).await.map_err(Broken::Socket)?;
+            tokio::select! {
+                biased;
+                written = write_all(socket, chunks) => written.map_err(owner)?,
+                error = after_grace(recv.reset_by_peer()) => return Err(Broken::Tunnel(error)),
+            }
         }
         if taken == room.len() && taken < CHUNKS_PER_READ {
             room.resize(2 * taken, Bytes::new());
         }
     }
-    socket.shutdown().await.map_err(Broken::Socket)
+    socket.shutdown().await.map_err(owner)
+}
+
+/// A relay whose reader has stalled reads nothing, so it has to be told that the sender is gone.
+/// A reader that is only a little behind still gets what the relay holds.
+async fn after_grace<T>(failure: impl Future<Output = T>) -> T {
+    let failure = failure.await;
+    Box::pin(tokio::time::sleep(limits::RELAY_BROKEN_GRACE)).await;
+    failure
+}
+
+/// Resolves when the connection was reset or has timed out, even if data is still unread.
+async fn failure_of(socket: &TcpStream) -> io::Error {
+    let error = socket.ready(Interest::ERROR).await.err();
+    error.unwrap_or_else(|| io::ErrorKind::ConnectionReset.into())
 }
 
 /// One call for all chunks: each by itself would cost a system call per packet.
@@ -259,18 +299,23 @@ async fn write_all(socket: &mut WriteHalf<'_>, mut chunks: &mut [Bytes]) -> io::
 
 async fn pass(
     scratch: &Scratch,
-    from: &mut ReadHalf<'_>,
-    to: &mut WriteHalf<'_>,
+    (mut from, sender): (ReadHalf<'_>, Owner),
+    (mut to, reader): (WriteHalf<'_>, Owner),
     counts: &Counts<'_>,
     direction: &Passed<'_>,
-) -> io::Result<()> {
+) -> Result<(), Broken> {
     loop {
-        let mut chunk = scratch.read(from, limits::RELAY_READ_BYTES_MAX).await?;
+        let read = scratch.read(&mut from, limits::RELAY_READ_BYTES_MAX).await;
+        let mut chunk = read.map_err(sender)?;
         if chunk.is_empty() {
-            return to.shutdown().await;
+            return to.shutdown().await.map_err(reader);
         }
         while let Some(piece) = counts.next_of(&mut chunk, direction).await {
-            to.write_all(&piece).await?;
+            tokio::select! {
+                biased;
+                written = to.write_all(&piece) => written.map_err(reader)?,
+                error = after_grace(failure_of(from.as_ref())) => return Err(sender(error)),
+            }
         }
     }
 }

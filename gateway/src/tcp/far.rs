@@ -2,7 +2,7 @@
 
 use tokio::net::TcpStream;
 
-use super::copy::{self, Counts};
+use super::copy::{self, Broken, Counts};
 use super::{Relayed, connect};
 use crate::call::inbound::Inbound;
 use crate::call::peer::{self, Admitted};
@@ -12,7 +12,7 @@ use crate::shared::Shared;
 use crate::socket::reset;
 use crate::throttle::Throttle;
 use crate::tunnel::header::Answer;
-use crate::tunnel::{RecvStream, ResetCode, SendStream};
+use crate::tunnel::{RecvStream, ResetCode, SendStream, StreamError};
 
 /// Serves a peer's stream to its end.
 pub(crate) async fn serve(shared: &Shared, admitted: Admitted, send: SendStream, recv: RecvStream) {
@@ -66,7 +66,7 @@ impl Protocol for Stream<'_> {
         let Self { shared, send, recv, passed, .. } = self;
         let endpoint = self.endpoint.insert(connect(shared, attempt.address).await?);
         if let Err(error) = send.write_chunk(Answer::Accepted.encode()).await {
-            return Ok(Err(copy::Broken::Tunnel(error)));
+            return Ok(Err(Broken::Tunnel(error)));
         }
         let counts = Counts {
             read: copy::Passed::told_to(&passed.read),
@@ -74,6 +74,14 @@ impl Protocol for Stream<'_> {
             idle_max: attempt.permit.idle_max(),
             throttle: Some(Throttle { shared, call: attempt.flow.as_call() }),
         };
-        Ok(copy::through(shared.scratch(), endpoint, send, recv, &counts).await)
+        let relayed =
+            copy::through(shared.scratch(), (endpoint, Broken::Endpoint), send, recv, &counts);
+        Ok(relayed.await.map_err(|broken| match broken {
+            Broken::Tunnel(
+                error @ (StreamError::Reset(ResetCode::Reset)
+                | StreamError::Stopped(ResetCode::Reset)),
+            ) => Broken::Client(error.into()),
+            Broken::Client(_) | Broken::Endpoint(_) | Broken::Tunnel(_) | Broken::Idle => broken,
+        }))
     }
 }

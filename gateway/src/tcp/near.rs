@@ -136,7 +136,7 @@ impl Protocol for Client<'_> {
         let tally = Tally { counts, total: self.bytes };
         let endpoint = self.endpoint.insert(endpoint);
         if let Err(error) = self.asked.repeat(endpoint).await {
-            return Ok(Some(Err(Broken::Socket(error))));
+            return Ok(Some(Err(Broken::Endpoint(error))));
         }
         Ok(Some(copy::between(shared.scratch(), &mut self.stream, endpoint, &tally.counts).await))
     }
@@ -160,12 +160,13 @@ impl Forward for Client<'_> {
             return Ok(None);
         }
         if let Err(error) = self.asked.repeat_through(&mut send, &mut recv).await {
-            return Ok(Some(Err(Broken::Socket(error))));
+            return Ok(Some(Err(Broken::Endpoint(error))));
         }
         let counter = attempt.flow.counter(self.shared.traffic());
         let tally = Tally { counts: counts(&counter), total: self.bytes };
         let scratch = self.shared.scratch();
-        let relayed = copy::through(scratch, &mut self.stream, &mut send, &mut recv, &tally.counts);
+        let client = (&mut self.stream, Broken::Client as _);
+        let relayed = copy::through(scratch, client, &mut send, &mut recv, &tally.counts);
         Ok(Some(relayed.await))
     }
 }

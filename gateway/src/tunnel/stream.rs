@@ -316,6 +316,15 @@ impl RecvStream {
         Ok(count.map(|_| std::mem::take(&mut chunk[0])))
     }
 
+    /// Resolves if the peer resets this direction, for a reader that is not reading.
+    pub(crate) async fn reset_by_peer(&mut self) -> StreamError {
+        let code = std::future::poll_fn(|context| match &mut self.inner {
+            RecvCarrier::Quic(stream) => stream.poll_reset(context),
+            RecvCarrier::Tls(stream) => stream.poll_reset(context),
+        });
+        StreamError::Reset(code.await)
+    }
+
     /// To be called before the peer can send any: what nobody expects is dropped.
     pub(crate) fn expect_beside(&mut self) {
         self.takes_beside = true;

@@ -29,6 +29,7 @@ mod breaker;
 mod datagrams;
 mod detection;
 mod http3;
+mod resets;
 mod revocation;
 
 pub(crate) const PORT: u16 = 9080;

@@ -96,13 +96,13 @@ pub(super) async fn read_served(
     client: &mut impl Sink,
     progress: &Progress,
 ) -> Result<io::Result<bool>, Failure> {
-    let mut read = pin!(source.read(inbox));
-    if let Poll::Ready(arrived) = poll_fn(|context| Poll::Ready(read.as_mut().poll(context))).await
-    {
-        return Ok(arrived);
-    }
     loop {
         {
+            let mut read = pin!(source.read(inbox));
+            let first = poll_fn(|context| Poll::Ready(read.as_mut().poll(context))).await;
+            if let Poll::Ready(arrived) = first {
+                return Ok(arrived);
+            }
             let mut closed = pin!(client.closed());
             let arrived = poll_fn(|context| {
                 // After a switch, the end of the client's side is passed on to the service.
@@ -118,6 +118,9 @@ pub(super) async fn read_served(
             if let Some(arrived) = arrived.await {
                 return arrived;
             }
+        }
+        if !progress.answered.get() && source.is_unreachable() {
+            return Ok(Err(io::ErrorKind::TimedOut.into()));
         }
         match client.release().await {
             Ok(true) => {}

@@ -360,6 +360,7 @@ enum Step<'a> {
 
 #[derive(Debug)]
 enum Owned {
+    SilenceUntil(Instant),
     Bytes(Bytes),
     Pause,
     Silence,
@@ -414,7 +415,10 @@ impl Source for Script {
                     tokio::task::yield_now().await;
                 }
                 Some(Owned::Silence) => {
-                    tokio::time::sleep(SILENCE).await;
+                    self.steps[0] = Owned::SilenceUntil(Instant::now() + SILENCE)
+                }
+                Some(Owned::SilenceUntil(end)) => {
+                    tokio::time::sleep_until(*end).await;
                     self.steps.pop_front();
                 }
                 Some(Owned::Bytes(_) | Owned::End | Owned::Break | Owned::Wait) | None => break,
@@ -427,7 +431,7 @@ impl Source for Script {
             }
             Some(Owned::End) => Ok(false),
             Some(Owned::Break) => Err(io::ErrorKind::ConnectionReset.into()),
-            Some(Owned::Wait | Owned::Pause | Owned::Silence) | None => {
+            Some(Owned::Wait | Owned::Pause | Owned::Silence | Owned::SilenceUntil(_)) | None => {
                 std::future::pending().await
             }
         }

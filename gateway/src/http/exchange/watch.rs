@@ -45,12 +45,19 @@ impl Watch<'_, '_> {
         let mut quiet = Duration::ZERO;
         loop {
             let moved = self.progress.moved.get();
-            self.wait(period).await?;
+            let step = if quiet.is_zero() && !self.progress.answered.get() {
+                period.min(limits::HTTP_POOLED_UNHEARD_MAX)
+            } else if quiet < period {
+                period - quiet
+            } else {
+                period
+            };
+            self.wait(step).await?;
             if self.progress.moved.get() != moved {
                 quiet = Duration::ZERO;
                 continue;
             }
-            quiet += period;
+            quiet += step;
             if quiet >= terms.limits.idle && self.progress.is_client_late() {
                 return Ok(Failure::SlowRequest);
             }

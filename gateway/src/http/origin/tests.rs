@@ -94,6 +94,28 @@ async fn a_request_that_met_a_closing_connection_is_repeated_if_that_is_safe() {
 }
 
 #[tokio::test]
+async fn a_get_on_a_pooled_connection_to_a_vanished_host_is_repeated() {
+    let (origins, listener) = start().await;
+    let server = async {
+        let (mut first, _) = listener.accept().await.expect("a connection");
+        read_head(&mut first).await;
+        first.write_all(OK).await.expect("written");
+        // From here on its kernel sees no segment of this connection, and answers none.
+        let drop_all = socket2::SockFilter::new(0x06, 0, 0, 0);
+        SockRef::from(&first).attach_filter(&[drop_all]).expect("a filter");
+        let (mut second, _) = listener.accept().await.expect("a new connection");
+        read_head(&mut second).await;
+        second.write_all(OK).await.expect("written");
+    };
+    let client = async {
+        ask(&origins, address(&listener), GET).await.expect("a response");
+        let repeated = timeout(UNHEARD_MAX / 2, ask(&origins, address(&listener), GET)).await;
+        assert_eq!(repeated.expect("before the kernel gives up").expect("served").status, 200);
+    };
+    tokio::join!(server, client);
+}
+
+#[tokio::test]
 async fn a_connection_that_closes_or_breaks_the_rules_is_not_kept() {
     for response in [
         &b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\nhi"[..],

@@ -217,7 +217,7 @@ async fn a_stated_answer_stands_in_for_a_service_that_nobody_can_serve() {
         world.allow("spiffe://east.rialto/ns/books/sa/somebody-else");
         world.apply();
         client.send(GET).await;
-        assert_eq!(client.answer().await.0, 503, "who may not call it gets nothing in its place");
+        assert_eq!(client.answer().await.0, 403, "a denied caller is told so, not served");
     })
     .await;
 }

@@ -241,6 +241,23 @@ impl RecvStream {
         }
     }
 
+    /// Reads nothing, and is ready only if the peer has reset the stream.
+    pub(in crate::tunnel) fn poll_reset(&mut self, context: &Context<'_>) -> Poll<ResetCode> {
+        let link: &Link = &self.connection.link;
+        let mut state = link.lock();
+        if self.end.is_none()
+            && let Ok(Some(code)) = state.connection.recv_stream(self.id).received_reset()
+        {
+            self.end = Some(End::Reset(code));
+            link.queue(&mut state);
+        }
+        if let Some(End::Reset(code)) = self.end {
+            return Poll::Ready(convert_code(code));
+        }
+        keep(&mut state.slot(self.id).reader, context.waker());
+        Poll::Pending
+    }
+
     /// Grants credit for the read before this one, and notes what this one took.
     fn count(&self, state: &mut State, taken: &[Bytes]) {
         let State { windows, slots, .. } = state;

@@ -56,6 +56,20 @@ async fn a_writer_without_credit_learns_that_its_reader_left() {
 }
 
 #[tokio::test]
+async fn a_stalled_reader_learns_that_its_writer_reset() {
+    on_each_carrier(async |carrier| {
+        let (near, far) = connected(carrier).await;
+        let mut flow = Flow::open(&near, &far).await;
+        flow.download(KIB).await;
+        flow.fill();
+        let reset = async { flow.far.0.reset(ResetCode::Reset) };
+        let (error, ()) = tokio::join!(biased; flow.near.1.reset_by_peer(), reset);
+        assert!(matches!(error, StreamError::Reset(ResetCode::Reset)), "{carrier}: {error:?}");
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn version_1_is_spoken_with_an_older_peer_whoever_dials() {
     on_each_carrier(async |carrier| {
         for versions in [[Version::V1, Version::V2], [Version::V2, Version::V1]] {

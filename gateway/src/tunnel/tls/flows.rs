@@ -235,6 +235,17 @@ impl Flows {
         poll
     }
 
+    pub(super) fn poll_reset(&mut self, id: u32, context: &Context<'_>) -> Poll<ResetCode> {
+        let Some(Stream { receiving, .. }) = self.streams.get_mut(&id) else {
+            return Poll::Pending;
+        };
+        if let Some(Err(StreamError::Reset(code))) = receiving.end(None) {
+            return Poll::Ready(code);
+        }
+        receiving.waker = Some(context.waker().clone());
+        Poll::Pending
+    }
+
     pub(super) fn window(&mut self, id: u32) -> Option<&mut ReceiveWindow> {
         self.streams.get_mut(&id).map(|stream| &mut stream.credit.window)
     }

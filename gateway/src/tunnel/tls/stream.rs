@@ -77,6 +77,11 @@ impl RecvStream {
         self.connection.flows().poll_read(self.id, context, chunks)
     }
 
+    /// Reads nothing, and is ready only if the peer has reset the stream.
+    pub(in crate::tunnel) fn poll_reset(&mut self, context: &Context<'_>) -> Poll<ResetCode> {
+        self.connection.flows().poll_reset(self.id, context)
+    }
+
     pub(in crate::tunnel) fn with_window<T>(
         &self,
         work: impl FnOnce(&mut ReceiveWindow) -> T,
