@@ -25,7 +25,7 @@ upstreams=("$FB_UPSTREAM")
 # Several far gateways run side by side, each on an address of its own.
 admin="$(cut -d: -f1 <<< "$FB_LISTEN"):9913"
 case "$FB_ROLE" in
-  gwa) side=near tunnel="${FB_UPSTREAM%:*}" capture=bind admin=127.0.0.1:9903 ;;
+  gwa) side=near tunnel="${FB_UPSTREAM%:*}" capture=bind admin="${FB_LISTEN%:*}:9903" ;;
   gwb) side=far tunnel="$FB_LISTEN" capture=off ;;
   *) echo "role $FB_ROLE: only pairs of gateways are measured (gwa, gwb)" >&2; exit 2 ;;
 esac
@@ -43,6 +43,7 @@ dataFolder: $data
 agentSocket: $FB_WORK/agent.sock
 tunnel:
   listen: $tunnel
+  carriers: ${RIALTO_BENCH_TRANSPORT:-auto}
 capture: $capture
 admin: $admin
 accessLog: ${RIALTO_BENCH_LOG:-off}

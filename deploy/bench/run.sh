@@ -41,6 +41,7 @@ kit long "$(asked wan-bbr)" "$reps" "$@"
 # Cases that tell little new: what peers make of loss with Cubic, and who notices a lost gateway.
 kit more "$(asked wan-cubic failover)" "$few" "$@"
 [ -z "$(asked http2)" ] || "$here/http2.py" --rounds "$few"
+[ -z "${RIALTO_RELEASED:-}" ] || "$here/compare.py" --rounds "$reps"
 [ -z "$(asked udp)" ] || "$here/udp.py" --rounds "$few"
 [ -z "$(asked dns)" ] || "$here/dns.py" --rounds "$few"
 if [ -n "$(asked control)" ]; then
