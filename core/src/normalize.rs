@@ -17,7 +17,7 @@ pub enum MethodOverride<'a> {
 
 impl<'a> MethodOverride<'a> {
     pub fn from_headers(headers: impl IntoIterator<Item = (&'a str, &'a [u8])>) -> Self {
-        let overrides = headers.into_iter().filter(|(name, _)| is_override_header(name));
+        let overrides = headers.into_iter().filter(|(name, _)| is_override_header(name.as_bytes()));
         overrides.fold(Self::None, |found, (_, value)| found.and(value))
     }
 
@@ -45,12 +45,14 @@ impl<'a> MethodOverride<'a> {
     }
 }
 
-/// CGI and WSGI servers do not tell `_` from `-` in header names.
-fn is_override_header(name: &str) -> bool {
-    let canonical = |byte: u8| if byte == b'_' { b'-' } else { byte.to_ascii_lowercase() };
+/// Whether a header of this name may override the method. CGI and WSGI servers do not tell `_`
+/// from `-` in header names.
+#[inline]
+pub fn is_override_header(name: &[u8]) -> bool {
+    let canonical = |&byte: &u8| if byte == b'_' { b'-' } else { byte.to_ascii_lowercase() };
     ["x-http-method-override", "x-http-method", "x-method-override"]
         .iter()
-        .any(|known| name.len() == known.len() && name.bytes().map(canonical).eq(known.bytes()))
+        .any(|known| name.len() == known.len() && name.iter().map(canonical).eq(known.bytes()))
 }
 
 /// The method as servers read it that ignore its case, such as Flask and Django.

@@ -20,6 +20,7 @@
 use std::cell::Cell;
 
 use crate::shared::Shared;
+use crate::task_pool::TaskPool;
 use crate::{config, limits};
 use rialto_core::budget;
 use tokio::sync::Semaphore;
@@ -89,6 +90,7 @@ pub(crate) struct Http {
     /// Shorter in tests.
     limits: Cell<exchange::RequestLimits>,
     http2: config::Http2,
+    http2_requests: TaskPool<http2::near::Accepted>,
 }
 
 impl Http {
@@ -104,6 +106,7 @@ impl Http {
             pending_bytes: Semaphore::new(limits::HTTP_PENDING_UNREAD_BYTES_MAX),
             limits: Cell::new(config.into()),
             http2: config.http2,
+            http2_requests: TaskPool::default(),
         }
     }
 

@@ -27,6 +27,7 @@ mod quota;
 mod scratch;
 mod shared;
 mod socket;
+mod task_pool;
 mod tcp;
 mod throttle;
 pub mod trace;

@@ -417,8 +417,8 @@ pub(crate) const UDP_TURNS_MAX: usize = 16;
 pub(crate) const FLOWS_MAX: i64 = 32_768;
 /// From a caller's connection to the answer of some gateway or endpoint.
 pub(crate) const FLOW_OPEN_TIME_MAX: Duration = Duration::from_secs(10);
-/// Tasks that have served a peer's stream and wait for the next: a busy moment of a core.
-pub(crate) const STREAM_SERVERS_IDLE_MAX: usize = 64;
+/// Tasks of one pool that have served a stream and wait for the next: a busy moment of a core.
+pub(crate) const TASKS_IDLE_MAX: usize = 128;
 /// A stream that a peer opened must show its header within this time.
 pub(crate) const STREAM_HEADER_TIME_MAX: Duration = Duration::from_secs(5);
 /// An endpoint in the own cluster takes a connection within this time or is passed over.
@@ -426,6 +426,9 @@ pub(crate) const ENDPOINT_CONNECT_TIME_MAX: Duration = Duration::from_secs(1);
 /// Reads of so many bytes are copied out of the worker's buffer: in a microsecond at most, where a
 /// buffer of their own would be mostly empty.
 pub(crate) const READ_COPIED_BYTES_MAX: usize = 8 * 1024;
+/// Chunks that one system call sends: enough for most messages, and for one read of a stream.
+pub(crate) const SEND_SLICES_FEW: usize = 4;
+pub(crate) const SEND_SLICES_MAX: usize = 128;
 /// Bytes that a relay reads from a socket at once.
 pub(crate) const RELAY_READ_BYTES_MAX: usize = 64 * 1024;
 /// How long a stalled reader may still take what a relay holds after the sender has reset.

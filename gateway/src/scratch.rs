@@ -26,12 +26,12 @@ impl Scratch {
 
     /// Reads what has arrived, at most `bytes_max` and less when memory is short; an empty result
     /// is the end. All but small reads are charged to the budget until they have been sent on.
-    pub(crate) async fn read(
+    pub(crate) fn read(
         &self,
         socket: &mut (impl AsyncRead + Unpin),
         bytes_max: usize,
-    ) -> io::Result<Bytes> {
-        poll_fn(|context| self.poll_read(Pin::new(socket), context, bytes_max)).await
+    ) -> impl Future<Output = io::Result<Bytes>> {
+        poll_fn(move |context| self.poll_read(Pin::new(socket), context, bytes_max))
     }
 
     fn poll_read(

@@ -36,8 +36,10 @@ use crate::tunnel::{ConnectionLost, StreamError};
 use crate::udp_flows::{UdpFlows, UdpLimits};
 
 mod choice;
+mod snapshot_watch;
 mod strangers;
 
+use snapshot_watch::SnapshotCounter;
 use strangers::Strangers;
 
 pub(crate) use choice::{Ask, Chosen, Target};
@@ -86,10 +88,8 @@ struct Inner {
     number: usize,
     tables: RefCell<Rc<Tables>>,
     tables_changed: Notify,
-    /// How many snapshots this worker has served.
-    snapshot_count: Cell<u64>,
     /// Separate from `tables_changed`, because every open call waits for it.
-    snapshot_changed: Notify,
+    snapshots: SnapshotCounter,
     health: RefCell<Health>,
     /// Told what health has noticed.
     notice: Box<dyn Fn(Notice)>,
@@ -175,8 +175,7 @@ impl Shared {
         let inner = Inner {
             number,
             tables: RefCell::new(Rc::new(tables)),
-            snapshot_count: Cell::new(0),
-            snapshot_changed: Notify::new(),
+            snapshots: SnapshotCounter::default(),
             tables_changed: Notify::new(),
             health: RefCell::default(),
             notice,
@@ -213,22 +212,14 @@ impl Shared {
         let is_new = self.look(|before| !Arc::ptr_eq(&before.snapshot, &tables.snapshot));
         if is_new {
             self.inner.health.borrow_mut().handle_runtime(tables.runtime.clone());
-            self.inner.snapshot_count.set(self.snapshot_count() + 1);
-            self.inner.snapshot_changed.notify_waiters();
+            self.inner.snapshots.increment();
         }
         self.inner.tables_changed.notify_waiters();
         self.inner.tables.replace(Rc::new(tables))
     }
 
-    pub(crate) fn snapshot_count(&self) -> u64 {
-        self.inner.snapshot_count.get()
-    }
-
-    /// Resolves once the snapshot is another than it was at this count.
-    pub(crate) async fn snapshot_changed(&self, count: u64) {
-        if self.snapshot_count() == count {
-            self.inner.snapshot_changed.notified().await;
-        }
+    pub(crate) fn snapshots(&self) -> &SnapshotCounter {
+        &self.inner.snapshots
     }
 
     /// Waits until the table says who this local source address is. A pod may call before the
@@ -416,13 +407,18 @@ impl Shared {
 
     /// Runs a flow in a task of its own; its panic ends it alone.
     pub(crate) fn spawn(&self, flow: impl Future<Output = ()> + 'static) {
+        self.reap_tasks();
+        self.inner.tasks.borrow_mut().spawn_local(flow);
+    }
+
+    /// A task that has ended keeps its memory until this is called.
+    pub(crate) fn reap_tasks(&self) {
         let mut tasks = self.inner.tasks.borrow_mut();
         while let Some(ended) = tasks.try_join_next() {
             if ended.is_err_and(|error| error.is_panic()) {
                 self.inner.metrics.panics.inc();
             }
         }
-        tasks.spawn_local(flow);
     }
 
     /// Cuts whatever is left.

@@ -9,8 +9,10 @@ use tokio::io::Interest;
 use tokio::net::TcpStream;
 
 mod facts;
+mod send;
 
 pub(crate) use facts::{Facts, Silence};
+pub(crate) use send::{poll_send, poll_send_slices};
 
 /// Small writes leave at once, the kernel queues little, and a peer that vanished is noticed.
 pub(crate) fn prepare(stream: &TcpStream) {

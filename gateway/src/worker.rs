@@ -34,6 +34,7 @@ use crate::http::Http;
 use crate::ingress::Listeners;
 use crate::metrics::{Metrics, PeerEvent};
 use crate::shared::{self, Shared};
+use crate::task_pool::TaskPool;
 use crate::trace::Tracer;
 use crate::tunnel::pool::{Event, PeerId, Pool};
 use crate::tunnel::quic::{BindError, Tls};
@@ -44,9 +45,8 @@ mod detect;
 mod flows;
 mod inspect;
 mod run;
-mod streams;
 
-use streams::Stream;
+use flows::Stream;
 
 pub use crate::shared::Tables;
 pub use command::{Command, Place, Start, StartError, Thread, start};
@@ -66,7 +66,7 @@ struct Inner {
     identity: Identity,
     capture: Capture,
     listeners: RefCell<Listeners>,
-    streams: streams::Waiting,
+    streams: TaskPool<Stream>,
     detector: Rc<detect::Detector>,
     /// Asks `run` to tell the peers at once of a change in health.
     summary_due: Notify,
@@ -151,7 +151,7 @@ impl Worker {
                 identity,
                 capture,
                 listeners: RefCell::new(Listeners::new(capture, Rc::new(take), Rc::new(read))),
-                streams: streams::Waiting::default(),
+                streams: TaskPool::default(),
                 detector: Rc::default(),
                 summary_due: Notify::new(),
             }

@@ -1,6 +1,7 @@
 //! The destination gateway's loop: a call that a peer sent is admitted, and taken to an endpoint.
 
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::time::Instant;
 
 use rialto_core::admission::Tokens;
@@ -45,8 +46,9 @@ impl Inbound<'_> {
             let attempt =
                 ToEndpoint { address, port, flow, permit: &permit, tables: &tables, plan: None };
             let applicant = Applicant { shared, call, transport };
-            let served = applicant.while_permitted(checked, port, protocol.to_endpoint(&attempt));
-            let Failed { failure, reason, rejection, can_replay } = match served.await? {
+            let served = pin!(protocol.to_endpoint(&attempt));
+            let served = applicant.while_permitted(checked, port, served).await?;
+            let Failed { failure, reason, rejection, can_replay } = match served {
                 Ok(done) => return Ok(done),
                 Err(failed) => failed,
             };

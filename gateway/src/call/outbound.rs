@@ -2,6 +2,7 @@
 //! gateway, and elsewhere if that fails.
 
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -246,7 +247,8 @@ impl Outbound<'_> {
         let call = &as_call(self.flow, self.request);
         let applicant =
             Applicant { shared: self.shared, call, transport: self.ask.flow.transport() };
-        applicant.while_permitted(*checked, port, protocol.to_endpoint(&attempt)).await
+        let served = pin!(protocol.to_endpoint(&attempt));
+        applicant.while_permitted(*checked, port, served).await
     }
 
     fn await_response(&self) {

@@ -1,7 +1,8 @@
 //! Getting a permit from `core::admission`, and keeping a call running only while it holds.
 
 use std::future::poll_fn;
-use std::pin::pin;
+use std::pin::Pin;
+use std::task::Poll;
 use std::time::Instant;
 
 use rialto_core::admission::{self, Admission, Permit, Tokens, Wait};
@@ -42,7 +43,7 @@ impl Applicant<'_> {
         let now = Instant::now();
         let admission = shared.look(|it| admission::admit(it.view(), call, transport, tokens, now));
         // Not the current count: an export that is removed during the wait must be noticed.
-        let checked = shared.snapshot_count();
+        let checked = shared.snapshots().count();
         match admission {
             Admission::Permit(permit) => Ok(Admitted { permit, checked, has_waited: false }),
             Admission::Refused(rejection) => Err(Stopped::Rejected(rejection)),
@@ -56,53 +57,54 @@ impl Applicant<'_> {
     }
 
     /// Runs an attempt at an endpoint until it ends or its permit is revoked.
-    pub(super) async fn while_permitted<T>(
+    pub(super) fn while_permitted<F: Future>(
         self,
         checked: u64,
         port: u16,
-        attempt: impl Future<Output = T>,
-    ) -> Result<T, Stopped> {
+        attempt: Pin<&mut F>,
+    ) -> impl Future<Output = Result<F::Output, Stopped>> {
         let recheck =
-            |view: GatewayView<'_>| admission::recheck(view, self.call, self.transport, port);
-        tokio::select! {
-            biased;
-            rejection = revoked(self.shared, checked, recheck) => Err(Stopped::Revoked(rejection)),
-            done = attempt => Ok(done),
-        }
+            move |view: GatewayView<'_>| admission::recheck(view, self.call, self.transport, port);
+        until_revoked(self.shared, checked, recheck, attempt)
     }
 
     async fn wait(self, mut wait: Box<Wait>) -> Result<Permit, Rejection> {
-        let mut expiry = pin!(sleep(wait.time_max()));
-        loop {
-            let changed = self.shared.snapshot_changed(self.shared.snapshot_count());
-            let turn = poll_fn(|context| {
-                let waker = context.waker();
-                self.shared.look(|it| wait.poll(it.view(), self.call, waker, Instant::now()))
-            });
-            tokio::select! {
-                biased;
-                admitted = turn => return admitted,
-                () = &mut expiry => return Err(wait.expire()),
-                () = changed => {}
-            }
+        let expiry = sleep(wait.time_max());
+        let snapshots = self.shared.snapshots();
+        let mut watch = snapshots.watch(snapshots.count());
+        let turn = poll_fn(|context| {
+            // A new snapshot may have room for the request, or deny it.
+            while watch.poll_changed(context).is_ready() {}
+            let waker = context.waker();
+            self.shared.look(|it| wait.poll(it.view(), self.call, waker, Instant::now()))
+        });
+        tokio::select! {
+            biased;
+            admitted = turn => admitted,
+            () = expiry => Err(wait.expire()),
         }
     }
 }
 
-/// Resolves when a snapshot after the one with the count `checked` fails the check.
-pub(crate) async fn revoked(
+/// Runs `work` until it ends, or until a snapshot after the one with the count `checked` fails the
+/// check. `work` is large, so it stays where its caller has pinned it.
+pub(crate) fn until_revoked<F: Future>(
     shared: &Shared,
-    mut checked: u64,
+    checked: u64,
     check: impl Fn(GatewayView<'_>) -> Result<(), Rejection>,
-) -> Rejection {
-    loop {
-        shared.snapshot_changed(checked).await;
-        checked = shared.snapshot_count();
-        if let Err(rejection) = shared.look(|tables| check(tables.view())) {
-            tracing::debug!(reason = %rejection.text, "open call closed by a configuration change");
-            return Rejection { reason: "revoked", ..rejection };
+    mut work: Pin<&mut F>,
+) -> impl Future<Output = Result<F::Output, Stopped>> {
+    let mut watch = shared.snapshots().watch(checked);
+    poll_fn(move |context| {
+        while watch.poll_changed(context).is_ready() {
+            if let Err(rejection) = shared.look(|tables| check(tables.view())) {
+                tracing::debug!(reason = %rejection.text, "a configuration change closed a call");
+                let rejection = Rejection { reason: "revoked", ..rejection };
+                return Poll::Ready(Err(Stopped::Revoked(rejection)));
+            }
         }
-    }
+        work.as_mut().poll(context).map(Ok)
+    })
 }
 
 /// Holds a call back until `until` resolves, its caller leaves, or its deadline passes.

@@ -4,15 +4,19 @@
 //! one: this one is only set anew when it expires, or when a wait ends sooner than it.
 
 use std::future::poll_fn;
-use std::pin::Pin;
-use std::task::{Context, Poll, ready};
+use std::pin::{Pin, pin};
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
 use crate::limits;
+use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, Sleep};
 
 #[derive(Debug)]
 pub(crate) struct Alarm<'a> {
     timer: Pin<&'a mut Sleep>,
+    /// The task that the timer will wake, so that it need not be polled until it expires.
+    registered: Option<Waker>,
 }
 
 impl<'a> Alarm<'a> {
@@ -22,20 +26,45 @@ impl<'a> Alarm<'a> {
     }
 
     pub(crate) fn new(timer: Pin<&'a mut Sleep>) -> Self {
-        Self { timer }
+        Self { timer, registered: None }
     }
 
     pub(crate) fn poll_until(&mut self, end: Instant, context: &mut Context<'_>) -> Poll<()> {
         if end < self.timer.deadline() {
             self.timer.as_mut().reset(end);
+        } else if !self.timer.is_elapsed()
+            && self.registered.as_ref().is_some_and(|it| it.will_wake(context.waker()))
+        {
+            return Poll::Pending;
         }
         loop {
-            ready!(self.timer.as_mut().poll(context));
+            self.registered = None;
+            // Without Tokio's budget, a pending timer has always kept the waker.
+            if pin!(unconstrained(self.timer.as_mut())).poll(context).is_pending() {
+                self.registered = Some(context.waker().clone());
+                return Poll::Pending;
+            }
             if Instant::now() >= end {
                 return Poll::Ready(());
             }
             self.timer.as_mut().reset(end);
         }
+    }
+
+    /// `None` if `work` takes longer than `time_max`. Work that is ready at once costs no timer.
+    pub(crate) fn within<F: Future>(
+        &mut self,
+        time_max: Duration,
+        mut work: Pin<&mut F>,
+    ) -> impl Future<Output = Option<F::Output>> {
+        let mut end = None;
+        poll_fn(move |context| match work.as_mut().poll(context) {
+            Poll::Ready(output) => Poll::Ready(Some(output)),
+            Poll::Pending => {
+                let end = *end.get_or_insert_with(|| Instant::now() + time_max);
+                self.poll_until(end, context).map(|()| None)
+            }
+        })
     }
 
     pub(crate) async fn until(&mut self, end: Instant) {

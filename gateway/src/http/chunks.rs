@@ -93,11 +93,14 @@ impl Chunks {
     }
 
     pub(crate) fn clear(&mut self) {
-        *self = Self { more: std::mem::take(&mut self.more), ..Self::default() };
+        self.few[self.start..self.start + self.few_count].fill_with(Bytes::new);
         self.more.clear();
+        self.start = 0;
+        self.few_count = 0;
+        self.bytes = 0;
     }
 
-    fn iter(&self) -> impl Iterator<Item = &Bytes> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Bytes> {
         self.few[self.start..self.start + self.few_count].iter().chain(&self.more)
     }
 }

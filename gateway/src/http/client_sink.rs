@@ -16,7 +16,7 @@ use tokio::net::tcp::WriteHalf;
 use tokio::time::timeout;
 
 use super::chunks::Chunks;
-use super::side::Sink;
+use super::side::{Sink, send_all};
 
 /// Ready when the peer has sent a FIN or a reset, whether or not data is unread. Sockets are not
 /// registered for priority data, so only the closed state wakes this interest.
@@ -82,7 +82,7 @@ impl Sink for ClientSink<'_> {
         if self.fin == Fin::Seen {
             self.fin = Fin::Probed;
         }
-        self.half.write_all_buf(chunks).await
+        send_all(self.half.as_ref(), chunks).await
     }
 
     /// The head has said that the connection closes.

@@ -135,7 +135,10 @@ impl Collector {
     fn plain_run(&self, rest: &[u8]) -> usize {
         let room = self.limit().bytes.saturating_sub(self.scanned);
         let rest = &rest[..rest.len().min(room)];
-        rest.iter().position(|&byte| is_special(byte)).unwrap_or(rest.len())
+        // Without an early exit, the compiler tests a whole block with one vector instruction.
+        let is_plain = |block: &&[u8; 8]| block.iter().fold(true, |all, &it| all & !is_special(it));
+        let skipped = 8 * rest.as_chunks().0.iter().take_while(is_plain).count();
+        skipped + rest[skipped..].iter().take_while(|&&byte| !is_special(byte)).count()
     }
 
     fn step(&mut self, byte: u8) -> Result<Step, Defect> {

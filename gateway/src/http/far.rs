@@ -15,7 +15,7 @@ use rialto_core::refusal::Rejection;
 use rialto_core::retry;
 use rialto_types::error::{Chain, Code};
 use rialto_types::format::Format;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use super::alarm::Alarm;
 use super::answer::Answer;
@@ -130,16 +130,20 @@ impl Stream<'_> {
 
     async fn serve_request(&mut self) -> Then {
         let mut flow = Flow::far(self.caller.clone(), &self.open);
-        let mut inbox = Chunks::default();
-        let head = exchange::read_request_head(&mut self.source, &mut inbox, self.limits.headers);
-        let refusal = match timeout(self.limits.head, head).await {
-            Ok(Ok(Some(head))) => {
+        let head = {
+            let Self { source, limits, alarm, .. } = self;
+            let mut inbox = Chunks::default();
+            let head = pin!(exchange::read_request_head(source, &mut inbox, limits.headers));
+            alarm.within(limits.head, head).await
+        };
+        let refusal = match head {
+            Some(Ok(Some(head))) => {
                 traced::begin(&self.http.shared, &mut flow, Some(&head));
                 return self.serve_head(flow, &head).await;
             }
-            Ok(Ok(None)) => return Then::End,
-            Ok(Err(defect)) => Refusal::new(RefusalCode::BadHeader, defect.to_string()),
-            Err(_) => Refusal::new(
+            Some(Ok(None)) => return Then::End,
+            Some(Err(defect)) => Refusal::new(RefusalCode::BadHeader, defect.to_string()),
+            None => Refusal::new(
                 RefusalCode::BadHeader,
                 "the headers did not arrive within `http.headerTimeMax`",
             ),

@@ -49,8 +49,8 @@ pub(crate) struct Streams {
 }
 
 impl Lane {
-    pub(super) fn is_for(&self, way: &Way) -> bool {
-        self.way == *way
+    pub(super) fn way(&self) -> &Way {
+        &self.way
     }
 }
 

@@ -26,6 +26,7 @@ use super::http2;
 use super::side::{Source, TcpSource};
 use crate::ingress::Near;
 use crate::scratch::Scratch;
+use crate::shared::Shared;
 use crate::socket::reset;
 
 /// Serves a local workload's connection to its end.
@@ -66,12 +67,19 @@ type TcpClient<'a> = Client<'a, TcpSource<'a>, ClientSink<'a>>;
 /// What may end the wait for a client's next request.
 struct Idle<'a, D> {
     alarm: Alarm<'a>,
+    shared: &'a Shared,
     draining: Pin<&'a mut D>,
+    is_watching: bool,
 }
 
 impl<D: FusedFuture<Output = ()>> Idle<'_, D> {
     fn poll_end(&mut self, end: &mut Instant, context: &mut Context<'_>) -> Poll<()> {
-        if !self.draining.is_terminated() && self.draining.as_mut().poll(context).is_ready() {
+        // Polling takes a lock, and once is enough to be woken.
+        let is_due = !std::mem::replace(&mut self.is_watching, true) || self.shared.is_draining();
+        if is_due
+            && !self.draining.is_terminated()
+            && self.draining.as_mut().poll(context).is_ready()
+        {
             // A client that is about to send gets its answer, and with it the end.
             *end = Instant::now() + limits::HTTP_DRAIN_IDLE;
         }
@@ -82,7 +90,7 @@ impl<D: FusedFuture<Output = ()>> Idle<'_, D> {
 async fn serve_requests(mut client: TcpClient<'_>) -> Then {
     let shared = client.shared();
     let (timer, draining) = (pin!(Alarm::timer()), pin!(shared.draining().fuse()));
-    let mut idle = Idle { alarm: Alarm::new(timer), draining };
+    let mut idle = Idle { alarm: Alarm::new(timer), shared, draining, is_watching: false };
     loop {
         client.sink.expect_response();
         let ending = match next(&mut client, &mut idle).await {
@@ -115,12 +123,16 @@ async fn next(
     if !has_begun {
         return Ok(Next::Nothing);
     }
-    let head = exchange::read_request_head(&mut client.source, &mut inbox, client.limits.headers);
-    match timeout(client.limits.head, head).await {
-        Ok(Ok(head)) => Ok(head.map_or(Next::Nothing, Next::Request)),
-        Ok(Err(Defect::Http2Preface)) => Ok(Next::Http2(client.source.begun_http2())),
-        Ok(Err(defect)) => Err(Answer::of_defect(defect)),
-        Err(_) => Err(Answer::of_slow_request()),
+    let head = {
+        let Client { source, limits, .. } = client;
+        let head = pin!(exchange::read_request_head(source, &mut inbox, limits.headers));
+        idle.alarm.within(limits.head, head).await
+    };
+    match head {
+        Some(Ok(head)) => Ok(head.map_or(Next::Nothing, Next::Request)),
+        Some(Err(Defect::Http2Preface)) => Ok(Next::Http2(client.source.begun_http2())),
+        Some(Err(defect)) => Err(Answer::of_defect(defect)),
+        None => Err(Answer::of_slow_request()),
     }
 }
 

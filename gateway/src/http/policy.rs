@@ -2,7 +2,6 @@
 
 use rialto_core::authorize::Headers;
 use rialto_core::choose::HttpRequest;
-use rialto_core::normalize::MethodOverride;
 
 use super::head::RequestHead;
 use crate::call::RequestView;
@@ -24,12 +23,11 @@ pub(super) fn http_request<'a>(
     head: &'a RequestHead,
     headers: &'a [(&'a str, &'a [u8])],
 ) -> HttpRequest<'a> {
-    let method_override = MethodOverride::from_headers(head.fields().end_to_end());
     HttpRequest {
         method: head.method(),
         path: head.path(),
         query: head.query(),
         headers,
-        method_override,
+        method_override: head.fields().method_override(),
     }
 }

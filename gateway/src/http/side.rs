@@ -1,21 +1,25 @@
 //! One side of an exchange, as chunks in and chunks out: a TCP connection, or a tunnel stream.
 
+use std::future::poll_fn;
 use std::io;
+use std::task::{Poll, ready};
 
 use crate::limits;
 use bytes::{Buf as _, Bytes, BytesMut};
 use futures::FutureExt;
+use tokio::net::TcpStream;
 use tokio::net::tcp::ReadHalf;
 
 use super::chunks::{CHUNKS_IN_PLACE, Chunks};
 use crate::scratch::Scratch;
-use crate::socket::Facts;
+use crate::socket::{Facts, poll_send};
 use crate::tunnel::header::{self, Answer, ReadError, Refusal};
 use crate::tunnel::{CHUNKS_PER_READ, RecvStream, ResetCode, SendStream, StreamError};
 
 /// Where bytes come from.
 pub(crate) trait Source {
     /// Waits for bytes and appends them to `chunks`; `false` if the sender has ended in order.
+    /// Nothing is lost if this is cancelled.
     async fn read(&mut self, chunks: &mut Chunks) -> io::Result<bool>;
 
     /// The same without waiting, while what was read before has not been passed on yet.
@@ -114,6 +118,20 @@ pub(crate) async fn abandoned(sink: &mut impl Sink) {
             return;
         }
     }
+}
+
+/// Writes all of `chunks`; what was written is taken out, also if this is cancelled.
+pub(crate) fn send_all(
+    stream: &TcpStream,
+    chunks: &mut Chunks,
+) -> impl Future<Output = io::Result<()>> {
+    poll_fn(move |context| {
+        while !chunks.is_empty() {
+            let sent = ready!(poll_send(stream, context, chunks.iter()))?;
+            chunks.advance(sent);
+        }
+        Poll::Ready(Ok(()))
+    })
 }
 
 /// The reading half of a TCP connection.

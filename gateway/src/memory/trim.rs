@@ -30,14 +30,16 @@ fn resident_bytes() -> Option<usize> {
 
 /// Fixes two thresholds that glibc otherwise moves by itself. Too low, a bulk flow makes the heap
 /// shrink and grow with every window; too high, the end of a worker's heap is never released.
+/// Fast bins are turned off, because each allocation of a KiB or more has to empty them.
 #[cfg(target_env = "gnu")]
 #[expect(unsafe_code, reason = "glibc's allocator has no safe binding; see decision 0084")]
 fn configure() {
-    use nix::libc::{M_MMAP_THRESHOLD, M_TRIM_THRESHOLD, mallopt};
+    use nix::libc::{M_MMAP_THRESHOLD, M_MXFAST, M_TRIM_THRESHOLD, mallopt};
     // SAFETY: `mallopt` takes no pointer, and other threads are correct with the old or new value.
     unsafe {
         mallopt(M_TRIM_THRESHOLD, limits::MEMORY_HEAP_SLACK_BYTES);
         mallopt(M_MMAP_THRESHOLD, limits::MEMORY_HEAP_SLACK_BYTES);
+        mallopt(M_MXFAST, 0);
     }
 }
 

@@ -3,18 +3,20 @@
 //! An end of one direction is passed on and leaves the other open; a break is passed on as a reset.
 
 use std::cell::Cell;
-use std::io::{self, IoSlice};
-use std::pin::Pin;
+use std::future::poll_fn;
+use std::io;
+use std::pin::{Pin, pin};
+use std::task::Poll;
 use std::time::Duration;
 
 use crate::limits;
 use bytes::{Buf, Bytes};
-use tokio::io::{AsyncWrite, AsyncWriteExt, Interest};
+use tokio::io::{AsyncWriteExt, Interest};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 
 use crate::scratch::Scratch;
-use crate::socket::reset;
+use crate::socket::{poll_send, reset};
 use crate::throttle::Throttle;
 use crate::tunnel::{CHUNKS_PER_READ, RecvStream, ResetCode, SendStream, StreamError};
 
@@ -34,17 +36,14 @@ impl Counts<'_> {
         self.throttle.as_ref().filter(|throttle| throttle.is_on())
     }
 
-    /// Takes of `chunk` what may pass next, and counts it for a direction; `None` at its end.
-    async fn next_of(&self, chunk: &mut Bytes, direction: &Passed<'_>) -> Option<Bytes> {
-        if chunk.is_empty() {
-            return None;
-        }
+    /// Takes of `chunk` what may pass next, and counts it for a direction.
+    async fn next_of(&self, chunk: &mut Bytes, direction: &Passed<'_>) -> Bytes {
         let piece = match self.throttle() {
             Some(throttle) => chunk.split_to(throttle.wait(throttle.book(chunk.len())).await),
             None => std::mem::take(chunk),
         };
         direction.add(piece.len());
-        Some(piece)
+        piece
     }
 
     /// Resolves once nothing has passed for so long, or for up to twice as long.
@@ -148,8 +147,9 @@ pub(crate) async fn through(
         )
     };
     let outcome = tokio::select! {
+        biased;
         ended = both => ended.map(drop),
-        idle = counts.quiet() => Err(idle),
+        idle = counts.quiet(), if counts.idle_max.is_some() => Err(idle),
     };
     let Err(broken) = outcome else { return Ok(()) };
     // What ended in order was handed over whole and must still arrive.
@@ -192,8 +192,9 @@ pub(crate) async fn between(
         )
     };
     let outcome = tokio::select! {
+        biased;
         ended = both => ended.map(drop),
-        idle = counts.quiet() => Err(idle),
+        idle = counts.quiet(), if counts.idle_max.is_some() => Err(idle),
     };
     if outcome.is_err() {
         reset(client);
@@ -214,12 +215,11 @@ async fn to_tunnel(
         if chunk.is_empty() {
             return send.finish().map_err(Broken::Tunnel);
         }
-        while let Some(piece) = counts.next_of(&mut chunk, &counts.read).await {
-            tokio::select! {
-                biased;
-                written = send.write_chunk(piece) => written.map_err(Broken::Tunnel)?,
-                error = after_grace(failure_of(socket.as_ref())) => return Err(owner(error)),
-            }
+        while !chunk.is_empty() {
+            let piece = counts.next_of(&mut chunk, &counts.read).await;
+            let written = pin!(send.write_chunk(piece));
+            let written = unless_sender_left(written, || failure_of(socket.as_ref())).await;
+            written.map_err(owner)?.map_err(Broken::Tunnel)?;
         }
     }
 }
@@ -236,16 +236,15 @@ async fn to_socket(
         if counts.throttle().is_some() {
             let mut all = Bytes::from(chunks.concat());
             chunks.fill(Bytes::new());
-            while let Some(piece) = counts.next_of(&mut all, &counts.written).await {
+            while !all.is_empty() {
+                let piece = counts.next_of(&mut all, &counts.written).await;
                 socket.write_all(&piece).await.map_err(owner)?;
             }
         } else {
             counts.written.add(chunks.iter().map(Bytes::len).sum());
-            tokio::select! {
-                biased;
-                written = write_all(socket, chunks) => written.map_err(owner)?,
-                error = after_grace(recv.reset_by_peer()) => return Err(Broken::Tunnel(error)),
-            }
+            let written = pin!(write_all(socket.as_ref(), chunks));
+            let written = unless_sender_left(written, || recv.reset_by_peer()).await;
+            written.map_err(Broken::Tunnel)?.map_err(owner)?;
         }
         if taken == room.len() && taken < CHUNKS_PER_READ {
             room.resize(2 * taken, Bytes::new());
@@ -256,10 +255,25 @@ async fn to_socket(
 
 /// A relay whose reader has stalled reads nothing, so it has to be told that the sender is gone.
 /// A reader that is only a little behind still gets what the relay holds.
-async fn after_grace<T>(failure: impl Future<Output = T>) -> T {
-    let failure = failure.await;
-    Box::pin(tokio::time::sleep(limits::RELAY_BROKEN_GRACE)).await;
-    failure
+async fn unless_sender_left<T, F: Future>(
+    mut write: Pin<&mut impl Future<Output = T>>,
+    failure: impl FnOnce() -> F,
+) -> Result<T, F::Output> {
+    if let Poll::Ready(written) = poll_fn(|context| Poll::Ready(write.as_mut().poll(context))).await
+    {
+        return Ok(written);
+    }
+    // On the heap, so that flows which never wait have no room for it.
+    let left = Box::pin(async {
+        let failure = failure().await;
+        tokio::time::sleep(limits::RELAY_BROKEN_GRACE).await;
+        failure
+    });
+    tokio::select! {
+        biased;
+        written = write => Ok(written),
+        failure = left => Err(failure),
+    }
 }
 
 /// Resolves when the connection was reset or has timed out, even if data is still unread.
@@ -269,19 +283,9 @@ async fn failure_of(socket: &TcpStream) -> io::Error {
 }
 
 /// One call for all chunks: each by itself would cost a system call per packet.
-async fn write_all(socket: &mut WriteHalf<'_>, mut chunks: &mut [Bytes]) -> io::Result<()> {
+async fn write_all(socket: &TcpStream, mut chunks: &mut [Bytes]) -> io::Result<()> {
     while !chunks.is_empty() {
-        let mut written = std::future::poll_fn(|context| {
-            let mut slices = [IoSlice::new(&[]); CHUNKS_PER_READ];
-            for (slice, chunk) in slices.iter_mut().zip(chunks.iter()) {
-                *slice = IoSlice::new(chunk);
-            }
-            Pin::new(&mut *socket).poll_write_vectored(context, &slices[..chunks.len()])
-        })
-        .await?;
-        if written == 0 {
-            return Err(io::ErrorKind::WriteZero.into());
-        }
+        let mut written = poll_fn(|context| poll_send(socket, context, chunks.iter())).await?;
         while let Some(first) = chunks.first_mut()
             && written >= first.len()
         {
@@ -310,12 +314,11 @@ async fn pass(
         if chunk.is_empty() {
             return to.shutdown().await.map_err(reader);
         }
-        while let Some(piece) = counts.next_of(&mut chunk, direction).await {
-            tokio::select! {
-                biased;
-                written = to.write_all(&piece) => written.map_err(reader)?,
-                error = after_grace(failure_of(from.as_ref())) => return Err(sender(error)),
-            }
+        while !chunk.is_empty() {
+            let piece = counts.next_of(&mut chunk, direction).await;
+            let written = pin!(to.write_all(&piece));
+            let written = unless_sender_left(written, || failure_of(from.as_ref())).await;
+            written.map_err(sender)?.map_err(reader)?;
         }
     }
 }

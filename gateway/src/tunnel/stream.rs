@@ -128,8 +128,11 @@ impl SendStream {
         }
     }
 
-    pub async fn write_chunks(&mut self, chunks: &mut [Bytes]) -> Result<Written, StreamError> {
-        std::future::poll_fn(|context| self.poll_write_chunks(context, chunks)).await
+    pub fn write_chunks(
+        &mut self,
+        chunks: &mut [Bytes],
+    ) -> impl Future<Output = Result<Written, StreamError>> {
+        std::future::poll_fn(move |context| self.poll_write_chunks(context, chunks))
     }
 
     pub async fn write_all_chunks(&mut self, mut chunks: &mut [Bytes]) -> Result<(), StreamError> {
@@ -303,11 +306,11 @@ impl RecvStream {
         next.unread
     }
 
-    pub async fn read_chunks(
+    pub fn read_chunks(
         &mut self,
         chunks: &mut [Bytes],
-    ) -> Result<Option<usize>, StreamError> {
-        std::future::poll_fn(|context| self.poll_read_chunks(context, chunks)).await
+    ) -> impl Future<Output = Result<Option<usize>, StreamError>> {
+        std::future::poll_fn(move |context| self.poll_read_chunks(context, chunks))
     }
 
     pub async fn read_chunk(&mut self) -> Result<Option<Bytes>, StreamError> {

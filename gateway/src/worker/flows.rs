@@ -5,8 +5,8 @@ use std::rc::Rc;
 use crate::limits;
 use tokio::time::timeout;
 
+use super::Worker;
 use super::detect::Found;
-use super::{Stream, Worker};
 use crate::call::peer::{self, Admitted};
 use crate::config::Capture;
 use crate::http;
@@ -15,7 +15,17 @@ use crate::metrics::{Side, SideReason};
 use crate::socket::reset;
 use crate::tcp;
 use crate::tunnel::header::{self, Mode, Refusal, RefusalCode, Start};
+use crate::tunnel::pool::PeerId;
+use crate::tunnel::{RecvStream, SendStream};
 use crate::udp;
+
+/// A stream that a peer opened.
+#[derive(Debug)]
+pub(super) struct Stream {
+    pub(super) peer: PeerId,
+    pub(super) send: SendStream,
+    pub(super) recv: RecvStream,
+}
 
 impl Worker {
     /// Serves a local workload's connection in a task of its own.
@@ -65,8 +75,18 @@ impl Worker {
         })
     }
 
-    /// Serves a stream that a peer gateway opened, to its end.
-    pub(super) async fn serve_stream(&self, stream: Stream) {
+    /// Serves a stream that a peer gateway opened, in a task of its own.
+    pub(super) fn serve(&self, stream: Stream) {
+        self.inner.streams.submit(stream, || self.shared().spawn(self.clone().serve_streams()));
+    }
+
+    async fn serve_streams(self) {
+        while let Some(stream) = self.inner.streams.next().await {
+            self.serve_stream(stream).await;
+        }
+    }
+
+    async fn serve_stream(&self, stream: Stream) {
         let Stream { peer, mut send, mut recv } = stream;
         let shared = self.shared();
         let started = timeout(limits::STREAM_HEADER_TIME_MAX, header::read_start(&mut recv)).await;

@@ -130,6 +130,7 @@ impl Worker {
     fn tick(&self, clock: &mut Clock) {
         let now = std::time::Instant::now();
         let passed = now.saturating_duration_since(self.shared().tick(now));
+        self.shared().reap_tasks();
         if passed > 2 * limits::WORKER_TICK {
             let stood = passed - limits::WORKER_TICK;
             self.shared().health().borrow_mut().handle_standstill(stood, now);

@@ -20,3 +20,13 @@ async fn each_wait_has_its_own_time() {
     alarm.until(began + LONG).await;
     assert_eq!(began.elapsed(), LONG);
 }
+
+#[tokio::test(start_paused = true)]
+async fn work_that_takes_too_long_is_given_up() {
+    let timer = pin!(Alarm::timer());
+    let mut alarm = Alarm::new(timer);
+    assert_eq!(alarm.within(LONG, pin!(tokio::time::sleep(LONG / 2))).await, Some(()));
+    let began = Instant::now();
+    assert_eq!(alarm.within(LONG, pin!(tokio::time::sleep(2 * LONG))).await, None);
+    assert_eq!(began.elapsed(), LONG);
+}

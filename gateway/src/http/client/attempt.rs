@@ -203,20 +203,30 @@ impl<R: Source, W: Sink> Sending<'_, '_, '_, '_, R, W> {
     /// Where streams wait that requests like this one have left.
     fn lane(&mut self, attempt: &ToPeer<'_>) -> Rc<Lane> {
         let ToPeer { peer, chosen, flow, .. } = *attempt;
+        let caller = &flow.caller().identity;
+        let affinity = chosen.affinity.map(Key::number);
+        let Dialler { service, port, is_http2, .. } = self.dialler;
+        // Compared in place: most requests of a client go where its last one went.
+        let is_same = |way: &Way| {
+            (&way.peer, &way.service, &way.backend, &way.caller)
+                == (peer, service, &chosen.backend, caller)
+                && (way.port, way.backend_port, way.affinity, way.is_http2)
+                    == (port, chosen.port, affinity, is_http2)
+        };
+        if let Some(lane) = self.ends.lane.as_ref().filter(|lane| is_same(lane.way())) {
+            return Rc::clone(lane);
+        }
         let way = Way {
             peer: peer.clone(),
-            service: self.dialler.service.clone(),
-            port: self.dialler.port,
+            service: service.clone(),
+            port,
             backend: chosen.backend.clone(),
             backend_port: chosen.port,
-            caller: flow.caller().identity.clone(),
-            affinity: chosen.affinity.map(Key::number),
-            is_http2: self.dialler.is_http2,
+            caller: caller.clone(),
+            affinity,
+            is_http2,
         };
-        match &self.ends.lane {
-            Some(lane) if lane.is_for(&way) => Rc::clone(lane),
-            Some(_) | None => Rc::clone(self.ends.lane.insert(self.http.streams.lane(way))),
-        }
+        Rc::clone(self.ends.lane.insert(self.http.streams.lane(way)))
     }
 
     async fn open(

@@ -3,6 +3,7 @@
 //! A request to a fallback service is a call of that service: its routes and all its policies
 //! apply. The access policies and rate limits of the service that was dialled apply, too.
 
+use std::pin::pin;
 use std::time::Instant;
 
 use rialto_core::admission;
@@ -16,7 +17,7 @@ use rialto_types::snapshot::FallbackEntry;
 use super::Dialler;
 use super::attempt::{Ended, Ends};
 use super::routed::Routed;
-use crate::call::{Stopped, permit};
+use crate::call::permit;
 use crate::http::answer::Answer;
 use crate::http::exchange::{Response, Terms};
 use crate::http::policy::http_request;
@@ -38,7 +39,7 @@ impl Routed<'_> {
         let caller = &flow.caller().clone();
         let http = Some(http_request(self.head(), &[]));
         let operation = Operation { service, backend: service, http };
-        let checked = shared.snapshot_count();
+        let checked = shared.snapshots().count();
         let tables = shared.tables();
         let stand_in = fallback::of(&tables.snapshot, caller, &operation, answer.code);
         match stand_in.filter(|_| !flow.has_fallen_back()) {
@@ -47,13 +48,12 @@ impl Routed<'_> {
                 let admitted = admission::admit_fallback(tables.view(), &call, Instant::now());
                 admitted.map_err(|rejection| Ended::Answer(rejection.into()))?;
                 let check = |view: GatewayView<'_>| admission::check_access(view.snapshot, &call);
-                let sent = tokio::select! {
-                    biased;
-                    rejection = permit::revoked(shared, checked, check) => Err(rejection),
-                    result = self.send_to(other, flow, terms, ends) => Ok(result),
+                let sent = {
+                    let sending = pin!(self.send_to(other, flow, terms, ends));
+                    permit::until_revoked(shared, checked, check, sending).await
                 };
                 match sent {
-                    Err(rejection) => Err(Ended::of(Stopped::Revoked(rejection), flow)),
+                    Err(stopped) => Err(Ended::of(stopped, flow)),
                     // The caller asked for the first service, and wants to know why that is down.
                     Ok(Err(Ended::Answer(second))) if is_unserved(&second) => {
                         Err(Ended::Answer(answer))

@@ -2,6 +2,7 @@
 
 use crate::{grpc, limits};
 use bytes::Bytes;
+use rialto_core::normalize::{MethodOverride, is_override_header};
 
 use super::{Span, Version, neutral};
 use crate::http::defect::Defect;
@@ -38,6 +39,7 @@ pub(crate) struct Fields {
     pub(super) close: bool,
     /// Whether Connection names Upgrade, so that the offer is meant for this hop.
     pub(super) offers_upgrade: bool,
+    has_method_override: bool,
 }
 
 /// For what a connection of HTTP/1.1 may be given up: WebSockets, and the streams by which
@@ -88,6 +90,7 @@ impl Fields {
 
     fn unchecked(head: Bytes, list: Vec<Field>) -> Self {
         Self {
+            has_method_override: list.iter().any(|it| is_override_header(it.name.get(&head))),
             head,
             list,
             content_length: None,
@@ -95,6 +98,13 @@ impl Fields {
             close: false,
             offers_upgrade: false,
         }
+    }
+
+    pub(crate) fn method_override(&self) -> MethodOverride<'_> {
+        if !self.has_method_override {
+            return MethodOverride::None;
+        }
+        MethodOverride::from_headers(self.end_to_end())
     }
 
     pub(crate) fn count(&self) -> usize {

@@ -36,6 +36,7 @@ use crate::http::hop::ClientConnection;
 use crate::http::side::{Sink, Source};
 use crate::ingress::Near;
 use crate::metrics::{Side, SideReason};
+use crate::shared::FlowGuard;
 
 /// Serves a connection to its end; `begun` was read of it already.
 pub(crate) async fn serve(http: Rc<Http>, near: Near, begun: Bytes) {
@@ -206,23 +207,45 @@ fn start(
         // The client may repeat what was refused so, whatever it is.
         return respond.send_reset(Reason::REFUSED_STREAM);
     };
-    let is_websocket = convert::asks_for_websocket(&request);
-    let has_body = !request.body().is_end_stream();
-    let head = convert::request_head(&request, has_body);
-    let stream = request.into_body();
-    let shared = &http.shared;
-    let http = Rc::clone(http);
-    let caller = Rc::clone(caller);
     caller.busy.update(|busy| busy + 1);
-    shared.spawn(async move {
-        let _guard = guard;
-        let budget = &http.shared.metrics().memory;
+    let has_body = !request.body().is_end_stream();
+    let accepted = Accepted {
+        is_websocket: convert::asks_for_websocket(&request),
+        head: convert::request_head(&request, has_body),
+        has_body,
+        stream: request.into_body(),
+        respond,
+        caller: Rc::clone(caller),
+        guard,
+    };
+    http.http2_requests.submit(accepted, || http.shared.spawn(serve_requests(Rc::clone(http))));
+}
+
+/// A client's request on its way to the task that serves it.
+pub(crate) struct Accepted {
+    head: Bytes,
+    is_websocket: bool,
+    has_body: bool,
+    stream: RecvStream,
+    respond: SendResponse<Bytes>,
+    caller: Rc<Caller>,
+    guard: FlowGuard,
+}
+
+/// Serves requests of any connection, one after another.
+async fn serve_requests(http: Rc<Http>) {
+    let budget = &http.shared.metrics().memory;
+    let timer = pin!(Alarm::timer());
+    let mut alarm = Alarm::new(timer);
+    while let Some(accepted) = http.http2_requests.next().await {
+        let Accepted { head, is_websocket, has_body, stream, respond, caller, guard: _guard } =
+            accepted;
         let body = RefCell::new(match (is_websocket, has_body) {
             (true, _) => Incoming::of_websocket(stream, budget),
             (false, true) => Incoming::new(stream, Framing::Frames(None), budget),
             (false, false) => Incoming::new(stream, Framing::None, budget),
         });
-        let mut served = pin!(serve_request(&http, &caller, head, &body, respond));
+        let mut served = pin!(serve_request(&http, &caller, head, &body, respond, &mut alarm));
         poll_fn(|context| {
             let polled = served.as_mut().poll(context);
             if polled.is_pending() {
@@ -232,7 +255,7 @@ fn start(
         })
         .await;
         caller.busy.update(|busy| busy - 1);
-    });
+    }
 }
 
 async fn serve_request(
@@ -241,6 +264,7 @@ async fn serve_request(
     head: Bytes,
     body: &RefCell<Incoming<'_>>,
     respond: SendResponse<Bytes>,
+    alarm: &mut Alarm<'_>,
 ) {
     let began = Instant::now();
     let parsed = RequestHead::parse(head);
@@ -271,8 +295,7 @@ async fn serve_request(
         client.refuse_head(&answer).await;
         return;
     }
-    let timer = pin!(Alarm::timer());
-    let ending = client.serve_request(head, &mut Alarm::new(timer)).await;
+    let ending = client.serve_request(head, alarm).await;
     if !client.sink.body.as_ref().is_some_and(Outgoing::has_ended) {
         tracing::trace!(?ending, "a response is broken off");
         let is_over = head.time_max().is_some_and(|time_max| began.elapsed() >= time_max);

@@ -18,6 +18,7 @@ use tokio::net::TcpStream;
 
 use crate::limits;
 use crate::socket::Facts;
+use crate::socket::poll_send_slices;
 
 mod empty_frames;
 
@@ -114,7 +115,7 @@ impl State {
     ) -> Poll<io::Result<usize>> {
         let more = |index: usize| more.get(index).copied().unwrap_or(IoSlice::new(&[]));
         let slices = [IoSlice::new(&self.unsent), more(0), more(1)];
-        let polled = Pin::new(&mut self.stream).poll_write_vectored(context, &slices);
+        let polled = poll_send_slices(&self.stream, context, &slices);
         let was_blocked = std::mem::replace(&mut self.is_blocked, polled.is_pending());
         let count = ready!(polled)?;
         if count == 0 {

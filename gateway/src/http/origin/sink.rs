@@ -11,7 +11,7 @@ use tokio::net::tcp::WriteHalf;
 use tokio::time::{Instant, timeout};
 
 use crate::http::chunks::Chunks;
-use crate::http::side::Sink;
+use crate::http::side::{Sink, send_all};
 use crate::socket::{Facts, Silence};
 
 /// The kernel cuts this connection once nothing that was sent on it is acknowledged for
@@ -36,7 +36,7 @@ impl<'a> EndpointSink<'a> {
         };
         look(self.half.as_ref());
         loop {
-            let written = timeout(self.unheard_max / 2, self.half.write_all_buf(chunks)).await;
+            let written = timeout(self.unheard_max / 2, send_all(self.half.as_ref(), chunks)).await;
             let stream: &TcpStream = self.half.as_ref();
             match written {
                 Ok(written) if is_patient => {
@@ -61,7 +61,7 @@ impl<'a> EndpointSink<'a> {
 
 impl Sink for EndpointSink<'_> {
     async fn write(&mut self, chunks: &mut Chunks) -> io::Result<()> {
-        match self.half.write_all_buf(chunks).now_or_never() {
+        match send_all(self.half.as_ref(), chunks).now_or_never() {
             Some(written) => written,
             None => self.wait(chunks).await,
         }

@@ -12,13 +12,14 @@ use quinn_proto::{ConnectionHandle, Dir, Event, StreamEvent, StreamId, VarInt};
 use rustc_hash::FxHashMap;
 
 use super::repeat::{Loss, Small};
-use super::wait::{Waiters, keep};
+use super::wait::Waiters;
 use super::watch::Watch;
 use super::windows::{CREDIT_STREAM_INDEX, Windows};
 use super::{CLOSE_NORMAL, convert_lost};
 use crate::limits;
 use crate::tunnel::ConnectionLost;
 use crate::tunnel::credit::StreamCredit;
+use crate::tunnel::waker::keep;
 
 /// The connections that have something to send, and the task that sends it.
 #[derive(Debug, Default)]
@@ -96,6 +97,8 @@ pub(super) struct Slot {
     /// Bytes that the reader has taken; zero again once the stream has ended.
     pub(super) read: u64,
     pub(super) reader: Option<Waker>,
+    /// Nothing has arrived since the reader took everything, so it need not ask `quinn-proto`.
+    pub(super) is_drained: bool,
     pub(super) writer: Option<Waker>,
     /// The writer's place among those that are blocked, until it has written something.
     pub(super) ticket: Option<u64>,
@@ -392,7 +395,9 @@ impl State {
     }
 
     fn wake_reader(&mut self, id: StreamId) {
-        if let Some(waker) = self.slots.get_mut(&id).and_then(|slot| slot.reader.take()) {
+        let Some(slot) = self.slots.get_mut(&id) else { return };
+        slot.is_drained = false;
+        if let Some(waker) = slot.reader.take() {
             waker.wake();
         }
     }

@@ -11,8 +11,8 @@ use rialto_core::memory::ReceiveWindow;
 use super::Connection;
 use super::link::{Link, State};
 use super::reorder::Reorder;
-use super::wait::keep;
 use crate::limits;
+use crate::tunnel::waker::keep;
 use crate::tunnel::{ResetCode, StreamError, Written};
 
 #[derive(Debug)]
@@ -203,7 +203,8 @@ impl RecvStream {
         let mut state = link.lock();
         let held = self.reorder.bytes();
         let mut taken = self.reorder.take(room);
-        if self.end.is_none() && taken < room.len() {
+        let mut is_drained = state.slot(self.id).is_drained;
+        if self.end.is_none() && taken < room.len() && !is_drained {
             let may_hold = state.reordered < limits::TUNNEL_REORDER_BYTES_MAX;
             let mut stream = state.connection.recv_stream(self.id);
             let Ok(mut chunks) = stream.read(false) else {
@@ -224,12 +225,16 @@ impl RecvStream {
                     }
                     Ok(None) => self.end = Some(End::Finished),
                     Err(ReadError::Reset(code)) => self.end = Some(End::Reset(code)),
-                    Err(ReadError::Blocked) => break,
+                    Err(ReadError::Blocked) => {
+                        is_drained = true;
+                        break;
+                    }
                 }
             }
             if chunks.finalize().should_transmit() {
                 link.queue(&mut state);
             }
+            state.slot(self.id).is_drained = is_drained;
         }
         state.reordered = state.reordered + self.reorder.bytes() - held;
         self.count(&mut state, &room[..taken]);

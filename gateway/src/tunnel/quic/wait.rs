@@ -21,11 +21,3 @@ impl Waiters {
         self.0.is_empty()
     }
 }
-
-/// Keeps the waker without a copy where it is there already.
-pub(super) fn keep(place: &mut Option<Waker>, waker: &Waker) {
-    match place {
-        Some(known) => known.clone_from(waker),
-        None => *place = Some(waker.clone()),
-    }
-}

@@ -17,6 +17,7 @@ use super::record::Record;
 use crate::limits;
 use crate::memory::MemoryBudget;
 use crate::tunnel::credit::{FlowControl, Kind, Update};
+use crate::tunnel::waker::keep;
 use crate::tunnel::{ConnectionLost, ResetCode, StreamError, Version, Written};
 
 mod probe;
@@ -226,7 +227,7 @@ impl Flows {
             self.flow_control.close(credit);
             Poll::Ready(end)
         } else {
-            receiving.waker = Some(context.waker().clone());
+            keep(&mut receiving.waker, context.waker());
             Poll::Pending
         };
         if self.consume(taken.bytes) || self.flow_control.has_updates() {
@@ -242,7 +243,7 @@ impl Flows {
         if let Some(Err(StreamError::Reset(code))) = receiving.end(None) {
             return Poll::Ready(code);
         }
-        receiving.waker = Some(context.waker().clone());
+        keep(&mut receiving.waker, context.waker());
         Poll::Pending
     }
 

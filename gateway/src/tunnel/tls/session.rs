@@ -4,10 +4,10 @@ use std::io::{self, IoSlice, Write as _};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
-use tokio::io::AsyncWrite as _;
 use tokio::net::TcpStream;
 
 use super::record::{Record, SLICES};
+use crate::socket::poll_send_slices;
 
 /// Bytes that TLS 1.3 adds to a record: head, content type and tag.
 const OVERHEAD_BYTES: usize = 22;
@@ -179,11 +179,11 @@ impl Waiting<'_, '_, '_> {
 
 impl io::Write for Waiting<'_, '_, '_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        Self::block(Pin::new(&mut *self.socket).poll_write(self.context, bytes))
+        self.write_vectored(&[IoSlice::new(bytes)])
     }
 
     fn write_vectored(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
-        Self::block(Pin::new(&mut *self.socket).poll_write_vectored(self.context, slices))
+        Self::block(poll_send_slices(self.socket, self.context, slices))
     }
 
     fn flush(&mut self) -> io::Result<()> {

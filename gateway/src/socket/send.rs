@@ -1,0 +1,65 @@
+//! Writes to TCP sockets by `send` and `sendmsg`. Tokio's vectored write uses `writev`, whose way
+//! through the kernel's file layer adds about 3 % to the cost of a small request.
+
+use std::io::{self, IoSlice};
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use nix::libc::MSG_NOSIGNAL;
+use socket2::SockRef;
+use tokio::io::Interest;
+use tokio::net::TcpStream;
+
+use crate::limits;
+
+/// Sends as much of the chunks as one system call takes, and returns the number of bytes.
+pub(crate) fn poll_send<'a>(
+    stream: &TcpStream,
+    context: &mut Context<'_>,
+    chunks: impl Iterator<Item = &'a Bytes>,
+) -> Poll<io::Result<usize>> {
+    if chunks.size_hint().0 <= limits::SEND_SLICES_FEW {
+        poll_gathered::<{ limits::SEND_SLICES_FEW }>(stream, context, chunks)
+    } else {
+        poll_gathered::<{ limits::SEND_SLICES_MAX }>(stream, context, chunks)
+    }
+}
+
+fn poll_gathered<'a, const SLICES: usize>(
+    stream: &TcpStream,
+    context: &mut Context<'_>,
+    chunks: impl Iterator<Item = &'a Bytes>,
+) -> Poll<io::Result<usize>> {
+    let mut slices = [IoSlice::new(&[]); SLICES];
+    let count = slices.iter_mut().zip(chunks).map(|(slice, it)| *slice = IoSlice::new(it)).count();
+    poll_send_slices(stream, context, &slices[..count])
+}
+
+/// The same for slices.
+pub(crate) fn poll_send_slices(
+    stream: &TcpStream,
+    context: &mut Context<'_>,
+    slices: &[IoSlice<'_>],
+) -> Poll<io::Result<usize>> {
+    let socket = SockRef::from(stream);
+    let total: usize = slices.iter().map(|slice| slice.len()).sum();
+    loop {
+        ready!(stream.poll_write_ready(context))?;
+        let mut sent = 0;
+        let result = stream.try_io(Interest::WRITABLE, || {
+            sent = match slices {
+                [only] => socket.send_with_flags(only, MSG_NOSIGNAL),
+                _ => socket.send_vectored_with_flags(slices, MSG_NOSIGNAL),
+            }?;
+            // The buffer is full. Telling Tokio so saves the system call that would find that out.
+            if sent < total { Err(io::ErrorKind::WouldBlock.into()) } else { Ok(()) }
+        });
+        match result {
+            Err(error) if error.kind() != io::ErrorKind::WouldBlock => {
+                return Poll::Ready(Err(error));
+            }
+            Err(_) if sent == 0 => {}
+            Ok(()) | Err(_) => return Poll::Ready(Ok(sent)),
+        }
+    }
+}

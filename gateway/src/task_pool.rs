@@ -1,0 +1,58 @@
+//! Keeps tasks for the next job. A task that serves a call has some KiB of state: to allocate,
+//! copy and free that for each request would be a large part of what the request costs.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::fmt;
+
+use tokio::sync::Notify;
+
+use crate::limits;
+
+/// Jobs that wait for a task, and tasks that wait for a job; never both for long.
+pub(crate) struct TaskPool<Job> {
+    jobs: RefCell<VecDeque<Job>>,
+    /// Tasks that wait and that no job is meant for yet.
+    idle: Cell<usize>,
+    arrived: Notify,
+}
+
+impl<Job> TaskPool<Job> {
+    /// Hands the job to a waiting task. If there is none, calls `spawn`, which must start a task
+    /// that takes jobs from [`Self::next`].
+    pub(crate) fn submit(&self, job: Job, spawn: impl FnOnce()) {
+        self.jobs.borrow_mut().push_back(job);
+        match self.idle.get().checked_sub(1) {
+            Some(idle) => {
+                self.idle.set(idle);
+                // Its memory is the most likely to be in the cache.
+                self.arrived.notify_last();
+            }
+            None => spawn(),
+        }
+    }
+
+    /// `None` if enough tasks wait already, so that this one should end.
+    pub(crate) async fn next(&self) -> Option<Job> {
+        loop {
+            let job = self.jobs.borrow_mut().pop_front();
+            if job.is_some() || self.idle.get() == limits::TASKS_IDLE_MAX {
+                return job;
+            }
+            self.idle.update(|idle| idle + 1);
+            self.arrived.notified().await;
+        }
+    }
+}
+
+impl<Job> Default for TaskPool<Job> {
+    fn default() -> Self {
+        Self { jobs: RefCell::default(), idle: Cell::new(0), arrived: Notify::new() }
+    }
+}
+
+impl<Job> fmt::Debug for TaskPool<Job> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TaskPool").field("idle", &self.idle.get()).finish_non_exhaustive()
+    }
+}
