@@ -92,14 +92,14 @@ def start_pair(stack: ExitStack, binary: str, number: int, case: Case, transport
 
 
 def measure(pairs: list[Pair], case: Case, seconds: int, work: Path) -> list[float] | None:
-    """CPU microseconds per request of each pair; `None` if one of them served nothing."""
+    """CPU microseconds per request of each pair; `None` if one of them failed a request."""
     before = [pair.cpu_seconds() for pair in pairs]
     command = ["taskset", "-c", LOAD_CORE, "h2load", f"--duration={seconds}", *case.options]
     urls = [f"http://{pair.address}{case.path}" for pair in pairs]
     loads = [subprocess.Popen([*command, url], stdout=subprocess.PIPE, cwd=work) for url in urls]
     outputs = [load.communicate()[0].decode() for load in loads]
     served = [sum(map(int, re.findall(r"status codes: (\d+) 2xx", it))) for it in outputs]
-    if not all(served):
+    if not all(served) or not all(" 0 failed, 0 errored" in it for it in outputs):
         return None
     spent = [pair.cpu_seconds() - began for pair, began in zip(pairs, before, strict=True)]
     return [cpu * 1e6 / count for cpu, count in zip(spent, served, strict=True)]

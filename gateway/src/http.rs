@@ -18,6 +18,7 @@
 //! Only `side`, `client_sink`, `http2`, `origin`, `near` and `far` touch sockets and streams.
 
 use std::cell::Cell;
+use std::time::Duration;
 
 use crate::shared::Shared;
 use crate::task_pool::TaskPool;
@@ -89,6 +90,7 @@ pub(crate) struct Http {
     pending_bytes: Semaphore,
     /// Shorter in tests.
     limits: Cell<exchange::RequestLimits>,
+    linger_time_max: Duration,
     http2: config::Http2,
     http2_requests: TaskPool<http2::near::Accepted>,
 }
@@ -96,7 +98,7 @@ pub(crate) struct Http {
 impl Http {
     /// For one of so many workers.
     pub(crate) fn new(shared: Shared, config: &config::Http, workers: usize) -> Self {
-        let origins = origin::Origins::new(config.http2, shared.metrics().memory.clone());
+        let origins = origin::Origins::new(config, shared.metrics().memory.clone());
         Self {
             shared,
             origins,
@@ -105,6 +107,7 @@ impl Http {
             copies: Cell::default(),
             pending_bytes: Semaphore::new(limits::HTTP_PENDING_UNREAD_BYTES_MAX),
             limits: Cell::new(config.into()),
+            linger_time_max: config.http1.linger_time_max,
             http2: config.http2,
             http2_requests: TaskPool::default(),
         }

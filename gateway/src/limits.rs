@@ -50,7 +50,7 @@ pub(crate) const WEBSOCKET_FAREWELL_TIME_MAX: Duration = Duration::from_secs(5);
 pub(crate) const ENDPOINT_UNHEARD_MAX: Duration = Duration::from_secs(60);
 /// The same on a connection of HTTP/2, which many requests share and none replaces by a new one.
 pub(crate) const HTTP2_UNHEARD_MAX: Duration = Duration::from_secs(5);
-/// The same for a request that can be repeated, on a connection from the pool: a new connection
+/// The same for a request that can be retried, on a connection from the pool: a new connection
 /// would have shown at once that the endpoint is gone.
 pub(crate) const HTTP_POOLED_UNHEARD_MAX: Duration = HTTP2_UNHEARD_MAX;
 /// Between two pings of HTTP/2: servers of gRPC end connections that ping more than every 5 min.
@@ -60,7 +60,7 @@ pub(crate) const HTTP2_PING_TIME_MAX: Duration = Duration::from_secs(60);
 /// Idle connections kept to one endpoint, and to all endpoints of a worker.
 pub(crate) const HTTP_ORIGIN_IDLE_PER_ENDPOINT_MAX: usize = 256;
 pub(crate) const HTTP_ORIGIN_IDLE_MAX: usize = 4_096;
-/// An idle connection to an endpoint is closed after this time: below the 5 s of Node.js, so that
+/// Default for when an idle connection to an endpoint is closed: below the 5 s of Node.js, so that
 /// we close first.
 pub(crate) const HTTP_ORIGIN_IDLE: Duration = Duration::from_secs(4);
 /// The same for a request that cannot be repeated, should the endpoint close at the same moment:
@@ -122,6 +122,9 @@ pub(crate) const HTTP2_ORIGIN_IDLE: Duration = Duration::from_secs(60);
 pub(crate) const HTTP_READ_BYTES_MAX: usize = 32 * 1024;
 /// Bytes of a request's content that are kept to send them again.
 pub(crate) const REPLAY_BYTES_MAX: usize = 64 * 1024;
+/// The same for an HTTP/2 endpoint that may refuse the request unprocessed, as servers do with
+/// GOAWAY after some number of requests; Envoy buffers as much.
+pub(crate) const REPLAY_UNPROCESSED_BYTES_MAX: usize = 1024 * 1024;
 /// How much earlier than the gateway an endpoint may see a caller's deadline pass, by rounding.
 pub(crate) const DEADLINE_SKEW: Duration = Duration::from_millis(5);
 /// How often it is looked whether the client of a request that is held back still waits.
@@ -137,10 +140,11 @@ pub(crate) const SILENCE_MIN: Duration = Duration::from_millis(200);
 pub(crate) const SILENCE_ROUND_TRIPS: u32 = 3;
 /// The same where the peer is heard and only its answer is late: its endpoints get a second each.
 pub(crate) const SLOW_ANSWER_TIME_MAX: Duration = Duration::from_millis(1_500);
-/// After an answer that closes the connection, what the client still sends is read and dropped up
-/// to these bounds, so that a reset does not destroy the answer on its way.
-pub(crate) const HTTP_LINGER: Duration = Duration::from_secs(2);
-pub(crate) const HTTP_LINGER_BYTES_MAX: usize = 256 * 1024;
+/// After a response that closes the connection, the rest of the request is read and dropped, since
+/// many clients read nothing before they have sent it all. The default for how long, and the longest
+/// pause in it, are those of nginx.
+pub(crate) const HTTP1_LINGER_TIME_MAX: Duration = Duration::from_secs(30);
+pub(crate) const HTTP1_LINGER_PAUSE_MAX: Duration = Duration::from_secs(5);
 
 // tunnel
 
@@ -431,6 +435,10 @@ pub(crate) const SEND_SLICES_FEW: usize = 4;
 pub(crate) const SEND_SLICES_MAX: usize = 128;
 /// Bytes that a relay reads from a socket at once.
 pub(crate) const RELAY_READ_BYTES_MAX: usize = 64 * 1024;
+/// A reset is passed on no sooner than this, and so many round trips, after the last data: it would
+/// overtake and destroy what is still on its way. That allows for one lost packet.
+pub(crate) const RELAY_RESET_DELAY: Duration = Duration::from_millis(50);
+pub(crate) const RELAY_RESET_ROUND_TRIPS: u32 = 3;
 /// How long a stalled reader may still take what a relay holds after the sender has reset.
 pub(crate) const RELAY_BROKEN_GRACE: Duration = Duration::from_secs(1);
 /// Unsent bytes that the kernel takes for a workload's connection. Without a limit it takes 4 MiB

@@ -25,7 +25,7 @@ impl<Job> TaskPool<Job> {
         match self.idle.get().checked_sub(1) {
             Some(idle) => {
                 self.idle.set(idle);
-                // Its memory is the most likely to be in the cache.
+                // The task that became idle last probably still has its memory in the cache.
                 self.arrived.notify_last();
             }
             None => spawn(),

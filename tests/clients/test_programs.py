@@ -171,3 +171,29 @@ def test_resolver(testbed: Testbed, name: str) -> None:
         return output_of(["dig", "+short", f"@{address.host}", "-p", str(address.port), *DIG[name]])
 
     testbed.compare(Scenario(paths, run, lambda text: "192.0.2.7" in text or len(text) > 2000))
+
+
+@pytest.mark.slow
+def test_large_posts_outlive_a_servers_limit_of_requests_per_connection(testbed: Testbed) -> None:
+    """No client reaches the limit, but the connections that they share at the gateway do."""
+    nginx = programs.installed("nginx", "nginx-light")
+    h2load = programs.installed("h2load", "nghttp2-client")
+    directory = testbed.federation.directory
+    (directory / "body").write_bytes(bytes(100_000))
+
+    def server(address: Address) -> list[str]:
+        (directory / "nginx.conf").write_text(
+            f"daemon off; master_process off; user root; pid {directory}/nginx.pid; events {{}}"
+            f"http {{ access_log off; keepalive_requests 100; client_body_temp_path {directory};"
+            # As a proxy it reads the whole body before it responds.
+            f"server {{ listen {address} http2; location / {{ proxy_pass http://127.0.0.9:99; }} }}"
+            "server { listen 127.0.0.9:99; return 200 ok; } }"
+        )
+        return [nginx, "-e", "stderr", "-c", f"{directory}/nginx.conf"]
+
+    def post(address: Address) -> list[str]:
+        options = ["--requests=1500", "--clients=50", f"--data={directory}/body"]
+        return re.findall(r"(\d+) 2xx", output_of([h2load, *options, f"http://{address}/"]))
+
+    paths = testbed.serve("nginx", "http2", server)
+    testbed.compare(Scenario(paths, post, lambda served: served == ["1500"]))

@@ -9,9 +9,11 @@ import time
 import uuid
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, closing, suppress
 from functools import partial
+from http.client import HTTPConnection
 from typing import Any
+from urllib.parse import quote
 
 import pytest
 from websockets.exceptions import ConnectionClosed
@@ -85,6 +87,16 @@ def server_resets(address: Address) -> bool:
         except ConnectionResetError:
             return True
     return False
+
+
+def server_replies_and_resets(address: Address, upload: int) -> bool:
+    """As a server does that rejects a client and closes with its input unread."""
+    for _ in range(10):
+        with connect(address, "reset too many clients") as connection:
+            with suppress(ConnectionError):
+                connection.sendall(bytes(upload))
+            assert connection.recv(100) == b"too many clients"
+    return True
 
 
 def many_connections(address: Address, count: int) -> bool:
@@ -171,6 +183,8 @@ TCP: dict[str, Steps] = {
     "server-half-closes": server_half_closes,
     "client-resets": client_resets,
     "server-resets": server_resets,
+    "server-replies-and-resets": partial(server_replies_and_resets, upload=0),
+    "server-replies-and-resets-an-upload": partial(server_replies_and_resets, upload=2_000_000),
     "hundreds-of-connections": partial(many_connections, count=200),
     "thousands-of-connections": partial(many_connections, count=2000),
     "paused-reader": partial(echo, size=30_000_000, pause=2),
@@ -223,3 +237,13 @@ def test_websocket(testbed: Testbed, port: str) -> None:
 def test_raw_http(testbed: Testbed, name: str) -> None:
     paths = testbed.web("1", "http")
     testbed.compare(Scenario(paths, RAW_HTTP[name], lambda seen: seen[-2:] == ["200", "/last"]))
+
+
+def test_early_response_to_a_client_that_sends_its_whole_upload_first(testbed: Testbed) -> None:
+    def upload(address: Address) -> int:
+        with closing(HTTPConnection(*address, timeout=TIMEOUT)) as connection:
+            reply = quote('{"status":413}')
+            connection.request("POST", f"/respond?reply={reply}", bytes(20_000_000))
+            return connection.getresponse().status
+
+    testbed.compare(Scenario(testbed.web("1", "http"), upload, lambda status: status == 413))

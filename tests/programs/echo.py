@@ -40,7 +40,8 @@ async def serve_tcp(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) 
                     endings[name].put_nowait(b"reset")
             case ["ending", name]:
                 writer.write(await endings[name].get())
-            case ["reset"]:
+            case ["reset", *reply]:
+                writer.write(" ".join(reply).encode())
                 linger = struct.pack("ii", 1, 0)
                 writer.get_extra_info("socket").setsockopt(
                     socket.SOL_SOCKET, socket.SO_LINGER, linger

@@ -40,6 +40,12 @@ pub struct Http1 {
     /// How long a response may be silent after its client has sent a FIN in the middle of it.
     #[serde(with = "duration")]
     pub half_close_time_max: Duration,
+    /// How long the rest of a request is read and dropped after an early response.
+    #[serde(with = "duration")]
+    pub linger_time_max: Duration,
+    /// An idle connection to an endpoint is not used again after this time.
+    #[serde(with = "duration")]
+    pub endpoint_idle_time_max: Duration,
 }
 
 /// Limits for clients and endpoints that speak HTTP/2.
@@ -83,6 +89,8 @@ impl Default for Http1 {
             header_count_max: limits::HTTP1_HEADER_COUNT_MAX,
             body_idle_time_max: limits::HTTP1_BODY_IDLE_TIME_MAX,
             half_close_time_max: limits::HTTP1_HALF_CLOSE_TIME_MAX,
+            linger_time_max: limits::HTTP1_LINGER_TIME_MAX,
+            endpoint_idle_time_max: limits::HTTP_ORIGIN_IDLE,
         }
     }
 }
@@ -143,6 +151,8 @@ impl Http {
             ("connectTimeMax", self.connect_time_max),
             ("http1.bodyIdleTimeMax", http1.body_idle_time_max),
             ("http1.halfCloseTimeMax", http1.half_close_time_max),
+            ("http1.lingerTimeMax", http1.linger_time_max),
+            ("http1.endpointIdleTimeMax", http1.endpoint_idle_time_max),
             ("http2.pingInterval", http2.ping_interval),
             ("http2.pingTimeMax", http2.ping_time_max),
         ];

@@ -39,7 +39,7 @@ impl<'a> Alarm<'a> {
         }
         loop {
             self.registered = None;
-            // Without Tokio's budget, a pending timer has always kept the waker.
+            // With its cooperative budget used up, a timer is pending without keeping the waker.
             if pin!(unconstrained(self.timer.as_mut())).poll(context).is_pending() {
                 self.registered = Some(context.waker().clone());
                 return Poll::Pending;

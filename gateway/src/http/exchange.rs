@@ -314,6 +314,9 @@ async fn upload<C: Source>(
             match arrived {
                 Ok(true) => {
                     request.take(&mut inbox, &mut out).map_err(NotSent::Defect)?;
+                    if progress.answered.get() {
+                        request.replay.drop_excess();
+                    }
                     progress.can_repeat.set(request.can_repeat());
                 }
                 Ok(false) => return Err(NotSent::Defect(Defect::Truncated)),

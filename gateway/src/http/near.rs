@@ -25,7 +25,6 @@ use super::head::RequestHead;
 use super::http2;
 use super::side::{Source, TcpSource};
 use crate::ingress::Near;
-use crate::scratch::Scratch;
 use crate::shared::Shared;
 use crate::socket::reset;
 
@@ -41,7 +40,7 @@ pub(crate) async fn serve(http: Rc<Http>, mut near: Near) {
     };
     match ending {
         Then::Ends(Ending::InOrder) => {}
-        Then::Ends(Ending::AfterAnswer) => linger(near.stream, http.shared.scratch()).await,
+        Then::Ends(Ending::AfterAnswer) => linger(near.stream, &http).await,
         Then::Ends(Ending::Broken) => reset(&near.stream),
         Then::SpeaksHttp2(begun) => http2::near::serve(http, near, begun).await,
     }
@@ -138,21 +137,21 @@ async fn next(
 
 /// Reads on until the client has ended too: closing at once would reset the connection, and a reset
 /// can destroy the answer on its way.
-async fn linger(mut stream: TcpStream, scratch: &Scratch) {
+async fn linger(mut stream: TcpStream, http: &Http) {
     if stream.shutdown().await.is_err() {
         return;
     }
     let drain = async {
-        let mut left = limits::HTTP_LINGER_BYTES_MAX;
-        while let Ok(chunk) = scratch.read(&mut stream, limits::HTTP_READ_BYTES_MAX).await
-            && !chunk.is_empty()
-        {
-            left = left.saturating_sub(chunk.len());
-            if left == 0 {
-                return;
+        loop {
+            let read = http.shared.scratch().read(&mut stream, limits::HTTP_READ_BYTES_MAX);
+            match timeout(limits::HTTP1_LINGER_PAUSE_MAX, read).await {
+                Ok(Ok(chunk)) if !chunk.is_empty() => {}
+                Ok(_) | Err(_) => return,
             }
         }
     };
-    // Whoever does not end by then loses the rest.
-    let _ = timeout(limits::HTTP_LINGER, drain).await;
+    if timeout(http.linger_time_max, drain).await.is_err() {
+        let limit = "http.http1.lingerTimeMax";
+        tracing::info!(limit, "closing the connection of a client that uploads after its response");
+    }
 }

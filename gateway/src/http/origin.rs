@@ -32,8 +32,9 @@ mod sink;
 use sink::EndpointSink;
 
 /// The idle connections of one worker.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Origins {
+    idle_max: Duration,
     idle: RefCell<HashMap<SocketAddr, Vec<Idle>>>,
     count: Cell<usize>,
     http2: http2::Connections,
@@ -66,8 +67,13 @@ impl Connection {
 }
 
 impl Origins {
-    pub(crate) fn new(config: config::Http2, budget: MemoryBudget) -> Self {
-        Self { http2: http2::Connections::new(config, budget), ..Self::default() }
+    pub(crate) fn new(config: &config::Http, budget: MemoryBudget) -> Self {
+        Self {
+            idle_max: config.http1.endpoint_idle_time_max,
+            idle: RefCell::default(),
+            count: Cell::new(0),
+            http2: http2::Connections::new(config.http2, budget),
+        }
     }
 
     /// The freshest idle connection that is still good for the request, or a new one.
@@ -79,9 +85,9 @@ impl Origins {
         connect_time_max: Duration,
     ) -> io::Result<Connection> {
         let idle_max = if replay::can_repeat(request) {
-            limits::HTTP_ORIGIN_IDLE
+            self.idle_max
         } else {
-            limits::HTTP_ORIGIN_IDLE_ONCE
+            self.idle_max.min(limits::HTTP_ORIGIN_IDLE_ONCE)
         };
         let kept = if protocol == AppProtocol::Http2 {
             self.http2.take(endpoint).map(Carrier::Http2)
@@ -164,7 +170,7 @@ impl Origins {
         self.http2.close_expired(limits::HTTP2_UNHEARD_MAX);
         let mut count = 0;
         self.idle.borrow_mut().retain(|_, connections| {
-            connections.retain(|idle| idle.since.elapsed() < limits::HTTP_ORIGIN_IDLE);
+            connections.retain(|idle| idle.since.elapsed() < self.idle_max);
             count += connections.len();
             !connections.is_empty()
         });
@@ -238,7 +244,8 @@ pub(crate) async fn serve<C: Source>(
                 }
             }
         };
-        if !request.can_repeat() {
+        let is_unprocessed = failure == Failure::NotSent;
+        if !(request.can_repeat() || is_unprocessed && request.is_kept()) {
             return Err(Failure::Unanswered);
         }
         if !is_reused {

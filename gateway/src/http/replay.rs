@@ -4,6 +4,7 @@ use crate::limits;
 use bytes::Bytes;
 
 use super::head::RequestHead;
+use crate::memory::{MemoryBudget, Reservation};
 
 /// The content of a request so far, bounded.
 #[derive(Debug, Default)]
@@ -11,6 +12,8 @@ pub(crate) struct Replay {
     chunks: Vec<Bytes>,
     bytes: usize,
     discarded: bool,
+    /// For what is kept beyond the usual limit, where that is allowed.
+    excess: Option<Reservation>,
 }
 
 impl Replay {
@@ -19,12 +22,30 @@ impl Replay {
         if self.discarded {
             return;
         }
-        if self.bytes + chunk.len() > limits::REPLAY_BYTES_MAX {
-            *self = Self { discarded: true, ..Self::default() };
-            return;
-        }
         self.bytes += chunk.len();
         self.chunks.push(chunk.clone());
+        if self.bytes <= limits::REPLAY_BYTES_MAX {
+            return;
+        }
+        let bytes_max =
+            |it: &Reservation| it.usage().read_size(limits::REPLAY_UNPROCESSED_BYTES_MAX);
+        match &mut self.excess {
+            Some(excess) if self.bytes <= bytes_max(excess) => excess.resize(self.bytes),
+            Some(_) | None => self.drop_excess(),
+        }
+    }
+
+    /// Keeps more than usual from here on, as far as the budget has room.
+    pub(crate) fn allow_excess(&mut self, budget: &MemoryBudget) {
+        self.excess.get_or_insert_with(|| budget.reserve(0));
+    }
+
+    /// Goes back to the usual limit.
+    pub(crate) fn drop_excess(&mut self) {
+        self.excess = None;
+        if self.bytes > limits::REPLAY_BYTES_MAX {
+            *self = Self { discarded: true, ..Self::default() };
+        }
     }
 
     /// Whether another read could overrun the bound: until the peer has accepted, wait.
@@ -37,8 +58,9 @@ impl Replay {
         (!self.discarded).then_some(&self.chunks)
     }
 
+    /// Whether everything is kept, and within the usual limit.
     pub(crate) fn is_whole(&self) -> bool {
-        !self.discarded
+        !self.discarded && self.bytes <= limits::REPLAY_BYTES_MAX
     }
 }
 

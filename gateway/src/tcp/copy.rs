@@ -5,20 +5,23 @@
 use std::cell::Cell;
 use std::future::poll_fn;
 use std::io;
-use std::pin::{Pin, pin};
-use std::task::Poll;
+use std::pin::pin;
 use std::time::Duration;
 
-use crate::limits;
 use bytes::{Buf, Bytes};
-use tokio::io::{AsyncWriteExt, Interest};
+use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::net::tcp::{ReadHalf, WriteHalf};
+use tokio::time::sleep;
 
 use crate::scratch::Scratch;
 use crate::socket::{poll_send, reset};
 use crate::throttle::Throttle;
 use crate::tunnel::{CHUNKS_PER_READ, RecvStream, ResetCode, SendStream, StreamError};
+
+mod resets;
+
+use resets::{End, Owner, failure_of, reset_of, unless_sender_left};
 
 /// Payload bytes, as seen from the socket that is named first.
 #[derive(Debug, Default)]
@@ -52,7 +55,7 @@ impl Counts<'_> {
         let passed = || self.read.total() + self.written.total();
         loop {
             let before = passed();
-            tokio::time::sleep(idle_max).await;
+            sleep(idle_max).await;
             if passed() == before {
                 return Broken::Idle;
             }
@@ -119,9 +122,6 @@ impl Broken {
     }
 }
 
-/// Says whose socket has failed: [`Broken::Client`] or [`Broken::Endpoint`].
-type Owner = fn(io::Error) -> Broken;
-
 /// Between a socket and a tunnel stream.
 pub(crate) async fn through(
     scratch: &Scratch,
@@ -131,16 +131,17 @@ pub(crate) async fn through(
     counts: &Counts<'_>,
 ) -> Result<(), Broken> {
     let (socket_ended, tunnel_ended) = (Cell::new(false), Cell::new(false));
+    let end = &End::new(owner, send.round_trip());
     let (mut read, mut write) = socket.split();
     let both = async {
         tokio::try_join!(
             async {
-                to_tunnel(scratch, (&mut read, owner), send, counts).await?;
+                to_tunnel(scratch, (&mut read, end), send, counts).await?;
                 socket_ended.set(true);
                 Ok::<_, Broken>(())
             },
             async {
-                to_socket(recv, (&mut write, owner), counts).await?;
+                to_socket(recv, (&mut write, end), counts).await?;
                 tunnel_ended.set(true);
                 Ok(())
             },
@@ -172,7 +173,8 @@ pub(crate) async fn between(
 ) -> Result<(), Broken> {
     let (client_read, client_write) = client.split();
     let (endpoint_read, endpoint_write) = endpoint.split();
-    let (of_client, of_endpoint): (Owner, Owner) = (Broken::Client, Broken::Endpoint);
+    let of_client = &End::new(Broken::Client, Duration::ZERO);
+    let of_endpoint = &End::new(Broken::Endpoint, Duration::ZERO);
     let both = async {
         tokio::try_join!(
             pass(
@@ -205,13 +207,12 @@ pub(crate) async fn between(
 
 async fn to_tunnel(
     scratch: &Scratch,
-    (socket, owner): (&mut ReadHalf<'_>, Owner),
+    (socket, end): (&mut ReadHalf<'_>, &End),
     send: &mut SendStream,
     counts: &Counts<'_>,
 ) -> Result<(), Broken> {
     loop {
-        let read = scratch.read(socket, limits::RELAY_READ_BYTES_MAX).await;
-        let mut chunk = read.map_err(owner)?;
+        let mut chunk = end.read(scratch, socket).await?;
         if chunk.is_empty() {
             return send.finish().map_err(Broken::Tunnel);
         }
@@ -219,14 +220,14 @@ async fn to_tunnel(
             let piece = counts.next_of(&mut chunk, &counts.read).await;
             let written = pin!(send.write_chunk(piece));
             let written = unless_sender_left(written, || failure_of(socket.as_ref())).await;
-            written.map_err(owner)?.map_err(Broken::Tunnel)?;
+            written.map_err(end.owner)?.map_err(Broken::Tunnel)?;
         }
     }
 }
 
 async fn to_socket(
     recv: &mut RecvStream,
-    (socket, owner): (&mut WriteHalf<'_>, Owner),
+    (socket, end): (&mut WriteHalf<'_>, &End),
     counts: &Counts<'_>,
 ) -> Result<(), Broken> {
     // Most flows wait most of the time, with little; there is more room where they come in bulk.
@@ -238,48 +239,21 @@ async fn to_socket(
             chunks.fill(Bytes::new());
             while !all.is_empty() {
                 let piece = counts.next_of(&mut all, &counts.written).await;
-                socket.write_all(&piece).await.map_err(owner)?;
+                let written = pin!(socket.write_all(&piece));
+                let written = unless_sender_left(written, || reset_of(recv)).await;
+                end.check_write(written.map_err(Broken::Tunnel)?).await?;
             }
         } else {
             counts.written.add(chunks.iter().map(Bytes::len).sum());
             let written = pin!(write_all(socket.as_ref(), chunks));
-            let written = unless_sender_left(written, || recv.reset_by_peer()).await;
-            written.map_err(Broken::Tunnel)?.map_err(owner)?;
+            let written = unless_sender_left(written, || reset_of(recv)).await;
+            end.check_write(written.map_err(Broken::Tunnel)?).await?;
         }
         if taken == room.len() && taken < CHUNKS_PER_READ {
             room.resize(2 * taken, Bytes::new());
         }
     }
-    socket.shutdown().await.map_err(owner)
-}
-
-/// A relay whose reader has stalled reads nothing, so it has to be told that the sender is gone.
-/// A reader that is only a little behind still gets what the relay holds.
-async fn unless_sender_left<T, F: Future>(
-    mut write: Pin<&mut impl Future<Output = T>>,
-    failure: impl FnOnce() -> F,
-) -> Result<T, F::Output> {
-    if let Poll::Ready(written) = poll_fn(|context| Poll::Ready(write.as_mut().poll(context))).await
-    {
-        return Ok(written);
-    }
-    // On the heap, so that flows which never wait have no room for it.
-    let left = Box::pin(async {
-        let failure = failure().await;
-        tokio::time::sleep(limits::RELAY_BROKEN_GRACE).await;
-        failure
-    });
-    tokio::select! {
-        biased;
-        written = write => Ok(written),
-        failure = left => Err(failure),
-    }
-}
-
-/// Resolves when the connection was reset or has timed out, even if data is still unread.
-async fn failure_of(socket: &TcpStream) -> io::Error {
-    let error = socket.ready(Interest::ERROR).await.err();
-    error.unwrap_or_else(|| io::ErrorKind::ConnectionReset.into())
+    end.check_write(socket.shutdown().await).await
 }
 
 /// One call for all chunks: each by itself would cost a system call per packet.
@@ -303,22 +277,21 @@ async fn write_all(socket: &TcpStream, mut chunks: &mut [Bytes]) -> io::Result<(
 
 async fn pass(
     scratch: &Scratch,
-    (mut from, sender): (ReadHalf<'_>, Owner),
-    (mut to, reader): (WriteHalf<'_>, Owner),
+    (mut from, sender): (ReadHalf<'_>, &End),
+    (mut to, reader): (WriteHalf<'_>, &End),
     counts: &Counts<'_>,
     direction: &Passed<'_>,
 ) -> Result<(), Broken> {
     loop {
-        let read = scratch.read(&mut from, limits::RELAY_READ_BYTES_MAX).await;
-        let mut chunk = read.map_err(sender)?;
+        let mut chunk = sender.read(scratch, &mut from).await?;
         if chunk.is_empty() {
-            return to.shutdown().await.map_err(reader);
+            return reader.check_write(to.shutdown().await).await;
         }
         while !chunk.is_empty() {
             let piece = counts.next_of(&mut chunk, direction).await;
             let written = pin!(to.write_all(&piece));
             let written = unless_sender_left(written, || failure_of(from.as_ref())).await;
-            written.map_err(sender)?.map_err(reader)?;
+            reader.check_write(written.map_err(sender.owner)?).await?;
         }
     }
 }

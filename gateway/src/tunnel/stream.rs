@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use rialto_core::memory::ReceiveWindow;
@@ -77,6 +77,13 @@ impl SendStream {
     /// Whether it went on over another connection than that on which it was opened.
     pub fn has_moved(&self) -> bool {
         self.has_moved
+    }
+
+    pub(crate) fn round_trip(&self) -> Duration {
+        match &self.inner {
+            SendCarrier::Quic(stream) => stream.round_trip(),
+            SendCarrier::Tls(stream) => stream.round_trip(),
+        }
     }
 
     /// Takes what there is room for, without copying. `chunks` must not be empty.

@@ -119,7 +119,7 @@ pub(super) async fn read_served(
                 return arrived;
             }
         }
-        if !progress.answered.get() && source.is_unreachable() {
+        if progress.is_at_standstill.take() && !progress.answered.get() && source.is_unreachable() {
             return Ok(Err(io::ErrorKind::TimedOut.into()));
         }
         match client.release().await {

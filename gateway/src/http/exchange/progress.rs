@@ -27,6 +27,8 @@ pub(super) struct Progress {
     pub(super) may_pause: Cell<bool>,
     /// The service was silent for a while: who asked may wait for a word, or have left meanwhile.
     pub(super) is_client_due: Cell<bool>,
+    /// Nothing has moved for seconds, so the service's host should have acknowledged the request.
+    pub(super) is_at_standstill: Cell<bool>,
     pub(super) moved: Cell<u64>,
 }
 

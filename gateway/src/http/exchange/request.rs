@@ -9,6 +9,7 @@ use crate::http::defect::Defect;
 use crate::http::head::{Framing, HeaderLimits, RequestHead};
 use crate::http::replay::Replay;
 use crate::http::side::{Sink, Source, given_up};
+use crate::memory::MemoryBudget;
 
 /// A request on its way; lives over all attempts at it.
 #[derive(Debug)]
@@ -50,6 +51,16 @@ impl<'a, C: Source> Request<'a, C> {
         self.replay.is_whole()
     }
 
+    /// Keeps a larger body than usual, for an endpoint that may refuse it unprocessed.
+    pub(crate) fn keep_more(&mut self, budget: &MemoryBudget) {
+        self.replay.allow_excess(budget);
+    }
+
+    /// Whether all of it is kept, even if only because of [`Self::keep_more`].
+    pub(crate) fn is_kept(&self) -> bool {
+        self.replay.chunks().is_some()
+    }
+
     /// Whether `source` stands at the next request.
     pub(crate) fn is_consumed(&self) -> bool {
         self.body.is_complete() && !self.has_switched
@@ -57,7 +68,7 @@ impl<'a, C: Source> Request<'a, C> {
 
     /// Head and content, if all of it came and is kept.
     pub(crate) fn copy(&self) -> Option<(Bytes, Vec<Bytes>)> {
-        let content = self.replay.chunks().filter(|_| self.is_consumed())?;
+        let content = self.replay.chunks().filter(|_| self.can_repeat() && self.is_consumed())?;
         Some((self.head.clone(), content.to_vec()))
     }
 

@@ -39,12 +39,13 @@ impl Watch<'_, '_> {
         }
         if terms.is_acceptance_held {
             self.wait(limits::HTTP_ACCEPTANCE_HELD_MAX).await?;
-            self.see_to_client().await;
+            self.have_ends_checked().await;
         }
         let period = terms.limits.idle.min(limits::HTTP_CLIENT_CHECK_EVERY);
         let mut quiet = Duration::ZERO;
         loop {
             let moved = self.progress.moved.get();
+            // One early check for a dead pooled connection, and then one in each period.
             let step = if quiet.is_zero() && !self.progress.answered.get() {
                 period.min(limits::HTTP_POOLED_UNHEARD_MAX)
             } else if quiet < period {
@@ -61,7 +62,8 @@ impl Watch<'_, '_> {
             if quiet >= terms.limits.idle && self.progress.is_client_late() {
                 return Ok(Failure::SlowRequest);
             }
-            self.see_to_client().await;
+            self.progress.is_at_standstill.set(true);
+            self.have_ends_checked().await;
         }
     }
 
@@ -112,8 +114,8 @@ impl Watch<'_, '_> {
         }
     }
 
-    /// The download does when it is polled next.
-    async fn see_to_client(&self) {
+    /// The download checks the client and the service when it is polled next.
+    async fn have_ends_checked(&self) {
         self.progress.is_client_due.set(true);
         tokio::task::yield_now().await;
     }

@@ -140,17 +140,22 @@ impl<'a> Incoming<'a> {
 
 /// What goes out on a stream, from a body in any framing.
 #[derive(Debug)]
-pub(super) struct Outgoing {
+pub(super) struct Outgoing<'a> {
     pub(super) stream: SendStream<Bytes>,
+    budget: &'a MemoryBudget,
     body: Body,
     has_ended: bool,
 }
 
-impl Outgoing {
+impl<'a> Outgoing<'a> {
     /// A stream without content has ended with its head.
-    pub(super) fn new(stream: SendStream<Bytes>, framing: Framing) -> Self {
+    pub(super) fn new(
+        stream: SendStream<Bytes>,
+        framing: Framing,
+        budget: &'a MemoryBudget,
+    ) -> Self {
         let has_ended = framing == Framing::None;
-        Self { stream, body: Body::verified(framing, Output::DataOnly), has_ended }
+        Self { stream, budget, body: Body::verified(framing, Output::DataOnly), has_ended }
     }
 
     pub(super) async fn write(&mut self, chunks: &mut Chunks) -> io::Result<()> {
@@ -162,7 +167,16 @@ impl Outgoing {
         let reset_code = self.body.reset_code();
         let has_more = reset_code.is_some() || self.body.trailers().next().is_some();
         let ends_with_data = is_ending && !has_more && !data.is_empty();
-        poll_fn(|context| poll_send(&mut self.stream, &mut data, ends_with_data, context)).await?;
+        // A stream that has to wait may have filled its send buffer in `h2`.
+        let mut charged = None;
+        poll_fn(|context| {
+            let sent = poll_send(&mut self.stream, &mut data, ends_with_data, context);
+            if sent.is_pending() && charged.is_none() {
+                charged = Some(self.budget.reserve(limits::HTTP2_SEND_BUFFER_BYTES_MAX));
+            }
+            sent
+        })
+        .await?;
         if !is_ending {
             return Ok(());
         }

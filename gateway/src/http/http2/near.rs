@@ -35,6 +35,7 @@ use crate::http::head::{Framing, HeaderLimits, RequestHead, ResponseHead};
 use crate::http::hop::ClientConnection;
 use crate::http::side::{Sink, Source};
 use crate::ingress::Near;
+use crate::memory::MemoryBudget;
 use crate::metrics::{Side, SideReason};
 use crate::shared::FlowGuard;
 
@@ -269,6 +270,7 @@ async fn serve_request(
     let began = Instant::now();
     let parsed = RequestHead::parse(head);
     let sink = ResponseSink {
+        budget: &http.shared.metrics().memory,
         respond,
         answers_head_request: parsed.as_ref().is_ok_and(RequestHead::is_head_request),
         is_websocket: !body.borrow().is_framed(),
@@ -349,20 +351,21 @@ impl Source for RequestSource<'_, '_> {
 }
 
 /// Sends a response, in the neutral form or in HTTP/1.1, on the client's stream.
-struct ResponseSink {
+struct ResponseSink<'a> {
+    budget: &'a MemoryBudget,
     respond: SendResponse<Bytes>,
     answers_head_request: bool,
     is_websocket: bool,
     head: Collector,
     /// Once the head has gone out.
-    body: Option<Outgoing>,
+    body: Option<Outgoing<'a>>,
 }
 
 fn response_collector() -> Collector {
     Collector::for_response().within(HeaderLimits::NONE).or_neutral()
 }
 
-impl ResponseSink {
+impl ResponseSink<'_> {
     fn send_head(&mut self, head: Bytes) -> io::Result<()> {
         let head = ResponseHead::parse(head).map_err(invalid)?;
         let response = convert::response(&head, self.is_websocket).map_err(invalid)?;
@@ -372,7 +375,7 @@ impl ResponseSink {
         }
         let framing = head.framing(self.answers_head_request);
         let stream = self.respond.send_response(response, framing == Framing::None);
-        self.body = Some(Outgoing::new(stream.map_err(broken)?, framing));
+        self.body = Some(Outgoing::new(stream.map_err(broken)?, framing, self.budget));
         Ok(())
     }
 
@@ -397,7 +400,7 @@ impl ResponseSink {
     }
 }
 
-impl Sink for ResponseSink {
+impl Sink for ResponseSink<'_> {
     async fn write(&mut self, chunks: &mut Chunks) -> io::Result<()> {
         loop {
             if let Some(body) = &mut self.body {

@@ -244,8 +244,12 @@ pub(crate) async fn serve<C: Source>(
     };
     let Ok((response, stream)) = sent else { return Served::Untouched };
     slot.is_open = true;
+    if framing != Framing::None {
+        request.keep_more(&slot.state.budget);
+    }
     let reader = ResponseReader::new(response, head, terms, &slot.state.budget);
-    let upstream = (&mut &reader, &mut RequestSink(Outgoing::new(stream, framing)));
+    let upstream =
+        (&mut &reader, &mut RequestSink(Outgoing::new(stream, framing, &slot.state.budget)));
     let mut exchange = pin!(exchange::run_without_head(request, upstream, client, terms, alarm));
     let result = poll_fn(|context| {
         let polled = exchange.as_mut().poll(context);
@@ -263,9 +267,9 @@ pub(crate) async fn serve<C: Source>(
 }
 
 /// The body of a request, for an endpoint.
-struct RequestSink(Outgoing);
+struct RequestSink<'a>(Outgoing<'a>);
 
-impl Sink for RequestSink {
+impl Sink for RequestSink<'_> {
     async fn write(&mut self, chunks: &mut Chunks) -> io::Result<()> {
         self.0.write(chunks).await
     }

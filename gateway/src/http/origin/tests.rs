@@ -94,7 +94,7 @@ async fn a_request_that_met_a_closing_connection_is_repeated_if_that_is_safe() {
 }
 
 #[tokio::test]
-async fn a_get_on_a_pooled_connection_to_a_vanished_host_is_repeated() {
+async fn a_get_on_a_pooled_connection_to_a_vanished_host_is_retried() {
     let (origins, listener) = start().await;
     let server = async {
         let (mut first, _) = listener.accept().await.expect("a connection");
@@ -109,8 +109,8 @@ async fn a_get_on_a_pooled_connection_to_a_vanished_host_is_repeated() {
     };
     let client = async {
         ask(&origins, address(&listener), GET).await.expect("a response");
-        let repeated = timeout(UNHEARD_MAX / 2, ask(&origins, address(&listener), GET)).await;
-        assert_eq!(repeated.expect("before the kernel gives up").expect("served").status, 200);
+        let retried = timeout(UNHEARD_MAX / 2, ask(&origins, address(&listener), GET)).await;
+        assert_eq!(retried.expect("before the kernel gives up").expect("served").status, 200);
     };
     tokio::join!(server, client);
 }
@@ -184,7 +184,7 @@ async fn idle_connections_are_bounded_per_endpoint() {
 
 async fn start() -> (Origins, TcpListener) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-    (Origins::default(), listener)
+    (Origins::new(&config::Http::default(), MemoryBudget::default()), listener)
 }
 
 fn address(listener: &TcpListener) -> SocketAddr {

@@ -42,3 +42,16 @@ fn a_request_can_be_repeated_if_its_method_and_its_content_allow_it() {
     check("PUT / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n", false);
     check("POST / HTTP/1.1\r\nContent-Length: 1\r\n", false);
 }
+
+#[test]
+fn a_larger_body_is_kept_and_charged_until_the_excess_is_dropped() {
+    let budget = MemoryBudget::default();
+    let mut replay = Replay::default();
+    replay.allow_excess(&budget);
+    replay.record(&vec![0; limits::REPLAY_UNPROCESSED_BYTES_MAX].into());
+    assert!(replay.chunks().is_some() && !replay.is_whole());
+    assert_eq!(budget.usage().used, limits::REPLAY_UNPROCESSED_BYTES_MAX);
+    replay.record(&"x".into());
+    assert!(replay.chunks().is_none());
+    assert_eq!(budget.usage().used, 0);
+}

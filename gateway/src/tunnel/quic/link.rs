@@ -97,6 +97,8 @@ pub(super) struct Slot {
     /// Bytes that the reader has taken; zero again once the stream has ended.
     pub(super) read: u64,
     pub(super) reader: Option<Waker>,
+    /// Waits for a reset without reading. Unlike `reader`, it does not show that the flow moves.
+    pub(super) reset_watcher: Option<Waker>,
     /// Nothing has arrived since the reader took everything, so it need not ask `quinn-proto`.
     pub(super) is_drained: bool,
     pub(super) writer: Option<Waker>,
@@ -397,9 +399,7 @@ impl State {
     fn wake_reader(&mut self, id: StreamId) {
         let Some(slot) = self.slots.get_mut(&id) else { return };
         slot.is_drained = false;
-        if let Some(waker) = slot.reader.take() {
-            waker.wake();
-        }
+        slot.reader.take().into_iter().chain(slot.reset_watcher.take()).for_each(Waker::wake);
     }
 }
 

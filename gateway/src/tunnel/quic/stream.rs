@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use quinn_proto::coding::Codec;
 use quinn_proto::{ReadError, StreamId, VarInt, WriteError};
-use rialto_core::memory::ReceiveWindow;
+use rialto_core::memory::{ReceiveWindow, Usage};
 
 use super::Connection;
 use super::link::{Link, State};
@@ -30,6 +31,10 @@ impl SendStream {
 
     pub(in crate::tunnel) fn id(&self) -> u64 {
         VarInt::from(self.id).into_inner()
+    }
+
+    pub(in crate::tunnel) fn round_trip(&self) -> Duration {
+        self.connection.round_trip()
     }
 
     pub(in crate::tunnel) fn poll_write_chunks(
@@ -240,7 +245,10 @@ impl RecvStream {
         self.count(&mut state, &room[..taken]);
         link.queue_credit(&mut state);
         match self.end {
-            _ if taken > 0 => Poll::Ready(Ok(Some(taken))),
+            _ if taken > 0 => {
+                let usage = state.windows.flow_control.usage();
+                Poll::Ready(Ok(Some(compact_if_short(&mut room[..taken], usage))))
+            }
             Some(end) => Poll::Ready(end.result()),
             None => wait(&mut state, self.id, context),
         }
@@ -259,7 +267,7 @@ impl RecvStream {
         if let Some(End::Reset(code)) = self.end {
             return Poll::Ready(convert_code(code));
         }
-        keep(&mut state.slot(self.id).reader, context.waker());
+        keep(&mut state.slot(self.id).reset_watcher, context.waker());
         Poll::Pending
     }
 
@@ -311,6 +319,18 @@ impl RecvStream {
             link.queue(&mut state);
         }
     }
+}
+
+/// While its reader waits, each chunk holds a packet's allocation, and in `h2` a frame as well.
+/// When memory is short, the chunks are copied into one. Returns how many are left.
+fn compact_if_short(chunks: &mut [Bytes], usage: Usage) -> usize {
+    if usage.read_size(limits::TUNNEL_RECEIVE_BYTES) == limits::TUNNEL_RECEIVE_BYTES {
+        return chunks.len();
+    }
+    let joined = Bytes::from(chunks.concat());
+    chunks.fill_with(Bytes::new);
+    chunks[0] = joined;
+    1
 }
 
 /// What came before the end of the connection is still read.

@@ -92,7 +92,9 @@ async fn the_window_for_an_older_peer_makes_room_for_its_stalled_readers() {
         let mut flow = Flow::open(&near, &far).await;
         flow.download(64 * KIB).await;
         flow.far.0.write_chunk(vec![0; 3 * MIB].into()).await.expect("writes");
-        stalled.push(flow);
+        // As a relay does while its reader has stalled.
+        let Flow { near: (send, mut recv), far } = flow;
+        stalled.push((send, far, tokio::spawn(async move { recv.reset_by_peer().await })));
     }
     Flow::open(&near, &far).await.download(64 * KIB).await;
     assert!(budget.usage().used >= 8 * MIB, "{budget:?}");

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use bytes::Bytes;
 use rialto_core::memory::ReceiveWindow;
@@ -23,6 +24,10 @@ impl SendStream {
 
     pub(in crate::tunnel) fn id(&self) -> u64 {
         self.id.into()
+    }
+
+    pub(in crate::tunnel) fn round_trip(&self) -> Duration {
+        self.connection.round_trip()
     }
 
     pub(in crate::tunnel) fn poll_write_chunks(

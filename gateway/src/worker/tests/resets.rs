@@ -14,11 +14,21 @@ async fn idle_origin() -> (Origin, mpsc::Receiver<TcpStream>) {
     (origin.await, connections)
 }
 
-/// Writes until every buffer on the way is full, and then resets the connection.
-async fn flood_and_reset(mut sender: TcpStream) {
-    let block = [0; 64 * 1024];
-    while timeout(Duration::from_millis(300), sender.write_all(&block)).await.is_ok() {}
-    crate::socket::reset(&sender);
+/// Writes until every buffer on the way is full, and returns how much that was.
+async fn flood(sender: &mut TcpStream) -> usize {
+    let mut sent = 0;
+    while let Ok(written) = timeout(Duration::from_millis(300), sender.write(&[0; 65536])).await {
+        sent += written.expect("writes");
+    }
+    sent
+}
+
+/// Whether the kernel's table shows the socket in the state FIN-WAIT-2.
+fn is_fin_acknowledged(socket: &TcpStream) -> bool {
+    let port = |address: std::io::Result<SocketAddr>| address.expect("connected").port();
+    let (own, peer) = (port(socket.local_addr()), port(socket.peer_addr()));
+    let table = std::fs::read_to_string("/proc/net/tcp").expect("on Linux");
+    table.contains(&format!(":{own:04X} 0100007F:{peer:04X} 05 "))
 }
 
 #[tokio::test]
@@ -33,8 +43,11 @@ async fn a_reset_reaches_a_stalled_reader_and_is_an_error_only_if_the_endpoint_s
             world.start().await;
             let client = world.connect("east").await;
             let endpoint = connections.recv().await.expect("connected");
-            let (sender, reader) = if is_upload { (client, endpoint) } else { (endpoint, client) };
-            flood_and_reset(sender).await;
+            let (mut sender, reader) =
+                if is_upload { (client, endpoint) } else { (endpoint, client) };
+            flood(&mut sender).await;
+            crate::socket::reset(&sender);
+            drop(sender);
             reader.ready(Interest::ERROR).await.expect("reset without having read");
 
             let east = &world.gateways["east"];
@@ -45,6 +58,31 @@ async fn a_reset_reaches_a_stalled_reader_and_is_an_error_only_if_the_endpoint_s
             let expected = (1, u64::from(!is_upload), 0);
             assert_eq!((counts.requests, counts.errors, counts.refused), expected, "{cluster}");
         }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_stalled_reader_gets_all_that_was_sent_before_a_fin_even_if_a_reset_follows() {
+    local(async {
+        let mut world = World::new(&["east"]);
+        let (origin, mut connections) = idle_origin().await;
+        world.serve("east", &origin);
+        world.start().await;
+        let mut client = world.connect("east").await;
+        let mut endpoint = connections.recv().await.expect("connected");
+        let sent = flood(&mut endpoint).await;
+        endpoint.shutdown().await.expect("a FIN behind the data");
+        // Reads just enough for the rest and the FIN to reach the gateway's socket.
+        let mut received = 0;
+        while !is_fin_acknowledged(&endpoint) {
+            received += client.read(&mut [0; 16384]).await.expect("reads");
+        }
+        crate::socket::reset(&endpoint);
+        drop(endpoint);
+        let stall = timeout(2 * limits::RELAY_BROKEN_GRACE, client.ready(Interest::ERROR)).await;
+        stall.expect_err("the client is not reset");
+        assert_eq!(received + read_all(&mut client).await.expect("a FIN").len(), sent);
     })
     .await;
 }

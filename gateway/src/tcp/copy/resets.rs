@@ -1,0 +1,122 @@
+//! When a relay passes a reset on: after the data that came before it, and even if the reader has
+//! stalled.
+//!
+//! A server that replies and closes with unread input sends its reply and then a reset. Its client
+//! must get both, but a reset destroys whatever a tunnel stream or a socket still holds.
+
+use std::cell::Cell;
+use std::future::poll_fn;
+use std::io;
+use std::pin::Pin;
+use std::task::Poll;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::io::Interest;
+use tokio::net::TcpStream;
+use tokio::net::tcp::ReadHalf;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::Broken;
+use crate::limits;
+use crate::scratch::Scratch;
+use crate::tunnel::{RecvStream, StreamError};
+
+/// Says whose socket has failed: [`Broken::Client`] or [`Broken::Endpoint`].
+pub(super) type Owner = fn(io::Error) -> Broken;
+
+/// What the two directions of a relay share about one socket.
+pub(super) struct End {
+    pub(super) owner: Owner,
+    /// How long its data may take to reach the other end.
+    delivery: Duration,
+    last_read: Cell<Option<Instant>>,
+    /// A write has taken the reset's error, so that a read will report an ordinary end instead.
+    is_reset: Cell<bool>,
+}
+
+impl End {
+    /// `round_trip` is that of the path to the other end.
+    pub(super) fn new(owner: Owner, round_trip: Duration) -> Self {
+        let delivery = limits::RELAY_RESET_DELAY + limits::RELAY_RESET_ROUND_TRIPS * round_trip;
+        Self { owner, delivery, last_read: Cell::new(None), is_reset: Cell::new(false) }
+    }
+
+    /// The next data; empty after a FIN. Fails only when the data before has had time to arrive.
+    pub(super) async fn read(
+        &self,
+        scratch: &Scratch,
+        socket: &mut ReadHalf<'_>,
+    ) -> Result<Bytes, Broken> {
+        let error = match scratch.read(socket, limits::RELAY_READ_BYTES_MAX).await {
+            Ok(chunk) if chunk.is_empty() && self.is_reset.get() => {
+                io::ErrorKind::ConnectionReset.into()
+            }
+            Ok(chunk) => {
+                self.last_read.set(Some(Instant::now()));
+                return Ok(chunk);
+            }
+            Err(error) => error,
+        };
+        self.delivered().await;
+        Err((self.owner)(error))
+    }
+
+    /// Fails only when the other direction has had time to pass on what the socket had received.
+    pub(super) async fn check_write(&self, written: io::Result<()>) -> Result<(), Broken> {
+        let Err(error) = written else { return Ok(()) };
+        // A failed shutdown leaves the socket's error for the next read.
+        self.is_reset.set(!follows_fin(&error) && error.kind() != io::ErrorKind::NotConnected);
+        Box::pin(sleep(self.delivery)).await;
+        self.delivered().await;
+        Err((self.owner)(error))
+    }
+
+    async fn delivered(&self) {
+        if let Some(last_read) = self.last_read.get() {
+            Box::pin(sleep_until(last_read + self.delivery)).await;
+        }
+    }
+}
+
+/// Linux reports a reset that follows a FIN as a broken pipe. That sender's data is complete.
+fn follows_fin(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::BrokenPipe
+}
+
+/// While a write is blocked, the relay does not read, and would miss the sender's reset.
+pub(super) async fn unless_sender_left<T, F: Future>(
+    mut write: Pin<&mut impl Future<Output = T>>,
+    failure: impl FnOnce() -> F,
+) -> Result<T, F::Output> {
+    if let Poll::Ready(written) = poll_fn(|context| Poll::Ready(write.as_mut().poll(context))).await
+    {
+        return Ok(written);
+    }
+    // On the heap, so that flows which never wait have no room for it.
+    let left = Box::pin(failure());
+    tokio::select! {
+        biased;
+        written = write => Ok(written),
+        failure = left => Err(failure),
+    }
+}
+
+/// Resolves a moment after the connection was reset or has timed out, even if data is unread.
+pub(super) async fn failure_of(socket: &TcpStream) -> io::Error {
+    if let Err(error) = socket.ready(Interest::ERROR).await {
+        return error;
+    }
+    sleep(limits::RELAY_BROKEN_GRACE).await;
+    match socket.take_error() {
+        Ok(Some(error)) | Err(error) if !follows_fin(&error) => error,
+        Ok(_) | Err(_) => std::future::pending().await,
+    }
+}
+
+/// Resolves a moment after the peer gateway has reset the stream.
+pub(super) async fn reset_of(recv: &mut RecvStream) -> StreamError {
+    let error = recv.reset_by_peer().await;
+    sleep(limits::RELAY_BROKEN_GRACE).await;
+    error
+}
