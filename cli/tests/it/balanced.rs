@@ -44,7 +44,7 @@ fn one_clients_calls_reach_the_nearest_evenly_and_outlive_a_rolling_update() -> 
     let load = Ended(load.stdout(Stdio::piped()).spawn()?);
     for (workload, _) in WEST {
         client.obey("stop", workload)?;
-        client.until_all_reach("west", 2)?;
+        client.until_passed_over(workload)?;
         client.obey("start", workload)?;
         client.until_all_reach("west", 3)?;
     }
@@ -93,6 +93,17 @@ impl Client {
             Ok(serving == Some(instances) && seen["clusters"] == json!({ cluster: 60 }))
         });
         reached.with_context(|| seen.to_string())
+    }
+
+    /// With a third of its endpoints gone, west sends a few calls to east.
+    fn until_passed_over(&self, stopped: &str) -> anyhow::Result<()> {
+        let mut seen = Value::Null;
+        let passed_over = wait_until(&format!("all in west but {stopped} serve"), || {
+            seen = self.calls("60")?;
+            let serves = |workload: &str| seen["instances"][workload].is_u64();
+            Ok(WEST.iter().all(|(workload, _)| serves(workload) == (*workload != stopped)))
+        });
+        passed_over.with_context(|| seen.to_string())
     }
 
     /// Each of three endpoints gets its share, with room for chance.
