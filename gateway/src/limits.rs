@@ -138,11 +138,11 @@ pub(crate) const MIRROR_TIME_MAX: Duration = Duration::from_secs(10);
 /// `SILENCE_ROUND_TRIPS` is passed over.
 pub(crate) const SILENCE_MIN: Duration = Duration::from_millis(200);
 pub(crate) const SILENCE_ROUND_TRIPS: u32 = 3;
-/// The same where the peer is heard and only its answer is late: its endpoints get a second each.
+/// The same where the peer is heard and only its answer is late: it may still be connecting.
 pub(crate) const SLOW_ANSWER_TIME_MAX: Duration = Duration::from_millis(1_500);
 /// After a response that closes the connection, the rest of the request is read and dropped, since
-/// many clients read nothing before they have sent it all. The default for how long, and the longest
-/// pause in it, are those of nginx.
+/// many clients read nothing before they have sent it all. The default for how long, and the
+/// longest pause in it, are those of nginx.
 pub(crate) const HTTP1_LINGER_TIME_MAX: Duration = Duration::from_secs(30);
 pub(crate) const HTTP1_LINGER_PAUSE_MAX: Duration = Duration::from_secs(5);
 
@@ -425,8 +425,9 @@ pub(crate) const FLOW_OPEN_TIME_MAX: Duration = Duration::from_secs(10);
 pub(crate) const TASKS_IDLE_MAX: usize = 128;
 /// A stream that a peer opened must show its header within this time.
 pub(crate) const STREAM_HEADER_TIME_MAX: Duration = Duration::from_secs(5);
-/// An endpoint in the own cluster takes a connection within this time or is passed over.
-pub(crate) const ENDPOINT_CONNECT_TIME_MAX: Duration = Duration::from_secs(1);
+/// An endpoint in the own cluster takes a connection within this time or is passed over. A server
+/// whose backlog is full drops a SYN, and Linux sends it again after a second.
+pub(crate) const ENDPOINT_CONNECT_TIME_MAX: Duration = Duration::from_millis(1_200);
 /// Reads of so many bytes are copied out of the worker's buffer: in a microsecond at most, where a
 /// buffer of their own would be mostly empty.
 pub(crate) const READ_COPIED_BYTES_MAX: usize = 8 * 1024;
