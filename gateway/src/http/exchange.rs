@@ -312,16 +312,14 @@ async fn upload<C: Source>(
                 }
             };
             match arrived {
-                Ok(true) => {
-                    request.take(&mut inbox, &mut out).map_err(NotSent::Defect)?;
-                    if progress.answered.get() {
-                        request.replay.drop_excess();
-                    }
-                    progress.can_repeat.set(request.can_repeat());
-                }
+                Ok(true) => request.take(&mut inbox, &mut out).map_err(NotSent::Defect)?,
                 Ok(false) => return Err(NotSent::Defect(Defect::Truncated)),
                 Err(_) => return Err(NotSent::Client),
             }
+            if progress.answered.get() {
+                request.replay.drop_excess();
+            }
+            progress.can_repeat.set(request.can_repeat());
             progress.move_on();
         }
         if holds_acceptance && request.content_bytes() > limits::HTTP_ACCEPTANCE_HELD_BYTES_MAX {

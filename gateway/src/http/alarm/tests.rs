@@ -25,8 +25,8 @@ async fn each_wait_has_its_own_time() {
 async fn work_that_takes_too_long_is_given_up() {
     let timer = pin!(Alarm::timer());
     let mut alarm = Alarm::new(timer);
-    assert_eq!(alarm.within(LONG, pin!(tokio::time::sleep(LONG / 2))).await, Some(()));
+    assert_eq!(alarm.within(LONG, pin!(async { 7 })).await, Some(7));
     let began = Instant::now();
-    assert_eq!(alarm.within(LONG, pin!(tokio::time::sleep(2 * LONG))).await, None);
+    assert_eq!(alarm.within(LONG, pin!(std::future::pending::<()>())).await, None);
     assert_eq!(began.elapsed(), LONG);
 }
