@@ -68,6 +68,11 @@ impl Usage {
         };
         wanted.min(self.share(Priority::Normal).max(minimum))
     }
+
+    /// Whether one buffer may hold `bytes` now. A buffer of the smallest size always may.
+    pub fn has_room_for(self, bytes: usize) -> bool {
+        self.read_size(bytes) == bytes
+    }
 }
 
 /// The budget of a gateway whose configuration names none.

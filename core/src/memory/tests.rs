@@ -37,3 +37,11 @@ fn a_shared_window_grows_in_steps_and_is_not_taken_away_by_others() {
     assert_eq!([window(0, 0, 8), window(0, 0, 100), window(300, 40, 100)], [8, 28, 40]);
     assert_eq!(window(300, 40, 4), 4);
 }
+
+#[test]
+fn a_large_buffer_has_room_only_while_the_budget_is_mostly_free() {
+    let usage = |used| Usage { limit: 256 * MIB, used: used * MIB };
+    assert!(usage(0).has_room_for(MIB));
+    assert!(!usage(200).has_room_for(MIB));
+    assert!(usage(256).has_room_for(limits::MEMORY_READ_BYTES_MIN));
+}

@@ -27,10 +27,11 @@ impl Replay {
         if self.bytes <= limits::REPLAY_BYTES_MAX {
             return;
         }
-        let bytes_max =
-            |it: &Reservation| it.usage().read_size(limits::REPLAY_UNPROCESSED_BYTES_MAX);
+        let is_allowed = self.bytes <= limits::REPLAY_UNPROCESSED_BYTES_MAX;
         match &mut self.excess {
-            Some(excess) if self.bytes <= bytes_max(excess) => excess.resize(self.bytes),
+            Some(excess) if is_allowed && excess.usage().has_room_for(self.bytes) => {
+                excess.resize(self.bytes);
+            }
             Some(_) | None => self.drop_excess(),
         }
     }

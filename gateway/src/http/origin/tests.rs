@@ -34,6 +34,20 @@ async fn a_connection_is_used_again() {
 }
 
 #[tokio::test]
+async fn an_idle_connection_is_closed_after_the_configured_time() {
+    let (_, listener) = start().await;
+    for (idle_time_max, kept) in [(Duration::from_secs(3600), 1), (Duration::ZERO, 0)] {
+        let mut config = config::Http::default();
+        config.http1.endpoint_idle_time_max = idle_time_max;
+        let origins = Origins::new(&config, MemoryBudget::default());
+        let stream = TcpStream::connect(address(&listener)).await.expect("a connection");
+        origins.put(address(&listener), stream);
+        origins.close_expired();
+        assert_eq!(origins.idle_count(), kept, "{idle_time_max:?}");
+    }
+}
+
+#[tokio::test]
 async fn a_connection_on_which_something_arrived_is_not_used_again() {
     let (origins, listener) = start().await;
     let answered = Notify::new();

@@ -324,7 +324,7 @@ impl RecvStream {
 /// While its reader waits, each chunk holds a packet's allocation, and in `h2` a frame as well.
 /// When memory is short, the chunks are copied into one. Returns how many are left.
 fn compact_if_short(chunks: &mut [Bytes], usage: Usage) -> usize {
-    if usage.read_size(limits::TUNNEL_RECEIVE_BYTES) == limits::TUNNEL_RECEIVE_BYTES {
+    if usage.has_room_for(limits::TUNNEL_RECEIVE_BYTES) {
         return chunks.len();
     }
     let joined = Bytes::from(chunks.concat());
