@@ -1,4 +1,5 @@
-//! Tells the binary from which commit it is, where it is built in a checkout.
+//! Tells the binary from which commit it is, where it is built in a checkout, and lists the charts
+//! that it carries.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -6,6 +7,7 @@ use std::process::Command;
 fn main() {
     let package = std::env::var_os("CARGO_MANIFEST_DIR").map(PathBuf::from).expect("cargo sets it");
     println!("cargo::rerun-if-changed=build.rs");
+    list_charts(&package.join("../deploy/helm"));
     let version = std::env::var("CARGO_PKG_VERSION").expect("cargo sets it");
     // An archive of the source may lie in a checkout of something else.
     let is_checkout = git(&package, &["ls-files", "--error-unmatch", "Cargo.toml"]).is_some();
@@ -21,6 +23,25 @@ fn main() {
     let release = if commit.is_empty() { version } else { format!("{version} ({commit})") };
     println!("cargo::rustc-env=RIALTO_COMMIT={commit}");
     println!("cargo::rustc-env=RIALTO_RELEASE={release}");
+}
+
+fn list_charts(root: &Path) {
+    println!("cargo::rerun-if-changed={}", root.display());
+    let (mut directories, mut entries) = (vec![root.to_owned()], Vec::new());
+    while let Some(directory) = directories.pop() {
+        for entry in std::fs::read_dir(directory).expect("deploy/helm is part of the source") {
+            let path = entry.expect("a readable directory").path();
+            if path.is_dir() {
+                directories.push(path);
+            } else {
+                let name = path.strip_prefix(root).expect("found below it");
+                entries.push(format!("({name:?}, include_bytes!({path:?})),"));
+            }
+        }
+    }
+    entries.sort();
+    let out = std::env::var_os("OUT_DIR").map(PathBuf::from).expect("cargo sets it");
+    std::fs::write(out.join("charts.rs"), format!("&[{}]", entries.concat())).expect("written");
 }
 
 fn git(folder: &Path, arguments: &[&str]) -> Option<String> {

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The Debian package: the binary with its web page, the units, a user for them, examples and docs.
+# The Debian package: the binary with its web page, the units, a user for them, charts, examples and docs.
 # Nothing starts by itself: `rialto join machine` makes the machine a node, and a member of the
 # control plane needs its settings first.
 #
@@ -20,7 +20,8 @@ install -D -m 0644 -t "$root/usr/share/doc/rialto" docs/*.md
 install -D -m 0644 LICENSE "$root/usr/share/doc/rialto/copyright"
 cp -r --no-preserve=mode deploy/examples deploy/logs deploy/prometheus \
   "$root/usr/share/doc/rialto"
-install -d -m 0755 "$root/etc/rialto"
+install -d -m 0755 "$root/etc/rialto" "$root/usr/share/rialto"
+cp -r --no-preserve=mode deploy/helm "$root/usr/share/rialto"
 
 # Later commits are later versions.
 version="$("$binary" --version | cut -d ' ' -f 2)~$(git log -1 --date=format:%Y%m%d%H%M --format=%cd.%h)"

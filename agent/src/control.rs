@@ -14,16 +14,15 @@ use std::sync::Arc;
 use crate::limits;
 use anyhow::Context;
 use prometheus_client::registry::Registry;
-use rialto_types::cluster::{Joiner, trust_domain};
-use rialto_types::id::Role;
-use rialto_wire::admin::{self, Admin};
+use rialto_types::cluster::trust_domain;
+use rialto_wire::admin::{self, Admin, Starting};
 use rialto_wire::bridges::Bridges;
-use rialto_wire::enroll::{self, Contacts, Enrolled, Folder};
+use rialto_wire::enroll::{self, Contacts, Folder};
 use rialto_wire::grpc::control_client::ControlClient;
 use rialto_wire::grpc::{IssueRequest, status_problem};
-use rialto_wire::identity::{self, Clients, Expected, Identity, token};
+use rialto_wire::identity::{self, Clients, Expected, Identity};
 use rialto_wire::transport;
-use tokio::net::{TcpListener, UnixListener};
+use tokio::net::{TcpListener, TcpSocket, UnixListener};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -41,39 +40,50 @@ use crate::provider::kubernetes::Kubernetes;
 use crate::provider::static_file::StaticFile;
 
 mod in_cluster;
+mod join;
 
 use in_cluster::{InCluster, enter};
+use join::Rejoin;
 
 /// Runs an agent until `stop`.
 pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> {
     config.check()?;
-    let listeners = Listeners::bind(&config).await?;
+    let listeners = Listeners::bind(&config)?;
+    let admin = TcpListener::bind(config.admin)
+        .await
+        .with_context(|| format!("cannot listen on the admin address `{}`", config.admin))?;
+    let listeners = Listeners { admin: admin.local_addr()?, ..listeners };
+    let starting = Arc::new(Starting::new("an identity"));
+    let mut tasks = JoinSet::new();
+    spawn(&mut tasks, "the admin listener", serve_admin(admin, starting.clone()));
     let folder = Folder::new(config.data_folder.join("identity"));
     let in_cluster = match &config.registry {
         RegistrySource::Static(_) => None,
         RegistrySource::Kubernetes(settings) => Some(InCluster::new(settings)?),
     };
-    let entering = enter(&config, &folder, in_cluster.as_ref());
+    let standby = || starting.wait_for_peer("the Lease, which another agent holds", true);
     let (enrolled, election) = tokio::select! {
-        entered = entering => entered?,
+        entered = enter(&config, &folder, in_cluster.as_ref(), standby) => entered?,
         () = stop.cancelled() => return Ok(()),
     };
     let identity =
         Identity::new(enrolled.svid, enrolled.bundle).with_grace(config.certificate_grace);
-    let mut tasks = JoinSet::new();
     if let (Some(parts), Some(election)) = (&in_cluster, election) {
         parts.start(&mut tasks, election, &folder, &identity);
     }
-    let joined = Joined { identity, contacts: enrolled.contacts, folder, in_cluster };
-    Agent::start(&config, listeners, joined, tasks, &stop)?.run_until(stop).await
+    let (contacts, folder, in_cluster) = (enrolled.contacts, folder.clone(), in_cluster.as_ref());
+    let joined = Joined { identity, contacts, folder, in_cluster };
+    let agent = Agent::start(&config, listeners, joined, tasks, &stop)?;
+    starting.run(agent.control.clone());
+    agent.run_until(&stop, in_cluster.map(|parts| parts.leave(&config))).await
 }
 
 /// What an agent has when it has joined.
-struct Joined {
+struct Joined<'a> {
     identity: Identity,
     contacts: Contacts,
     folder: Folder,
-    in_cluster: Option<InCluster>,
+    in_cluster: Option<&'a InCluster>,
 }
 
 /// An agent that has its identity and serves.
@@ -83,23 +93,25 @@ struct Agent {
     serving: JoinSet<()>,
     /// The open streams of gateways and DNS proxies.
     streams: TaskTracker,
+    control: Arc<Control>,
 }
 
 impl Agent {
     fn start(
         config: &Config,
         listeners: Listeners,
-        joined: Joined,
+        joined: Joined<'_>,
         tasks: JoinSet<&'static str>,
         stop: &CancellationToken,
     ) -> anyhow::Result<Self> {
         let Joined { identity, contacts, folder, in_cluster } = joined;
         let cluster = contacts.cluster.clone().context("the identity is of no cluster")?;
-        let (id, listen, admin) = (identity.id(), listeners.address, listeners.admin.local_addr()?);
+        let (id, listen, admin) = (identity.id(), listeners.address, listeners.admin);
         tracing::info!(%cluster, %id, %listen, %admin, "agent is up");
         // Agents spread over the members.
         let first = rand::random_range(0..limits::MEMBERS_MAX);
         let bridges = Bridges::new(identity.clone(), folder.clone(), contacts.clone(), first);
+        // Only a first guess: it is raised above the epochs of earlier agents.
         let epoch = identity::now().unix_ms;
         let metrics = Arc::new(Metrics::default());
         let (outputs, published) = Outputs::new();
@@ -111,52 +123,72 @@ impl Agent {
         let core = Core::new(config, fold, inputs, metrics.clone(), outputs);
         let control = Arc::new(Control::new(identity.clone(), metrics.clone(), published.clone()));
 
-        let mut agent = Self { tasks, serving: JoinSet::new(), streams: TaskTracker::new() };
+        let (serving, streams) = (JoinSet::new(), TaskTracker::new());
+        let mut agent = Self { tasks, serving, streams, control: control.clone() };
         let tasks = &mut agent.tasks;
-        start_loop(tasks, &config.registry, in_cluster.as_ref(), core);
+        start_loop(tasks, &config.registry, in_cluster, core);
         let (found, findings) = watch::channel(Vec::new());
-        if let Some(parts) = &in_cluster {
+        if let Some(parts) = in_cluster {
             parts.start_examiner(tasks, published.unaddressed.clone(), found);
             parts.start_imports(tasks, &bridges, config, published.virtual_ips.clone(), measured);
         }
         spawn(tasks, "the health checks", check::run(published.wanted.clone(), check_sender));
-        let state = control.link.clone();
         let part_findings = watch::Sender::default();
         let of_parts = part_findings.subscribe();
-        let sources = published.sources(identity.clone(), epoch, findings, of_parts);
-        spawn(tasks, "the link to the bridge", link::run(bridges.clone(), sources, state));
-        spawn(tasks, "the admin listener", serve_admin(listeners.admin, control));
-        let issuing = bridges.clone();
-        let issue = move |csr| issue_own(issuing.channel(), csr);
-        let renewal = enroll::keep_renewed(identity.clone(), folder, contacts, issue);
-        spawn(tasks, "the renewal of certificates", renewal);
+        let run = (epoch, in_cluster.map(|parts| parts.home().pod));
+        let sources = published.sources((identity.clone(), folder), run, findings, of_parts);
+        start_link(tasks, config, sources, (&bridges, contacts), &control.link);
 
+        let (link, known) = (control.link.subscribe(), bridges.clone());
+        let control_plane = move || match link.borrow().connected {
+            true => (known.addresses(), known.identity().trust()),
+            false => Default::default(),
+        };
         let feed = Feed {
             domain: trust_domain(&cluster),
             cluster,
             user: listeners.user,
-            reviewer: in_cluster.as_ref().map(|parts| parts.reviewer.clone()),
+            reviewer: in_cluster.map(|parts| parts.reviewer.clone()),
             address: config.advertise.clone().unwrap_or_else(|| listeners.address.to_string()),
             bridge: Arc::new(move || bridges.channel()),
+            control_plane: Arc::new(control_plane),
+            routing: published.routing,
             table: published.table,
             events: gateway_sender,
             findings: part_findings,
             streams: agent.streams.clone(),
             metrics,
         };
-        let clients = match &in_cluster {
-            Some(_) => Clients::Optional(Expected::Anyone),
-            None => Clients::Required(Expected::Anyone),
-        };
-        let (local_routes, routes) = (feed.local_routes(), feed.routes());
-        let local = transport::serve_local(listeners.local, local_routes, stop.clone());
-        agent.serving.spawn(local);
-        let tls = transport::serve(listeners.tls, identity, clients, routes, stop.clone());
-        agent.serving.spawn(tls);
+        agent.serve(feed, listeners, identity, stop)?;
         Ok(agent)
     }
 
-    async fn run_until(mut self, stop: CancellationToken) -> anyhow::Result<()> {
+    /// Serves the cluster's gateways and DNS proxies, on the local socket and over TLS.
+    fn serve(
+        &mut self,
+        feed: Feed,
+        listeners: Listeners,
+        identity: Identity,
+        stop: &CancellationToken,
+    ) -> anyhow::Result<()> {
+        // A pod without a certificate presents its service account's token.
+        let clients = match feed.reviewer {
+            Some(_) => Clients::Optional(Expected::Anyone),
+            None => Clients::Required(Expected::Anyone),
+        };
+        let local_routes = feed.local_routes();
+        self.serving.spawn(transport::serve_local(listeners.local, local_routes, stop.clone()));
+        let tls = listeners.tls.listen(limits::LISTEN_BACKLOG)?;
+        self.serving.spawn(transport::serve(tls, identity, clients, feed.routes(), stop.clone()));
+        Ok(())
+    }
+
+    /// `leave` runs as soon as this agent reads and writes nothing any more.
+    async fn run_until(
+        mut self,
+        stop: &CancellationToken,
+        leave: Option<impl Future<Output = ()>>,
+    ) -> anyhow::Result<()> {
         let failed = tokio::select! {
             // First: the servers end by the same word, and with them the loop that they feed.
             biased;
@@ -165,6 +197,9 @@ impl Agent {
         };
         // Ends the streams of gateways and DNS proxies, which would otherwise use up the grace.
         self.tasks.shutdown().await;
+        if let Some(leave) = leave {
+            leave.await;
+        }
         if failed.is_none() {
             while self.serving.join_next().await.is_some() {}
             self.streams.close();
@@ -177,6 +212,30 @@ impl Agent {
             Some(Err(error)) => Err(error).context("a part of the agent panicked"),
         }
     }
+}
+
+/// The session with the control plane, and what keeps the identity good for it.
+fn start_link(
+    tasks: &mut JoinSet<&'static str>,
+    config: &Config,
+    sources: link::Sources,
+    (bridges, contacts): (&Bridges, Contacts),
+    state: &watch::Sender<link::State>,
+) {
+    let (identity, folder) = (sources.identity.clone(), sources.folder.clone());
+    spawn(tasks, "the link to the bridge", link::run(bridges.clone(), sources, state.clone()));
+    let rejoin = Rejoin {
+        token_file: config.token_file.clone(),
+        identity: identity.clone(),
+        folder: folder.clone(),
+        bridges: bridges.clone(),
+        link: state.subscribe(),
+    };
+    spawn(tasks, "the watch on the join token", rejoin.run());
+    let issuing = bridges.clone();
+    let issue = move |csr| issue_own(issuing.channel(), csr);
+    let renewal = enroll::keep_renewed(identity, folder, contacts, issue);
+    spawn(tasks, "the renewal of certificates", renewal);
 }
 
 fn start_loop(
@@ -209,7 +268,7 @@ fn spawn(
     });
 }
 
-async fn serve_admin(listener: TcpListener, control: Arc<Control>) {
+async fn serve_admin(listener: TcpListener, control: Arc<Starting<Control>>) {
     if let Err(error) = admin::serve(listener, control).await {
         tracing::error!(%error, "the admin endpoints ended");
     }
@@ -217,15 +276,16 @@ async fn serve_admin(listener: TcpListener, control: Arc<Control>) {
 
 struct Listeners {
     local: UnixListener,
-    tls: TcpListener,
+    /// Not listening yet: an agent that waits for the Lease must refuse gateways at once.
+    tls: TcpSocket,
     address: SocketAddr,
-    admin: TcpListener,
+    admin: SocketAddr,
     /// The user whom the socket's file belongs to: our own.
     user: u32,
 }
 
 impl Listeners {
-    async fn bind(config: &Config) -> anyhow::Result<Self> {
+    fn bind(config: &Config) -> anyhow::Result<Self> {
         use std::os::unix::fs::{MetadataExt, PermissionsExt};
         let socket = &config.socket;
         let on_socket = || format!("cannot listen on the socket `{}`", socket.display());
@@ -238,50 +298,11 @@ impl Listeners {
         let private = std::fs::Permissions::from_mode(0o600);
         std::fs::set_permissions(socket, private).with_context(on_socket)?;
         let user = std::fs::metadata(socket).with_context(on_socket)?.uid();
-        let tls = TcpListener::bind(config.listen)
-            .await
+        let tls = transport::bind(config.listen)
             .with_context(|| format!("cannot listen on `{}`", config.listen))?;
-        let admin = TcpListener::bind(config.admin)
-            .await
-            .with_context(|| format!("cannot listen on the admin address `{}`", config.admin))?;
         let address = tls.local_addr()?;
-        Ok(Self { local, tls, address, admin, user })
+        Ok(Self { local, tls, address, admin: config.admin, user })
     }
-}
-
-/// The identity kept from before, or the one that the join token brings.
-async fn join(config: &Config, folder: &Folder) -> anyhow::Result<Enrolled> {
-    let kept = folder.load().context("the identity cannot be loaded")?;
-    let is_ours = |kept: &Enrolled| {
-        kept.svid.id().as_part().is_some_and(|(role, id)| role == Role::Agent && id == config.id)
-    };
-    let is_believed =
-        |kept: &Enrolled| !kept.svid.is_useless(identity::now(), config.certificate_grace);
-    let expired = match kept {
-        Some(kept) if is_ours(&kept) && is_believed(&kept) => return Ok(kept),
-        Some(kept) => format!(" (the one of `{}` cannot be used any more)", kept.svid.id()),
-        None => String::new(),
-    };
-    let Some(path) = &config.token_file else {
-        anyhow::bail!(
-            "this agent has no identity{expired} and no join token; make one with \
-             `rialto join token --cluster NAME` and give its file as `--token-file`"
-        );
-    };
-    let text = std::fs::read_to_string(path)
-        .with_context(|| format!("cannot read the join token in `{}`", path.display()))?;
-    let token = token::decode(&text).context("the join token cannot be used")?;
-    anyhow::ensure!(
-        token.role == Joiner::Agent,
-        "the join token is for a {}, not for an agent; make one with \
-         `rialto join token --cluster NAME`",
-        token.role
-    );
-    let redeemed = enroll::redeem(&token, &config.id, "").await;
-    let (enrolled, _) = redeemed.context("the join token was not redeemed")?;
-    folder.store(&enrolled).context("the new identity cannot be kept")?;
-    tracing::info!(id = %enrolled.svid.id(), "joined the federation");
-    Ok(enrolled)
 }
 
 async fn issue_own(

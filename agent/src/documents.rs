@@ -18,6 +18,8 @@ use rialto_types::id::{InstanceId, ServiceName};
 use rialto_types::local::LocalTable;
 use rialto_types::report::{HealthSummary, VirtualIps};
 use rialto_types::usage::Usage;
+use rialto_wire::enroll::Folder;
+use rialto_wire::grpc::Routing;
 use rialto_wire::identity::{Identity, file};
 use tokio::sync::{mpsc, watch};
 
@@ -42,6 +44,7 @@ pub(crate) struct Outputs {
     findings: watch::Sender<Vec<Finding>>,
     virtual_ips: watch::Sender<Option<VirtualIps>>,
     unaddressed: watch::Sender<Vec<InstanceId>>,
+    routing: watch::Sender<BTreeMap<InstanceId, Routing>>,
 }
 
 /// Where it is read.
@@ -59,6 +62,8 @@ pub(crate) struct Published {
     pub(crate) virtual_ips: watch::Receiver<Option<VirtualIps>>,
     /// Gateways that run and whose address is not known.
     pub(crate) unaddressed: watch::Receiver<Vec<InstanceId>>,
+    /// Whether the platform still sends connections to gateways that are being stopped.
+    pub(crate) routing: watch::Receiver<BTreeMap<InstanceId, Routing>>,
 }
 
 impl Outputs {
@@ -71,7 +76,9 @@ impl Outputs {
         let (findings, findings_read) = watch::channel(Vec::new());
         let (virtual_ips, virtual_ips_read) = watch::channel(None);
         let (unaddressed, unaddressed_read) = watch::channel(Vec::new());
+        let (routing, routing_read) = watch::channel(BTreeMap::new());
         let published = Published {
+            routing: routing_read,
             table: table_read,
             report: report_read,
             summaries: summaries_read,
@@ -81,8 +88,17 @@ impl Outputs {
             virtual_ips: virtual_ips_read,
             unaddressed: unaddressed_read,
         };
-        let outputs =
-            Self { table, report, summaries, wanted, faults, findings, virtual_ips, unaddressed };
+        let outputs = Self {
+            table,
+            report,
+            summaries,
+            wanted,
+            faults,
+            findings,
+            virtual_ips,
+            unaddressed,
+            routing,
+        };
         (outputs, published)
     }
 }
@@ -91,14 +107,14 @@ impl Published {
     /// What goes up to the bridge.
     pub(crate) fn sources(
         &self,
-        identity: Identity,
-        epoch: u64,
+        (identity, folder): (Identity, Folder),
+        (epoch, pod): (u64, Option<String>),
         of_cluster: watch::Receiver<Vec<Finding>>,
         of_parts: watch::Receiver<PartFindings>,
     ) -> link::Sources {
         let (report, summaries) = (self.report.clone(), self.summaries.clone());
         let findings = link::Findings { own: self.findings.clone(), of_cluster, of_parts };
-        link::Sources { identity, epoch, report, summaries, findings }
+        link::Sources { identity, folder, epoch, pod, report, summaries, findings }
     }
 }
 
@@ -126,6 +142,8 @@ pub(crate) struct Core {
     outputs: Outputs,
     /// Why endpoints fail their checks.
     failing: BTreeMap<Target, String>,
+    /// Objects of the registry that cannot be read.
+    skipped: Vec<String>,
 }
 
 enum Event {
@@ -149,7 +167,16 @@ impl Core {
         let kept = kept_gateways(&gateways_file);
         let gateways = Gateways::restore(kept, Instant::now());
         let failing = BTreeMap::new();
-        Self { inputs, fold, gateways, gateways_file, metrics, outputs, failing }
+        Self {
+            inputs,
+            fold,
+            gateways,
+            gateways_file,
+            metrics,
+            outputs,
+            failing,
+            skipped: Vec::new(),
+        }
     }
 }
 
@@ -214,6 +241,8 @@ impl Core {
                     self.gateways.handle_named(named, Instant::now());
                     self.fold.handle_gateways(self.gateways.stated());
                 }
+                self.skipped.clone_from(&registry.skipped);
+                self.outputs.routing.send_replace(registry.routing.clone());
                 self.fold.handle_registry(registry);
                 let checks = self.fold.checks();
                 self.failing.retain(|target, _| checks.contains_key(target));
@@ -253,6 +282,9 @@ impl Core {
                     self.metrics.count_refused("gateways");
                 }
             }
+            feed::Event::TableHeld { epoch, revision } => {
+                self.fold.handle_held_table(epoch, revision)
+            }
             feed::Event::GatewayGone { id } => {
                 self.gateways.handle_gone(&id, Instant::now());
             }
@@ -278,7 +310,11 @@ impl Core {
 
     fn publish(&mut self) {
         let changed = self.fold.refresh();
-        let findings = told::findings(&self.outputs.faults.borrow(), &self.failing);
+        let mut findings = told::findings(&self.outputs.faults.borrow(), &self.failing);
+        let unreported = self.fold.unreported().map(str::to_owned);
+        findings.extend(told::left_out(
+            &self.skipped.iter().cloned().chain(unreported).collect::<Vec<_>>(),
+        ));
         self.outputs.findings.send_if_modified(|held| {
             let differs = *held != findings;
             *held = findings;

@@ -25,7 +25,7 @@ use rialto_wire::grpc::local_reply::Message as ToPart;
 use rialto_wire::grpc::local_server::{Local, LocalServer};
 use rialto_wire::grpc::{
     Credentials, FirstRequest, Heartbeat, IssueRequest, LocalCredentials, LocalHello, LocalMessage,
-    LocalReply, Table, TableChange, problem_status,
+    LocalReply, Routing, Table, TableChange, TablePosition, problem_status,
 };
 use rialto_wire::transport::{PeerIdentity, PeerUser};
 use tokio::sync::{mpsc, watch};
@@ -40,11 +40,12 @@ use crate::gateways::Stated;
 use crate::kubernetes::review::Reviewer;
 use crate::metrics::Metrics;
 
-/// A gateway came or went.
+/// A gateway came or went, or a subscriber holds a table that is ahead of ours.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Event {
     GatewayConnected { id: InstanceId, stated: Stated },
     GatewayGone { id: InstanceId },
+    TableHeld { epoch: u64, revision: u64 },
 }
 
 /// A channel to a member, as the members are now.
@@ -65,6 +66,10 @@ pub struct Feed {
     /// `HOST:PORT` of the mutual TLS listener, as parts reach it.
     pub address: String,
     pub bridge: ToBridge,
+    /// Where the agent reaches the control plane, and the digest of its CAs; both are empty while
+    /// it does not.
+    pub control_plane: Arc<dyn Fn() -> (Vec<String>, String) + Send + Sync>,
+    pub routing: watch::Receiver<BTreeMap<InstanceId, Routing>>,
     pub table: watch::Receiver<Option<Arc<LocalTable>>>,
     pub events: mpsc::Sender<Event>,
     pub findings: watch::Sender<PartFindings>,
@@ -239,18 +244,24 @@ struct Told {
     takes_changes: bool,
     /// What it reads; it says so first.
     reader: Option<Format>,
+    /// The epoch and revision that it held when it connected.
+    held: (u64, u64),
     table: Option<Arc<LocalTable>>,
 }
 
 impl Told {
-    /// The newest table, whole at first, and for who takes no changes.
-    fn next(&mut self, newest: Arc<LocalTable>) -> ToPart {
+    /// The newest table: whole at first, in a new epoch, and for who takes no changes. Nothing if
+    /// the subscriber would refuse it; one of a higher epoch follows then.
+    fn next(&mut self, newest: Arc<LocalTable>) -> Option<ToPart> {
+        if (newest.epoch, newest.revision) < self.held {
+            return None;
+        }
         let newest = newest.for_reader(self.reader.unwrap_or_default());
-        let before = self.table.replace(newest.clone()).filter(|_| self.takes_changes);
-        match before {
+        let before = self.table.replace(newest.clone());
+        Some(match before.filter(|before| self.takes_changes && before.epoch == newest.epoch) {
             Some(before) => ToPart::Change(TableChange::between(&before, &newest)),
             None => ToPart::Table(Table::of(&newest)),
-        }
+        })
     }
 }
 
@@ -305,13 +316,13 @@ impl Subscriber {
                 changed = table.changed(), if self.told.reader.is_some() => match changed {
                     Ok(()) => {
                         let newest = table.borrow_and_update().clone();
-                        newest.map(|newest| self.told.next(newest))
+                        newest.and_then(|newest| self.told.next(newest))
                     }
                     Err(_) => return "the agent is stopping",
                 },
                 due = beat.next() => match due {
                     Due::Silence => return "it was silent",
-                    Due::Sign => Some(ToPart::Heartbeat(Heartbeat::default())),
+                    Due::Sign => Some(ToPart::Heartbeat(self.heartbeat())),
                 },
                 () = self.replies.closed() => return "it is gone",
             };
@@ -320,6 +331,12 @@ impl Subscriber {
                 return "it is gone";
             }
         }
+    }
+
+    fn heartbeat(&self) -> Heartbeat {
+        let routing = self.feed.routing.borrow().get(&self.id).copied().unwrap_or_default();
+        let (bridges, trust) = (self.feed.control_plane)();
+        Heartbeat { bridges, trust, routing: routing.into(), ..Heartbeat::default() }
     }
 
     async fn take(&mut self, message: LocalMessage) -> Result<(), &'static str> {
@@ -333,6 +350,13 @@ impl Subscriber {
         };
         self.told.takes_changes = hello.takes_changes;
         self.told.reader = Some(hello.format.into());
+        let TablePosition { epoch, revision } = hello.position.unwrap_or_default();
+        self.told.held = (epoch, revision);
+        let own = self.feed.table.borrow().as_ref().map(|table| (table.epoch, table.revision));
+        if self.told.held > own.unwrap_or_default() {
+            let sent = self.feed.events.send(Event::TableHeld { epoch, revision }).await;
+            sent.map_err(|_| "the agent is stopping")?;
+        }
         let is_gateway = self.role == Role::Gateway;
         let says_address = !hello.advertise.is_empty() || !hello.advertise_tcp.is_empty();
         if self.gateway.is_some() || !(is_gateway || says_address) {

@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use rialto_core::state::check_reported;
 use rialto_types::cluster::GatewayAddress;
 use rialto_types::id::{ClusterName, InstanceId, ServiceName};
 use rialto_types::local::{Endpoint, EndpointHealth, LocalTable};
@@ -36,6 +37,8 @@ pub struct Target {
 /// The state behind both documents.
 #[derive(Debug)]
 pub struct Fold {
+    /// Of the next table.
+    epoch: u64,
     registry: Option<Registry>,
     checked: BTreeMap<Target, (EndpointHealth, Usage)>,
     /// How busy the platform says the endpoints of services are.
@@ -55,6 +58,8 @@ struct Made {
     of: Arc<Service>,
     endpoints: Arc<[Endpoint]>,
     reported: Arc<ReportedService>,
+    /// Why the control plane would refuse it, and with it the whole report.
+    refused: Option<String>,
 }
 
 /// A report and its number in the agent's epoch.
@@ -73,12 +78,13 @@ pub struct Changed {
 }
 
 impl Fold {
-    /// `epoch` is when this agent started, in Unix milliseconds.
+    /// `epoch` tells this run of the agent from others; see [`Self::handle_held_table`].
     pub fn new(cluster: ClusterName, epoch: u64) -> Self {
         let report = Numbered { revision: 0, report: Arc::new(Report::empty(cluster.clone())) };
         let (services, callers, usage) = (BTreeMap::new(), Arc::default(), BTreeMap::new());
         let table = Arc::new(LocalTable { cluster, epoch, revision: 0, services, callers, usage });
         Self {
+            epoch,
             registry: None,
             checked: BTreeMap::new(),
             usage: BTreeMap::new(),
@@ -92,6 +98,19 @@ impl Fold {
 
     pub fn handle_registry(&mut self, registry: Registry) {
         self.registry = Some(registry);
+    }
+
+    /// A gateway or DNS proxy holds the table at this position, and refuses earlier ones. If that
+    /// is of an agent that started with a later clock, the next table gets a higher epoch.
+    pub fn handle_held_table(&mut self, epoch: u64, revision: u64) {
+        if (epoch, revision) > (self.epoch, self.table.revision) {
+            self.epoch = epoch.saturating_add(1);
+        }
+    }
+
+    /// Why services of the registry are left out of the report.
+    pub fn unreported(&self) -> impl Iterator<Item = &str> {
+        self.made.values().filter_map(|made| made.refused.as_deref())
     }
 
     pub fn handle_check(&mut self, target: Target, health: EndpointHealth, usage: Usage) {
@@ -125,6 +144,7 @@ impl Fold {
         self.made = made;
         let changed = Changed {
             table: self.table.revision == 0
+                || table.epoch != self.table.epoch
                 || table.services != self.table.services
                 || table.callers != self.table.callers
                 || table.usage != self.table.usage,
@@ -193,14 +213,16 @@ impl Fold {
             export: service.export.clone(),
             headless: service.headless.then(|| self.named(&endpoints)),
         };
-        Made { of: service.clone(), endpoints, reported: Arc::new(reported) }
+        let refused = check_reported(&self.table.cluster, name, &reported).err();
+        let refused = refused.map(|refused| refused.to_string());
+        Made { of: service.clone(), endpoints, reported: Arc::new(reported), refused }
     }
 
     fn next_table(&self, registry: &Registry, made: &BTreeMap<ServiceName, Made>) -> LocalTable {
         let services = made.iter().map(|(name, made)| (name.clone(), made.endpoints.clone()));
         LocalTable {
             cluster: self.table.cluster.clone(),
-            epoch: self.table.epoch,
+            epoch: self.epoch,
             revision: self.table.revision,
             services: services.collect(),
             callers: registry.callers.clone(),
@@ -238,7 +260,8 @@ impl Fold {
     }
 
     fn next_report(&self, registry: &Registry, made: &BTreeMap<ServiceName, Made>) -> Report {
-        let services = made.iter().map(|(name, made)| (name.clone(), made.reported.clone()));
+        let accepted = made.iter().filter(|(_, made)| made.refused.is_none());
+        let services = accepted.map(|(name, made)| (name.clone(), made.reported.clone()));
         // One whose address is not known yet cannot be dialled: it is not reported.
         let gateway = |(id, stated): (&InstanceId, &Stated)| {
             let address = stated.address.or_else(|| registry.gateways.get(id).copied())?;

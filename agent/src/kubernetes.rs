@@ -21,4 +21,5 @@ pub mod mcs;
 pub mod object;
 mod owner;
 pub mod review;
+pub(crate) mod tunnel_ports;
 pub(crate) mod usage;

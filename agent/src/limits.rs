@@ -124,3 +124,21 @@ pub(crate) const PART_FINDINGS_MAX: usize = 8;
 pub(crate) const USAGE_LOOK: Duration = Duration::from_secs(10);
 /// Services of which it is looked at: three requests each.
 pub(crate) const USAGE_SERVICES_MAX: usize = 100;
+/// How often a waiting agent looks at the Lease: it takes over within two seconds.
+pub(crate) const KUBERNETES_LEASE_LOOK: Duration = Duration::from_millis(400);
+/// An agent that stops gives up its Lease within this time; else the Lease runs out.
+pub(crate) const KUBERNETES_LEAVE_TIME_MAX: Duration = Duration::from_secs(2);
+/// How often the agent looks whether its Secret still holds its identity.
+pub(crate) const KUBERNETES_SECRET_LOOK: Duration = Duration::from_secs(10);
+/// A watch that the server has not ended so long after it should have is given up.
+pub(crate) const KUBERNETES_WATCH_GRACE: Duration = Duration::from_secs(30);
+/// While the cluster's DNS does not forward our names, it is asked this often: somebody is probably
+/// waiting for `rialto check` to say that it does.
+pub(crate) const EXAMINE_NAMES_AGAIN: Duration = Duration::from_secs(1);
+/// How often an agent without a control plane looks for a new join token.
+pub(crate) const TOKEN_FILE_LOOK: Duration = Duration::from_secs(1);
+/// One attempt to redeem it takes at most this long; the file may have another token by then.
+pub(crate) const REJOIN_TIME_MAX: Duration = Duration::from_secs(20);
+/// An agent raises its epoch by at most so much above its predecessor's, by a draw of its own: two
+/// agents that were told the same predecessor must not choose the same epoch.
+pub(crate) const EPOCH_STEP_MAX: u64 = 1_000;

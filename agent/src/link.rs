@@ -14,11 +14,12 @@ use std::sync::Arc;
 
 use crate::limits;
 use rialto_types::error::Problem;
-use rialto_types::finding::{Examination, Finding};
+use rialto_types::finding::{Examination, Finding, FindingLevel};
 use rialto_types::format::Format;
 use rialto_types::report::HealthSummary;
 use rialto_wire::beat::{Beat, Due};
 use rialto_wire::bridges::Bridges;
+use rialto_wire::enroll::Folder;
 use rialto_wire::grpc::agent_message::Message as ToBridge;
 use rialto_wire::grpc::agent_reply::Message as FromBridge;
 use rialto_wire::grpc::control_client::ControlClient;
@@ -33,7 +34,7 @@ use tonic::transport::Channel;
 use crate::feed::PartFindings;
 use crate::fold::Numbered;
 
-mod uplink;
+pub mod uplink;
 
 use uplink::{Next, Uplink};
 
@@ -42,6 +43,10 @@ use uplink::{Next, Uplink};
 pub struct Sources {
     pub identity: Identity,
     pub epoch: u64,
+    /// Has the name of the token by which the agent joined.
+    pub folder: Folder,
+    /// In Kubernetes, the agent's own pod.
+    pub pod: Option<String>,
     pub report: watch::Receiver<Option<Numbered>>,
     pub summaries: watch::Receiver<Arc<Vec<HealthSummary>>>,
     pub findings: Findings,
@@ -89,6 +94,8 @@ pub struct State {
     pub committed: Option<u64>,
     /// Why the last report was refused, or the last session ended.
     pub problem: Option<String>,
+    /// Why the newest report was refused, if trying again does not help.
+    pub refusal: Option<String>,
 }
 
 /// Holds a session for ever, with backoff between attempts.
@@ -138,16 +145,7 @@ impl Session<'_> {
     async fn run(&mut self, channel: Channel, sources: &mut Sources) -> String {
         let (sender, outgoing) = mpsc::channel(limits::SUBSCRIBER_QUEUE);
         let sender = Sender { sender };
-        let revision = sources.report.borrow().as_ref().map_or(0, |report| report.revision);
-        let id = sources.identity.id().as_part();
-        let hello = AgentHello {
-            epoch: sources.epoch,
-            revision,
-            id: id.map(|(_, id)| id.to_string()).unwrap_or_default(),
-            version: env!("CARGO_PKG_VERSION").into(),
-            format: Format::OWN.into(),
-        };
-        if let Err(reason) = sender.send(ToBridge::Hello(hello)).await {
+        if let Err(reason) = sender.send(ToBridge::Hello(hello(sources))).await {
             return reason;
         }
         let mut client = ControlClient::new(channel)
@@ -155,16 +153,15 @@ impl Session<'_> {
             .max_encoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
         let mut incoming = match client.agent(ReceiverStream::new(outgoing)).await {
             Ok(response) => response.into_inner(),
-            Err(status) => return status_problem(&status).to_string(),
+            Err(status) => return status_problem(&status).with_advice(),
         };
-        self.state.send_modify(|state| state.connected = true);
         let (mut beat, mut told) = (Beat::default(), None);
         loop {
             let event = tokio::select! {
                 reply = incoming.message() => match reply {
                     Ok(Some(reply)) => Event::Reply(reply.message),
                     Ok(None) => Event::Ended("the bridge ended the session".into()),
-                    Err(status) => Event::Ended(status_problem(&status).to_string()),
+                    Err(status) => Event::Ended(status_problem(&status).with_advice()),
                 },
                 Ok(()) = sources.report.changed() => Event::Report,
                 Ok(()) = sources.summaries.changed() => Event::Summaries,
@@ -178,21 +175,20 @@ impl Session<'_> {
                 Event::Ended(reason) => Err(reason),
                 Event::Reply(reply) => {
                     beat.heard();
-                    self.take(reply);
-                    Ok(())
+                    self.take(reply, &sources.identity)
                 }
                 Event::Report => Ok(()),
                 Event::Summaries => {
                     told = Some(Instant::now());
                     tell(&sender, sources).await
                 }
-                Event::Findings => tell_findings(&sender, sources).await,
+                Event::Findings => self.tell_findings(&sender, sources).await,
                 // The bridge shows the age of what it was told, so that it is told again.
                 Event::Beat if told.is_none_or(|told: Instant| told.elapsed() > limits::LEASE) => {
                     told = Some(Instant::now());
-                    tell_findings(&sender, sources).await.and(tell(&sender, sources).await)
+                    self.tell_findings(&sender, sources).await.and(tell(&sender, sources).await)
                 }
-                Event::Beat => sender.send(ToBridge::Heartbeat(Heartbeat::default())).await,
+                Event::Beat => sender.send(heartbeat(&sources.identity)).await,
             };
             let sent = match handled {
                 Ok(()) => self.advance(&sender, sources).await,
@@ -217,9 +213,10 @@ impl Session<'_> {
         }
     }
 
-    fn take(&mut self, reply: Option<FromBridge>) {
+    fn take(&mut self, reply: Option<FromBridge>, identity: &Identity) -> Result<(), String> {
         match reply {
             Some(FromBridge::Position(position)) => {
+                self.state.send_modify(|state| state.connected = true);
                 self.uplink.handle_format(position.format.into());
                 self.uplink.handle_position(position.epoch, position.revision);
             }
@@ -228,13 +225,14 @@ impl Session<'_> {
                 self.backoff.reset();
                 self.state.send_modify(|state| {
                     state.committed = Some(revision);
-                    state.problem = None;
+                    (state.problem, state.refusal) = (None, None);
                 });
             }
             Some(FromBridge::NeedFull(_)) => self.uplink.handle_need_full(),
             Some(FromBridge::Refused(bytes)) => {
                 let problem = serde_json::from_slice::<Problem>(&bytes);
                 let is_retryable = problem.as_ref().is_ok_and(|p| p.code.is_retryable());
+                let is_stale = problem.as_ref().is_ok_and(|p| p.field.as_deref() == Some("epoch"));
                 let text = match problem {
                     Ok(problem) => problem.to_string(),
                     Err(_) => {
@@ -243,29 +241,60 @@ impl Session<'_> {
                 };
                 tracing::warn!(reason = %text, is_retryable, "the bridge refused the report");
                 self.uplink.handle_refused(is_retryable, std::time::Instant::now());
-                self.state.send_modify(|state| state.problem = Some(text));
+                // The node that greeted us was behind. The next one tells the epoch to exceed.
+                if is_stale && self.state.borrow().committed.is_none() {
+                    return Err(text);
+                }
+                let refusal = (!is_retryable).then(|| text.clone());
+                self.state
+                    .send_modify(|state| (state.problem, state.refusal) = (Some(text), refusal));
             }
-            Some(FromBridge::Heartbeat(heartbeat)) => self.bridges.learn(&heartbeat.bridges),
+            Some(FromBridge::Heartbeat(heartbeat)) => {
+                self.bridges.learn(&heartbeat.bridges);
+                identity.expect_trust(&heartbeat.trust);
+            }
             // A newer bridge says something that this release does not know.
             None => {}
         }
+        Ok(())
     }
+
+    async fn tell_findings(&self, sender: &Sender, sources: &mut Sources) -> Result<(), String> {
+        let (mut findings, at) = (sources.findings.all(), identity::now());
+        findings.extend(sources.identity.findings(at));
+        findings.extend(self.state.borrow().refusal.as_ref().map(|reason| {
+            let text = format!("other clusters do not learn of this one's changes: {reason}");
+            let fix = "correct what it names; is a copy of this agent running somewhere else?";
+            Finding::new("report", FindingLevel::Failed, text).with_fix(fix)
+        }));
+        let version = env!("CARGO_PKG_VERSION").to_owned();
+        let told = Examination { version, at, pod: sources.pod.clone(), findings };
+        let bytes = serde_json::to_vec(&told).expect("findings are JSON");
+        sender.send(ToBridge::Examination(bytes.into())).await
+    }
+}
+
+fn hello(sources: &Sources) -> AgentHello {
+    let revision = sources.report.borrow().as_ref().map_or(0, |report| report.revision);
+    let id = sources.identity.id().as_part();
+    AgentHello {
+        epoch: sources.epoch,
+        revision,
+        id: id.map(|(_, id)| id.to_string()).unwrap_or_default(),
+        version: env!("CARGO_PKG_VERSION").into(),
+        format: Format::OWN.into(),
+        joined_by: sources.folder.joined_by(),
+    }
+}
+
+fn heartbeat(identity: &Identity) -> ToBridge {
+    ToBridge::Heartbeat(Heartbeat { trust: identity.trust(), ..Heartbeat::default() })
 }
 
 async fn tell(sender: &Sender, sources: &mut Sources) -> Result<(), String> {
     let summaries = sources.summaries.borrow_and_update().clone();
     let bytes = serde_json::to_vec(&*summaries).expect("summaries are JSON");
     sender.send(ToBridge::Health(bytes.into())).await
-}
-
-async fn tell_findings(sender: &Sender, sources: &mut Sources) -> Result<(), String> {
-    let mut findings = sources.findings.all();
-    findings.extend(sources.identity.warning(identity::now()));
-    findings.extend(sources.identity.unkept().finding());
-    let version = env!("CARGO_PKG_VERSION").to_owned();
-    let told = Examination { version, at: identity::now(), findings };
-    let bytes = serde_json::to_vec(&told).expect("findings are JSON");
-    sender.send(ToBridge::Examination(bytes.into())).await
 }
 
 struct Sender {

@@ -12,6 +12,7 @@ use rialto_types::id::{InstanceId, Namespace, ResourceName, ServiceName};
 use rialto_types::local::Caller;
 use rialto_types::report::{ReportedExport, VirtualIps};
 use rialto_types::service::{AppProtocol, ServicePort};
+use rialto_wire::grpc::Routing;
 
 pub mod address;
 pub mod kubernetes;
@@ -44,6 +45,10 @@ pub struct Registry {
     pub gateways: BTreeMap<InstanceId, SocketAddr>,
     /// The virtual IPs that the platform gave; `None` where it gives none.
     pub virtual_ips: Option<VirtualIps>,
+    /// Objects that cannot be read and are left out, each with the reason.
+    pub skipped: Vec<String>,
+    /// For gateways that are being stopped: whether the platform still sends them connections.
+    pub routing: BTreeMap<InstanceId, Routing>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

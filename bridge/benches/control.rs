@@ -74,7 +74,8 @@ impl Federation {
     fn new(services: usize) -> anyhow::Result<Self> {
         let (store, machine) = Store::new();
         let mut federation = Self { store, machine, index: 0 };
-        let issuer = Issuer { sealed_key: "key".into(), certificate: "certificate".into() };
+        let issuer =
+            Issuer { sealed_key: "key".into(), certificate: "certificate".into(), seal: None };
         federation.apply(Action::Bootstrap(Bootstrap {
             epoch: 1,
             federation: "bench".into(),
@@ -175,7 +176,8 @@ impl Federation {
         });
         let document: Document = serde_json::from_value(document)?;
         let resource = document.into_resource()?;
-        let fresh_issuer = Some(Issuer { sealed_key: name.into(), certificate: name.into() });
+        let fresh_issuer =
+            Some(Issuer { sealed_key: name.into(), certificate: name.into(), seal: None });
         let put = Put { resource, precondition: Precondition::None, fresh_issuer };
         self.apply(Action::Put(Box::new(put)));
         Ok(())

@@ -10,7 +10,7 @@ use crate::service::Service;
 
 /// Returns once the state has the address of this start's settings.
 pub(crate) async fn announce(config: &Config, raft_id: u64, service: &Service) {
-    let address = config.advertised();
+    let address = config.member_address();
     let mut revision = service.store.watch();
     loop {
         revision.borrow_and_update();

@@ -4,6 +4,7 @@
 //! Randomness is drawn here, at the border; what signs and seals below gets it as an argument or
 //! draws only a nonce.
 
+mod ring;
 pub mod seal;
 mod secret;
 
@@ -16,6 +17,7 @@ use rialto_types::error::Code;
 use rialto_types::id::{SpiffeId, Timestamp, TrustDomain};
 use rialto_wire::identity::{Issuer, KeyRequest, Svid, issuer, key, svid};
 
+pub use ring::Ring;
 pub use seal::SealKey;
 pub use secret::Secret;
 
@@ -64,37 +66,57 @@ impl Error {
 /// Issues certificates with the sealed issuers of the state.
 #[derive(Debug)]
 pub struct Authority {
-    seal_key: SealKey,
+    keys: Ring,
     /// How long its certificates live.
     lifetime: Duration,
 }
 
 impl Authority {
-    pub fn new(seal_key: SealKey, lifetime: Duration) -> Self {
-        Self { seal_key, lifetime }
+    pub fn new(keys: impl Into<Ring>, lifetime: Duration) -> Self {
+        Self { keys: keys.into(), lifetime }
     }
 
-    /// The key that a joining member needs, too.
-    pub fn seal_key(&self) -> &SealKey {
-        &self.seal_key
+    pub fn keys(&self) -> &Ring {
+        &self.keys
     }
 
-    /// A new issuer for `domain`, in the form in which the state keeps it.
+    /// A new issuer for `domain`, in the form in which the state keeps it. `seal` names the
+    /// state's sealing key.
     pub fn create_issuer(
         &self,
         domain: &TrustDomain,
+        seal: Option<&str>,
         now: Timestamp,
     ) -> Result<trust::Issuer, Error> {
         let issuer = Issuer::create(domain, draw()?, now)
             .map_err(|source| Error::Create { domain: domain.clone(), source })?;
-        let sealed = self
-            .seal_key
-            .seal(&issuer.key(), domain.as_str())
-            .map_err(|source| Error::Seal { domain: domain.clone(), source })?;
-        Ok(trust::Issuer {
-            sealed_key: STANDARD.encode(sealed),
-            certificate: STANDARD.encode(issuer.certificate()),
-        })
+        let certificate = STANDARD.encode(issuer.certificate());
+        Ok(trust::Issuer { certificate, ..self.seal(domain, &issuer.key(), seal)? })
+    }
+
+    /// An issuer that has this key and no certificate yet.
+    pub(crate) fn seal(
+        &self,
+        domain: &TrustDomain,
+        key: &[u8],
+        seal: Option<&str>,
+    ) -> Result<trust::Issuer, Error> {
+        let sealed = self.keys.get(seal).and_then(|sealing| sealing.seal(key, domain.as_str()));
+        let sealed = sealed.map_err(|source| Error::Seal { domain: domain.clone(), source })?;
+        let (sealed_key, seal) = (STANDARD.encode(sealed), seal.map(str::to_owned));
+        Ok(trust::Issuer { sealed_key, certificate: String::new(), seal })
+    }
+
+    /// The key of an issuer of the state (PKCS #8, DER).
+    pub(crate) fn open_key(
+        &self,
+        domain: &TrustDomain,
+        issuer: &trust::Issuer,
+    ) -> Result<Vec<u8>, Error> {
+        let sealed = decode(domain, &issuer.sealed_key)?;
+        let sealing = self.keys.get(issuer.seal.as_deref());
+        let key = sealing.and_then(|sealing| sealing.open(&sealed, domain.as_str()));
+        key.map_err(|source| Error::Open { domain: domain.clone(), source })
     }
 
     /// The usable form of an issuer of the state.
@@ -103,12 +125,7 @@ impl Authority {
         domain: &TrustDomain,
         issuer: &trust::Issuer,
     ) -> Result<Issuer, Error> {
-        let sealed = decode(domain, &issuer.sealed_key)?;
-        let certificate = anchor(domain, issuer)?;
-        let key = self
-            .seal_key
-            .open(&sealed, domain.as_str())
-            .map_err(|source| Error::Open { domain: domain.clone(), source })?;
+        let (key, certificate) = (self.open_key(domain, issuer)?, anchor(domain, issuer)?);
         Issuer::from_parts(&certificate, &key)
             .map_err(|source| Error::Issuer { domain: domain.clone(), source })
     }

@@ -10,7 +10,7 @@ use rialto_types::id::InstanceId;
 use rialto_wire::bridges::own_address_towards;
 use rialto_wire::identity::CertificateFiles;
 use rialto_wire::otlp::Collector;
-use rialto_wire::web::Site;
+use rialto_wire::web::{Base, Site};
 use serde::{Deserialize, Serialize};
 
 /// A member of the control plane.
@@ -26,9 +26,16 @@ pub struct Config {
     /// `HOST:PORT` by which others reach `listen`; `listen` itself by default.
     #[serde(default)]
     pub advertise: Option<String>,
+    /// `HOST:PORT` by which the other nodes reach `listen`. If set, clusters are told only
+    /// `advertise`, which must then lead to any node, as a load balancer does.
+    #[serde(default)]
+    pub peer_advertise: Option<String>,
     /// The REST API: plain HTTP on loopback, TLS elsewhere.
     #[serde(default = "rest_default")]
     pub rest: SocketAddr,
+    /// A second listener for the REST API, always with TLS.
+    #[serde(default)]
+    pub rest_remote: Option<SocketAddr>,
     /// What browsers and others that name a host are shown there over TLS; the member's own
     /// certificate by default, which names none.
     #[serde(default)]
@@ -46,6 +53,15 @@ pub struct Config {
     /// printed.
     #[serde(default)]
     pub admin_token_file: Option<PathBuf>,
+    /// A file with the administrator's token. A new federation takes it instead of making one.
+    #[serde(default)]
+    pub given_token_file: Option<PathBuf>,
+    /// The other nodes, which this one joins by itself when its data directory is empty.
+    #[serde(default)]
+    pub group: Option<Group>,
+    /// A backup to begin from, instead of a new federation, when the data directory is empty.
+    #[serde(default)]
+    pub restore_from: Option<PathBuf>,
     /// How long the certificates live that this member issues; they are renewed at half of it. Set
     /// it alike on every member.
     #[serde(default = "certificate_lifetime_default", with = "duration")]
@@ -63,6 +79,25 @@ pub struct Config {
     /// What knows of the gateways' traffic for longer than members do.
     #[serde(default)]
     pub prometheus: Option<Site>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Group {
+    pub peers: Vec<Peer>,
+    /// Whether this node founds the federation if no peer has one. At most one node may.
+    #[serde(default)]
+    pub bootstrap: bool,
+}
+
+/// Another node of the group.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Peer {
+    /// `http://HOST:PORT` of its admin port.
+    pub admin: Base,
+    /// `https://HOST:PORT` of its REST API.
+    pub rest: String,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,6 +123,10 @@ pub enum Error {
     CertificateLifetime(Duration),
     #[error("`auditLog: otlp` needs a collector; set `otlp.endpoint` to its address")]
     NoCollector,
+    #[error("`group` needs `givenTokenFile`: nodes join with the administrator's token")]
+    GroupWithoutToken,
+    #[error("`peerAdvertise` needs `advertise`, the address that leads clusters to any node")]
+    PeerWithoutAdvertise,
 }
 
 impl Config {
@@ -99,7 +138,23 @@ impl Config {
         if self.audit_log == AuditLogTarget::Otlp && self.otlp.is_none() {
             return Err(Error::NoCollector);
         }
+        if self.group.is_some() && self.given_token_file.is_none() {
+            return Err(Error::GroupWithoutToken);
+        }
+        if self.peer_advertise.is_some() && self.advertise.is_none() {
+            return Err(Error::PeerWithoutAdvertise);
+        }
         Ok(())
+    }
+
+    /// Where the other nodes reach this one.
+    pub(crate) fn member_address(&self) -> String {
+        self.peer_advertise.clone().unwrap_or_else(|| self.advertised())
+    }
+
+    /// The one address that clusters are told instead of those of the nodes.
+    pub(crate) fn shared_address(&self) -> Option<String> {
+        self.peer_advertise.as_ref().and(self.advertise.clone())
     }
 
     /// Where others reach this member. Nobody can connect to a wildcard, but usually to the address

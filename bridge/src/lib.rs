@@ -8,6 +8,8 @@
 //!
 //! - [`run`]: starts a member; [`config`]: its settings
 //! - `start`: first, joining or again; `announce`: where this member is reached
+//! - `group`: nodes that join each other by themselves; `dismiss`: nodes that a recovery left out
+//! - `trust`: the CAs that this node trusts; `admin`: its health and metrics endpoints
 //! - [`raft`]: the replicated log, from the node to its peers
 //! - [`store`]: the applied state; [`replay`]: how it came about, from a member's folder
 //! - [`refound`]: backups, and a control plane that begins anew with one member
@@ -24,10 +26,13 @@
 //! - `metrics`: every metric
 //! - `long`: work that nobody who accepts or answers may wait for
 
+mod admin;
 mod announce;
 mod audit;
 pub mod authority;
 mod config;
+mod dismiss;
+mod group;
 mod limits;
 mod long;
 pub mod members;
@@ -45,6 +50,7 @@ mod session;
 mod start;
 pub mod store;
 mod traffic;
+mod trust;
 mod ui;
 mod views;
 

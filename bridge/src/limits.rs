@@ -141,3 +141,28 @@ pub(crate) const RAFT_LEADER_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// How often it is looked for refused writes, which nothing else announces.
 pub(crate) const AUDIT_LOOK: Duration = Duration::from_secs(1);
+
+// joining, restoring and checking
+
+/// How often a join looks again whether the cluster's agent is alive.
+pub(crate) const VACANCY_LOOK: Duration = Duration::from_millis(250);
+/// A node that joins its group gives one attempt this long, and waits so long before the next.
+pub(crate) const GROUP_JOIN_TIME_MAX: Duration = Duration::from_secs(30);
+pub(crate) const GROUP_JOIN_PAUSE: Duration = Duration::from_secs(1);
+/// A node that has found no quorum for so long lets an orchestrator start the next node.
+pub(crate) const ALONE_AFTER: Duration = Duration::from_secs(15);
+/// Characters of an administrator's token that somebody else made: its hash is the key of a proof
+/// that anybody can fetch, so it must not be guessable.
+pub(crate) const ADMIN_TOKEN_CHARS_MIN: usize = 32;
+/// After a restore, gateways keep their configuration until all agents have reported, or so long.
+pub(crate) const RESTORE_HOLD_MAX: Duration = Duration::from_secs(60);
+/// How often lost nodes are told to stop: more often than they could elect a leader.
+pub(crate) const DISMISSAL_INTERVAL: Duration = Duration::from_millis(500);
+/// The federation is checked for metrics and the web UI this often, and for at most one part in
+/// `CHECK_DUTY_DIVISOR` of the time.
+pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+pub(crate) const CHECK_DUTY_DIVISOR: u32 = 20;
+/// Failures and warnings that become metrics and that the web UI shows.
+pub(crate) const CHECKS_SHOWN_MAX: usize = 100;
+/// Bytes of a backup that a node restores at its first start.
+pub(crate) const BACKUP_BYTES_MAX: u64 = 1024 * 1024 * 1024;

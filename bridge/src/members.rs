@@ -14,13 +14,14 @@ use rialto_types::id::{ClusterName, Role, SpiffeId};
 use rialto_types::upgrade::MemberFormat;
 use rialto_wire::grpc::members_client::MembersClient;
 use rialto_wire::grpc::{
-    ExplainAnswer, ExplainRelay, ObservedReply, ObservedRequest, QuotaReply, QuotaRequest,
-    TrafficReply, TrafficRequest,
+    AddSealKeyRequest, DismissRequest, ExplainAnswer, ExplainRelay, ObservedReply, ObservedRequest,
+    QuotaReply, QuotaRequest, TrafficReply, TrafficRequest, status_problem,
 };
 use rialto_wire::identity::{Expected, Identity};
 use rialto_wire::transport;
 use tonic::transport::Channel;
 
+use crate::authority::SealKey;
 use crate::raft::MemberId;
 use crate::store::Store;
 
@@ -95,7 +96,11 @@ impl Members {
 
     /// A channel to the member; `None` while its address is not known.
     pub fn dial(&self, member: MemberId) -> Option<Channel> {
-        let known = self.all().into_iter().find(|known| known.raft_id == member.get())?;
+        self.channel(self.all().into_iter().find(|known| known.raft_id == member.get())?)
+    }
+
+    fn channel(&self, known: Member) -> Option<Channel> {
+        let member = MemberId::new(known.raft_id)?;
         let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((address, channel)) = channels.get(&member)
             && *address == known.address
@@ -211,6 +216,25 @@ impl Members {
         let mut client = self.client(member)?;
         let answered = tokio::time::timeout(limits::QUOTA_STEP, client.quota(request)).await;
         Some(answered.ok()?.ok()?.into_inner())
+    }
+
+    /// Tells a node that a recovery left it out, if it runs.
+    pub async fn dismiss(&self, lost: &Member, epoch: u64) {
+        let Some(channel) = self.channel(lost.clone()) else { return };
+        let mut client = MembersClient::new(channel);
+        let call = client.dismiss(DismissRequest { member_id: lost.raft_id, epoch });
+        if let Ok(Ok(_)) = tokio::time::timeout(limits::DISMISSAL_INTERVAL * 2, call).await {
+            tracing::warn!(member = %lost.name, "a lost node came back, and was told to stop");
+        }
+    }
+
+    /// Has another node store the next sealing key.
+    pub async fn add_seal_key(&self, member: MemberId, key: &SealKey) -> Result<(), String> {
+        let mut client = self.client(member).ok_or("its address is not known")?;
+        let call = client.add_seal_key(AddSealKeyRequest { key: key.as_bytes().to_vec().into() });
+        let answered = tokio::time::timeout(limits::CONNECT_TIMEOUT, call).await;
+        let answered = answered.map_err(|_| "it does not answer")?;
+        answered.map(drop).map_err(|status| status_problem(&status).detail)
     }
 
     /// Notices who is silent, so that a write need not wait a lease for a member long gone.

@@ -10,6 +10,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
+use rialto_types::check::{Check, CheckLevel};
 use rialto_types::rollout::Phase;
 use rialto_wire::admin::{IdentityFigures, encode_metrics};
 use rialto_wire::identity::Identity;
@@ -26,6 +27,13 @@ struct PhaseLabel {
     phase: &'static str,
 }
 
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct CheckLabels {
+    group: String,
+    level: &'static str,
+    subject: String,
+}
+
 /// The metrics, and the bound on watches that one of them shows.
 #[derive(Debug)]
 pub(crate) struct Metrics {
@@ -40,6 +48,7 @@ pub(crate) struct Metrics {
     is_leader: Gauge,
     traffic_reports: Family<ResultLabel, Counter>,
     rollouts: Family<PhaseLabel, Gauge>,
+    checks: Family<CheckLabels, Gauge>,
     pub(crate) exported: Exported,
 }
 
@@ -80,7 +89,11 @@ impl Metrics {
         let rollouts = Family::<PhaseLabel, Gauge>::default();
         let help = "Services by the phase of their last rollout";
         registry.register("rollouts", help, rollouts.clone());
+        let checks = Family::<CheckLabels, Gauge>::default();
+        let help = "Failures and warnings of `rialto check`, by what they are about";
+        registry.register("check_problems", help, checks.clone());
         Self {
+            checks,
             exported,
             proposals,
             proposal_seconds,
@@ -111,7 +124,19 @@ impl Metrics {
         self.watches.clone().try_acquire_owned().ok()
     }
 
-    pub(crate) fn text(&self, raft: RaftFigures, rollouts: &[Phase]) -> String {
+    pub(crate) fn text(&self, raft: RaftFigures, rollouts: &[Phase], problems: &[Check]) -> String {
+        // Held from here on: another scrape must not see the labels half rebuilt.
+        let registry = self.registry.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        self.checks.clear();
+        for check in problems {
+            let level = if check.level == CheckLevel::Failed { "failed" } else { "warning" };
+            let subject = check.subject.as_ref().unwrap_or(&check.group);
+            // The encoder does not escape label values, and agents choose part of a subject.
+            let subject = subject.replace(|c: char| c == '"' || c == '\\' || c.is_control(), "?");
+            self.checks
+                .get_or_create(&CheckLabels { group: check.group.clone(), level, subject })
+                .inc();
+        }
         let number = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
         self.term.set(number(raft.term));
         self.applied.set(number(raft.applied));
@@ -124,6 +149,6 @@ impl Metrics {
         }
         let open = limits::REST_WATCHES_MAX - self.watches.available_permits();
         self.watches_open.set(i64::try_from(open).unwrap_or(i64::MAX));
-        encode_metrics(&self.registry.lock().unwrap_or_else(std::sync::PoisonError::into_inner))
+        encode_metrics(&registry)
     }
 }

@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use rialto_core::compile::{Common, Source};
+use rialto_core::state::State;
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, Revision};
 use rialto_types::map::Map;
@@ -62,6 +63,12 @@ pub struct Published {
 }
 
 impl Published {
+    /// A cluster's snapshot, compiled from scratch.
+    pub fn of(state: &State, cluster: &ClusterName) -> Self {
+        let common = Arc::new(Common::new(state, &Common::default()));
+        Self::new(common, cluster, &Self::default(), &[])
+    }
+
     /// Encodes what `before`, of the same cluster, does not have. `others` are of other clusters:
     /// most of their entries are the same.
     fn new(

@@ -18,8 +18,9 @@ use rialto_types::id::{InstanceId, Revision, Timestamp};
 use rialto_wire::digest::{hex, sha256};
 use rialto_wire::identity::file;
 
-use crate::authority::{Authority, SealKey, Secret};
+use crate::authority::{Authority, Ring, SealKey, Secret};
 use crate::config::Config;
+use crate::limits;
 use crate::raft::MemberId;
 use crate::raft::disk::Folder;
 use crate::raft::found::found;
@@ -42,7 +43,8 @@ pub struct Begun {
 }
 
 /// `None` before there is a federation.
-pub(crate) fn take(state: &State, seal_key: &SealKey, now: Timestamp) -> Option<Backup> {
+pub(crate) fn take(state: &State, keys: &Ring, now: Timestamp) -> Option<Backup> {
+    let seal_key = keys.get(state.seal()).ok()?;
     let bytes = codec::encode(state);
     Some(Backup {
         federation: state.federation()?.id.clone(),
@@ -52,6 +54,13 @@ pub(crate) fn take(state: &State, seal_key: &SealKey, now: Timestamp) -> Option<
         digest: hex(&sha256(&bytes)),
         state: STANDARD.encode(bytes),
     })
+}
+
+/// The backup in a file.
+pub fn read(path: &Path) -> anyhow::Result<Backup> {
+    let bytes = file::read_private(path, limits::BACKUP_BYTES_MAX)?;
+    serde_json::from_slice(&bytes)
+        .map_err(|_| anyhow::anyhow!("`{}` is not a backup, or was cut", path.display()))
 }
 
 /// Whether a control plane can begin from the backup: it is whole, and its key opens its issuers.
@@ -77,11 +86,12 @@ fn open(backup: &Backup) -> anyhow::Result<(State, SealKey)> {
 }
 
 /// Fills the data folder of a first member, which then starts as ever. `token` takes the place of
-/// the administrator's token that the backup has.
+/// the administrator's token that the backup has. The new revisions are later than `after`.
 pub fn restore(
     config: &Config,
     backup: &Backup,
     token: Option<&Secret>,
+    after: Revision,
     now: Timestamp,
 ) -> anyhow::Result<Begun> {
     config.check()?;
@@ -92,9 +102,9 @@ pub fn restore(
         "`{data}` is not empty; name an empty folder in `data`, or move this one away"
     );
     let raft_id = state.last_raft_id() + 1;
-    let member = Member { raft_id, name: config.id.clone(), address: config.advertised() };
+    let member = Member { raft_id, name: config.id.clone(), address: config.member_address() };
     let (mut end, why) = (End { index: state.applied_index(), term: 1 }, "restored from a backup");
-    let begun = begin_anew(&mut state, member, end, now, why);
+    let begun = begin_anew(&mut state, member, end, (epoch(after, now), now), why);
     if let Some(token) = token {
         if let Some(path) = &config.admin_token_file {
             // It is often beside the data, in a folder that a new machine does not have yet.
@@ -115,7 +125,7 @@ pub fn restore(
 /// Gives a stopped member's state to that member alone. Entries that it has and that may never have
 /// been committed count: a change whose end nobody knows is better kept than one lost that was
 /// acknowledged.
-pub fn recover(config: &Config, now: Timestamp) -> anyhow::Result<Begun> {
+pub fn recover(config: &Config, after: Revision, now: Timestamp) -> anyhow::Result<Begun> {
     let (folder, fresh) = (config.data.join("raft"), config.data.join("raft.new"));
     ensure!(folder.exists(), "`{}` holds no member; is `data` right?", config.data.display());
     // Held until the end: the member must not run meanwhile.
@@ -129,7 +139,11 @@ pub fn recover(config: &Config, now: Timestamp) -> anyhow::Result<Begun> {
     let Some(member) = state.member(own).cloned() else {
         bail!("the state does not know this member; recover another one");
     };
-    let begun = begin_anew(&mut state, member, end, now, "the other members are lost for good");
+    let lost = state.members().filter(|other| other.raft_id != own).cloned().collect();
+    let why = "the other members are lost for good";
+    let begun = begin_anew(&mut state, member, end, (epoch(after, now), now), why);
+    // Not after a restore: a backup that is only tried out must not stop the real control plane.
+    state.dismiss(lost, now);
     if fresh.exists() {
         std::fs::remove_dir_all(&fresh)?;
     }
@@ -144,13 +158,24 @@ pub fn recover(config: &Config, now: Timestamp) -> anyhow::Result<Begun> {
     Ok(Begun { aside: Some(aside), ..begun })
 }
 
-fn begin_anew(state: &mut State, member: Member, end: End, now: Timestamp, why: &str) -> Begun {
+/// By the clock, so that two restores of one backup differ. The state raises it above its own.
+fn epoch(after: Revision, now: Timestamp) -> u64 {
+    (now.unix_ms / 1_000).max(after.epoch.saturating_add(1))
+}
+
+fn begin_anew(
+    state: &mut State,
+    member: Member,
+    end: End,
+    (epoch, now): (u64, Timestamp),
+    why: &str,
+) -> Begun {
     let (kept, agreed) = (state.revision(), state.agreed_format());
     let others = state.members().filter(|other| other.raft_id != member.raft_id);
     let lost = others.map(|other| other.name.clone()).collect();
-    // By the clock, so that two restores of one backup differ.
-    let refound = Refound { epoch: now.unix_ms / 1_000, member: member.clone() };
+    let refound = Refound { epoch, member: member.clone() };
     state.apply(end.index + 1, command(&member, Action::Refound(refound), now, why));
+    state.reserve_lost_addresses(kept);
     Begun { member, kept, lost, aside: None, finishes_upgrade: state.agreed_format() > agreed }
 }
 

@@ -8,31 +8,31 @@ use std::time::Instant;
 use crate::limits;
 use anyhow::Context as _;
 use rialto_core::state::command::{Action, Command};
-use rialto_core::state::trust::{Issuer, Member};
-use rialto_types::cluster::{bridge_trust_domain, trust_domain};
+use rialto_core::state::trust::Member;
+use rialto_types::cluster::bridge_trust_domain;
 use rialto_types::error::Chain;
-use rialto_types::id::{Role, SpiffeId, TrustDomain};
-use rialto_types::rollout::Phase;
-use rialto_wire::admin::{self, Admin};
+use rialto_types::id::{Role, SpiffeId};
+use rialto_wire::admin::{self, Starting};
 use rialto_wire::enroll::{Contacts, keep_renewed};
 use rialto_wire::grpc::Credentials;
 use rialto_wire::grpc::control_server::ControlServer;
 use rialto_wire::grpc::join_server::JoinServer;
 use rialto_wire::grpc::members_server::MembersServer;
-use rialto_wire::identity::{Clients, Expected, Identity, TrustBundle, file, now};
+use rialto_wire::identity::{Clients, Expected, Identity, file, now};
 use rialto_wire::rest;
 use rialto_wire::transport::{self, PeerIdentity};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
+use crate::admin::BridgeAdmin;
 use crate::announce::announce;
 use crate::audit::Audit;
-use crate::authority;
 use crate::config::Config;
 use crate::members::Members;
-use crate::metrics::{Metrics, RaftFigures};
+use crate::metrics::Metrics;
 use crate::observed::Observed;
 use crate::publish::Publisher;
 use crate::quota::Quotas;
@@ -48,8 +48,8 @@ use crate::session::Sessions;
 use crate::start::{self, Prepared};
 use crate::store::Store;
 use crate::traffic::Traffic;
-use crate::ui;
 use crate::views::Views;
+use crate::{dismiss, group, trust, ui};
 
 /// Runs a member until `stop`. Says on stdout where it listens, and at the first start the
 /// administrator's token.
@@ -58,42 +58,117 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
     if let Some(files) = &config.rest_tls {
         files.read().context("`restTls` names no certificate that can be used")?;
     }
-    let listener = bind(config.listen, "listen").await?;
-    let rest_listener = bind(config.rest, "rest").await?;
+    let listeners = Listeners::bind(&config).await?;
+    let config = Config { listen: listeners.grpc.local_addr()?, ..config };
     let admin_listener = bind(config.admin, "admin").await?;
-    let mut config = config;
-    config.listen = listener.local_addr()?;
-    say(&format!("grpc {}", config.listen))?;
-    say(&format!("rest {}", rest_listener.local_addr()?))?;
     say(&format!("admin {}", admin_listener.local_addr()?))?;
+    let admin = Arc::new(Starting::new("a place in the control plane"));
+    tokio::select! {
+        ended = admin::serve(admin_listener, admin.clone()) => Ok(ended?),
+        ended = serve(&config, listeners, &admin, stop) => ended,
+    }
+}
 
-    let with_owner = |error| start::with_owner(error, &config);
-    let prepared = start::prepare(&config).await.map_err(with_owner)?;
+/// The listeners for components and for people.
+struct Listeners {
+    grpc: Unopened,
+    rest: TcpListener,
+    remote: Option<TcpSocket>,
+}
+
+/// A node may wait long for its group. Until it has joined it refuses connections, so that a load
+/// balancer's clients try another node at once.
+enum Unopened {
+    Bound(TcpSocket),
+    Listening(TcpListener),
+}
+
+impl Unopened {
+    fn local_addr(&self) -> std::io::Result<SocketAddr> {
+        match self {
+            Self::Bound(socket) => socket.local_addr(),
+            Self::Listening(listener) => listener.local_addr(),
+        }
+    }
+
+    fn open(self) -> std::io::Result<TcpListener> {
+        match self {
+            Self::Bound(socket) => socket.listen(limits::LISTEN_BACKLOG),
+            Self::Listening(listener) => Ok(listener),
+        }
+    }
+}
+
+impl Listeners {
+    async fn bind(config: &Config) -> anyhow::Result<Self> {
+        let address = config.listen;
+        let grpc = match config.group {
+            None => Unopened::Listening(bind(address, "listen").await?),
+            Some(_) => Unopened::Bound(
+                transport::bind(address).with_context(|| cannot_listen(address, "listen"))?,
+            ),
+        };
+        let rest = bind(config.rest, "rest").await?;
+        let remote = match config.rest_remote {
+            Some(at) => Some(transport::bind(at).with_context(|| cannot_listen(at, "restRemote"))?),
+            None => None,
+        };
+        say(&format!("grpc {}", grpc.local_addr()?))?;
+        say(&format!("rest {}", rest.local_addr()?))?;
+        if let Some(remote) = &remote {
+            say(&format!("rest-remote {}", remote.local_addr()?))?;
+        }
+        Ok(Self { grpc, rest, remote })
+    }
+}
+
+async fn serve(
+    config: &Config,
+    listeners: Listeners,
+    admin: &Starting<BridgeAdmin>,
+    stop: CancellationToken,
+) -> anyhow::Result<()> {
+    let with_owner = |error| start::with_owner(error, config);
+    let alone = async {
+        loop {
+            tokio::time::sleep(limits::ALONE_AFTER).await;
+            admin.wait_for_peer("another node to let this one join", !group::is_open(config).await);
+        }
+    };
+    let prepared = tokio::select! {
+        biased;
+        prepared = start::prepare(config) => prepared.map_err(with_owner)?,
+        () = stop.cancelled() => return Ok(()),
+        never = alone => return never,
+    };
     let failure = Failed::default();
     let ends = Ends { stop: stop.clone(), close: CancellationToken::new() };
-    let service = begin(&config, &prepared, &ends, failure.clone()).map_err(with_owner)?;
-    let admin = Arc::new(BridgeAdmin { service: service.clone() });
-    let mut audit = Audit::start(&config, &service.metrics.exported)?;
-    let background = background(&config, &prepared, service.clone());
-    let routes = routes(&service);
-    let clients = Clients::Optional(Expected::Anyone);
-    let grpc_listener = {
-        let (identity, close) = (prepared.identity.clone(), ends.close.clone());
-        transport::serve(listener, identity, clients, routes, close)
-    };
-    let tls = rest_tls(&config, &prepared.identity);
-    let router = rest::router(Arc::new(RestService(service.clone())), ui::page()?);
-    let people_listener = rest::serve(rest_listener, router, tls, stop.clone());
+    let service = begin(config, &prepared, &ends, failure.clone()).map_err(with_owner)?;
+    let serves_tls = config.rest_remote.is_some() || !config.rest.ip().is_loopback();
+    admin.run(Arc::new(BridgeAdmin {
+        service: service.clone(),
+        started: Instant::now(),
+        serves_tls,
+    }));
+    let mut audit = Audit::start(config, &service.metrics.exported)?;
     // Tasks of their own, so that nothing else is in the way of accepting. They listen from the
     // start: joining members and agents wait for a leader, not for a port.
     let (mut grpc, mut people) = (JoinSet::new(), JoinSet::new());
-    grpc.spawn(grpc_listener);
-    people.spawn(people_listener);
+    let (identity, clients) = (prepared.identity.clone(), Clients::Optional(Expected::Anyone));
+    let listener = listeners.grpc.open()?;
+    grpc.spawn(transport::serve(listener, identity, clients, routes(&service), ends.close.clone()));
+    let tls = rest_tls(config, &prepared.identity);
+    let router = rest::router(Arc::new(RestService(service.clone())), ui::page()?);
+    if let Some(remote) = listeners.remote {
+        let remote = remote.listen(limits::LISTEN_BACKLOG)?;
+        people.spawn(rest::serve(remote, router.clone(), Some(tls.clone()), stop.clone()));
+    }
+    let tls = Some(tls).filter(|_| !config.rest.ip().is_loopback());
+    people.spawn(rest::serve(listeners.rest, router, tls, stop.clone()));
     tokio::select! {
         _ = grpc.join_next() => {}
         _ = people.join_next() => {}
-        ended = admin::serve(admin_listener, admin) => ended?,
-        ended = background => ended?,
+        ended = background(config, &prepared, service.clone()) => ended?,
         () = audit.follow(&service.store) => {}
         () = stop.cancelled() => {}
     }
@@ -117,7 +192,11 @@ type Failed = Arc<Mutex<Option<Failure>>>;
 
 async fn bind(address: SocketAddr, setting: &str) -> anyhow::Result<TcpListener> {
     let bound = TcpListener::bind(address).await;
-    bound.with_context(|| format!("cannot listen on {address}, the `{setting}` of this member"))
+    bound.with_context(|| cannot_listen(address, setting))
+}
+
+fn cannot_listen(address: SocketAddr, setting: &str) -> String {
+    format!("cannot listen on {address}, the `{setting}` of this member")
 }
 
 /// Lines for whoever started the process; logs go to stderr.
@@ -162,6 +241,11 @@ fn begin(
         .context("this member cannot start")?;
     Ok(Arc::new(Service {
         id: config.id.clone(),
+        shared_address: config.shared_address(),
+        group_size: config.group.as_ref().map(|group| group.peers.len() + 1),
+        given_token_file: config.given_token_file.clone(),
+        token_finding: watch::Sender::default(),
+        problems: watch::Sender::default(),
         publisher: Publisher::new(store.clone()),
         forward: Forward::new(raft.clone(), dial),
         store,
@@ -206,17 +290,13 @@ fn routes(service: &Arc<Service>) -> Routes {
         )
 }
 
-/// Plain HTTP on loopback; elsewhere TLS.
-fn rest_tls(config: &Config, identity: &Identity) -> Option<Arc<rustls::ServerConfig>> {
-    if config.rest.ip().is_loopback() {
-        return None;
-    }
+fn rest_tls(config: &Config, identity: &Identity) -> Arc<rustls::ServerConfig> {
     let clients = Clients::Optional(Expected::Anyone);
     let alpn: &[&[u8]] = &[b"http/1.1"];
-    Some(Arc::new(match config.rest_tls.clone() {
+    Arc::new(match config.rest_tls.clone() {
         Some(files) => identity.named_server_config(files, clients, alpn),
         None => identity.server_config(clients, alpn),
-    }))
+    })
 }
 
 /// What runs beside the listeners: becoming a member, trust, renewal, publishing.
@@ -245,7 +325,9 @@ async fn background(
         () = service.watch_levels() => Ok(()),
         () = service.watch_rollouts() => Ok(()),
         () = service.divide_quotas() => Ok(()),
-        () = follow_trust(&service, &prepared.identity) => Ok(()),
+        () = service.watch_checks() => Ok(()),
+        () = dismiss::run(&service) => Ok(()),
+        () = trust::follow(&service) => Ok(()),
     }
 }
 
@@ -286,7 +368,7 @@ async fn bootstrap(
     }
     service.raft.propose(command.encode().into()).await?;
     let name = config.id.clone();
-    let member = Member { raft_id: 1, name: name.clone(), address: config.advertised() };
+    let member = Member { raft_id: 1, name: name.clone(), address: config.member_address() };
     let command = Command {
         now: now(),
         actor: format!("member:{name}"),
@@ -294,44 +376,10 @@ async fn bootstrap(
         action: Action::PutMember(member),
     };
     service.raft.propose(command.encode().into()).await?;
+    if config.given_token_file.is_some() {
+        return Ok(());
+    }
     say(&format!("admin-token {}", admin.reveal()))
-}
-
-/// Believes the issuers of all clusters, as the state has them.
-async fn follow_trust(service: &Service, identity: &Identity) {
-    let mut revision = service.store.watch();
-    let mut believed = Vec::new();
-    loop {
-        let issuers: Vec<(TrustDomain, Issuer)> = {
-            let state = service.store.read();
-            let own = state.federation().map(|f| (bridge_trust_domain(), f.issuer.clone()));
-            let clusters = state.clusters();
-            let clusters = clusters.map(|view| (trust_domain(view.name), view.issuer.clone()));
-            own.into_iter().chain(clusters).collect()
-        };
-        if issuers != believed {
-            let bundle = bundle_of(&issuers);
-            if !bundle.is_empty() && bundle != *identity.bundle() {
-                identity.set_bundle(bundle);
-            }
-            believed = issuers;
-        }
-        if revision.changed().await.is_err() {
-            return;
-        }
-        revision.borrow_and_update();
-    }
-}
-
-fn bundle_of(issuers: &[(TrustDomain, Issuer)]) -> TrustBundle {
-    let mut bundle = TrustBundle::default();
-    for (domain, issuer) in issuers {
-        let added = authority::anchor(domain, issuer).map(|anchor| bundle.insert(domain, &anchor));
-        if !matches!(added, Ok(Ok(()))) {
-            tracing::error!(%domain, "the issuer in the state cannot be used");
-        }
-    }
-    bundle
 }
 
 impl Service {
@@ -339,60 +387,5 @@ impl Service {
     fn renew_own(&self, csr: &[u8]) -> Result<Credentials, rialto_types::error::Problem> {
         let id = SpiffeId::part(&bridge_trust_domain(), Role::Member, &self.id);
         self.certify(&id, csr)
-    }
-}
-
-struct BridgeAdmin {
-    service: Arc<Service>,
-}
-
-impl Admin for BridgeAdmin {
-    fn identity(&self) -> Option<Identity> {
-        Some(self.service.members.identity().clone())
-    }
-
-    fn pending(&self) -> Vec<String> {
-        let status = self.service.raft.status().borrow().clone();
-        let mut pending = Vec::new();
-        if status.leader.is_none() {
-            pending.push("a leader".to_string());
-        }
-        if status.role == RaftRole::Learner {
-            pending.push("promotion from learner to member".to_string());
-        }
-        if self.service.store.read().federation().is_none() {
-            pending.push("the federation's state".to_string());
-        }
-        // Whoever joins is told where the members are.
-        if self.service.members.all().is_empty() {
-            pending.push("the list of members".to_string());
-        }
-        pending
-    }
-
-    fn metrics(&self) -> String {
-        let status = self.service.raft.status().borrow().clone();
-        let figures = RaftFigures {
-            term: status.term,
-            applied: status.applied,
-            commit: status.commit,
-            is_leader: status.role == RaftRole::Leader,
-        };
-        let phases: Vec<Phase> = {
-            let state = self.service.store.read();
-            state.rollouts().map(|(_, rollout)| rollout.phase).collect()
-        };
-        self.service.metrics.text(figures, &phases)
-    }
-
-    fn debug(&self) -> serde_json::Value {
-        let state = self.service.store.read();
-        let members: Vec<String> =
-            state.members().map(|member| format!("{} {}", member.name, member.address)).collect();
-        serde_json::json!({
-            "revision": state.revision(),
-            "members": members,
-            "observed": self.service.own_report(),
-        })
     }
 }

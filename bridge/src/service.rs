@@ -7,20 +7,27 @@
 //! - `service/control.rs`: agents' sessions and subscriptions
 //! - `service/members.rs`: what the other members ask
 //! - `service/rollout.rs`: traffic that moves step by step, while this member leads
+//! - `service/rotation.rs`: replacing a CA or the sealing key
+//! - `service/restored.rs`: subscribers whose snapshot is newer than a restored state
+//! - `service/check.rs`: what is wrong, for the REST API, the web UI and metrics
 //! - `service/status.rs`: what only soft state knows, for documents and for the others
 
+mod check;
 mod control;
 mod install;
 mod join;
 mod leave;
 mod members;
 mod rest;
+mod restored;
 mod rollout;
+mod rotation;
 mod status;
 mod token;
 mod upgrade;
 mod watch;
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -28,14 +35,17 @@ use rialto_core::heard;
 use rialto_core::state::command::{Action, Command};
 use rialto_core::traffic::{Gateway, Window};
 use rialto_types::api::MemberStatus;
+use rialto_types::check::Check;
 use rialto_types::cluster::{ContactState, trust_domain};
 use rialto_types::error::{Chain, Code, Problem};
+use rialto_types::finding::Finding;
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, InstanceId, Role, SpiffeId};
 use rialto_wire::grpc::Heartbeat;
 use rialto_wire::identity::now;
 use rialto_wire::transport::PeerIdentity;
 use rialto_wire::web::Site;
+use tokio::sync::watch::Sender;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
@@ -51,6 +61,7 @@ use crate::raft::{self, MembershipError, Raft};
 use crate::session::Sessions;
 use crate::store::{Outcome, Store};
 use crate::traffic::Traffic;
+use crate::trust;
 use crate::views::Views;
 
 pub(crate) use control::{ControlService, Subscribers};
@@ -63,6 +74,14 @@ pub(crate) use rollout::Watches;
 #[derive(Debug)]
 pub(crate) struct Service {
     pub(crate) id: InstanceId,
+    /// The address that leads clusters to any node, if there is one.
+    pub(crate) shared_address: Option<String>,
+    pub(crate) group_size: Option<usize>,
+    pub(crate) given_token_file: Option<PathBuf>,
+    /// Set while that file does not hold the administrator's token.
+    pub(crate) token_finding: Sender<Option<Finding>>,
+    /// The failures and warnings of the last check.
+    pub(crate) problems: Sender<Vec<Check>>,
     pub(crate) store: Store,
     pub(crate) raft: Raft,
     pub(crate) forward: Forward,
@@ -126,10 +145,23 @@ impl Service {
         Ok(outcome)
     }
 
-    /// A sign of life that names all members.
-    fn heartbeat(&self) -> Heartbeat {
-        let bridges = self.members.all().into_iter().map(|known| known.address).collect();
-        Heartbeat { bridges, takes_traffic: true, format: Format::OWN.into() }
+    /// A sign of life for a component of this cluster.
+    fn heartbeat(&self, cluster: &ClusterName) -> Heartbeat {
+        Heartbeat {
+            bridges: self.addresses(),
+            takes_traffic: true,
+            format: Format::OWN.into(),
+            trust: trust::expected(&self.members.identity().bundle(), Some(cluster)),
+            ..Heartbeat::default()
+        }
+    }
+
+    /// Where clusters reach the control plane.
+    fn addresses(&self) -> Vec<String> {
+        match &self.shared_address {
+            Some(address) => vec![address.clone()],
+            None => self.members.all().into_iter().map(|known| known.address).collect(),
+        }
     }
 
     /// Waits until everything acknowledged anywhere is applied here: a linearizable read.

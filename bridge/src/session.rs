@@ -56,7 +56,7 @@ impl Service {
     fn session_key(&self) -> Option<SealKey> {
         let state = self.store.read();
         let token_hash = &state.federation()?.admin_token_hash;
-        Some(self.authority.seal_key().derive(&format!("{CONTEXT} {token_hash}")))
+        Some(self.authority.keys().current().derive(&format!("{CONTEXT} {token_hash}")))
     }
 
     pub(crate) fn open_session(&self, sealed: &str, now: Timestamp) -> Option<Session> {

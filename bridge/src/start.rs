@@ -11,16 +11,18 @@ use rialto_core::state::command::{Action, Bootstrap, Command};
 use rialto_core::state::trust::{self, Member};
 use rialto_types::cluster::{Joiner, bridge_trust_domain};
 use rialto_types::format::Format;
-use rialto_types::id::{Role, SpiffeId, Timestamp};
+use rialto_types::id::{Revision, Role, SpiffeId, Timestamp};
 use rialto_wire::digest::hex;
 use rialto_wire::enroll::{self, Contacts, Enrolled, Folder};
 use rialto_wire::grpc::MemberSecrets;
 use rialto_wire::identity::{Identity, TrustBundle, file, now, token};
 use serde::{Deserialize, Serialize};
 
-use crate::authority::{self, Authority, SealKey, Secret, draw};
+use crate::authority::{self, Authority, Ring, SealKey, Secret, draw};
 use crate::config::Config;
+use crate::group::{self, Redeemed};
 use crate::raft::{Failure, Start, StartError};
+use crate::refound;
 
 /// What a member keeps of its own membership.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -46,10 +48,6 @@ fn membership_path(config: &Config) -> PathBuf {
     config.data.join("member.json")
 }
 
-fn seal_path(config: &Config) -> PathBuf {
-    config.data.join("seal.key")
-}
-
 /// Finds out which kind of start this is, and does what comes before Raft.
 pub(crate) async fn prepare(config: &Config) -> anyhow::Result<Prepared> {
     std::fs::create_dir_all(&config.data)
@@ -58,17 +56,26 @@ pub(crate) async fn prepare(config: &Config) -> anyhow::Result<Prepared> {
     if path.exists() {
         return resume(config, &path);
     }
-    match &config.join_token_file {
-        Some(file) => join(config, file).await,
-        None => first(config),
+    if let Some(file) = &config.join_token_file {
+        return joined(config, redeem(config, file).await?);
     }
+    if let Some(group) = &config.group
+        && let Some(redeemed) = group::join(config, group).await?
+    {
+        return joined(config, redeemed);
+    }
+    let Some(file) = &config.restore_from else { return first(config) };
+    let token = config.given_token_file.as_deref().map(Secret::read).transpose()?;
+    let backup = refound::read(file)?;
+    let begun = refound::restore(config, &backup, token.as_ref(), Revision::default(), now())?;
+    tracing::info!(file = %file.display(), revision = %begun.kept, "restored from a backup");
+    resume(config, &path)
 }
 
 fn resume(config: &Config, path: &Path) -> anyhow::Result<Prepared> {
     let membership = load_membership(path).map_err(|error| with_way_out(error, config))?;
-    let seal_key = SealKey::load(&seal_path(config))?;
-    let Some(seal_key) = seal_key else {
-        bail!("`{}` is missing; {}", seal_path(config).display(), way_out(config));
+    let Some(keys) = Ring::load(&config.data)? else {
+        bail!("`{}` is missing; {}", config.data.join("seal.key").display(), way_out(config));
     };
     let folder = Folder::new(config.data.join("identity"));
     let Some(enrolled) = folder.load()? else {
@@ -79,7 +86,7 @@ fn resume(config: &Config, path: &Path) -> anyhow::Result<Prepared> {
     Ok(Prepared {
         start: if config.data.join("raft").exists() { Start::Resume } else { start },
         membership,
-        authority: Arc::new(Authority::new(seal_key, config.certificate_lifetime)),
+        authority: Arc::new(Authority::new(keys, config.certificate_lifetime)),
         identity: Identity::new(enrolled.svid, enrolled.bundle)
             .with_grace(config.certificate_grace),
         folder,
@@ -124,17 +131,13 @@ fn way_out(config: &Config) -> String {
 }
 
 fn first(config: &Config) -> anyhow::Result<Prepared> {
-    let seal_key = match SealKey::load(&seal_path(config))? {
-        Some(seal_key) => seal_key,
-        None => {
-            let seal_key = SealKey::from_bytes(draw()?);
-            seal_key.store(&seal_path(config))?;
-            seal_key
-        }
+    let keys = match Ring::load(&config.data)? {
+        Some(keys) => keys,
+        None => Ring::create(&config.data, SealKey::from_bytes(draw()?))?,
     };
-    let authority = Arc::new(Authority::new(seal_key, config.certificate_lifetime));
+    let authority = Arc::new(Authority::new(keys, config.certificate_lifetime));
     let domain = bridge_trust_domain();
-    let issuer = authority.create_issuer(&domain, now())?;
+    let issuer = authority.create_issuer(&domain, None, now())?;
     let id = SpiffeId::part(&domain, Role::Member, &config.id);
     let svid = authority.certify_self(&id, &issuer, now())?;
     let mut bundle = TrustBundle::default();
@@ -150,7 +153,7 @@ fn first(config: &Config) -> anyhow::Result<Prepared> {
     })
 }
 
-async fn join(config: &Config, token_file: &Path) -> anyhow::Result<Prepared> {
+async fn redeem(config: &Config, token_file: &Path) -> anyhow::Result<Redeemed> {
     let file = token_file.display();
     let text = std::fs::read_to_string(token_file)
         .with_context(|| format!("cannot read the join token in `{file}`"))?;
@@ -163,19 +166,21 @@ async fn join(config: &Config, token_file: &Path) -> anyhow::Result<Prepared> {
          `rialto join token --member`",
         token.role
     );
-    let (enrolled, secrets) = enroll::redeem(&token, &config.id, &config.advertised()).await?;
+    Ok(enroll::redeem(&token, &config.id, &config.member_address()).await?)
+}
+
+fn joined(config: &Config, (enrolled, secrets): Redeemed) -> anyhow::Result<Prepared> {
     let secrets = secrets.context("the control plane sent no secrets of a member")?;
     let membership = membership(&secrets)?;
     let seal_key: [u8; 32] = secrets.seal_key[..].try_into().context("the seal key is cut")?;
-    let seal_key = SealKey::from_bytes(seal_key);
-    seal_key.store(&seal_path(config))?;
+    let keys = Ring::create(&config.data, SealKey::from_bytes(seal_key))?;
     let folder = Folder::new(config.data.join("identity"));
     folder.store(&enrolled)?;
     store_membership(config, &membership)?;
     Ok(Prepared {
         membership,
         start: Start::Join,
-        authority: Arc::new(Authority::new(seal_key, config.certificate_lifetime)),
+        authority: Arc::new(Authority::new(keys, config.certificate_lifetime)),
         identity: Identity::new(enrolled.svid, enrolled.bundle)
             .with_grace(config.certificate_grace),
         folder,
@@ -202,9 +207,9 @@ pub(crate) fn keep_restored(
     raft_id: u64,
     state: &State,
 ) -> anyhow::Result<()> {
-    seal_key.store(&seal_path(config))?;
+    let keys = Ring::create(&config.data, seal_key.clone())?;
     let federation = state.federation().context("the backup has no federation")?;
-    let authority = Authority::new(seal_key.clone(), config.certificate_lifetime);
+    let authority = Authority::new(keys, config.certificate_lifetime);
     let enrolled = enrol_self(config, &authority, &federation.issuer)?;
     Folder::new(config.data.join("identity")).store(&enrolled)?;
     store_membership(config, &Membership { raft_id, told: Vec::new() })
@@ -259,7 +264,10 @@ pub(crate) fn bootstrap(
     issuer: trust::Issuer,
     now: Timestamp,
 ) -> anyhow::Result<(Command, Secret)> {
-    let admin = Secret::of_administrator(draw()?);
+    let admin = match &config.given_token_file {
+        Some(path) => Secret::read(path)?,
+        None => Secret::of_administrator(draw()?),
+    };
     let bootstrap = Bootstrap {
         epoch: 1,
         federation: hex(&draw::<8>()?),

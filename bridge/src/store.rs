@@ -47,6 +47,7 @@ pub struct Machine {
     revision: watch::Sender<Revision>,
     format: watch::Sender<Format>,
     /// The first release passes over newer commands; only a newer snapshot keeps it from starting.
+    /// And a node that restarts must not begin with keys that were replaced.
     wishes_snapshot: bool,
 }
 
@@ -91,13 +92,15 @@ impl StateMachine for Machine {
     ) -> Result<Vec<u8>, Box<dyn std::error::Error + Send + Sync>> {
         let outcome = match Command::decode(command) {
             Ok(command) => {
+                let replaces_keys =
+                    matches!(command.action, Action::Rotate { .. } | Action::Reseal(_));
                 let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
                 let (format, agreed) = (command.action.format(), state.agreed_format());
                 let outcome = apply(&mut state, index, command);
                 if !matches!(outcome, Outcome::Refused(_)) {
                     self.note_stored(format);
                 }
-                self.wishes_snapshot |= state.agreed_format() > agreed;
+                self.wishes_snapshot |= replaces_keys || state.agreed_format() > agreed;
                 outcome
             }
             Err(error @ DecodeError::Newer(_)) => return Err(error.into()),

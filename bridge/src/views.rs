@@ -18,13 +18,14 @@ use rialto_core::heard;
 use rialto_core::traffic::Window;
 use rialto_core::view::{Catalog, Cluster, Figures, Heard, Picture, Since, changes};
 use rialto_types::api::Change;
-use rialto_types::cluster::{ContactState, trust_domain};
+use rialto_types::cluster::ContactState;
 use rialto_types::error::Problem;
-use rialto_types::id::ClusterName;
 use rialto_types::traffic::Gap;
 use rialto_types::view;
+use rialto_types::view::overview::Overview;
+use rialto_types::view::services::ServiceRow;
 use rialto_wire::diff;
-use rialto_wire::identity::{Fingerprint, now};
+use rialto_wire::identity::now;
 use rialto_wire::rest::Rendered;
 
 use crate::long::long;
@@ -93,7 +94,8 @@ impl Service {
             view::Query::Overview(query) => {
                 let since = locked(&self.views.since);
                 let overview = picture.overview(&state, &since, query)?;
-                view::Answer::Overview(Box::new(overview))
+                let checks = self.problems.borrow().clone();
+                view::Answer::Overview(Box::new(Overview { checks, ..overview }))
             }
             view::Query::Services(query) => {
                 view::Answer::Services(Box::new(picture.services(query)?))
@@ -183,16 +185,17 @@ impl Service {
         held.clone()
     }
 
-    fn anchor_fingerprint(&self, name: &ClusterName) -> Option<String> {
-        let state = self.store.read();
-        let anchor = self.authority.open_issuer(&trust_domain(name), state.cluster(name)?.issuer);
-        Some(Fingerprint::of(anchor.ok()?.certificate()).to_string())
+    /// The services whose callers see failures.
+    pub(crate) async fn failing_services(self: &Arc<Self>) -> Vec<ServiceRow> {
+        self.frame(Wanted::Current).await.picture.failing_services()
     }
 
     /// Looks also when nobody asks, so that it is known since when something is as it is.
     pub(crate) async fn watch_levels(self: &Arc<Self>) {
         loop {
             self.frame(Wanted::Recent).await;
+            let state = self.store.copy();
+            self.observed.lock().retain_clusters(|name| state.cluster(name).is_some());
             tokio::time::sleep(limits::LEASE_BEAT).await;
         }
     }

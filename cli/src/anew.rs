@@ -12,18 +12,21 @@ use rialto_bridge::authority::Secret;
 use rialto_bridge::refound::{self, Begun};
 use rialto_core::upgrade::WAY_BACK_CLOSES;
 use rialto_types::backup::Backup;
-use rialto_wire::identity::{file, now};
+use rialto_types::id::Revision;
+use rialto_wire::identity::now;
 
+use crate::confirm::Consent;
 use crate::failure::Failure;
 use crate::print::{self, Format, Printer};
-use crate::{limits, machine, serve};
+use crate::{machine, serve};
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Verb {
     /// Begin a control plane from a backup
     ///
     /// Fills the empty data folder of a first member; then start it, and let others join. Agents
-    /// and gateways go on with it if they reach it at an address that they know.
+    /// and gateways go on with it if they reach it at an address that they know; at another
+    /// address, give each cluster's agent a new join token.
     Restore {
         /// What `rialto backup` wrote
         backup: PathBuf,
@@ -43,6 +46,8 @@ pub(crate) enum Verb {
         /// to `adminTokenFile`
         #[arg(long, conflicts_with = "check")]
         new_token: bool,
+        #[command(flatten)]
+        after: After,
     },
     /// Let one member go on alone when the others are lost for good
     ///
@@ -52,15 +57,28 @@ pub(crate) enum Verb {
         /// The settings of the member that is left
         #[arg(short, long, value_name = "FILE")]
         config: PathBuf,
+        #[command(flatten)]
+        after: After,
+        #[command(flatten)]
+        consent: Consent,
     },
+}
+
+#[derive(Debug, Clone, Copy, clap::Args)]
+pub(crate) struct After {
+    /// Number the new revisions after this one, which gateways hold of an earlier restore
+    #[arg(long, value_name = "REVISION")]
+    after: Option<Revision>,
 }
 
 pub(crate) fn run(verb: &Verb) -> ExitCode {
     let done = match verb {
-        Verb::Restore { backup, config, check: _, new_token } => {
-            restore(backup, config.as_deref(), *new_token)
+        Verb::Restore { backup, config, check: _, new_token, after } => {
+            restore(backup, config.as_deref(), *new_token, after.after.unwrap_or_default())
         }
-        Verb::Recover { config } => recover(config),
+        Verb::Recover { config, after, consent } => {
+            recover(config, after.after.unwrap_or_default(), *consent)
+        }
     };
     let done = done.map_err(|error| Failure::failed(format!("{error:#}")));
     match done.and_then(|text| Printer::new(Format::Table).data(&text)) {
@@ -69,10 +87,13 @@ pub(crate) fn run(verb: &Verb) -> ExitCode {
     }
 }
 
-fn restore(path: &Path, config: Option<&Path>, new_token: bool) -> anyhow::Result<String> {
-    let bytes = file::read_private(path, limits::BACKUP_BYTES_MAX)?;
-    let backup: Backup = serde_json::from_slice(&bytes)
-        .map_err(|_| anyhow::anyhow!("`{}` is not a backup, or was cut", path.display()))?;
+fn restore(
+    path: &Path,
+    config: Option<&Path>,
+    new_token: bool,
+    after: Revision,
+) -> anyhow::Result<String> {
+    let backup = refound::read(path)?;
     let Some(config) = config else {
         refound::check(&backup)?;
         let age = print::age(backup.taken_at.age(now()));
@@ -80,7 +101,7 @@ fn restore(path: &Path, config: Option<&Path>, new_token: bool) -> anyhow::Resul
         return Ok(format!("federation {federation} at revision {revision}, {age} ago: whole\n"));
     };
     let token = new_token.then(|| Secret::of_administrator(rand::random()));
-    let begun = refound::restore(&as_member(config)?, &backup, token.as_ref(), now())?;
+    let begun = refound::restore(&as_member(config)?, &backup, token.as_ref(), after, now())?;
     let token = match &token {
         Some(token) => format!("the administrator's token, shown once: {}", token.reveal()),
         None => "the administrator's token is the one of the backup's time, even if it was \
@@ -90,8 +111,16 @@ fn restore(path: &Path, config: Option<&Path>, new_token: bool) -> anyhow::Resul
     Ok(format!("{}{token}\n", tell(&begun)))
 }
 
-fn recover(config: &Path) -> anyhow::Result<String> {
-    Ok(tell(&refound::recover(&as_member(config)?, now())?))
+fn recover(config: &Path, after: Revision, consent: Consent) -> anyhow::Result<String> {
+    let config = as_member(config)?;
+    let plan = format!(
+        "{} becomes the only control plane node, with the state in `{}`. Changes that only the \
+         others have are lost.",
+        config.id,
+        config.data.display()
+    );
+    consent.ask(&plan).map_err(|failure| anyhow::anyhow!(failure.text))?;
+    Ok(tell(&refound::recover(&config, after, now())?))
 }
 
 /// Reads the member's settings. Root then goes on as the user that runs the member, who could not

@@ -21,6 +21,7 @@ mod members;
 mod move_traffic;
 mod revert;
 mod rollout;
+mod rotate;
 mod status;
 mod support;
 mod target;
@@ -71,6 +72,8 @@ pub(crate) enum Verb {
     Backup(backup::Arguments),
     #[command(subcommand)]
     Token(token::Command),
+    #[command(subcommand)]
+    Rotate(rotate::Command),
 }
 
 /// In which form a verb prints its data.
@@ -147,5 +150,6 @@ async fn perform(verb: Verb) -> Result<Exit, Failure> {
         Verb::Ui(arguments) => ui::run(arguments).await,
         Verb::Backup(arguments) => backup::run(arguments).await,
         Verb::Token(command) => token::run(command).await,
+        Verb::Rotate(command) => rotate::run(command).await,
     }
 }

@@ -1,22 +1,22 @@
 //! Verbs that need no bridge: `generate`, `explain-code`, `completion`, `version`, `probe-names`,
 //! `replay`.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::CommandFactory as _;
 
-use crate::limits;
+use crate::{codes, limits};
 use rialto_agent::kubernetes::examine::names;
 use rialto_types::error::Code;
 
 use crate::client::Output;
-use crate::codes;
 use crate::failure::{Exit, Failure};
 use crate::print::{self, Format, Printer, Table};
 use crate::replay;
 
 mod bench;
+pub(crate) mod charts;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Tool {
@@ -60,6 +60,11 @@ pub(crate) enum Tool {
 pub(crate) enum Document {
     /// The description of the REST API (OpenAPI 3.1, JSON)
     Openapi,
+    /// The Helm charts `rialto` and `rialto-bridge`, as files
+    Charts {
+        /// Where to write them
+        directory: PathBuf,
+    },
     /// State on disk for a gateway that is measured without a control plane
     #[command(hide = true)]
     BenchState(bench::Arguments),
@@ -72,6 +77,7 @@ pub(crate) fn run(tool: &Tool) -> ExitCode {
     let outcome = match tool {
         Tool::ExplainCode { code, output } => explain_code(code.as_deref(), &output.printer()),
         Tool::Completion { shell } => completion(*shell),
+        Tool::Generate(Document::Charts { directory }) => charts::write(directory),
         Tool::Generate(Document::Openapi) => {
             Printer::new(Format::Json).data(&print::json(&rialto_wire::rest::openapi()))
         }

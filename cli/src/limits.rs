@@ -5,13 +5,10 @@ use std::time::Duration;
 
 pub(crate) use rialto_types::limits::*;
 
-// join and identity
-
-/// The largest backup that is read: a state of 10,000 services and their history takes a tenth.
-pub(crate) const BACKUP_BYTES_MAX: u64 = 1024 * 1024 * 1024;
-
 // command line
 
+/// Levels of nesting in one YAML file: no resource has a quarter of them.
+pub(crate) const YAML_DEPTH_MAX: usize = 64;
 /// Nodes that the aliases of one YAML file may write: as much as a large file of objects.
 pub(crate) const ALIAS_EVENTS_MAX: usize = 100_000;
 
@@ -31,6 +28,10 @@ pub(crate) const WAIT_LOOK_INTERVAL_MIN: Duration = Duration::from_millis(10);
 pub(crate) const WAIT_LOOK_INTERVAL_MAX: Duration = Duration::from_millis(200);
 /// `join machine` waits so long for its node, which takes a second where the bridge answers.
 pub(crate) const JOIN_WAIT_MAX: Duration = Duration::from_secs(30);
+/// `join kubernetes --install` waits so long for the cluster: its nodes may have to pull the image.
+pub(crate) const INSTALL_WAIT_MAX: Duration = Duration::from_secs(300);
+/// The default lifetime of a join token for a Secret: a change in Git waits for its review.
+pub(crate) const JOIN_SECRET_TTL_DEFAULT: Duration = Duration::from_secs(7 * 24 * 3600);
 /// Warnings that a change of many objects shows: a screen of them.
 pub(crate) const WARNINGS_SHOWN_MAX: usize = 20;
 /// Between two attempts of `get --watch` to reach the bridge again.
@@ -40,8 +41,8 @@ pub(crate) const STATUS_PAIRS_MAX: usize = 8;
 /// Changes of an object that `describe` shows, and newest changes among which it looks for them.
 pub(crate) const DESCRIBE_CHANGES_MAX: usize = 5;
 pub(crate) const DESCRIBE_LOOK_BACK_MAX: usize = 200;
-/// Entries behind the leader above which `check` warns: the member's readers notice.
-pub(crate) const LAG_WARNING_ENTRIES: u64 = 100;
+/// How often `rotate` asks whether the next phase can begin.
+pub(crate) const ROTATION_LOOK: Duration = Duration::from_millis(500);
 
 // support
 

@@ -7,6 +7,7 @@ use clap::Parser;
 mod anew;
 mod client;
 mod codes;
+mod confirm;
 mod demo;
 mod failure;
 mod generate;
@@ -46,8 +47,7 @@ enum Command {
 
 /// Starts no runtime itself: the demo must leave the host's namespaces while it has one thread.
 fn main() -> ExitCode {
-    let arguments = client::behind_the_verb(std::env::args_os());
-    match Arguments::parse_from(arguments).command {
+    match Arguments::parse_from(client::behind_the_verb(std::env::args_os())).command {
         Command::Client(verb) => client::run(verb),
         Command::Serve(server) => serve::run(&server),
         Command::Anew(verb) => anew::run(&verb),

@@ -2,8 +2,8 @@
 //! Control characters are escaped on the way.
 
 use std::io::{self, IsTerminal, Write};
-use std::time::Duration;
 
+pub(crate) use rialto_core::check::text::{age, count};
 use serde::Serialize;
 
 use crate::failure::{Exit, Failure};
@@ -153,23 +153,6 @@ pub(crate) fn json(value: &impl Serialize) -> String {
 pub(crate) fn yaml(value: &impl Serialize) -> Result<String, Failure> {
     serde_saphyr::to_string(value)
         .map_err(|error| Failure::failed(format!("cannot write YAML: {error}")))
-}
-
-/// A time span in the two largest units: `4s`, `2m14s`, `3h05m`, `41d`.
-pub(crate) fn age(age: Duration) -> String {
-    let seconds = age.as_secs();
-    match seconds {
-        0 => format!("{}ms", age.as_millis()),
-        1..60 => format!("{seconds}s"),
-        60..3_600 => format!("{}m{:02}s", seconds / 60, seconds % 60),
-        3_600..86_400 => format!("{}h{:02}m", seconds / 3_600, seconds / 60 % 60),
-        _ => format!("{}d", seconds / 86_400),
-    }
-}
-
-/// `1 change`, `2 changes`.
-pub(crate) fn count(number: usize, one: &str, many: &str) -> String {
-    format!("{number} {}", if number == 1 { one } else { many })
 }
 
 #[cfg(test)]

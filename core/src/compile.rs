@@ -43,7 +43,7 @@ fn cluster_entry(cluster: &ClusterView<'_>) -> ClusterEntry {
     ClusterEntry {
         name: cluster.name.clone(),
         trust_domain: trust_domain(cluster.name),
-        anchors: vec![cluster.issuer.certificate.clone()],
+        anchors: cluster.authority().trusted().map(|ca| ca.certificate.clone()).collect(),
         gateways,
         drained: cluster.spec.drained,
         region: cluster.spec.region.clone(),

@@ -23,6 +23,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::state::trust::Member;
 
+mod standing;
+
+pub use standing::{NodeStanding, Standing};
+
 /// What one member hears.
 #[derive(Debug, Clone, Default)]
 pub struct Heard {
@@ -32,6 +36,7 @@ pub struct Heard {
     /// Who ended in order, and when: what others heard of them before that counts no more.
     left: BTreeMap<SubscriberKey, Instant>,
     agents: BTreeMap<ClusterName, Agent>,
+    standings: BTreeMap<SubscriberKey, (Instant, Standing)>,
     streams: u64,
 }
 
@@ -197,12 +202,13 @@ impl Heard {
         now: Instant,
     ) {
         let Some(agent) = self.agent(cluster, stream) else { return };
-        let Examination { version, at, findings } = told;
+        let Examination { version, at, pod, findings } = told;
         let findings = findings.into_iter().take(limits::FINDINGS_MAX).map(Finding::clipped);
         let findings = findings.collect();
         let ahead = i128::from(at.unix_ms) - i128::from(clock.unix_ms);
         let clock_ahead_ms = i64::try_from(ahead).unwrap_or(i64::MAX);
-        agent.examined = Some((now, Examined { version, clock_ahead_ms, age_ms: 0, findings }));
+        agent.examined =
+            Some((now, Examined { version, clock_ahead_ms, age_ms: 0, pod, findings }));
     }
 
     pub fn agent_closed(&mut self, cluster: &ClusterName, stream: StreamId) {
@@ -244,7 +250,15 @@ impl Heard {
             subscribers: subscribers.collect(),
             agents: agents.collect(),
             left: left.collect(),
+            standings: self.standings(now),
         }
+    }
+
+    /// Forgets the components of deleted clusters, so that a new cluster of the same name does not
+    /// miss them.
+    pub fn retain_clusters(&mut self, exists: impl Fn(&ClusterName) -> bool) {
+        self.subscribers.retain(|key, held| held.line.is_open || exists(&key.cluster));
+        self.agents.retain(|cluster, held| held.line.is_open || exists(cluster));
     }
 
     fn forget(&mut self, now: Instant) {
@@ -252,6 +266,7 @@ impl Heard {
         self.agents.retain(|_, held| !held.line.is_forgotten(now));
         let is_new = |at: Instant| now.saturating_duration_since(at) < limits::SILENT_FORGOTTEN;
         self.left.retain(|_, at| is_new(*at));
+        self.standings.retain(|_, (at, _)| is_new(*at));
     }
 
     fn next_line(&mut self, now: Instant) -> Line {
@@ -277,6 +292,7 @@ pub struct Report {
     pub agents: Vec<AgentReport>,
     /// An older member tells of none.
     pub left: Vec<Left>,
+    pub standings: Vec<Standing>,
 }
 
 /// A gateway or DNS proxy that ended in order, and how long ago.
@@ -308,6 +324,8 @@ pub struct MemberReport {
     /// heard before.
     #[serde(default)]
     pub again_ms: Option<u64>,
+    #[serde(default)]
+    pub own: NodeStanding,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -422,6 +440,7 @@ pub fn merge(reports: &[Report]) -> Report {
         subscribers: subscribers.into_values().cloned().collect(),
         agents: agents.into_values().cloned().collect(),
         left: left.into_values().cloned().collect(),
+        standings: standing::merge(reports),
     }
 }
 
@@ -455,7 +474,7 @@ pub fn convergence(
         }
     }
     let total = acked + u32::try_from(missing.len()).unwrap_or(u32::MAX);
-    Convergence { revision, acked, total, missing, warnings }
+    Convergence { revision, acked, total, missing, unreachable: Vec::new(), warnings }
 }
 
 /// Gateways of older releases, which do without some of what is written in this format.

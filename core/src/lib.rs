@@ -11,6 +11,8 @@
 //!  failed attempts, time ---> retry (try elsewhere, or give up)
 //!  how a call ended ---> outcome (for metrics, and for the endpoint's health)
 //!  state, what is heard, figures ---> view (what the page shows)
+//!  state, what is heard ---> status ---> check (what is wrong, and what to do)
+//!  state, what is heard ---> join (may an agent take over), rotation (may a CA move on)
 //!  rollout, figures, time ---> rollout (wait, next step, go back)
 //!  what is stored, what members read ---> upgrade (what may be proposed, and when more)
 //!  demands of gateways, time ---> quota (shares of the federation's limits)
@@ -29,6 +31,7 @@ pub mod authorize;
 mod breaker;
 pub mod budget;
 mod capacity;
+pub mod check;
 pub mod choose;
 pub mod compile;
 pub mod detect;
@@ -37,6 +40,7 @@ pub mod fallback;
 pub mod fault;
 pub mod health;
 pub mod heard;
+pub mod join;
 mod limits;
 pub mod members;
 pub mod memory;
@@ -47,8 +51,10 @@ pub mod rate;
 pub mod refusal;
 pub mod retry;
 pub mod rollout;
+pub mod rotation;
 pub mod runtime;
 pub mod state;
+pub mod status;
 pub mod trace;
 pub mod traffic;
 pub mod upgrade;

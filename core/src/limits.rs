@@ -290,3 +290,12 @@ pub(crate) const FROZEN_LATENCY_FACTOR: u32 = 4;
 pub(crate) const FROZEN_WAIT_UNKNOWN_MIN: Duration = Duration::from_millis(250);
 /// Endpoints whose latest response one worker remembers, at about 80 bytes each.
 pub(crate) const RESPONSIVE_ENDPOINTS_MAX: usize = 16_384;
+
+// checks
+
+/// Entries behind the leader above which `check` warns: the node's readers notice.
+pub(crate) const LAG_WARNING_ENTRIES: u64 = 100;
+/// `check` warns this long before a CA expires: an organisation may need weeks to sign the next.
+pub(crate) const CA_EXPIRY_WARNING: Duration = Duration::from_secs(30 * 24 * 3600);
+/// After a recovery, the lost nodes are told to stop for so long, in case they come back.
+pub(crate) const DISMISSAL_TIME_MAX: Duration = Duration::from_secs(30 * 24 * 3600);

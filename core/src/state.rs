@@ -11,6 +11,7 @@
 //! numbers are taken) is kept as an index and rebuilt by `codec::decode`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use crate::limits;
 use rialto_types::api::{self, Change, HistoryEntry};
@@ -24,6 +25,7 @@ use serde::{Deserialize, Serialize};
 
 pub mod codec;
 pub mod command;
+pub mod rotation;
 pub mod trust;
 pub mod vip;
 
@@ -38,6 +40,7 @@ mod objects;
 mod policy;
 mod refused;
 mod report;
+mod restore;
 mod revert;
 pub mod rollout;
 pub(crate) mod service;
@@ -50,6 +53,7 @@ mod upgrade;
 pub use cluster::ClusterView;
 pub use command::{Action, Command, Precondition};
 pub use refused::Refused;
+pub use report::check_reported;
 
 use history::History;
 use objects::Objects;
@@ -91,6 +95,12 @@ pub struct State {
     /// Of the release that founded the federation, or to which an upgrade was finished.
     #[serde(default, skip_serializing_if = "is_first")]
     agreed: Format,
+    /// The last revision that a restore or a recovery kept.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    restored_from: Option<Revision>,
+    /// The nodes that a recovery left behind, and when.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    dismissed: Vec<(Member, Timestamp)>,
     /// Derived: the clusters that have a service, exported or not.
     #[serde(skip)]
     holders: Map<ServiceName, BTreeSet<ClusterName>>,
@@ -210,7 +220,7 @@ impl State {
     pub fn apply(&mut self, revision_index: u64, command: Command) -> Applied {
         assert!(revision_index > self.applied, "a command is applied once, in the log's order");
         self.applied = revision_index;
-        self.clock = self.clock.max(command.now);
+        self.advance_clock(command.now);
         let mut epoch = self.revision.epoch;
         match (&command.action, &self.federation) {
             (Action::Bootstrap(bootstrap), None) => epoch = bootstrap.epoch,
@@ -254,6 +264,15 @@ impl State {
         }
     }
 
+    /// After a proposer's clock was far ahead, the state's clock stays ahead. It still advances
+    /// with each command, so that the older of two objects is the one that was written first.
+    fn advance_clock(&mut self, now: Timestamp) {
+        let is_ahead =
+            self.agreed >= Format::EIGHTH && now.age(self.clock) > limits::CLOCK_SKEW_MAX;
+        let next = if is_ahead { self.clock.plus(Duration::from_millis(1)) } else { now };
+        self.clock = self.clock.max(next);
+    }
+
     /// What the command would do, and the state after it.
     pub fn preview(&self, command: Command) -> (Self, Applied) {
         let mut copy = self.clone();
@@ -286,6 +305,12 @@ impl State {
                 self.steer_rollout(&parent, began, order, at)
             }
             Action::SetDrained { cluster, drained } => self.set_drained(&cluster, drained, at),
+            Action::AdmitAgent { cluster, token } => self.admit_agent(&cluster, token),
+            Action::AdoptAddresses { cluster, addresses } => {
+                self.adopt_addresses(&cluster, &addresses, at)
+            }
+            Action::Rotate { cluster, order } => self.rotate(cluster.as_ref(), order, at),
+            Action::Reseal(reseal) => self.reseal(reseal),
             Action::EndSession { id, expires } => Ok(self.end_session(id, expires)),
         }
     }

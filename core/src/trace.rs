@@ -60,6 +60,8 @@ pub struct Context {
     is_short: bool,
     /// B3's wish that every hop follows.
     is_debug: bool,
+    /// W3C's flag that the trace's id is random, which every hop must pass on.
+    is_random: bool,
 }
 
 /// In which a trace came.
@@ -88,6 +90,7 @@ struct Said {
     ids: Option<(u128, u64, bool)>,
     is_sampled: Option<bool>,
     is_debug: bool,
+    is_random: bool,
 }
 
 impl Context {
@@ -119,6 +122,7 @@ impl Context {
             },
             is_short,
             is_debug,
+            is_random: traceparent.is_random,
         }
     }
 
@@ -164,7 +168,12 @@ impl Context {
 
     /// W3C's form, which logs have, too.
     pub fn traceparent(&self, span: u64) -> String {
-        format!("00-{:032x}-{span:016x}-{:02x}", self.trace, u8::from(self.is_sampled))
+        format!("00-{:032x}-{span:016x}-{:02x}", self.trace, self.flags())
+    }
+
+    /// W3C's trace flags.
+    pub fn flags(&self) -> u8 {
+        u8::from(self.is_sampled) | u8::from(self.is_random) << 1
     }
 }
 
@@ -199,7 +208,8 @@ impl<'a> Came<'a> {
         let is_debug = self.flags == Some("1");
         let is_sampled = self.sampled.and_then(read_sampled);
         let ids = || Some((read_trace_id(self.trace_id?)?, read_id(self.span_id?)?));
-        Said { ids: ids().map(|((trace, short), span)| (trace, span, short)), is_sampled, is_debug }
+        let ids = ids().map(|((trace, short), span)| (trace, span, short));
+        Said { ids, is_sampled, is_debug, is_random: false }
     }
 }
 
@@ -220,7 +230,7 @@ fn read_traceparent(text: &str) -> Option<Said> {
     let trace = u128::from_str_radix(trace, 16).ok().filter(|id| *id != 0)?;
     let flags = u8::from_str_radix(flags, 16).ok()?;
     let ids = Some((trace, read_id(span)?, false));
-    Some(Said { ids, is_sampled: Some(flags & 1 == 1), is_debug: false })
+    Some(Said { ids, is_sampled: Some(flags & 1 == 1), is_debug: false, is_random: flags & 2 == 2 })
 }
 
 /// `TRACE-SPAN`, with `-STATE` and `-PARENT` behind it or not; or a state alone.
@@ -228,13 +238,13 @@ fn read_b3(text: &str) -> Said {
     let state = |text: &str| (read_sampled(text), text == "d");
     let Some((trace, rest)) = text.split_once('-') else {
         let (is_sampled, is_debug) = state(text);
-        return Said { ids: None, is_sampled, is_debug };
+        return Said { is_sampled, is_debug, ..Said::default() };
     };
     let mut parts = rest.split('-');
     let span = parts.next().and_then(read_id);
     let (is_sampled, is_debug) = parts.next().map(state).unwrap_or_default();
     let ids = read_trace_id(trace).zip(span).map(|((trace, short), span)| (trace, span, short));
-    if ids.is_some() { Said { ids, is_sampled, is_debug } } else { Said::default() }
+    ids.map_or_else(Said::default, |_| Said { ids, is_sampled, is_debug, is_random: false })
 }
 
 /// Older senders write words.

@@ -9,4 +9,3 @@ spec:
   vipRange6: fd52:6961:6c74:6f00::/64
   # The cluster's own pods, services and hosts: virtual IPs must not lie in them.
   reservedRanges: [10.0.0.0/8]
-  drained: false

@@ -64,3 +64,26 @@ tests:
         summary: "a rollout went back to the weights from before"
         runbook: "Nothing has to be done at once. `rialto rollout` names the service and the guard that broke; look at the new version before the next try."
   - {eval_time: 45m, alertname: RialtoRolloutWentBack, exp_alerts: []}
+- name: a dead component is named, a dead target of somebody else is not
+  interval: 1m
+  input_series:
+  - {series: 'rialto_agent_bridge_connected{instance="east"}', values: '1x2 stale'}
+  - {series: 'up{instance="east"}', values: '1x2 0x9'}
+  - {series: 'up{instance="database"}', values: '1x2 0x9'}
+  - {series: 'rialto_check_problems{level="failed", subject="agent east", instance="a"}', values: '_x3 1x9'}
+  alert_rule_test:
+  - eval_time: 6m
+    alertname: RialtoAgentDown
+    exp_alerts:
+    - exp_labels: {severity: warning, instance: east}
+      exp_annotations:
+        summary: "agent east does not answer Prometheus"
+        runbook: "Its cluster keeps the endpoints that it knew. Start it again; if it runs, see why Prometheus cannot reach its admin port."
+  - {eval_time: 6m, alertname: RialtoGatewayDown, exp_alerts: []}
+  - eval_time: 6m
+    alertname: RialtoCheckFails
+    exp_alerts:
+    - exp_labels: {severity: critical, subject: agent east}
+      exp_annotations:
+        summary: "`rialto check` fails for agent east"
+        runbook: "`rialto check` and the overview of the web UI say what is wrong, and what to do about it."

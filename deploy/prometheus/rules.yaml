@@ -142,3 +142,50 @@ groups:
     annotations:
       summary: "a rollout went back to the weights from before"
       runbook: "Nothing has to be done at once. `rialto rollout` names the service and the guard that broke; look at the new version before the next try."
+
+# `up` names a process that Prometheus still has as a target. A pod that is gone is no target, so
+# the control plane's own checks name it.
+- name: rialto-components
+  rules:
+  - alert: RialtoControlPlaneNodeDown
+    expr: up == 0 and on (instance) last_over_time(rialto_raft_leader[1d])
+    for: 1m
+    labels: {severity: warning}
+    annotations:
+      summary: "control plane node {{ $labels.instance }} does not answer Prometheus"
+      runbook: "Changes go on while a quorum runs. Start it again; if it runs, see why Prometheus cannot reach its admin port."
+  - alert: RialtoAgentDown
+    expr: up == 0 and on (instance) last_over_time(rialto_agent_bridge_connected[1d])
+    for: 1m
+    labels: {severity: warning}
+    annotations:
+      summary: "agent {{ $labels.instance }} does not answer Prometheus"
+      runbook: "Its cluster keeps the endpoints that it knew. Start it again; if it runs, see why Prometheus cannot reach its admin port."
+  - alert: RialtoGatewayDown
+    expr: up == 0 and on (instance) last_over_time(rialto_gateway_snapshot_index[1d])
+    for: 1m
+    labels: {severity: warning}
+    annotations:
+      summary: "gateway {{ $labels.instance }} does not answer Prometheus"
+      runbook: "Calls use the other gateways of its cluster. Start it again; if it runs, see why Prometheus cannot reach its admin port."
+  - alert: RialtoDnsProxyDown
+    expr: up == 0 and on (instance) last_over_time(rialto_dns_queries_total[1d])
+    for: 1m
+    labels: {severity: warning}
+    annotations:
+      summary: "DNS proxy {{ $labels.instance }} does not answer Prometheus"
+      runbook: "Its clients need another DNS proxy. Start it again; if it runs, see why Prometheus cannot reach its admin port."
+  - alert: RialtoCheckFails
+    expr: max by (subject) (rialto_check_problems{level="failed"}) > 0
+    for: 1m
+    labels: {severity: critical}
+    annotations:
+      summary: "`rialto check` fails for {{ $labels.subject }}"
+      runbook: "`rialto check` and the overview of the web UI say what is wrong, and what to do about it."
+  - alert: RialtoCheckWarns
+    expr: max by (subject) (rialto_check_problems{level="warning"}) > 0
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: "`rialto check` warns about {{ $labels.subject }}"
+      runbook: "`rialto check` and the overview of the web UI say what is wrong, and what to do about it."

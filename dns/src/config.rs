@@ -105,7 +105,7 @@ impl Config {
         self.id.as_ref().ok_or(Error::NoId)
     }
 
-    pub(crate) fn introducer(&self) -> Result<Introducer<'_>, NoAgent> {
+    pub(crate) fn introducer(&self) -> Result<Introducer, NoAgent> {
         Introducer::of(self.agent_socket.as_ref(), self.agent.as_ref())
     }
 }

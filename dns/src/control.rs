@@ -185,7 +185,7 @@ async fn follow(
     let folder = Folder::new(config.data_folder.join("identity"));
     let (id, introducer) = (config.id()?, config.introducer()?);
     let grace = config.certificate_grace;
-    let enrolled = enroll::through_agent(&folder, introducer, Role::Dns, id, grace).await;
+    let enrolled = enroll::through_agent(&folder, &introducer, Role::Dns, id, grace).await;
     let enrolled = enrolled.context("no identity for this DNS proxy")?;
     let identity = Identity::new(enrolled.svid, enrolled.bundle).with_grace(grace);
     control.identity.get_or_init(|| identity.clone());
@@ -193,6 +193,7 @@ async fn follow(
         identity,
         contacts: enrolled.contacts,
         folder,
+        introducer,
         table: subscribe::restore_table(&config.data_folder, &**control).await,
         data_folder: config.data_folder.clone(),
         advertise: None,

@@ -52,6 +52,8 @@ pub(crate) const DNS_FORWARDS_PER_SOURCE_MAX: usize = 256;
 pub(crate) const DNS_UPSTREAMS_MAX: usize = 3;
 /// One upstream resolver has this long: three fit in the 5 s that clients wait.
 pub(crate) const DNS_FORWARD_TIMEOUT: Duration = Duration::from_millis(1_500);
+/// A query over TLS that has no answer by then is also sent on a new connection.
+pub(crate) const DNS_TLS_SILENCE_MAX: Duration = Duration::from_millis(700);
 /// Answers with a wrong id or question after which UDP is given up for TCP: somebody is guessing.
 pub(crate) const DNS_FORGERIES_MAX: usize = 3;
 /// Answers in the cache, and bytes of one: at most 32 MiB in all.

@@ -64,6 +64,10 @@ pub struct Config {
     /// Nothing is traced without it; what fails always is with it.
     #[serde(default)]
     pub trace_share: Option<Share>,
+    /// After a request to stop, the gateway fails its readiness check and keeps listening until
+    /// Kubernetes sends it no more connections, for this long at most.
+    #[serde(default, with = "duration")]
+    pub handover_time_max: Duration,
     /// After a request to stop, open flows may end by themselves for this long. Kubernetes grants a
     /// pod 30 s by default; five are left to close.
     #[serde(default = "drain_default", with = "duration")]
@@ -205,7 +209,7 @@ impl Config {
         self.workers.unwrap_or_else(cores).min(limits::WORKERS_MAX)
     }
 
-    pub(crate) fn introducer(&self) -> Result<Introducer<'_>, NoAgent> {
+    pub(crate) fn introducer(&self) -> Result<Introducer, NoAgent> {
         Introducer::of(self.agent_socket.as_ref(), self.agent.as_ref())
     }
 

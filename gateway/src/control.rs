@@ -32,12 +32,13 @@ use rialto_types::traffic::Report;
 use rialto_wire::admin::{self, Admin};
 use rialto_wire::bridges::Bridges;
 use rialto_wire::enroll::{self, Folder};
+use rialto_wire::grpc::Routing;
 use rialto_wire::identity::{Identity, TrustBundle};
 use rialto_wire::subscribe::{self, Receiver};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, MissedTickBehavior, interval_at};
+use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::config::Config;
@@ -45,8 +46,8 @@ use crate::metrics::Metrics;
 use crate::quota::Quotas;
 use crate::traffic::Outbox;
 use crate::tunnel::quic;
-use crate::worker;
 use crate::workers::{Setup, Threads, Workers};
+use crate::{handover, worker};
 
 mod told;
 
@@ -64,7 +65,9 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
 
 /// A gateway that has its identity and serves.
 pub struct Gateway {
+    handover_time_max: Duration,
     drain_time_max: Duration,
+    control: Arc<Control>,
     admin: SocketAddr,
     workers: Workers,
     threads: Threads,
@@ -86,7 +89,7 @@ impl Gateway {
         let folder = Folder::new(config.data_folder.join("identity"));
         let (id, introducer) = (config.id()?.clone(), config.introducer()?);
         let grace = config.certificate_grace;
-        let enrolled = enroll::through_agent(&folder, introducer, Role::Gateway, &id, grace)
+        let enrolled = enroll::through_agent(&folder, &introducer, Role::Gateway, &id, grace)
             .await
             .context("no identity for this gateway")?;
         let contacts = enrolled.contacts;
@@ -122,6 +125,7 @@ impl Gateway {
             identity,
             contacts,
             folder,
+            introducer,
             table: subscribe::restore_table(&config.data_folder, &*control).await,
             data_folder: config.data_folder.clone(),
             advertise: config.advertised(),
@@ -130,16 +134,20 @@ impl Gateway {
             agent: control.agent_connected.clone(),
         };
         let bridges = part.follow(&control, &mut tasks);
-        control.start(&mut tasks);
-        tasks.spawn(async move {
-            if let Err(error) = admin::serve(admin, control).await {
-                tracing::error!(%error, "the admin endpoints ended");
-            }
-            "the admin listener"
-        });
-        let drain_time_max = config.drain_time_max;
+        control.start(&mut tasks, admin);
+        let Config { handover_time_max, drain_time_max, .. } = config;
         let admin = admin_address;
-        Ok(Self { drain_time_max, admin, workers, threads, told, tasks, bridges })
+        Ok(Self {
+            handover_time_max,
+            drain_time_max,
+            control,
+            admin,
+            workers,
+            threads,
+            told,
+            tasks,
+            bridges,
+        })
     }
 
     pub fn admin_address(&self) -> SocketAddr {
@@ -148,8 +156,12 @@ impl Gateway {
 
     /// Serves until `stop`, then takes nothing new and waits for what is open.
     pub async fn run_until(mut self, stop: CancellationToken) -> anyhow::Result<()> {
+        let stopped = async {
+            stop.cancelled().await;
+            self.control.hand_over(self.handover_time_max).await;
+        };
         let failed = tokio::select! {
-            () = stop.cancelled() => None,
+            () = stopped => None,
             Some(ended) = self.tasks.join_next() => Some(ended),
             () = self.workers.ended() => Some(Ok("a worker")),
         };
@@ -184,6 +196,11 @@ struct Control {
     has_table: watch::Sender<bool>,
     /// The anchors of other clusters, as the snapshot in service has them.
     anchors: watch::Sender<Vec<(TrustDomain, Vec<u8>)>>,
+    /// The CAs that rotations have replaced. Connections that they vouched for may go on.
+    rotated: watch::Sender<TrustBundle>,
+    /// Whether the platform still sends connections here, once this gateway is stopping.
+    routing: watch::Sender<Routing>,
+    is_stopping: watch::Sender<bool>,
     /// What the bridge is to be told of traffic.
     traffic: Outbox,
     quotas: Quotas,
@@ -231,6 +248,10 @@ impl Receiver for Control {
         self.quotas.take(shares);
     }
 
+    fn take_routing(&self, routing: Routing) {
+        self.routing.send_replace(routing);
+    }
+
     fn findings(&self) -> Option<watch::Receiver<Vec<Finding>>> {
         Some(self.metrics.findings.subscribe())
     }
@@ -255,6 +276,9 @@ impl Control {
             agent_connected: watch::Sender::default(),
             has_table: watch::Sender::default(),
             anchors: watch::Sender::default(),
+            rotated: watch::Sender::default(),
+            routing: watch::Sender::default(),
+            is_stopping: watch::Sender::default(),
             traffic: Outbox::default(),
             quotas: Quotas::new(cluster.clone()),
             runtime: watch::Sender::default(),
@@ -262,7 +286,14 @@ impl Control {
     }
 
     /// What only gateways do; each task runs for ever.
-    fn start(self: &Arc<Self>, tasks: &mut JoinSet<&'static str>) {
+    fn start(self: &Arc<Self>, tasks: &mut JoinSet<&'static str>, admin: TcpListener) {
+        let shown = Arc::clone(self);
+        tasks.spawn(async move {
+            if let Err(error) = admin::serve(admin, shown).await {
+                tracing::error!(%error, "the admin endpoints ended");
+            }
+            "the admin listener"
+        });
         let watching = Arc::clone(self);
         tasks.spawn(async move {
             watching.follow_identity().await;
@@ -284,6 +315,18 @@ impl Control {
         });
     }
 
+    async fn hand_over(&self, time_max: Duration) {
+        self.is_stopping.send_replace(true);
+        if time_max.is_zero() {
+            return;
+        }
+        tracing::info!("gateway listens until its connections go to other gateways");
+        let waiting = handover::wait(self.routing.subscribe(), &self.metrics.arrivals);
+        if timeout(time_max, waiting).await.is_err() {
+            tracing::warn!("connections still come here after `handoverTimeMax`; stopping anyway");
+        }
+    }
+
     /// Believes the bridge and the own cluster by the identity's own word, every other cluster by
     /// the snapshot's. Returns whether anything changed.
     fn merge_anchors(&self) -> bool {
@@ -297,6 +340,7 @@ impl Control {
         for (domain, der) in self.anchors.borrow().iter() {
             insert(&mut merged, domain, der);
         }
+        self.rotated.send_modify(|rotated| *rotated = rotated.with_rotated(&merged));
         let changed = fingerprints(&present) != fingerprints(&merged);
         if changed {
             self.identity.set_bundle(merged);
@@ -321,13 +365,14 @@ impl Control {
     /// Passes changes of certificate and anchors on to the workers.
     async fn follow_identity(&self) {
         let mut changes = self.identity.watch();
-        let mut certificate = self.identity.svid().not_after();
+        let mut certificate = self.identity.svid();
         while changes.changed().await.is_ok() {
             // A renewal brings a bundle of its own, without the snapshot's anchors.
             self.merge_anchors();
-            let renewed = self.identity.svid().not_after();
-            let told = if renewed == certificate {
-                self.workers.recheck().await
+            let renewed = self.identity.svid();
+            let told = if Arc::ptr_eq(&renewed, &certificate) {
+                let rotated = Arc::new(self.rotated.borrow().clone());
+                self.workers.recheck(&rotated).await
             } else {
                 self.workers.renew().await
             };
@@ -377,6 +422,9 @@ impl Admin for Control {
         }
         if !*self.has_table.borrow() {
             pending.push("a first local table from the agent".into());
+        }
+        if *self.is_stopping.borrow() {
+            pending.push("nothing: this gateway is stopping".into());
         }
         if self.workers.has_ended() {
             pending.push("a worker, whose thread has ended".into());

@@ -17,6 +17,7 @@ pub mod config;
 mod control;
 mod datagrams;
 mod grpc;
+mod handover;
 mod http;
 mod ingress;
 mod limits;

@@ -477,3 +477,13 @@ pub(crate) const INSPECT_TIME_MAX: Duration = Duration::from_secs(1);
 pub(crate) const WORKERS_MAX: usize = 12;
 /// Commands that wait for one worker.
 pub(crate) const WORKER_COMMANDS_MAX: usize = 32;
+
+// stopping
+
+/// A stopping gateway closes its listeners when no connection has come for so long after the last
+/// EndpointSlice dropped it: kube-proxy needs a second or two to follow.
+pub(crate) const HANDOVER_QUIET: Duration = Duration::from_secs(5);
+/// It waits so long for an agent that does not say where connections go, as during its restart.
+pub(crate) const HANDOVER_UNKNOWN_MAX: Duration = Duration::from_secs(25);
+/// Each worker warns of refused tunnel connections this often at most: strangers can cause them.
+pub(crate) const REFUSAL_WARNING_INTERVAL: Duration = Duration::from_secs(10);

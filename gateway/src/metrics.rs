@@ -96,6 +96,7 @@ pub struct Metrics {
     /// What people have to put right: words, which no metric has room for.
     pub findings: watch::Sender<Vec<Finding>>,
     pub strays: Arc<Strays>,
+    pub(crate) arrivals: crate::handover::Arrivals,
     pub memory: MemoryBudget,
     /// Spans and log records for a collector.
     pub exported: Exported,

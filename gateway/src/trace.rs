@@ -70,6 +70,8 @@ impl Drop for Tracer {
 #[derive(Debug)]
 pub(crate) struct Trace {
     context: Context,
+    /// The caller's `tracestate`, which the request also takes along unchanged.
+    state: String,
     span: u64,
     began: Instant,
     began_unix_ns: u64,
@@ -101,8 +103,15 @@ impl Trace {
         draw: u128,
     ) -> Self {
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let mut states = Vec::new();
+        let fields = fields.inspect(|(name, value)| {
+            states.extend(name.eq_ignore_ascii_case(b"tracestate").then_some(*value));
+        });
+        let context = Context::of(fields, tracer.share, draw);
+        let state = String::from_utf8(states.join(&b',')).ok().filter(|_| context.parent.is_some());
         Self {
-            context: Context::of(fields, tracer.share, draw),
+            context,
+            state: state.unwrap_or_default(),
             span: new_id(),
             began: Instant::now(),
             began_unix_ns: u64::try_from(since.as_nanos()).unwrap_or(u64::MAX),
@@ -178,6 +187,7 @@ impl Trace {
         let own = attributes::failure(record);
         let is_wanted = self.context.is_sampled
             || own.is_some()
+            || record.code.is_some()
             || self.attempts.iter().any(|attempt| attempt.failure.is_some());
         if !is_wanted {
             return;
@@ -193,6 +203,8 @@ impl Trace {
             trace: self.context.trace,
             id: self.span,
             parent: self.context.parent,
+            flags: self.context.flags(),
+            state: self.state.clone(),
             name: attributes::name(record, self.call.as_deref()),
             kind: Kind::Server,
             began_unix_ns: self.began_unix_ns,
@@ -230,6 +242,8 @@ impl Trace {
             trace: self.context.trace,
             id: span,
             parent: Some(self.span),
+            flags: self.context.flags(),
+            state: self.state.clone(),
             name: attributes::name(record, call),
             kind: Kind::Client,
             began_unix_ns: self.unix_ns(began),

@@ -10,7 +10,7 @@
 //! Shares nothing on the hot path. Stands above the flows and starts them; what they need of it is
 //! below them, in `shared`.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
@@ -70,6 +70,7 @@ struct Inner {
     detector: Rc<detect::Detector>,
     /// Asks `run` to tell the peers at once of a change in health.
     summary_due: Notify,
+    refusal_warned_at: Cell<Option<Instant>>,
 }
 
 impl fmt::Debug for Worker {
@@ -154,6 +155,7 @@ impl Worker {
                 streams: TaskPool::default(),
                 detector: Rc::default(),
                 summary_due: Notify::new(),
+                refusal_warned_at: Cell::default(),
             }
         });
         Ok(Self { inner })
@@ -221,8 +223,14 @@ impl Worker {
             }
             Event::Refused { address, reason } => {
                 count("refused", reason.label());
-                let error = Chain(&reason);
-                tracing::warn!(%address, %error, "connection to the tunnel refused");
+                let (error, warned_at) = (Chain(&reason), &self.inner.refusal_warned_at);
+                if warned_at.get().is_some_and(|at| at.elapsed() < limits::REFUSAL_WARNING_INTERVAL)
+                {
+                    tracing::debug!(%address, %error, "connection to the tunnel refused");
+                } else {
+                    warned_at.set(Some(Instant::now()));
+                    tracing::warn!(%address, %error, "connection to the tunnel refused");
+                }
             }
             Event::Stream { peer, send, recv } => self.serve(Stream { peer, send, recv }),
             Event::Summary { peer, services } => {

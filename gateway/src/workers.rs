@@ -17,7 +17,7 @@ use rialto_types::id::{ClusterName, InstanceId};
 use rialto_types::local::LocalTable;
 use rialto_types::snapshot::Snapshot;
 use rialto_types::traffic::Report;
-use rialto_wire::identity::Identity;
+use rialto_wire::identity::{Identity, TrustBundle};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::access_log::AccessLog;
@@ -130,8 +130,8 @@ impl Workers {
     }
 
     /// The anchors have changed.
-    pub(crate) async fn recheck(&self) -> Result<(), Stopping> {
-        self.tell_all(|| Command::Recheck).await
+    pub(crate) async fn recheck(&self, rotated: &Arc<TrustBundle>) -> Result<(), Stopping> {
+        self.tell_all(|| Command::Recheck { rotated: Arc::clone(rotated) }).await
     }
 
     /// By the first worker's view: what one learns of endpoints and peers, all know soon.

@@ -16,7 +16,7 @@ use rialto_wire::subscribe;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::join;
+use super::join::join;
 use crate::config::{self, Config, Mode};
 use crate::kubernetes::api::Api;
 use crate::kubernetes::examine::Examiner;
@@ -25,7 +25,9 @@ use crate::kubernetes::import::{Imports, Writer};
 use crate::kubernetes::lease::Election;
 use crate::kubernetes::mcs::{self, Exports};
 use crate::kubernetes::review::Reviewer;
+use crate::kubernetes::tunnel_ports;
 use crate::kubernetes::usage::Meter;
+use crate::limits;
 use crate::provider::kubernetes::Home;
 
 /// What an agent has that runs in a Kubernetes cluster.
@@ -92,6 +94,26 @@ impl InCluster {
         tasks.spawn(keeping.map(|()| "the keeper of the identity"));
     }
 
+    /// Leaves the identity and the Lease to the next agent.
+    pub(super) async fn leave(&self, config: &Config) {
+        let folder = Folder::new(config.data_folder.join("identity"));
+        let leaving = async {
+            // An upgrade may just have replaced the Secret with an empty one.
+            self.keeper.store_if_missing(&folder).await?;
+            anyhow::Ok(self.election().release().await?)
+        };
+        match tokio::time::timeout(limits::KUBERNETES_LEAVE_TIME_MAX, leaving).await {
+            Ok(Ok(())) => {}
+            failed => {
+                tracing::warn!(?failed, "the next agent has to wait for the Lease to run out")
+            }
+        }
+    }
+
+    fn election(&self) -> Election {
+        Election::new(self.api.clone(), &self.namespace, &self.lease, self.holder.clone())
+    }
+
     /// Looks at the cluster for what people have to put right.
     pub(super) fn start_examiner(
         &self,
@@ -110,6 +132,8 @@ impl InCluster {
             imports: self.standing.subscribe(),
             findings,
         };
+        let ports = tunnel_ports::keep(self.api.clone(), self.namespace.clone());
+        tasks.spawn(ports.map(|()| "the keeper of the gateways' TCP ports"));
         tasks.spawn(examiner.run().map(|()| "the examination of the cluster"));
     }
 
@@ -149,7 +173,8 @@ impl InCluster {
         };
         tasks.spawn(writer.run().map(|()| "the writer of ServiceImports"));
         let folder = config.data_folder.join("snapshot");
-        let subscription = subscribe::Config { bridges: bridges.clone(), folder };
+        let subscription =
+            subscribe::Config { bridges: bridges.clone(), folder, agent: Default::default() };
         let imports = Arc::new(Imports { snapshot });
         tasks.spawn(async move {
             subscribe::follow_snapshot(subscription, imports, watch::Sender::default()).await;
@@ -163,11 +188,11 @@ pub(super) async fn enter(
     config: &Config,
     folder: &Folder,
     parts: Option<&InCluster>,
+    standby: impl Fn(),
 ) -> anyhow::Result<(Enrolled, Option<Election>)> {
     let Some(parts) = parts else { return Ok((join(config, folder).await?, None)) };
-    let InCluster { api, namespace, lease, holder, keeper, .. } = parts;
-    let mut election = Election::new(api.clone(), namespace, lease, holder.clone());
-    election.win().await?;
+    let (keeper, mut election) = (&parts.keeper, parts.election());
+    election.win(standby).await?;
     keeper.restore(folder).await?;
     let enrolled = join(config, folder).await?;
     keeper.store(folder).await.context("the identity could not be kept in its Secret")?;

@@ -5,9 +5,10 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use rialto_types::api::{ExplainRequest, Explanation};
+use rialto_types::cluster::Joiner;
 use rialto_types::error::{Code, Problem};
 use rialto_types::format::Format;
-use rialto_types::id::{InstanceId, SpiffeId};
+use rialto_types::id::{InstanceId, Role, SpiffeId};
 use rialto_types::local::LocalTable;
 use rialto_types::report::ReportChange;
 use rialto_types::snapshot::Snapshot;
@@ -21,7 +22,7 @@ use rialto_wire::grpc::{
     AgentMessage, AgentReply, Anchor, BridgeMessage, Credentials, Heartbeat, RedeemRequest,
     ReportPosition, SubscriberMessage, problem_status,
 };
-use rialto_wire::identity::{Issuer, KeyRequest, TrustBundle};
+use rialto_wire::identity::{Issuer, KeyRequest, TrustBundle, token};
 use rialto_wire::subscribe::{self, Receiver, TableConfig};
 use rialto_wire::transport::PeerIdentity;
 use tokio_stream::wrappers::ReceiverStream;
@@ -262,9 +263,9 @@ async fn a_fleet_joins_reports_and_feeds_its_gateways() {
     let id: InstanceId = "one".parse().expect("an id");
     let identity_folder = Folder::new(folder.join("gateway"));
     let socket = folder.join("agent.sock");
-    let introducer = enroll::Introducer::Socket(&socket);
+    let introducer = enroll::Introducer::Socket(socket);
     let (role, grace) = (Role::Gateway, Duration::ZERO);
-    let enrolled = enroll::through_agent(&identity_folder, introducer, role, &id, grace);
+    let enrolled = enroll::through_agent(&identity_folder, &introducer, role, &id, grace);
     let enrolled = enrolled.await.expect("a certificate");
     let agent_address = enrolled.contacts.agent.clone().expect("an address");
     let domain = "east.rialto".parse().expect("a domain");
@@ -276,6 +277,7 @@ async fn a_fleet_joins_reports_and_feeds_its_gateways() {
     assert_eq!(renewed.await.expect("renewed").spiffe_id, identity.id().to_string());
     let sink = Arc::new(Sink::default());
     let table = TableConfig {
+        link: Default::default(),
         dial: Arc::new(move || {
             let channel = channel.clone();
             Box::pin(async move { Ok(channel) })

@@ -28,6 +28,14 @@ pub(super) fn findings(faults: &[String], failing: &BTreeMap<Target, String>) ->
     findings
 }
 
+/// Objects that cost themselves and nothing else.
+pub(super) fn left_out(objects: &[String]) -> Option<Finding> {
+    let text = || format!("left out: {}", some_of(objects));
+    let fix = "correct or delete them; all other objects are in service";
+    let finding = || Finding::new("objects", FindingLevel::Warning, text()).with_fix(fix);
+    (!objects.is_empty()).then(finding)
+}
+
 fn some_of(texts: &[String]) -> String {
     let shown = texts.iter().take(limits::FINDING_ITEMS_MAX).cloned().collect::<Vec<_>>();
     let shown = shown.join("; ");

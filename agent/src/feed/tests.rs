@@ -20,6 +20,8 @@ fn feed() -> (Feed, mpsc::Receiver<Event>) {
         reviewer: None,
         address: "127.0.0.1:1".into(),
         bridge: Arc::new(|| transport::connect_local("/nowhere/at/all".into())),
+        control_plane: Arc::new(Default::default),
+        routing: watch::channel(BTreeMap::new()).1,
         table: watch::channel(None).1,
         events,
         findings: watch::Sender::default(),
@@ -99,12 +101,12 @@ fn table(revision: u64, endpoints: u8) -> Arc<LocalTable> {
 #[test]
 fn a_part_is_told_the_whole_table_once_and_changes_then() {
     let mut told = Told { takes_changes: true, ..Told::default() };
-    let ToPart::Table(whole) = told.next(table(1, 1)) else { panic!("no whole table") };
+    let Some(ToPart::Table(whole)) = told.next(table(1, 1)) else { panic!("no whole table") };
     let held = whole.open().expect("as written");
-    let ToPart::Change(change) = told.next(table(4, 2)) else { panic!("no change") };
+    let Some(ToPart::Change(change)) = told.next(table(4, 2)) else { panic!("no change") };
     assert_eq!(change.apply(&held).expect("of this table"), *table(4, 2));
     // One that fell on the way must not be guessed.
-    let ToPart::Change(change) = told.next(table(5, 3)) else { panic!("no change") };
+    let Some(ToPart::Change(change)) = told.next(table(5, 3)) else { panic!("no change") };
     let refused = change.apply(&held).expect_err("a change was left out");
     assert!(refused.to_string().contains("(1, 1)"), "{refused}");
 }
@@ -113,7 +115,9 @@ fn a_part_is_told_the_whole_table_once_and_changes_then() {
 fn a_part_of_an_earlier_release_is_told_whole_tables() {
     let mut told = Told::default();
     for revision in 1..3 {
-        let ToPart::Table(whole) = told.next(table(revision, 1)) else { panic!("no whole table") };
+        let Some(ToPart::Table(whole)) = told.next(table(revision, 1)) else {
+            panic!("no whole table")
+        };
         assert_eq!(whole.open().expect("as written"), *table(revision, 1));
     }
 }

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream, BufferUnordered};
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
-use http_body_util::{BodyExt, Limited};
+use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::{self, connect::HttpConnector};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
@@ -81,6 +81,8 @@ pub enum Error {
     Refused { path: String, status: u16, message: String, retry_after: Option<Duration> },
     #[error("the API server's answer to {path} broke off: {what}")]
     Broken { path: String, what: String },
+    #[error("the API server's answer to {path} is larger than an agent reads at once")]
+    TooLarge { path: String },
     #[error("the API server's answer to {path} cannot be read")]
     Unreadable { path: String, source: serde_json::Error },
     #[error("{path} has more than {max} objects, which is more than an agent holds")]
@@ -197,6 +199,26 @@ impl Api {
     ) -> Result<T, Error> {
         let bytes = serde_json::to_vec(content).expect("objects have text keys");
         self.answer(method, path, Some((kind, bytes))).await
+    }
+
+    /// One page of the list at `query`, which ends in `?` or `&`. Lowers `limit` until the page
+    /// is small enough to be read; `next` is empty for the first page.
+    pub async fn page<T: DeserializeOwned>(
+        &self,
+        query: &str,
+        limit: &mut usize,
+        next: &str,
+    ) -> Result<T, Error> {
+        loop {
+            let path = match next {
+                "" => format!("{query}limit={limit}"),
+                next => format!("{query}limit={limit}&continue={next}"),
+            };
+            match self.get(&path).await {
+                Err(Error::TooLarge { .. }) if *limit > 1 => *limit = limit.div_ceil(8),
+                page => return page,
+            }
+        }
     }
 
     /// Opens a stream of changes.
@@ -363,8 +385,11 @@ where
 async fn read(response: Response<kube::client::Body>, path: &str) -> Result<Bytes, Error> {
     let limited = Limited::new(response.into_body(), limits::KUBERNETES_ANSWER_BYTES_MAX);
     let collected = limited.collect().await;
-    let broken = |what: String| Error::Broken { path: path.to_owned(), what };
-    Ok(collected.map_err(|error| broken(error.to_string()))?.to_bytes())
+    let failed = |error: BoxError| match error.is::<LengthLimitError>() {
+        true => Error::TooLarge { path: path.to_owned() },
+        false => Error::Broken { path: path.to_owned(), what: error.to_string() },
+    };
+    Ok(collected.map_err(failed)?.to_bytes())
 }
 
 async fn refusal(response: Response<kube::client::Body>, path: &str) -> Error {

@@ -70,8 +70,10 @@ impl Examiner {
                 *held = found;
                 differs
             });
+            let names_fail = facts.names.is_some_and(|it| it != Ok(names::Answer::Ours));
             tokio::select! {
                 () = tokio::time::sleep(limits::EXAMINE_INTERVAL) => {}
+                () = names_resolve(), if names_fail => {}
                 changed = self.unaddressed.changed() => if changed.is_err() { return },
                 // Who only observes has nobody who makes imports.
                 Ok(()) = self.imports.changed() => {}
@@ -123,6 +125,15 @@ impl Examiner {
             unaddressed: self.unaddressed.borrow_and_update().clone(),
             imports: controls.then_some(imports),
             unreached,
+        }
+    }
+}
+
+async fn names_resolve() {
+    loop {
+        tokio::time::sleep(limits::EXAMINE_NAMES_AGAIN).await;
+        if names::ask(Path::new(names::RESOLVER_FILE)).await == Ok(names::Answer::Ours) {
+            return;
         }
     }
 }

@@ -12,11 +12,11 @@ use base64::engine::general_purpose::STANDARD;
 use http::Method;
 use rialto_wire::enroll::Folder;
 use rialto_wire::identity::Identity;
-use rialto_wire::subscribe::Backoff;
 use serde::Deserialize;
 use serde_json::json;
 
 use super::api::{Api, Body, Error};
+use crate::limits;
 
 /// Where the identity is kept.
 #[derive(Debug, Clone)]
@@ -64,27 +64,29 @@ impl Keeper {
         Ok(())
     }
 
-    /// Keeps every renewal, until dropped.
+    /// Keeps what is in `folder` unless the Secret holds an identity, which may be a successor's.
+    pub async fn store_if_missing(&self, folder: &Folder) -> anyhow::Result<()> {
+        if self.load().await?.is_empty() { self.store(folder).await } else { Ok(()) }
+    }
+
+    /// Until dropped, writes the Secret whenever it differs from the folder: after a renewal, and
+    /// after somebody replaced it, as `helm upgrade --force` does.
     pub async fn keep(self, folder: Folder, identity: Identity) {
         let mut changes = identity.watch();
-        let mut backoff = Backoff::default();
-        let mut kept = identity.svid().not_after();
-        while changes.changed().await.is_ok() {
-            while identity.svid().not_after() != kept {
-                let renewed = identity.svid().not_after();
-                match self.store(&folder).await {
-                    Ok(()) => {
-                        kept = renewed;
-                        backoff.reset();
-                    }
-                    Err(error) => {
-                        let error = format!("{error:#}");
-                        tracing::warn!(error, "the renewed identity is not in its Secret yet");
-                        tokio::time::sleep(backoff.next(rand::random())).await;
-                    }
-                }
+        loop {
+            let _ = tokio::time::timeout(limits::KUBERNETES_SECRET_LOOK, changes.changed()).await;
+            if let Err(error) = self.store_if_different(&folder).await {
+                let error = format!("{error:#}");
+                tracing::warn!(error, "the identity may not be in its Secret; trying again");
             }
         }
-        std::future::pending().await
+    }
+
+    async fn store_if_different(&self, folder: &Folder) -> anyhow::Result<()> {
+        let (kept, own) = (self.load().await?, folder.contents()?.unwrap_or_default());
+        if own.iter().all(|(name, bytes)| kept.get(name) == Some(bytes)) {
+            return Ok(());
+        }
+        self.store(folder).await
     }
 }

@@ -95,24 +95,40 @@ impl Election {
         Self { api, all, path, name, watch: Watch { holder, seen: None } }
     }
 
-    /// Waits until the Lease is ours.
-    pub async fn win(&mut self) -> anyhow::Result<()> {
+    /// Waits until the Lease is ours. Calls `standby` if another agent holds it.
+    pub async fn win(&mut self, standby: impl Fn()) -> anyhow::Result<()> {
         let mut is_told = false;
         loop {
+            let mut pause = limits::KUBERNETES_LEASE_LOOK;
             match self.attempt().await {
                 Ok(true) => return Ok(()),
                 Ok(false) => {
                     if !std::mem::replace(&mut is_told, true) {
                         tracing::info!(lease = self.path, "another agent is at work; waiting");
+                        standby();
                     }
                 }
                 Err(error) if error.is_forbidden() || error.is_absent() => {
                     return Err(error).context("the Lease of the agent cannot be used");
                 }
-                Err(error) => tracing::warn!(%error, "the Lease cannot be had yet"),
+                Err(error) if error.is_conflict() => {}
+                Err(error) => {
+                    tracing::warn!(%error, "the Lease cannot be had yet");
+                    pause = limits::KUBERNETES_LEASE_BEAT;
+                }
             }
-            tokio::time::sleep(limits::KUBERNETES_LEASE_BEAT).await;
+            tokio::time::sleep(pause).await;
         }
+    }
+
+    /// Frees the Lease if it is ours, so that the next agent need not wait for it to run out.
+    pub async fn release(&self) -> Result<(), Error> {
+        let mut lease: Lease = self.api.get(&self.path).await?;
+        if lease.spec.holder_identity.as_ref() != Some(&self.watch.holder) {
+            return Ok(());
+        }
+        lease.spec.holder_identity = Some(String::new());
+        self.api.send::<Lease>(Method::PATCH, &self.path, Body::MergePatch, &lease).await.map(drop)
     }
 
     /// Renews until the Lease is lost; then nobody may go on as if it were ours.
@@ -155,11 +171,9 @@ impl Election {
         lease.spec.holder_identity = Some(self.watch.holder.clone());
         lease.spec.lease_duration_seconds = Some(limits::KUBERNETES_LEASE.as_secs());
         lease.spec.renew_time = Some(micro_time(now()));
-        match self.api.send::<Lease>(Method::PATCH, &self.path, Body::MergePatch, &lease).await {
-            Ok(_) => Ok(true),
-            Err(error) if error.is_conflict() => Ok(false),
-            Err(error) => Err(error),
-        }
+        // A conflict does not say who holds it: somebody may only have changed a label.
+        let sent = self.api.send::<Lease>(Method::PATCH, &self.path, Body::MergePatch, &lease);
+        sent.await.map(|_| true)
     }
 }
 

@@ -15,17 +15,20 @@ pub trait Watched: Clone + DeserializeOwned + Send + 'static {
     const PATHS: &'static [&'static str];
     /// Whether a cluster may be without the kind.
     const OPTIONAL: bool;
+    /// The start of each query, if only some objects are wanted; it ends in `&`.
+    const FILTER: &'static str;
 
     fn key(&self) -> ObjectKey;
     fn version(&self) -> &str;
 }
 
 macro_rules! watched {
-    ($kind:ident, $optional:literal, $($path:literal),+) => {
+    ($kind:ident, $optional:literal, $filter:literal, $($path:literal),+) => {
         impl Watched for $kind {
             const NAME: &'static str = stringify!($kind);
             const PATHS: &'static [&'static str] = &[$($path),+];
             const OPTIONAL: bool = $optional;
+            const FILTER: &'static str = $filter;
 
             fn key(&self) -> ObjectKey {
                 (self.metadata.namespace.clone(), self.metadata.name.clone())
@@ -38,13 +41,20 @@ macro_rules! watched {
     };
 }
 
-watched!(Namespace, false, "/api/v1/namespaces");
-watched!(Service, false, "/api/v1/services");
-watched!(Pod, false, "/api/v1/pods");
-watched!(EndpointSlice, false, "/apis/discovery.k8s.io/v1/endpointslices");
+watched!(Namespace, false, "", "/api/v1/namespaces");
+watched!(Service, false, "", "/api/v1/services");
+// Pods that have ended call nobody, and some clusters keep very many.
+watched!(
+    Pod,
+    false,
+    "fieldSelector=status.phase!%3DSucceeded,status.phase!%3DFailed&",
+    "/api/v1/pods"
+);
+watched!(EndpointSlice, false, "", "/apis/discovery.k8s.io/v1/endpointslices");
 watched!(
     ServiceExport,
     true,
+    "",
     "/apis/multicluster.x-k8s.io/v1beta1/serviceexports",
     "/apis/multicluster.x-k8s.io/v1alpha1/serviceexports"
 );
@@ -64,6 +74,19 @@ pub struct Metadata<L = Unused, A = Unused> {
     pub resource_version: Box<str>,
     pub labels: L,
     pub annotations: A,
+    /// Whether the object is being deleted.
+    #[serde(rename = "deletionTimestamp", deserialize_with = "is_present")]
+    pub is_terminating: bool,
+}
+
+fn is_present<'de, D: Deserializer<'de>>(value: D) -> Result<bool, D::Error> {
+    Ok(Option::<IgnoredAny>::deserialize(value)?.is_some())
+}
+
+/// What can be read of any object.
+#[derive(Debug, Default, Deserialize)]
+pub struct Named {
+    pub metadata: Metadata,
 }
 
 /// A page of a list.

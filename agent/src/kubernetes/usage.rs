@@ -49,8 +49,12 @@ struct Pod {
 }
 
 #[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct PodSpec {
     containers: Vec<Container>,
+    /// Native sidecars are among them. The others have ended, and are not measured.
+    #[serde(default)]
+    init_containers: Vec<Container>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -167,7 +171,7 @@ fn usage(pods: &[Pod], measured: &[Measured]) -> Option<Usage> {
 fn usage_of(pod: &Pod, measured: &Measured) -> Usage {
     let percent = |part: fn(&Amounts) -> Option<Quantity>| {
         let (mut used, mut allowed) = (0.0, 0.0);
-        for container in &pod.spec.containers {
+        for container in pod.spec.containers.iter().chain(&pod.spec.init_containers) {
             let Resources { limits, requests } = &container.resources;
             let may_use = part(limits).or_else(|| part(requests));
             let uses = measured.containers.iter().find(|it| it.name == container.name);

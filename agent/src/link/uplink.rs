@@ -11,7 +11,7 @@ use crate::fold::change::change;
 
 /// What the bridge has, as far as we know.
 #[derive(Debug)]
-pub(super) struct Uplink {
+pub struct Uplink {
     epoch: u64,
     /// The reports that the bridge may name: the one it has, and the one under way.
     committed: Option<Numbered>,
@@ -34,7 +34,7 @@ enum Phase {
 
 /// What to do next.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Next {
+pub enum Next {
     Nothing,
     Send(ReportChange),
     /// The report under way is not decided in time: the session is of no use.
@@ -42,7 +42,9 @@ pub(super) enum Next {
 }
 
 impl Uplink {
-    pub(super) fn new(epoch: u64) -> Self {
+    /// `epoch` tells this run of the agent from others. It is raised if the control plane holds a
+    /// report of a later one, so it may come from a clock that is wrong.
+    pub fn new(epoch: u64) -> Self {
         Self {
             epoch,
             committed: None,
@@ -56,7 +58,7 @@ impl Uplink {
 
     /// What the members read, said before their position and whenever it is more. A report that
     /// said less than it could now is sent again, whole.
-    pub(super) fn handle_format(&mut self, format: Format) {
+    pub fn handle_format(&mut self, format: Format) {
         let told = std::mem::replace(&mut self.format, format);
         let lacks = |report: &Numbered| told < format && told < report.report.format();
         self.committed.take_if(|report| lacks(report));
@@ -64,7 +66,7 @@ impl Uplink {
     }
 
     /// What the bridge has. If it is none of ours, everything is sent.
-    pub(super) fn handle_position(&mut self, epoch: u64, revision: u64) {
+    pub fn handle_position(&mut self, epoch: u64, revision: u64) {
         if self.phase == Phase::Open {
             return;
         }
@@ -74,22 +76,25 @@ impl Uplink {
         let is_it = |report: &Numbered| epoch == self.epoch && report.revision == revision;
         self.committed = known.into_iter().flatten().find(is_it);
         self.phase = Phase::Open;
+        if epoch > self.epoch {
+            self.epoch = epoch.saturating_add(1 + self.epoch % limits::EPOCH_STEP_MAX);
+        }
     }
 
-    pub(super) fn handle_committed(&mut self, revision: u64) {
+    pub fn handle_committed(&mut self, revision: u64) {
         if let Some((report, _)) = self.under_way.take_if(|(sent, _)| sent.revision == revision) {
             self.committed = Some(report).filter(|_| !std::mem::take(&mut self.is_outdated));
             self.refused = None;
         }
     }
 
-    pub(super) fn handle_need_full(&mut self) {
+    pub fn handle_need_full(&mut self) {
         self.committed = None;
         self.under_way = None;
         self.is_outdated = false;
     }
 
-    pub(super) fn handle_refused(&mut self, is_retryable: bool, now: Instant) {
+    pub fn handle_refused(&mut self, is_retryable: bool, now: Instant) {
         // Whether anything of it was taken is not known.
         self.committed = None;
         self.is_outdated = false;
@@ -99,13 +104,13 @@ impl Uplink {
         }
     }
 
-    pub(super) fn handle_disconnected(&mut self) {
+    pub fn handle_disconnected(&mut self) {
         self.phase = Phase::Greeting;
         self.refused = None;
     }
 
     /// What to send, given the newest report.
-    pub(super) fn poll(&mut self, report: Option<&Numbered>, now: Instant) -> Next {
+    pub fn poll(&mut self, report: Option<&Numbered>, now: Instant) -> Next {
         let Some(report) = report else { return Next::Nothing };
         if self.phase == Phase::Greeting {
             return Next::Nothing;

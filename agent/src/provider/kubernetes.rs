@@ -28,6 +28,7 @@ mod callers;
 mod hosts;
 mod lost;
 mod registry;
+mod routing;
 mod store;
 mod watch;
 

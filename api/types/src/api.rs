@@ -121,6 +121,10 @@ pub struct Convergence {
     /// Subscribers with a live lease, and those whose state is Unknown.
     pub total: u32,
     pub missing: Vec<SubscriberStatus>,
+    /// Gateways that are not counted because nobody hears them. They may have stopped, or may still
+    /// serve an earlier revision.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unreachable: Vec<SubscriberStatus>,
     /// Members that did not answer: their subscribers are not counted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,

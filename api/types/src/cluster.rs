@@ -31,7 +31,8 @@ pub struct ClusterSpec {
     /// The cluster's own ranges (pods, services, hosts): virtual IPs must not lie in them.
     #[schemars(with = "Vec<String>")]
     pub reserved_ranges: Vec<IpNet>,
-    /// A drained cluster gets traffic only for services that live nowhere else.
+    /// A drained cluster gets traffic only for services that live nowhere else. A write that
+    /// leaves it out does not change it.
     pub drained: bool,
 }
 
@@ -223,7 +224,7 @@ pub struct JoinTokenRequest {
     pub role: Joiner,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<ClusterName>,
-    /// How long the token can be redeemed; 15 minutes by default, at most a day.
+    /// How long the token can be redeemed; 15 minutes by default, at most 90 days.
     #[serde(default = "token_ttl_default", with = "duration")]
     #[schemars(with = "duration::Text")]
     pub ttl: Duration,

@@ -10,6 +10,22 @@ use serde::{Deserialize, Deserializer, Serializer};
 #[schemars(inline, extend("pattern" = "^([0-9]+(ms|s|m|h))+$"))]
 pub struct Text(pub String);
 
+/// The same for the window of traffic figures, 2s to 5m, in its usual spellings.
+#[derive(Debug, JsonSchema)]
+#[schemars(inline, extend("pattern" = WINDOW))]
+pub struct Window(pub String);
+
+const WINDOW: &str = "^(([2-9]|[1-9][0-9]|[12][0-9]{2}|300)s|[1-5]m|[1-4]m[0-5]?[0-9]s\
+                      |([2-9]|[1-9][0-9]|[12][0-9]{2})[0-9]{3}ms|300000ms)$";
+
+/// The same for the window of past traffic, 5m to 744h.
+#[derive(Debug, JsonSchema)]
+#[schemars(inline, extend("pattern" = LONG_WINDOW))]
+pub struct LongWindow(pub String);
+
+const LONG_WINDOW: &str = "^(([3-9][0-9]{2}|[1-9][0-9]{3,5})s|([5-9]|[1-9][0-9]{1,3})m\
+                           |([1-9][0-9]?|[1-6][0-9]{2}|7[0-3][0-9]|74[0-4])h)$";
+
 /// Parses whole numbers, each with one of the units `ms`, `s`, `m`, `h`, such as `1m30s`.
 pub fn parse(text: &str) -> Result<Duration, String> {
     let fault = || format!("`{text}` is not a duration: expected numbers with ms, s, m or h");

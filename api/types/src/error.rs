@@ -200,6 +200,11 @@ pub struct Problem {
 }
 
 impl Problem {
+    /// The text with the next step, for a log.
+    pub fn with_advice(&self) -> String {
+        self.hint.as_ref().map_or_else(|| self.to_string(), |hint| format!("{self}; {hint}"))
+    }
+
     pub fn new(code: Code, detail: impl Into<String>) -> Self {
         Self {
             kind: format!("urn:rialto:error:{code}"),

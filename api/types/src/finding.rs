@@ -55,6 +55,9 @@ pub struct Examination {
     pub version: String,
     /// The agent's clock when it told this.
     pub at: Timestamp,
+    /// In Kubernetes, the name of the agent's pod.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pod: Option<String>,
     pub findings: Vec<Finding>,
 }
 
@@ -68,5 +71,8 @@ pub struct Examined {
     pub clock_ahead_ms: i64,
     /// Time since the agent told this.
     pub age_ms: u64,
+    /// In Kubernetes, the name of the agent's pod.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pod: Option<String>,
     pub findings: Vec<Finding>,
 }

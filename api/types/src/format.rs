@@ -34,7 +34,8 @@ impl Format {
     /// Limits for busy endpoints, and for each endpoint; importance by headers.
     pub const SEVENTH: Self = Self(7);
     /// Shifts that move every port and rule of a service; rollout steps with a deadline; rate
-    /// limits that are divided for each caller.
+    /// limits that are divided for each caller; rotation of CAs and of the sealing key; join tokens
+    /// that last longer than a day; virtual IPs that survive a restore.
     pub const EIGHTH: Self = Self(8);
     /// What this release reads and writes.
     pub const OWN: Self = Self::EIGHTH;

@@ -450,8 +450,26 @@ impl FromStr for Timestamp {
     type Err = Error;
     fn from_str(text: &str) -> Result<Self, Error> {
         parse_timestamp(text)
-            .ok_or_else(|| invalid("time", text, "RFC 3339 in UTC, as `2026-11-24T16:00:00.000Z`"))
+            .or_else(|| parse_with_offset(text))
+            .ok_or_else(|| invalid("time", text, "RFC 3339, as `2026-11-24T16:00:00.000Z`"))
     }
+}
+
+/// A time that ends in `+HH:MM` or `-HH:MM`.
+fn parse_with_offset(text: &str) -> Option<Timestamp> {
+    let (local, offset) = text.split_at_checked(text.len().checked_sub(6)?)?;
+    let (sign, offset) = offset.split_at_checked(1)?;
+    let (hours, minutes) = offset.split_once(':').filter(|(hours, _)| hours.len() == 2)?;
+    let (hours, minutes) = (hours.parse::<u64>().ok()?, minutes.parse::<u64>().ok()?);
+    let offset_ms = (hours < 24 && minutes < 60).then_some((hours * 60 + minutes) * 60_000)?;
+    let local_ms = parse_timestamp(&format!("{local}Z"))?.unix_ms;
+    let unix_ms = match sign {
+        "+" => local_ms.checked_sub(offset_ms)?,
+        "-" => local_ms + offset_ms,
+        _ => return None,
+    };
+    // The last day of the year 9999 could not be written again.
+    Some(Timestamp { unix_ms }).filter(|time| time.to_string().len() == 24)
 }
 
 fn parse_timestamp(text: &str) -> Option<Timestamp> {

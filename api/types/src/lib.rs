@@ -16,6 +16,9 @@
 //! - [`fault`]: faults on demand, started and stopped
 //! - [`quota`]: limits of the whole federation, and the gateways' shares
 //! - [`traffic`]: what gateways count of what they carry, and what is told of it
+//! - [`validity`]: when a certificate is trusted, renewed and replaced
+//! - [`rotation`]: replacing a CA or the sealing key
+//! - [`check`]: what `rialto check`, the web UI and the alerts report
 //! - [`token`]: what a join token carries
 //! - [`session`]: how a person's browser signs in
 //! - [`view`]: what the web page shows
@@ -28,6 +31,7 @@
 
 pub mod api;
 pub mod backup;
+pub mod check;
 pub mod cluster;
 pub mod command;
 pub mod duration;
@@ -46,6 +50,7 @@ pub mod policy;
 pub mod quota;
 pub mod report;
 pub mod rollout;
+pub mod rotation;
 pub mod route;
 pub mod service;
 pub mod session;
@@ -55,4 +60,5 @@ pub mod token;
 pub mod traffic;
 pub mod upgrade;
 pub mod usage;
+pub mod validity;
 pub mod view;

@@ -135,6 +135,9 @@ pub const MEMBERS_MAX: usize = 7;
 pub const JOIN_TOKEN_TTL_DEFAULT: Duration = Duration::from_secs(15 * 60);
 /// The longest life of a join token.
 pub const JOIN_TOKEN_TTL_MAX: Duration = Duration::from_secs(24 * 3600);
+/// The longest lifetime of a token that is kept in a Secret until a change in Git is merged.
+/// Earlier releases allow [`JOIN_TOKEN_TTL_MAX`].
+pub const JOIN_TOKEN_TTL_LONG_MAX: Duration = Duration::from_secs(90 * 24 * 3600);
 /// Certificates live this long and are renewed at half of it.
 pub const CERTIFICATE_TTL: Duration = Duration::from_secs(24 * 3600);
 /// After its end a certificate is believed for so long, from parts that are known: a control plane
@@ -187,6 +190,8 @@ pub const RECONNECT_BACKOFF_MIN: Duration = Duration::from_millis(100);
 pub const RECONNECT_BACKOFF_MAX: Duration = Duration::from_secs(5);
 /// A TLS or gRPC connection is made within this time or given up.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Connections that wait for a control plane node or an agent to accept them.
+pub const LISTEN_BACKLOG: u32 = 1024;
 /// Silence on a gRPC connection after which it is probed, and how long the answer may take: a dead
 /// peer is noticed within two leases even where no lease runs.
 pub const GRPC_KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);

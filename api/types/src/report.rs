@@ -116,7 +116,7 @@ pub struct DeadPort {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ReportChange {
     pub cluster: ClusterName,
-    /// When the agent's numbering began (Unix milliseconds).
+    /// Tells one run of an agent from another. A later run has a higher one.
     pub epoch: u64,
     /// The report that this builds on; `None` replaces everything. A base that the receiver does
     /// not have is a gap: it asks for the whole report.

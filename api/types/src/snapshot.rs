@@ -24,9 +24,11 @@ use crate::policy::{AccessOperation, Action, IdentityPattern};
 use crate::route::{self, HttpFilter, HttpMatch, HttpRetry, Patterns, SessionPersistence};
 use crate::service::{self, ServicePort};
 
+mod addresses;
 mod limit;
 mod traffic;
 
+pub use addresses::{HeldAddress, HeldAddresses};
 pub use limit::{LimitEntry, LimitKey};
 pub use traffic::{FallbackEntry, FaultEntry, ImportanceEntry, Stated, TrafficEntry};
 

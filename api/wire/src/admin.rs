@@ -1,13 +1,13 @@
 //! The admin endpoints that every part has: `/livez`, `/readyz`, `/metrics`, `/debug/snapshot`,
-//! `/source`.
+//! `/source`, and on control plane nodes `/anchors`.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use axum::Router;
-use axum::extract::{ConnectInfo, State};
+use axum::extract::{ConnectInfo, RawQuery, State};
 use axum::http::header::{ACCEPT, CONTENT_TYPE};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Json, Response};
@@ -19,13 +19,26 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use serde_json::Value;
 use tokio::net::TcpListener;
+use tokio::sync::watch;
 
+use crate::identity::proof::{self, Proof};
 use crate::identity::{self, Identity};
 
 /// What a part tells of itself.
 pub trait Admin: Send + Sync + 'static {
     /// What is not ready yet, each with what it waits for; empty means ready.
     fn pending(&self) -> Vec<String>;
+
+    /// The same for `/readyz?peers=optional`, without what only other instances of this component
+    /// can bring about. An orchestrator that starts them one after another waits for this.
+    fn pending_alone(&self) -> Vec<String> {
+        self.pending()
+    }
+
+    /// Only control plane nodes that serve the REST API over TLS have one.
+    fn proof(&self, _nonce: &str) -> Option<Proof> {
+        None
+    }
 
     /// What the part is believed by, once it has one.
     fn identity(&self) -> Option<Identity>;
@@ -35,6 +48,60 @@ pub trait Admin: Send + Sync + 'static {
 
     /// What the part serves, for people who debug; without secrets.
     fn debug(&self) -> Value;
+}
+
+/// Answers for a component that is still waiting for something, and for the component itself once
+/// it runs.
+#[derive(Debug)]
+pub struct Starting<A> {
+    running: OnceLock<Arc<A>>,
+    /// What it waits for, and whether that is another instance of itself.
+    waiting: watch::Sender<(String, bool)>,
+}
+
+impl<A> Starting<A> {
+    pub fn new(waits_for: &str) -> Self {
+        Self { running: OnceLock::new(), waiting: watch::Sender::new((waits_for.into(), false)) }
+    }
+
+    /// `is_alone` if it has done all that it can do without another instance of itself.
+    pub fn wait_for_peer(&self, what: &str, is_alone: bool) {
+        self.waiting.send_replace((what.into(), is_alone));
+    }
+
+    pub fn run(&self, admin: Arc<A>) {
+        self.running.get_or_init(|| admin);
+    }
+}
+
+impl<A: Admin> Admin for Starting<A> {
+    fn pending(&self) -> Vec<String> {
+        self.running.get().map_or_else(|| vec![self.waiting.borrow().0.clone()], |it| it.pending())
+    }
+
+    fn pending_alone(&self) -> Vec<String> {
+        match self.running.get() {
+            Some(running) => running.pending_alone(),
+            None if self.waiting.borrow().1 => Vec::new(),
+            None => self.pending(),
+        }
+    }
+
+    fn proof(&self, nonce: &str) -> Option<Proof> {
+        self.running.get()?.proof(nonce)
+    }
+
+    fn identity(&self) -> Option<Identity> {
+        self.running.get()?.identity()
+    }
+
+    fn metrics(&self) -> String {
+        self.running.get().map_or_else(|| "# EOF\n".into(), |it| it.metrics())
+    }
+
+    fn debug(&self) -> Value {
+        self.running.get().map_or(Value::Null, |it| it.debug())
+    }
 }
 
 /// Encodes a registry as OpenMetrics text.
@@ -76,6 +143,7 @@ pub async fn serve<A: Admin>(listener: TcpListener, admin: Arc<A>) -> std::io::R
         .route("/metrics", get(metrics::<A>))
         .route("/debug/snapshot", get(debug::<A>))
         .route("/source", get(source))
+        .route(proof::PATH, get(anchors::<A>))
         .with_state(admin);
     let service = router.into_make_service_with_connect_info::<SocketAddr>();
     axum::serve(listener, service).await
@@ -86,8 +154,17 @@ async fn source(ConnectInfo(caller): ConnectInfo<SocketAddr>) -> String {
     format!("{}\n", caller.ip().to_canonical())
 }
 
-async fn ready<A: Admin>(State(admin): State<Arc<A>>) -> Response {
-    let pending = admin.pending();
+async fn anchors<A: Admin>(
+    State(admin): State<Arc<A>>,
+    RawQuery(query): RawQuery,
+) -> Result<Json<Proof>, StatusCode> {
+    let nonce = query.as_deref().and_then(|query| query.strip_prefix("nonce="));
+    admin.proof(nonce.unwrap_or_default()).map(Json).ok_or(StatusCode::NOT_FOUND)
+}
+
+async fn ready<A: Admin>(State(admin): State<Arc<A>>, RawQuery(query): RawQuery) -> Response {
+    let is_alone = query.as_deref() == Some("peers=optional");
+    let pending = if is_alone { admin.pending_alone() } else { admin.pending() };
     let warning = admin.identity().and_then(|identity| identity.warning(identity::now()));
     if pending.is_empty() {
         let warning = warning.map(|told| format!("warning: {}: {}\n", told.about, told.text));

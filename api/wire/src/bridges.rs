@@ -45,12 +45,17 @@ impl Bridges {
         Self { shared: Arc::new(Shared { identity, folder, current }) }
     }
 
-    pub(crate) fn identity(&self) -> &Identity {
+    pub fn identity(&self) -> &Identity {
         &self.shared.identity
     }
 
     fn current(&self) -> MutexGuard<'_, Current> {
         self.shared.current.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Where the control plane is, as far as this component knows.
+    pub fn addresses(&self) -> Vec<String> {
+        self.current().contacts.bridges.clone()
     }
 
     /// A channel that connects by itself, to the next member after each loss.
@@ -81,7 +86,8 @@ impl Bridges {
             return;
         }
         current.contacts.bridges = addresses.to_vec();
-        current.channel = channel(&self.shared.identity, &current.contacts, 0);
+        let start = rand::random_range(0..addresses.len());
+        current.channel = channel(&self.shared.identity, &current.contacts, start);
         match self.shared.folder.store_contacts(&current.contacts) {
             Ok(()) => tracing::info!(?addresses, "the control plane has other members"),
             Err(error) => {

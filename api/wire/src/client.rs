@@ -5,6 +5,7 @@ mod events;
 
 use std::time::Duration;
 
+use crate::identity::TrustBundle;
 use crate::limits;
 use http::{Method, Request, StatusCode};
 use rialto_types::api::{
@@ -12,6 +13,7 @@ use rialto_types::api::{
     MemberRemoved, Precondition, ShiftRequest, Status, TokenReplaced, TokenReplacement, Written,
 };
 use rialto_types::backup::Backup;
+use rialto_types::check::Checks;
 use rialto_types::cluster::{JoinTokenIssued, JoinTokenRequest};
 use rialto_types::duration;
 use rialto_types::error::Problem;
@@ -19,6 +21,7 @@ use rialto_types::fault::{FaultRequest, FaultsChanged};
 use rialto_types::id::{ClusterName, InstanceId, Namespace, Revision, ServiceName};
 use rialto_types::object::{Document, Key, Kind, Resource};
 use rialto_types::rollout::{RolloutRequest, Rollouts, Steer};
+use rialto_types::rotation::{RotationRequest, RotationStatus, SealKeyReplaced};
 use rialto_types::session::SignInCode;
 use rialto_types::traffic::{self, Traffic};
 use rialto_types::upgrade::Upgrade;
@@ -27,7 +30,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 pub(crate) use connection::exchange;
-pub use connection::{Error as ConnectError, Server};
+pub use connection::{Error as ConnectError, Server, tls_config};
 pub use events::Events;
 
 /// Why a request has no answer to use.
@@ -105,8 +108,18 @@ impl Client {
     }
 
     pub async fn put(&self, resource: &Resource, options: &WriteOptions) -> Answer<Written> {
-        let path = with_query(&path(&resource.key()), &options.query());
-        self.call(Method::PUT, &path, Some(&resource.to_document(None)), &options.headers()).await
+        self.put_document(&resource.key(), &resource.to_document(None), options).await
+    }
+
+    /// For a document that leaves out fields on purpose.
+    pub async fn put_document(
+        &self,
+        key: &Key,
+        document: &Document,
+        options: &WriteOptions,
+    ) -> Answer<Written> {
+        let path = with_query(&path(key), &options.query());
+        self.call(Method::PUT, &path, Some(document), &options.headers()).await
     }
 
     pub async fn delete(&self, key: &Key, options: &WriteOptions) -> Answer<Written> {
@@ -254,6 +267,29 @@ impl Client {
     /// Everything that the control plane holds, keys included.
     pub async fn backup(&self) -> Answer<Backup> {
         self.call(Method::POST, "/api/v1/backup", None::<&()>, &[]).await
+    }
+
+    pub async fn check(&self) -> Answer<Checks> {
+        self.call(Method::GET, "/api/v1/check", None::<&()>, &[]).await
+    }
+
+    pub async fn rotate(
+        &self,
+        request: &RotationRequest,
+        options: &WriteOptions,
+    ) -> Answer<RotationStatus> {
+        let path = with_query("/api/v1/rotations", &options.query());
+        self.call(Method::POST, &path, Some(request), &[]).await
+    }
+
+    pub async fn replace_seal_key(&self, options: &WriteOptions) -> Answer<SealKeyReplaced> {
+        let path = with_query("/api/v1/sealing-key", &options.query());
+        self.call(Method::POST, &path, None::<&()>, &[]).await
+    }
+
+    /// Over TLS, trusts the control plane's CAs in `bundle` from now on.
+    pub fn trust(&mut self, bundle: &TrustBundle) {
+        self.server.trust(bundle);
     }
 
     pub async fn status(&self) -> Answer<Status> {

@@ -9,15 +9,18 @@
 
 use std::collections::BTreeMap;
 use std::future::Future;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::limits;
 use rialto_types::cluster::{bridge_trust_domain, trust_domain};
-use rialto_types::error::{Chain, Code, Problem};
-use rialto_types::id::{ClusterName, InstanceId, Role, SpiffeId};
+use rialto_types::error::{Code, Problem};
+use rialto_types::format::Format;
+use rialto_types::id::{ClusterName, InstanceId, Role, SpiffeId, Timestamp};
 use rialto_types::token::JoinToken;
+use rialto_types::validity::Validity;
 use serde::{Deserialize, Serialize};
+use tonic::Status;
 use tonic::transport::Channel;
 
 use crate::grpc::join_client::JoinClient;
@@ -28,10 +31,14 @@ use crate::grpc::{
     status_problem,
 };
 use crate::identity::{
-    self, Expected, Fingerprint, Identity, KeyRequest, Svid, TrustBundle, bundle, file, key, svid,
+    self, Expected, Fingerprint, KeyRequest, Svid, TrustBundle, bundle, file, key, svid,
 };
 use crate::subscribe::Backoff;
 use crate::transport;
+
+mod renewal;
+
+pub use renewal::{keep_renewed, put_in_service};
 
 /// Why an identity could not be had or kept.
 #[derive(Debug, thiserror::Error)]
@@ -52,6 +59,12 @@ pub enum Error {
     Damaged(PathBuf),
     #[error("the agent's `anchor` is {0:?}; expected the 64 hex digits of its cluster's anchor")]
     Pin(String),
+    #[error(
+        "the new certificate is valid from {} to {}, and this machine's clock says {now}",
+        offered.not_before,
+        offered.not_after
+    )]
+    NotValidNow { offered: Validity, now: Timestamp },
 }
 
 /// What to do, which a problem's own text leaves out.
@@ -72,46 +85,55 @@ pub struct AgentService {
     /// `HOST:PORT` of the agent's TLS listener.
     pub address: String,
     /// SHA-256 of the cluster's issuer certificate, in hex: the agent is known by it.
+    #[serde(default)]
     pub anchor: String,
+    /// A PEM file with the cluster's current CA certificates, which take the place of `anchor`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub anchors_file: Option<PathBuf>,
     /// A projected token of this part's service account, for the audience `rialto`.
     pub token_file: PathBuf,
 }
 
 /// Where a part that has no certificate asks for its first one.
-#[derive(Debug, Clone, Copy)]
-pub enum Introducer<'a> {
-    Socket(&'a Path),
-    Service(&'a AgentService),
+#[derive(Debug, Clone)]
+pub enum Introducer {
+    Socket(PathBuf),
+    Service(AgentService),
 }
 
-impl<'a> Introducer<'a> {
+impl Introducer {
     /// From the settings of a part, of which exactly one is set.
-    pub fn of(
-        socket: Option<&'a PathBuf>,
-        service: Option<&'a AgentService>,
-    ) -> Result<Self, NoAgent> {
+    pub fn of(socket: Option<&PathBuf>, service: Option<&AgentService>) -> Result<Self, NoAgent> {
         match (socket, service) {
-            (Some(path), None) => Ok(Self::Socket(path)),
-            (None, Some(service)) => Ok(Self::Service(service)),
+            (Some(path), None) => Ok(Self::Socket(path.clone())),
+            (None, Some(service)) => Ok(Self::Service(service.clone())),
             (None, None) | (Some(_), Some(_)) => Err(NoAgent),
         }
     }
 
-    fn channel(self) -> Result<Channel, Error> {
+    fn channel(&self) -> Result<Channel, Error> {
         match self {
             Self::Socket(path) => Ok(transport::connect_local(path.to_owned())),
             Self::Service(service) => {
-                let pin = service.anchor.parse::<Fingerprint>();
-                let pin = pin.map_err(|_| Error::Pin(service.anchor.clone()))?;
                 let domain = trust_domain(&service.cluster);
+                // The file is missing until the agent has joined.
+                let text = service.anchors_file.as_ref().and_then(|path| std::fs::read(path).ok());
+                let mut pins =
+                    TrustBundle::from_pem(&text.unwrap_or_default()).fingerprints(&domain);
+                if pins.is_empty() && (!service.anchor.is_empty() || service.anchors_file.is_none())
+                {
+                    pins.push(
+                        service.anchor.parse().map_err(|_| Error::Pin(service.anchor.clone()))?,
+                    );
+                }
                 let agent = Expected::Part { domain, role: Role::Agent };
-                Ok(transport::connect_pinned(vec![service.address.clone()], pin, agent))
+                Ok(transport::connect_pinned(vec![service.address.clone()], pins, agent))
             }
         }
     }
 
     /// Read at each attempt: the platform replaces the token long before it expires.
-    fn token(self) -> Result<String, Problem> {
+    fn token(&self) -> Result<String, Problem> {
         let Self::Service(service) = self else { return Ok(String::new()) };
         let path = &service.token_file;
         let text = std::fs::read_to_string(path).map_err(|error| {
@@ -185,6 +207,19 @@ impl Folder {
         file::write_private(&self.file("contacts.json"), &contacts).map_err(Error::Folder)
     }
 
+    /// The name of the join token that brought this identity; empty if it is not known.
+    pub fn joined_by(&self) -> String {
+        let bytes = file::read_private(&self.file(JOINED_BY), limits::CONTACTS_FILE_BYTES_MAX);
+        String::from_utf8(bytes.unwrap_or_default()).unwrap_or_default()
+    }
+
+    /// Keeps an identity that a join token brought.
+    pub fn store_joined(&self, enrolled: &Enrolled, token: &JoinToken) -> Result<(), Error> {
+        self.store(enrolled)?;
+        let name = token.name.as_str().as_bytes();
+        file::write_private(&self.file(JOINED_BY), name).map_err(Error::Folder)
+    }
+
     /// The identity as named contents, to keep it elsewhere as well; `None` before there is one.
     pub fn contents(&self) -> Result<Option<BTreeMap<String, Vec<u8>>>, Error> {
         let mut contents = BTreeMap::new();
@@ -195,6 +230,8 @@ impl Folder {
                 Err(error) => return Err(Error::Folder(error)),
             };
         }
+        let joined_by = Some(self.joined_by()).filter(|name| !name.is_empty());
+        contents.extend(joined_by.map(|name| (JOINED_BY.to_owned(), name.into_bytes())));
         Ok(Some(contents))
     }
 
@@ -205,8 +242,9 @@ impl Folder {
         }
         let make = |source| file::Error::Write { path: self.path.clone(), source };
         std::fs::create_dir_all(&self.path).map_err(make).map_err(Error::Folder)?;
-        for name in FILES {
-            file::write_private(&self.file(name), &contents[name]).map_err(Error::Folder)?;
+        for name in [JOINED_BY].into_iter().chain(FILES) {
+            let Some(bytes) = contents.get(name) else { continue };
+            file::write_private(&self.file(name), bytes).map_err(Error::Folder)?;
         }
         Ok(true)
     }
@@ -218,6 +256,7 @@ impl Folder {
 
 /// The certificate comes last, because its presence says that all is there.
 const FILES: [&str; 3] = ["contacts.json", "anchors.pem", "identity.pem"];
+const JOINED_BY: &str = "joined-by";
 
 /// Redeems a join token at the bridge; `id` is the instance id that the part wants, `address` a new
 /// member's gRPC address (empty for others). Waits while no bridge answers.
@@ -232,14 +271,15 @@ pub async fn redeem(
     let fingerprint: Fingerprint = token.fingerprint.parse().map_err(|_| malformed())?;
     let member = Expected::Part { domain: bridge_trust_domain(), role: Role::Member };
     let request = KeyRequest::new().map_err(Error::Key)?;
-    let client =
-        JoinClient::new(transport::connect_pinned(token.bridges.clone(), fingerprint, member));
+    let channel = transport::connect_pinned(token.bridges.clone(), vec![fingerprint], member);
+    let client = JoinClient::new(channel);
     let message = RedeemRequest {
         token_name: token.name.to_string(),
         secret: token.secret.clone(),
         certificate_request: request.csr().to_vec().into(),
         id: id.to_string(),
         address: address.to_owned(),
+        format: Format::OWN.into(),
     };
     let mut credentials = persist(|| {
         let (mut client, message) = (client.clone(), message.clone());
@@ -262,12 +302,12 @@ pub async fn redeem(
 /// A gateway's or DNS proxy's first certificate, from its agent. Waits while the agent does not
 /// answer.
 pub async fn first(
-    introducer: Introducer<'_>,
+    introducer: &Introducer,
     role: Role,
     id: &InstanceId,
 ) -> Result<Enrolled, Error> {
     let request = KeyRequest::new().map_err(Error::Key)?;
-    let client = LocalJoinClient::new(introducer.channel()?);
+    introducer.channel()?;
     let message = FirstRequest {
         role: role.to_string(),
         id: id.to_string(),
@@ -275,8 +315,11 @@ pub async fn first(
         service_account_token: String::new(),
     };
     let local = persist(|| {
-        let (mut client, mut message) = (client.clone(), message.clone());
+        let mut message = message.clone();
         async move {
+            // A new channel for each attempt, because the file with the anchors may have changed.
+            let channel = introducer.channel().map_err(|it| Status::internal(it.to_string()))?;
+            let mut client = LocalJoinClient::new(channel);
             message.service_account_token =
                 introducer.token().map_err(|problem| problem_status(&problem))?;
             client.first(message).await
@@ -302,7 +345,7 @@ pub async fn first(
 /// more, `grace` after its end, is replaced there too.
 pub async fn through_agent(
     folder: &Folder,
-    introducer: Introducer<'_>,
+    introducer: &Introducer,
     role: Role,
     id: &InstanceId,
     grace: Duration,
@@ -323,62 +366,6 @@ pub async fn renew_at_agent(channel: Channel, csr: Vec<u8>) -> Result<Credential
     let request = IssueRequest { certificate_request: csr.into(), ..IssueRequest::default() };
     let renewed = LocalClient::new(channel).renew(request).await;
     renewed.map(tonic::Response::into_inner).map_err(|status| status_problem(&status))
-}
-
-const CERTIFICATE: &str = "certificate";
-
-/// Renews at half of each certificate's life until dropped; `issue` sends one certificate request.
-/// What fails is tried again with backoff: half a life is left for it.
-pub async fn keep_renewed<I, F>(identity: Identity, folder: Folder, contacts: Contacts, issue: I)
-where
-    I: Fn(Vec<u8>) -> F,
-    F: Future<Output = Result<Credentials, Problem>>,
-{
-    let mut backoff = Backoff::default();
-    loop {
-        if identity.unkept().has(CERTIFICATE) {
-            let stored = folder.store_keys(&identity.svid(), &identity.bundle());
-            identity.unkept().note(CERTIFICATE, &stored);
-        }
-        let wait = identity::now().age(identity.svid().renew_at());
-        if !wait.is_zero() {
-            // In steps, so that a machine that slept or whose clock was set is not late for long.
-            tokio::time::sleep(wait.min(limits::RENEWAL_LOOK)).await;
-            continue;
-        }
-        match renew(&identity, &contacts, &issue).await {
-            Ok(enrolled) => {
-                // A full disk must not let the certificate run out.
-                identity.unkept().note(CERTIFICATE, &folder.store(&enrolled));
-                identity.set_bundle(enrolled.bundle);
-                identity.rotate(enrolled.svid);
-                backoff.reset();
-                tracing::info!(not_after = %identity.svid().not_after(), "certificate renewed");
-                tokio::time::sleep(limits::RENEWAL_PAUSE).await;
-            }
-            Err(error) => {
-                let not_after = identity.svid().not_after();
-                let error = Chain(&error).to_string();
-                tracing::warn!(error, %not_after, "certificate not renewed; trying again");
-                tokio::time::sleep(backoff.next(rand::random())).await;
-            }
-        }
-    }
-}
-
-async fn renew<I, F>(identity: &Identity, contacts: &Contacts, issue: &I) -> Result<Enrolled, Error>
-where
-    I: Fn(Vec<u8>) -> F,
-    F: Future<Output = Result<Credentials, Problem>>,
-{
-    let request = KeyRequest::new().map_err(Error::Key)?;
-    let credentials =
-        issue(request.csr().to_vec()).await.map_err(|problem| Error::Refused(Box::new(problem)))?;
-    let enrolled = enroll(request, credentials, contacts.clone())?;
-    if *enrolled.svid.id() != identity.id() {
-        return Err(Error::Foreign(enrolled.svid.id().to_string()));
-    }
-    Ok(enrolled)
 }
 
 /// Joins a key with what was issued for it.

@@ -9,6 +9,7 @@
 //! - [`issuer`]: issuer certificates and signing of requests
 //! - [`key`]: new keys and their certificate requests
 //! - [`fingerprint`]: SHA-256 of a certificate, as join tokens carry it
+//! - [`proof`]: the control plane's CA, vouched for by the administrator's token
 //! - [`token`]: the text form of join tokens
 //! - [`file`]: private files, written aside and renamed
 //!
@@ -18,9 +19,8 @@
 //!     bundle --> asked by every new handshake for the peer's anchor
 //! ```
 //!
-//! Clocks: a certificate is refused before its validity to the second. Skew is allowed for once, at
-//! issue, where validity starts [`limits::CLOCK_SKEW_MAX`] in the past. After its end it is
-//! believed for a grace, because what ends it is a control plane that is away.
+//! Clocks: validity starts [`limits::CLOCK_SKEW_MAX`] before a certificate is issued. Peers also
+//! trust it for a grace period before and after its validity (`rialto_types::validity`).
 
 pub mod bundle;
 pub mod crypto;
@@ -31,6 +31,7 @@ pub mod key;
 pub mod named;
 pub mod peer;
 mod pem;
+pub mod proof;
 pub mod svid;
 pub mod tls;
 pub mod token;
@@ -46,6 +47,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 #[cfg(doc)]
 use crate::limits;
 use arc_swap::ArcSwap;
+use rialto_types::cluster::bridge_trust_domain;
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::{Role, SpiffeId, Timestamp, TrustDomain};
 use rustls::pki_types::CertificateDer;
@@ -119,6 +121,20 @@ struct Shared {
     changes: watch::Sender<()>,
     refusals: Mutex<BTreeMap<&'static str, u64>>,
     unkept: Unkept,
+    /// The [`trust_digest`] that the control plane last asked for; empty if it asked for none.
+    expected_trust: watch::Sender<String>,
+    /// Why the last certificate that was offered was not used.
+    rejected: Mutex<Option<String>>,
+}
+
+/// Identifies the CA that signs a component's certificate, and the CAs that the component trusts
+/// for the control plane and for its own trust domain.
+pub fn trust_digest(signer: &[u8], domain: &TrustDomain, bundle: &TrustBundle) -> String {
+    let mut trusted = bundle.fingerprints(&bridge_trust_domain());
+    trusted.extend(bundle.fingerprints(domain));
+    trusted.sort();
+    let all = [Fingerprint::of(signer)].into_iter().chain(trusted);
+    Fingerprint::of(&all.flat_map(|it| *it.as_bytes()).collect::<Vec<u8>>()).to_string()
 }
 
 impl Identity {
@@ -130,11 +146,13 @@ impl Identity {
             changes: watch::Sender::new(()),
             refusals: Mutex::default(),
             unkept: Unkept::default(),
+            expected_trust: watch::Sender::default(),
+            rejected: Mutex::default(),
         };
         Self { shared: Arc::new(shared) }
     }
 
-    /// Believes certificates for so long after their end.
+    /// Trusts certificates for so long before and after their validity.
     #[must_use]
     pub fn with_grace(self, grace: Duration) -> Self {
         let grace = u64::try_from(grace.as_millis()).unwrap_or(u64::MAX);
@@ -153,11 +171,34 @@ impl Identity {
         expected: &Expected,
         now: Timestamp,
     ) -> Result<SpiffeId, peer::Error> {
-        let at = match peer::not_after(chain) {
-            Ok(end) if end < now && now <= end.plus(self.grace()) => end,
-            Ok(_) | Err(_) => now,
-        };
+        let at = peer::validity(chain).map_or(now, |it| it.verified_at(now, self.grace()));
         peer::verify(chain, &self.bundle(), expected, at)
+    }
+
+    /// See [`trust_digest`].
+    pub fn trust(&self) -> String {
+        let svid = self.svid();
+        let signer = svid.chain().get(1).map_or(&[][..], |der| der.as_ref());
+        trust_digest(signer, &svid.id().trust_domain(), &self.bundle())
+    }
+
+    /// Starts a renewal if the control plane has other CAs than this identity.
+    pub fn expect_trust(&self, digest: &str) {
+        let replace = |held: &mut String| std::mem::replace(held, digest.to_owned()) != digest;
+        self.shared.expected_trust.send_if_modified(replace);
+    }
+
+    pub(crate) fn expected_trust(&self) -> watch::Receiver<String> {
+        self.shared.expected_trust.subscribe()
+    }
+
+    pub(crate) fn set_rejected(&self, reason: Option<String>) {
+        *self.shared.rejected.lock().unwrap_or_else(PoisonError::into_inner) = reason;
+    }
+
+    /// What is wrong with this component's certificate or disk.
+    pub fn findings(&self, now: Timestamp) -> Vec<Finding> {
+        self.warning(now).into_iter().chain(self.unkept().finding()).collect()
     }
 
     /// From two thirds of the certificate's life on: that nothing renewed it at half of it.
@@ -165,7 +206,10 @@ impl Identity {
         let svid = self.svid();
         let (due, end) = (svid.renew_at(), svid.not_after());
         if now < due.plus(due.age(end) / 3) {
-            return None;
+            let rejected = self.shared.rejected.lock().unwrap_or_else(PoisonError::into_inner);
+            let text = format!("`{}` keeps its certificate: {}", svid.id(), rejected.as_ref()?);
+            let fix = "synchronise the clocks of this machine and of the control plane";
+            return Some(Finding::new("certificate", FindingLevel::Warning, text).with_fix(fix));
         }
         let (level, text) = if now <= end {
             let text =

@@ -39,6 +39,8 @@ pub(crate) const REST_FIRST_BYTES: usize = 512;
 pub(crate) const REST_LAST_HANDSHAKES: Duration = Duration::from_millis(5);
 /// A connection that a stop finds without any request may still bring one within this time.
 pub(crate) const REST_LAST_REQUEST: Duration = Duration::from_millis(500);
+/// How often a write of a Cluster is tried when the object changed while its drain was read.
+pub(crate) const REST_WRITE_ATTEMPTS_MAX: u32 = 4;
 /// Entries of the history, by default.
 pub(crate) const REST_HISTORY_DEFAULT: usize = 50;
 /// Bytes of one event of a watch: no object of the API is as large.
@@ -74,7 +76,21 @@ pub(crate) const GRPC_CONNECTIONS_MAX: usize = 4 * 1024;
 /// Streams that one gRPC connection has open at once; parts need a handful.
 pub(crate) const GRPC_STREAMS_MAX: u32 = 256;
 /// A part looks this often whether its certificate has lived half of its life.
-pub(crate) const RENEWAL_LOOK: Duration = Duration::from_secs(30);
+pub(crate) const RENEWAL_LOOK: Duration = Duration::from_secs(5);
+/// A gateway or DNS proxy that has had no connection to its agent for so long reports that, and
+/// asks for a new certificate. Longer than the longest backoff between two attempts.
+pub(crate) const AGENT_LOST_AFTER: Duration = Duration::from_secs(8);
+/// The longest pause before a gateway or DNS proxy dials its agent again: a new agent is to serve
+/// all of them within two seconds.
+pub(crate) const AGENT_RECONNECT_MAX: Duration = Duration::from_millis(500);
+/// TCP connections that are tried to one address, and the time after which the next one starts. A
+/// load balancer may still send some of them to a pod that is gone.
+pub(crate) const CONNECT_ATTEMPTS_MAX: u32 = 4;
+pub(crate) const CONNECT_ATTEMPT_DELAY: Duration = Duration::from_millis(300);
+/// Connections without a client certificate, which only joining needs: how many a listener keeps,
+/// and for how long. The rest of its connections is left for components that have joined.
+pub(crate) const ANONYMOUS_CONNECTIONS_MAX: usize = 1024;
+pub(crate) const ANONYMOUS_CONNECTION_TIME_MAX: Duration = Duration::from_secs(60);
 /// Two renewals are at least so far apart: a part whose clock is ahead of the bridge's gets
 /// certificates of which half is over already, and would ask without a pause.
 pub(crate) const RENEWAL_PAUSE: Duration = Duration::from_secs(1);

@@ -146,9 +146,15 @@ impl Document {
         spec: Value,
         status: Option<Value>,
     ) -> Value {
-        let metadata = self.schema::<Metadata>();
+        let mut metadata = self.schema::<Metadata>();
+        if kind.is_namespaced() {
+            metadata["required"] = json!(["namespace"]);
+            metadata["properties"] = json!({ "namespace": { "type": "string" } });
+        } else {
+            metadata["properties"] = json!({ "namespace": { "type": "null" } });
+        }
         let mut properties = Map::new();
-        properties.insert("apiVersion".into(), json!({ "const": kind.api_version() }));
+        properties.insert("apiVersion".into(), json!({ "enum": kind.api_versions() }));
         properties.insert("kind".into(), json!({ "const": kind.as_str() }));
         properties.insert("metadata".into(), metadata);
         properties.insert("spec".into(), spec);

@@ -1,4 +1,4 @@
-//! Traces and logs for a collector of OpenTelemetry, by its protocol (OTLP) over gRPC.
+//! Traces and logs for a collector of OpenTelemetry, by its protocol (OTLP) over gRPC or HTTP.
 //!
 //! ```text
 //!   Sender ──> bounded queue ──> batch ──> collector
@@ -14,6 +14,7 @@ mod deliver;
 #[doc(hidden)]
 pub mod receiver;
 mod record;
+mod send;
 
 #[allow(
     clippy::all,
@@ -41,7 +42,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{limits, web};
 
-pub use collector::{Address, Collector, NoAddress};
+pub use collector::{Address, Collector, Compression, NoAddress, Protocol};
 pub use record::{Attributes, Kind, Log, Records, Severity, Source, Span, Value, cut};
 
 /// What became of records, by `signal` and `result`.
@@ -90,9 +91,9 @@ impl Exporter {
         source: &Source,
         exported: Exported,
     ) -> Result<Self, web::Error> {
-        let channel = connect::channel(collector)?;
+        let transport = send::Transport::new(collector)?;
         let (queue, received) = mpsc::channel(limits::OTLP_QUEUE_MAX);
-        let delivery = deliver::Delivery::new(collector, channel, source, exported.clone());
+        let delivery = deliver::Delivery::new(collector, transport, source, exported.clone());
         let end = CancellationToken::new();
         let task = tokio::spawn(delivery.run(received, end.clone()));
         Ok(Self { sender: Sender { queue, exported }, end, task })

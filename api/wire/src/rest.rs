@@ -21,6 +21,7 @@ mod rollouts;
 mod routes;
 mod serve;
 mod session;
+mod trust;
 mod views;
 mod watch;
 
@@ -42,12 +43,14 @@ use rialto_types::api::{
     Written,
 };
 use rialto_types::backup::Backup;
+use rialto_types::check::Checks;
 use rialto_types::cluster::{JoinTokenIssued, JoinTokenRequest};
 use rialto_types::error::{Code, Problem};
 use rialto_types::fault::FaultRequest;
 use rialto_types::id::{ClusterName, InstanceId, Namespace, Revision, ServiceName};
 use rialto_types::object::{Document, Key, Kind, Resource};
 use rialto_types::rollout::{RolloutRequest, Rollouts, Steer};
+use rialto_types::rotation::{RotationRequest, RotationStatus, SealKeyReplaced};
 use rialto_types::session::{Session, SignIn, SignInCode};
 use rialto_types::traffic::{self, Past, PastQuery, Traffic};
 use rialto_types::upgrade::Upgrade;
@@ -87,6 +90,9 @@ type Answer<T> = Result<T, Problem>;
 pub trait ControlPlane: Send + Sync + 'static {
     /// The actor that a bearer token stands for.
     fn authenticate(&self, token: &str) -> Option<String>;
+
+    /// Whether this node has the state, without which it can authenticate nobody.
+    fn has_state(&self) -> bool;
 
     /// The session that a cookie's value is, if it is still good.
     fn session(&self, sealed: &str) -> Option<Session>;
@@ -220,6 +226,21 @@ pub trait ControlPlane: Send + Sync + 'static {
 
     fn status(&self) -> impl Future<Output = Answer<Status>> + Send;
 
+    /// Checks the whole federation now.
+    fn check(&self) -> impl Future<Output = Answer<Checks>> + Send;
+
+    /// Takes one step in the rotation of a CA.
+    fn rotate(
+        &self,
+        request: RotationRequest,
+        context: Context,
+    ) -> impl Future<Output = Answer<RotationStatus>> + Send;
+
+    fn replace_seal_key(
+        &self,
+        context: Context,
+    ) -> impl Future<Output = Answer<SealKeyReplaced>> + Send;
+
     /// Who serves the revision; the current one if absent.
     fn convergence(
         &self,
@@ -285,8 +306,15 @@ async fn authenticate<C: ControlPlane>(
 ) -> Response {
     match caller(&*control_plane, &request) {
         Ok(caller) => {
+            if let Some(connection) = request.extensions().get::<serve::Authenticated>() {
+                connection.set();
+            }
             request.extensions_mut().insert(caller);
             next.run(request).await
+        }
+        Err(_) if !control_plane.has_state() => {
+            let problem = Problem::new(Code::NoLeader, "this node is still joining");
+            answer::Refused(problem.with_hint("try again, or ask another node")).into_response()
         }
         Err(problem) => answer::Refused(problem).into_response(),
     }

@@ -27,12 +27,14 @@ use rialto_types::snapshot::Snapshot;
 use rialto_types::{quota, traffic};
 use tokio::sync::watch;
 
+use crate::grpc::Routing;
+
 pub use assembly::{Assembled, Assembly, Refusal, Whole};
 pub use backoff::Backoff;
 pub use disk::{Disk, Error as DiskError};
 pub use part::Part;
 pub use snapshot::{Config, Dial, State, follow_snapshot};
-pub use table::{TableConfig, follow_table, restore_table};
+pub use table::{AgentLink, TableConfig, follow_table, restore_table};
 
 /// What a gateway or DNS proxy does with what it receives.
 pub trait Receiver: Send + Sync + 'static {
@@ -68,4 +70,7 @@ pub trait Receiver: Send + Sync + 'static {
     fn findings(&self) -> Option<watch::Receiver<Vec<Finding>>> {
         None
     }
+
+    /// Takes the agent's answer to whether the platform still sends connections here.
+    fn take_routing(&self, _routing: Routing) {}
 }

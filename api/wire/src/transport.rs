@@ -14,7 +14,7 @@ mod server;
 use rialto_types::id::SpiffeId;
 
 pub use client::{Error, connect, connect_local, connect_pinned};
-pub use server::{bind_local, serve, serve_local};
+pub use server::{bind, bind_local, serve, serve_local};
 
 /// HTTP/2, the only protocol of the control listeners.
 pub const ALPN: &[u8] = b"h2";

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use http::{HeaderMap, HeaderName, HeaderValue, Request, StatusCode, Uri};
-use http_body_util::{BodyExt as _, Limited};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, Uri};
+use http_body_util::{BodyExt as _, Full, Limited};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, InvalidDnsNameError, ServerName};
 use rustls::{ClientConfig, RootCertStore};
@@ -33,6 +33,8 @@ pub enum Error {
          set `caFile`"
     )]
     NoAnchors,
+    #[error(transparent)]
+    Url(#[from] NoBase),
 }
 
 /// TLS towards a host, whose certificate the machine's roots or those of a file vouch for.
@@ -44,6 +46,11 @@ pub(crate) fn secure(
     let host = host.trim_matches(['[', ']']);
     let name = ServerName::try_from(host.to_owned());
     let name = name.map_err(|source| Error::Host(host.to_owned(), source))?;
+    Ok((TlsConnector::from(tls_config(ca_file, protocol)?), name))
+}
+
+/// Verifies servers by host name, with the machine's roots or those of a file.
+pub fn tls_config(ca_file: Option<&Path>, protocol: &[u8]) -> Result<Arc<ClientConfig>, Error> {
     let mut roots = RootCertStore::empty();
     match ca_file {
         Some(path) => roots.add_parsable_certificates(read_anchors(path)?),
@@ -58,7 +65,7 @@ pub(crate) fn secure(
         .with_root_certificates(roots)
         .with_no_client_auth();
     config.alpn_protocols = vec![protocol.to_vec()];
-    Ok((TlsConnector::from(Arc::new(config)), name))
+    Ok(Arc::new(config))
 }
 
 fn read_anchors(path: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
@@ -165,18 +172,43 @@ pub enum Failure {
 impl Site {
     /// What stands at a path, which begins with `/`.
     pub async fn get(&self, path: &str, query: &[(&str, String)]) -> Result<Bytes, Failure> {
-        let asked = timeout(limits::WEB_ANSWER_TIME_MAX, self.ask(with_query(path, query)));
-        asked.await.unwrap_or(Err(Failure::Late))
+        let asked = self.ask(Method::GET, with_query(path, query), &[], Bytes::new());
+        let asked = timeout(limits::WEB_ANSWER_TIME_MAX, asked);
+        let answer = asked.await.unwrap_or(Err(Failure::Late))?;
+        if !answer.status().is_success() {
+            return Err(Failure::Status(answer.status()));
+        }
+        Ok(answer.into_body())
     }
 
-    async fn ask(&self, path: String) -> Result<Bytes, Failure> {
+    /// The response, whatever its status. The caller bounds the time.
+    pub(crate) async fn post(
+        &self,
+        path: &str,
+        fields: &[(&'static str, &'static str)],
+        body: Bytes,
+    ) -> Result<Response<Bytes>, Failure> {
+        self.ask(Method::POST, path.to_owned(), fields, body).await
+    }
+
+    async fn ask(
+        &self,
+        method: Method,
+        path: String,
+        fields: &[(&'static str, &'static str)],
+        body: Bytes,
+    ) -> Result<Response<Bytes>, Failure> {
         let Base { is_secure, authority, path: before } = &self.url;
         let uri: Uri = format!("{before}{path}").parse().expect("two parts of a URL's path");
-        let mut request = Request::get(uri).body(String::new()).expect("a path and no body");
+        let request = Request::builder().method(method).uri(uri).body(Full::new(body));
+        let mut request = request.expect("a method and a path");
         if let Some(file) = &self.headers_file {
             let text = tokio::fs::read_to_string(file).await;
             let text = text.map_err(|error| Failure::Headers(file.clone(), error))?;
             *request.headers_mut() = headers(&text);
+        }
+        for (name, value) in fields {
+            request.headers_mut().insert(*name, HeaderValue::from_static(value));
         }
         let host = HeaderValue::from_str(authority).expect("part of a URL");
         request.headers_mut().entry("host").or_insert(host);
@@ -194,12 +226,9 @@ impl Site {
         } else {
             exchange(stream, request).await
         };
-        let answer = answer.map_err(Failure::Exchange)?;
-        if !answer.status().is_success() {
-            return Err(Failure::Status(answer.status()));
-        }
-        let body = Limited::new(answer.into_body(), limits::WEB_ANSWER_BYTES_MAX).collect();
-        Ok(body.await.map_err(Failure::Body)?.to_bytes())
+        let (head, body) = answer.map_err(Failure::Exchange)?.into_parts();
+        let body = Limited::new(body, limits::WEB_ANSWER_BYTES_MAX).collect();
+        Ok(Response::from_parts(head, body.await.map_err(Failure::Body)?.to_bytes()))
     }
 }
 

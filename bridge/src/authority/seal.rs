@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, NONCE_LEN, Nonce, RandomizedNonceKey};
 use aws_lc_rs::hmac;
+use rialto_wire::digest::hex;
 use rialto_wire::identity::file;
 
 const KEY_BYTES: usize = 32;
@@ -19,6 +20,8 @@ pub enum Error {
     Exists { path: PathBuf },
     #[error("`{path}` has {found} bytes; a seal key has {KEY_BYTES}: restore it from a backup")]
     Length { path: PathBuf, found: usize },
+    #[error("this node does not have the sealing key `{id}`: remove it, and let it join again")]
+    Missing { id: String },
     #[error("the cipher refuses to seal")]
     Cipher,
     #[error("sealed with scheme {found}, this version of Rialto knows {VERSION}: upgrade it")]
@@ -95,6 +98,11 @@ impl SealKey {
             .open_in_place(Nonce::from(nonce), Aad::from(context), &mut data)
             .map_err(|_| Error::Sealed)?;
         Ok(secret.to_vec())
+    }
+
+    /// Names the key in the state, and reveals nothing about it.
+    pub fn id(&self) -> String {
+        hex(&self.derive("the name of a sealing key").0[..8])
     }
 
     /// A key for one purpose, the same on every member.

@@ -1,7 +1,13 @@
 //! Secrets of join tokens and of the administrator: shown once, kept as their hash.
 
+use std::path::Path;
+
+use anyhow::{Context as _, anyhow, ensure};
 use aws_lc_rs::constant_time::verify_slices_are_equal;
+use rialto_types::text;
 use rialto_wire::digest::{hex, sha256};
+
+use crate::limits;
 
 /// Marks an administrator's token, so that scanners for leaked secrets can find it.
 const ADMIN_PREFIX: &str = "rialto-admin.";
@@ -18,6 +24,20 @@ impl Secret {
     /// The administrator's token, from random bytes.
     pub fn of_administrator(random: [u8; 32]) -> Self {
         Self(format!("{ADMIN_PREFIX}{}", hex(&random)))
+    }
+
+    /// The administrator's token that somebody else made, from its file.
+    pub(crate) fn read(path: &Path) -> anyhow::Result<Self> {
+        let file = path.display();
+        let bytes = std::fs::read(path).with_context(|| format!("cannot read `{file}`"))?;
+        let text = text::decode(bytes).map_err(|error| anyhow!("`{file}`: {error}"))?;
+        let (token, min) = (text.trim(), limits::ADMIN_TOKEN_CHARS_MIN);
+        ensure!(
+            token.len() >= min && token.bytes().all(|byte| byte.is_ascii_graphic()),
+            "the administrator's token in `{file}` must be one line of at least {min} random \
+             characters; make one with `openssl rand -hex 32`"
+        );
+        Ok(Self(token.to_owned()))
     }
 
     /// The text to show, once, to who asked for it.

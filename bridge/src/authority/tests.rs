@@ -28,7 +28,7 @@ fn noon() -> Timestamp {
 #[test]
 fn a_certificate_is_believed_by_who_holds_its_anchor_for_its_life() {
     let authority = authority();
-    let issuer = authority.create_issuer(&east(), noon()).expect("an issuer");
+    let issuer = authority.create_issuer(&east(), None, noon()).expect("an issuer");
     let svid = authority.certify_self(&agent(), &issuer, noon()).expect("an SVID");
     let mut bundle = TrustBundle::default();
     let anchor = STANDARD.decode(&issuer.certificate).expect("base64");
@@ -44,7 +44,7 @@ fn a_certificate_is_believed_by_who_holds_its_anchor_for_its_life() {
 #[test]
 fn every_certificate_has_a_serial_of_its_own() {
     let authority = authority();
-    let issuer = authority.create_issuer(&east(), noon()).expect("an issuer");
+    let issuer = authority.create_issuer(&east(), None, noon()).expect("an issuer");
     let csr = KeyRequest::new().expect("a key");
     let sign = || authority.certify(csr.csr(), &agent(), &issuer, noon()).expect("signed");
     assert_ne!(sign()[0], sign()[0]);
@@ -53,7 +53,7 @@ fn every_certificate_has_a_serial_of_its_own() {
 #[test]
 fn refusals_have_the_code_of_who_is_to_blame() {
     let authority = authority();
-    let issuer = authority.create_issuer(&east(), noon()).expect("an issuer");
+    let issuer = authority.create_issuer(&east(), None, noon()).expect("an issuer");
     let request = KeyRequest::new().expect("a key");
     let code = |csr: &[u8], now| {
         authority.certify(csr, &agent(), &issuer, now).expect_err("refused").code()
@@ -68,7 +68,7 @@ fn refusals_have_the_code_of_who_is_to_blame() {
 #[test]
 fn an_issuer_never_signs_for_another_domain() {
     let authority = authority();
-    let of_west = authority.create_issuer(&west(), noon()).expect("an issuer");
+    let of_west = authority.create_issuer(&west(), None, noon()).expect("an issuer");
     let request = KeyRequest::new().expect("a key");
     let error = authority.certify(request.csr(), &agent(), &of_west, noon()).expect_err("west's");
     assert!(matches!(error, Error::Open { source: seal::Error::Sealed, .. }), "{error:?}");
@@ -106,11 +106,11 @@ fn a_sealed_key_opens_whole_or_not_at_all() {
 #[test]
 fn a_damaged_issuer_in_the_state_is_refused() {
     let authority = authority();
-    let issuer = authority.create_issuer(&east(), noon()).expect("an issuer");
+    let issuer = authority.create_issuer(&east(), None, noon()).expect("an issuer");
     let sealed_key = format!("?{}", issuer.sealed_key);
     let damaged = trust::Issuer { sealed_key, ..issuer.clone() };
     assert!(matches!(authority.open_issuer(&east(), &damaged), Err(Error::Encoding { .. })));
-    let other = authority.create_issuer(&east(), noon()).expect("an issuer");
+    let other = authority.create_issuer(&east(), None, noon()).expect("an issuer");
     let mixed = trust::Issuer { certificate: other.certificate, ..issuer };
     let error = authority.open_issuer(&east(), &mixed).expect_err("another key");
     assert!(matches!(error, Error::Issuer { source: issuer::Error::OtherKey, .. }));
@@ -153,7 +153,7 @@ fn a_secret_is_known_by_its_hash_alone() {
 #[test]
 fn a_join_token_with_a_drawn_secret_can_be_pasted() {
     let authority = authority();
-    let issuer = authority.create_issuer(&east(), noon()).expect("an issuer");
+    let issuer = authority.create_issuer(&east(), None, noon()).expect("an issuer");
     let secret = Secret::of_join_token(draw().expect("random"));
     let anchor = STANDARD.decode(&issuer.certificate).expect("base64");
     let made = rialto_types::token::JoinToken {

@@ -1,7 +1,7 @@
 //! Agents' sessions, and the subscriptions of gateways and DNS proxies.
 
 use std::collections::BTreeMap;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
@@ -9,11 +9,12 @@ use crate::limits;
 use bytes::Bytes;
 use futures::Stream;
 use rialto_core::heard::{StreamId, SubscriberKey};
+use rialto_core::join;
 use rialto_core::state::command::Action;
 use rialto_core::traffic::Gateway;
 use rialto_types::error::{Code, Problem};
 use rialto_types::format::Format;
-use rialto_types::id::{ClusterName, InstanceId, Role};
+use rialto_types::id::{ClusterName, InstanceId, Revision, Role};
 use rialto_types::report::{HealthSummary, ReportChange};
 use rialto_wire::beat::{Beat, Due};
 use rialto_wire::grpc::agent_message::Message as FromAgent;
@@ -96,11 +97,12 @@ impl Control for ControlService {
         &self,
         request: Request<Streaming<AgentMessage>>,
     ) -> Result<Response<Self::AgentStream>, Status> {
-        let (cluster, _, _) = cluster_part(request.extensions(), &[Role::Agent])?;
+        let (cluster, _, id) = cluster_part(request.extensions(), &[Role::Agent])?;
         let (replies, outgoing) = mpsc::channel(limits::SUBSCRIBER_QUEUE);
         let session = AgentSession {
             service: self.0.clone(),
             cluster,
+            id,
             replies,
             reads: Format::FIRST,
             told: Format::FIRST,
@@ -142,6 +144,7 @@ impl Control for ControlService {
 struct AgentSession {
     service: Arc<Service>,
     cluster: ClusterName,
+    id: InstanceId,
     replies: mpsc::Sender<Result<AgentReply, Status>>,
     reads: Format,
     /// What it was told that the members read.
@@ -149,7 +152,29 @@ struct AgentSession {
 }
 
 impl AgentSession {
+    /// Reads the hello. Until then the session must not take the place of the cluster's agent.
+    async fn greet(&mut self, incoming: &mut Streaming<AgentMessage>) -> Result<(), Problem> {
+        let first = tokio::time::timeout(limits::CONNECT_TIMEOUT, incoming.message()).await;
+        let Ok(Ok(Some(AgentMessage { message: Some(FromAgent::Hello(hello)) }))) = first else {
+            return Err(Problem::new(Code::Unparsable, "the first message must be a hello"));
+        };
+        self.reads = hello.format.into();
+        let state = self.service.store.read();
+        let cluster = state.cluster(&self.cluster);
+        cluster
+            .map_or(Ok(()), |cluster| join::check_current(&cluster, &hello.joined_by, self.reads))
+    }
+
     async fn run(mut self, mut incoming: Streaming<AgentMessage>) {
+        if let Err(problem) = self.greet(&mut incoming).await {
+            tracing::warn!(cluster = %self.cluster, %problem, "an agent was refused");
+            // The stream ends either way.
+            let _ = self.replies.send(Err(problem_status(&problem))).await;
+            return;
+        }
+        if self.tell_position().await.is_err() {
+            return;
+        }
         let stream = self.service.observed.lock().agent_opened(&self.cluster, Instant::now());
         tracing::info!(cluster = %self.cluster, "agent connected");
         let mut beat = Beat::default();
@@ -182,7 +207,7 @@ impl AgentSession {
         if self.told < self.reads.min(self.service.store.format()) {
             self.tell_position().await?;
         }
-        self.reply(ToAgent::Heartbeat(self.service.heartbeat())).await
+        self.reply(ToAgent::Heartbeat(self.service.heartbeat(&self.cluster))).await
     }
 
     async fn tell_position(&mut self) -> Result<(), ()> {
@@ -207,10 +232,7 @@ impl AgentSession {
 
     async fn handle(&mut self, message: FromAgent, stream: StreamId) -> Result<(), ()> {
         match message {
-            FromAgent::Hello(hello) => {
-                self.reads = hello.format.into();
-                self.tell_position().await
-            }
+            FromAgent::Hello(_) => Ok(()),
             FromAgent::Report(document) => self.report(&document).await,
             FromAgent::Health(document) => {
                 match serde_json::from_slice::<Vec<HealthSummary>>(&document) {
@@ -233,7 +255,12 @@ impl AgentSession {
                 }
                 Err(error) => self.refuse(&Problem::new(Code::Unparsable, error.to_string())).await,
             },
-            FromAgent::Heartbeat(_) => Ok(()),
+            FromAgent::Heartbeat(Heartbeat { trust, .. }) => {
+                let (cluster, id) = (self.cluster.clone(), self.id.clone());
+                let key = SubscriberKey { cluster, role: Role::Agent, id };
+                self.service.observed.lock().heartbeat(key, &trust, false, Instant::now());
+                Ok(())
+            }
         }
     }
 
@@ -289,17 +316,35 @@ impl Subscription {
         self.service.observed.lock().subscriber_version(&self.key, stream, version, format);
         let (cluster, role, id) = (&self.key.cluster, self.key.role, &self.key.id);
         tracing::info!(%cluster, %role, %id, "subscriber connected");
-        let _ = self.follow(incoming, cursor, stream).await;
+        if let Some(reason) = self.is_from_later(held) {
+            self.service.observed.lock().subscriber_refused(&self.key, stream, reason);
+        }
+        let ready = self.service.catch_up_with(cluster, held, &hello.addresses);
+        let _ = self.follow(incoming, cursor, stream, ready).await;
         self.service.observed.lock().subscriber_closed(&self.key, stream);
         tracing::info!(%cluster, %role, %id, "subscriber disconnected");
     }
 
+    /// Why the subscriber will refuse everything: it has followed another restore or recovery.
+    fn is_from_later(&self, held: Revision) -> Option<String> {
+        let own = self.service.store.read().revision();
+        (own != Revision::default() && held.epoch > own.epoch).then(|| {
+            format!(
+                "it has revision {held} of another restore or recovery; stop this control plane, \
+                 or restore it again with `--after {held}`"
+            )
+        })
+    }
+
+    /// Sends no snapshot before `ready`.
     async fn follow(
         &self,
         mut incoming: Streaming<SubscriberMessage>,
         mut cursor: Cursor,
         stream: StreamId,
+        ready: impl Future<Output = ()>,
     ) -> Result<(), Ended> {
+        let (mut ready, mut is_ready) = (pin!(ready), false);
         let mut published = self.service.publisher.subscribe(&self.key.cluster);
         published.mark_changed();
         let (gateway, mut shares) = (self.gateway(), self.service.quotas.watch());
@@ -321,7 +366,8 @@ impl Subscription {
                         self.handle(message, stream, &mut cursor, &mut asked);
                     }
                 }
-                changed = published.changed() => {
+                () = &mut ready, if !is_ready => is_ready = true,
+                changed = published.changed(), if is_ready => {
                     if changed.is_err() {
                         return Err(Ended);
                     }
@@ -348,7 +394,7 @@ impl Subscription {
                     if due == Due::Silence {
                         return Err(Ended);
                     }
-                    self.send(ToSubscriber::Heartbeat(self.service.heartbeat()))?;
+                    self.send(ToSubscriber::Heartbeat(self.service.heartbeat(&self.key.cluster)))?;
                 }
             }
         }
@@ -391,7 +437,11 @@ impl Subscription {
                     self.service.quotas.hear(gateway, demands, Instant::now());
                 }
             }
-            FromSubscriber::Hello(_) | FromSubscriber::Heartbeat(_) => {}
+            FromSubscriber::Heartbeat(Heartbeat { trust, agent_lost, .. }) => {
+                let mut heard = self.service.observed.lock();
+                heard.heartbeat(self.key.clone(), &trust, agent_lost, Instant::now());
+            }
+            FromSubscriber::Hello(_) => {}
         }
     }
 

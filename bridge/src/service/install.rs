@@ -32,6 +32,7 @@ impl Install {
             Self::Kubernetes { cluster, anchor } => format!(
                 "helm install rialto deploy/helm/rialto \\\n  \
                  --namespace rialto --create-namespace \\\n  \
+                 --skip-crds --set crds.ifMissing=true \\\n  \
                  --set-string cluster={cluster} \\\n  \
                  --set-string anchor={anchor} \\\n  \
                  --set-string joinToken={token}"

@@ -1,15 +1,16 @@
 //! Redemption of join tokens, and certificates.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use crate::limits;
+use rialto_core::join::{self, Vacancy};
 use rialto_core::members;
 use rialto_core::state::command::{Action, RedeemToken};
 use rialto_core::state::trust::{Issuer, Member};
-use rialto_types::cluster::{
-    ContactState, JoinTokenSpec, Joiner, bridge_trust_domain, trust_domain,
-};
+use rialto_types::cluster::{JoinTokenSpec, Joiner, trust_domain};
 use rialto_types::error::{Code, Problem};
+use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, InstanceId, ResourceName, Role, SpiffeId, TrustDomain};
 use rialto_wire::grpc::join_server::Join;
 use rialto_wire::grpc::{
@@ -26,6 +27,7 @@ use super::{
 use crate::authority::{self, Secret};
 use crate::raft::{Change, MemberId};
 use crate::store::Outcome;
+use crate::trust::domain_of;
 
 /// The gRPC face of redemption.
 #[derive(Debug, Clone)]
@@ -55,22 +57,27 @@ impl Service {
         // What fails here is not proposed: strangers cannot fill the log.
         let checked = self.store.read().check_token(&name, &secret_hash, now()).cloned();
         let spec = checked.map_err(Problem::from)?;
+        let redeem = RedeemToken { name, secret_hash, instance: instance.clone() };
         if let Some(cluster) = &spec.cluster {
-            self.check_vacant(cluster).await?;
+            self.check_vacant(cluster, &redeem).await?;
         }
         if spec.role == Joiner::Member {
             self.check_new_member(&instance, &request.address)?;
         }
-        let domain = spec.cluster.as_ref().map_or_else(bridge_trust_domain, trust_domain);
+        let domain = domain_of(spec.cluster.as_ref());
         let id = SpiffeId::part(&domain, spec.role.role(), &instance);
         // Certified before the token is used up, so that a bad request does not cost the token.
         let mut credentials = self.certify(&id, &request.certificate_request)?;
-        let redeem = RedeemToken { name, secret_hash, instance: instance.clone() };
+        let token =
+            Some(redeem.name.clone()).filter(|_| Format::from(request.format) >= Format::EIGHTH);
         let actor = format!("token:{}", redeem.name);
         let outcome = self.commit(actor, None, Action::RedeemToken(redeem)).await?;
         let Outcome::Redeemed(JoinTokenSpec { role, .. }) = outcome else {
             return Err(unexpected(&outcome));
         };
+        if let Some(cluster) = &spec.cluster {
+            self.admit_agent(cluster, token).await?;
+        }
         if role == Joiner::Member {
             credentials.member = Some(self.add_member(instance, request.address).await?);
         }
@@ -79,18 +86,38 @@ impl Service {
     }
 
     /// The first report of a second agent would replace all that the first one told.
-    async fn check_vacant(&self, cluster: &ClusterName) -> Answer<()> {
-        match self.gather().await.merged.agent(cluster).state {
-            ContactState::Unknown | ContactState::Silent => Ok(()),
-            ContactState::Connected => {
-                let text = format!("`{cluster}` has an agent that is connected");
-                let hint = "join under another name; or, to replace that agent, stop it first: the \
-                            token stays good";
-                Err(Problem::new(Code::InUse, text)
-                    .with_subject(format!("Cluster {cluster}"))
-                    .with_hint(hint))
+    async fn check_vacant(&self, cluster: &ClusterName, redeem: &RedeemToken) -> Answer<()> {
+        let began = Instant::now();
+        loop {
+            let (waited, gathered) = (began.elapsed(), self.gather().await);
+            let agent = gathered.merged.agent(cluster);
+            match join::vacancy(&agent, waited, !gathered.warnings.is_empty()) {
+                Vacancy::Vacant => return Ok(()),
+                Vacancy::Occupied => break,
+                Vacancy::Undecided if waited > 2 * limits::LEASE => {
+                    let text = format!("whether `{cluster}` has an agent is not known yet");
+                    return Err(Problem::new(Code::MemberUnreachable, text));
+                }
+                Vacancy::Undecided => tokio::time::sleep(limits::VACANCY_LOOK).await,
             }
         }
+        let text = format!("`{cluster}` has an agent that is connected");
+        let (actor, reason) = (format!("token:{}", redeem.name), format!("refused: {text}"));
+        self.commit(actor, Some(reason), Action::RedeemToken(redeem.clone())).await?;
+        let hint = "join under another name; or, to replace that agent, stop it first and make a \
+                    new token: this one is used up";
+        Err(Problem::new(Code::InUse, text)
+            .with_subject(format!("Cluster {cluster}"))
+            .with_hint(hint))
+    }
+
+    /// Shuts out the cluster's earlier agent, whose certificate stays valid.
+    async fn admit_agent(&self, cluster: &ClusterName, token: Option<ResourceName>) -> Answer<()> {
+        let action = Action::AdmitAgent { cluster: cluster.clone(), token };
+        if action.format() > self.store.format() {
+            return Ok(());
+        }
+        self.commit(format!("member:{}", self.id), None, action).await.map(drop)
     }
 
     /// A name that is taken, or an address that leads nowhere, does not cost the token.
@@ -131,9 +158,14 @@ impl Service {
             address: known.address,
             name: known.name.to_string(),
         });
+        // A key that was replaced before this node was entered must not be handed out. A learner
+        // does not count towards the quorum of this read.
+        self.catch_up().await?;
+        let seal_key = self.authority.keys().get(self.store.read().seal());
+        let seal_key = seal_key.map_err(|error| Problem::new(Code::Internal, error.to_string()))?;
         Ok(MemberSecrets {
             member_id: raft_id,
-            seal_key: self.authority.seal_key().as_bytes().to_vec().into(),
+            seal_key: seal_key.as_bytes().to_vec().into(),
             members: members.collect(),
         })
     }
@@ -183,7 +215,7 @@ impl Service {
             spiffe_id: id.to_string(),
             chain: chain.into_iter().map(Into::into).collect(),
             anchors: self.anchors(cluster.as_ref())?,
-            bridges: self.members.all().into_iter().map(|known| known.address).collect(),
+            bridges: self.addresses(),
             member: None,
         })
     }
@@ -210,12 +242,11 @@ impl Service {
             Ok(Anchor { trust_domain: domain.to_string(), certificate })
         };
         let mut anchors = Vec::new();
-        if let Some(federation) = state.federation() {
-            anchors.push(decode(&bridge_trust_domain(), &federation.issuer)?);
-        }
-        for view in state.clusters() {
-            if cluster.is_none_or(|cluster| cluster == view.name) {
-                anchors.push(decode(&trust_domain(view.name), view.issuer)?);
+        for (of, authority) in state.authorities() {
+            if cluster.is_none() || of.is_none() || of == cluster {
+                for issuer in authority.trusted() {
+                    anchors.push(decode(&domain_of(of), issuer)?);
+                }
             }
         }
         Ok(anchors)

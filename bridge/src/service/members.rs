@@ -9,13 +9,15 @@ use rialto_types::format::Format;
 use rialto_types::id::{InstanceId, Role};
 use rialto_wire::grpc::members_server::Members;
 use rialto_wire::grpc::{
-    ExplainAnswer, ExplainRelay, ObservedReply, ObservedRequest, QuotaReply, QuotaRequest,
-    TrafficReply, TrafficRequest, problem_status,
+    AddSealKeyReply, AddSealKeyRequest, DismissReply, DismissRequest, ExplainAnswer, ExplainRelay,
+    ObservedReply, ObservedRequest, QuotaReply, QuotaRequest, TrafficReply, TrafficRequest,
+    problem_status,
 };
 use rialto_wire::transport::PeerIdentity;
 use tonic::{Request, Response, Status};
 
 use super::Service;
+use crate::authority::SealKey;
 
 #[derive(Debug, Clone)]
 pub(crate) struct MembersService(pub(crate) Arc<Service>);
@@ -70,6 +72,31 @@ impl Members for MembersService {
     ) -> Result<Response<TrafficReply>, Status> {
         check_member(&request)?;
         Ok(Response::new(self.0.traffic.since(request.get_ref(), Instant::now())))
+    }
+
+    async fn dismiss(
+        &self,
+        request: Request<DismissRequest>,
+    ) -> Result<Response<DismissReply>, Status> {
+        check_member(&request)?;
+        let DismissRequest { member_id, epoch } = request.into_inner();
+        let is_meant = self.0.raft.status().borrow().member.get() == member_id;
+        if !is_meant || epoch <= self.0.store.read().revision().epoch {
+            return Err(Status::not_found("this is not the node that was lost"));
+        }
+        self.0.raft.report_removed();
+        Ok(Response::new(DismissReply {}))
+    }
+
+    async fn add_seal_key(
+        &self,
+        request: Request<AddSealKeyRequest>,
+    ) -> Result<Response<AddSealKeyReply>, Status> {
+        check_member(&request)?;
+        let key = request.into_inner().key[..].try_into();
+        let key = key.map_err(|_| Status::invalid_argument("a sealing key has 32 bytes"))?;
+        let added = self.0.add_seal_key(SealKey::from_bytes(key)).await;
+        added.map(|()| Response::new(AddSealKeyReply {})).map_err(|it| problem_status(&it))
     }
 
     async fn quota(&self, request: Request<QuotaRequest>) -> Result<Response<QuotaReply>, Status> {

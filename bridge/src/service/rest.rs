@@ -17,11 +17,12 @@ use rialto_core::state::{Command, Done, State};
 use rialto_core::{heard, members};
 use rialto_types::api;
 use rialto_types::api::{
-    Change, ClusterSummary, Convergence, DrainResult, ExplainRequest, Explanation, History,
-    HistoryEntry, List, MemberRemoved, MemberRole, Precondition, ShiftRequest, Status,
-    TokenReplaced, TokenReplacement, WatchEvent, Written,
+    Change, Convergence, DrainResult, ExplainRequest, Explanation, History, HistoryEntry, List,
+    MemberRemoved, Precondition, ShiftRequest, Status, TokenReplaced, TokenReplacement, WatchEvent,
+    Written,
 };
 use rialto_types::backup::Backup;
+use rialto_types::check::Checks;
 use rialto_types::cluster::{
     JoinTokenIssued, JoinTokenRequest, JoinTokenSpec, bridge_trust_domain, trust_domain,
 };
@@ -32,6 +33,7 @@ use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, InstanceId, Namespace, ResourceName, Revision, ServiceName};
 use rialto_types::object::{Document, Key, Kind, Resource};
 use rialto_types::rollout::{RolloutRequest, Rollouts, Steer};
+use rialto_types::rotation::{RotationRequest, RotationStatus, SealKeyReplaced};
 use rialto_types::session::{Session, SignIn, SignInCode};
 use rialto_types::snapshot::Snapshot;
 use rialto_types::token::JoinToken;
@@ -43,7 +45,7 @@ use rialto_wire::grpc::{ExplainAnswer, ExplainRelay};
 use rialto_wire::identity::{Fingerprint, now, token};
 use rialto_wire::rest::{Context, ControlPlane, LiveEvent, Opened, Page, Rendered, Topic};
 
-use super::status::{self, count};
+use super::status;
 use super::{Answer, Service, authority_problem, unexpected, watch};
 use crate::authority::{self, Secret, draw};
 use crate::long::long;
@@ -146,6 +148,10 @@ impl ControlPlane for RestService {
         self.0.actor_of(token)
     }
 
+    fn has_state(&self) -> bool {
+        self.0.store.read().federation().is_some()
+    }
+
     fn session(&self, sealed: &str) -> Option<Session> {
         self.0.open_session(sealed, now())
     }
@@ -220,8 +226,10 @@ impl ControlPlane for RestService {
             let name: ClusterName = key.name.as_str().parse().map_err(|error| {
                 Problem::new(Code::Invalid, format!("{error}")).with_field("metadata.name")
             })?;
-            if self.0.store.read().cluster(&name).is_none() {
-                let made = self.0.authority.create_issuer(&trust_domain(&name), now());
+            let state = self.0.store.copy();
+            if state.cluster(&name).is_none() {
+                let made =
+                    self.0.authority.create_issuer(&trust_domain(&name), state.seal(), now());
                 fresh_issuer = Some(made.map_err(|error| authority_problem(&error))?);
             }
         }
@@ -317,7 +325,10 @@ impl ControlPlane for RestService {
         context: Context,
     ) -> Answer<JoinTokenIssued> {
         self.0.catch_up().await?;
-        let bridges = members::reached_at(&self.0.members.all())?;
+        let bridges = match self.0.shared_address.clone().filter(|_| request.cluster.is_some()) {
+            Some(address) => vec![address],
+            None => members::reached_at(&self.0.members.all())?,
+        };
         let problem = |error: authority::Error| authority_problem(&error);
         let secret = Secret::of_join_token(draw().map_err(problem)?);
         let suffix = hex(&draw::<4>().map_err(problem)?);
@@ -465,47 +476,32 @@ impl ControlPlane for RestService {
         self.0.catch_up().await?;
         tracing::info!(actor, "a backup is taken; it holds the key of all issuers");
         let (state, service) = (self.0.store.copy(), self.0.clone());
-        let backup = long(move || refound::take(&state, service.authority.seal_key(), now())).await;
+        let backup = long(move || refound::take(&state, service.authority.keys(), now())).await;
         backup.ok_or_else(super::not_bootstrapped)
     }
 
     async fn status(&self) -> Answer<Status> {
-        // Answers without a leader, too: that is when it is needed most.
         let gathered = self.0.gather().await;
-        let members = heard::member_statuses(&self.0.members.all(), &gathered.members);
-        let mut warnings = gathered.warnings.clone();
-        let unsettled = !warnings.is_empty();
-        if !members.iter().any(|member| member.role == MemberRole::Leader) {
-            warnings.push("no member says that it is the leader: nothing can be changed".into());
-        }
-        let state = self.0.store.read();
-        warnings.extend(heard::outdated(&gathered.merged.subscribers, state.format()));
-        let clusters = state.clusters().map(|view| {
-            let gateways = gathered.merged.gateways(view.name, view.gateways);
-            ClusterSummary {
-                name: view.name.clone(),
-                drained: view.spec.drained,
-                agent: gathered.merged.agent(view.name),
-                gateways: count(gateways.total),
-                gateways_live: count(gateways.live),
-                services: count(view.services),
-                exports: count(state.export_count(view.name)),
-            }
-        });
-        Ok(Status {
-            revision: state.revision(),
-            members,
-            clusters: clusters.collect(),
-            subscribers: gathered.merged.subscribers.clone(),
-            unsettled,
-            warnings,
-        })
+        Ok(self.0.status(&self.0.store.copy(), &gathered))
+    }
+
+    async fn check(&self) -> Answer<Checks> {
+        self.0.check().await
+    }
+
+    async fn rotate(&self, request: RotationRequest, context: Context) -> Answer<RotationStatus> {
+        self.0.rotate(request, context).await
+    }
+
+    async fn replace_seal_key(&self, context: Context) -> Answer<SealKeyReplaced> {
+        self.0.replace_seal_key(context).await
     }
 
     async fn convergence(&self, revision: Option<Revision>) -> Answer<Convergence> {
         let revision = revision.unwrap_or_else(|| self.0.store.read().revision());
         let gathered = self.0.gather().await;
-        Ok(heard::convergence(revision, &gathered.merged.subscribers, gathered.warnings))
+        let state = self.0.store.read();
+        Ok(rialto_core::status::convergence(&state, &gathered.merged, revision, gathered.warnings))
     }
 
     async fn view(&self, query: view::Query) -> Answer<Arc<Rendered>> {

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
+use std::time::Instant;
 
 use rialto_core::rollout::{self, Next, Seen, Watch};
 use rialto_core::state::command::Action;
@@ -11,7 +12,7 @@ use rialto_core::state::shift::Proposal;
 use rialto_core::traffic::Window;
 use rialto_types::api::Written;
 use rialto_types::error::Problem;
-use rialto_types::id::{Revision, ServiceName};
+use rialto_types::id::{Revision, ServiceName, Timestamp};
 use rialto_types::rollout::{RolloutRequest, Rollouts, Steer};
 use rialto_types::route::BackendRef;
 use rialto_wire::identity::now;
@@ -27,9 +28,17 @@ use crate::raft;
 pub(crate) struct Watches(Mutex<BTreeMap<ServiceName, Watch>>);
 
 impl Watches {
-    fn observe(&self, service: &ServiceName, rollout: &Rollout, window: &Window) -> Seen {
+    /// What is known of the rollout, and the time by which it is judged.
+    fn observe(
+        &self,
+        service: &ServiceName,
+        rollout: &Rollout,
+        window: &Window,
+    ) -> (Seen, Timestamp) {
         let mut watches = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        watches.entry(service.clone()).or_default().observe(service, rollout, window, now())
+        let watch = watches.entry(service.clone()).or_default();
+        let now = watch.clock(rollout, now(), Instant::now());
+        (watch.observe(service, rollout, window, now), now)
     }
 
     fn retain(&self, open: &[(ServiceName, Rollout)]) {
@@ -84,8 +93,8 @@ impl Service {
         let window = self.traffic().await;
         for (service, rollout) in self.open_rollouts() {
             let by_hand = self.store.read().changed_by_hand(&service);
-            let seen = self.watches.observe(&service, &rollout, &window);
-            let Next::Order(order) = rollout::next(&rollout, by_hand, &seen, now()) else {
+            let (seen, now) = self.watches.observe(&service, &rollout, &window);
+            let Next::Order(order) = rollout::next(&rollout, by_hand, &seen, now) else {
                 continue;
             };
             // Another member may lead by now.
@@ -160,7 +169,8 @@ impl Service {
         let items = state.rollouts().map(|(service, held)| {
             let window = window.as_ref().filter(|_| held.phase.is_open());
             let seen = window.map(|window| self.watches.observe(service, held, window));
-            rollout::shown(&state, service, held, &seen.unwrap_or_default(), now())
+            let (seen, now) = seen.unwrap_or_else(|| (Seen::default(), now()));
+            rollout::shown(&state, service, held, &seen, now)
         });
         Ok(Rollouts { items: items.collect() })
     }

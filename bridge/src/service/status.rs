@@ -2,13 +2,14 @@
 
 use std::time::Instant;
 
-use rialto_core::heard::{MemberReport, Report};
-use rialto_types::api::MemberRole;
+use rialto_core::heard::{self, MemberReport, NodeStanding, Report};
+use rialto_core::state::State;
+use rialto_core::status;
+use rialto_types::api::{MemberRole, Status};
 use rialto_types::cluster::{ClusterStatus, trust_domain};
-use rialto_types::id::{ClusterName, ResourceName, ServiceName};
+use rialto_types::id::{ClusterName, ResourceName};
 use rialto_types::object::{Document, Kind};
-use rialto_types::service::ServiceStatus;
-use rialto_wire::identity::Fingerprint;
+use rialto_wire::identity::{self, Fingerprint};
 
 use super::Service;
 use crate::authority;
@@ -33,10 +34,6 @@ pub(super) fn is_live(kind: Kind) -> bool {
     }
 }
 
-pub(super) fn count(number: usize) -> u32 {
-    u32::try_from(number).unwrap_or(u32::MAX)
-}
-
 impl Service {
     /// What this member itself hears.
     pub(crate) fn own_report(&self) -> Report {
@@ -47,6 +44,10 @@ impl Service {
             raft::Role::Candidate => MemberRole::Candidate,
             raft::Role::Learner => MemberRole::Learner,
         };
+        let (identity, clock) = (self.members.identity(), identity::now());
+        let mut findings = identity.findings(clock);
+        findings.extend(self.token_finding.borrow().clone());
+        let own = NodeStanding { trust: identity.trust(), clock: Some(clock), findings };
         let (heard, now) = (self.observed.lock(), Instant::now());
         let member = MemberReport {
             raft_id: status.member.get(),
@@ -55,6 +56,7 @@ impl Service {
             applied: status.applied,
             commit: status.commit,
             again_ms: heard.again_ms(now),
+            own,
         };
         heard.report(Some(member), now)
     }
@@ -71,7 +73,7 @@ impl Service {
                 let status = self.cluster_status(&document.metadata.name, gathered);
                 document.status = status.and_then(|status| serde_json::to_value(status).ok());
             }
-            Ok(Kind::Service) => add_service_status(document, gathered),
+            Ok(Kind::Service) => status::add_health(document, &gathered.merged),
             Ok(
                 Kind::JoinToken
                 | Kind::Workspace
@@ -91,29 +93,20 @@ impl Service {
 
     fn cluster_status(&self, name: &ResourceName, gathered: &Gathered) -> Option<ClusterStatus> {
         let name: ClusterName = name.as_str().parse().ok()?;
-        let state = self.store.read();
-        let view = state.cluster(&name)?;
-        let domain = trust_domain(&name);
-        let anchor = authority::anchor(&domain, view.issuer).ok();
-        Some(ClusterStatus {
-            trust_domain: domain,
-            anchor_fingerprint: anchor.map(|anchor| Fingerprint::of(&anchor).to_string()),
-            agent: gathered.merged.agent(&name),
-            gateways: view.gateways.to_vec(),
-            subscribers: gathered.merged.subscribers_of(&name).cloned().collect(),
-            services: count(view.services),
-            exports: count(state.export_count(&name)),
-            examined: gathered.merged.examined(&name).cloned(),
-        })
+        let status = status::cluster(&self.store.read(), &gathered.merged, &name)?;
+        Some(ClusterStatus { anchor_fingerprint: self.anchor_fingerprint(&name), ..status })
     }
-}
 
-fn add_service_status(document: &mut Document, gathered: &Gathered) {
-    let status = document.status.take().map(serde_json::from_value::<ServiceStatus>);
-    let (Some(Ok(mut status)), Some(namespace)) = (status, &document.metadata.namespace) else {
-        return;
-    };
-    let service = ServiceName::new(namespace.clone(), document.metadata.name.clone());
-    gathered.merged.add_health(&service, &mut status);
-    document.status = serde_json::to_value(status).ok();
+    /// Of the CA that signs for the cluster.
+    pub(crate) fn anchor_fingerprint(&self, name: &ClusterName) -> Option<String> {
+        let anchor =
+            authority::anchor(&trust_domain(name), self.store.read().cluster(name)?.issuer);
+        Some(Fingerprint::of(&anchor.ok()?).to_string())
+    }
+
+    /// Answers without a leader, too: that is when it is needed most.
+    pub(super) fn status(&self, state: &State, gathered: &Gathered) -> Status {
+        let members = heard::member_statuses(&self.members.all(), &gathered.members);
+        status::federation(state, &gathered.merged, members, &gathered.warnings)
+    }
 }

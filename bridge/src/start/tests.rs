@@ -13,7 +13,7 @@ async fn a_member_whose_files_are_lost_is_told_how_it_comes_back() {
     let lost = Membership { raft_id: 2, told: Vec::new() };
     store_membership(&config, &lost).expect("kept");
     let no_key = told().await;
-    SealKey::from_bytes([7; 32]).store(&seal_path(&config)).expect("kept");
+    SealKey::from_bytes([7; 32]).store(&config.data.join("seal.key")).expect("kept");
     let no_identity = told().await;
     file::write_private(&path, b"{").expect("kept");
     let damaged = told().await;

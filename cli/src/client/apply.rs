@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 
 use rialto_types::api::{Outcome, Written};
-use rialto_types::id::Revision;
+use rialto_types::id::{Namespace, Revision};
 use rialto_types::object::Key;
 use rialto_wire::client::{Client, WriteOptions};
 
 use super::Api;
 use super::converge::Wait;
-use super::documents::{self, Found};
+use super::documents;
 use crate::client::diff;
 use crate::failure::{Exit, Failure};
 use crate::limits;
@@ -29,6 +29,9 @@ pub(crate) struct Arguments {
     /// A file of YAML or JSON documents, a folder of them, or `-` for stdin; may be repeated
     #[arg(short, long = "file", value_name = "FILE|DIR|-")]
     files: Vec<PathBuf>,
+    /// The namespace of resources that name none
+    #[arg(short, long)]
+    namespace: Option<Namespace>,
     #[command(flatten)]
     pub(super) options: Change,
     #[command(flatten)]
@@ -56,12 +59,16 @@ impl Change {
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
-    let found = documents::read(&[arguments.files, arguments.named].concat())?;
+    let found = documents::read(
+        &[arguments.files, arguments.named].concat(),
+        arguments.namespace.as_ref(),
+    )?;
     let (client, printer) = arguments.api.open()?;
     let mut done = Done::default();
-    for Found { resource, origin } in &found {
-        let key = resource.key();
-        match client.put(resource, &arguments.options.write_options()).await {
+    for found in &found {
+        let (key, origin) = (found.resource.key(), &found.origin);
+        match client.put_document(&key, &found.document(), &arguments.options.write_options()).await
+        {
             Ok(written) => done.written(&printer, key, written, arguments.options.dry_run)?,
             Err(error) => {
                 let failure = Failure::from(error);

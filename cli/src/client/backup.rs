@@ -1,9 +1,11 @@
 //! `backup`: the whole control plane as one file.
 
-use std::path::PathBuf;
+use std::num::NonZeroUsize;
+use std::path::{Path, PathBuf};
 
 use rialto_types::error::Chain;
 use rialto_wire::identity::file;
+use rialto_wire::web::Base;
 
 use super::Api;
 use crate::failure::{Exit, Failure};
@@ -14,24 +16,73 @@ use crate::failure::{Exit, Failure};
 /// has it can be anybody in the federation, so that only its owner can read it.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
-    /// The file to write
+    /// The file to write, or a directory for `rialto-FEDERATION-TIME.backup`
+    #[arg(value_name = "FILE|DIR")]
     file: PathBuf,
+    /// In a directory: afterwards delete all but this many backups of this federation
+    #[arg(long, value_name = "COUNT")]
+    keep: Option<NonZeroUsize>,
+    /// Instead of `--ca-file`: a node's admin port, which proves the CA by the token
+    #[arg(long, value_name = "URL", value_parser = |url: &str| Base::try_from(url.to_owned()))]
+    ca_from: Option<Base>,
     #[command(flatten)]
     api: Api,
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
-    let (client, printer) = arguments.api.open()?;
+    let Arguments { file: place, keep, ca_from, api } = arguments;
+    if keep.is_some() && !place.is_dir() {
+        return Err(Failure::usage(format!(
+            "`--keep` needs a directory; `{}` is none",
+            place.display()
+        )));
+    }
+    let client = match ca_from {
+        Some(admin) => api.connection.client_proved_by(admin).await?,
+        None => api.connection.client()?,
+    };
     let backup = client.backup().await?;
+    // A federation that was founded by mistake must not delete the backups of the real one.
+    let federation: String =
+        backup.federation.chars().filter(char::is_ascii_alphanumeric).collect();
+    let prefix = format!("rialto-{federation}-");
+    let time = backup.taken_at.to_string().replace([':', '-'], "");
+    let path =
+        if place.is_dir() { place.join(format!("{prefix}{time}{SUFFIX}")) } else { place.clone() };
     let bytes = serde_json::to_vec(&backup).expect("text keys only");
-    let written = file::write_private(&arguments.file, &bytes);
+    let written = file::write_private(&path, &bytes);
     written.map_err(|error| Failure::failed(Chain(&error).to_string()))?;
-    let (file, revision) = (arguments.file.display(), backup.revision);
+    let (file, revision) = (path.display(), backup.revision);
     let told = serde_json::json!({
-        "file": arguments.file,
+        "file": path,
         "federation": backup.federation,
         "revision": revision,
     });
-    printer.value(&told, |_| format!("{file} holds revision {revision}; keep it as a secret\n"))?;
+    api.output
+        .printer()
+        .value(&told, |_| format!("{file} holds revision {revision}; keep it as a secret\n"))?;
+    if let Some(keep) = keep {
+        prune(&place, &prefix, &path, keep).map_err(|error| {
+            Failure::failed(format!("cannot delete old backups in `{}`: {error}", place.display()))
+        })?;
+    }
     Ok(Exit::Done)
+}
+
+const SUFFIX: &str = ".backup";
+
+/// `newest` stays even if a wrong clock gave it an early name.
+fn prune(directory: &Path, prefix: &str, newest: &Path, keep: NonZeroUsize) -> std::io::Result<()> {
+    let mut others = Vec::new();
+    for entry in std::fs::read_dir(directory)? {
+        let entry = entry?;
+        let name = entry.file_name().into_string().unwrap_or_default();
+        let time = name.strip_prefix(prefix).and_then(|rest| rest.strip_suffix(SUFFIX));
+        let is_time = |time: &str| time.bytes().all(|it| b"0123456789T.Z".contains(&it));
+        if time.is_some_and(is_time) && entry.path() != newest {
+            others.push(entry.path());
+        }
+    }
+    others.sort();
+    others.iter().rev().skip(keep.get() - 1).try_for_each(std::fs::remove_file)
 }

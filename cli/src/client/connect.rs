@@ -1,19 +1,18 @@
 //! Which bridge a verb talks to, and as whom.
 
 use std::ffi::{OsStr, OsString};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use rialto_types::cluster::bridge_trust_domain;
 use rialto_types::duration;
-use rialto_types::id::Role;
-use rialto_wire::client::{Client, Server};
-use rialto_wire::identity::{Expected, TrustBundle, tls};
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject as _;
+use rialto_types::error::Chain;
+use rialto_wire::client::{self, Client, Server};
+use rialto_wire::identity::{TrustBundle, proof};
+use rialto_wire::web;
 
-use crate::failure::Failure;
+use crate::failure::{Exit, Failure};
 
 #[derive(Debug, Clone, clap::Args)]
 #[command(next_help_heading = "Connection")]
@@ -30,7 +29,7 @@ pub(crate) struct Connection {
     /// A file with the token to show
     #[arg(long, value_name = "FILE", env = "RIALTO_TOKEN_FILE", hide_env_values = true)]
     token_file: Option<PathBuf>,
-    /// The certificate of the bridge's issuer, as PEM; needed for `https://`
+    /// The control plane's CA, or that of its host name, as PEM [default: the machine's CAs]
     #[arg(long, value_name = "FILE", env = "RIALTO_CA_FILE", hide_env_values = true)]
     ca_file: Option<PathBuf>,
     /// Give up on one request after this time
@@ -40,12 +39,32 @@ pub(crate) struct Connection {
 
 impl Connection {
     pub(crate) fn client(&self) -> Result<Client, Failure> {
-        let tls = self.ca_file.as_deref().map(tls_config).transpose()?;
-        if self.server.starts_with("https://") && tls.is_none() {
-            let text = format!("`{}` needs `--ca-file`, to know the bridge by", self.server);
-            return Err(Failure::usage(text)
-                .with_hint("take `identity/anchors.pem` from the bridge's data folder"));
-        }
+        let tls = match (&self.ca_file, self.server.strip_prefix("https://")) {
+            (Some(path), _) => Some(tls_config(path)?),
+            (None, None) => None,
+            (None, Some(address)) => {
+                let is_named = address.trim_end_matches('/').parse::<SocketAddr>().is_err();
+                let public = is_named.then(|| web::tls_config(None, HTTP).ok()).flatten();
+                let text = format!("`{}` needs `--ca-file`, to know the bridge by", self.server);
+                Some(public.ok_or_else(|| Failure::usage(text).with_hint(TAKE_ANCHORS))?)
+            }
+        };
+        self.client_with(tls)
+    }
+
+    /// Takes the control plane's CA from a node's admin port, which proves it by the token.
+    pub(crate) async fn client_proved_by(&self, admin: web::Base) -> Result<Client, Failure> {
+        let bundle = proof::fetch(admin.clone(), &self.token()?).await.map_err(|error| {
+            let exit = match error {
+                proof::Error::Fetch(_) => Exit::Unreachable,
+                proof::Error::OtherToken => Exit::Refused,
+            };
+            Failure::new(exit, format!("{admin}: {}", Chain(&error)))
+        })?;
+        self.client_with(client::tls_config(&bundle))
+    }
+
+    fn client_with(&self, tls: Option<Arc<rustls::ClientConfig>>) -> Result<Client, Failure> {
         let server = Server::parse(&self.server, tls)?;
         Ok(Client::new(server, self.token()?, self.timeout))
     }
@@ -69,25 +88,18 @@ fn read(path: &Path, option: &str) -> Result<String, Failure> {
     })
 }
 
-/// Believes a member of the control plane whose issuer is the file's certificate: members prove a
-/// SPIFFE ID, not a host name, so that any address leads to them.
+/// A file with the control plane's CA identifies a node at any address. Other CAs, and the
+/// machine's, identify it by the host name in the certificate of `restTls` or of an Ingress.
 fn tls_config(path: &Path) -> Result<Arc<rustls::ClientConfig>, Failure> {
-    let text = read(path, "--ca-file")?;
-    let domain = bridge_trust_domain();
-    let mut bundle = TrustBundle::default();
-    for certificate in CertificateDer::pem_slice_iter(text.as_bytes()).flatten() {
-        // A member's `anchors.pem` also holds those of clusters, which do not speak for it.
-        let _ = bundle.insert(&domain, &certificate);
-    }
-    let Some(anchor) = bundle.anchors(&domain).first() else {
-        let text = format!("`{}` holds no certificate of a bridge's issuer", path.display());
-        return Err(Failure::usage(text)
-            .with_hint("take `identity/anchors.pem` from the bridge's data folder"));
-    };
-    let expected = Expected::Part { domain, role: Role::Member };
-    let fingerprint = anchor.fingerprint();
-    Ok(Arc::new(tls::pinned_client_config(fingerprint, expected, &[b"http/1.1"])))
+    let bundle = TrustBundle::from_pem(read(path, "--ca-file")?.as_bytes());
+    let config = client::tls_config(&bundle).or_else(|| web::tls_config(Some(path), HTTP).ok());
+    config.ok_or_else(|| {
+        Failure::usage(format!("`{}` holds no certificate", path.display())).with_hint(TAKE_ANCHORS)
+    })
 }
+
+const HTTP: &[u8] = b"http/1.1";
+const TAKE_ANCHORS: &str = "take `identity/anchors.pem` from the bridge's data folder";
 
 /// Options that most verbs have, each with a value.
 const COMMON: [&str; 6] =

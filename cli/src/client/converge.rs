@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use crate::limits;
+pub(crate) use rialto_core::check::text::{lack, name};
 use rialto_types::api::Convergence;
 use rialto_types::cluster::{ContactState, SubscriberStatus};
 use rialto_types::duration;
@@ -138,17 +139,23 @@ impl Waited {
     }
 
     fn render(&self, style: Style) -> String {
-        let Convergence { revision, acked, total, missing, warnings } = &self.convergence;
+        let Convergence { revision, acked, total, missing, unreachable, warnings } =
+            &self.convergence;
         let took = print::age(self.took);
         let mut text = match (total, self.convergence.is_complete()) {
             (0, true) => format!("revision {revision}: no gateway or DNS proxy is connected\n"),
+            (_, true) if !unreachable.is_empty() => {
+                format!(
+                    "revision {revision} is live on the {total} that are reachable after {took}\n"
+                )
+            }
             (_, true) => format!("revision {revision} is live on all {total} after {took}\n"),
             _ => format!("revision {revision} is live on {acked} of {total} after {took}\n"),
         };
         for subscriber in &self.acked {
             text.push_str(&format!("  {} {}\n", style.good("✓"), name(subscriber)));
         }
-        for subscriber in missing {
+        for subscriber in missing.iter().chain(unreachable) {
             let mark = match subscriber.contact.state {
                 ContactState::Connected => style.bad("✕"),
                 ContactState::Silent | ContactState::Unknown => style.warning("?"),
@@ -163,28 +170,6 @@ impl Waited {
             text.push_str("next: `rialto check` says what is wrong with them\n");
         }
         text
-    }
-}
-
-/// `east gateway gw-1`
-pub(crate) fn name(subscriber: &SubscriberStatus) -> String {
-    format!("{} {} {}", subscriber.cluster, subscriber.role, subscriber.id)
-}
-
-/// Why a subscriber does not serve a revision.
-pub(crate) fn lack(subscriber: &SubscriberStatus) -> String {
-    let at = match subscriber.acked {
-        Some(acked) => format!("at {acked}"),
-        None => "has acknowledged nothing yet".to_string(),
-    };
-    let heard = match subscriber.contact.age_ms {
-        Some(ms) => format!("last heard {} ago", print::age(Duration::from_millis(ms))),
-        None => "never heard".to_string(),
-    };
-    match (&subscriber.refused, subscriber.contact.state) {
-        (Some(reason), _) => format!("{at}, refused: {reason}"),
-        (None, ContactState::Connected) => at,
-        (None, state) => format!("{at}, {state:?}, {heard}"),
     }
 }
 

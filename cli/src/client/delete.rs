@@ -63,7 +63,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
 /// What depends on others goes first.
 fn keys(arguments: &Arguments) -> Result<Vec<Key>, Failure> {
     let Some(kind) = arguments.kind else {
-        let found = documents::read(&arguments.files)?;
+        let found = documents::read(&arguments.files, arguments.namespace.as_ref())?;
         return Ok(found.iter().rev().map(|found| found.resource.key()).collect());
     };
     let namespace = arguments.namespace.as_ref();

@@ -6,7 +6,8 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use crate::limits;
-use rialto_types::object::{Document, Error, Key, Resource};
+use rialto_types::id::Namespace;
+use rialto_types::object::{Document, Error, Key, Kind, Resource};
 use rialto_types::text;
 use serde_json::Value;
 
@@ -20,7 +21,20 @@ use located::{Located, Place};
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Found {
     pub(crate) resource: Resource,
+    /// A Cluster that does not mention `drained`.
+    keeps_drain: bool,
     pub(crate) origin: Origin,
+}
+
+impl Found {
+    /// What is sent to apply it.
+    pub(crate) fn document(&self) -> Document {
+        let mut document = self.resource.to_document(None);
+        if let Some(spec) = document.spec.as_object_mut().filter(|_| self.keeps_drain) {
+            spec.remove("drained");
+        }
+        document
+    }
 }
 
 /// A place in a file.
@@ -39,14 +53,18 @@ impl fmt::Display for Origin {
     }
 }
 
-/// Reads all resources, or says everything that is wrong with them.
-pub(crate) fn read(paths: &[PathBuf]) -> Result<Vec<Found>, Failure> {
+/// Reads all resources, or says everything that is wrong with them. `namespace` is for those that
+/// name none.
+pub(crate) fn read(
+    paths: &[PathBuf],
+    namespace: Option<&Namespace>,
+) -> Result<Vec<Found>, Failure> {
     let mut faults = Vec::new();
     let mut found: Vec<Found> = Vec::new();
     for path in files(paths)? {
         let name = path.display().to_string();
         let text = read_text(&path)?;
-        match parse(&name, &text) {
+        match parse(&name, &text, namespace) {
             Ok(resources) => found.extend(resources),
             Err(more) => faults.extend(more),
         }
@@ -109,14 +127,34 @@ fn read_text(path: &Path) -> Result<String, Failure> {
 }
 
 /// The resources of one text, or its faults, each as `FILE:LINE:COLUMN: …`.
-fn parse(file: &str, text: &str) -> Result<Vec<Found>, Vec<String>> {
-    resources(file, text).map_err(|faults| match text::odd_indent(text) {
-        Some(line) => vec![format!("{file}:{line}: begins with a no-break space; write spaces")],
-        None => faults,
+fn parse(file: &str, text: &str, namespace: Option<&Namespace>) -> Result<Vec<Found>, Vec<String>> {
+    resources(file, text, namespace).or_else(|faults| match text.contains(NO_BREAK_SPACE) {
+        true => resources(file, &with_plain_spaces(text), namespace),
+        false => Err(faults),
     })
 }
 
-fn resources(file: &str, text: &str) -> Result<Vec<Found>, Vec<String>> {
+const NO_BREAK_SPACE: char = '\u{a0}';
+
+/// A copy from a web page has no-break spaces where YAML needs spaces. Those within a value stay.
+fn with_plain_spaces(text: &str) -> String {
+    let (mut before, mut letters) = ('\n', text.chars().peekable());
+    let mut plain = String::with_capacity(text.len());
+    while let Some(letter) = letters.next() {
+        let after = letters.peek().copied().unwrap_or('\n');
+        let separates =
+            " \n:-,[{".contains(before) || after.is_whitespace() || "#]}".contains(after);
+        before = if letter == NO_BREAK_SPACE && separates { ' ' } else { letter };
+        plain.push(before);
+    }
+    plain
+}
+
+fn resources(
+    file: &str,
+    text: &str,
+    namespace: Option<&Namespace>,
+) -> Result<Vec<Found>, Vec<String>> {
     let trees = located::parse(text).map_err(|(place, message)| {
         let origin = Origin { file: file.to_string(), place };
         vec![format!("{origin}: {message}")]
@@ -124,10 +162,12 @@ fn resources(file: &str, text: &str) -> Result<Vec<Found>, Vec<String>> {
     let mut found = Vec::new();
     let mut faults = Vec::new();
     for tree in trees.iter().flat_map(Located::items) {
-        match resource(tree) {
+        match resource(tree, namespace) {
             Ok(resource) => {
                 let origin = Origin { file: file.to_string(), place: Some(tree.place) };
-                found.push(Found { resource, origin });
+                let keeps_drain = resource.spec.kind() == Kind::Cluster
+                    && tree.to_json()["spec"].get("drained").is_none();
+                found.push(Found { resource, keeps_drain, origin });
             }
             Err((place, message)) => {
                 let origin = Origin { file: file.to_string(), place: Some(place) };
@@ -151,14 +191,24 @@ const KUBERNETES_SETS: [&str; 9] = [
     "uid",
 ];
 
-fn resource(tree: &Located) -> Result<Resource, (Place, String)> {
+fn resource(tree: &Located, namespace: Option<&Namespace>) -> Result<Resource, (Place, String)> {
     let mut json = tree.to_json();
     if !json.is_object() {
         let wanted = "expected a resource, with `apiVersion`, `kind`, `metadata` and `spec`";
         return Err((tree.place, wanted.into()));
     }
+    let kind = json["kind"].as_str().and_then(|kind| kind.parse::<Kind>().ok());
     if let Some(metadata) = json.get_mut("metadata").and_then(Value::as_object_mut) {
         KUBERNETES_SETS.iter().for_each(|name| drop(metadata.remove(*name)));
+        if let Some(namespace) = namespace.filter(|_| kind.is_some_and(Kind::is_namespaced)) {
+            metadata.entry("namespace").or_insert(namespace.as_str().into());
+        }
+    }
+    let limits = json.pointer_mut("/spec/limits").and_then(Value::as_array_mut);
+    for size in limits.into_iter().flatten().filter_map(|limit| limit.get_mut("bytes")) {
+        if let Some(bytes) = size.as_str().and_then(bytes) {
+            *size = bytes.into();
+        }
     }
     if let Some(field) = bare_section("spec", &json["spec"]) {
         let reason = "has no value, which would leave it off; write `{}` for its defaults, or \
@@ -184,6 +234,22 @@ fn resource(tree: &Located) -> Result<Resource, (Place, String)> {
         };
         (place, explained(error))
     })
+}
+
+/// A size with a unit, such as `10MB` or `512Ki`.
+fn bytes(text: &str) -> Option<u64> {
+    let (number, unit) = text.split_at(text.bytes().take_while(u8::is_ascii_digit).count());
+    let factor: u64 = match unit.trim_start().trim_end_matches('B') {
+        "" => 1,
+        "k" | "K" => 1_000,
+        "M" => 1_000_000,
+        "G" => 1_000_000_000,
+        "Ki" => 1 << 10,
+        "Mi" => 1 << 20,
+        "Gi" => 1 << 30,
+        _ => return None,
+    };
+    number.parse::<u64>().ok()?.checked_mul(factor)
 }
 
 /// The path of a section that `{}` turns on and that has a key but no value, such as `adaptive:`.
@@ -230,7 +296,7 @@ fn explained(error: Error) -> String {
 fn duplicates(found: &[Found]) -> Vec<String> {
     let mut first: BTreeMap<Key, &Origin> = BTreeMap::new();
     let mut faults = Vec::new();
-    for Found { resource, origin } in found {
+    for Found { resource, origin, .. } in found {
         let key = resource.key();
         match first.get(&key) {
             Some(before) => {

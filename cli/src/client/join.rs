@@ -4,48 +4,31 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::limits;
-use rialto_types::api::Precondition;
-use rialto_types::cluster::{ClusterSpec, JoinTokenIssued, JoinTokenRequest, Joiner, Platform};
+use rialto_types::cluster::{JoinTokenIssued, JoinTokenRequest, Joiner, Platform};
 use rialto_types::duration;
-use rialto_types::error::Code;
 use rialto_types::id::ClusterName;
-use rialto_types::object::{Metadata, Resource, Spec};
-use rialto_wire::client::{Error, WriteOptions};
 use rialto_wire::identity::token;
 
 use super::Api;
 use crate::failure::{Exit, Failure};
 use crate::{machine, print};
 
+mod kubernetes;
+
 /// Let a cluster or a member of the control plane join
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
     Token(Token),
-    Kubernetes(Kubernetes),
+    Kubernetes(Box<kubernetes::Arguments>),
     Machine(machine::Join),
-}
-
-/// Print the one command that makes a Kubernetes cluster join
-///
-/// The cluster is added to the federation if it is not there. The command holds a token that can be
-/// used once: run it against the cluster that joins, from a checkout of the chart.
-#[derive(Debug, clap::Args)]
-pub(crate) struct Kubernetes {
-    /// The cluster that joins
-    #[arg(value_name = "NAME")]
-    cluster: ClusterName,
-    #[command(flatten)]
-    issue: Issue,
-    #[command(flatten)]
-    api: Api,
 }
 
 /// What every new token has.
 #[derive(Debug, clap::Args)]
 struct Issue {
-    /// How long the token can be used, at most 24h
-    #[arg(long, value_name = "DURATION", default_value = "15m", value_parser = duration::parse)]
-    ttl: Duration,
+    /// How long the token can be used, at most 2160h [default: 15m; for a Secret 168h]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    ttl: Option<Duration>,
     /// Why; kept in the history
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
@@ -71,7 +54,7 @@ pub(crate) struct Token {
 pub(super) async fn run(command: Command) -> Result<Exit, Failure> {
     match command {
         Command::Token(arguments) => token(arguments).await,
-        Command::Kubernetes(arguments) => kubernetes(arguments).await,
+        Command::Kubernetes(arguments) => kubernetes::run(*arguments).await,
         Command::Machine(arguments) => done(machine::join(&arguments).await),
     }
 }
@@ -81,50 +64,19 @@ pub(super) fn done(outcome: anyhow::Result<()>) -> Result<Exit, Failure> {
     outcome.map(|()| Exit::Done).map_err(|error| Failure::failed(format!("{error:#}")))
 }
 
-fn check_ttl(ttl: Duration) -> Result<(), Failure> {
-    if ttl.is_zero() || ttl > limits::JOIN_TOKEN_TTL_MAX {
-        let max = duration::format(limits::JOIN_TOKEN_TTL_MAX);
+fn check_ttl(ttl: Duration) -> Result<Duration, Failure> {
+    if ttl.is_zero() || ttl > limits::JOIN_TOKEN_TTL_LONG_MAX {
+        let max = duration::format(limits::JOIN_TOKEN_TTL_LONG_MAX);
         let text = format!("`--ttl` is {}", duration::format(ttl));
         return Err(Failure::usage(text).with_hint(format!("it can be from 1s to {max}")));
     }
-    Ok(())
-}
-
-async fn kubernetes(arguments: Kubernetes) -> Result<Exit, Failure> {
-    check_ttl(arguments.issue.ttl)?;
-    let (client, printer) = arguments.api.open()?;
-    let name = arguments.cluster.as_str().parse().expect("a cluster's name is a resource's");
-    let spec = Spec::Cluster(ClusterSpec::default());
-    let resource = Resource { metadata: Metadata::new(None, name), spec };
-    let reason = arguments.issue.reason.clone();
-    let options = WriteOptions {
-        reason: reason.clone(),
-        precondition: Precondition::IfNoneMatch,
-        ..WriteOptions::default()
-    };
-    match client.put(&resource, &options).await {
-        Ok(_) => print::note(&format!("Cluster {} was added.", arguments.cluster)),
-        Err(Error::Refused(problem)) if problem.code == Code::AlreadyExists => {}
-        Err(error) => return Err(error.into()),
-    }
-    let request = JoinTokenRequest {
-        role: Joiner::Agent,
-        cluster: Some(arguments.cluster),
-        ttl: arguments.issue.ttl,
-        platform: Platform::Kubernetes,
-    };
-    let issued = client.create_token(&request, reason).await?;
-    let (ttl, at) = (duration::format(request.ttl), issued.expires_at);
-    print::note(&format!("Its token: one use, expires in {ttl} ({at}), shown once."));
-    warn_of_loopback(&issued);
-    printer.value(&issued, |_| format!("{}\n", issued.command))?;
-    Ok(Exit::Done)
+    Ok(ttl)
 }
 
 async fn token(arguments: Token) -> Result<Exit, Failure> {
-    check_ttl(arguments.issue.ttl)?;
+    let ttl = check_ttl(arguments.issue.ttl.unwrap_or(limits::JOIN_TOKEN_TTL_DEFAULT))?;
     let role = if arguments.member { Joiner::Member } else { Joiner::Agent };
-    let (cluster, ttl) = (arguments.cluster.clone(), arguments.issue.ttl);
+    let cluster = arguments.cluster.clone();
     let request = JoinTokenRequest { role, cluster, ttl, platform: Platform::Machine };
     let (client, printer) = arguments.api.open()?;
     let issued = client.create_token(&request, arguments.issue.reason.clone()).await?;

@@ -4,6 +4,7 @@ use rialto_types::id::InstanceId;
 use rialto_wire::client::WriteOptions;
 
 use super::{Api, status};
+use crate::confirm::Consent;
 use crate::failure::{Exit, Failure};
 use crate::print::{self, Format};
 
@@ -37,6 +38,8 @@ struct Remove {
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
     #[command(flatten)]
+    consent: Consent,
+    #[command(flatten)]
     api: Api,
 }
 
@@ -61,7 +64,12 @@ async fn list(api: &Api) -> Result<Exit, Failure> {
 
 async fn remove(removal: Remove) -> Result<Exit, Failure> {
     let (client, printer) = removal.api.open()?;
-    let Remove { name, dry_run, reason, .. } = removal;
+    let Remove { name, dry_run, reason, consent, .. } = removal;
+    if !dry_run {
+        let trial = WriteOptions { dry_run: true, ..WriteOptions::default() };
+        client.remove_member(&name, &trial).await?;
+        consent.ask(&format!("{name} leaves the control plane; its data cannot be used again."))?;
+    }
     let options = WriteOptions { dry_run, reason, ..WriteOptions::default() };
     let removed = client.remove_member(&name, &options).await?;
     let done = if dry_run { "can go" } else { "is no member any more" };

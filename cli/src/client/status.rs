@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rialto_types::api::{ClusterSummary, MemberRole, MemberStatus, Status};
+use rialto_core::check::text::gateways;
+use rialto_types::api::{MemberRole, MemberStatus, Status};
 use rialto_types::cluster::ContactState;
 use rialto_types::id::ClusterName;
 use rialto_types::traffic::{LinkRates, Query};
@@ -104,15 +105,6 @@ fn clusters(status: &Status) -> String {
         ]);
     }
     table.render()
-}
-
-/// How many gateways live of those that there are; a question mark while nobody can know.
-pub(super) fn gateways(status: &Status, cluster: &ClusterSummary) -> String {
-    let ClusterSummary { gateways, gateways_live, .. } = cluster;
-    if status.unsettled && gateways_live < gateways {
-        return format!("?/{gateways}");
-    }
-    format!("{gateways_live}/{gateways}")
 }
 
 /// What the cluster's slowest gateway or DNS proxy serves; a question mark if one is not heard.

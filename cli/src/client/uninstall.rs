@@ -17,10 +17,12 @@ use serde::de::DeserializeOwned;
 use super::Api;
 use super::install::cluster::{Cluster, Place, refused};
 use super::install::dns;
+use crate::confirm::Consent;
 use crate::failure::{Exit, Failure};
 use crate::print;
 
 mod exports;
+pub(super) mod target;
 
 /// Take Rialto out of a cluster again
 #[derive(Debug, clap::Subcommand)]
@@ -61,6 +63,8 @@ pub(crate) struct Kubernetes {
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
     #[command(flatten)]
+    consent: Consent,
+    #[command(flatten)]
     cluster: Place,
     #[command(flatten)]
     api: Api,
@@ -76,11 +80,25 @@ pub(super) async fn run(command: Command) -> Result<Exit, Failure> {
 }
 
 async fn kubernetes(arguments: Kubernetes) -> Result<Exit, Failure> {
-    let Kubernetes { name, dry_run, keep_cluster, reason, cluster, api } = arguments;
+    let Kubernetes { name, dry_run, keep_cluster, reason, consent, cluster, api } = arguments;
     let cluster = cluster.open().await?;
     let Place { namespace, release, .. } = &cluster.place;
     let is_installed = is_installed(&cluster, &name).await?;
     let (client, _) = api.open()?;
+    if !is_installed {
+        target::check_no_agent_runs(&cluster, &name).await?;
+    }
+    if !keep_cluster {
+        target::check_agent_is_here(&client, &cluster, &name).await?;
+    }
+    if !dry_run {
+        let then = if keep_cluster { "stays in" } else { "is drained and deleted from" };
+        consent.ask(&format!(
+            "Release `{namespace}/{release}` and its DNS block are removed from {}. Cluster {name} \
+             {then} the federation.",
+            cluster.server
+        ))?;
+    }
     if !keep_cluster && !dry_run {
         drain(&client, &name, reason.clone()).await?;
     }
@@ -126,7 +144,7 @@ async fn drain(client: &Client, name: &ClusterName, reason: Option<String>) -> R
 }
 
 /// Whether the release is there, which must be that of this very cluster.
-async fn is_installed(cluster: &Cluster, name: &ClusterName) -> Result<bool, Failure> {
+pub(super) async fn is_installed(cluster: &Cluster, name: &ClusterName) -> Result<bool, Failure> {
     #[derive(Deserialize)]
     struct Release {
         name: String,

@@ -1,5 +1,6 @@
 //! `upgrade`: whether the release before can still be started, and the end of that.
 
+use rialto_core::check::text::{UPGRADE_NEXT, UPGRADE_UNFINISHED};
 use rialto_types::upgrade::Upgrade;
 use rialto_wire::client::WriteOptions;
 
@@ -38,10 +39,6 @@ struct Finish {
     api: Api,
 }
 
-pub(super) const UNFINISHED: &str =
-    "the upgrade is not finished: the members store only what the release before reads";
-pub(super) const NEXT: &str =
-    "`rialto upgrade finish`, once this release is to stay on every member";
 const FINISHED: &str = "the upgrade is finished: members of earlier releases do not start";
 
 pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
@@ -69,7 +66,7 @@ fn standing(upgrade: &Upgrade) -> String {
     let facts = format!("stored: format {stored} of {newest}\n\n{}", table.render());
     match upgrade.finished {
         true => format!("{FINISHED}\n{facts}"),
-        false => format!("{UNFINISHED}\n{facts}\nnext: {NEXT}\n"),
+        false => format!("{UPGRADE_UNFINISHED}\n{facts}\nnext: {UPGRADE_NEXT}\n"),
     }
 }
 

@@ -36,6 +36,8 @@ fn help() {
         &["join"],
         &["join", "token"],
         &["join", "kubernetes"],
+        &["rotate", "cluster-ca"],
+        &["backup"],
         &["history"],
         &["revert"],
         &["shift"],

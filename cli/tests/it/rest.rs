@@ -17,6 +17,8 @@ pub(crate) struct Bridge {
     child: Child,
     pub(crate) grpc: String,
     pub(crate) rest: String,
+    /// Of `restRemote`, if that is set.
+    pub(crate) remote: String,
     pub(crate) admin: String,
     pub(crate) token: String,
     folder: tempfile::TempDir,
@@ -108,9 +110,11 @@ impl Bridge {
             .expect("the program starts");
         let stdout = BufReader::new(child.stdout.take().expect("it is piped"));
         let (mut grpc, mut rest, mut admin) = (String::new(), String::new(), String::new());
+        let mut remote = String::new();
         for line in stdout.lines() {
             let line = line.expect("text");
             match line.split_once(' ') {
+                Some(("rest-remote", address)) => remote = address.to_string(),
                 Some(("grpc", address)) => grpc = address.to_string(),
                 Some(("rest", address)) => rest = address.to_string(),
                 Some(("admin", address)) => admin = address.to_string(),
@@ -120,7 +124,7 @@ impl Bridge {
         }
         assert!(!rest.is_empty(), "the member said where");
         let token = std::fs::read_to_string(folder.path().join("token")).unwrap_or_default();
-        Self { child, grpc, rest, admin, token, folder }
+        Self { child, grpc, rest, remote, admin, token, folder }
     }
 
     /// Ends the member as a lost machine does; its folder stays.

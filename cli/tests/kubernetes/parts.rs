@@ -142,9 +142,9 @@ impl Federation {
     ) -> anyhow::Result<(watch::Receiver<Arc<LocalTable>>, impl Future<Output = ()> + use<>)> {
         let (cluster, path) = (&self.cluster, |name: &str| self.folder.path().join(name));
         let socket = path("agent.sock");
-        let introducer = Introducer::Socket(&socket);
+        let introducer = Introducer::Socket(socket);
         // Each agent listens at a port of its own, which comes with a first certificate.
-        let enrolled = enroll::first(introducer, Role::Gateway, &"gw-1".parse()?).await?;
+        let enrolled = enroll::first(&introducer, Role::Gateway, &"gw-1".parse()?).await?;
         let agent = enrolled.contacts.agent.clone().context("an address")?;
         let expected = Expected::Part { domain: trust_domain(cluster), role: Role::Agent };
         let identity = Identity::new(enrolled.svid, enrolled.bundle);
@@ -161,6 +161,7 @@ impl Federation {
         // Nothing is kept, so that each agent's table is waited for.
         let kept = tempfile::tempdir_in(self.folder.path())?;
         let config = TableConfig {
+            link: Default::default(),
             dial: Arc::new(move || {
                 let channel = channel.clone();
                 Box::pin(async move { Ok(channel) })

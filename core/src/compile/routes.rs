@@ -23,7 +23,6 @@ use rialto_types::route::{
 };
 use rialto_types::service::{AppProtocol, ServicePort};
 use rialto_types::snapshot::{Mirror, RouteEntry, RouteRule, SessionSecret, WeightedBackend};
-use siphasher::sip128::SipHasher24;
 
 use super::{Service, age, oldest_first};
 use crate::state::State;
@@ -85,13 +84,11 @@ pub(super) fn compile(
     has_route.then(|| RouteEntry { service: service.clone(), rules })
 }
 
-/// Derived from the sealed key of the federation's CA, which is random and the same on every
-/// control plane node. `None` until the upgrade is finished, because earlier gateways would replace
-/// the tokens that it seals.
+/// `None` until the upgrade is finished, because earlier gateways would replace the tokens that it
+/// seals.
 pub(super) fn session_secret(state: &State) -> Option<SessionSecret> {
     let federation = state.federation().filter(|_| state.agreed_format() >= Format::EIGHTH)?;
-    let hasher = SipHasher24::new_with_key(b"session tokens 1");
-    Some(SessionSecret(hasher.hash(federation.issuer.sealed_key.as_bytes()).as_bytes()))
+    Some(federation.session_secret())
 }
 
 /// Rules that refuse what fits them, because no backend has a weight.

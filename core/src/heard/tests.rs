@@ -206,6 +206,7 @@ fn a_member_that_does_not_answer_is_unknown() {
         applied: 9,
         commit: 9,
         again_ms: None,
+        own: NodeStanding::default(),
     };
     let lags = MemberReport {
         raft_id: 2,
@@ -244,6 +245,7 @@ fn a_member_that_started_again_cannot_count_everybody_for_a_lease() {
             applied: 9,
             commit: 9,
             again_ms: heard.again_ms(now),
+            own: NodeStanding::default(),
         };
         unsettled(&members, &[member])
     };
@@ -264,6 +266,7 @@ fn what_an_agent_finds_is_told_with_its_age_and_how_far_its_clock_is_off() {
     let told = |at: u64, count: usize| Examination {
         version: "0.0.0".into(),
         at: Timestamp::from_unix_ms(at),
+        pod: None,
         findings: vec![Finding::new("names", FindingLevel::Good, "x".repeat(5_000)); count],
     };
     let clock = Timestamp::from_unix_ms(100_000);

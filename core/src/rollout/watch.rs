@@ -1,6 +1,6 @@
 //! Sums up what gateways report of a rollout's traffic, beyond the five minutes that a window has.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rialto_types::id::{Revision, ServiceName, Timestamp};
 use rialto_types::traffic::{Counts, Gap, Histogram, Rates};
@@ -18,6 +18,8 @@ pub struct Watch {
     cursor: Cursor,
     canary: Counts,
     baseline: Counts,
+    /// A step, and what its clock said at an instant.
+    clock: Option<((Revision, u32), Timestamp, Instant)>,
 }
 
 /// What is known of a rollout's traffic at one moment.
@@ -37,6 +39,18 @@ pub struct Seen {
 }
 
 impl Watch {
+    /// The time by which a rollout is judged. It follows the monotonic clock from the start of the
+    /// step, so that a wall clock that jumps ends no step. A node that restarts counts from zero.
+    pub fn clock(&mut self, rollout: &Rollout, wall: Timestamp, now: Instant) -> Timestamp {
+        let step = (rollout.began, rollout.step);
+        self.clock.take_if(|(watched, ..)| *watched != step);
+        let (_, then, at) = *self.clock.get_or_insert_with(|| {
+            let unnoticed = rollout.since.age(wall).min(2 * limits::TRAFFIC_STEP);
+            (step, rollout.since.plus(unnoticed), now)
+        });
+        then.plus(now.saturating_duration_since(at))
+    }
+
     /// Adds what is new in the window.
     pub fn observe(
         &mut self,
@@ -46,7 +60,7 @@ impl Watch {
         now: Timestamp,
     ) -> Seen {
         if self.step.0 != rollout.began {
-            *self = Self::default();
+            *self = Self { clock: self.clock, ..Self::default() };
         }
         if self.step != (rollout.began, rollout.step) {
             self.step = (rollout.began, rollout.step);

@@ -4,15 +4,16 @@ use std::net::IpAddr;
 
 use rialto_types::cluster::{ClusterSpec, GatewayAddress};
 use rialto_types::format::Format;
-use rialto_types::id::{ClusterName, Namespace, Revision, ServiceName, Timestamp};
+use rialto_types::id::{ClusterName, Namespace, ResourceName, Revision, ServiceName, Timestamp};
 use rialto_types::map::Map;
 use rialto_types::object::{Key, Kind, Resource, Spec};
 use rialto_types::report::ReportedService;
 use serde::{Deserialize, Serialize};
 
 use super::objects::Term;
+use super::rotation::{Authority, Rotation};
 use super::trust::Issuer;
-use super::{At, Effect, Refused, State, cluster_key, service_key};
+use super::{At, Done, Effect, Refused, State, cluster_key, service_key};
 
 /// What is kept of a cluster besides its object: its issuer and what its agent reported last.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -28,6 +29,11 @@ pub(super) struct Record {
     /// `None` where the bridge gives the addresses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) virtual_ips: Option<Map<ServiceName, Vec<IpAddr>>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) rotation: Option<Rotation>,
+    /// The join token of the agent that joined last, if that agent remembers it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) joined_by: Option<ResourceName>,
 }
 
 /// A service as one cluster has it.
@@ -46,6 +52,9 @@ pub struct ClusterView<'a> {
     pub name: &'a ClusterName,
     pub spec: &'a ClusterSpec,
     pub issuer: &'a Issuer,
+    pub rotation: Option<&'a Rotation>,
+    /// The join token of the agent that joined last, if that agent remembers it.
+    pub joined_by: Option<&'a ResourceName>,
     /// Sorted, each once; `None` means that every namespace exists there.
     pub namespaces: Option<&'a [Namespace]>,
     pub gateways: &'a [GatewayAddress],
@@ -54,7 +63,11 @@ pub struct ClusterView<'a> {
     pub services: usize,
 }
 
-impl ClusterView<'_> {
+impl<'a> ClusterView<'a> {
+    pub fn authority(&self) -> Authority<'a> {
+        Authority { issuer: self.issuer, rotation: self.rotation }
+    }
+
     pub fn has_namespace(&self, namespace: &Namespace) -> bool {
         self.namespaces.is_none_or(|namespaces| namespaces.binary_search(namespace).is_ok())
     }
@@ -86,6 +99,8 @@ impl State {
             name,
             spec: self.cluster_spec(name)?,
             issuer: &record.issuer,
+            rotation: record.rotation.as_ref(),
+            joined_by: record.joined_by.as_ref(),
             namespaces: record.namespaces.as_deref(),
             gateways: &record.gateways,
             position: record.position,
@@ -141,6 +156,23 @@ impl State {
         Ok(effect)
     }
 
+    pub(super) fn admit_agent(
+        &mut self,
+        cluster: &ClusterName,
+        token: Option<ResourceName>,
+    ) -> Result<Effect, Refused> {
+        let unknown = || Refused::ClusterUnknown { cluster: cluster.clone() };
+        self.clusters.get_mut(cluster).ok_or_else(unknown)?.joined_by = token;
+        Ok(Effect::new(Done::Accepted, String::new()))
+    }
+
+    /// A backup does not know the agents that joined after it.
+    pub(super) fn forget_agents(&mut self) {
+        for name in self.clusters.keys().cloned().collect::<Vec<_>>() {
+            self.clusters.get_mut(&name).expect("just listed").joined_by = None;
+        }
+    }
+
     /// Addresses are for the life of a service, so a range with addresses in use stays.
     pub(super) fn check_cluster(&self, key: &Key, spec: &ClusterSpec) -> Result<(), Refused> {
         let name = super::cluster_name(&key.name);
@@ -171,8 +203,12 @@ impl State {
         let is_new = !self.clusters.contains_key(&name);
         if is_new {
             let missing = Refused::IssuerMissing { cluster: name.clone() };
+            let issuer = fresh_issuer.ok_or(missing)?;
+            self.check_seal(&issuer)?;
             let record = Record {
-                issuer: fresh_issuer.ok_or(missing)?,
+                issuer,
+                rotation: None,
+                joined_by: None,
                 position: None,
                 namespaces: None,
                 gateways: Vec::new(),

@@ -13,9 +13,11 @@ use rialto_types::object::{Key, Resource};
 use rialto_types::report::ReportChange;
 use rialto_types::rollout::Plan;
 use rialto_types::route::BackendRef;
+use rialto_types::snapshot::HeldAddresses;
 use serde::{Deserialize, Serialize};
 
 use super::rollout::Order;
+use super::rotation;
 use super::trust::{Issuer, Member};
 
 /// One change, as it stands in the replicated log.
@@ -115,6 +117,23 @@ pub enum Action {
         id: String,
         expires: Timestamp,
     },
+    /// From now on the cluster's agent is the one that redeemed this token. `None` if that agent
+    /// is of an earlier release, which does not remember its token.
+    AdmitAgent {
+        cluster: ClusterName,
+        token: Option<ResourceName>,
+    },
+    /// Gives services the addresses that the cluster's callers had before a restore.
+    AdoptAddresses {
+        cluster: ClusterName,
+        addresses: HeldAddresses,
+    },
+    /// One step in the rotation of a cluster's CA, or of the control plane's.
+    Rotate {
+        cluster: Option<ClusterName>,
+        order: rotation::Order,
+    },
+    Reseal(rotation::Reseal),
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -208,7 +227,12 @@ impl Action {
     pub fn format(&self) -> Format {
         match self {
             Action::ApplyReport(report) => report.format(),
-            Action::ShiftService { .. } | Action::BeginServiceRollout { .. } => Format::EIGHTH,
+            Action::ShiftService { .. }
+            | Action::BeginServiceRollout { .. }
+            | Action::AdmitAgent { .. }
+            | Action::AdoptAddresses { .. }
+            | Action::Rotate { .. }
+            | Action::Reseal(_) => Format::EIGHTH,
             Action::BeginRollout { .. } | Action::SteerRollout { .. } => Format::FIFTH,
             Action::ReplaceToken { .. } | Action::ShiftClusters { .. } => Format::FOURTH,
             Action::RemoveMember { .. } | Action::Refound(_) => Format::THIRD,
@@ -271,6 +295,12 @@ impl Action {
             Action::SetDrained { cluster, drained: true } => format!("drain cluster {cluster}"),
             Action::SetDrained { cluster, drained: false } => format!("undrain cluster {cluster}"),
             Action::EndSession { .. } => "sign out of the page".into(),
+            Action::AdmitAgent { cluster, .. } => format!("admit the agent of {cluster}"),
+            Action::AdoptAddresses { cluster, .. } => format!("keep the addresses of {cluster}"),
+            Action::Rotate { cluster, .. } => {
+                format!("rotate {}", rotation::ca_name(cluster.as_ref()))
+            }
+            Action::Reseal(_) => "replace the sealing key".into(),
         }
     }
 }

@@ -31,6 +31,8 @@ pub enum Refused {
     Quota { kind: Kind, max: usize },
     #[error("no cluster is named {cluster}")]
     ClusterUnknown { cluster: ClusterName },
+    #[error("{reason}")]
+    Rotation { reason: String, hint: &'static str },
     #[error("cluster {cluster} is new, but the command brings no issuer for it")]
     IssuerMissing { cluster: ClusterName },
     #[error("join token {name} is not known")]
@@ -106,6 +108,7 @@ impl Refused {
             Refused::Quota { .. } | Refused::MembersMax { .. } => Code::QuotaReached,
             Refused::ClusterUnknown { .. } => Code::ClusterUnknown,
             Refused::IssuerMissing { .. } => Code::Internal,
+            Refused::Rotation { .. } => Code::InUse,
             Refused::TokenUnknown { .. } => Code::TokenUnknown,
             Refused::TokenUsed { .. } => Code::TokenUsed,
             Refused::TokenExpired { .. } => Code::TokenExpired,
@@ -148,6 +151,7 @@ impl Refused {
             | Refused::RaftIdGone { name, .. } => Some(format!("member {name}")),
             Refused::Shift { parent, .. } => Some(format!("Service {parent}")),
             Refused::BootstrappedBefore
+            | Refused::Rotation { .. }
             | Refused::Quota { .. }
             | Refused::RevisionGone { .. }
             | Refused::RevisionUnknown { .. }
@@ -163,7 +167,8 @@ impl Refused {
         {
             return Some(field);
         }
-        None
+        // By this an agent knows that it has to raise its epoch.
+        matches!(self, Refused::ReportStale { .. }).then_some("epoch")
     }
 
     /// What to do next.
@@ -180,7 +185,7 @@ impl Refused {
                  `spec.clusters`"
             }
             Refused::ReadOnly { .. } => "change it in the registries of the clusters that have it",
-            Refused::InUse { hint, .. } => hint,
+            Refused::InUse { hint, .. } | Refused::Rotation { hint, .. } => hint,
             Refused::Field { .. } | Refused::ReportInvalid { .. } => return None,
             Refused::NamespaceTaken { .. } => {
                 "a namespace belongs to one workspace; take it out of the other one first"
@@ -188,9 +193,13 @@ impl Refused {
             Refused::Quota { .. } => "delete objects that nothing needs",
             Refused::ClusterUnknown { .. } => "apply a document of kind Cluster first",
             Refused::IssuerMissing { .. } => "this is a bug in the bridge; please report it",
-            Refused::TokenUnknown { .. }
-            | Refused::TokenUsed { .. }
-            | Refused::TokenExpired { .. } => "make a new one with `rialto join token`",
+            Refused::TokenUsed { .. } => {
+                "a join that was refused also uses its token up; make a new one with `rialto join \
+                 token`"
+            }
+            Refused::TokenUnknown { .. } | Refused::TokenExpired { .. } => {
+                "make a new one with `rialto join token`"
+            }
             Refused::ReportTooLarge { .. } => "let the agent report less, or split the cluster",
             Refused::ReportStale { .. } => {
                 "is a second agent running for this cluster? stop one of the two"

@@ -154,12 +154,7 @@ fn resolve(record: &Record, report: ReportChange) -> Result<Stated, Refused> {
 }
 
 fn check(cluster: &ClusterName, record: &Record, stated: &Stated) -> Result<(), Refused> {
-    let quota = |what: &str, count: usize, max: usize| {
-        if count <= max {
-            return Ok(());
-        }
-        Err(Refused::ReportTooLarge { cluster: cluster.clone(), what: what.into(), count, max })
-    };
+    let quota = |what: &str, count, max| quota(cluster, what, count, max);
     let is_held = |name: &&ServiceName| record.services.contains_key(*name);
     let given_up = stated.removals.iter().filter(is_held).count();
     let replaced = stated.upserts.keys().filter(is_held).count();
@@ -191,26 +186,41 @@ fn check(cluster: &ClusterName, record: &Record, stated: &Stated) -> Result<(), 
             return Err(invalid(cluster, &subject, "namespaces", reason));
         }
     }
-    for (name, service) in &stated.upserts {
-        let ports = service.ports.len();
+    stated.upserts.iter().try_for_each(|(name, service)| check_reported(cluster, name, service))
+}
+
+/// Whether a report may hold this service. An agent leaves out one that may not, because it would
+/// cost the whole report.
+pub fn check_reported(
+    cluster: &ClusterName,
+    name: &ServiceName,
+    service: &ReportedService,
+) -> Result<(), Refused> {
+    let quota = |what: &str, count, max| quota(cluster, what, count, max);
+    let ports = service.ports.len();
+    quota(&format!("ports of service {name}"), ports, limits::PORTS_PER_SERVICE_MAX)?;
+    let labels = service.labels.iter().map(|(key, value)| key.len() + value.len()).sum();
+    quota(&format!("bytes of labels of service {name}"), labels, limits::METADATA_BYTES_MAX)?;
+    if let Some(export) = &service.export {
+        let traits = &export.traits;
+        let ports = traits.ports.len();
         quota(&format!("ports of service {name}"), ports, limits::PORTS_PER_SERVICE_MAX)?;
-        let labels = service.labels.iter().map(|(key, value)| key.len() + value.len()).sum();
-        quota(&format!("bytes of labels of service {name}"), labels, limits::METADATA_BYTES_MAX)?;
-        if let Some(export) = &service.export {
-            let traits = &export.traits;
-            let ports = traits.ports.len();
-            quota(&format!("ports of service {name}"), ports, limits::PORTS_PER_SERVICE_MAX)?;
-            let texts = traits.labels.iter().chain(&traits.annotations);
-            let bytes = texts.map(|(key, value)| key.len() + value.len()).sum();
-            let what = format!("bytes of exported labels and annotations of service {name}");
-            quota(&what, bytes, limits::METADATA_BYTES_MAX)?;
-        }
-        let endpoints = service.headless.as_ref().map_or(0, Vec::len);
-        let what = format!("endpoints of headless service {name}");
-        quota(&what, endpoints, limits::HEADLESS_ENDPOINTS_MAX)?;
-        check_service(cluster, name, service)?;
+        let texts = traits.labels.iter().chain(&traits.annotations);
+        let bytes = texts.map(|(key, value)| key.len() + value.len()).sum();
+        let what = format!("bytes of exported labels and annotations of service {name}");
+        quota(&what, bytes, limits::METADATA_BYTES_MAX)?;
     }
-    Ok(())
+    let endpoints = service.headless.as_ref().map_or(0, Vec::len);
+    let what = format!("endpoints of headless service {name}");
+    quota(&what, endpoints, limits::HEADLESS_ENDPOINTS_MAX)?;
+    check_service(cluster, name, service)
+}
+
+fn quota(cluster: &ClusterName, what: &str, count: usize, max: usize) -> Result<(), Refused> {
+    if count <= max {
+        return Ok(());
+    }
+    Err(Refused::ReportTooLarge { cluster: cluster.clone(), what: what.into(), count, max })
 }
 
 fn check_virtual_ips(

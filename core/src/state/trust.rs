@@ -11,9 +11,12 @@ use rialto_types::cluster::{JoinTokenSpec, Joiner};
 use rialto_types::format::Format;
 use rialto_types::id::{InstanceId, ResourceName, Timestamp};
 use rialto_types::object::{Key, Kind, Metadata, Resource, Spec};
+use rialto_types::snapshot::SessionSecret;
 use serde::{Deserialize, Serialize};
+use siphasher::sip128::SipHasher24;
 
 use super::command::{Bootstrap, RedeemToken};
+use super::rotation::Rotation;
 use super::{At, Done, Effect, Refused, State};
 
 /// The issuer of a trust domain.
@@ -24,6 +27,9 @@ pub struct Issuer {
     pub sealed_key: String,
     /// The certificate, the anchor of the trust domain; DER in base64.
     pub certificate: String,
+    /// Which sealing key opens `sealed_key`; `None` for the federation's first one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seal: Option<String>,
 }
 
 impl fmt::Debug for Issuer {
@@ -42,6 +48,22 @@ pub struct Federation {
     /// SHA-256 of the administrator's token, in hex.
     pub admin_token_hash: String,
     pub created_at: Timestamp,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rotation: Option<Rotation>,
+    /// Stored when `issuer` changes for the first time, so that sessions keep their endpoints.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) session_secret: Option<SessionSecret>,
+}
+
+impl Federation {
+    /// Derived from the sealed key of the federation's first CA, which is random and the same on
+    /// every control plane node.
+    pub(crate) fn session_secret(&self) -> SessionSecret {
+        self.session_secret.unwrap_or_else(|| {
+            let hasher = SipHasher24::new_with_key(b"session tokens 1");
+            SessionSecret(hasher.hash(self.issuer.sealed_key.as_bytes()).as_bytes())
+        })
+    }
 }
 
 impl fmt::Debug for Federation {
@@ -119,6 +141,8 @@ impl State {
             issuer: bootstrap.issuer,
             admin_token_hash: bootstrap.admin_token_hash,
             created_at: at.now,
+            rotation: None,
+            session_secret: None,
         });
         Ok(Effect::new(Done::Accepted, summary).audited())
     }
@@ -188,6 +212,7 @@ impl State {
         }
         let others = self.members.keys().filter(|raft_id| **raft_id != member.raft_id);
         self.last_gone = others.fold(self.last_gone, |last, raft_id| last.max(*raft_id));
+        self.forget_agents();
         let summary = format!("began anew with member {} alone", member.name);
         self.members = BTreeMap::from([(member.raft_id, member)]);
         Effect::new(Done::Accepted, summary).audited()
@@ -216,8 +241,12 @@ impl State {
             }
             (Some(_), Joiner::Agent) | (None, Joiner::Member) => {}
         }
-        if spec.expires_at > at.stated.plus(limits::JOIN_TOKEN_TTL_MAX) {
-            return field("spec.expiresAt", "is more than a day away");
+        let (ttl_max, reason) = match self.agreed >= Format::EIGHTH {
+            true => (limits::JOIN_TOKEN_TTL_LONG_MAX, "is more than 90 days away"),
+            false => (limits::JOIN_TOKEN_TTL_MAX, "is more than a day away"),
+        };
+        if spec.expires_at > at.stated.plus(ttl_max) {
+            return field("spec.expiresAt", reason);
         }
         if self.objects.get(&key).is_some() {
             return Err(Refused::AlreadyExists { key });

@@ -115,7 +115,7 @@ impl Table<PortKey> {
 #[serde(try_from = "String", into = "String")]
 pub(super) struct PortKey {
     pub(super) service: ServiceName,
-    port: u16,
+    pub(super) port: u16,
 }
 
 impl PortKey {
@@ -192,6 +192,32 @@ impl<K: Ord + Clone> Table<K> {
         }
         binding.released_at = Some(now);
         self.resting.insert((now, key.clone()), ());
+        true
+    }
+
+    /// Continues to give numbers far from where it left off: the next ones may have been given to
+    /// services that a restored state does not know. `draw` makes two restores differ.
+    pub(super) fn skip_ahead(&mut self, capacity: u64, draw: u64) {
+        let spread = draw.wrapping_mul(0x9e37_79b9_7f4a_7c15) % (capacity / 4).max(1);
+        self.last = (self.last + capacity / 2 + spread) % capacity.max(1);
+    }
+
+    /// Gives `key` a number that it had before a restore, if that is free. For a service that no
+    /// cluster has reported again yet, the number rests. Returns whether anything changed.
+    pub(super) fn adopt(&mut self, key: &K, number: u64, capacity: u64, now: Timestamp) -> bool {
+        if !(1..=capacity).contains(&number) || self.used.contains_key(&number) {
+            return false;
+        }
+        self.used.insert(number, ());
+        match self.bindings.get_mut(key) {
+            Some(binding) => {
+                self.used.remove(&std::mem::replace(&mut binding.number, number));
+            }
+            None => {
+                self.bindings.insert(key.clone(), Binding { number, released_at: Some(now) });
+                self.resting.insert((now, key.clone()), ());
+            }
+        }
         true
     }
 

@@ -575,7 +575,11 @@ fn precondition(flags: &[&str]) -> Precondition {
 }
 
 pub(crate) fn issuer(domain: &str) -> Issuer {
-    Issuer { sealed_key: format!("sealed-{domain}"), certificate: format!("anchor-of-{domain}") }
+    Issuer {
+        sealed_key: format!("sealed-{domain}"),
+        certificate: format!("anchor-of-{domain}"),
+        seal: None,
+    }
 }
 
 fn time(text: &str) -> Duration {

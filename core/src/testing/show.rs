@@ -115,6 +115,7 @@ impl Show {
             version: "0.1.0".into(),
             clock_ahead_ms: 0,
             age_ms: 1000,
+            pod: None,
             findings: Vec::new(),
         });
         let level = match level {

@@ -72,7 +72,7 @@ pub fn clock(ahead_ms: i64) -> Option<Finding> {
     let way = if ahead_ms > 0 { "ahead of" } else { "behind" };
     let off = text::age(ahead_ms.unsigned_abs());
     let max = limits::CLOCK_SKEW_MAX.as_secs() / 60;
-    let fix = format!("synchronise clocks: certificates are refused beyond {max} minutes");
+    let fix = format!("synchronise clocks: certificates are not renewed beyond {max} minutes");
     let finding = Finding::new("clock", level, format!("the agent's is {off} {way} the bridge's"));
     Some(finding.with_fix(fix))
 }

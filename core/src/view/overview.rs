@@ -44,6 +44,7 @@ impl Picture {
             clusters: cards.into_values().collect(),
             attention,
             attention_omitted: u32::try_from(omitted).unwrap_or(u32::MAX),
+            checks: Vec::new(),
             traffic,
             changes: last,
             members: self.heard.members.clone(),

@@ -99,6 +99,11 @@ impl Picture {
         self.catalog.revision
     }
 
+    /// The services whose callers see failures.
+    pub fn failing_services(&self) -> Vec<ServiceRow> {
+        self.rows.values().filter(|row| row.failing_requests.is_some()).cloned().collect()
+    }
+
     /// All clusters.
     pub fn clusters(&self, query: &Query) -> Result<Clusters, Problem> {
         let picture = self.over(query.over)?;

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: rialto-bridge
-description: The control plane of a Rialto federation - one member of the bridge, on a volume that stays.
+description: The control plane of a Rialto federation - a Raft group on persistent volumes, with backups.
 type: application
 version: 0.0.0
 appVersion: 0.0.0

@@ -3,10 +3,45 @@
 # only together with an address that goes on working.
 advertise: ""
 
+# A Secret of the release's namespace with the administrator's token under the key `token`: at least
+# 32 random characters. Nodes need it to form their group, and backups to sign in. Without it there
+# is one node, which logs a token of its own at its first start.
+adminTokenSecret: ""
+# Control plane nodes: 1, 3 or 5. By default 3 with `adminTokenSecret`, and 1 without.
+replicas: null
+# Whether the first node founds a federation when its volume is empty and no other node answers.
+# Set it to false after the first installation.
+bootstrap: true
+
+# The REST API and the web UI, over TLS on port 7443 of the Service RELEASE-api.
+api:
+  # A Secret of type kubernetes.io/tls for the host name that browsers use.
+  tlsSecret: ""
+  ingress:
+    # The host name; empty for no Ingress. The controller must use HTTPS towards the pods.
+    host: ""
+    className: ""
+    annotations: {}
+
+# Backups to a volume of their own, once there is an `adminTokenSecret`. They hold the keys of all
+# CAs. The claim stays when the release is uninstalled.
+backup:
+  enabled: true
+  schedule: "17 * * * *"
+  keep: 48
+  size: 2Gi
+  className: ""
+  # Instead of a claim of the chart's own.
+  existingClaim: ""
+  # A file on that volume. With `replicas: 1`, a node with an empty volume begins from it.
+  restore: ""
+
 image:
   repository: rialto
   # The chart's appVersion by default.
   tag: ""
+  # `sha256:…`; takes the place of the tag.
+  digest: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
@@ -31,6 +66,9 @@ service:
   port: 7600
   # Where the platform lets one choose.
   loadBalancerIP: ""
+  loadBalancerClass: ""
+  loadBalancerSourceRanges: []
+  nodePort: null
   annotations: {}
 
 # The Raft log, snapshots and sealed keys. The claim stays when the release is uninstalled.
@@ -43,11 +81,27 @@ resources:
   requests: {cpu: 100m, memory: 128Mi}
   limits: {memory: 1Gi}
 
-# Where its pod may run, as in every pod.
+# Where the pods may run. Without an `affinity` they prefer different hosts and zones.
 nodeSelector: {}
 tolerations: []
 affinity: {}
 priorityClassName: ""
+topologySpreadConstraints: []
+podLabels: {}
+podAnnotations: {}
+# Each replaces the default, which meets Pod Security `restricted` as user 65532. On OpenShift use
+# `podSecurityContext: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}`.
+podSecurityContext: {}
+securityContext: {}
+
+networkPolicy:
+  enabled: false
+  # NetworkPolicy peers that may use the REST API, such as an Ingress controller; empty for any.
+  apiFrom: []
+  # Peers that may read metrics; empty for any pod of the cluster.
+  monitoringFrom: []
+  # Further egress rules, for a collector or a Prometheus in `settings`.
+  extraEgress: []
 
 # How Prometheus finds the metrics of the bridge; deploy/prometheus/ has alerts and dashboards.
 monitoring:

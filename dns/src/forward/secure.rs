@@ -2,7 +2,9 @@
 
 use std::collections::HashMap;
 use std::fmt;
+use std::pin::pin;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::limits;
 use futures::StreamExt;
@@ -15,6 +17,7 @@ use rialto_wire::identity::crypto;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, RootCertStore};
 use tokio::sync::Mutex;
+use tokio::time::timeout;
 
 use super::upstream::{Error, is_answer_to};
 use crate::config::Upstream;
@@ -27,6 +30,8 @@ pub(super) struct Secure {
     config: OnceLock<ClientConfig>,
     /// Who finds no connection makes one, and the others wait for it.
     open: Mutex<HashMap<Upstream, Connection>>,
+    /// How many connections were begun.
+    made: AtomicU64,
     /// Runs the connections, and ends them when it is dropped.
     runtime: TokioRuntimeProvider,
 }
@@ -50,12 +55,23 @@ impl Secure {
         query: &Query,
     ) -> Result<Vec<u8>, Error> {
         let kept = self.connection(upstream, name, None).await?;
-        if let Ok(answer) = kept.ask(query).await {
-            return check(answer, query);
-        }
-        // The resolver ends what was idle for long.
-        let made = self.connection(upstream, name, Some(kept.number)).await?;
-        check(made.ask(query).await.map_err(broken)?, query)
+        let mut asked = pin!(kept.ask(query));
+        let is_silent = match timeout(limits::DNS_TLS_SILENCE_MAX, &mut asked).await {
+            Ok(Ok(answer)) => return check(answer, query),
+            // The resolver ends what was idle for long.
+            Ok(Err(_)) => false,
+            // A firewall may have forgotten the connection, which nothing else would show.
+            Err(_) => true,
+        };
+        let again = async {
+            let made = self.connection(upstream, name, Some(kept.number)).await?;
+            made.ask(query).await.map_err(broken)
+        };
+        let answer = tokio::select! {
+            Ok(answer) = asked, if is_silent => answer,
+            answer = again => answer?,
+        };
+        check(answer, query)
     }
 
     /// The connection to this resolver; a new one if it still is the one that broke.
@@ -66,11 +82,11 @@ impl Secure {
         broke: Option<u64>,
     ) -> Result<Connection, Error> {
         let mut open = self.open.lock().await;
-        let held = open.get(upstream);
-        if let Some(held) = held.filter(|held| Some(held.number) != broke) {
+        if let Some(held) = open.get(upstream).filter(|held| Some(held.number) != broke) {
             return Ok(held.clone());
         }
-        let number = held.map_or(0, |held| held.number + 1);
+        open.remove(upstream);
+        let number = self.made.fetch_add(1, Ordering::Relaxed);
         let config = self.config.get_or_init(|| config(system_roots())).clone();
         let (within, provider) = (limits::DNS_FORWARD_TIMEOUT, self.runtime.clone());
         let waiting = Some(limits::DNS_FORWARDS_MAX);

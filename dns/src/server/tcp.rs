@@ -80,6 +80,8 @@ impl Server {
         client: SocketAddr,
         tls: Option<TlsAcceptor>,
     ) -> io::Result<()> {
+        // Answers to pipelined queries must not wait for the acknowledgement of earlier ones.
+        stream.set_nodelay(true)?;
         match tls {
             None => self.converse(stream, client).await,
             Some(tls) => {

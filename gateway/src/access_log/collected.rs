@@ -77,11 +77,10 @@ pub(crate) fn record(line: &[u8]) -> Option<Log> {
     if text("/transport").is_none() {
         attributes.push(("network.transport", "tcp".into()));
     }
-    if let Some(endpoint) = text("/endpoint").and_then(|it| it.parse::<std::net::SocketAddr>().ok())
-    {
-        attributes.push(("network.peer.address", endpoint.ip().to_string().into()));
-        attributes.push(("network.peer.port", endpoint.port().into()));
-    }
+    attributes.extend(text("/endpoint").map(|endpoint| ("rialto.endpoint", endpoint.into())));
+    let caller = attributes.iter().find(|(name, _)| *name == "client.address");
+    let peer = caller.filter(|_| text("/side") == Some("near")).map(|(_, address)| address.clone());
+    attributes.extend(peer.map(|address| ("network.peer.address", address)));
     let time: Timestamp = text("/time")?.parse().ok()?;
     let has_failed = text("/code").is_some();
     let service = text("/service").unwrap_or_default();

@@ -102,6 +102,7 @@ async fn start(folder: &Path) -> (Running, CancellationToken) {
         access_log: AccessLogTarget::File(folder.join("access.log")),
         otlp: None,
         trace_share: None,
+        handover_time_max: Duration::ZERO,
         drain_time_max: Duration::from_secs(5),
         certificate_grace: Duration::ZERO,
     };

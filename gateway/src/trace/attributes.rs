@@ -34,7 +34,10 @@ pub(crate) fn of_endpoint(cluster: &ClusterName, endpoint: SocketAddr) -> Attrib
 /// Of few values: paths are not among them.
 pub(super) fn name(record: &Record<'_>, call: Option<&str>) -> String {
     let method = || record.http.as_ref().and_then(|http| known(http.method));
-    otlp::cut(call.or_else(method).unwrap_or("HTTP")).to_owned()
+    match call {
+        Some(call) => otlp::cut(call).to_owned(),
+        None => format!("{} {}", method().unwrap_or("HTTP"), record.service),
+    }
 }
 
 fn known(method: &str) -> Option<&str> {
@@ -45,7 +48,8 @@ fn known(method: &str) -> Option<&str> {
 /// failure of a service.
 pub(super) fn failure(record: &Record<'_>) -> Option<String> {
     if let Some(code) = record.code {
-        return Some(format!("{code} {}", record.reason.unwrap_or_default()));
+        let text = || format!("{code} {}", record.reason.unwrap_or_default());
+        return (code.status() >= 500).then(text);
     }
     let http = record.http.as_ref()?;
     let status = http.status.filter(|status| *status >= 500).map(|status| status.to_string());
@@ -107,8 +111,10 @@ fn of_flow(record: &Record<'_>) -> Attributes {
     add("rialto.backend", record.backend.map(|it| it.to_string().into()));
     add("rialto.destination.cluster", record.cluster.map(|it| it.as_str().into()));
     add("rialto.destination.gateway", record.gateway.map(|it| it.as_str().into()));
-    add("network.peer.address", record.endpoint.map(|it| it.ip().to_string().into()));
-    add("network.peer.port", record.endpoint.map(|it| it.port().into()));
+    // The peer of an inbound call is a gateway, and its caller's address is in another network.
+    let peer = record.caller_address.filter(|_| record.side == Side::Near);
+    add("network.peer.address", peer.map(|it| it.to_string().into()));
+    add("rialto.endpoint", record.endpoint.map(|it| it.to_string().into()));
     add("rialto.reason", record.reason.map(Value::from));
     out
 }
@@ -148,6 +154,8 @@ pub(super) fn of_attempt(
     }
     if let Some(host) = host {
         out.push(("server.address", host_name(host).into()));
+        let path = record.http.as_ref().map_or("", |http| http.path);
+        out.push(("url.full", format!("http://{host}{path}").into()));
     }
     out.push(("server.port", record.port.into()));
     out

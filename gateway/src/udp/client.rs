@@ -100,6 +100,7 @@ impl Port {
     fn enter(&self, peer: Peer) -> Option<Client> {
         let source = self.callers.source(peer.address.ip(), peer.own.unwrap_or(peer.address.ip()));
         let slot = self.shared.udp_flows().add_outbound(source, Instant::now());
+        self.shared.metrics().arrivals.note();
         let Some((slot, guard)) = slot.zip(self.shared.enter(Side::Near)) else {
             let reason = SideReason { side: Side::Near, reason: "too_many_flows" };
             self.shared.metrics().refusals.get_or_create(&reason).inc();

@@ -13,7 +13,7 @@ use rialto_types::local::LocalTable;
 use rialto_types::service::Transport;
 use rialto_types::snapshot::Snapshot;
 use rialto_types::traffic::Report;
-use rialto_wire::identity::Identity;
+use rialto_wire::identity::{Identity, TrustBundle};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::LocalSet;
 
@@ -42,7 +42,10 @@ pub enum Command {
     /// The gateway has a new certificate.
     Renew,
     /// The anchors have changed.
-    Recheck,
+    Recheck {
+        /// CAs that were replaced; what they vouched for may stay connected.
+        rotated: Arc<TrustBundle>,
+    },
     Explain {
         request: ExplainRequest,
         answer: oneshot::Sender<Explanation>,

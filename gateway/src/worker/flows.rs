@@ -31,6 +31,7 @@ impl Worker {
     /// Serves a local workload's connection in a task of its own.
     pub(super) fn take(&self, near: Near) {
         let shared = self.shared().clone();
+        shared.metrics().arrivals.note();
         let Some(guard) = shared.enter(Side::Near) else {
             let reason = SideReason { side: Side::Near, reason: "too_many_flows" };
             shared.metrics().refusals.get_or_create(&reason).inc();

@@ -57,7 +57,7 @@ impl Worker {
                     let _ = done.send(());
                 }
                 Event::Command(Command::Renew) => self.shared().pool().renew(),
-                Event::Command(Command::Recheck) => self.recheck_identities(),
+                Event::Command(Command::Recheck { rotated }) => self.recheck_identities(&rotated),
                 Event::Command(Command::Explain { request, answer }) => {
                     let _ = answer.send(self.explain(&request));
                 }
@@ -190,14 +190,16 @@ impl Worker {
         self.shared().pool().publish_summary(summaries, health::dead_ports(&snapshot, &local));
     }
 
-    fn recheck_identities(&self) {
+    fn recheck_identities(&self, rotated: &identity::TrustBundle) {
         let bundle = self.inner.identity.bundle();
         self.shared().pool().cut("trust was withdrawn", |certificates| {
             // An old connection outlives its certificate; only who vouched for it is asked.
-            let Ok(not_after) = identity::peer::not_after(certificates) else { return true };
-            let now = identity::now().min(not_after);
+            let Ok(validity) = identity::peer::validity(certificates) else { return true };
+            let now = validity.verified_at(identity::now(), Duration::MAX);
             let expected = Expected::Role(GATEWAY);
-            identity::peer::verify(certificates, &bundle, &expected, now).is_err()
+            let refuses =
+                |bundle| identity::peer::verify(certificates, bundle, &expected, now).is_err();
+            refuses(&bundle) && refuses(rotated)
         });
     }
 

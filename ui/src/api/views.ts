@@ -27,6 +27,7 @@ export type JoinTokenIssued = Schemas['JoinTokenIssued'];
 export type Level = Schemas['Level'];
 export type Link = Schemas['Link'];
 export type MemberStatus = Schemas['MemberStatus'];
+export type Check = Schemas['Check'];
 export type Overview = Schemas['Overview'];
 export type Problem = Schemas['Problem'];
 export type Proportions = Schemas['Proportions'];

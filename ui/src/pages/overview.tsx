@@ -15,6 +15,7 @@ import { usePageTitle } from '../parts/shell';
 import { TrafficCharts } from '../parts/traffic';
 import { WORDS } from '../health';
 import { AttentionPanel } from './attention';
+import { ChecksPanel } from './checks';
 import './pages.css';
 
 const route = getRouteApi('/');
@@ -91,6 +92,7 @@ export function OverviewPage() {
           </div>
         </div>
       )}
+      <ChecksPanel checks={data.checks ?? []} />
       <Members members={data.members} revision={data.revision} />
     </div>
   );

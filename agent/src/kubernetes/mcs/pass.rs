@@ -300,13 +300,9 @@ async fn list<T: DeserializeOwned>(api: &Api, path: &str) -> Result<Vec<T>, Erro
     let mut items = Vec::new();
     let mut next = String::new();
     let separator = if path.contains('?') { '&' } else { '?' };
+    let mut limit = limits::KUBERNETES_PAGE_OBJECTS;
     loop {
-        let limit = limits::KUBERNETES_PAGE_OBJECTS;
-        let mut page_path = format!("{path}{separator}limit={limit}");
-        if !next.is_empty() {
-            page_path = format!("{page_path}&continue={next}");
-        }
-        let page: Page<T> = api.get(&page_path).await?;
+        let page: Page<T> = api.page(&format!("{path}{separator}"), &mut limit, &next).await?;
         items.extend(page.items);
         let max = limits::KUBERNETES_OBJECTS_MAX;
         if items.len() > max {

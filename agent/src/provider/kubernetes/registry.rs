@@ -24,7 +24,7 @@ use crate::provider::address::{self, Loopback};
 use crate::provider::{Endpoint, Fault, Port, Registry, Service};
 
 /// The label by which the chart marks the Service of one gateway; its value is the gateway's id.
-const GATEWAY: &str = "rialto.dev/gateway";
+pub(super) const GATEWAY: &str = "rialto.dev/gateway";
 /// All objects that count.
 #[derive(Debug)]
 pub(super) struct Sources<'a> {
@@ -125,6 +125,7 @@ pub(super) fn build(
         callers,
         gateways: sources.services.values().filter_map(|it| gateway(sources, it)).collect(),
         virtual_ips: (sources.home.mode == Mode::Control).then(|| virtual_ips(sources)),
+        ..Registry::default()
     };
     let endpoints = registry.services.values().map(|service| service.endpoints.len()).sum();
     let bounds = [
@@ -383,7 +384,7 @@ fn is_ours(sources: &Sources<'_>, object: &Object) -> bool {
 }
 
 /// Whether we made the Service for an import.
-fn is_import(sources: &Sources<'_>, object: &Object) -> bool {
+pub(super) fn is_import(sources: &Sources<'_>, object: &Object) -> bool {
     *object.metadata.namespace == *sources.home.namespace
         && object.metadata.labels.contains_key(IMPORT)
 }

@@ -9,6 +9,7 @@ use super::callers::Callers;
 use super::hosts::Hosts;
 use super::lost::Doubt;
 use super::registry::{self, Home, Services, Sources, Stale};
+use super::routing;
 use super::watch::Delta;
 use crate::kubernetes::mcs::Exports;
 use crate::kubernetes::object::{EndpointSlice, Namespace, ObjectKey, Pod, Service, ServiceExport};
@@ -26,6 +27,11 @@ pub(super) enum Update {
     Hosts(Hosts),
     /// A kind is being watched: what was told of trouble with it is over.
     Watching(&'static str),
+    /// All objects of a kind that cannot be read.
+    Unreadable {
+        kind: &'static str,
+        objects: Vec<String>,
+    },
     Trouble {
         kind: &'static str,
         what: String,
@@ -55,6 +61,7 @@ pub(super) struct Store {
     untold: Untold,
     /// By kind, what keeps it from being read.
     troubles: BTreeMap<&'static str, String>,
+    unreadable: BTreeMap<&'static str, Vec<String>>,
 }
 
 #[derive(Debug, Default)]
@@ -92,6 +99,7 @@ impl Store {
                 take(&mut self.exports, delta);
             }
             Update::Hosts(hosts) => self.hosts = hosts,
+            Update::Unreadable { kind, objects } => drop(self.unreadable.insert(kind, objects)),
             Update::Watching(kind) => {
                 // What was known stayed in service; telling it again ends the faults.
                 let was_troubled = self.troubles.remove(kind).is_some();
@@ -205,7 +213,10 @@ impl Store {
         let sources = Sources { home, namespaces, services, slices, exports, hosts, vouched };
         self.made.refresh(&sources, &self.stale);
         self.stale = Stale::default();
-        Some(registry::build(&sources, &self.made, self.callers.known()))
+        let built = registry::build(&sources, &self.made, self.callers.known());
+        let skipped = self.unreadable.values().flatten().cloned().collect();
+        let routing = routing::of_stopping_gateways(&sources, pods);
+        Some(built.map(|registry| Registry { skipped, routing, ..registry }))
     }
 }
 

@@ -7,18 +7,24 @@
 //!    └── 404: kind gone ─────┘
 //! ```
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
+use std::pin::pin;
+use std::time::Duration;
 
 use crate::limits;
 use futures::StreamExt;
 use rialto_types::error::Chain;
+use rialto_types::text::in_our_words;
 use rialto_wire::subscribe::Backoff;
+use serde::{Deserialize, Deserializer};
+use serde_json::Value;
+use serde_json::value::RawValue;
 use tokio::sync::mpsc;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::store::Update;
 use crate::kubernetes::api::{Api, Change, Error};
-use crate::kubernetes::object::{List, ObjectKey, Watched};
+use crate::kubernetes::object::{List, Named, ObjectKey, Watched};
 
 /// How one kind differs from before.
 #[derive(Debug)]
@@ -36,10 +42,14 @@ pub(super) async fn follow<T: Watched>(
     wrap: fn(Delta<T>) -> Update,
 ) {
     let mut backoff = Backoff::default();
-    let mut follower = Follower { api, updates, wrap, position: None, served: 0 };
+    let (position, watching_since, unreadable) = (None, None, BTreeMap::new());
+    let mut follower =
+        Follower { api, updates, wrap, position, served: 0, watching_since, unreadable };
     loop {
         let began = Instant::now();
         let ended = follower.run().await;
+        let watched = follower.watching_since.take().map(|since| since.elapsed());
+        let has_worked = watched.is_some_and(|time| time > limits::KUBERNETES_WATCH_MIN);
         let wait = match ended {
             End::StoreGone => return,
             End::Server => {
@@ -56,8 +66,13 @@ pub(super) async fn follow<T: Watched>(
                 }
                 limits::KUBERNETES_ABSENT_LOOK
             }
+            // The server keeps only recent changes: listing again is routine.
+            End::Trouble(error) if error.is_gone() && follower.position.is_some() => {
+                (follower.position, follower.served) = (None, 0);
+                limits::KUBERNETES_WATCH_MIN.saturating_sub(began.elapsed())
+            }
             End::Trouble(error) => {
-                if began.elapsed() > limits::KUBERNETES_WATCH_MIN {
+                if has_worked {
                     backoff.reset();
                 }
                 if error.is_gone() || error.is_absent() {
@@ -75,7 +90,7 @@ pub(super) async fn follow<T: Watched>(
                 wait
             }
         };
-        tokio::time::sleep(wait.min(limits::KUBERNETES_WAIT_MAX)).await;
+        sleep(wait.min(limits::KUBERNETES_WAIT_MAX)).await;
     }
 }
 
@@ -109,6 +124,10 @@ struct Follower<T> {
     position: Option<String>,
     /// Which of the kind's paths the server has.
     served: usize,
+    /// When the present watch was opened.
+    watching_since: Option<Instant>,
+    /// Objects that are left out, each with the reason.
+    unreadable: BTreeMap<ObjectKey, String>,
 }
 
 impl<T: Watched> Follower<T> {
@@ -129,48 +148,77 @@ impl<T: Watched> Follower<T> {
             }
         };
         // Spread, so that not all watches of all clusters begin anew together.
-        let spread: u64 = rand::random_range(0..60);
-        let seconds = limits::KUBERNETES_WATCH_MAX.as_secs() - spread;
-        let path = T::PATHS[self.served];
+        let spread = Duration::from_secs(rand::random_range(0..60));
+        let time_max = limits::KUBERNETES_WATCH_MAX - spread;
+        let (path, filter, seconds) = (T::PATHS[self.served], T::FILTER, time_max.as_secs());
         let path = format!(
-            "{path}?watch=1&allowWatchBookmarks=true&timeoutSeconds={seconds}\
+            "{path}?{filter}watch=1&allowWatchBookmarks=true&timeoutSeconds={seconds}\
              &resourceVersion={position}"
         );
-        let mut changes = self.api.watch::<T>(&path).await?;
+        let changes = self.api.watch::<Value>(&path).await?;
+        // A proxy on the way may keep a watch open that the server has forgotten.
+        let mut changes =
+            pin!(changes.take_until(sleep(time_max + limits::KUBERNETES_WATCH_GRACE)));
+        self.watching_since = Some(Instant::now());
         // Clears what was told of trouble before: the watch stands.
-        self.updates.send(Update::Watching(T::NAME)).await.map_err(|_| End::StoreGone)?;
+        self.send(Update::Watching(T::NAME)).await?;
         while let Some(change) = changes.next().await {
-            match change? {
-                Change::Put(object) => {
-                    self.position = Some(object.version().to_owned());
-                    self.tell(Delta::Put(object.key(), object)).await?;
+            let (object, is_deleted) = match change? {
+                Change::Put(object) => (object, false),
+                Change::Deleted(object) => (object, true),
+                Change::Bookmark(position) => {
+                    self.position = Some(position);
+                    continue;
                 }
-                Change::Deleted(object) => {
-                    self.position = Some(object.version().to_owned());
-                    self.tell(Delta::Deleted(object.key())).await?;
-                }
-                Change::Bookmark(position) => self.position = Some(position),
-            }
+            };
+            self.take(&object, is_deleted).await?;
         }
         Ok(End::Server)
     }
 
+    /// An object that cannot be read counts as deleted.
+    async fn take(&mut self, object: &Value, is_deleted: bool) -> Result<(), End> {
+        let (key, version, read) = read::<T, _>(|| object);
+        self.position = Some(version);
+        let was_unreadable = self.unreadable.remove(&key).is_some();
+        let delta = match read {
+            Ok(object) if !is_deleted => Delta::Put(key, object),
+            Err(reason) if !is_deleted => {
+                self.unreadable.insert(key.clone(), reason);
+                self.tell_unreadable().await?;
+                return self.tell(Delta::Deleted(key)).await;
+            }
+            Ok(_) | Err(_) => Delta::Deleted(key),
+        };
+        if was_unreadable {
+            self.tell_unreadable().await?;
+        }
+        self.tell(delta).await
+    }
+
     async fn tell(&self, delta: Delta<T>) -> Result<(), End> {
-        self.updates.send((self.wrap)(delta)).await.map_err(|_| End::StoreGone)
+        self.send((self.wrap)(delta)).await
+    }
+
+    async fn tell_unreadable(&self) -> Result<(), End> {
+        let named = self.unreadable.iter().map(|((namespace, name), reason)| {
+            let separator = if namespace.is_empty() { "" } else { "/" };
+            format!("{} {namespace}{separator}{name}: {reason}", T::NAME)
+        });
+        self.send(Update::Unreadable { kind: T::NAME, objects: named.collect() }).await
+    }
+
+    async fn send(&self, update: Update) -> Result<(), End> {
+        self.updates.send(update).await.map_err(|_| End::StoreGone)
     }
 
     /// Everything, in pages, and the position to watch from.
     async fn list(&mut self) -> Result<(HashMap<ObjectKey, T>, String), End> {
-        let mut objects = HashMap::new();
-        let mut next = String::new();
+        let (mut objects, mut unreadable) = (HashMap::new(), BTreeMap::new());
+        let (mut next, mut limit) = (String::new(), limits::KUBERNETES_PAGE_OBJECTS);
         loop {
-            let path = T::PATHS[self.served];
-            let limit = limits::KUBERNETES_PAGE_OBJECTS;
-            let path = match next.as_str() {
-                "" => format!("{path}?limit={limit}"),
-                next => format!("{path}?limit={limit}&continue={next}"),
-            };
-            let page: List<T> = match self.api.get(&path).await {
+            let query = format!("{}?{}", T::PATHS[self.served], T::FILTER);
+            let page: List<Box<RawValue>> = match self.api.page(&query, &mut limit, &next).await {
                 Ok(page) => page,
                 Err(error) if error.is_absent() && self.served + 1 < T::PATHS.len() => {
                     self.served += 1;
@@ -183,9 +231,12 @@ impl<T: Watched> Follower<T> {
                 Err(error) => return Err(error.into()),
             };
             for object in page.items.unwrap_or_default() {
-                objects.insert(object.key(), object);
+                match read::<T, _>(|| &*object) {
+                    (key, _, Ok(object)) => drop(objects.insert(key, object)),
+                    (key, _, Err(reason)) => drop(unreadable.insert(key, reason)),
+                }
             }
-            if objects.len() > limits::KUBERNETES_OBJECTS_MAX {
+            if objects.len() + unreadable.len() > limits::KUBERNETES_OBJECTS_MAX {
                 return Err(End::Trouble(Error::TooMany {
                     path: T::PATHS[self.served].to_owned(),
                     max: limits::KUBERNETES_OBJECTS_MAX,
@@ -193,10 +244,30 @@ impl<T: Watched> Follower<T> {
             }
             next = page.metadata.continue_token;
             if next.is_empty() {
+                if std::mem::replace(&mut self.unreadable, unreadable) != self.unreadable {
+                    self.tell_unreadable().await?;
+                }
                 return Ok((objects, page.metadata.resource_version));
             }
         }
     }
+}
+
+/// The object's key and version, and the object or the field that cannot be read.
+fn read<'a, T: Watched, D: Deserializer<'a>>(
+    json: impl Fn() -> D,
+) -> (ObjectKey, String, Result<T, String>) {
+    if let Ok(object) = T::deserialize(json()) {
+        return (object.key(), object.version().to_owned(), Ok(object));
+    }
+    let Named { metadata } = Named::deserialize(json()).unwrap_or_default();
+    // Tracking the path makes reading slower, so it is done only for an object that fails.
+    let read = serde_path_to_error::deserialize(json()).map_err(|error| {
+        let message = error.inner().to_string();
+        let message = message.split(" at line ").next().unwrap_or_default();
+        format!("`{}`: {}", error.path(), in_our_words(message))
+    });
+    ((metadata.namespace, metadata.name), metadata.resource_version.into(), read)
 }
 
 #[cfg(test)]

@@ -302,9 +302,10 @@ impl Reader<'_> {
         for (number, item) in item.endpoints.into_iter().enumerate() {
             let field = format!("services[{at}].endpoints[{number}]");
             if let Some(hostname) = &item.hostname
-                && !hostnames.insert(hostname.value.clone())
+                && !hostnames.insert((hostname.value.clone(), item.address.value.is_ipv4()))
             {
-                let message = format!("hostname `{}` is there already", hostname.value);
+                let message =
+                    format!("hostname `{}` is there already with this IP family", hostname.value);
                 self.fault(hostname.referenced, format!("{field}.hostname"), message);
             }
             let place = item.address.referenced;

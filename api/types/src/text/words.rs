@@ -21,6 +21,10 @@ pub fn in_our_words(message: &str) -> String {
         Some((wanted, ours)) if ours != wanted => format!("expected {ours}"),
         _ => match message {
             "null is not allowed here" => "the value is missing; write one, or remove the field",
+            "missing field `group`" => {
+                "missing field `group`; a reference to a service has \
+                 `group: multicluster.x-k8s.io` and `kind: ServiceImport`"
+            }
             "unexpected end of file" => "the file is empty",
             "while scanning a plain scalar, found a tab" | "tab cannot be used as indentation" => {
                 "a tab indents a line; write spaces"

@@ -23,7 +23,7 @@ pub struct PastQuery {
     pub to: Option<ClusterName>,
     /// The time until now that is asked for, 5m to 744h.
     #[serde(with = "duration")]
-    #[schemars(with = "duration::Text")]
+    #[schemars(with = "duration::LongWindow")]
     pub over: Duration,
 }
 

@@ -14,6 +14,7 @@ use crate::id::{Revision, Timestamp};
 pub struct Query {
     /// Lines of the answer, 1 to 200; 50 by default.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 200))]
     pub limit: Option<usize>,
     /// Only what is older than this revision.
     #[serde(skip_serializing_if = "Option::is_none")]

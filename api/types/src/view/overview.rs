@@ -9,6 +9,7 @@ use super::changes::ChangeLine;
 use super::clusters::ClusterCard;
 use super::{Level, Proportions, Ref};
 use crate::api::MemberStatus;
+use crate::check::Check;
 use crate::duration;
 use crate::id::{Revision, Timestamp};
 use crate::traffic::{Gap, Rates, Series};
@@ -22,7 +23,7 @@ pub struct Query {
     /// The time that the traffic's rates and series are of, 2s to 5m; by default rates of 30s,
     /// series of 5m.
     #[serde(skip_serializing_if = "Option::is_none", with = "duration::option")]
-    #[schemars(with = "Option<duration::Text>")]
+    #[schemars(with = "Option<duration::Window>")]
     pub over: Option<Duration>,
 }
 
@@ -44,6 +45,9 @@ pub struct Overview {
     pub attention: Vec<Attention>,
     /// Items beyond the bound of this list.
     pub attention_omitted: u32,
+    /// The failures and warnings of `rialto check`, a few seconds old.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub checks: Vec<Check>,
     pub traffic: OverviewTraffic,
     /// The last changes that people made, newest first.
     pub changes: Vec<ChangeLine>,

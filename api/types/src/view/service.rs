@@ -27,7 +27,7 @@ pub struct Query {
     pub cluster: Option<ClusterName>,
     /// The time that rates and series are of, 2s to 5m; by default rates of 30s, series of 5m.
     #[serde(skip_serializing_if = "Option::is_none", with = "duration::option")]
-    #[schemars(with = "Option<duration::Text>")]
+    #[schemars(with = "Option<duration::Window>")]
     pub over: Option<Duration>,
 }
 

@@ -31,10 +31,11 @@ pub struct Query {
     pub sort: Sort,
     /// Items of one page, 1 to 500; 100 by default.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 500))]
     pub limit: Option<usize>,
     /// The time that rates are of, 2s to 5m; 30s by default.
     #[serde(skip_serializing_if = "Option::is_none", with = "duration::option")]
-    #[schemars(with = "Option<duration::Text>")]
+    #[schemars(with = "Option<duration::Window>")]
     pub over: Option<Duration>,
     /// What the page before handed out.
     #[serde(rename = "continue", skip_serializing_if = "Option::is_none")]

@@ -31,7 +31,7 @@ pub struct Query {
     pub group: Grouping,
     /// The time that rates are of, 2s to 5m; 30s by default.
     #[serde(skip_serializing_if = "Option::is_none", with = "duration::option")]
-    #[schemars(with = "Option<duration::Text>")]
+    #[schemars(with = "Option<duration::Window>")]
     pub over: Option<Duration>,
 }
 

@@ -5,12 +5,17 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use http::{Request, Response};
-use hyper::body::Incoming;
+use hyper::body::{Body, Incoming};
 use hyper_util::rt::TokioIo;
+use rialto_types::cluster::bridge_trust_domain;
+use rialto_types::id::Role;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
+
+use crate::identity::tls::pinned_client_config;
+use crate::identity::{Expected, TrustBundle};
 
 /// Where the API is.
 #[derive(Clone)]
@@ -42,7 +47,11 @@ impl Server {
     pub fn parse(text: &str, tls: Option<Arc<rustls::ClientConfig>>) -> Result<Self, Error> {
         let fault = || Error::Address(text.to_string());
         let (scheme, rest) = text.trim_end_matches('/').split_once("://").ok_or_else(fault)?;
-        let (host, port) = rest.rsplit_once(':').ok_or_else(fault)?;
+        let (host, port) = match rest.rsplit_once(':') {
+            Some(parts) => parts,
+            None if scheme == "https" => (rest, "443"),
+            None => return Err(fault()),
+        };
         let port = port.parse().map_err(|_| fault())?;
         let host = host.trim_start_matches('[').trim_end_matches(']').to_string();
         match (scheme, tls) {
@@ -50,6 +59,14 @@ impl Server {
             ("http", _) => Err(Error::PlainToOther(host)),
             ("https", Some(tls)) => Ok(Self { host, port, tls: Some(tls) }),
             _ => Err(fault()),
+        }
+    }
+
+    /// A server that is known by its host name stays so.
+    pub(super) fn trust(&mut self, bundle: &TrustBundle) {
+        let pinned = self.tls.as_mut().filter(|tls| !tls.enable_sni);
+        if let (Some(tls), Some(newer)) = (pinned, tls_config(bundle)) {
+            *tls = newer;
         }
     }
 
@@ -74,17 +91,27 @@ impl Server {
     }
 }
 
+/// Trusts control plane nodes whose CA is in `bundle`; `None` if it has no such CA. Nodes prove a
+/// SPIFFE ID and not a host name, so any address may lead to them.
+pub fn tls_config(bundle: &TrustBundle) -> Option<Arc<rustls::ClientConfig>> {
+    let domain = bridge_trust_domain();
+    let pins = Some(bundle.fingerprints(&domain)).filter(|pins| !pins.is_empty())?;
+    let expected = Expected::Part { domain, role: Role::Member };
+    Some(Arc::new(pinned_client_config(pins, expected, &[b"http/1.1"])))
+}
+
 fn is_loopback(host: &str) -> bool {
     host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 
 /// One request and its answer by HTTP/1.1.
-pub(crate) async fn exchange<S>(
+pub(crate) async fn exchange<S, B>(
     stream: S,
-    request: Request<String>,
+    request: Request<B>,
 ) -> Result<Response<Incoming>, hyper::Error>
 where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
+    B: Body<Data: Send, Error: Into<Box<dyn std::error::Error + Send + Sync>>> + Send + 'static,
 {
     let (mut sender, connection) =
         hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;

@@ -1,10 +1,10 @@
 use std::time::Duration;
 
-use rialto_types::id::Timestamp;
+use rialto_types::error::Chain;
 
 use super::*;
 use crate::grpc::{Anchor, problem_status};
-use crate::identity::Issuer;
+use crate::identity::{Identity, Issuer};
 
 const ID: &str = "spiffe://east.rialto/rialto/gateway/one";
 

@@ -135,6 +135,18 @@ pub fn status_problem(status: &tonic::Status) -> Problem {
     if let Some(error) = transport::Error::find(status) {
         return Problem::new(Code::MemberUnreachable, Chain(error).to_string());
     }
+    // Only a status that was made here, for a connection that broke, has a source.
+    if let Some(source) = std::error::Error::source(status) {
+        let text = Chain(source).to_string();
+        if text.contains("received fatal alert") {
+            let text = format!("the server does not accept our certificate: {text}");
+            return Problem::new(Code::MemberUnreachable, text).with_hint(
+                "compare the clocks; after a restore, a cluster that joined later than the backup \
+                 needs its Cluster and a new join token",
+            );
+        }
+        return Problem::new(Code::MemberUnreachable, text);
+    }
     serde_json::from_slice(status.details()).unwrap_or_else(|_| {
         let code = match status.code() {
             tonic::Code::Unavailable => Code::MemberUnreachable,

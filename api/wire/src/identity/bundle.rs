@@ -94,6 +94,10 @@ impl Anchor {
         self.not_before
     }
 
+    pub fn not_after(&self) -> Timestamp {
+        self.not_after
+    }
+
     pub(super) fn is_valid(&self, now: Timestamp) -> bool {
         self.not_before <= now && now <= self.not_after
     }
@@ -146,12 +150,47 @@ impl TrustBundle {
         self.anchors.is_empty()
     }
 
-    /// Writes every anchor into one PEM file.
-    pub fn store(&self, path: &Path) -> Result<(), Error> {
+    pub fn fingerprints(&self, domain: &TrustDomain) -> Vec<Fingerprint> {
+        self.anchors(domain).iter().map(|anchor| anchor.fingerprint()).collect()
+    }
+
+    /// This bundle with the anchors of `newer` for each domain that `newer` has.
+    pub fn updated(&self, newer: Self) -> Self {
+        Self { anchors: self.anchors.clone().into_iter().chain(newer.anchors).collect() }
+    }
+
+    /// Adds the CAs that a rotation in `current` has put behind the signing one. Drops those that
+    /// sign again, and domains that are gone.
+    pub fn with_rotated(&self, current: &Self) -> Self {
+        let of_domain = |(domain, anchors): (&TrustDomain, &Vec<Arc<Anchor>>)| {
+            let earlier = self.anchors(domain).iter().filter(|it| !anchors.contains(it));
+            let rotated = anchors.iter().skip(1).chain(earlier).cloned();
+            (domain.clone(), rotated.take(limits::ANCHORS_PER_DOMAIN_MAX).collect())
+        };
+        Self { anchors: current.anchors.iter().map(of_domain).collect() }
+    }
+
+    /// The anchors among the certificates of a PEM text; other certificates are left out.
+    pub fn from_pem(text: &[u8]) -> Self {
+        let mut bundle = Self::default();
+        for der in CertificateDer::pem_slice_iter(text).flatten() {
+            let _ = Anchor::parse(&der).and_then(|anchor| bundle.insert_anchor(anchor));
+        }
+        bundle
+    }
+
+    /// The anchors of one domain, as PEM.
+    pub fn to_pem(&self, domain: &TrustDomain) -> String {
         let mut text = String::new();
-        for anchor in self.anchors.values().flatten() {
+        for anchor in self.anchors(domain) {
             pem::write("CERTIFICATE", &anchor.der, &mut text);
         }
+        text
+    }
+
+    /// Writes every anchor into one PEM file.
+    pub fn store(&self, path: &Path) -> Result<(), Error> {
+        let text: String = self.domains().map(|domain| self.to_pem(domain)).collect();
         file::write_private(path, text.as_bytes()).map_err(Error::File)
     }
 

@@ -46,11 +46,17 @@ pub fn write_private(path: &Path, bytes: &[u8]) -> Result<(), Error> {
 }
 
 /// Reads at most `max` bytes of a file; refuses one that others can read.
+///
+/// Kubernetes gives the pod's `fsGroup` access to every file of a volume each time that it mounts
+/// the volume. Access for the group alone is therefore taken away again, and is no error.
 pub fn read_private(path: &Path, max: u64) -> Result<Vec<u8>, Error> {
     let failed = |source| Error::Read { path: path.to_owned(), source };
     let file = File::open(path).map_err(failed)?;
     let mode = file.metadata().map_err(failed)?.permissions().mode() & 0o777;
-    if mode & 0o077 != 0 {
+    let restrict = || file.set_permissions(fs::Permissions::from_mode(mode & 0o700));
+    // On a volume that is mounted read-only it cannot be taken away.
+    let is_final = |error: io::Error| error.kind() != io::ErrorKind::ReadOnlyFilesystem;
+    if mode & 0o007 != 0 || (mode & 0o070 != 0 && restrict().is_err_and(is_final)) {
         return Err(Error::Open { path: path.to_owned(), mode });
     }
     let mut bytes = Vec::new();

@@ -18,7 +18,7 @@ use x509_parser::certification_request::X509CertificationRequest;
 use x509_parser::prelude::FromDer;
 
 use super::bundle::{self, Anchor};
-use crate::digest::hex;
+use crate::digest::{hex, sha256};
 
 /// Why a certificate was not issued.
 #[derive(Debug, thiserror::Error)]
@@ -61,24 +61,30 @@ impl Issuer {
     pub fn create(domain: &TrustDomain, serial: Serial, now: Timestamp) -> Result<Self, Error> {
         let failed = |source| Error::Sign { subject: domain.to_string(), source };
         let key = KeyPair::generate().map_err(Error::Key)?;
-        let mut params = params(serial, now, now.plus(limits::ISSUER_TTL));
-        // Issuer and subject names link leaf and anchor; a domain alone would be the same name for
-        // the old and the new issuer of a rotation, and errors would not tell them apart.
-        let name = format!("{domain} {}", hex(&serial[..4]));
-        params.distinguished_name.push(DnType::CommonName, name);
-        params.subject_alt_names = uri(&format!("spiffe://{domain}")).map_err(failed)?;
-        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-        params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+        let params = params(serial, now, now.plus(limits::ISSUER_TTL));
+        let params = as_ca(params, domain, &serial).map_err(failed)?;
         let certificate = params.self_signed(&key).map_err(failed)?;
         Self::from_parts(certificate.der(), &key.serialize_der())
+    }
+
+    /// A key (PKCS #8, DER) for a CA whose certificate somebody else signs.
+    pub fn new_key() -> Result<Vec<u8>, Error> {
+        Ok(KeyPair::generate().map_err(Error::Key)?.serialize_der())
+    }
+
+    /// The request for the CA certificate of `domain` with this key, in PEM.
+    pub fn request(domain: &TrustDomain, key: &[u8]) -> Result<String, Error> {
+        let failed = |source| Error::Sign { subject: domain.to_string(), source };
+        let key = read_key(key)?;
+        let params = as_ca(CertificateParams::default(), domain, &sha256(key.der_bytes()));
+        let request = params.and_then(|params| params.serialize_request(&key));
+        request.and_then(|request| request.pem()).map_err(failed)
     }
 
     /// An issuer from its certificate and its key (PKCS #8), both DER.
     pub fn from_parts(certificate: &[u8], key: &[u8]) -> Result<Self, Error> {
         let anchor = Anchor::parse(certificate).map_err(Error::Certificate)?;
-        let key = PrivatePkcs8KeyDer::from(key);
-        let key = KeyPair::from_pkcs8_der_and_sign_algo(&key, &rcgen::PKCS_ECDSA_P256_SHA256)
-            .map_err(Error::Key)?;
+        let key = read_key(key)?;
         let (_, x509) = X509Certificate::from_der(certificate).map_err(|_| Error::OtherKey)?;
         if x509.public_key().raw != key.subject_public_key_info() {
             return Err(Error::OtherKey);
@@ -143,6 +149,25 @@ impl std::fmt::Debug for Issuer {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Issuer").field("domain", self.domain()).finish_non_exhaustive()
     }
+}
+
+fn read_key(der: &[u8]) -> Result<KeyPair, Error> {
+    let key = PrivatePkcs8KeyDer::from(der);
+    KeyPair::from_pkcs8_der_and_sign_algo(&key, &rcgen::PKCS_ECDSA_P256_SHA256).map_err(Error::Key)
+}
+
+/// `unique` goes into the name, so that errors can tell the two CAs of a rotation apart.
+fn as_ca(
+    mut params: CertificateParams,
+    domain: &TrustDomain,
+    unique: &[u8],
+) -> Result<CertificateParams, rcgen::Error> {
+    params.distinguished_name = DistinguishedName::new();
+    params.distinguished_name.push(DnType::CommonName, format!("{domain} {}", hex(&unique[..4])));
+    params.subject_alt_names = uri(&format!("spiffe://{domain}"))?;
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+    Ok(params)
 }
 
 /// Validity is always stated: rcgen's default is 1975 to 4096.

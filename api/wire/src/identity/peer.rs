@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use crate::limits;
 use rialto_types::id::{self, SpiffeId, Timestamp, TrustDomain};
+use rialto_types::validity::Validity;
 use rustls::CertificateError;
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::pki_types::{CertificateDer, UnixTime};
@@ -134,6 +135,10 @@ impl Leaf {
         Self::parse(chain.first().ok_or(Error::NoCertificate)?)
     }
 
+    pub(super) fn validity(&self) -> Validity {
+        Validity { not_before: self.not_before, not_after: self.not_after }
+    }
+
     /// X.509-SVID section 4 and 5: one URI name, not an issuer, usages.
     fn parse(der: &[u8]) -> Result<Self, Error> {
         let malformed = |what| Error::Malformed { what };
@@ -191,18 +196,18 @@ pub fn verify(
     Err(refused)
 }
 
-/// The identity that `chain` proves if the issuer with `fingerprint`, which must be in the chain
-/// itself, vouches for it. For a first contact, which knows no bundle yet.
+/// The identity that `chain` proves if a CA with one of the `fingerprints`, which must be in the
+/// chain itself, signed it. For a first contact, which knows no bundle yet.
 pub fn verify_pinned(
     chain: &[CertificateDer<'_>],
-    fingerprint: &Fingerprint,
+    fingerprints: &[Fingerprint],
     expected: &Expected,
     now: Timestamp,
 ) -> Result<SpiffeId, Error> {
     if chain.len() > limits::CERTIFICATE_CHAIN_MAX {
         return Err(Error::ChainTooLong { count: chain.len() });
     }
-    let issuer = chain.iter().skip(1).find(|der| Fingerprint::of(der) == *fingerprint);
+    let issuer = chain.iter().skip(1).find(|der| fingerprints.contains(&Fingerprint::of(der)));
     let anchor = Anchor::parse(issuer.ok_or(Error::Fingerprint)?)
         .map_err(|_| Error::Malformed { what: "the issuer with the fingerprint is no anchor" })?;
     let mut bundle = TrustBundle::default();
@@ -213,6 +218,11 @@ pub fn verify_pinned(
 /// The identity in a chain that a handshake of ours has verified already.
 pub fn peer_identity(chain: &[CertificateDer<'_>]) -> Result<SpiffeId, Error> {
     Leaf::of_chain(chain).map(|leaf| leaf.id)
+}
+
+/// When the certificate of a verified chain is valid.
+pub fn validity(chain: &[CertificateDer<'_>]) -> Result<Validity, Error> {
+    Leaf::of_chain(chain).map(|leaf| leaf.validity())
 }
 
 /// When the certificate of a verified chain ends.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crate::limits;
 use rialto_types::id::{SpiffeId, Timestamp};
+use rialto_types::validity::Validity;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use rustls::sign::CertifiedKey;
@@ -70,11 +71,13 @@ impl Svid {
         self.leaf.not_after
     }
 
-    /// Half of its life: when to ask for the next one. Its life begins with its issue, validity
-    /// earlier by the clocks' skew, which is longer than some lives.
+    pub fn validity(&self) -> Validity {
+        self.leaf.validity()
+    }
+
+    /// When to ask for the next one.
     pub fn renew_at(&self) -> Timestamp {
-        let issued = self.leaf.not_before.plus(limits::CLOCK_SKEW_MAX);
-        issued.plus(issued.age(self.leaf.not_after) / 2)
+        self.validity().renew_at()
     }
 
     /// Whether nobody believes it any more, `grace` after its end.

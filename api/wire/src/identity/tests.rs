@@ -212,7 +212,7 @@ fn a_pin_needs_its_issuer_in_the_chain() {
     let svid = world.svid(EAST);
     let pin = Fingerprint::of(world.east.certificate());
     let verify = |chain: &[CertificateDer<'_>], pin| {
-        peer::verify_pinned(chain, &pin, &Expected::Role(Role::Gateway), now())
+        peer::verify_pinned(chain, &[pin], &Expected::Role(Role::Gateway), now())
     };
     assert_eq!(verify(svid.chain(), pin).expect("believed").as_str(), EAST);
     assert_eq!(verify(&svid.chain()[..1], pin), Err(peer::Error::Fingerprint));
@@ -226,6 +226,47 @@ fn a_pin_needs_its_issuer_in_the_chain() {
     let west = world.svid("spiffe://west.rialto/rialto/gateway/g1");
     let mixed = [west.chain()[0].clone(), svid.chain()[1].clone()];
     assert_eq!(verify(&mixed, pin).expect_err("west's").reason(), "unknown_trust_domain");
+}
+
+#[test]
+fn clusters_under_one_root_cannot_speak_for_each_other() {
+    use rcgen::{
+        BasicConstraints, CertificateParams, DnType, IsCa, KeyPair, KeyUsagePurpose, SanType,
+    };
+
+    let params = |name: &str, is_ca: bool| {
+        let mut params = CertificateParams::default();
+        params.distinguished_name.push(DnType::CommonName, name);
+        params.subject_alt_names = vec![SanType::URI(name.try_into().expect("ASCII"))];
+        params.is_ca =
+            if is_ca { IsCa::Ca(BasicConstraints::Unconstrained) } else { IsCa::ExplicitNoCa };
+        params.key_usages = vec![match is_ca {
+            true => KeyUsagePurpose::KeyCertSign,
+            false => KeyUsagePurpose::DigitalSignature,
+        }];
+        params
+    };
+    let key = || KeyPair::generate().expect("a key");
+    let root = rcgen::Issuer::new(params("urn:root", true), key());
+    let signed = |name: &str, is_ca, by: &rcgen::Issuer<'_, KeyPair>| {
+        let (params, key) = (params(name, is_ca), key());
+        let der = params.signed_by(&key, by).expect("signed").der().clone();
+        (der, rcgen::Issuer::new(params, key))
+    };
+    let east = signed("spiffe://east.rialto", true, &root);
+    let west = signed("spiffe://west.rialto", true, &root);
+    let mut bundle = TrustBundle::default();
+    for (domain, der) in [("east.rialto", &east.0), ("west.rialto", &west.0)] {
+        bundle.insert(&domain.parse().expect("a domain"), der).expect("an anchor");
+    }
+    let is_trusted = |ca: &(CertificateDer<'static>, rcgen::Issuer<'_, KeyPair>)| {
+        let chain = [signed(EAST, false, &ca.1).0, ca.0.clone()];
+        peer::verify(&chain, &bundle, &Expected::Anyone, now()).is_ok()
+    };
+    assert!(is_trusted(&east));
+    assert!(!is_trusted(&west), "the CA of west");
+    assert!(!is_trusted(&signed("spiffe://east.rialto", true, &root)), "another CA under the root");
+    assert!(!is_trusted(&signed("spiffe://east.rialto", true, &west.1)), "a CA under that of west");
 }
 
 // Handshakes over TCP, each side in turn the forger.
@@ -270,7 +311,7 @@ async fn a_client_without_certificate_passes_only_where_allowed() {
     let world = World::new();
     let honest = world.identity(EAST);
     let pin = Fingerprint::of(world.east.certificate());
-    let client = || tls::pinned_client_config(pin, gateways_of_east(), &[b"h2"]);
+    let client = || tls::pinned_client_config(vec![pin], gateways_of_east(), &[b"h2"]);
 
     let required = honest.server_config(Clients::Required(Expected::Anyone), &[b"h2"]);
     let (_, on_server) = handshake(client(), required).await;
@@ -287,7 +328,7 @@ async fn a_server_with_another_issuer_than_the_pinned_one_is_refused() {
     let world = World::new();
     let honest = world.identity(EAST);
     let pin = Fingerprint::of(world.west.certificate());
-    let client = tls::pinned_client_config(pin, Expected::Anyone, &[b"h2"]);
+    let client = tls::pinned_client_config(vec![pin], Expected::Anyone, &[b"h2"]);
     let server = honest.server_config(Clients::Optional(Expected::Anyone), &[b"h2"]);
     let (on_client, _) = handshake(client, server).await;
     assert_eq!(refusal(on_client).as_deref(), Some("fingerprint"));

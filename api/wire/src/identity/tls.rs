@@ -63,14 +63,14 @@ impl Identity {
     }
 }
 
-/// A client without certificate that accepts the server whose issuer has this fingerprint: the
-/// redemption of a join token, the first certificate of a gateway from its agent.
+/// A client without certificate that accepts the server whose CA has one of these fingerprints:
+/// the redemption of a join token, the first certificate of a gateway from its agent.
 pub fn pinned_client_config(
-    fingerprint: Fingerprint,
+    fingerprints: Vec<Fingerprint>,
     expected: Expected,
     alpn: &[&[u8]],
 ) -> ClientConfig {
-    let verifier = ServerVerifier { trust: Trust::Pin(fingerprint), expected };
+    let verifier = ServerVerifier { trust: Trust::Pin(fingerprints), expected };
     finish_client(client_builder(verifier).with_no_client_auth(), alpn)
 }
 
@@ -109,7 +109,7 @@ impl ResolvesClientCert for Identity {
 
 enum Trust {
     Bundle(Identity),
-    Pin(Fingerprint),
+    Pin(Vec<Fingerprint>),
 }
 
 struct ServerVerifier {

@@ -13,6 +13,13 @@ use serde::{Deserialize, Serialize};
 pub struct Collector {
     /// `http://HOST:PORT`, `https` for TLS, or `unix:PATH`. OTLP over gRPC has port 4317.
     pub endpoint: Address,
+    #[serde(default)]
+    pub protocol: Protocol,
+    /// With `protocol: http`: what comes before `/v1/traces` and `/v1/logs`, such as `/otlp`.
+    #[serde(default)]
+    pub path_prefix: String,
+    #[serde(default)]
+    pub compression: Compression,
     /// A file with what the collector asks to be sent, a token for example, as lines of
     /// `NAME: VALUE`. Read anew for each batch.
     #[serde(default)]
@@ -20,6 +27,38 @@ pub struct Collector {
     /// Certificates, in PEM, of those who vouch for a collector by TLS; the machine's by default.
     #[serde(default)]
     pub ca_file: Option<PathBuf>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Protocol {
+    #[default]
+    Grpc,
+    /// Binary protobuf over HTTP/1.1, which collectors take on port 4318.
+    #[serde(alias = "http/protobuf")]
+    Http,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Compression {
+    #[default]
+    None,
+    Gzip,
+}
+
+impl Collector {
+    /// With the defaults for everything else.
+    pub fn at(endpoint: Address) -> Self {
+        Self {
+            endpoint,
+            protocol: Protocol::default(),
+            path_prefix: String::new(),
+            compression: Compression::default(),
+            headers_file: None,
+            ca_file: None,
+        }
+    }
 }
 
 /// A collector's address.

@@ -6,7 +6,7 @@ use super::record::{Attributes, Kind, Log, Severity, Source, Span, Value, cut};
 use proto::common::v1::{AnyValue, InstrumentationScope, KeyValue, any_value};
 use proto::logs::v1::{LogRecord, SeverityNumber};
 use proto::resource::v1::Resource;
-use proto::trace::v1::{Status, span, status};
+use proto::trace::v1::{SpanFlags, Status, span, status};
 
 pub(super) fn resource(source: &Source) -> Resource {
     let mut attributes: Attributes = vec![
@@ -45,7 +45,13 @@ pub(super) fn span(span: Span) -> proto::trace::v1::Span {
         message: cut(&message).into(),
         code: status::StatusCode::Error.into(),
     });
+    // Only the parent of a server span is in another process.
+    let is_remote = span.kind == Kind::Server && span.parent.is_some();
+    let remote = if is_remote { SpanFlags::ContextIsRemoteMask as u32 } else { 0 };
     proto::trace::v1::Span {
+        flags: u32::from(span.flags) | SpanFlags::ContextHasIsRemoteMask as u32 | remote,
+        // A part of a list would be another state.
+        trace_state: if cut(&span.state) == span.state { span.state } else { String::new() },
         trace_id: span.trace.to_be_bytes().into(),
         span_id: span.id.to_be_bytes().into(),
         parent_span_id: span.parent.map(|id| id.to_be_bytes().into()).unwrap_or_default(),

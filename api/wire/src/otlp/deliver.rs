@@ -1,25 +1,18 @@
 //! The task that gathers records and brings them to the collector.
 
-use std::path::PathBuf;
-
-use rialto_types::error::Chain;
+use prost::Message;
 use tokio::sync::mpsc::Receiver;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
-use tonic::metadata::MetadataMap;
-use tonic::transport::Channel;
-use tonic::{Code, Request, Response, Status};
 
 use super::generated::opentelemetry::proto;
 use super::record::Source;
+use super::send::{Failed, LOGS, Retry, Signal, TRACES, Transport};
 use super::{Collector, Exported, Records, convert};
 use crate::limits;
-use crate::web::headers;
 
-use proto::collector::logs::v1::ExportLogsServiceRequest;
-use proto::collector::logs::v1::logs_service_client::LogsServiceClient;
-use proto::collector::trace::v1::ExportTraceServiceRequest;
-use proto::collector::trace::v1::trace_service_client::TraceServiceClient;
+use proto::collector::logs::v1::{ExportLogsServiceRequest, ExportLogsServiceResponse};
+use proto::collector::trace::v1::{ExportTraceServiceRequest, ExportTraceServiceResponse};
 use proto::common::v1::InstrumentationScope;
 use proto::logs::v1::{LogRecord, ResourceLogs, ScopeLogs};
 use proto::resource::v1::Resource;
@@ -27,9 +20,7 @@ use proto::trace::v1::{ResourceSpans, ScopeSpans, Span};
 
 pub(super) struct Delivery {
     address: String,
-    headers_file: Option<PathBuf>,
-    traces: TraceServiceClient<Channel>,
-    logs: LogsServiceClient<Channel>,
+    transport: Transport,
     resource: Resource,
     scope: InstrumentationScope,
     exported: Exported,
@@ -75,15 +66,13 @@ impl Batch {
 impl Delivery {
     pub(super) fn new(
         collector: &Collector,
-        channel: Channel,
+        transport: Transport,
         source: &Source,
         exported: Exported,
     ) -> Self {
         Self {
             address: collector.endpoint.to_string(),
-            headers_file: collector.headers_file.clone(),
-            traces: TraceServiceClient::new(channel.clone()),
-            logs: LogsServiceClient::new(channel),
+            transport,
             resource: convert::resource(source),
             scope: convert::scope(),
             exported,
@@ -122,12 +111,9 @@ impl Delivery {
         let resource = Some(self.resource.clone());
         let all = ResourceSpans { resource, scope_spans, ..ResourceSpans::default() };
         let message = ExportTraceServiceRequest { resource_spans: vec![all] };
-        let answer = insist(end, || {
-            let (mut traces, request) = (self.traces.clone(), self.request(message.clone()));
-            async move { traces.export(request.await).await }
-        });
+        let answer = self.insist::<_, ExportTraceServiceResponse>(TRACES, message, end);
         let refused = answer.await.map(|it| it.partial_success.map_or(0, |it| it.rejected_spans));
-        self.conclude("traces", count, refused);
+        self.conclude(TRACES.name, count, refused);
     }
 
     async fn deliver_logs(&mut self, log_records: Vec<LogRecord>, end: &CancellationToken) {
@@ -137,32 +123,48 @@ impl Delivery {
         let resource = Some(self.resource.clone());
         let all = ResourceLogs { resource, scope_logs, ..ResourceLogs::default() };
         let message = ExportLogsServiceRequest { resource_logs: vec![all] };
-        let answer = insist(end, || {
-            let (mut logs, request) = (self.logs.clone(), self.request(message.clone()));
-            async move { logs.export(request.await).await }
-        });
+        let answer = self.insist::<_, ExportLogsServiceResponse>(LOGS, message, end);
         let refused = answer.await;
         let refused = refused.map(|it| it.partial_success.map_or(0, |it| it.rejected_log_records));
-        self.conclude("logs", count, refused);
+        self.conclude(LOGS.name, count, refused);
     }
 
-    fn request<T>(&self, message: T) -> impl Future<Output = Request<T>> + use<T> {
-        let path = self.headers_file.clone();
-        async move {
-            let mut request = Request::new(message);
-            let Some(path) = path else { return request };
-            match tokio::fs::read_to_string(&path).await {
-                Ok(text) => *request.metadata_mut() = MetadataMap::from_headers(headers(&text)),
-                Err(error) => {
-                    tracing::warn!(path = %path.display(), %error, "no headers for the collector");
-                }
+    /// Sends until there is an answer or a refusal, for as long as is worth it. Nobody waits for a
+    /// collector that is away when the process ends.
+    async fn insist<M, R>(
+        &self,
+        signal: Signal,
+        message: M,
+        end: &CancellationToken,
+    ) -> Result<R, Failed>
+    where
+        M: Message + Clone + 'static,
+        R: Message + Default + 'static,
+    {
+        let began = Instant::now();
+        let mut backoff = limits::OTLP_PAUSE_MIN;
+        loop {
+            let sent = self.transport.send(signal, message.clone());
+            let failed = match timeout(limits::OTLP_ANSWER_TIME_MAX, sent).await {
+                Ok(Ok(answer)) => return Ok(answer),
+                Ok(Err(failed)) => failed,
+                Err(_) => Failed::unreachable("no answer came in time".into()),
+            };
+            let Retry::After(asked) = failed.retry else { return Err(failed) };
+            let pause = asked.max(backoff).min(limits::OTLP_PATIENCE);
+            if end.is_cancelled() || began.elapsed() + backoff > limits::OTLP_PATIENCE {
+                return Err(failed);
             }
-            request
+            tokio::select! {
+                () = sleep(pause) => {}
+                () = end.cancelled() => {}
+            }
+            backoff *= 2;
         }
     }
 
     /// `refused` is how many the collector did not want of a batch that it took.
-    fn conclude(&mut self, signal: &'static str, count: usize, refused: Result<i64, Status>) {
+    fn conclude(&mut self, signal: &'static str, count: usize, refused: Result<i64, Failed>) {
         let collector = &self.address;
         match &refused {
             Ok(refused) => {
@@ -173,58 +175,14 @@ impl Delivery {
                     tracing::info!(%collector, "the collector takes traces and logs again");
                 }
             }
-            Err(status) => {
-                let result = if is_refusal(status) { "refused" } else { "unreachable" };
+            Err(Failed { error, retry }) => {
+                let result = if *retry == Retry::Never { "refused" } else { "unreachable" };
                 self.exported.add(signal, result, count);
                 if self.is_well {
-                    let error = Chain(status);
                     tracing::warn!(%collector, %error, "the collector does not take {signal}");
                 }
             }
         }
         self.is_well = refused.is_ok();
     }
-}
-
-/// Asks until there is an answer or a refusal, for as long as is worth it. Nobody waits for a
-/// collector that is away when the process ends.
-async fn insist<T, F: Future<Output = Result<Response<T>, Status>>>(
-    end: &CancellationToken,
-    ask: impl Fn() -> F,
-) -> Result<T, Status> {
-    let last = Instant::now() + limits::OTLP_PATIENCE;
-    let mut pause = limits::OTLP_PAUSE_MIN;
-    loop {
-        let answer = timeout(limits::OTLP_ANSWER_TIME_MAX, ask()).await;
-        let status = match answer {
-            Ok(Ok(answer)) => return Ok(answer.into_inner()),
-            Ok(Err(status)) => status,
-            Err(_) => Status::deadline_exceeded("no answer came in time"),
-        };
-        if is_refusal(&status) || end.is_cancelled() || Instant::now() + pause > last {
-            return Err(status);
-        }
-        tokio::select! {
-            () = sleep(pause) => {}
-            () = end.cancelled() => {}
-        }
-        pause *= 2;
-    }
-}
-
-/// Whether the same would be answered in the same way again.
-fn is_refusal(status: &Status) -> bool {
-    // With details it says when to come again.
-    let is_too_much = status.code() == Code::ResourceExhausted && status.details().is_empty();
-    is_too_much
-        || matches!(
-            status.code(),
-            Code::InvalidArgument
-                | Code::NotFound
-                | Code::PermissionDenied
-                | Code::FailedPrecondition
-                | Code::Unimplemented
-                | Code::Internal
-                | Code::Unauthenticated
-        )
 }

@@ -8,6 +8,7 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_stream::wrappers::TcpListenerStream;
+use tonic::codec::CompressionEncoding::Gzip;
 use tonic::transport::Server;
 use tonic::{Request, Response, Status};
 
@@ -65,8 +66,8 @@ impl Receiver {
         let address = listener.local_addr()?;
         let received = Received::default();
         let server = Server::builder()
-            .add_service(TraceServiceServer::new(received.clone()))
-            .add_service(LogsServiceServer::new(received.clone()))
+            .add_service(TraceServiceServer::new(received.clone()).accept_compressed(Gzip))
+            .add_service(LogsServiceServer::new(received.clone()).accept_compressed(Gzip))
             .serve_with_incoming(TcpListenerStream::new(listener));
         let task = tokio::spawn(async move {
             // It ends with the test.

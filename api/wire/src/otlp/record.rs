@@ -59,6 +59,9 @@ pub struct Span {
     pub trace: u128,
     pub id: u64,
     pub parent: Option<u64>,
+    /// W3C's trace flags and trace state.
+    pub flags: u8,
+    pub state: String,
     pub name: String,
     pub kind: Kind,
     pub began_unix_ns: u64,

@@ -16,6 +16,8 @@ fn span(id: u64) -> Span {
         trace: 0xabc,
         id,
         parent: Some(1),
+        flags: 1,
+        state: String::new(),
         name: "GET".into(),
         kind: Kind::Server,
         began_unix_ns: 5,
@@ -38,7 +40,7 @@ fn log() -> Log {
 
 fn collector(endpoint: &str) -> Collector {
     let endpoint = endpoint.parse().expect("an address");
-    Collector { endpoint, headers_file: None, ca_file: None }
+    Collector::at(endpoint)
 }
 
 #[tokio::test]
@@ -48,7 +50,8 @@ async fn spans_and_logs_arrive_with_their_source_and_the_headers_of_a_file() {
     let headers = folder.path().join("headers");
     fs::write(&headers, "# for the collector\nAuthorization: Bearer of-rings\n").expect("written");
     let collector = collector(&format!("http://{}", receiver.address));
-    let collector = Collector { headers_file: Some(headers), ..collector };
+    let collector =
+        Collector { headers_file: Some(headers), compression: Compression::Gzip, ..collector };
     let exported = Exported::default();
     let exporter = Exporter::start(&collector, &source(), exported.clone()).expect("starts");
     exporter.sender().send(Records::Spans(vec![span(2)]));
@@ -113,4 +116,45 @@ fn an_address_is_read_or_refused_with_what_is_expected() {
         let error = text.parse::<Address>().expect_err(text).to_string();
         assert!(error.contains("http://HOST:4317"), "{error}");
     }
+}
+
+#[test]
+fn a_refusal_is_retried_only_as_the_protocol_says() {
+    use std::time::Duration;
+
+    use send::{Retry, retry};
+    use tonic::{Code, Status};
+
+    let url = b"type.googleapis.com/google.rpc.RetryInfo";
+    let in_7_s = [&[0x1a, 48, 0x0a, 40][..], url, &[0x12, 4, 0x0a, 2, 0x08, 7]].concat();
+    let throttled = Status::with_details(Code::ResourceExhausted, "", in_7_s.into());
+    assert_eq!(retry(&throttled), Retry::After(Duration::from_secs(7)));
+    assert_eq!(retry(&Status::unavailable("")), Retry::After(Duration::ZERO));
+    assert_eq!(retry(&Status::resource_exhausted("")), Retry::Never);
+    assert_eq!(retry(&Status::unknown("")), Retry::Never);
+}
+
+#[tokio::test]
+async fn spans_arrive_over_http_compressed_and_below_a_prefix() {
+    use std::io::Read as _;
+
+    let (sender, mut bodies) = mpsc::channel(1);
+    let take = async move |body: bytes::Bytes| sender.send(body).await.expect("the test waits");
+    let router = axum::Router::new().route("/otlp/v1/traces", axum::routing::post(take));
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("binds");
+    let collector = Collector {
+        protocol: Protocol::Http,
+        path_prefix: "/otlp/".into(),
+        compression: Compression::Gzip,
+        ..collector(&format!("http://{}", listener.local_addr().expect("bound")))
+    };
+    tokio::spawn(axum::serve(listener, router).into_future());
+    let exported = Exported::default();
+    let exporter = Exporter::start(&collector, &source(), exported.clone()).expect("starts");
+    exporter.sender().send(Records::Spans(vec![span(2)]));
+    let (body, mut plain) = (bodies.recv().await.expect("a request"), Vec::new());
+    exporter.finish().await;
+    flate2::read::GzDecoder::new(&body[..]).read_to_end(&mut plain).expect("gzip");
+    assert!(String::from_utf8_lossy(&plain).contains("RIA2003 no_choice"));
+    assert_eq!(exported.count("traces", "sent"), 1);
 }

@@ -119,6 +119,13 @@ pub(super) async fn history<C: ControlPlane>(
     Ok(Json(history).into_response())
 }
 
+pub(super) async fn check<C: ControlPlane>(
+    State(control_plane): State<Arc<C>>,
+    Checked(NoQuery {}): Checked<NoQuery>,
+) -> Result<Response, Refused> {
+    Ok(Json(control_plane.check().await?).into_response())
+}
+
 pub(super) async fn status<C: ControlPlane>(
     State(control_plane): State<Arc<C>>,
     Checked(NoQuery {}): Checked<NoQuery>,

@@ -9,14 +9,15 @@ use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use axum::http::header::{IF_MATCH, IF_NONE_MATCH};
 use axum::response::{IntoResponse, Response};
-use rialto_types::api::Precondition;
+use rialto_types::api::{Precondition, Written};
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::{Namespace, ResourceName};
-use rialto_types::object::{Document, Key, Kind};
+use rialto_types::object::{Document, Key, Kind, Resource, Spec};
 
 use super::answer::{self, Caller, Refused};
 use super::query::{Checked, ListQuery, NoQuery, WriteQuery};
-use super::{ControlPlane, watch};
+use super::{Context, ControlPlane, watch};
+use crate::limits;
 
 type Answered = Result<Response, Refused>;
 
@@ -76,9 +77,10 @@ pub(super) async fn put<C: ControlPlane>(
     body: Bytes,
 ) -> Answered {
     check_media_type(&write.headers)?;
-    let resource = Document::from_json(&body)
-        .and_then(Document::into_resource)
-        .map_err(|error| Refused(Problem::from(error)))?;
+    let refused = |error| Refused(Problem::from(error));
+    let document = Document::from_json(&body).map_err(refused)?;
+    let keeps_drain = key.kind == Kind::Cluster && document.spec.get("drained").is_none();
+    let resource = document.into_resource().map_err(refused)?;
     if resource.key() != key {
         let problem = Problem::new(Code::Invalid, "the path names another object than the body")
             .with_field("metadata.name")
@@ -88,8 +90,40 @@ pub(super) async fn put<C: ControlPlane>(
     }
     let precondition = precondition(&key, &*control_plane, &write.headers).await?;
     let context = write.query.context(write.caller);
-    let written = control_plane.put(resource, precondition, context).await?;
+    let written = match keeps_drain {
+        true => put_keeping_drain(resource, precondition, context, &*control_plane).await?,
+        false => control_plane.put(resource, precondition, context).await?,
+    };
     Ok(answer::written(&written))
+}
+
+/// A document that does not mention `drained` neither starts nor ends a drain.
+async fn put_keeping_drain<C: ControlPlane>(
+    mut resource: Resource,
+    precondition: Precondition,
+    context: Context,
+    control_plane: &C,
+) -> Result<Written, Problem> {
+    let mut attempts = 1;
+    loop {
+        let held = match control_plane.get(resource.key()).await {
+            Ok(held) => Some(held),
+            Err(problem) if problem.code == Code::NotFound => None,
+            Err(problem) => return Err(problem),
+        };
+        if let Spec::Cluster(spec) = &mut resource.spec {
+            spec.drained = held.as_ref().is_some_and(|held| held.spec["drained"] == true);
+        }
+        let version = held.and_then(|held| held.metadata.resource_version);
+        let ours = version.filter(|_| precondition == Precondition::None);
+        let guard = ours.map_or(precondition, Precondition::IfMatch);
+        let written = control_plane.put(resource.clone(), guard, context.clone()).await;
+        let is_overtaken = written.as_ref().is_err_and(|it| it.code == Code::Conflict);
+        if !is_overtaken || ours.is_none() || attempts == limits::REST_WRITE_ATTEMPTS_MAX {
+            return written;
+        }
+        attempts += 1;
+    }
 }
 
 /// What must hold of the object. `If-Match: *` asks that it exists: as it is now, because the log

@@ -30,6 +30,7 @@ impl<T: DeserializeOwned, S: Sync> FromRequestParts<S> for Checked<T> {
 #[serde(deny_unknown_fields, default)]
 pub(super) struct ListQuery {
     /// Items of one page, 1 to 500; 100 by default.
+    #[schemars(range(min = 1, max = limits::REST_PAGE_MAX))]
     pub(super) limit: Option<usize>,
     /// What the page before handed out.
     #[serde(rename = "continue")]

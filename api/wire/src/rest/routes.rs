@@ -10,6 +10,7 @@ use rialto_types::api::{
     Written,
 };
 use rialto_types::backup::Backup;
+use rialto_types::check::Checks;
 use rialto_types::cluster::{ClusterSpec, JoinTokenIssued, JoinTokenRequest, JoinTokenSpec};
 use rialto_types::fault::{FaultRequest, FaultsChanged};
 use rialto_types::object::Kind;
@@ -17,6 +18,7 @@ use rialto_types::policy::{
     AccessPolicySpec, FailoverPolicySpec, TrafficPolicySpec, WorkspaceSpec,
 };
 use rialto_types::rollout::{RolloutRequest, Rollouts};
+use rialto_types::rotation::{RotationRequest, RotationStatus, SealKeyReplaced};
 use rialto_types::route::{GrpcRouteSpec, HttpRouteSpec, TcpRouteSpec, TlsRouteSpec};
 use rialto_types::service::ServiceExportSpec;
 use rialto_types::session::{Session, SignIn, SignInCode};
@@ -33,7 +35,7 @@ use serde_json::Value;
 use super::live::LiveQuery;
 use super::objects::handlers;
 use super::query::{ConvergenceQuery, HistoryQuery, ListQuery, NoQuery, WriteQuery};
-use super::{ControlPlane, actions, faults, live, members, rollouts, session, views, watch};
+use super::{ControlPlane, actions, faults, live, members, rollouts, session, trust, views, watch};
 use crate::openapi::{Body, Description, Document, Method};
 
 /// Routes under `/api/v1`, with their description.
@@ -87,7 +89,39 @@ pub(super) fn routes<C: ControlPlane>() -> Routes<C> {
     for kind in Kind::ALL {
         routes = kind_routes(routes, kind);
     }
-    view_routes(session_routes(member_routes(fault_routes(rollout_routes(action_routes(routes))))))
+    let routes = member_routes(fault_routes(rollout_routes(action_routes(routes))));
+    view_routes(session_routes(operation_routes(routes)))
+}
+
+fn operation_routes<C: ControlPlane>(routes: Routes<C>) -> Routes<C> {
+    let describe = |method, path: &str, id: &str, summary: &str| {
+        Description::new(method, path, id.into(), summary.into())
+    };
+    routes
+        .add(
+            describe(Method::Get, "/api/v1/check", "check", "What is wrong, and what to do.")
+                .query::<NoQuery>()
+                .answer::<Checks>(200),
+            get(actions::check::<C>),
+        )
+        .add(
+            describe(Method::Post, "/api/v1/rotations", "rotateCa", "One step of a CA's rotation.")
+                .query::<WriteQuery>()
+                .body(Body::of::<RotationRequest>())
+                .answer::<RotationStatus>(200),
+            post(trust::rotate::<C>),
+        )
+        .add(
+            describe(
+                Method::Post,
+                "/api/v1/sealing-key",
+                "replaceSealingKey",
+                "Seals the keys of all CAs with a new key; sessions of the web UI end.",
+            )
+            .query::<WriteQuery>()
+            .answer::<SealKeyReplaced>(200),
+            post(trust::replace_seal_key::<C>),
+        )
 }
 
 fn describe_spec(document: &mut Document, kind: Kind) -> Value {

@@ -1,9 +1,11 @@
 //! The listener of the REST API: plain on loopback, TLS elsewhere, bounded.
 
+use std::collections::VecDeque;
 use std::future::Future;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::limits;
@@ -14,8 +16,7 @@ use hyper_util::service::TowerToHyperService;
 use rustls::ServerConfig;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWrite, BufReader};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
@@ -34,7 +35,7 @@ pub async fn serve(
         router,
         acceptor: tls.map(TlsAcceptor::from),
         stop: stop.clone(),
-        room: Arc::new(Semaphore::new(limits::GRPC_CONNECTIONS_MAX)),
+        open: VecDeque::new(),
         connections: JoinSet::new(),
     };
     loop {
@@ -64,26 +65,57 @@ struct Server {
     router: Router,
     acceptor: Option<TlsAcceptor>,
     stop: CancellationToken,
-    room: Arc<Semaphore>,
+    /// Oldest first; some may have ended.
+    open: VecDeque<(AbortHandle, Authenticated)>,
     connections: JoinSet<()>,
+}
+
+/// Whether a connection has carried a request with a valid token or session.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Authenticated(Arc<AtomicBool>);
+
+impl Authenticated {
+    pub(super) fn set(&self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+
+    fn get(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
 }
 
 impl Server {
     fn begin(&mut self, stream: TcpStream, address: SocketAddr) {
-        let Ok(permit) = self.room.clone().try_acquire_owned() else { return };
+        if !self.make_room() {
+            return tracing::debug!("all REST connections are in use by authenticated clients");
+        }
         let acceptor = self.acceptor.clone();
         let peer = Peer { address: address.ip(), is_encrypted: acceptor.is_some() };
-        let connection = Connection { router: self.router.clone(), peer, stop: self.stop.clone() };
-        self.connections.spawn(async move {
-            connection.handle(stream, acceptor).await;
-            drop(permit);
-        });
+        let (router, stop) = (self.router.clone(), self.stop.clone());
+        let authenticated = Authenticated::default();
+        let connection = Connection { router, peer, authenticated: authenticated.clone(), stop };
+        let task = self.connections.spawn(connection.handle(stream, acceptor));
+        self.open.push_back((task, authenticated));
+    }
+
+    /// At the limit, closes the oldest connection that never authenticated, so that clients
+    /// without a token cannot keep the others out.
+    fn make_room(&mut self) -> bool {
+        if self.open.len() >= limits::GRPC_CONNECTIONS_MAX {
+            self.open.retain(|(task, _)| !task.is_finished());
+        }
+        if self.open.len() < limits::GRPC_CONNECTIONS_MAX {
+            return true;
+        }
+        let oldest = self.open.iter().position(|(_, authenticated)| !authenticated.get());
+        oldest.and_then(|at| self.open.remove(at)).map(|(task, _)| task.abort()).is_some()
     }
 }
 
 struct Connection {
     router: Router,
     peer: Peer,
+    authenticated: Authenticated,
     stop: CancellationToken,
 }
 
@@ -103,15 +135,21 @@ impl Connection {
             Some(Ok(first)) if !first.is_empty() => {}
             Some(_) | None => return tracing::debug!("a REST connection brought no request"),
         }
-        let Self { router, peer, stop } = self;
+        let Self { router, peer, authenticated, stop } = self;
         let mut builder = Builder::new(TokioExecutor::new());
         builder
             .http1()
             .timer(hyper_util::rt::TokioTimer::new())
             .header_read_timeout(limits::HTTP_HEAD_TIMEOUT);
+        builder
+            .http2()
+            .timer(hyper_util::rt::TokioTimer::new())
+            .keep_alive_interval(limits::HTTP_HEAD_TIMEOUT)
+            .keep_alive_timeout(limits::HTTP_HEAD_TIMEOUT);
         let service =
             tower::service_fn(move |mut request: http::Request<hyper::body::Incoming>| {
                 request.extensions_mut().insert(peer);
+                request.extensions_mut().insert(authenticated.clone());
                 tower::ServiceExt::oneshot(router.clone(), request.map(axum::body::Body::new))
             });
         let service = TowerToHyperService::new(service);

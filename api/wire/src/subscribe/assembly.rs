@@ -68,6 +68,10 @@ impl Assembly {
         self.held.snapshot.revision
     }
 
+    pub fn snapshot(&self) -> &Snapshot {
+        &self.held.snapshot
+    }
+
     /// What to tell the bridge, so that it sends only the rest.
     pub fn have(&self) -> Vec<EntryName> {
         let name = |entry: &Entry| EntryName { name: entry.name.clone(), hash: entry.hash.clone() };

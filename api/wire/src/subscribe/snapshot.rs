@@ -15,7 +15,7 @@ use tonic::Streaming;
 use tonic::transport::Channel;
 
 use super::journal::{Journal, Kept};
-use super::{Assembled, Assembly, Backoff, Receiver};
+use super::{AgentLink, Assembled, Assembly, Backoff, Receiver};
 use crate::beat::{Beat, Due};
 use crate::bridges::Bridges;
 use crate::grpc::bridge_message::Message as FromBridge;
@@ -38,6 +38,7 @@ pub struct Config {
     pub bridges: Bridges,
     /// Where the last good snapshot is kept.
     pub folder: PathBuf,
+    pub agent: AgentLink,
 }
 
 impl std::fmt::Debug for Config {
@@ -77,6 +78,7 @@ pub async fn follow_snapshot<R: Receiver>(
                     journal: &journal,
                     receiver: &receiver,
                     bridges: &config.bridges,
+                    agent: &config.agent,
                     state: &state,
                     backoff: &mut backoff,
                 };
@@ -140,6 +142,7 @@ struct Session<'a, R> {
     journal: &'a SharedJournal,
     receiver: &'a Arc<R>,
     bridges: &'a Bridges,
+    agent: &'a AgentLink,
     state: &'a watch::Sender<State>,
     backoff: &'a mut Backoff,
 }
@@ -175,7 +178,7 @@ impl<R: Receiver> Session<'_, R> {
                         let silence_s = limits::STREAM_SILENCE_MAX.as_secs();
                         return format!("the bridge was silent for {silence_s} s");
                     }
-                    if send(&sender, ToBridge::Heartbeat(Heartbeat::default())).await.is_err() {
+                    if send(&sender, ToBridge::Heartbeat(self.heartbeat())).await.is_err() {
                         return "the stream was closed".into();
                     }
                     continue;
@@ -214,6 +217,11 @@ impl<R: Receiver> Session<'_, R> {
                 return reason;
             }
         }
+    }
+
+    fn heartbeat(&self) -> Heartbeat {
+        let (trust, agent_lost) = (self.bridges.identity().trust(), self.agent.is_lost());
+        Heartbeat { trust, agent_lost, ..Heartbeat::default() }
     }
 
     /// Without them the gateway goes on with what it has, and then with an equal part.
@@ -278,6 +286,7 @@ impl<R: Receiver> Session<'_, R> {
 
     async fn take_heartbeat(&self, heartbeat: &Heartbeat, assembly: &Assembly) {
         self.bridges.learn(&heartbeat.bridges);
+        self.bridges.identity().expect_trust(&heartbeat.trust);
         let is_served = self.state.borrow().revision == Some(assembly.revision());
         if is_served && self.bridges.identity().unkept().has(SNAPSHOT) {
             // After a failure the journal takes the whole, and no delta.
@@ -316,7 +325,9 @@ type Opened = (mpsc::Sender<SubscriberMessage>, Streaming<BridgeMessage>);
 /// Opens the stream and says what is held already.
 async fn open(channel: Channel, assembly: &Assembly) -> Result<Opened, String> {
     let (sender, outgoing) = mpsc::channel(limits::SUBSCRIBER_QUEUE);
+    let addresses = assembly.snapshot().held_addresses();
     let hello = SubscriberHello {
+        addresses: serde_json::to_vec(&addresses).expect("text keys only").into(),
         revision: Some(assembly.revision().into()),
         have: assembly.have(),
         version: env!("CARGO_PKG_VERSION").into(),
@@ -328,7 +339,7 @@ async fn open(channel: Channel, assembly: &Assembly) -> Result<Opened, String> {
         .max_encoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
     match client.subscribe(ReceiverStream::new(outgoing)).await {
         Ok(response) => Ok((sender, response.into_inner())),
-        Err(status) => Err(crate::grpc::status_problem(&status).to_string()),
+        Err(status) => Err(crate::grpc::status_problem(&status).with_advice()),
     }
 }
 

@@ -11,6 +11,7 @@ use rialto_types::finding::Finding;
 use rialto_types::format::Format;
 use rialto_types::local::LocalTable;
 use tokio::sync::{mpsc, watch};
+use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 
@@ -36,6 +37,41 @@ pub struct TableConfig {
     pub advertise: Option<SocketAddr>,
     /// Its TCP address, if that is another one.
     pub advertise_tcp: Option<SocketAddr>,
+    pub link: AgentLink,
+}
+
+/// What the connection to the agent has shown; clones share it.
+#[derive(Debug, Clone, Default)]
+pub struct AgentLink {
+    /// Since when there is no connection.
+    down_since: watch::Sender<Option<Instant>>,
+    /// The agent's last one, which says where it reaches the control plane and with which CAs.
+    heartbeat: watch::Sender<Heartbeat>,
+}
+
+impl AgentLink {
+    /// Whether the agent has been unreachable for longer than a restart takes.
+    pub fn is_lost(&self) -> bool {
+        self.down_since.borrow().is_some_and(|since| since.elapsed() >= limits::AGENT_LOST_AFTER)
+    }
+
+    pub(super) async fn restored(&self) {
+        // The sender is our own.
+        let _ = self.down_since.subscribe().wait_for(Option::is_none).await;
+    }
+
+    pub(super) fn heartbeats(&self) -> watch::Receiver<Heartbeat> {
+        self.heartbeat.subscribe()
+    }
+
+    /// Whether it was up before.
+    fn set_down(&self) -> bool {
+        self.down_since.send_if_modified(|since| {
+            let was_up = since.is_none();
+            since.get_or_insert_with(Instant::now);
+            was_up
+        })
+    }
 }
 
 impl std::fmt::Debug for TableConfig {
@@ -81,8 +117,12 @@ async fn follow<R: Receiver>(
             Err(problem) => problem.to_string(),
         };
         connected.send_replace(false);
-        tracing::info!(reason = %ended, "local table's stream is down; serving what is held");
-        tokio::time::sleep(backoff.next(rand::random())).await;
+        let wait = backoff.next(rand::random());
+        if config.link.set_down() || config.link.is_lost() {
+            tracing::info!(reason = %ended, "local table's stream is down; serving what is held");
+        }
+        let wait_max = if config.link.is_lost() { wait } else { limits::AGENT_RECONNECT_MAX };
+        tokio::time::sleep(wait.min(wait_max)).await;
     }
 }
 
@@ -134,23 +174,25 @@ struct Session<'a, R> {
 }
 
 impl<R: Receiver> Session<'_, R> {
-    /// Of the part's certificate and disk.
-    fn warnings(&self) -> Vec<Finding> {
-        let of_identity = self.config.identity.warning(identity::now());
-        of_identity.into_iter().chain(self.config.identity.unkept().finding()).collect()
-    }
-
-    async fn run(&mut self, channel: Channel, held: &mut Held) -> String {
-        let (sender, outgoing) = mpsc::channel(limits::SUBSCRIBER_QUEUE);
+    fn hello(&self, held: &Held) -> LocalHello {
         let (epoch, revision) = position(held);
-        let hello = LocalHello {
+        LocalHello {
             position: Some(TablePosition { epoch, revision }),
             advertise: said(self.config.advertise),
             takes_changes: true,
             format: Format::OWN.into(),
             advertise_tcp: said(self.config.advertise_tcp),
-        };
-        if send(&sender, ToAgent::Hello(hello)).await.is_err() {
+        }
+    }
+
+    fn take_heartbeat(&self, heartbeat: Heartbeat) {
+        self.receiver.take_routing(heartbeat.routing());
+        self.config.link.heartbeat.send_replace(heartbeat);
+    }
+
+    async fn run(&mut self, channel: Channel, held: &mut Held) -> String {
+        let (sender, outgoing) = mpsc::channel(limits::SUBSCRIBER_QUEUE);
+        if send(&sender, ToAgent::Hello(self.hello(held))).await.is_err() {
             return "the stream closed before it began".into();
         }
         let mut client = LocalClient::new(channel)
@@ -161,6 +203,7 @@ impl<R: Receiver> Session<'_, R> {
             Err(status) => return crate::grpc::status_problem(&status).to_string(),
         };
         self.connected.send_replace(true);
+        self.config.link.down_since.send_replace(None);
         let mut findings = self.receiver.findings();
         if let Some(findings) = &mut findings {
             findings.mark_changed();
@@ -181,7 +224,8 @@ impl<R: Receiver> Session<'_, R> {
                         let silence_s = limits::STREAM_SILENCE_MAX.as_secs();
                         return format!("the agent was silent for {silence_s} s");
                     }
-                    if told.beat(&sender, self.warnings()).await.is_err() {
+                    let warnings = self.config.identity.findings(identity::now());
+                    if told.beat(&sender, warnings).await.is_err() {
                         return "the stream was closed".into();
                     }
                     continue;
@@ -197,7 +241,11 @@ impl<R: Receiver> Session<'_, R> {
                 (Some(FromAgent::Table(table)), _) => table.open(),
                 (Some(FromAgent::Change(change)), Some(held)) => change.apply(held),
                 (Some(FromAgent::Change(_)), None) => return "a change of no table came".into(),
-                (Some(FromAgent::Heartbeat(_)) | None, _) => continue,
+                (Some(FromAgent::Heartbeat(heartbeat)), _) => {
+                    self.take_heartbeat(heartbeat);
+                    continue;
+                }
+                (None, _) => continue,
             };
             let taken = match offered {
                 Ok(table) => self.take(table, held, &sender).await,

@@ -7,6 +7,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use crate::limits;
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
 use hyper_util::rt::TokioIo;
 use rialto_types::error::Chain;
 use rustls::ClientConfig;
@@ -60,13 +62,14 @@ pub fn connect(addresses: Vec<String>, identity: &Identity, expected: Expected) 
     channel(addresses, identity.client_config(expected, &[ALPN]))
 }
 
-/// As [`connect`], without a certificate of ours, to a server whose issuer has `fingerprint`.
+/// As [`connect`], without a certificate of ours, to a server whose CA has one of the
+/// `fingerprints`.
 pub fn connect_pinned(
     addresses: Vec<String>,
-    fingerprint: Fingerprint,
+    fingerprints: Vec<Fingerprint>,
     expected: Expected,
 ) -> Channel {
-    channel(addresses, pinned_client_config(fingerprint, expected, &[ALPN]))
+    channel(addresses, pinned_client_config(fingerprints, expected, &[ALPN]))
 }
 
 /// A channel over a Unix socket.
@@ -137,7 +140,7 @@ impl Dialer {
 
     async fn attempt(&self, address: &str) -> Result<TlsStream<TcpStream>, Error> {
         let connect = |source| Error::Connect { address: address.to_owned(), source };
-        let stream = TcpStream::connect(address).await.map_err(connect)?;
+        let stream = connect_tcp(address).await.map_err(connect)?;
         stream.set_nodelay(true).map_err(connect)?;
         let name = ServerName::try_from(SERVER_NAME).expect("a DNS name");
         let handshake = self.connector.connect(name, stream).await;
@@ -153,4 +156,25 @@ impl Dialer {
         }
         Ok(stream)
     }
+}
+
+/// The first of a few attempts that succeeds. The next one starts when one fails or is slow.
+async fn connect_tcp(address: &str) -> io::Result<TcpStream> {
+    let mut attempts = FuturesUnordered::new();
+    let mut failure = io::Error::from(io::ErrorKind::TimedOut);
+    for _ in 0..limits::CONNECT_ATTEMPTS_MAX {
+        attempts.push(TcpStream::connect(address));
+        match timeout(limits::CONNECT_ATTEMPT_DELAY, attempts.next()).await {
+            Ok(Some(Ok(stream))) => return Ok(stream),
+            Ok(Some(Err(error))) => failure = error,
+            Ok(None) | Err(_) => {}
+        }
+    }
+    while let Some(attempt) = attempts.next().await {
+        match attempt {
+            Ok(stream) => return Ok(stream),
+            Err(error) => failure = error,
+        }
+    }
+    Err(failure)
 }

@@ -2,6 +2,7 @@
 
 use std::future::Future;
 use std::io;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::pin::pin;
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use hyper_util::service::TowerToHyperService;
 use rialto_types::id::Timestamp;
 use rustls::pki_types::CertificateDer;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream, UnixListener, UnixStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
@@ -44,6 +45,7 @@ pub async fn serve(
         identity,
         expected: clients.expected().clone(),
         routes: routes.prepare(),
+        anonymous: Arc::new(Semaphore::new(limits::ANONYMOUS_CONNECTIONS_MAX)),
         shutdown: shutdown.clone(),
     };
     let accept = || async { listener.accept().await.map(|(stream, _)| stream) };
@@ -67,6 +69,14 @@ pub async fn serve_local(listener: UnixListener, routes: Routes, shutdown: Cance
         }
     };
     run(accept, handle, shutdown.clone()).await;
+}
+
+/// Takes an address without listening yet: until then, connections to it are refused.
+pub fn bind(address: SocketAddr) -> io::Result<TcpSocket> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    Ok(socket)
 }
 
 /// Binds a Unix socket; removes the one that a dead process left, not that of a living one.
@@ -138,6 +148,7 @@ struct TlsServer {
     identity: Identity,
     expected: Expected,
     routes: Routes,
+    anonymous: Arc<Semaphore>,
     shutdown: CancellationToken,
 }
 
@@ -169,6 +180,10 @@ impl TlsServer {
             Err(_) if chain.is_empty() => PeerIdentity(None),
             Err(error) => return self.identity.count_refusal(error.reason()),
         };
+        let place = chain.is_empty().then(|| self.anonymous.clone().try_acquire_owned());
+        let Ok(_place) = place.transpose() else {
+            return self.identity.count_refusal("too_many_anonymous");
+        };
         let distrusted = distrusted(self.identity, chain, self.expected);
         serve_http(stream, peer, self.routes, distrusted, self.shutdown).await;
     }
@@ -184,13 +199,17 @@ impl TlsServer {
     }
 }
 
-/// Ends when the peer that presented `chain` is no longer believed; never for one without.
+/// Ends when the peer that presented `chain` is no longer trusted, or has had its time
+/// without one.
 async fn distrusted(
     identity: Identity,
     chain: Vec<CertificateDer<'static>>,
     expected: Expected,
 ) -> &'static str {
-    let Ok(not_after) = peer::not_after(&chain) else { return std::future::pending().await };
+    let Ok(not_after) = peer::not_after(&chain) else {
+        tokio::time::sleep(limits::ANONYMOUS_CONNECTION_TIME_MAX).await;
+        return "no_certificate";
+    };
     let mut changes = identity.watch();
     loop {
         let now = identity::now();

@@ -34,7 +34,7 @@ async fn a_client_without_certificate_is_nobody() {
     let world = World::new();
     let server = Server::start(&world, Clients::Optional(Expected::Anyone)).await;
     let pin = Fingerprint::of(world.east.certificate());
-    let channel = connect_pinned(server.addresses(), pin, expected_member());
+    let channel = connect_pinned(server.addresses(), vec![pin], expected_member());
     assert_eq!(who(&channel).await.as_deref(), Ok("nobody"));
     server.stop().await;
 }
@@ -44,7 +44,7 @@ async fn a_wrong_server_is_refused_with_its_reason() {
     let world = World::new();
     let server = Server::start(&world, Clients::Optional(Expected::Anyone)).await;
     let pin = Fingerprint::of(world.west.certificate());
-    let channel = connect_pinned(server.addresses(), pin, expected_member());
+    let channel = connect_pinned(server.addresses(), vec![pin], expected_member());
     assert_eq!(who(&channel).await, Err("fingerprint".into()));
     let gateways = Expected::Role(Role::Gateway);
     let channel = connect(server.addresses(), &world.identity(AGENT), gateways);
@@ -58,7 +58,7 @@ async fn a_wrong_client_is_refused_and_counted_and_others_go_on() {
     let server = Server::start(&world, Clients::Required(Expected::Role(Role::Agent))).await;
 
     let pin = Fingerprint::of(world.east.certificate());
-    let channel = connect_pinned(server.addresses(), pin, expected_member());
+    let channel = connect_pinned(server.addresses(), vec![pin], expected_member());
     assert!(who(&channel).await.is_err());
     let gateway = world.identity("spiffe://west.rialto/rialto/gateway/g1");
     let channel = connect(server.addresses(), &gateway, expected_member());

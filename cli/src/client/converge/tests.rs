@@ -26,6 +26,7 @@ fn waited(missing: Vec<SubscriberStatus>) -> Waited {
     let total = 1 + u32::try_from(missing.len()).expect("few");
     Waited {
         convergence: Convergence {
+            unreachable: Vec::new(),
             revision: Revision::new(1, 42),
             acked: 1,
             total,

@@ -48,7 +48,7 @@ pub(super) fn parse(text: &str) -> Result<Vec<Located>, (Option<Place>, String)>
     // alias writes more than it reads.
     let options = serde_saphyr::options! {
         budget: serde_saphyr::budget! {
-            max_depth: 64,
+            max_depth: limits::YAML_DEPTH_MAX,
             max_documents: text.len(),
             max_nodes: text.len() + limits::ALIAS_EVENTS_MAX,
             max_events: 2 * text.len() + limits::ALIAS_EVENTS_MAX,
@@ -65,6 +65,9 @@ pub(super) fn parse(text: &str) -> Result<Vec<Located>, (Option<Place>, String)>
             let message = error.render_with_formatter(&UserMessageFormatter);
             let message = message.split(" at line ").next().unwrap_or_default().trim();
             let message = match message.contains("too complex") {
+                true if error.to_string().contains("Depth") => {
+                    format!("it is nested more than {} levels deep", limits::YAML_DEPTH_MAX)
+                }
                 true => "its aliases repeat too much; write the values out".into(),
                 false => in_our_words(message),
             };

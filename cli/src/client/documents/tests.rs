@@ -3,7 +3,7 @@ use expect_test::{Expect, expect};
 use super::{parse, read};
 
 fn check(text: &str, expect: Expect) {
-    expect.assert_eq(&match parse("a.yaml", text) {
+    expect.assert_eq(&match parse("a.yaml", text, None) {
         Ok(found) => {
             let lines =
                 found.iter().map(|found| format!("{} {}", found.origin, found.resource.key()));
@@ -94,7 +94,7 @@ fn every_fault_names_its_line_and_field() {
 fn a_file_may_hold_thousands_of_documents() {
     let documents: Vec<String> =
         (0..3_000).map(|at| WORKSPACE.replace("shop", &format!("shop-{at}"))).collect();
-    let found = parse("a.yaml", &documents.join("---\n")).expect("good documents");
+    let found = parse("a.yaml", &documents.join("---\n"), None).expect("good documents");
     assert_eq!(found.len(), 3_000);
 }
 
@@ -112,7 +112,7 @@ fn the_faults_of_all_documents_are_told_at_once() {
 #[test]
 fn what_is_no_object_is_told() {
     for text in ["- a\n", "hello\n", "---\n[]\n"] {
-        let faults = parse("a.yaml", text).expect_err("no object");
+        let faults = parse("a.yaml", text, None).expect_err("no object");
         assert!(faults[0].contains(": expected a resource, with `apiVersion`"), "{faults:?}");
     }
     check("kind: Workspace\n", expect!["a.yaml:1:1: document: missing field `apiVersion`"]);
@@ -157,26 +157,18 @@ fn aliases_are_written_out_and_a_bomb_is_refused() {
 }
 
 #[test]
-fn a_no_break_space_is_named() {
-    check(
-        "a:\n \u{a0}b: 1\n c: 2\n",
-        expect!["a.yaml:2: begins with a no-break space; write spaces"],
-    );
-}
-
-#[test]
 fn folders_are_read_by_name_and_an_object_stands_in_one_place() -> std::io::Result<()> {
     let folder = tempfile::tempdir()?;
     std::fs::write(folder.path().join("b.yaml"), ROUTE)?;
     std::fs::write(folder.path().join("c.yml"), WORKSPACE)?;
     std::fs::write(folder.path().join("note.txt"), "not a resource")?;
     let paths = [folder.path().to_path_buf()];
-    let found = read(&paths).expect("two resources");
+    let found = read(&paths, None).expect("two resources");
     let keys: Vec<String> = found.iter().map(|found| found.resource.key().to_string()).collect();
     assert_eq!(keys, ["Workspace shop", "HTTPRoute books/reviews"], "referred to goes first");
 
     std::fs::write(folder.path().join("d.json"), WORKSPACE)?;
-    let failure = read(&paths).expect_err("the workspace is there twice");
+    let failure = read(&paths, None).expect_err("the workspace is there twice");
     assert!(
         failure.text.contains("d.json:1:1: Workspace shop is there already, at"),
         "{failure:?}"
@@ -187,14 +179,14 @@ fn folders_are_read_by_name_and_an_object_stands_in_one_place() -> std::io::Resu
 #[test]
 fn no_resource_at_all_is_said() -> std::io::Result<()> {
     let folder = tempfile::tempdir()?;
-    let failure = read(&[folder.path().to_path_buf()]).expect_err("the folder is empty");
+    let failure = read(&[folder.path().to_path_buf()], None).expect_err("the folder is empty");
     assert!(failure.text.starts_with("no resource in "), "{failure:?}");
     Ok(())
 }
 
 #[test]
 fn a_section_that_its_defaults_would_turn_on_needs_a_value() {
-    let with = |key: &str| parse("a.yaml", &format!("{ROUTE}    {key}\n")).map(drop);
+    let with = |key: &str| parse("a.yaml", &format!("{ROUTE}    {key}\n"), None).map(drop);
     for key in ["retry", "sessionPersistence"] {
         let faults = with(&format!("{key}:")).expect_err("no value");
         assert!(faults[0].contains(&format!("`spec.rules[0].{key}`: has no value")), "{faults:?}");
@@ -207,6 +199,44 @@ fn a_section_that_its_defaults_would_turn_on_needs_a_value() {
 fn an_export_from_an_empty_list_of_clusters_is_rejected() {
     let export = "{apiVersion: multicluster.x-k8s.io/v1beta1, kind: ServiceExport, \
                   metadata: {name: a, namespace: b}, spec: {clusters: []}}";
-    let faults = parse("a.yaml", export).map(drop).expect_err("it would export from all");
+    let faults = parse("a.yaml", export, None).map(drop).expect_err("it would export from all");
     assert!(faults[0].contains("`spec.clusters`: is an empty list"), "{faults:?}");
+}
+
+#[test]
+fn ordinary_forms_give_the_same_resource() {
+    let policy = |namespace: &str, bytes: &str| {
+        format!(
+            "apiVersion: rialto.dev/v1alpha1\nkind: TrafficPolicy\nmetadata:\n  name: a\n{namespace}\
+             spec:\n  targetRefs: [{{group: multicluster.x-k8s.io, kind: ServiceImport, name: a}}]\n  \
+             limits:\n  - bytes: {bytes}\n"
+        )
+    };
+    let other = "other".parse().expect("a namespace");
+    let books = "books".parse().expect("a namespace");
+    let read =
+        |text: &str, namespace| parse("a.yaml", text, namespace).expect("read").remove(0).resource;
+    let clean = policy("  namespace: books\n", "10000000");
+    let expected = read(&clean, None);
+    assert_eq!(read(&policy("", "10MB"), Some(&books)), expected);
+    assert_eq!(read(&clean.replace(' ', "\u{a0}"), Some(&other)), expected);
+}
+
+#[test]
+fn a_cluster_that_does_not_mention_its_drain_is_sent_without_it() {
+    let sent = |spec: &str| {
+        let text = format!(
+            "apiVersion: rialto.dev/v1alpha1\nkind: Cluster\nmetadata: {{name: a}}\n{spec}"
+        );
+        parse("a.yaml", &text, None).expect("read")[0].document().spec.get("drained").cloned()
+    };
+    assert_eq!(sent(""), None);
+    assert_eq!(sent("spec: {drained: false}"), Some(false.into()));
+}
+
+#[test]
+fn deep_nesting_is_named() {
+    let faults = parse("a.yaml", &format!("{}{}", "[".repeat(99), "]".repeat(99)), None);
+    let faults = faults.expect_err("too deep");
+    assert!(faults[0].contains("nested more than 64 levels"), "{faults:?}");
 }

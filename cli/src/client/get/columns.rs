@@ -1,11 +1,10 @@
 //! The columns of each kind's table.
 
-use std::time::Duration;
-
-use rialto_types::cluster::{ClusterSpec, ClusterStatus, Contact, ContactState};
+pub(crate) use rialto_core::check::text::{contact, endpoint_count, status};
+use rialto_types::cluster::{ClusterSpec, ClusterStatus};
 use rialto_types::id::Timestamp;
 use rialto_types::object::{Document, Kind};
-use rialto_types::service::{ServiceInCluster, ServicePort, ServiceStatus};
+use rialto_types::service::{ServicePort, ServiceStatus};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -143,19 +142,6 @@ fn own_wide(kind: Kind) -> Vec<Column> {
     }
 }
 
-/// `Connected 2s`, `Silent 2m14s`, `Unknown`
-pub(crate) fn contact(contact: &Contact) -> String {
-    let state = match contact.state {
-        ContactState::Connected => "Connected",
-        ContactState::Unknown => "Unknown",
-        ContactState::Silent => "Silent",
-    };
-    match contact.age_ms {
-        Some(ms) => format!("{state} {}", print::age(Duration::from_millis(ms))),
-        None => state.to_string(),
-    }
-}
-
 /// `http:9080/http`, one per port
 pub(crate) fn ports(ports: &[ServicePort]) -> String {
     let each = ports.iter().map(|port| match &port.name {
@@ -195,12 +181,6 @@ fn endpoints(status: &ServiceStatus) -> String {
     }
 }
 
-/// Healthy and all endpoints of a service in one cluster, by its weakest port.
-pub(crate) fn endpoint_count(inside: &ServiceInCluster) -> Option<(u32, u32)> {
-    let weakest = inside.endpoints.iter().min_by_key(|port| port.healthy);
-    weakest.map(|port| (port.healthy, port.total))
-}
-
 fn virtual_ips(status: &ServiceStatus) -> String {
     let each = status.virtual_ips.iter().map(|(cluster, addresses)| {
         let addresses: Vec<String> = addresses.iter().map(|a| a.to_string()).collect();
@@ -228,11 +208,6 @@ fn cluster(item: &Document, cell: impl FnOnce(&ClusterStatus) -> String) -> Stri
 
 fn service(item: &Document, cell: impl FnOnce(&ServiceStatus) -> String) -> String {
     status(item).as_ref().map_or_else(String::new, cell)
-}
-
-/// The status of a document; absent where a newer bridge says something else.
-pub(crate) fn status<T: DeserializeOwned>(item: &Document) -> Option<T> {
-    item.status.as_ref().and_then(parsed)
 }
 
 fn parsed<T: DeserializeOwned>(value: &Value) -> Option<T> {

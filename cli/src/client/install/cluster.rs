@@ -41,6 +41,8 @@ pub(crate) struct Place {
 #[derive(Clone)]
 pub(crate) struct Cluster {
     client: Client,
+    /// The API server's URL, to tell people where a command acts.
+    pub(crate) server: String,
     pub(crate) place: Place,
 }
 
@@ -68,7 +70,8 @@ impl Place {
             Failure::failed(format!("no cluster is known: {}", Chain(&error)))
                 .with_hint("name `--kubeconfig` and `--context`, as for kubectl")
         })?;
-        Ok(Cluster { client: Client::try_from(config).map_err(refused)?, place: self })
+        let server = config.cluster_url.to_string();
+        Ok(Cluster { client: Client::try_from(config).map_err(refused)?, server, place: self })
     }
 }
 
@@ -158,7 +161,7 @@ impl Cluster {
         command.kill_on_drop(true);
         let child = command.spawn().map_err(|error| {
             Failure::failed(format!("`helm` cannot be run: {error}"))
-                .with_hint("install Helm 3 or 4, by which the release was made")
+                .with_hint("install Helm 3 or 4, and put it on the PATH")
         })?;
         let failed = |error| Failure::failed(format!("`helm` was lost: {error}"));
         let output = child.wait_with_output().await.map_err(failed)?;

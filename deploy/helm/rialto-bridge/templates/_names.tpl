@@ -17,17 +17,103 @@ app.kubernetes.io/part-of: rialto
 {{- ternary "\"[::]" "\"0.0.0.0" (eq (.Values.ipFamily | default $found) "IPv6") }}
 {{- end }}
 
+{{- define "rialto-bridge.replicas" -}}
+{{- $replicas := .Values.replicas | default (ternary 1 3 (empty .Values.adminTokenSecret)) | int }}
+{{- if and (gt $replicas 1) (not .Values.adminTokenSecret) }}
+{{- fail "adminTokenSecret: several nodes need a Secret with the administrator's token" }}
+{{- end }}
+{{- if and (gt $replicas 1) (dig "restore" "" (.Values.backup | default dict)) }}
+{{- fail "backup.restore: restore with replicas=1, then remove it and ask for more nodes" }}
+{{- end }}
+{{- $replicas }}
+{{- end }}
+
+{{- define "rialto-bridge.backupClaim" -}}
+{{ dig "existingClaim" "" (.Values.backup | default dict) | default (printf "%s-backup" .Release.Name) }}
+{{- end }}
+
+{{- /* What every pod of the release has. */ -}}
+{{- define "rialto-bridge.pod" -}}
+serviceAccountName: {{ .Release.Name }}
+automountServiceAccountToken: false
+enableServiceLinks: false
+{{- range $name := list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
+{{- with index $.Values $name }}
+{{ $name }}: {{ toJson . }}
+{{- end }}
+{{- end }}
+{{- with .Values.podSecurityContext }}
+securityContext: {{ toJson . }}
+{{- else }}
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+{{- end }}
+{{- end }}
+
+{{- /* What every container of the release has. */ -}}
+{{- define "rialto-bridge.container" -}}
+{{- $image := .Values.image -}}
+image: {{ $image.repository }}{{ with $image.digest }}@{{ . }}{{ else }}:{{ $image.tag | default .Chart.AppVersion }}{{ end }}
+imagePullPolicy: {{ $image.pullPolicy }}
+{{- with .Values.securityContext }}
+securityContext: {{ toJson . }}
+{{- else }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+{{- end }}
+resources: {{- toYaml .Values.resources | nindent 2 }}
+{{- end }}
+
+{{- /* The configuration of one node: (dict "root" $ "ordinal" 0) */ -}}
 {{- define "rialto-bridge.config" -}}
-id: bridge-1
+{{- $ordinal := .ordinal }}
+{{- with $root := .root -}}
+id: bridge-{{ add1 $ordinal }}
 listen: {{ include "rialto-bridge.any" . }}:7600"
 advertise: {{ .Values.advertise | quote }}
 # Plain HTTP inside the pod alone: `kubectl port-forward` leads there, for whom the cluster lets.
 rest: 127.0.0.1:7601
 admin: {{ include "rialto-bridge.any" . }}:7602"
 data: /var/lib/rialto/bridge
+{{- if include "rialto-bridge.hasApi" . }}
+restRemote: {{ include "rialto-bridge.any" . }}:7443"
+{{- end }}
+{{- if dig "tlsSecret" "" (.Values.api | default dict) }}
+restTls: {certificateFile: /run/rialto-tls/tls.crt, keyFile: /run/rialto-tls/tls.key}
+{{- end }}
+{{- with dig "restore" "" (.Values.backup | default dict) }}
+restoreFrom: {{ printf "/var/backups/rialto/%s" . | quote }}
+{{- end }}
+{{- if .Values.adminTokenSecret }}
+givenTokenFile: /run/rialto-admin/token
+peerAdvertise: {{ .Release.Name }}-{{ $ordinal }}.{{ .Release.Namespace }}.svc:7600
+{{- $peers := list }}
+{{- range without (until (include "rialto-bridge.replicas" . | int)) $ordinal }}
+{{- $host := printf "%s-%d.%s.svc" $root.Release.Name . $root.Release.Namespace }}
+{{- $peers = append $peers (dict "admin" (printf "http://%s:7602" $host) "rest" (printf "https://%s:7443" $host)) }}
+{{- end }}
+{{- $restores := dig "restore" "" (.Values.backup | default dict) | empty | not }}
+group:
+  bootstrap: {{ and (eq $ordinal 0) (or $restores (ne (toString .Values.bootstrap) "false")) }}
+  peers: {{ toJson $peers }}
+{{- end }}
 {{- with .Values.settings }}
 {{ toYaml . }}
 {{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* Empty unless something outside the pod uses the REST API. */ -}}
+{{- define "rialto-bridge.hasApi" -}}
+{{- $api := .Values.api | default dict }}
+{{- .Values.adminTokenSecret | default (dig "tlsSecret" "" $api) | default (dig "ingress" "host" "" $api) }}
 {{- end }}
 
 {{- /* `helm upgrade --reuse-values` keeps the values of a chart that did not have it. Takes the

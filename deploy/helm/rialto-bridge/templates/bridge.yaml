@@ -1,10 +1,13 @@
 {{- $name := .Release.Name }}
-{{- $config := include "rialto-bridge.config" . }}
+{{- $replicas := include "rialto-bridge.replicas" . | int }}
+{{- $tls := dig "tlsSecret" "" (.Values.api | default dict) }}
+{{- $restore := dig "restore" "" (.Values.backup | default dict) }}
 # It asks nothing of the cluster that it runs in.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $name }}
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "rialto-bridge.labels" . | nindent 4 }}
 automountServiceAccountToken: false
 ---
@@ -12,74 +15,122 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $name }}
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "rialto-bridge.labels" . | nindent 4 }}
 data:
-  bridge.yaml: {{- $config | toYaml | indent 1 }}
+  {{- range until $replicas }}
+  {{ $name }}-{{ . }}.yaml: {{- include "rialto-bridge.config" (dict "root" $ "ordinal" .) | toYaml | indent 2 }}
+  {{- end }}
 ---
 # Where every cluster reaches the bridge.
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "rialto-bridge.labels" . | nindent 4 }}
   {{- with .Values.service.annotations }}
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
   type: {{ .Values.service.type }}
-  {{- with .Values.service.loadBalancerIP }}
-  loadBalancerIP: {{ . | quote }}
+  {{- range $field := list "loadBalancerIP" "loadBalancerClass" "loadBalancerSourceRanges" }}
+  {{- with index $.Values.service $field }}
+  {{ $field }}: {{ toJson . }}
+  {{- end }}
   {{- end }}
   selector: {{- include "rialto-bridge.selector" . | nindent 4 }}
   # A member that starts is asked by the parts before it is ready in every other respect.
   publishNotReadyAddresses: true
   ports:
-  - {name: grpc, port: {{ .Values.service.port }}, targetPort: grpc}
+  - {name: grpc, port: {{ .Values.service.port }}, targetPort: grpc{{ with .Values.service.nodePort }}, nodePort: {{ . }}{{ end }}}
+{{- if .Values.adminTokenSecret }}
+{{- range until $replicas }}
+---
+# Where the other nodes reach this one. Its address outlives the pod, so no DNS cache goes stale.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-{{ . }}
+  namespace: {{ $.Release.Namespace }}
+  labels: {{- include "rialto-bridge.labels" $ | nindent 4 }}
+spec:
+  selector:
+    statefulset.kubernetes.io/pod-name: {{ $name }}-{{ . }}
+  publishNotReadyAddresses: true
+  ports:
+  - {name: grpc, port: 7600}
+  - {name: admin, port: 7602}
+  - {name: https, port: 7443}
+{{- end }}
+{{- end }}
+{{- if gt $replicas 1 }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ $name }}
+  namespace: {{ $.Release.Namespace }}
+  labels: {{- include "rialto-bridge.labels" . | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{- include "rialto-bridge.selector" . | nindent 6 }}
+{{- end }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "rialto-bridge.labels" . | nindent 4 }}
 spec:
-  # One member: a second one on the same volume would corrupt nothing, but could not start either.
-  replicas: 1
+  replicas: {{ $replicas }}
+  {{- if gt $replicas 1 }}
+  # Components return to a node within this time, before the next one is replaced.
+  minReadySeconds: 5
+  {{- end }}
   serviceName: {{ $name }}
   selector:
     matchLabels: {{- include "rialto-bridge.selector" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "rialto-bridge.labels" . | nindent 8 }}
+      labels:
+        {{- include "rialto-bridge.labels" . | nindent 8 }}
+        {{- with .Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
       annotations:
-        rialto.dev/config: {{ $config | sha256sum }}
+        rialto.dev/config: {{ include "rialto-bridge.config" (dict "root" $ "ordinal" 0) | sha256sum }}
+        {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
         {{- with include "rialto-bridge.scraped" (dict "root" $ "port" 7602) }}{{ . | nindent 8 }}{{ end }}
     spec:
-      serviceAccountName: {{ $name }}
-      automountServiceAccountToken: false
-      enableServiceLinks: false
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets: {{- toYaml . | nindent 6 }}
+      {{- include "rialto-bridge.pod" . | nindent 6 }}
+      {{- with .Values.topologySpreadConstraints }}
+      topologySpreadConstraints: {{ toJson . }}
       {{- end }}
-      {{- range $name := list "nodeSelector" "tolerations" "affinity" "priorityClassName" }}
-      {{- with index $.Values $name }}
-      {{ $name }}: {{ toJson . }}
+      {{- with .Values.affinity }}
+      affinity: {{ toJson . }}
+      {{- else }}
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
+          - weight: 100
+            podAffinityTerm:
+              topologyKey: {{ . }}
+              labelSelector:
+                matchLabels: {{- include "rialto-bridge.selector" $ | nindent 18 }}
+          {{- end }}
       {{- end }}
-      {{- end }}
-      # Pod Security `restricted`
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        seccompProfile: {type: RuntimeDefault}
       containers:
       - name: bridge
-        image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
-        imagePullPolicy: {{ .Values.image.pullPolicy }}
-        args: [bridge, --config, /etc/rialto/bridge.yaml, --log, {{ .Values.log | quote }}]
+        {{- include "rialto-bridge.container" . | nindent 8 }}
+        args: [bridge, --config, /etc/rialto/$(POD).yaml, --log, {{ .Values.log | quote }}]
+        env:
+        - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
         ports:
         - {name: grpc, containerPort: 7600}
         - {name: admin, containerPort: 7602}
+        - {name: https, containerPort: 7443}
         startupProbe:
           httpGet: {path: /livez, port: admin}
           periodSeconds: 1
@@ -88,24 +139,38 @@ spec:
           httpGet: {path: /livez, port: admin}
           periodSeconds: 10
           failureThreshold: 6
+        # Pods start in order, so a node that lacks only a quorum must let the next one start.
         readinessProbe:
-          httpGet: {path: /readyz, port: admin}
+          httpGet: {path: "/readyz?peers=optional", port: admin}
           periodSeconds: 2
-        securityContext:
-          allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
-          capabilities: {drop: [ALL]}
-        resources: {{- toYaml .Values.resources | nindent 10 }}
         volumeMounts:
         - {name: config, mountPath: /etc/rialto, readOnly: true}
         - {name: data, mountPath: /var/lib/rialto}
         {{- if .Values.settingsSecret }}
         - {name: secret, mountPath: /run/rialto-secret, readOnly: true}
         {{- end }}
+        {{- if .Values.adminTokenSecret }}
+        - {name: token, mountPath: /run/rialto-admin, readOnly: true}
+        {{- end }}
+        {{- if $tls }}
+        - {name: tls, mountPath: /run/rialto-tls, readOnly: true}
+        {{- end }}
+        {{- if $restore }}
+        - {name: backups, mountPath: /var/backups/rialto}
+        {{- end }}
       volumes:
       - {name: config, configMap: {name: {{ $name }}}}
       {{- with .Values.settingsSecret }}
       - {name: secret, secret: {secretName: {{ . | quote }}}}
+      {{- end }}
+      {{- with .Values.adminTokenSecret }}
+      - {name: token, secret: {secretName: {{ . | quote }}}}
+      {{- end }}
+      {{- with $tls }}
+      - {name: tls, secret: {secretName: {{ . | quote }}}}
+      {{- end }}
+      {{- if $restore }}
+      - {name: backups, persistentVolumeClaim: {claimName: {{ include "rialto-bridge.backupClaim" . }}}}
       {{- end }}
   volumeClaimTemplates:
   - metadata:

@@ -3,6 +3,10 @@
 {{ dig "drainSeconds" 25 .Values.gateway }}
 {{- end }}
 
+{{- define "rialto.handoverSeconds" -}}
+{{ ternary (dig "handoverSeconds" 300 .Values.gateway) 0 (eq .Values.mode "Control") }}
+{{- end }}
+
 {{- define "rialto.gatewayConfig" -}}
 dataFolder: /var/lib/rialto
 {{- with .Values.certificateGrace }}
@@ -33,6 +37,11 @@ accessLog: {{ . | quote }}
 {{- with dig "otlp" "endpoint" "" .Values.gateway }}
 otlp:
   endpoint: {{ . | quote }}
+  {{- range $name := list "protocol" "pathPrefix" "compression" }}
+  {{- with index $.Values.gateway.otlp $name }}
+  {{ $name }}: {{ . | quote }}
+  {{- end }}
+  {{- end }}
   {{- if $.Values.gateway.otlp.headersSecret }}
   headersFile: /var/run/rialto-otlp/headers
   {{- end }}
@@ -47,6 +56,7 @@ traceShare: {{ $.Values.gateway.traceShare }}
 {{- fail "gateway.otlp.endpoint: state the collector that traces and logs go to" }}
 {{- end }}
 {{- end }}
+handoverTimeMax: {{ include "rialto.handoverSeconds" . }}s
 drainTimeMax: {{ include "rialto.drainSeconds" . }}s
 capture: {{ ternary "ports" "\"off\"" (eq .Values.mode "Control") }}
 admin: {{ include "rialto.any" . }}:9903"

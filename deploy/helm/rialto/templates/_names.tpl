@@ -13,10 +13,6 @@ app.kubernetes.io/instance: {{ .root.Release.Name }}
 app.kubernetes.io/component: {{ .part }}
 {{- end }}
 
-{{- define "rialto.image" -}}
-{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
-{{- end }}
-
 {{- /* Every address of a pod. Where the cluster cannot be asked, as by `helm template`, `ipFamily` says. */ -}}
 {{- define "rialto.any" -}}
 {{- $service := lookup "v1" "Service" "default" "kubernetes" | default dict }}
@@ -24,34 +20,73 @@ app.kubernetes.io/component: {{ .part }}
 {{- ternary "\"[::]" "\"0.0.0.0" (eq (.Values.ipFamily | default $found) "IPv6") }}
 {{- end }}
 
-{{- /* Pod Security `restricted` */ -}}
-{{- define "rialto.podSecurity" -}}
-runAsNonRoot: true
-runAsUser: 65532
-runAsGroup: 65532
-fsGroup: 65532
-seccompProfile: {type: RuntimeDefault}
+{{- /* The metadata of a component's pods: (dict "root" $ "part" "agent" "config" TEXT "port" 9902) */ -}}
+{{- define "rialto.podMetadata" -}}
+{{- $values := index .root.Values .part -}}
+labels:
+  {{- include "rialto.labels" .root | nindent 2 }}
+  app.kubernetes.io/component: {{ .part }}
+  {{- with $values.podLabels }}{{ toYaml . | nindent 2 }}{{ end }}
+annotations:
+  rialto.dev/config: {{ .config | sha256sum }}
+  {{- with include "rialto.scraped" . }}{{ . | nindent 2 }}{{ end }}
+  {{- with $values.podAnnotations }}{{ toYaml . | nindent 2 }}{{ end }}
 {{- end }}
 
-{{- define "rialto.containerSecurity" -}}
-allowPrivilegeEscalation: false
-readOnlyRootFilesystem: true
-capabilities: {drop: [ALL]}
+{{- /* What the pods of every component have: (dict "root" $ "part" "agent") */ -}}
+{{- define "rialto.pod" -}}
+{{- $values := index .root.Values .part -}}
+serviceAccountName: {{ .root.Release.Name }}-{{ .part }}
+automountServiceAccountToken: {{ eq .part "agent" }}
+enableServiceLinks: false
+{{- with .root.Values.imagePullSecrets }}
+imagePullSecrets: {{ toJson . }}
 {{- end }}
-
-{{- /* Where the pods of one part may run, from its values */ -}}
-{{- define "rialto.placement" -}}
 {{- range $name := list "nodeSelector" "tolerations" "affinity" "priorityClassName" }}
-{{- with index $ $name }}
+{{- with index $values $name }}
 {{ $name }}: {{ toJson . }}
 {{- end }}
 {{- end }}
+{{- with $values.topologySpreadConstraints }}
+topologySpreadConstraints: {{ toJson . }}
+{{- else }}
+topologySpreadConstraints:
+- maxSkew: 1
+  topologyKey: kubernetes.io/hostname
+  whenUnsatisfiable: ScheduleAnyway
+  labelSelector:
+    matchLabels: {{- include "rialto.selector" . | nindent 6 }}
+{{- end }}
+{{- with $values.podSecurityContext }}
+securityContext: {{ toJson . }}
+{{- else }}
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  seccompProfile: {type: RuntimeDefault}
+{{- end }}
 {{- end }}
 
-{{- /* Ready means that it serves; alive, that it answers at all. */ -}}
-{{- define "rialto.probes" -}}
-# A part answers only when it has its identity: an agent waits for the Lease and the bridge, the
-# others for the agent.
+{{- /* What their containers have: (dict "root" $ "part" "agent") */ -}}
+{{- define "rialto.container" -}}
+{{- $values := index .root.Values .part }}
+{{- $image := .root.Values.image -}}
+name: {{ .part }}
+image: {{ $image.repository }}{{ with $image.digest }}@{{ . }}{{ else }}:{{ $image.tag | default .root.Chart.AppVersion }}{{ end }}
+imagePullPolicy: {{ $image.pullPolicy }}
+args: [{{ .part }}, --config, /etc/rialto/{{ .part }}.yaml, --log, {{ .root.Values.log | quote }}]
+{{- with $values.securityContext }}
+securityContext: {{ toJson . }}
+{{- else }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+{{- end }}
+resources: {{- toYaml $values.resources | nindent 2 }}
+# Gateways and DNS proxies answer only when the agent has given them their identity.
 startupProbe:
   httpGet: {path: /livez, port: admin}
   periodSeconds: 1
@@ -59,17 +94,21 @@ startupProbe:
 livenessProbe:
   httpGet: {path: /livez, port: admin}
   periodSeconds: 10
+  timeoutSeconds: 5
   failureThreshold: 6
+# An agent that stands by for the Lease is ready, so that a rollout goes on to stop the old one.
 readinessProbe:
-  httpGet: {path: /readyz, port: admin}
-  periodSeconds: 2
+  httpGet: {path: "/readyz?peers=optional", port: admin}
+  periodSeconds: 1
+  timeoutSeconds: 5
 {{- end }}
 
 {{- /* How a gateway or DNS proxy finds the agent and proves itself. */ -}}
 {{- define "rialto.introduction" -}}
 cluster: {{ .Values.cluster | quote }}
 address: {{ .Release.Name }}-agent.{{ .Release.Namespace }}.svc:9905
-anchor: {{ .Values.anchor | quote }}
+anchor: {{ .Values.anchor | default "" | quote }}
+anchorsFile: /var/run/rialto/anchors.pem
 tokenFile: /var/run/rialto/token
 {{- end }}
 
@@ -78,6 +117,11 @@ name: token
 projected:
   sources:
   - serviceAccountToken: {path: token, audience: rialto, expirationSeconds: 3600}
+  # Only the cluster's CA certificates, which change with a rotation; not the agent's key.
+  - secret:
+      name: {{ .Release.Name }}-agent
+      optional: true
+      items: [{key: anchors.pem, path: anchors.pem}]
 {{- end }}
 
 {{- /* `helm upgrade --reuse-values` keeps the values of a chart that did not have it. Takes the

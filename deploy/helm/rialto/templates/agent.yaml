@@ -6,6 +6,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $name }}
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 automountServiceAccountToken: false
 ---
@@ -71,6 +72,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ $name }}
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 rules:
 # The agent's own identity, and no other Secret.
@@ -83,6 +85,11 @@ rules:
 - apiGroups: [""]
   resources: [services]
   verbs: [list, create, patch, delete]
+{{- else }}
+# The TCP port of the gateways' Services, which `kubectl apply` cannot add.
+- apiGroups: [""]
+  resources: [services]
+  verbs: [list, patch]
 {{- end }}
 # What has to be put right is told as events on the Lease.
 - apiGroups: [""]
@@ -102,6 +109,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ $name }}
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
 subjects:
@@ -112,6 +120,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   name: {{ $name }}
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 type: Opaque
 ---
@@ -120,6 +129,7 @@ apiVersion: coordination.k8s.io/v1
 kind: Lease
 metadata:
   name: {{ $name }}
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 {{- if and .Values.joinToken (not .Values.joinTokenSecret) }}
 ---
@@ -127,6 +137,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   name: {{ $token }}
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 type: Opaque
 stringData:
@@ -137,6 +148,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $name }}
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 data:
   agent.yaml: {{- $config | toYaml | indent 1 }}
@@ -145,6 +157,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 spec:
   selector: {{- include "rialto.selector" $selector | nindent 4 }}
@@ -157,43 +170,27 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ $name }}
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 spec:
-  replicas: 1
-  # Two at once do no harm, but the second one is not ready before the first one ends.
-  strategy: {type: Recreate}
+  replicas: {{ dig "replicas" 1 .Values.agent }}
+  # The new agent stands by before the old one stops and frees the Lease.
+  strategy: {type: RollingUpdate, rollingUpdate: {maxSurge: 1, maxUnavailable: 0}}
   selector:
     matchLabels: {{- include "rialto.selector" $selector | nindent 6 }}
   template:
-    metadata:
-      labels:
-        {{- include "rialto.labels" . | nindent 8 }}
-        app.kubernetes.io/component: agent
-      annotations:
-        rialto.dev/config: {{ $config | sha256sum }}
-        {{- with include "rialto.scraped" (dict "root" $ "port" 9902) }}{{ . | nindent 8 }}{{ end }}
+    metadata: {{- include "rialto.podMetadata" (dict "root" $ "part" "agent" "config" $config "port" 9902) | nindent 6 }}
     spec:
-      serviceAccountName: {{ $name }}
-      automountServiceAccountToken: true
-      enableServiceLinks: false
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets: {{- toYaml . | nindent 6 }}
-      {{- end }}
-      {{- include "rialto.placement" .Values.agent | indent 6 }}
-      securityContext: {{- include "rialto.podSecurity" . | nindent 8 }}
+      {{- include "rialto.pod" $selector | nindent 6 }}
       containers:
-      - name: agent
-        image: {{ include "rialto.image" . }}
-        imagePullPolicy: {{ .Values.image.pullPolicy }}
-        args: [agent, --config, /etc/rialto/agent.yaml, --log, {{ .Values.log | quote }}]
+      - {{ include "rialto.container" $selector | indent 8 | trim }}
         env:
         - {name: HOSTNAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
         ports:
         - {name: local, containerPort: 9905}
         - {name: admin, containerPort: 9902}
-        {{- include "rialto.probes" . | nindent 8 }}
-        securityContext: {{- include "rialto.containerSecurity" . | nindent 10 }}
-        resources: {{- toYaml .Values.agent.resources | nindent 10 }}
+        # Until the Service leads to its successor.
+        lifecycle: {preStop: {sleep: {seconds: 3}}}
         volumeMounts:
         - {name: config, mountPath: /etc/rialto, readOnly: true}
         - {name: data, mountPath: /var/lib/rialto}

@@ -5,6 +5,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $name }}
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 automountServiceAccountToken: false
 ---
@@ -12,6 +13,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $name }}
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 data:
   dns.yaml: {{- $config | toYaml | indent 1 }}
@@ -21,55 +23,52 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 spec:
+  {{- with .Values.dns.clusterIP }}
+  clusterIP: {{ . | quote }}
+  {{- end }}
   selector: {{- include "rialto.selector" $selector | nindent 4 }}
   ports:
   - {name: dns, protocol: UDP, port: 53, targetPort: dns}
   - {name: dns-tcp, protocol: TCP, port: 53, targetPort: dns-tcp}
 ---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ $name }}
+  namespace: {{ $.Release.Namespace }}
+  labels: {{- include "rialto.labels" . | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{- include "rialto.selector" $selector | nindent 6 }}
+---
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ $name }}
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 spec:
   replicas: {{ .Values.dns.replicas }}
   selector:
     matchLabels: {{- include "rialto.selector" $selector | nindent 6 }}
   template:
-    metadata:
-      labels:
-        {{- include "rialto.labels" . | nindent 8 }}
-        app.kubernetes.io/component: dns
-      annotations:
-        rialto.dev/config: {{ $config | sha256sum }}
-        {{- with include "rialto.scraped" (dict "root" $ "port" 9904) }}{{ . | nindent 8 }}{{ end }}
+    metadata: {{- include "rialto.podMetadata" (dict "root" $ "part" "dns" "config" $config "port" 9904) | nindent 6 }}
     spec:
-      serviceAccountName: {{ $name }}
-      automountServiceAccountToken: false
-      enableServiceLinks: false
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets: {{- toYaml . | nindent 6 }}
-      {{- end }}
-      {{- include "rialto.placement" .Values.dns | indent 6 }}
-      securityContext: {{- include "rialto.podSecurity" . | nindent 8 }}
+      {{- include "rialto.pod" $selector | nindent 6 }}
       containers:
-      - name: dns
-        image: {{ include "rialto.image" . }}
-        imagePullPolicy: {{ .Values.image.pullPolicy }}
-        args: [dns, --config, /etc/rialto/dns.yaml, --log, {{ .Values.log | quote }}]
+      - {{ include "rialto.container" $selector | indent 8 | trim }}
         env:
         - {name: RIALTO_ID, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
         ports:
         - {name: dns, containerPort: 5353, protocol: UDP}
         - {name: dns-tcp, containerPort: 5353, protocol: TCP}
         - {name: admin, containerPort: 9904}
-        {{- include "rialto.probes" . | nindent 8 }}
         # Until no Service leads here any more.
         lifecycle: {preStop: {sleep: {seconds: 5}}}
-        securityContext: {{- include "rialto.containerSecurity" . | nindent 10 }}
-        resources: {{- toYaml .Values.dns.resources | nindent 10 }}
         volumeMounts:
         - {name: config, mountPath: /etc/rialto, readOnly: true}
         - {name: data, mountPath: /var/lib/rialto}

@@ -8,6 +8,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $name }}
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 automountServiceAccountToken: false
 ---
@@ -15,6 +16,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $name }}
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 data:
   gateway.yaml: {{- $config | toYaml | indent 1 }}
@@ -26,20 +28,30 @@ data:
 {{- $standing := lookup "v1" "Service" $.Release.Namespace (printf "%s-%d" $name $at) }}
 {{- $both := $tcp }}
 {{- if $standing }}{{ $both = gt (len $standing.spec.ports) 1 }}{{ end }}
+{{- $service := $.Values.gateway.service }}
+{{- $own := dict }}
+{{- if lt $at (len ($service.perGateway | default list)) }}{{ $own = index $service.perGateway $at }}{{ end }}
+{{- $nodePort := $own.nodePort | default (and $service.nodePort (add $service.nodePort $at)) }}
 ---
 # By this gateway's own address the gateways of other clusters reach it.
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-{{ $at }}
+  namespace: {{ $.Release.Namespace }}
   labels:
     {{- include "rialto.labels" $ | nindent 4 }}
     rialto.dev/gateway: {{ $name }}-{{ $at }}
+    {{- if $tcp }}
+    # The agent adds the TCP port where it is missing.
+    rialto.dev/tunnel-tcp: "true"
+    {{- end }}
   {{- $stated := "" }}
   {{- if lt $at (len $.Values.gateway.advertise) }}{{ $stated = index $.Values.gateway.advertise $at }}{{ end }}
-  {{- if or $.Values.gateway.service.annotations $stated }}
+  {{- $annotations := mergeOverwrite dict ($service.annotations | default dict) ($own.annotations | default dict) }}
+  {{- if or $annotations $stated }}
   annotations:
-    {{- with $.Values.gateway.service.annotations }}{{ toYaml . | nindent 4 }}{{ end }}
+    {{- with $annotations }}{{ toYaml . | nindent 4 }}{{ end }}
     {{- with $stated }}
     rialto.dev/advertise: {{ . | quote }}
     {{- end }}
@@ -49,15 +61,23 @@ spec:
   {{- if ne $.Values.gateway.service.type "ClusterIP" }}
   externalTrafficPolicy: Local
   {{- end }}
+  {{- with $own.loadBalancerIP }}
+  loadBalancerIP: {{ . | quote }}
+  {{- end }}
+  {{- range $field := list "loadBalancerClass" "loadBalancerSourceRanges" }}
+  {{- with index $service $field }}
+  {{ $field }}: {{ toJson . }}
+  {{- end }}
+  {{- end }}
   selector:
     {{- include "rialto.selector" $selector | nindent 4 }}
     apps.kubernetes.io/pod-index: {{ $at | quote }}
   # Whether a gateway lives the others find out by its tunnel; a control plane may be wrong of it.
   publishNotReadyAddresses: true
   ports:
-  - {name: tunnel, protocol: UDP, port: {{ $.Values.gateway.service.port }}, targetPort: tunnel}
+  - {name: tunnel, protocol: UDP, port: {{ $.Values.gateway.service.port }}, targetPort: tunnel{{ with $nodePort }}, nodePort: {{ . }}{{ end }}}
   {{- if $both }}
-  - {name: tunnel-tcp, port: {{ $.Values.gateway.service.port }}, targetPort: tunnel-tcp}
+  - {name: tunnel-tcp, port: {{ $.Values.gateway.service.port }}, targetPort: tunnel-tcp{{ with $nodePort }}, nodePort: {{ . }}{{ end }}}
   {{- end }}
 {{- end }}
 ---
@@ -67,6 +87,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 spec:
   selector: {{- include "rialto.selector" $selector | nindent 4 }}
@@ -77,6 +98,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ $name }}
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 spec:
   maxUnavailable: 1
@@ -87,6 +109,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 spec:
   replicas: {{ .Values.gateway.replicas }}
@@ -94,45 +117,19 @@ spec:
   selector:
     matchLabels: {{- include "rialto.selector" $selector | nindent 6 }}
   template:
-    metadata:
-      labels:
-        {{- include "rialto.labels" . | nindent 8 }}
-        app.kubernetes.io/component: gateway
-      annotations:
-        rialto.dev/config: {{ $config | sha256sum }}
-        {{- with include "rialto.scraped" (dict "root" $ "port" 9903) }}{{ . | nindent 8 }}{{ end }}
+    metadata: {{- include "rialto.podMetadata" (dict "root" $ "part" "gateway" "config" $config "port" 9903) | nindent 6 }}
     spec:
-      serviceAccountName: {{ $name }}
-      automountServiceAccountToken: false
-      enableServiceLinks: false
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets: {{- toYaml . | nindent 6 }}
-      {{- end }}
-      {{- include "rialto.placement" .Values.gateway | indent 6 }}
-      securityContext: {{- include "rialto.podSecurity" . | nindent 8 }}
-      # 5 s until no Service leads here any more, what is open has its time, and some to close.
-      terminationGracePeriodSeconds: {{ include "rialto.drainSeconds" . | int | add 10 }}
-      topologySpreadConstraints:
-      - maxSkew: 1
-        topologyKey: kubernetes.io/hostname
-        whenUnsatisfiable: ScheduleAnyway
-        labelSelector:
-          matchLabels: {{- include "rialto.selector" $selector | nindent 12 }}
+      {{- include "rialto.pod" $selector | nindent 6 }}
+      # The handover, then open connections, and some time to close.
+      terminationGracePeriodSeconds: {{ add (include "rialto.handoverSeconds" .) (include "rialto.drainSeconds" .) 5 }}
       containers:
-      - name: gateway
-        image: {{ include "rialto.image" . }}
-        imagePullPolicy: {{ .Values.image.pullPolicy }}
-        args: [gateway, --config, /etc/rialto/gateway.yaml, --log, {{ .Values.log | quote }}]
+      - {{ include "rialto.container" $selector | indent 8 | trim }}
         env:
         - {name: RIALTO_ID, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
         ports:
         - {name: tunnel, containerPort: 9443, protocol: UDP}
         - {name: tunnel-tcp, containerPort: 9443}
         - {name: admin, containerPort: 9903}
-        {{- include "rialto.probes" . | nindent 8 }}
-        lifecycle: {preStop: {sleep: {seconds: 5}}}
-        securityContext: {{- include "rialto.containerSecurity" . | nindent 10 }}
-        resources: {{- toYaml .Values.gateway.resources | nindent 10 }}
         volumeMounts:
         - {name: config, mountPath: /etc/rialto, readOnly: true}
         - {name: data, mountPath: /var/lib/rialto}

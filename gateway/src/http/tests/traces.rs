@@ -27,7 +27,7 @@ impl Traced {
     async fn of(mut world: World, share: f64) -> Self {
         let collector = Receiver::start().await.expect("listens");
         let endpoint = format!("http://{}", collector.address).parse().expect("an address");
-        let settings = Collector { endpoint, headers_file: None, ca_file: None };
+        let settings = Collector::at(endpoint);
         let mut exporters = Vec::new();
         for cluster in ["east", "west", "vms"] {
             let source = Source {

@@ -146,6 +146,7 @@ fn tell(update: Update) -> String {
         Update::Namespaces(Delta::Put((_, name), _)) => format!("put {name}"),
         Update::Namespaces(Delta::Deleted((_, name))) => format!("deleted {name}"),
         Update::Exports(Delta::All(all)) => format!("all exports: {}", all.len()),
+        Update::Unreadable { objects, .. } => format!("unreadable: {}", objects.join(", ")),
         Update::Watching(kind) => format!("watching {kind}"),
         Update::Trouble { kind, what } => format!("trouble with {kind}: {what}"),
         other @ (Update::Services(_)
@@ -194,10 +195,9 @@ async fn a_position_that_is_gone_is_answered_by_one_list() {
         page("90", "", &["books", "shop"]),
         changes(&[]),
     ];
-    let (told, asked) = told::<Namespace>(answers, 5, Update::Namespaces).await;
+    let (told, asked) = told::<Namespace>(answers, 4, Update::Namespaces).await;
     assert_eq!(told[0], "all books");
-    assert!(told[2].ends_with("410 too old resource version"), "{told:?}");
-    assert_eq!(told[3..], ["all books shop", "watching Namespace"]);
+    assert_eq!(told[2..], ["all books shop", "watching Namespace"]);
     assert_eq!(asked[..4], [LIST, &format!("{WATCH} from 5"), LIST, &format!("{WATCH} from 90")]);
 }
 
@@ -269,4 +269,31 @@ async fn a_kind_that_is_no_longer_served_is_empty_and_in_another_version_it_is_r
     let (told_of, asked) = told::<ServiceExport>(answers, 5, Update::Exports).await;
     assert_eq!(told_of[3..], ["all exports: 1", watching]);
     assert!(asked[5].contains("/v1alpha1/serviceexports?watch=1"), "{asked:?}");
+}
+
+#[tokio::test]
+async fn an_object_that_cannot_be_read_costs_only_itself_and_is_named_until_it_is_gone() {
+    use crate::kubernetes::object::EndpointSlice;
+
+    let slice = |name: &str, port: u32| {
+        let metadata =
+            serde_json::json!({"namespace": "shop", "name": name, "resourceVersion": "6"});
+        serde_json::json!({"metadata": metadata, "addressType": "IPv4", "ports": [{"port": port}]})
+    };
+    let items = [slice("good", 80), slice("typo", 80800)];
+    let list = serde_json::json!({"metadata": {"resourceVersion": "5"}, "items": items});
+    let answers =
+        vec![(200, &[][..], list.to_string()), changes(&[("DELETED", slice("typo", 80800))])];
+    let wrap: fn(Delta<EndpointSlice>) -> Update = |delta| {
+        Update::Namespaces(match delta {
+            Delta::All(all) => Delta::Deleted(all.into_keys().next().expect("the good one")),
+            Delta::Put(key, _) | Delta::Deleted(key) => Delta::Deleted(key),
+        })
+    };
+    let (told, _) = told(answers, 4, wrap).await;
+    assert!(
+        told[0].starts_with("unreadable: EndpointSlice shop/typo: `ports[0].port`"),
+        "{told:?}"
+    );
+    assert_eq!(told[1..], ["deleted good", "watching EndpointSlice", "unreadable: "]);
 }

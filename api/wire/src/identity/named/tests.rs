@@ -46,5 +46,5 @@ async fn who_names_a_host_gets_its_certificate_and_who_names_none_the_members_ow
     let domain = world.east.domain().clone();
     let anchor = Fingerprint::of(world.east.certificate());
     let expected = Expected::Part { domain, role: Role::Member };
-    assert!(is_served(tls::pinned_client_config(anchor, expected, &[]), "bridge.test").await);
+    assert!(is_served(tls::pinned_client_config(vec![anchor], expected, &[]), "bridge.test").await);
 }

@@ -13,11 +13,13 @@ use rialto_types::api::{
     Written,
 };
 use rialto_types::backup::Backup;
+use rialto_types::check::Checks;
 use rialto_types::cluster::{JoinTokenIssued, JoinTokenRequest};
 use rialto_types::fault::FaultRequest;
 use rialto_types::id::{ClusterName, InstanceId, Namespace, Revision, ServiceName};
 use rialto_types::object::{Document, Key, Kind, Resource};
 use rialto_types::rollout::{RolloutRequest, Rollouts, Steer};
+use rialto_types::rotation::{RotationRequest, RotationStatus, SealKeyReplaced};
 use rialto_types::session::{Session, SignIn, SignInCode};
 use rialto_types::traffic::{self, Traffic};
 use rialto_types::upgrade::Upgrade;
@@ -25,6 +27,18 @@ use rialto_types::view;
 
 impl ControlPlane for Nobody {
     fn authenticate(&self, _: &str) -> Option<String> {
+        match *self {}
+    }
+    fn has_state(&self) -> bool {
+        match *self {}
+    }
+    async fn check(&self) -> Answer<Checks> {
+        match *self {}
+    }
+    async fn rotate(&self, _: RotationRequest, _: Context) -> Answer<RotationStatus> {
+        match *self {}
+    }
+    async fn replace_seal_key(&self, _: Context) -> Answer<SealKeyReplaced> {
         match *self {}
     }
     fn session(&self, _: &str) -> Option<Session> {

@@ -11,14 +11,13 @@ use rialto_types::policy::{FailoverPolicySpec, TrafficPolicySpec};
 use rialto_types::route::{GrpcRouteSpec, HttpRouteSpec, HttpRule};
 use serde::de::DeserializeOwned;
 
-use super::{Finding, Level};
-use crate::client::get::columns::status;
-use crate::print;
+use super::text::{self, status};
+use super::{Check, Level};
 
 const RULES: &str = "routes and policies";
 
 /// What of routes, policies and exports cannot take effect, as the bridge says it.
-pub(super) fn rules(objects: &[Document], now: Timestamp) -> Vec<Finding> {
+pub(super) fn rules(objects: &[Document], now: Timestamp) -> Vec<Check> {
     let mut findings = Vec::new();
     for document in objects {
         let problems = status::<ObjectStatus>(document).map(|status| status.problems);
@@ -29,17 +28,18 @@ pub(super) fn rules(objects: &[Document], now: Timestamp) -> Vec<Finding> {
             );
             let level = if refuses { Level::Failed } else { Level::Warning };
             let text = format!("{}: {}", document.subject(), problem.detail);
-            let finding = Finding::new(RULES, level, text).code(problem.code);
-            findings.push(Finding { fix: problem.hint, ..finding });
+            let finding =
+                Check::new(RULES, level, text).about(document.subject()).code(problem.code);
+            findings.push(Check { fix: problem.hint, ..finding });
         }
     }
     findings.extend(unmatched(objects));
     findings.extend(divided(objects));
     findings.extend(disturbed(objects, now));
     if findings.is_empty() && !objects.is_empty() {
-        let objects = print::count(objects.len(), "object", "objects");
+        let objects = text::count(objects.len(), "object", "objects");
         let text = format!("{objects}; each can do what it says");
-        findings.push(Finding::new(RULES, Level::Good, text));
+        findings.push(Check::new(RULES, Level::Good, text));
     }
     findings
 }
@@ -54,7 +54,7 @@ fn of_kind<T: DeserializeOwned>(objects: &[Document], kind: Kind) -> Vec<(&Docum
 type Routed<'a> = (&'a Document, Option<NonZeroU16>, bool);
 
 /// Services some of whose requests no rule takes. That may be meant, and rarely is.
-fn unmatched(objects: &[Document]) -> Vec<Finding> {
+fn unmatched(objects: &[Document]) -> Vec<Check> {
     let mut routes: BTreeMap<ServiceName, Vec<Routed<'_>>> = BTreeMap::new();
     let of_grpc = of_kind::<GrpcRouteSpec>(objects, Kind::GrpcRoute).into_iter();
     let of_http = of_kind::<HttpRouteSpec>(objects, Kind::HttpRoute).into_iter();
@@ -80,14 +80,14 @@ fn unmatched(objects: &[Document]) -> Vec<Finding> {
             let route = route.subject();
             let text = format!("{route}: requests to {service} that fit no rule get 404");
             let fix = "if others shall be served, end it with a rule without `matches`";
-            findings.push(Finding::new(RULES, Level::Warning, text).fix(fix));
+            findings.push(Check::new(RULES, Level::Warning, text).fix(fix));
         }
     }
     findings
 }
 
 /// Services whose calls fail because somebody wants it for a while.
-fn disturbed(objects: &[Document], now: Timestamp) -> Vec<Finding> {
+fn disturbed(objects: &[Document], now: Timestamp) -> Vec<Check> {
     let mut findings = Vec::new();
     for (policy, spec) in of_kind::<TrafficPolicySpec>(objects, Kind::TrafficPolicy) {
         let Some(namespace) = &policy.metadata.namespace else { continue };
@@ -97,14 +97,14 @@ fn disturbed(objects: &[Document], now: Timestamp) -> Vec<Finding> {
             let policy = policy.subject();
             let text = format!("{policy}: calls of {service} fail or wait on demand until {until}");
             let fix = format!("`rialto fault {service} --stop` ends it at once");
-            findings.push(Finding::new(RULES, Level::Warning, text).fix(fix));
+            findings.push(Check::new(RULES, Level::Warning, text).fix(fix));
         }
     }
     findings
 }
 
 /// Failover policies that wait for the end of a division between clusters.
-fn divided(objects: &[Document]) -> Vec<Finding> {
+fn divided(objects: &[Document]) -> Vec<Check> {
     let routes = objects.iter().filter_map(|it| Some((it, it.clone().into_resource().ok()?)));
     let mut divided: BTreeMap<ServiceName, &Document> = BTreeMap::new();
     for (document, route) in routes {
@@ -124,7 +124,7 @@ fn divided(objects: &[Document]) -> Vec<Finding> {
                 "{policy}: {route} divides {service} between clusters, and its shares go first"
             );
             let fix = format!("`rialto unshift {service}` ends the division");
-            findings.push(Finding::new(RULES, Level::Warning, text).fix(fix));
+            findings.push(Check::new(RULES, Level::Warning, text).fix(fix));
         }
     }
     findings

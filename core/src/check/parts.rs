@@ -2,17 +2,15 @@
 
 use crate::limits;
 use rialto_types::api::{ClusterSummary, MemberRole, Status};
-use rialto_types::cluster::ContactState;
+use rialto_types::cluster::{ContactState, SubscriberStatus};
 use rialto_types::error::Code;
 use rialto_types::upgrade::Upgrade;
 
-use super::{Finding, Level};
-use crate::client::converge::{lack, name};
-use crate::client::get::columns::contact;
-use crate::client::{status, upgrade};
+use super::text::{self, UPGRADE_NEXT, UPGRADE_UNFINISHED, contact, lack, name};
+use super::{Check, Level};
 
-pub(super) fn control_plane(status: &Status) -> Vec<Finding> {
-    let finding = |level, text: String| Finding::new("control plane", level, text);
+pub(super) fn control_plane(status: &Status) -> Vec<Check> {
+    let finding = |level, text: String| Check::new("control plane", level, text);
     let mut findings = Vec::new();
     let leader = status.members.iter().find(|member| member.role == MemberRole::Leader);
     findings.push(match leader {
@@ -24,6 +22,7 @@ pub(super) fn control_plane(status: &Status) -> Vec<Finding> {
     let mut reached = 0;
     for member in &status.members {
         let id = &member.id;
+        let finding = |level, text| finding(level, text).about(format!("member {id}"));
         match (member.state, member.lag) {
             (ContactState::Connected, Some(lag)) if lag > limits::LAG_WARNING_ENTRIES => {
                 let text = format!("{id} is {lag} entries behind");
@@ -52,19 +51,19 @@ pub(super) fn control_plane(status: &Status) -> Vec<Finding> {
     findings
 }
 
-pub(super) fn unfinished(standing: &Upgrade) -> Option<Finding> {
+pub(super) fn unfinished(standing: &Upgrade) -> Option<Check> {
     if !standing.finished {
         // No warning: a pipeline that fails on those would force the step that cannot be undone.
-        let text = format!("{}; next: {}", upgrade::UNFINISHED, upgrade::NEXT);
-        return Some(Finding::new("control plane", Level::Good, text));
+        let text = format!("{}; next: {}", UPGRADE_UNFINISHED, UPGRADE_NEXT);
+        return Some(Check::new("control plane", Level::Good, text));
     }
     let left_behind = standing.warnings.join("; ");
-    (!left_behind.is_empty()).then(|| Finding::new("control plane", Level::Failed, left_behind))
+    (!left_behind.is_empty()).then(|| Check::new("control plane", Level::Failed, left_behind))
 }
 
-pub(super) fn clusters(status: &Status) -> Vec<Finding> {
+pub(super) fn clusters(status: &Status) -> Vec<Check> {
     if status.clusters.is_empty() {
-        let finding = Finding::new("clusters", Level::Warning, "no cluster has joined");
+        let finding = Check::new("clusters", Level::Warning, "no cluster has joined");
         return vec![finding.fix("apply a Cluster, then `rialto join token --cluster NAME`")];
     }
     status.clusters.iter().map(|summary| cluster(status, summary)).collect()
@@ -73,11 +72,13 @@ pub(super) fn clusters(status: &Status) -> Vec<Finding> {
 /// What may be missing only because a member is.
 const LOOK_AGAIN: &str = "a member of the control plane is gone or new; look again in a moment";
 
-fn cluster(status: &Status, cluster: &ClusterSummary) -> Finding {
+fn cluster(status: &Status, cluster: &ClusterSummary) -> Check {
     let ClusterSummary { name, agent, gateways, gateways_live, services, .. } = cluster;
-    let live = status::gateways(status, cluster);
+    let live = text::gateways(status, cluster);
     let text = format!("{name}  agent {}  gateways {live}", contact(agent));
-    let finding = |level| Finding::new("clusters", level, text.clone());
+    let subject = if agent.state == ContactState::Connected { "cluster" } else { "agent" };
+    let subject = format!("{subject} {name}");
+    let finding = |level| Check::new("clusters", level, text.clone()).about(&subject);
     let is_whole = agent.state == ContactState::Connected && gateways_live == gateways;
     if status.unsettled && !is_whole {
         return finding(Level::Skipped).fix(LOOK_AGAIN);
@@ -106,31 +107,33 @@ fn cluster(status: &Status, cluster: &ClusterSummary) -> Finding {
     finding(Level::Good)
 }
 
-pub(super) fn data_planes(status: &Status) -> Vec<Finding> {
+pub(super) fn data_planes(status: &Status) -> Vec<Check> {
     let group = "gateways and DNS proxies";
     if status.subscribers.is_empty() {
-        return vec![Finding::new(group, Level::Skipped, "none has subscribed yet")];
+        return vec![Check::new(group, Level::Skipped, "none has subscribed yet")];
     }
     let revision = status.revision;
     let mut findings = Vec::new();
     let mut serving = 0;
     for subscriber in &status.subscribers {
         let text = format!("{}  {}", name(subscriber), lack(subscriber));
-        let id = &subscriber.id;
+        let SubscriberStatus { cluster, role, id, .. } = subscriber;
+        let finding =
+            |level| Check::new(group, level, &text).about(format!("{role} {cluster}/{id}"));
         if subscriber.refused.is_some() {
-            findings.push(Finding::new(group, Level::Failed, text).fix(format!(
+            findings.push(finding(Level::Failed).fix(format!(
                 "it serves what it had; bring {id} to the version of the bridge, or undo the change"
             )));
         } else if subscriber.contact.state != ContactState::Connected && status.unsettled {
-            findings.push(Finding::new(group, Level::Skipped, text).fix(LOOK_AGAIN));
+            findings.push(finding(Level::Skipped).fix(LOOK_AGAIN));
         } else if subscriber.contact.state != ContactState::Connected {
-            findings.push(Finding::new(group, Level::Failed, text).fix(format!(
+            findings.push(finding(Level::Failed).fix(format!(
                 "is `rialto {}` of {} running, and can it dial the bridge?",
                 subscriber.role, subscriber.cluster
             )));
         } else if subscriber.acked < Some(revision) {
-            let finding = Finding::new(group, Level::Warning, text);
-            findings.push(finding.fix("look again in a second; then look at its log"));
+            findings
+                .push(finding(Level::Warning).fix("look again in a second; then look at its log"));
         } else {
             serving += 1;
         }
@@ -138,7 +141,7 @@ pub(super) fn data_planes(status: &Status) -> Vec<Finding> {
     let total = status.subscribers.len();
     if serving == total {
         let text = format!("{serving} of {total} serve revision {revision}");
-        findings.push(Finding::new(group, Level::Good, text));
+        findings.push(Check::new(group, Level::Good, text));
     }
     findings
 }

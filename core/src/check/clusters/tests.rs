@@ -2,8 +2,7 @@ use expect_test::expect;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::client::check::render;
-use crate::print::Style;
+use crate::check::tests::render;
 
 fn cluster(name: &str, gateway: &str, examined: Value) -> Document {
     let contact = json!({"state": "Connected", "ageMs": 10});
@@ -55,15 +54,15 @@ fn what_agents_found_is_told_with_what_to_do() {
           - east  source addresses: no gateway answered
           ✓ east  permissions, ServiceExports: in order
           ! east  clock: the agent's is 45 s ahead of the bridge's  RIA4001
-              fix: synchronise clocks: certificates are refused beyond 5 minutes
+              fix: synchronise clocks: certificates are not renewed beyond 5 minutes
           ✕ vms  clock: the agent's is 6 min behind the bridge's  RIA4001
-              fix: synchronise clocks: certificates are refused beyond 5 minutes
-          ! release 0.0.9: gateway of east, gateway of vms, gateway of west; this command line is 0.0.0
+              fix: synchronise clocks: certificates are not renewed beyond 5 minutes
+          ! release 0.0.9: gateway of east, gateway of vms, gateway of west; this one is 0.0.0
               fix: upgrade what is older: the members of the bridge first, one after another, and agents last
 
         2 failed, 2 warnings, 1 skipped, 1 good
     "#]]
-    .assert_eq(&render(&inside(&documents), Style::default()));
+    .assert_eq(&render(&inside(&documents, "0.0.0")));
 }
 
 fn link(from: &str, from_gateway: &str, to: &str, connections: u32) -> Value {
@@ -100,7 +99,7 @@ fn clusters_whose_gateways_do_not_connect_are_named_with_their_addresses() {
 
         1 failed, 0 warnings, 0 skipped, 1 good
     "#]]
-    .assert_eq(&render(&between(&documents, Some(&traffic(json!(links)))), Style::default()));
+    .assert_eq(&render(&between(&documents, Some(&traffic(json!(links))))));
     let unheard = between(&documents, None);
     assert!(unheard.iter().all(|finding| finding.level == Level::Skipped), "{unheard:?}");
     assert_eq!(unheard.len(), 3);
@@ -125,5 +124,5 @@ fn a_gateway_that_no_other_cluster_reaches_is_named_with_its_address() {
 
         0 failed, 1 warning, 0 skipped, 1 good
     "#]]
-    .assert_eq(&render(&between(&documents, Some(&traffic(links))), Style::default()));
+    .assert_eq(&render(&between(&documents, Some(&traffic(links)))));
 }

@@ -7,9 +7,40 @@ use serde_json::{Value, json};
 
 use super::rules::rules;
 use super::services::services;
-use super::{Finding, Level, Seen, findings, parts, render};
-use crate::client::status::tests::status;
-use crate::print::Style;
+use super::{Check, Level, Seen, Stored, parts, text};
+
+pub(super) fn render(checks: &[Check]) -> String {
+    text::render(checks, |_, text| text.to_owned())
+}
+
+fn findings(seen: &Seen) -> Vec<Check> {
+    seen.check("0.0.0", Timestamp::default())
+}
+
+fn status() -> Status {
+    let contact = |state: &str, age_ms: u64| json!({ "state": state, "ageMs": age_ms });
+    let value = json!({
+        "revision": "1.42",
+        "members": [
+            { "id": "bridge-1", "address": "10.0.0.1:7600", "role": "leader",
+              "state": "Connected", "term": 3, "applied": 42, "lag": 0 },
+            { "id": "bridge-2", "address": "10.0.0.2:7600", "role": "unknown", "state": "Silent" },
+        ],
+        "clusters": [
+            { "name": "east", "drained": false, "agent": contact("Connected", 2_000),
+              "gateways": 2, "gatewaysLive": 2, "services": 5, "exports": 3 },
+            { "name": "vms", "drained": true, "agent": contact("Silent", 134_000),
+              "gateways": 1, "gatewaysLive": 0, "services": 1, "exports": 1 },
+        ],
+        "subscribers": [
+            { "cluster": "east", "role": "gateway", "id": "gw-1",
+              "contact": contact("Connected", 500), "acked": "1.42" },
+            { "cluster": "vms", "role": "gateway", "id": "gw-1",
+              "contact": contact("Silent", 134_000), "acked": "1.40" },
+        ],
+    });
+    serde_json::from_value(value).expect("a status")
+}
 
 fn document(kind: Kind, name: &str, spec: Value, status: Value) -> Document {
     let value = json!({
@@ -52,18 +83,15 @@ fn findings_are_grouped_with_code_and_fix() {
         Problem::new(Code::Dangling, "no cluster has a service books/gone"),
     ];
     let told = serde_json::to_value(ObjectStatus { problems }).expect("JSON");
-    let seen = Seen {
-        upgrade: None,
-        status: status(),
+    let stored = Stored {
         clusters: vec![],
-        traffic: None,
-        judged: vec![],
         services: vec![
             service("reviews", 0, &[]),
             service("details", 2, &["port 80 is tcp in east and http in west"]),
         ],
         rules: vec![document(Kind::HttpRoute, "reviews", json!({}), told)],
     };
+    let seen = Seen { stored: Some(stored), ..Seen::new(status()) };
     expect![[r#"
         control plane
           ✓ bridge-1 leads
@@ -90,7 +118,7 @@ fn findings_are_grouped_with_code_and_fix() {
 
         5 failed, 3 warnings, 0 skipped, 2 good
     "#]]
-    .assert_eq(&render(&findings(&seen), Style { colour: false }));
+    .assert_eq(&render(&findings(&seen)));
 }
 
 #[test]
@@ -110,14 +138,12 @@ fn a_federation_that_is_well_has_no_finding_but_good_ones() {
     status.clusters.truncate(1);
     status.subscribers.truncate(1);
     let services = vec![service("reviews", 2, &[])];
-    let (clusters, traffic) = (vec![], None);
-    let seen =
-        Seen { status, upgrade: None, clusters, traffic, services, judged: vec![], rules: vec![] };
+    let seen = Seen { stored: Some(Stored { services, ..Stored::default() }), ..Seen::new(status) };
     let findings = findings(&seen);
     assert!(findings.iter().all(|finding| finding.level == Level::Good), "{findings:?}");
 }
 
-fn told(findings: &[Finding]) -> String {
+fn told(findings: &[Check]) -> String {
     let lines = findings.iter().map(|it| {
         let fix = it.fix.as_ref().map(|fix| format!("\n  {fix}")).unwrap_or_default();
         format!("{:?} {}{fix}\n", it.level, it.text)
@@ -227,4 +253,48 @@ fn a_service_whose_endpoints_are_healthy_and_whose_requests_fail_is_not_healthy(
     assert_eq!(found("failing", Some(all)), [(Level::Failed, text(all))]);
     assert_eq!(found("degraded", Some(some)), [(Level::Warning, text(some))]);
     assert_eq!(found("healthy", None)[0].0, Level::Good);
+}
+
+#[test]
+fn what_nodes_and_gateways_know_about_themselves_is_reported() {
+    let day = std::time::Duration::from_secs(24 * 3600);
+    let node = json!({
+        "clock": "1970-01-01T01:00:00.000Z",
+        "findings": [{"about": "disk", "level": "Failed", "text": "it is full"}],
+    });
+    let lost = |cluster: &str| {
+        let standing = json!({
+            "cluster": cluster, "role": "gateway", "id": "gw-1", "trust": "", "agentLost": true,
+            "ageMs": 0,
+        });
+        serde_json::from_value(standing).expect("a standing")
+    };
+    let internal = super::Internal {
+        nodes: vec![(
+            "bridge-1".parse().expect("an id"),
+            serde_json::from_value(node).expect("JSON"),
+        )],
+        group_size: Some(3),
+        authorities: [day * 10, day * 400]
+            .map(|left| super::CaFacts {
+                cluster: None,
+                not_after: Timestamp::default().plus(left),
+                rotation: None,
+            })
+            .into(),
+        standings: vec![lost("east"), lost("vms")],
+    };
+    let mut checks = internal.control_plane(&status(), Timestamp::default());
+    checks.extend(internal.without_agent(&status()));
+    let found = checks.iter().map(|it| (it.level, it.subject.as_deref().unwrap_or_default()));
+    assert_eq!(
+        found.collect::<Vec<_>>(),
+        [
+            (Level::Failed, "member bridge-1"),
+            (Level::Failed, "member bridge-1"),
+            (Level::Warning, "group"),
+            (Level::Warning, "the control plane's CA"),
+            (Level::Failed, "gateway east/gw-1"),
+        ]
+    );
 }

@@ -8,22 +8,21 @@ use rialto_types::object::Document;
 use rialto_types::service::ServiceStatus;
 use rialto_types::view::{self, services::ServiceRow};
 
-use super::{Finding, Level};
-use crate::client::get::columns::{endpoint_count, status};
-use crate::client::target::name;
-use crate::print;
+use super::text::{self, endpoint_count, status};
+use super::{Check, Level};
 
 const SERVICES: &str = "services";
 
-pub(super) fn services(services: &[Document], judged: &[ServiceRow]) -> Vec<Finding> {
+pub(super) fn services(services: &[Document], judged: &[ServiceRow]) -> Vec<Check> {
     let mut findings = Vec::new();
     let mut exported = 0;
     let mut unknown: BTreeMap<ClusterName, usize> = BTreeMap::new();
     for service in services {
         let Some(status) = status::<ServiceStatus>(service) else { continue };
-        let name = name(service);
+        let name = text::object_name(service);
+        let known = findings.len();
         for conflict in &status.conflicts {
-            let finding = Finding::new(SERVICES, Level::Warning, format!("{name}: {conflict}"));
+            let finding = Check::new(SERVICES, Level::Warning, format!("{name}: {conflict}"));
             findings.push(finding.code(Code::DefinitionConflict).fix("define its ports alike"));
         }
         let serving = Serving::of(&status);
@@ -36,34 +35,37 @@ pub(super) fn services(services: &[Document], judged: &[ServiceRow]) -> Vec<Find
         let row = judged.iter().find(|row| format!("{}/{}", row.namespace, row.name) == name);
         let is_dead = serving.healthy.is_empty() && !serving.dead.is_empty();
         findings.extend(row.filter(|_| !is_dead).and_then(|row| failing_requests(&name, row)));
+        for finding in &mut findings[known..] {
+            finding.subject = Some(format!("service {name}"));
+        }
     }
     findings.extend(unknown.into_iter().map(|(cluster, count)| {
-        let services = print::count(count, "service", "services");
+        let services = text::count(count, "service", "services");
         let text = format!("{cluster}: whether its endpoints of {services} are healthy is unknown");
-        Finding::new(SERVICES, Level::Skipped, text)
+        Check::new(SERVICES, Level::Skipped, text)
     }));
     if findings.is_empty() {
-        let services = print::count(services.len(), "service", "services");
+        let services = text::count(services.len(), "service", "services");
         let text = match exported {
             0 => format!("{services}, none exported"),
             _ => format!(
                 "{services}, {exported} exported, healthy in every cluster that exports them"
             ),
         };
-        findings.push(Finding::new(SERVICES, Level::Good, text));
+        findings.push(Check::new(SERVICES, Level::Good, text));
     }
     findings
 }
 
 /// Endpoints may pass their health checks and still fail their callers.
-fn failing_requests(name: &str, row: &ServiceRow) -> Option<Finding> {
+fn failing_requests(name: &str, row: &ServiceRow) -> Option<Check> {
     let text = format!("{name}: {}", row.failing_requests.as_ref()?);
     let level = if row.level == view::Level::Failing { Level::Failed } else { Level::Warning };
     let fix = format!(
         "`rialto describe service {name}` shows its last changes and injected faults, \
          `rialto top` its callers"
     );
-    Some(Finding::new(SERVICES, level, text).fix(fix))
+    Some(Check::new(SERVICES, level, text).fix(fix))
 }
 
 /// The clusters that export a service, by what their endpoints can do: each is sent callers.
@@ -92,7 +94,7 @@ impl<'a> Serving<'a> {
         self.healthy.is_empty() && self.dead.is_empty() && self.unknown.is_empty()
     }
 
-    fn fault(&self, name: &str) -> Option<Finding> {
+    fn fault(&self, name: &str) -> Option<Check> {
         let Self { healthy, dead, unknown } = self;
         if dead.is_empty() {
             return None;
@@ -110,6 +112,6 @@ impl<'a> Serving<'a> {
             (Level::Warning, format!("{name}: no healthy endpoint in {dead}; {others}"))
         };
         let fix = format!("`rialto describe service {name}` says where it should run, and why not");
-        Some(Finding::new(SERVICES, level, text).code(Code::NoHealthyEndpoint).fix(fix))
+        Some(Check::new(SERVICES, level, text).code(Code::NoHealthyEndpoint).fix(fix))
     }
 }

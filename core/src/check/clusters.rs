@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rialto_core::view::clock;
+use crate::view::clock;
 use rialto_types::cluster::{ClusterStatus, ContactState, GatewayAddress};
 use rialto_types::error::Code;
 use rialto_types::finding::{self, Examined, FindingLevel};
@@ -11,9 +11,8 @@ use rialto_types::id::{ClusterName, InstanceId, Role};
 use rialto_types::object::Document;
 use rialto_types::traffic::Traffic;
 
-use super::{Finding, Level};
-use crate::client::get::columns::status;
-use crate::print;
+use super::text::{self, status};
+use super::{Check, Level};
 
 const INSIDE: &str = "inside the clusters";
 const BETWEEN: &str = "between the clusters";
@@ -29,7 +28,7 @@ fn known(documents: &[Document]) -> Known {
 }
 
 /// What the agents say, and how their clocks stand.
-pub(super) fn inside(documents: &[Document]) -> Vec<Finding> {
+pub(super) fn inside(documents: &[Document], version: &str) -> Vec<Check> {
     let known = known(documents);
     let mut findings = Vec::new();
     for (name, cluster) in &known {
@@ -39,11 +38,11 @@ pub(super) fn inside(documents: &[Document]) -> Vec<Finding> {
         let clock = clock(examined.clock_ahead_ms).and_then(|found| of_agent(name, &found));
         findings.extend(clock.map(|finding| finding.code(Code::IdentityRefused)));
     }
-    findings.extend(releases(&known));
+    findings.extend(releases(&known, version));
     findings
 }
 
-fn of_agent(cluster: &ClusterName, found: &finding::Finding) -> Option<Finding> {
+fn of_agent(cluster: &ClusterName, found: &finding::Finding) -> Option<Check> {
     let level = match found.level {
         FindingLevel::Good => return None,
         FindingLevel::Warning => Level::Warning,
@@ -51,7 +50,7 @@ fn of_agent(cluster: &ClusterName, found: &finding::Finding) -> Option<Finding> 
         FindingLevel::Unknown => Level::Skipped,
     };
     let text = format!("{cluster}  {}: {}", found.about, found.text);
-    let finding = Finding::new(INSIDE, level, text);
+    let finding = Check::new(INSIDE, level, text).about(format!("{} of {cluster}", found.about));
     Some(match &found.fix {
         Some(fix) => finding.fix(fix.clone()),
         None => finding,
@@ -59,16 +58,15 @@ fn of_agent(cluster: &ClusterName, found: &finding::Finding) -> Option<Finding> 
 }
 
 /// One line for all that is in order.
-fn good(cluster: &ClusterName, examined: &Examined) -> Option<Finding> {
+fn good(cluster: &ClusterName, examined: &Examined) -> Option<Check> {
     let good = examined.findings.iter().filter(|found| found.level == FindingLevel::Good);
     let about: Vec<&str> = good.map(|found| found.about.as_str()).collect();
     let text = format!("{cluster}  {}: in order", about.join(", "));
-    (!about.is_empty()).then(|| Finding::new(INSIDE, Level::Good, text))
+    (!about.is_empty()).then(|| Check::new(INSIDE, Level::Good, text))
 }
 
-/// Which parts are of another release than this command line.
-fn releases(known: &Known) -> Vec<Finding> {
-    let own = env!("CARGO_PKG_VERSION");
+/// Which components are of another release than the program that checks.
+fn releases(known: &Known, own: &str) -> Vec<Check> {
     let mut others: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
     for (name, cluster) in known {
         let agent = cluster.examined.as_ref().map(|examined| (&examined.version, Role::Agent));
@@ -81,8 +79,8 @@ fn releases(known: &Known) -> Vec<Finding> {
     }
     let finding = |(version, parts): (&str, BTreeSet<String>)| {
         let parts: Vec<String> = parts.into_iter().collect();
-        let text = format!("release {version}: {}; this command line is {own}", parts.join(", "));
-        Finding::new(INSIDE, Level::Warning, text).fix(
+        let text = format!("release {version}: {}; this one is {own}", parts.join(", "));
+        Check::new(INSIDE, Level::Warning, text).fix(
             "upgrade what is older: the members of the bridge first, one after another, and agents \
              last",
         )
@@ -92,7 +90,7 @@ fn releases(known: &Known) -> Vec<Finding> {
 
 /// Whether gateways that live hear each other, each of them; a connection serves both ways, whoever
 /// dialled.
-pub(super) fn between(documents: &[Document], traffic: Option<&Traffic>) -> Vec<Finding> {
+pub(super) fn between(documents: &[Document], traffic: Option<&Traffic>) -> Vec<Check> {
     let known = known(documents);
     let live = |name: &ClusterName| {
         let subscribers = known[name].subscribers.iter();
@@ -108,7 +106,7 @@ pub(super) fn between(documents: &[Document], traffic: Option<&Traffic>) -> Vec<
         }
         let Some(traffic) = traffic else {
             let text = format!("{near} and {far}: nobody says whether their gateways connect");
-            findings.push(Finding::new(BETWEEN, Level::Skipped, text));
+            findings.push(Check::new(BETWEEN, Level::Skipped, text));
             continue;
         };
         let connected = connected(traffic, near, far);
@@ -120,7 +118,8 @@ pub(super) fn between(documents: &[Document], traffic: Option<&Traffic>) -> Vec<
                     let text = format!("{id} of {own} is connected to no gateway of {other}");
                     let at = addresses(&known[own], |gateway| gateway.id == id);
                     let fix = format!("let UDP or TCP pass between it, at {at}, and {other}");
-                    Finding::new(BETWEEN, Level::Warning, text).fix(fix)
+                    let subject = format!("gateway {own}/{id}");
+                    Check::new(BETWEEN, Level::Warning, text).about(subject).fix(fix)
                 });
                 findings.extend(told);
             }
@@ -133,11 +132,12 @@ pub(super) fn between(documents: &[Document], traffic: Option<&Traffic>) -> Vec<
             addresses(near),
             addresses(far)
         );
-        findings.push(Finding::new(BETWEEN, Level::Failed, text).fix(fix));
+        let subject = format!("link {near}/{far}");
+        findings.push(Check::new(BETWEEN, Level::Failed, text).about(subject).fix(fix));
     }
     if heard > 0 {
-        let pairs = print::count(heard, "pair of clusters is", "pairs of clusters are");
-        findings.push(Finding::new(BETWEEN, Level::Good, format!("{pairs} connected")));
+        let pairs = text::count(heard, "pair of clusters is", "pairs of clusters are");
+        findings.push(Check::new(BETWEEN, Level::Good, format!("{pairs} connected")));
     }
     findings
 }

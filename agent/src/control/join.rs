@@ -1,0 +1,121 @@
+//! The agent's identity: the one it kept, or the one that a join token brings.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Context as _;
+use rialto_types::cluster::{Joiner, bridge_trust_domain, trust_domain};
+use rialto_types::error::Chain;
+use rialto_types::id::Role;
+use rialto_types::text;
+use rialto_types::token::JoinToken;
+use rialto_wire::bridges::Bridges;
+use rialto_wire::enroll::{self, Enrolled, Folder};
+use rialto_wire::identity::{self, Identity, token};
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+
+use crate::config::Config;
+use crate::{limits, link};
+
+/// The identity kept from before, or the one that the join token brings.
+pub(super) async fn join(config: &Config, folder: &Folder) -> anyhow::Result<Enrolled> {
+    let kept = folder.load().context("the identity cannot be loaded")?;
+    let is_ours = |kept: &Enrolled| {
+        kept.svid.id().as_part().is_some_and(|(role, id)| role == Role::Agent && id == config.id)
+    };
+    let is_believed =
+        |kept: &Enrolled| !kept.svid.is_useless(identity::now(), config.certificate_grace);
+    let expired = match kept {
+        Some(kept) if is_ours(&kept) && is_believed(&kept) => return Ok(kept),
+        Some(kept) => format!(" (the one of `{}` cannot be used any more)", kept.svid.id()),
+        None => String::new(),
+    };
+    let Some(path) = &config.token_file else {
+        anyhow::bail!(
+            "this agent has no identity{expired} and no join token; make one with \
+             `rialto join token --cluster NAME` and give its file as `--token-file`"
+        );
+    };
+    let token = read_token(path)?;
+    anyhow::ensure!(
+        token.role == Joiner::Agent,
+        "the join token is for a {}, not for an agent; make one with \
+         `rialto join token --cluster NAME`",
+        token.role
+    );
+    let redeemed = enroll::redeem(&token, &config.id, "").await;
+    let (enrolled, _) = redeemed.context("the join token was not redeemed")?;
+    folder.store_joined(&enrolled, &token).context("the new identity cannot be kept")?;
+    tracing::info!(id = %enrolled.svid.id(), "joined the federation");
+    Ok(enrolled)
+}
+
+fn read_token(path: &Path) -> anyhow::Result<JoinToken> {
+    let unreadable = || format!("cannot read the join token in `{}`", path.display());
+    let bytes = std::fs::read(path).with_context(unreadable)?;
+    let text = text::decode(bytes).map_err(anyhow::Error::msg).with_context(unreadable)?;
+    token::decode(&text).context("the join token cannot be used")
+}
+
+/// Joins again by a new token while the control plane cannot be reached: it may have been restored
+/// at another address, or from a backup that does not know this cluster.
+pub(super) struct Rejoin {
+    pub(super) token_file: Option<PathBuf>,
+    pub(super) identity: Identity,
+    pub(super) folder: Folder,
+    pub(super) bridges: Bridges,
+    pub(super) link: watch::Receiver<link::State>,
+}
+
+impl Rejoin {
+    /// Runs until dropped.
+    pub(super) async fn run(self) {
+        let Some(path) = self.token_file.clone() else { return std::future::pending().await };
+        let mut tried = None;
+        loop {
+            sleep(limits::TOKEN_FILE_LOOK).await;
+            let state = self.link.borrow().clone();
+            // An agent that has not tried to connect yet has no problem.
+            if state.connected || state.problem.is_none() {
+                continue;
+            }
+            let Ok(token) = read_token(&path) else { continue };
+            if tried.as_ref() == Some(&token) || token.name.as_str() == self.folder.joined_by() {
+                continue;
+            }
+            match self.redeem(&token).await {
+                Ok(false) => continue,
+                Ok(true) => tracing::info!(bridges = ?token.bridges, "joined again by a new token"),
+                Err(error) => {
+                    let error = format!("{error:#}");
+                    tracing::warn!(error, token = %token.name, "the join token is not used");
+                }
+            }
+            tried = Some(token);
+        }
+    }
+
+    /// `false` if nobody answered at the token's addresses.
+    async fn redeem(&self, token: &JoinToken) -> anyhow::Result<bool> {
+        let (id, trusted) = (self.identity.id(), self.identity.bundle());
+        let is_ours = token.cluster.as_ref().map(trust_domain) == Some(id.trust_domain());
+        let known = trusted.fingerprints(&bridge_trust_domain());
+        anyhow::ensure!(
+            is_ours && known.iter().any(|known| known.to_string() == token.fingerprint),
+            "it is for another cluster or federation than `{id}`; to move there, empty the data \
+             directories of this cluster's components"
+        );
+        let (_, instance) = id.as_part().context("the identity is not an agent's")?;
+        let redeemed = timeout(limits::REJOIN_TIME_MAX, enroll::redeem(token, &instance, ""));
+        // Not given up when the link comes back: the control plane may have admitted this token.
+        let Ok(redeemed) = redeemed.await else { return Ok(false) };
+        let enrolled = redeemed?.0;
+        if let Err(error) = self.folder.store_joined(&enrolled, token) {
+            tracing::error!(error = %Chain(&error), "the new identity cannot be kept");
+        }
+        let addresses = enrolled.contacts.bridges.clone();
+        enroll::put_in_service(&self.identity, enrolled);
+        self.bridges.learn(&addresses);
+        Ok(true)
+    }
+}

@@ -1,0 +1,54 @@
+//! Whether Kubernetes still sends connections to a gateway whose pod is being deleted. Pure.
+//!
+//! Each import has an EndpointSlice that names the gateways' pods, and Kubernetes rewrites about
+//! twenty a second. A gateway has to listen until the last of them no longer names it as serving.
+
+use std::collections::{BTreeMap, HashMap};
+use std::net::IpAddr;
+
+use rialto_types::id::InstanceId;
+use rialto_wire::grpc::Routing;
+
+use super::registry::{self, GATEWAY, Sources};
+use crate::kubernetes::object::{ObjectKey, Pod, SliceEndpoint};
+
+pub(super) fn of_stopping_gateways(
+    sources: &Sources<'_>,
+    pods: &HashMap<ObjectKey, Pod>,
+) -> BTreeMap<InstanceId, Routing> {
+    let namespace = &*sources.home.namespace;
+    let own = sources.services.values().filter(|it| *it.metadata.namespace == *namespace);
+    let names = own.filter_map(|service| service.metadata.labels.get(GATEWAY));
+    let mut gateways = names.filter_map(|name| pods.get(&(namespace.into(), name.as_str().into())));
+    let has_successor =
+        gateways.any(|pod| pod.status.conditions.is_ready && !pod.metadata.is_terminating);
+    // Not found by their Services: a gateway that is scaled away has lost its Service already.
+    let stopping = pods.values().filter(|pod| pod.metadata.is_terminating);
+    let stopping = stopping.filter(|pod| *pod.metadata.namespace == *namespace);
+    let routing = stopping.filter_map(|pod| {
+        let routing = match () {
+            () if !is_routed(sources, pod) => Routing::Moved,
+            () if has_successor => Routing::Moving,
+            () => Routing::Alone,
+        };
+        Some((pod.metadata.name.parse().ok()?, routing))
+    });
+    routing.collect()
+}
+
+fn is_routed(sources: &Sources<'_>, pod: &Pod) -> bool {
+    let is_pod = |endpoint: &SliceEndpoint| {
+        let address = endpoint.addresses.first().and_then(|text| text.parse::<IpAddr>().ok());
+        // kube-proxy keeps UDP flows with an endpoint for as long as that is serving.
+        let conditions = endpoint.conditions;
+        conditions.serving.or(conditions.ready).unwrap_or(true)
+            && pod.status.addresses.iter().any(|own| Some(own.ip) == address)
+    };
+    let mut slices = sources.slices.values();
+    slices.any(|slice| {
+        let service = || sources.services.get(&registry::service_of(slice)?);
+        slice.metadata.namespace == pod.metadata.namespace
+            && slice.endpoints.iter().flatten().any(is_pod)
+            && service().is_some_and(|service| registry::is_import(sources, service))
+    })
+}

@@ -1,0 +1,68 @@
+//! The result of checking the whole federation.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::error::Code;
+
+/// Everything that was checked, in groups.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Checks {
+    pub items: Vec<Check>,
+}
+
+/// One thing that was checked.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Check {
+    /// The heading under which it is shown, such as `control plane`.
+    pub group: String,
+    pub level: CheckLevel,
+    pub text: String,
+    /// The component or object that it is about, such as `gateway east/gateway-1`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subject: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub code: Option<Code>,
+    /// What to do about it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fix: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum CheckLevel {
+    Good,
+    Warning,
+    Failed,
+    /// No component that could tell is connected.
+    Skipped,
+}
+
+impl Checks {
+    /// The failures, then the warnings.
+    pub fn problems(&self) -> impl Iterator<Item = &Check> {
+        let of = |level| self.items.iter().filter(move |check| check.level == level);
+        of(CheckLevel::Failed).chain(of(CheckLevel::Warning))
+    }
+}
+
+impl Check {
+    pub fn new(group: &str, level: CheckLevel, text: impl Into<String>) -> Self {
+        let (group, text) = (group.to_owned(), text.into());
+        Self { group, level, text, subject: None, code: None, fix: None }
+    }
+
+    pub fn about(self, subject: impl Into<String>) -> Self {
+        Self { subject: Some(subject.into()), ..self }
+    }
+
+    pub fn code(self, code: Code) -> Self {
+        Self { code: Some(code), ..self }
+    }
+
+    pub fn fix(self, fix: impl Into<String>) -> Self {
+        Self { fix: Some(fix.into()), ..self }
+    }
+}

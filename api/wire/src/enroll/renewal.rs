@@ -1,0 +1,85 @@
+//! Renews a component's certificate for as long as it runs.
+
+use std::future::Future;
+
+use rialto_types::error::{Chain, Problem};
+use tokio::time::{sleep, timeout};
+
+use super::{Contacts, Enrolled, Error, Folder, enroll};
+use crate::grpc::Credentials;
+use crate::identity::{self, Identity, KeyRequest};
+use crate::limits;
+use crate::subscribe::Backoff;
+
+const CERTIFICATE: &str = "certificate";
+
+/// Renews at half of each certificate's lifetime, and when the control plane's CAs change, until
+/// dropped. `issue` sends one certificate request. Failures are retried with backoff.
+pub async fn keep_renewed<I, F>(identity: Identity, folder: Folder, contacts: Contacts, issue: I)
+where
+    I: Fn(Vec<u8>) -> F,
+    F: Future<Output = Result<Credentials, Problem>>,
+{
+    let (mut backoff, mut expected) = (Backoff::default(), identity.expected_trust());
+    loop {
+        if identity.unkept().has(CERTIFICATE) {
+            let stored = folder.store_keys(&identity.svid(), &identity.bundle());
+            identity.unkept().note(CERTIFICATE, &stored);
+        }
+        let (now, validity) = (identity::now(), identity.svid().validity());
+        let trust = expected.borrow_and_update().clone();
+        if !validity.is_due(now) && (trust.is_empty() || trust == identity.trust()) {
+            backoff.reset();
+            identity.set_rejected(None);
+            // In steps, so that a machine that slept or whose clock was set is not late for long.
+            let wait = now.age(validity.renew_at()).min(limits::RENEWAL_LOOK);
+            let _ = timeout(wait, expected.changed()).await;
+            continue;
+        }
+        match renew(&identity, &contacts, &issue).await {
+            Ok(enrolled) => {
+                // A full disk must not let the certificate run out.
+                let stored = folder.store_keys(&enrolled.svid, &enrolled.bundle);
+                identity.unkept().note(CERTIFICATE, &stored);
+                put_in_service(&identity, enrolled);
+                tracing::info!(not_after = %identity.svid().not_after(), "certificate renewed");
+                sleep(backoff.next(rand::random()).max(limits::RENEWAL_PAUSE)).await;
+            }
+            Err(error) => {
+                if matches!(error, Error::NotValidNow { .. }) {
+                    identity.set_rejected(Some(error.to_string()));
+                }
+                let (error, not_after) = (Chain(&error).to_string(), validity.not_after);
+                tracing::warn!(error, %not_after, "certificate not renewed; trying again");
+                sleep(backoff.next(rand::random())).await;
+            }
+        }
+    }
+}
+
+/// Uses a new certificate for all handshakes from now on. The anchors of trust domains that did
+/// not come with it stay.
+pub fn put_in_service(identity: &Identity, enrolled: Enrolled) {
+    identity.set_bundle(identity.bundle().updated(enrolled.bundle));
+    identity.rotate(enrolled.svid);
+    identity.set_rejected(None);
+}
+
+async fn renew<I, F>(identity: &Identity, contacts: &Contacts, issue: &I) -> Result<Enrolled, Error>
+where
+    I: Fn(Vec<u8>) -> F,
+    F: Future<Output = Result<Credentials, Problem>>,
+{
+    let request = KeyRequest::new().map_err(Error::Key)?;
+    let credentials =
+        issue(request.csr().to_vec()).await.map_err(|problem| Error::Refused(Box::new(problem)))?;
+    let enrolled = enroll(request, credentials, contacts.clone())?;
+    if *enrolled.svid.id() != identity.id() {
+        return Err(Error::Foreign(enrolled.svid.id().to_string()));
+    }
+    let (offered, now) = (enrolled.svid.validity(), identity::now());
+    if !identity.svid().validity().accepts_replacement(offered, now) {
+        return Err(Error::NotValidNow { offered, now });
+    }
+    Ok(enrolled)
+}

@@ -1,0 +1,187 @@
+//! One export request to a collector, over gRPC or HTTP, and whether to repeat it.
+
+use std::error::Error as _;
+use std::io::Write as _;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use flate2::write::GzEncoder;
+use http::uri::PathAndQuery;
+use prost::Message;
+use rialto_types::error::Chain;
+use tonic::client::Grpc;
+use tonic::codec::CompressionEncoding;
+use tonic::metadata::MetadataMap;
+use tonic::transport::Channel;
+use tonic::{Code, Request, Status};
+use tonic_prost::ProstCodec;
+
+use super::collector::{Collector, Compression, Protocol};
+use super::connect;
+use crate::web::{self, Site};
+
+/// Where a kind of record is sent.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Signal {
+    pub(super) name: &'static str,
+    method: &'static str,
+}
+
+pub(super) const TRACES: Signal = Signal {
+    name: "traces",
+    method: "/opentelemetry.proto.collector.trace.v1.TraceService/Export",
+};
+pub(super) const LOGS: Signal =
+    Signal { name: "logs", method: "/opentelemetry.proto.collector.logs.v1.LogsService/Export" };
+
+/// Why a request was not taken.
+#[derive(Debug)]
+pub(super) struct Failed {
+    pub(super) error: String,
+    pub(super) retry: Retry,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Retry {
+    Never,
+    /// Not before the time that the collector asked for, which may be zero.
+    After(Duration),
+}
+
+pub(super) enum Transport {
+    Grpc { client: Grpc<Channel>, headers_file: Option<PathBuf> },
+    Http { site: Site, compression: Compression },
+}
+
+impl Transport {
+    pub(super) fn new(collector: &Collector) -> Result<Self, web::Error> {
+        let Collector { endpoint, path_prefix, compression, headers_file, ca_file, .. } =
+            collector.clone();
+        // For either protocol, this finds a `caFile` that cannot be used.
+        let client = Grpc::new(connect::channel(collector)?);
+        Ok(match (collector.protocol, compression) {
+            (Protocol::Grpc, Compression::None) => Self::Grpc { client, headers_file },
+            (Protocol::Grpc, Compression::Gzip) => {
+                let client = client.send_compressed(CompressionEncoding::Gzip);
+                Self::Grpc { client, headers_file }
+            }
+            (Protocol::Http, _) => {
+                let url = format!("{endpoint}/{}", path_prefix.trim_matches('/')).try_into()?;
+                Self::Http { site: Site { url, headers_file, ca_file }, compression }
+            }
+        })
+    }
+
+    pub(super) async fn send<M, R>(&self, signal: Signal, message: M) -> Result<R, Failed>
+    where
+        M: Message + 'static,
+        R: Message + Default + 'static,
+    {
+        let (mut client, headers_file) = match self {
+            Self::Grpc { client, headers_file } => (client.clone(), headers_file),
+            Self::Http { site, compression } => {
+                return post(site, signal, message.encode_to_vec(), *compression).await;
+            }
+        };
+        let mut request = Request::new(message);
+        if let Some(path) = headers_file {
+            match tokio::fs::read_to_string(path).await {
+                Ok(text) => {
+                    *request.metadata_mut() = MetadataMap::from_headers(web::headers(&text))
+                }
+                Err(error) => {
+                    tracing::warn!(path = %path.display(), %error, "no headers for the collector");
+                }
+            }
+        }
+        client.ready().await.map_err(|error| Failed::unreachable(Chain(&error).to_string()))?;
+        let path = PathAndQuery::from_static(signal.method);
+        match client.unary(request, path, ProstCodec::default()).await {
+            Ok(response) => Ok(response.into_inner()),
+            Err(status) => Err(Failed { error: Chain(&status).to_string(), retry: retry(&status) }),
+        }
+    }
+}
+
+impl Failed {
+    pub(super) fn unreachable(error: String) -> Self {
+        Self { error, retry: Retry::After(Duration::ZERO) }
+    }
+}
+
+async fn post<R: Message + Default>(
+    site: &Site,
+    signal: Signal,
+    mut body: Vec<u8>,
+    compression: Compression,
+) -> Result<R, Failed> {
+    let mut headers = vec![("content-type", "application/x-protobuf")];
+    if compression == Compression::Gzip {
+        let mut encoder = GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        body = encoder.write_all(&body).and_then(|()| encoder.finish()).expect("written to memory");
+        headers.push(("content-encoding", "gzip"));
+    }
+    let response = site.post(&format!("/v1/{}", signal.name), &headers, body.into()).await;
+    let response = response.map_err(|error| Failed::unreachable(Chain(&error).to_string()))?;
+    let status = response.status();
+    if status.is_success() {
+        return Ok(R::decode(response.into_body()).unwrap_or_default());
+    }
+    let after = response.headers().get("retry-after");
+    let after = after.and_then(|seconds| seconds.to_str().ok()?.parse().ok());
+    let retry = match status.as_u16() {
+        429 | 502..=504 => Retry::After(Duration::from_secs(after.unwrap_or(0))),
+        _ => Retry::Never,
+    };
+    Err(Failed { error: format!("it answered {status}"), retry })
+}
+
+/// As OTLP's specification says under "Failures" and "Throttling".
+pub(super) fn retry(status: &Status) -> Retry {
+    const RETRYABLE: [Code; 6] = [
+        Code::Cancelled,
+        Code::DeadlineExceeded,
+        Code::Aborted,
+        Code::OutOfRange,
+        Code::Unavailable,
+        Code::DataLoss,
+    ];
+    let delay = retry_delay(status.details());
+    // Only a status that was made here, for a connection that broke, has a source.
+    let is_retryable = RETRYABLE.contains(&status.code())
+        || status.source().is_some()
+        || (status.code() == Code::ResourceExhausted && delay.is_some());
+    if is_retryable { Retry::After(delay.unwrap_or_default()) } else { Retry::Never }
+}
+
+/// The `google.rpc.RetryInfo` among the details of a `google.rpc.Status`.
+fn retry_delay(details: &[u8]) -> Option<Duration> {
+    #[derive(Message)]
+    struct RpcStatus {
+        #[prost(message, repeated, tag = "3")]
+        details: Vec<Any>,
+    }
+    #[derive(Message)]
+    struct Any {
+        #[prost(string, tag = "1")]
+        type_url: String,
+        #[prost(bytes = "vec", tag = "2")]
+        value: Vec<u8>,
+    }
+    #[derive(Message)]
+    struct RetryInfo {
+        #[prost(message, tag = "1")]
+        delay: Option<Delay>,
+    }
+    #[derive(Message)]
+    struct Delay {
+        #[prost(uint32, tag = "1")]
+        seconds: u32,
+        #[prost(uint32, tag = "2")]
+        nanos: u32,
+    }
+    let mut details = RpcStatus::decode(details).ok()?.details.into_iter();
+    let info = details.find(|any| any.type_url.ends_with("/google.rpc.RetryInfo"))?;
+    let delay = RetryInfo::decode(&info.value[..]).ok()?.delay.unwrap_or_default();
+    Some(Duration::new(delay.seconds.into(), delay.nanos))
+}

@@ -1,0 +1,85 @@
+//! What a node shows on its admin port.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use rialto_types::cluster::bridge_trust_domain;
+use rialto_types::rollout::Phase;
+use rialto_wire::admin::Admin;
+use rialto_wire::identity::Identity;
+use rialto_wire::identity::proof::Proof;
+
+use crate::limits;
+use crate::metrics::RaftFigures;
+use crate::raft::Role as RaftRole;
+use crate::service::Service;
+
+pub(crate) struct BridgeAdmin {
+    pub(crate) service: Arc<Service>,
+    pub(crate) started: Instant,
+    pub(crate) serves_tls: bool,
+}
+
+impl Admin for BridgeAdmin {
+    fn identity(&self) -> Option<Identity> {
+        Some(self.service.members.identity().clone())
+    }
+
+    fn pending(&self) -> Vec<String> {
+        let status = self.service.raft.status().borrow().clone();
+        let mut pending = Vec::new();
+        if status.leader.is_none() {
+            pending.push("a leader".to_string());
+        }
+        if status.role == RaftRole::Learner {
+            pending.push("promotion from learner to member".to_string());
+        }
+        if self.service.store.read().federation().is_none() {
+            pending.push("the federation's state".to_string());
+        }
+        // Whoever joins is told where the members are.
+        if self.service.members.all().is_empty() {
+            pending.push("the list of members".to_string());
+        }
+        pending
+    }
+
+    fn pending_alone(&self) -> Vec<String> {
+        let is_alone = self.service.raft.status().borrow().leader.is_none()
+            && self.started.elapsed() >= limits::ALONE_AFTER;
+        if is_alone { Vec::new() } else { self.pending() }
+    }
+
+    fn proof(&self, nonce: &str) -> Option<Proof> {
+        let state = self.service.store.read();
+        let anchors = self.service.members.identity().bundle().to_pem(&bridge_trust_domain());
+        let federation = state.federation().filter(|_| self.serves_tls)?;
+        Some(Proof::new(anchors, &federation.admin_token_hash, nonce))
+    }
+
+    fn metrics(&self) -> String {
+        let status = self.service.raft.status().borrow().clone();
+        let figures = RaftFigures {
+            term: status.term,
+            applied: status.applied,
+            commit: status.commit,
+            is_leader: status.role == RaftRole::Leader,
+        };
+        let phases: Vec<Phase> = {
+            let state = self.service.store.read();
+            state.rollouts().map(|(_, rollout)| rollout.phase).collect()
+        };
+        self.service.metrics.text(figures, &phases, &self.service.problems.borrow())
+    }
+
+    fn debug(&self) -> serde_json::Value {
+        let state = self.service.store.read();
+        let members: Vec<String> =
+            state.members().map(|member| format!("{} {}", member.name, member.address)).collect();
+        serde_json::json!({
+            "revision": state.revision(),
+            "members": members,
+            "observed": self.service.own_report(),
+        })
+    }
+}

@@ -1,0 +1,102 @@
+//! A node with an empty data directory joins the other nodes of its group by itself.
+//!
+//! It does what an administrator would: with the administrator's token it removes a lost node of
+//! its own name, and asks for a join token. The peer first proves that it has the same token.
+
+use anyhow::{Context as _, ensure};
+use futures::future::join_all;
+use rialto_types::cluster::{ContactState, JoinTokenRequest, Joiner, Platform};
+use rialto_types::id::InstanceId;
+use rialto_wire::client::{Client, Server, WriteOptions, tls_config};
+use rialto_wire::enroll::{self, Enrolled};
+use rialto_wire::grpc::MemberSecrets;
+use rialto_wire::identity::{TrustBundle, proof, token};
+use rialto_wire::web::Site;
+use tokio::time::{sleep, timeout};
+
+use crate::authority::Secret;
+use crate::config::{Config, Group, Peer};
+use crate::limits;
+
+pub(crate) type Redeemed = (Enrolled, Option<MemberSecrets>);
+
+/// Tries until it has joined. `None` if no peer has a federation and this node is to found it.
+pub(crate) async fn join(config: &Config, group: &Group) -> anyhow::Result<Option<Redeemed>> {
+    let path = config.given_token_file.as_deref().context("`group` needs `givenTokenFile`")?;
+    let mut logged = String::new();
+    loop {
+        // Read each time: somebody may be correcting it.
+        let secret = Secret::read(path)?;
+        let asked =
+            group.peers.iter().map(|peer| proof::fetch(peer.admin.clone(), secret.reveal()));
+        let mut problem = None;
+        for (peer, proved) in group.peers.iter().zip(join_all(asked).await) {
+            let joined = match proved {
+                Err(proof::Error::Fetch(_)) => continue,
+                Err(error @ proof::Error::OtherToken) => Err(error.into()),
+                Ok(bundle) => {
+                    let attempt = join_at(config, peer, &bundle, &secret);
+                    let late = |_| Err(anyhow::anyhow!("it did not answer in time"));
+                    timeout(limits::GROUP_JOIN_TIME_MAX, attempt).await.unwrap_or_else(late)
+                }
+            };
+            match joined {
+                Ok(redeemed) => return Ok(Some(redeemed)),
+                Err(error) => problem = Some(format!("{}: {error:#}", peer.rest)),
+            }
+        }
+        if problem.is_none() && group.bootstrap {
+            return Ok(None);
+        }
+        let problem = problem.unwrap_or_else(|| "no peer has a federation yet".into());
+        if problem != logged {
+            tracing::warn!(problem, "this node has not joined its group yet; trying again");
+            logged = problem;
+        }
+        sleep(limits::GROUP_JOIN_PAUSE).await;
+    }
+}
+
+/// Whether some peer could let this node join now. If so, a node that has not joined is at fault,
+/// and a rollout must not go on to stop the next one.
+pub(crate) async fn is_open(config: &Config) -> bool {
+    let is_open = async |peer: &Peer| {
+        let site = Site { url: peer.admin.clone(), headers_file: None, ca_file: None };
+        site.get("/readyz", &[]).await.is_ok() && site.get(proof::PATH, &[]).await.is_ok()
+    };
+    let peers = config.group.iter().flat_map(|group| &group.peers);
+    join_all(peers.map(is_open)).await.contains(&true)
+}
+
+async fn join_at(
+    config: &Config,
+    peer: &Peer,
+    bundle: &TrustBundle,
+    secret: &Secret,
+) -> anyhow::Result<Redeemed> {
+    let server = Server::parse(&peer.rest, tls_config(bundle))?;
+    let client = Client::new(server, secret.reveal().into(), limits::GROUP_JOIN_TIME_MAX);
+    let reason = Some(format!("{} joins its group with an empty data directory", config.id));
+    remove_predecessor(&client, &config.id, reason.clone()).await?;
+    let request = JoinTokenRequest {
+        role: Joiner::Member,
+        cluster: None,
+        ttl: limits::JOIN_TOKEN_TTL_DEFAULT,
+        platform: Platform::Machine,
+    };
+    let token = token::decode(&client.create_token(&request, reason).await?.token)?;
+    Ok(enroll::redeem(&token, &config.id, &config.member_address()).await?)
+}
+
+async fn remove_predecessor(
+    client: &Client,
+    id: &InstanceId,
+    reason: Option<String>,
+) -> anyhow::Result<()> {
+    let members = client.status().await?.members;
+    let Some(known) = members.iter().find(|member| member.id == *id) else { return Ok(()) };
+    ensure!(known.state != ContactState::Connected, "another node named {id} is running");
+    client.remove_member(id, &WriteOptions { reason, ..WriteOptions::default() }).await?;
+    tracing::info!(%id, "removed the lost node of the same name");
+    Ok(())
+}

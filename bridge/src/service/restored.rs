@@ -1,0 +1,67 @@
+//! A subscriber whose snapshot is from before a restore knows things that the state has lost.
+
+use rialto_core::state::command::{Action, Command};
+use rialto_types::cluster::ContactState;
+use rialto_types::id::{ClusterName, Revision};
+use rialto_wire::identity::now;
+use tokio::time::{sleep, timeout};
+
+use super::Service;
+use crate::limits;
+
+impl Service {
+    /// Returns when the subscriber may be sent this control plane's snapshot: when the state has
+    /// taken back its addresses, and the agents have reported the services behind them again.
+    pub(super) async fn catch_up_with(
+        &self,
+        cluster: &ClusterName,
+        held: Revision,
+        addresses: &[u8],
+    ) {
+        if held == Revision::default() || held.epoch >= self.store.read().revision().epoch {
+            return;
+        }
+        let catching_up = async {
+            while self.store.read().has_lost(held) && !self.adopt(cluster, addresses).await {
+                sleep(limits::VACANCY_LOOK).await;
+            }
+            while !self.are_agents_back().await {
+                sleep(limits::LEASE_BEAT).await;
+            }
+            // An agent reports as soon as it is connected.
+            sleep(limits::LEASE_BEAT).await;
+        };
+        if timeout(limits::RESTORE_HOLD_MAX, catching_up).await.is_err() {
+            tracing::warn!(%cluster, "not every agent has reported since the restore; going on");
+        }
+    }
+
+    /// `false` if it is to be tried again.
+    async fn adopt(&self, cluster: &ClusterName, addresses: &[u8]) -> bool {
+        // Subscribers of earlier releases send none.
+        let Ok(addresses) = serde_json::from_slice(addresses) else { return true };
+        // Callers already hold what another subscriber of the cluster was sent since the restore.
+        let (gathered, epoch) = (self.gather().await, self.store.read().revision().epoch);
+        let mut acked = gathered.merged.subscribers_of(cluster).filter_map(|part| part.acked);
+        if acked.any(|acked| acked.epoch == epoch) {
+            return true;
+        }
+        let action = Action::AdoptAddresses { cluster: cluster.clone(), addresses };
+        let actor = format!("member:{}", self.id);
+        let state = self.store.copy();
+        let command =
+            Command { now: now(), actor: actor.clone(), reason: None, action: action.clone() };
+        if state.preview(command).1.revision == state.revision() {
+            return true;
+        }
+        !self.commit(actor, None, action).await.is_err_and(|problem| problem.code.is_retryable())
+    }
+
+    /// Nobody waits for a cluster that is drained, or that never had an agent.
+    async fn are_agents_back(&self) -> bool {
+        let gathered = self.members.gathered_lately(|| self.own_report()).await;
+        let state = self.store.read();
+        let mut awaited = state.clusters().filter(|it| it.position.is_some() && !it.spec.drained);
+        awaited.all(|view| gathered.merged.agent(view.name).state == ContactState::Connected)
+    }
+}

@@ -1,0 +1,208 @@
+//! Replacing a CA or the sealing key. The rules are in `core::rotation` and `core::state`.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use rialto_core::rotation::Observed;
+use rialto_core::state::State;
+use rialto_core::state::command::Action;
+use rialto_core::state::rotation::{Authority, Order, Reseal};
+use rialto_core::state::trust;
+use rialto_core::upgrade;
+use rialto_types::error::{Chain, Code, Problem};
+use rialto_types::id::{ClusterName, Role, SpiffeId, TrustDomain};
+use rialto_types::rotation::{
+    RotationPhase, RotationRequest, RotationStatus, RotationStep, SealKeyReplaced,
+};
+use rialto_wire::identity::{Expected, Issuer, KeyRequest, TrustBundle, now, peer};
+use rialto_wire::rest::Context;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject as _;
+
+use super::{Answer, Service, authority_problem, not_bootstrapped};
+use crate::authority::{SealKey, draw};
+use crate::trust::{self as trusted, domain_of};
+
+impl Service {
+    pub(super) async fn rotate(
+        &self,
+        request: RotationRequest,
+        context: Context,
+    ) -> Answer<RotationStatus> {
+        let cluster = request.cluster.as_ref();
+        self.catch_up().await?;
+        let state = self.store.copy();
+        let status = self.rotation_status(&state, cluster).await?;
+        let Some(order) = self.rotation_order(&state, &request, &status)? else {
+            return Ok(status);
+        };
+        let action = Action::Rotate { cluster: cluster.cloned(), order };
+        if context.dry_run {
+            return self.write(action, context).await.map(|_| status);
+        }
+        self.commit(context.actor, context.reason, action).await?;
+        self.catch_up().await?;
+        self.rotation_status(&self.store.copy(), cluster).await
+    }
+
+    fn rotation_order(
+        &self,
+        state: &State,
+        request: &RotationRequest,
+        status: &RotationStatus,
+    ) -> Answer<Option<Order>> {
+        let cluster = request.cluster.as_ref();
+        let (domain, rotation) = (domain_of(cluster), authority(state, cluster)?.rotation);
+        let requested = rotation.filter(|rotation| rotation.phase == RotationPhase::Requested);
+        let problem = |error| authority_problem(&error);
+        Ok(match request.step {
+            RotationStep::Show => None,
+            RotationStep::Start => {
+                let new = self.authority.create_issuer(&domain, state.seal(), now());
+                Some(Order::Distribute(new.map_err(problem)?))
+            }
+            RotationStep::Request if requested.is_some() => None,
+            RotationStep::Request => {
+                let key = Issuer::new_key().map_err(|error| internal(&error))?;
+                Some(Order::Request(
+                    self.authority.seal(&domain, &key, state.seal()).map_err(problem)?,
+                ))
+            }
+            RotationStep::Import => {
+                let requested = requested.ok_or_else(|| {
+                    Problem::new(Code::InUse, "no certificate was requested for this CA")
+                        .with_hint("begin with `--request FILE`")
+                })?;
+                let key = self.authority.open_key(&domain, &requested.other).map_err(problem)?;
+                let pem = request.certificate.as_deref().unwrap_or_default();
+                let certificate = STANDARD.encode(signed_certificate(pem, &key, &domain)?);
+                Some(Order::Distribute(trust::Issuer { certificate, ..requested.other.clone() }))
+            }
+            RotationStep::Continue => {
+                let is_due = request.force || status.waiting_for.is_empty();
+                rotation.filter(|_| is_due).map(|rotation| Order::Advance(rotation.since))
+            }
+            RotationStep::Abort => Some(Order::Abort),
+        })
+    }
+
+    async fn rotation_status(
+        &self,
+        state: &State,
+        cluster: Option<&ClusterName>,
+    ) -> Answer<RotationStatus> {
+        let (domain, rotation) = (domain_of(cluster), authority(state, cluster)?.rotation);
+        let bundle = trusted::bundle(state);
+        let unusable = || Problem::new(Code::Internal, "the CA in the state cannot be used");
+        let signer = bundle.anchors(&domain).first().ok_or_else(unusable)?;
+        let mut status = RotationStatus {
+            phase: rotation.map(|rotation| rotation.phase),
+            fingerprint: signer.fingerprint().to_string(),
+            not_after: signer.not_after(),
+            anchors: bundle.to_pem(&domain),
+            certificate_request: None,
+            waiting_for: Vec::new(),
+        };
+        let Some(rotation) = rotation else { return Ok(status) };
+        if rotation.phase == RotationPhase::Requested {
+            let key = self.authority.open_key(&domain, &rotation.other);
+            let request = Issuer::request(&domain, &key.map_err(|it| authority_problem(&it))?);
+            status.certificate_request = Some(request.map_err(|error| internal(&error))?);
+            return Ok(status);
+        }
+        let gathered = self.gather().await;
+        let expected = |cluster: Option<&ClusterName>| trusted::expected(&bundle, cluster);
+        let (heard, reports) = (&gathered.merged, &gathered.members);
+        let observed = Observed { state, heard, reports, expected: &expected };
+        status.waiting_for = observed.waiting_for(cluster, rotation.since);
+        status.waiting_for.extend(gathered.warnings);
+        Ok(status)
+    }
+
+    /// Every node stores the new key first; then one command seals all CA keys with it.
+    pub(super) async fn replace_seal_key(&self, context: Context) -> Answer<SealKeyReplaced> {
+        self.catch_up().await?;
+        let (state, key) = (self.store.copy(), draw().map_err(|it| authority_problem(&it))?);
+        let key = SealKey::from_bytes(key);
+        let members = state.members().map(|member| member.raft_id).collect();
+        let reseal = Reseal { seal: key.id(), members, keys: self.resealed(&state, &key)? };
+        let keys = u32::try_from(reseal.keys.len()).unwrap_or(u32::MAX);
+        let action = Action::Reseal(reseal);
+        upgrade::check_write(&action, self.store.format())?;
+        if !context.dry_run {
+            for (id, member) in self.members.others() {
+                self.members.add_seal_key(id, &key).await.map_err(|reason| {
+                    let text = format!("{} did not store the new key: {reason}", member.name);
+                    let hint = "nothing was changed; start that node or remove it, and try again";
+                    Problem::new(Code::MemberUnreachable, text).with_hint(hint)
+                })?;
+            }
+            self.add_seal_key(key).await?;
+            self.commit(context.actor, context.reason, action).await?;
+            self.catch_up().await?;
+        }
+        Ok(SealKeyReplaced { revision: self.store.read().revision(), keys })
+    }
+
+    /// Each CA's key as it is sealed now, and as it is sealed with `key`.
+    fn resealed(&self, state: &State, key: &SealKey) -> Answer<BTreeMap<String, String>> {
+        let next = crate::authority::Authority::new(key.clone(), Duration::ZERO);
+        let mut keys = BTreeMap::new();
+        for (cluster, authority) in state.authorities() {
+            let domain = domain_of(cluster);
+            for issuer in authority.all() {
+                let opened = self.authority.open_key(&domain, issuer);
+                let sealed = opened.and_then(|opened| next.seal(&domain, &opened, None));
+                let sealed = sealed.map_err(|error| authority_problem(&error))?;
+                keys.insert(issuer.sealed_key.clone(), sealed.sealed_key);
+            }
+        }
+        Ok(keys)
+    }
+
+    pub(super) async fn add_seal_key(&self, key: SealKey) -> Answer<()> {
+        // A promotion deletes the other keys, so that of the last rotation must come first.
+        self.catch_up().await?;
+        let keys = self.authority.keys();
+        let promoted = keys.promote(self.store.read().seal());
+        promoted.and_then(|()| keys.add(key)).map_err(|error| internal(&error))
+    }
+}
+
+fn authority<'a>(state: &'a State, cluster: Option<&ClusterName>) -> Answer<Authority<'a>> {
+    state.authority(cluster).ok_or_else(|| match cluster {
+        Some(name) => Problem::new(Code::ClusterUnknown, format!("no cluster `{name}`")),
+        None => not_bootstrapped(),
+    })
+}
+
+fn internal(error: &dyn std::error::Error) -> Problem {
+    Problem::new(Code::Internal, Chain(error).to_string())
+}
+
+/// The first certificate of `pem` (DER), if components would accept what it signs with `key`.
+fn signed_certificate(pem: &str, key: &[u8], domain: &TrustDomain) -> Answer<Vec<u8>> {
+    let tried = || -> anyhow::Result<Vec<u8>> {
+        let der = CertificateDer::from_pem_slice(pem.as_bytes());
+        let der = der.map_err(|_| anyhow::anyhow!("it holds no certificate in PEM"))?;
+        let mut anchors = TrustBundle::default();
+        anchors.insert(domain, &der)?;
+        let id = SpiffeId::part(domain, Role::Agent, &"trial".parse()?);
+        let (issuer, request) = (Issuer::from_parts(&der, key)?, KeyRequest::new()?);
+        let chain = issuer.sign(request.csr(), &id, draw()?, Duration::from_secs(60), now())?;
+        let chain: Vec<CertificateDer<'_>> = chain.into_iter().map(Into::into).collect();
+        peer::verify(&chain, &anchors, &Expected::Anyone, now())?;
+        Ok(der.to_vec())
+    };
+    tried().map_err(|error| {
+        let hint = format!(
+            "sign the request with its extensions: CA:TRUE, keyCertSign, URI:spiffe://{domain}; \
+             that certificate must come first in the file"
+        );
+        Problem::new(Code::Invalid, format!("the certificate cannot be used: {error:#}"))
+            .with_field("certificate")
+            .with_hint(hint)
+    })
+}

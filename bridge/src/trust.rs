@@ -1,0 +1,72 @@
+//! The CAs that a node trusts, and its sealing key, as the state has them.
+
+use rialto_core::state::State;
+use rialto_core::state::trust::Issuer;
+use rialto_types::cluster::{bridge_trust_domain, trust_domain};
+use rialto_types::error::Chain;
+use rialto_types::id::{ClusterName, TrustDomain};
+use rialto_wire::identity::{TrustBundle, trust_digest};
+
+use crate::authority;
+use crate::service::Service;
+
+/// The trust domain of a cluster, or of the control plane.
+pub(crate) fn domain_of(cluster: Option<&ClusterName>) -> TrustDomain {
+    cluster.map_or_else(bridge_trust_domain, trust_domain)
+}
+
+/// Every trusted CA of the state; in each trust domain the signing one comes first.
+pub(crate) fn bundle(state: &State) -> TrustBundle {
+    bundle_of(&issuers(state))
+}
+
+/// The digest that components of a cluster, or control plane nodes, should report.
+pub(crate) fn expected(bundle: &TrustBundle, cluster: Option<&ClusterName>) -> String {
+    let domain = domain_of(cluster);
+    let signer = bundle.anchors(&domain).first();
+    signer.map(|signer| trust_digest(signer.der(), &domain, bundle)).unwrap_or_default()
+}
+
+/// Follows the state until dropped.
+pub(crate) async fn follow(service: &Service) {
+    let identity = service.members.identity();
+    let (mut revision, mut changes) = (service.store.watch(), identity.watch());
+    let (mut trusted, mut bundle) = (Vec::new(), TrustBundle::default());
+    loop {
+        let state = service.store.copy();
+        if let Err(error) = service.authority.keys().promote(state.seal()) {
+            tracing::error!(error = %Chain(&error), "the old sealing key cannot be deleted");
+        }
+        let issuers = issuers(&state);
+        if issuers != trusted {
+            (bundle, trusted) = (bundle_of(&issuers), issuers);
+        }
+        // Also after a renewal, which may have brought the CAs of a moment ago.
+        if !bundle.is_empty() && bundle != *identity.bundle() {
+            identity.set_bundle(bundle.clone());
+        }
+        identity.expect_trust(&expected(&bundle, None));
+        tokio::select! {
+            changed = revision.changed() => if changed.is_err() { return },
+            Ok(()) = changes.changed() => {}
+        }
+    }
+}
+
+fn issuers(state: &State) -> Vec<(TrustDomain, Issuer)> {
+    let all = state.authorities().flat_map(|(cluster, authority)| {
+        authority.trusted().map(move |issuer| (domain_of(cluster), issuer.clone()))
+    });
+    all.collect()
+}
+
+fn bundle_of(issuers: &[(TrustDomain, Issuer)]) -> TrustBundle {
+    let mut bundle = TrustBundle::default();
+    for (domain, issuer) in issuers {
+        let added = authority::anchor(domain, issuer).map(|anchor| bundle.insert(domain, &anchor));
+        if !matches!(added, Ok(Ok(()))) {
+            tracing::error!(%domain, "the issuer in the state cannot be used");
+        }
+    }
+    bundle
+}

@@ -1,0 +1,29 @@
+//! A command that destroys something shows what it will do, and asks if a person is there.
+
+use std::io::{self, IsTerminal as _, Write as _};
+
+use crate::failure::Failure;
+use crate::print;
+
+#[derive(Debug, Clone, Copy, clap::Args)]
+pub(crate) struct Consent {
+    /// Do not ask; nothing is asked either unless stdin and stderr are terminals
+    #[arg(short, long)]
+    yes: bool,
+}
+
+impl Consent {
+    pub(crate) fn ask(self, plan: &str) -> Result<(), Failure> {
+        print::note(plan);
+        if self.yes || !io::stdin().is_terminal() || !io::stderr().is_terminal() {
+            return Ok(());
+        }
+        let mut answer = String::new();
+        let asked = write!(io::stderr(), "Continue? [y/N] ");
+        let is_read = asked.and_then(|()| io::stdin().read_line(&mut answer)).is_ok();
+        if is_read && matches!(answer.trim().to_lowercase().as_str(), "y" | "yes") {
+            return Ok(());
+        }
+        Err(Failure::failed("not confirmed; nothing was changed"))
+    }
+}

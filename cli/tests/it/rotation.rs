@@ -1,0 +1,88 @@
+//! CAs and the sealing key are replaced while calls go on.
+
+use std::process::Command;
+
+use anyhow::ensure;
+use serde_json::{Value, json};
+
+use crate::federation::ByHand;
+use crate::rest::Bridge;
+
+#[test]
+fn every_key_is_replaced_without_a_failed_call() -> anyhow::Result<()> {
+    let by_hand = ByHand::begin()?;
+    let _bridge = by_hand.start_bridge(&json!({}))?;
+    let _east = by_hand.start_node("east", 1)?;
+    let west = by_hand.start_node("west", 2)?;
+    let _page = by_hand.serve_page("west")?;
+    by_hand.until_page("east", "west")?;
+
+    let rotate = || {
+        by_hand.verb(&["rotate", "cluster-ca", "west"])?;
+        by_hand.verb(&["rotate", "control-plane-ca"])?;
+        by_hand.verb(&["rotate", "sealing-key"])
+    };
+    std::thread::scope(|scope| {
+        let rotating = scope.spawn(rotate);
+        while !rotating.is_finished() {
+            by_hand.expect_page("east", "west")?;
+        }
+        rotating.join().expect("no panic")
+    })?;
+
+    // What it has on disk is all of the new CAs.
+    drop(west);
+    let _west = by_hand.start_node_again("west")?;
+    by_hand.until_page("east", "west")?;
+    let checks = by_hand.verb(&["history"])?;
+    ensure!(checks.contains("finished the rotation of the CA of west"), "{checks}");
+    Ok(())
+}
+
+#[test]
+fn an_organisation_signs_the_control_planes_ca_and_a_backup_has_the_new_keys() {
+    let first = Bridge::start();
+    let second = first.start_another("bridge-2", json!({}));
+    let path = |name: &str| first.file(name, "").display().to_string();
+    let [root, key, request, signed, backup] = ["root", "key", "csr", "signed", "backup"].map(path);
+    let openssl = |arguments: String| {
+        let output = Command::new("openssl").args(arguments.split(' ')).output().expect("openssl");
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).expect("text")
+    };
+    openssl(format!("req -x509 -newkey rsa:2048 -nodes -subj /CN=root -keyout {key} -out {root}"));
+    first.told(&["rotate", "control-plane-ca", "--request", &request]);
+
+    let wrong = first.rialto(&["rotate", "control-plane-ca", "--certificate", &root]);
+    assert!(String::from_utf8_lossy(&wrong.stderr).contains("sign the request"), "{wrong:?}");
+    openssl(format!(
+        "x509 -req -in {request} -CA {root} -CAkey {key} -copy_extensions copy -days 365 -out {signed}"
+    ));
+    let done = first.told(&["rotate", "control-plane-ca", "--certificate", &signed, "-o", "json"]);
+    let done: Value = serde_json::from_str(&done).expect("JSON");
+    let anchors = first.file("anchors", done["anchors"].as_str().expect("PEM"));
+    assert!(openssl(format!("x509 -noout -issuer -in {}", anchors.display())).contains("root"));
+
+    first.told(&["rotate", "sealing-key"]);
+    second.start_another("bridge-3", json!({})).told(&["backup", &backup]);
+    let checked = Command::new(crate::demo::PROGRAM).args(["restore", &backup, "--check"]).output();
+    assert!(checked.expect("it starts").status.success());
+}
+
+#[test]
+fn a_rotation_waits_for_a_node_that_is_away_and_can_be_aborted() {
+    let first = Bridge::start();
+    let _second = first.start_another("bridge-2", json!({}));
+    let _third = first.start_another("bridge-3", json!({}));
+    drop(first.start_another("bridge-4", json!({})));
+    let paused = first.rialto(&["rotate", "control-plane-ca", "--wait", "1s"]);
+    assert_eq!(paused.status.code(), Some(6), "{paused:?}");
+    assert!(
+        String::from_utf8_lossy(&paused.stderr).contains("bridge-4 is unreachable"),
+        "{paused:?}"
+    );
+    let checked = || String::from_utf8(first.rialto(&["check"]).stdout).expect("text");
+    assert!(checked().contains("is not finished"), "{}", checked());
+    first.told(&["rotate", "control-plane-ca", "--abort"]);
+    assert!(!checked().contains("the rotation"), "{}", checked());
+}

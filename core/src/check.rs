@@ -1,0 +1,104 @@
+//! Everything that is wrong with a federation, in groups, with what to do about it.
+//!
+//! A control plane node runs these rules for `rialto check`, the web UI and its metrics. Against a
+//! node of an earlier release, the command line runs them on what the REST API shows.
+
+use rialto_types::api::Status;
+use rialto_types::check::{Check, CheckLevel as Level};
+use rialto_types::id::Timestamp;
+use rialto_types::object::{Document, Kind};
+use rialto_types::traffic::Traffic;
+use rialto_types::upgrade::Upgrade;
+use rialto_types::view::services::ServiceRow;
+
+use crate::compile::problems;
+use crate::heard::Report;
+use crate::state::State;
+use crate::status;
+
+mod clusters;
+mod internal;
+mod parts;
+mod rules;
+mod services;
+pub mod text;
+
+pub use internal::{CaFacts, Internal};
+
+/// All that is checked.
+#[derive(Debug, Clone)]
+pub struct Seen {
+    pub status: Status,
+    /// `None` without a quorum, when nobody can say what is stored.
+    pub stored: Option<Stored>,
+    /// `None` from a node of the first release.
+    pub upgrade: Option<Upgrade>,
+    /// `None` where this node cannot tell.
+    pub traffic: Option<Traffic>,
+    /// The services whose requests fail, as the web UI judges them.
+    pub judged: Vec<ServiceRow>,
+    pub internal: Internal,
+}
+
+/// The objects, each with its status.
+#[derive(Debug, Clone, Default)]
+pub struct Stored {
+    pub clusters: Vec<Document>,
+    pub services: Vec<Document>,
+    /// Routes, policies and exports.
+    pub rules: Vec<Document>,
+}
+
+impl Stored {
+    /// The kinds in `rules`.
+    pub fn rule_kinds() -> impl Iterator<Item = Kind> {
+        let others =
+            [Kind::ServiceExport, Kind::FailoverPolicy, Kind::AccessPolicy, Kind::TrafficPolicy];
+        Kind::ROUTES.into_iter().chain(others)
+    }
+
+    pub fn of(state: &State, heard: &Report) -> Self {
+        let documents = |kind| {
+            state.keys(kind, None).filter_map(|key| problems::document(state, &key)).collect()
+        };
+        let (mut clusters, mut services): (Vec<Document>, Vec<Document>) =
+            (documents(Kind::Cluster), documents(Kind::Service));
+        for (document, view) in clusters.iter_mut().zip(state.clusters()) {
+            let status = status::cluster(state, heard, view.name);
+            document.status = status.and_then(|status| serde_json::to_value(status).ok());
+        }
+        services.iter_mut().for_each(|document| status::add_health(document, heard));
+        Self { clusters, services, rules: Self::rule_kinds().flat_map(documents).collect() }
+    }
+}
+
+impl Seen {
+    /// Only the status; the rest is filled in as far as it is known.
+    pub fn new(status: Status) -> Self {
+        let (judged, internal) = (Vec::new(), Internal::default());
+        Self { status, stored: None, upgrade: None, traffic: None, judged, internal }
+    }
+
+    /// `version` is the release of the program that checks.
+    pub fn check(&self, version: &str, now: Timestamp) -> Vec<Check> {
+        let mut checks = parts::control_plane(&self.status);
+        checks.extend(self.upgrade.as_ref().and_then(parts::unfinished));
+        checks.extend(self.internal.control_plane(&self.status, now));
+        let Some(stored) = &self.stored else {
+            let text = "clusters, services and rules cannot be looked at while no member leads";
+            checks.push(Check::new("everything else", Level::Skipped, text));
+            return checks;
+        };
+        checks.extend(parts::clusters(&self.status));
+        checks.extend(parts::data_planes(&self.status));
+        checks.extend(self.internal.without_agent(&self.status));
+        checks.extend(clusters::inside(&stored.clusters, version));
+        checks.extend(clusters::between(&stored.clusters, self.traffic.as_ref()));
+        checks.extend(services::services(&stored.services, &self.judged));
+        checks.extend(rules::rules(&stored.rules, now));
+        checks
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,126 @@
+//! The words of checks, which the command line also uses in its tables.
+
+use std::time::Duration;
+
+use rialto_types::api::{ClusterSummary, Status};
+use rialto_types::cluster::{Contact, ContactState, SubscriberStatus};
+use rialto_types::object::Document;
+use rialto_types::service::ServiceInCluster;
+use serde::de::DeserializeOwned;
+
+use super::{Check, Level};
+
+pub const UPGRADE_UNFINISHED: &str =
+    "the upgrade is not finished: the members store only what the release before reads";
+pub const UPGRADE_NEXT: &str =
+    "`rialto upgrade finish`, once this release is to stay on every member";
+
+/// All checks under their headings, and a summary. `paint` colours the mark of a level, or a
+/// heading if it gets none.
+pub fn render(checks: &[Check], paint: impl Fn(Option<Level>, &str) -> String) -> String {
+    let mut text = String::new();
+    let mut group = "";
+    for check in checks {
+        if check.group != group {
+            group = &check.group;
+            text.push_str(&format!("{}\n", paint(None, group)));
+        }
+        let mark = match check.level {
+            Level::Good => "✓",
+            Level::Warning => "!",
+            Level::Failed => "✕",
+            Level::Skipped => "-",
+        };
+        text.push_str(&format!("  {} {}", paint(Some(check.level), mark), check.text));
+        text.push_str(&check.code.map(|code| format!("  {code}")).unwrap_or_default());
+        text.push('\n');
+        if let Some(fix) = &check.fix {
+            text.push_str(&format!("      fix: {fix}\n"));
+        }
+    }
+    let [failed, warnings, skipped, good] =
+        [Level::Failed, Level::Warning, Level::Skipped, Level::Good]
+            .map(|level| checks.iter().filter(|check| check.level == level).count());
+    let warnings = count(warnings, "warning", "warnings");
+    format!("{text}\n{failed} failed, {warnings}, {skipped} skipped, {good} good\n")
+}
+
+/// `Connected 2s`, `Silent 2m14s`, `Unknown`
+pub fn contact(contact: &Contact) -> String {
+    let state = match contact.state {
+        ContactState::Connected => "Connected",
+        ContactState::Unknown => "Unknown",
+        ContactState::Silent => "Silent",
+    };
+    match contact.age_ms {
+        Some(ms) => format!("{state} {}", age(Duration::from_millis(ms))),
+        None => state.to_string(),
+    }
+}
+
+/// Healthy and all endpoints of a service in one cluster, by its weakest port.
+pub fn endpoint_count(inside: &ServiceInCluster) -> Option<(u32, u32)> {
+    let weakest = inside.endpoints.iter().min_by_key(|port| port.healthy);
+    weakest.map(|port| (port.healthy, port.total))
+}
+
+/// The status of a document; absent where a newer bridge says something else.
+pub fn status<T: DeserializeOwned>(item: &Document) -> Option<T> {
+    serde_json::from_value(item.status.clone()?).ok()
+}
+
+/// `east gateway gw-1`
+pub fn name(subscriber: &SubscriberStatus) -> String {
+    format!("{} {} {}", subscriber.cluster, subscriber.role, subscriber.id)
+}
+
+/// Why a subscriber does not serve a revision.
+pub fn lack(subscriber: &SubscriberStatus) -> String {
+    let at = match subscriber.acked {
+        Some(acked) => format!("at {acked}"),
+        None => "has acknowledged nothing yet".to_string(),
+    };
+    let heard = match subscriber.contact.age_ms {
+        Some(ms) => format!("last heard {} ago", age(Duration::from_millis(ms))),
+        None => "never heard".to_string(),
+    };
+    match (&subscriber.refused, subscriber.contact.state) {
+        (Some(reason), _) => format!("{at}, refused: {reason}"),
+        (None, ContactState::Connected) => at,
+        (None, state) => format!("{at}, {state:?}, {heard}"),
+    }
+}
+
+/// How many gateways live of those that there are; a question mark while nobody can know.
+pub fn gateways(status: &Status, cluster: &ClusterSummary) -> String {
+    let ClusterSummary { gateways, gateways_live, .. } = cluster;
+    if status.unsettled && gateways_live < gateways {
+        return format!("?/{gateways}");
+    }
+    format!("{gateways_live}/{gateways}")
+}
+
+/// `NAMESPACE/NAME`, or `NAME` where the kind has no namespace: as every verb takes it.
+pub fn object_name(document: &Document) -> String {
+    match &document.metadata.namespace {
+        Some(namespace) => format!("{namespace}/{}", document.metadata.name),
+        None => document.metadata.name.to_string(),
+    }
+}
+
+/// A time span in the two largest units: `4s`, `2m14s`, `3h05m`, `41d`.
+pub fn age(age: Duration) -> String {
+    let seconds = age.as_secs();
+    match seconds {
+        0 => format!("{}ms", age.as_millis()),
+        1..60 => format!("{seconds}s"),
+        60..3_600 => format!("{}m{:02}s", seconds / 60, seconds % 60),
+        3_600..86_400 => format!("{}h{:02}m", seconds / 3_600, seconds / 60 % 60),
+        _ => format!("{}d", seconds / 86_400),
+    }
+}
+
+/// `1 change`, `2 changes`.
+pub fn count(number: usize, one: &str, many: &str) -> String {
+    format!("{number} {}", if number == 1 { one } else { many })
+}

@@ -1,0 +1,108 @@
+//! Whether the rotation of a CA may go to its next phase.
+//!
+//! A phase ends when every component that it concerns has caught up with it. A component that
+//! cannot be asked may still be carrying calls, so it is waited for too.
+
+use rialto_types::cluster::{ContactState, SubscriberStatus};
+use rialto_types::format::Format;
+use rialto_types::id::{ClusterName, Revision, Role};
+
+use crate::heard::{MemberReport, Report};
+use crate::state::{ClusterView, State};
+
+/// What is known of all components.
+pub struct Observed<'a> {
+    pub state: &'a State,
+    pub heard: &'a Report,
+    pub reports: &'a [MemberReport],
+    /// The digest of CAs that components of a cluster, or control plane nodes, should report.
+    pub expected: &'a dyn Fn(Option<&ClusterName>) -> String,
+}
+
+impl std::fmt::Debug for Observed<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Observed").finish_non_exhaustive()
+    }
+}
+
+const UNREACHABLE: &str = "is unreachable";
+const EARLIER: &str = "runs an earlier release; upgrade it";
+const NOT_RENEWED: &str = "has not renewed its certificate yet";
+
+impl Observed<'_> {
+    /// The components that the phase which began at `since` waits for, each with the reason.
+    pub fn waiting_for(&self, rotated: Option<&ClusterName>, since: Revision) -> Vec<String> {
+        let mut waiting = self.nodes(since);
+        for cluster in self.state.clusters() {
+            let renews = rotated.is_none_or(|rotated| rotated == cluster.name);
+            let expected = renews.then(|| (self.expected)(Some(cluster.name)));
+            waiting.extend(self.cluster(&cluster, expected.as_deref(), since));
+        }
+        waiting
+    }
+
+    fn nodes(&self, since: Revision) -> Vec<String> {
+        let expected = (self.expected)(None);
+        let waiting = self.state.members().filter_map(|member| {
+            let report = self.reports.iter().find(|report| report.raft_id == member.raft_id);
+            let reason = match report {
+                None => UNREACHABLE,
+                Some(report) if report.applied < since.index => "has not applied this phase yet",
+                Some(report) if report.own.trust != expected => NOT_RENEWED,
+                Some(_) => return None,
+            };
+            Some(format!("control plane node {} {reason}", member.name))
+        });
+        waiting.collect()
+    }
+
+    /// `expected` is set if the cluster's own components have to renew. Otherwise its gateways
+    /// only have to trust the CAs in their snapshot.
+    fn cluster(
+        &self,
+        cluster: &ClusterView<'_>,
+        expected: Option<&str>,
+        since: Revision,
+    ) -> Vec<String> {
+        let name = cluster.name;
+        let mut waiting = Vec::new();
+        // A cluster that never reported has no agent yet.
+        if let Some(expected) = expected.filter(|_| cluster.position.is_some()) {
+            let reason = match self.heard.trust(name, Role::Agent, None) {
+                _ if self.heard.agent(name).state != ContactState::Connected => Some(UNREACHABLE),
+                trust => mismatch(trust, expected),
+            };
+            waiting.extend(reason.map(|reason| format!("the agent of {name} {reason}")));
+        }
+        let is_concerned = |part: &&SubscriberStatus| {
+            part.role == Role::Gateway || (part.role == Role::Dns && expected.is_some())
+        };
+        for part in self.heard.subscribers_of(name).filter(is_concerned) {
+            let reason = match expected {
+                _ if part.contact.state != ContactState::Connected => Some(UNREACHABLE),
+                _ if part.format.is_none_or(|it| Format::from(it) < Format::EIGHTH) => {
+                    Some(EARLIER)
+                }
+                _ if part.acked < Some(since) => Some("has not acknowledged this phase yet"),
+                Some(expected) => {
+                    mismatch(self.heard.trust(name, part.role, Some(&part.id)), expected)
+                }
+                None => None,
+            };
+            waiting
+                .extend(reason.map(|reason| format!("{} {name}/{} {reason}", part.role, part.id)));
+        }
+        let heard = self.heard.subscribers_of(name).filter(|part| part.role == Role::Gateway);
+        if heard.count() < self.heard.gateways(name, cluster.gateways).total {
+            waiting.push(format!("a gateway of {name} {UNREACHABLE}"));
+        }
+        waiting
+    }
+}
+
+fn mismatch(reported: Option<&str>, expected: &str) -> Option<&'static str> {
+    match reported {
+        Some("") => Some(EARLIER),
+        reported => (reported != Some(expected)).then_some(NOT_RENEWED),
+    }
+}

@@ -1,0 +1,48 @@
+{{- $policy := .Values.networkPolicy | default dict }}
+{{- if $policy.enabled }}
+{{- $own := printf `{"podSelector": {"matchLabels": {"app.kubernetes.io/name": "rialto", "app.kubernetes.io/instance": %q}}}` .Release.Name }}
+{{- range $part, $admin := dict "agent" 9902 "gateway" 9903 "dns" 9904 }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ $.Release.Name }}-{{ $part }}
+  namespace: {{ $.Release.Namespace }}
+  labels: {{- include "rialto.labels" $ | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels: {{- include "rialto.selector" (dict "root" $ "part" $part) | nindent 6 }}
+  policyTypes: [Ingress, Egress]
+  ingress:
+  - from: [{{ $own }}]
+  - ports: [{port: {{ $admin }}}]
+    from: {{ $policy.monitoringFrom | default (list (dict "namespaceSelector" dict)) | toJson }}
+  {{- if eq $part "gateway" }}
+  # Gateways of other clusters, and callers of imported services.
+  - ports: [{port: 9443, protocol: UDP}, {port: 9443}]
+  - ports: [{port: 20000, endPort: 29999, protocol: UDP}, {port: 20000, endPort: 29999}]
+  {{- else if eq $part "dns" }}
+  - ports: [{port: 5353, protocol: UDP}, {port: 5353}]
+  {{- end }}
+  egress:
+  {{- if eq $part "gateway" }}
+  # Other clusters, and the endpoints of every exported service.
+  - {}
+  {{- else }}
+  - to: [{{ $own }}]
+  # The cluster's DNS; OpenShift's pods listen on 5353.
+  - ports: [{port: 53, protocol: UDP}, {port: 53}, {port: 5353, protocol: UDP}, {port: 5353}]
+  {{- range dig "controlPlanePorts" (list 7600) $policy }}
+  - ports: [{port: {{ . }}}]
+  {{- end }}
+  {{- end }}
+  {{- if eq $part "agent" }}
+  {{- range dig "apiServerPorts" (list 443 6443) $policy }}
+  - ports: [{port: {{ . }}}]
+  {{- end }}
+  {{- range $policy.extraEgress }}
+  - {{ toJson . }}
+  {{- end }}
+  {{- end }}
+{{- end }}
+{{- end }}

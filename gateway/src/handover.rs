@@ -1,0 +1,58 @@
+//! A gateway that is asked to stop keeps listening until its platform sends it no more connections.
+//!
+//! The agent reports when no EndpointSlice names the gateway any more. Each node applies that a
+//! little later, so the gateway also waits until new connections have stopped coming.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use rialto_wire::grpc::Routing;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+
+use crate::limits;
+
+/// Set by every connection and UDP flow that a local caller opens.
+#[derive(Debug, Default)]
+pub(crate) struct Arrivals(AtomicBool);
+
+impl Arrivals {
+    pub(crate) fn note(&self) {
+        // Reading first keeps workers from contending for the cache line.
+        if !self.0.load(Ordering::Relaxed) {
+            self.0.store(true, Ordering::Relaxed);
+        }
+    }
+
+    fn take(&self) -> bool {
+        self.0.swap(false, Ordering::Relaxed)
+    }
+}
+
+/// Returns when the gateway may close its listeners.
+pub(crate) async fn wait(mut routing: watch::Receiver<Routing>, arrivals: &Arrivals) {
+    loop {
+        let told = *routing.borrow_and_update();
+        let changed = routing.wait_for(|next| *next != told);
+        let has_changed = match told {
+            Routing::Alone => return,
+            Routing::Moved => false,
+            Routing::Moving => changed.await.is_ok(),
+            Routing::Unknown => {
+                timeout(limits::HANDOVER_UNKNOWN_MAX, changed).await.is_ok_and(|it| it.is_ok())
+            }
+        };
+        if !has_changed {
+            break;
+        }
+    }
+    arrivals.take();
+    loop {
+        sleep(limits::HANDOVER_QUIET).await;
+        if !arrivals.take() || *routing.borrow() == Routing::Alone {
+            return;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

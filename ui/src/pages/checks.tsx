@@ -1,0 +1,27 @@
+// The failures and warnings of `rialto check`.
+
+import type { Check } from '../api/views';
+import { LevelMark } from '../parts/level';
+import { Panel } from '../parts/panel';
+
+export function ChecksPanel({ checks }: { checks: Check[] }) {
+  if (checks.length === 0) return null;
+  const failed = checks.filter(({ level }) => level === 'failed').length;
+  return (
+    <Panel title="Checks" note="as rialto check reports them" isFlush>
+      <details open={failed > 0}>
+        <summary className="checks-summary">
+          {failed} failed, {checks.length - failed} with a warning
+        </summary>
+        <ul>
+          {checks.map(({ level, text, fix }) => (
+            <li key={text} className="check">
+              <LevelMark level={level === 'failed' ? 'failing' : 'degraded'} text={text} />
+              {fix != null && <p className="small wrap">What to do: {fix}</p>}
+            </li>
+          ))}
+        </ul>
+      </details>
+    </Panel>
+  );
+}
