@@ -28,7 +28,7 @@ BUILD_UNLESS_GIVEN := $(if $(findstring command,$(origin RIALTO)),,build)
 
 # Debian packages: the demo prints commands that use the first; the tests start the second as well.
 DEMO_PACKAGES := curl bind9-dnsutils iproute2
-TEST_PACKAGES := $(DEMO_PACKAGES) nginx-light postgresql python3 dnsmasq-base iperf3 \
+TEST_PACKAGES := $(DEMO_PACKAGES) nginx-light postgresql python3 dnsmasq-base iperf3 openssl \
   $(if $(shell command -v chromium google-chrome),,$(if $(shell command -v npm),chromium))
 
 # The web page is built before the binary, which carries it, where Node.js is.
@@ -38,7 +38,7 @@ UI_SOURCES := api/openapi.json ui/index.html ui/vite.config.ts \
 
 .DEFAULT_GOAL := help
 .PHONY: help demo test test-kubernetes test-upgrade test-programs test-telemetry \
-  test-clients test-clients-fast test-soak \
+  test-clients test-clients-fast test-soak simulate test-api \
   test-throughput test-overload test-rust test-page bench bench-page bench-kubernetes screenshots check build ui \
   check-format check-rust check-page check-scripts page deb test-deb image-root \
   setup-demo setup-test setup-python
@@ -75,6 +75,12 @@ test-clients: setup-test setup-python $(BUILD_UNLESS_GIVEN) ## real clients, dir
 
 test-soak: setup-demo setup-python $(BUILD_UNLESS_GIVEN) ## mixed load on the demo, with changes and restarts: DURATION=1h; needs Go
 	RIALTO=$(RIALTO) $(RUN_SUITE) soak $(DURATION)
+
+simulate: ## the whole system under seeded faults, for longer than in the gate: SEEDS=5000, or SEED=N
+	SEEDS=$(or $(SEEDS),5000) $(CARGO) test $(WORKSPACE) --test it -- --nocapture simulation::no_fault
+
+test-api: setup-python $(BUILD_UNLESS_GIVEN) ## schemathesis against api/openapi.json
+	RIALTO=$(RIALTO) tests/api.sh $(ARGS)
 
 test-upgrade: setup-test ## from an earlier release and back, under load: FROM=COMMIT
 	deploy/test-upgrade.sh

@@ -15,6 +15,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 RIALTO=${RIALTO:-target/release/rialto} IMAGE=${IMAGE:-rialto:test}
 KUBEBOX_EAST=${KUBEBOX_EAST:-east 1} KUBEBOX_WEST=${KUBEBOX_WEST:-west 2}
+RIALTO=$(realpath "$RIALTO")
 EAST=${EAST:-} WEST=${WEST:-}
 work=$(mktemp -d)
 began=$EPOCHREALTIME

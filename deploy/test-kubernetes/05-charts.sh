@@ -25,7 +25,7 @@ expect 'kind: PodMonitor' render --set monitoring.podMonitor=true
 expect 'kind: PodMonitor' render_bridge --set advertise=a:1 --set monitoring.podMonitor=true
 [ "$(render --set monitoring.annotations=true | grep -c prometheus.io/port)" = 3 ]
 expect 'prometheus.io/port: "7602"' render_bridge --set advertise=a:1 --set monitoring.annotations=true
-expect 'terminationGracePeriodSeconds: 70' render --set gateway.drainSeconds=60
+expect 'terminationGracePeriodSeconds: 365' render --set gateway.drainSeconds=60
 # As `helm upgrade --reuse-values` has it from a chart without the value.
 expect 'drainTimeMax: 25s' render --set gateway.drainSeconds=null
 expect 'endpoint: "http://collector:4317"' render --set gateway.otlp.endpoint=http://collector:4317
@@ -44,5 +44,20 @@ expect 'url: http://prometheus:9090' render_bridge --set advertise=a:1 \
   --set settings.prometheus.url=http://prometheus:9090
 expect 'secretName: "monitoring"' render_bridge --set advertise=a:1 --set settingsSecret=monitoring
 expect "advertise" render_bridge
+expect 'replicas: 1' render_bridge --set advertise=a:1
+expect 'replicas: 3' render_bridge --set advertise=a:1 --set adminTokenSecret=admin
+expect 'kind: CronJob' render_bridge --set advertise=a:1 --set adminTokenSecret=admin
+expect 'several nodes need a Secret' render_bridge --set advertise=a:1 --set replicas=3
+expect 'host: "rialto.example.net"' render_bridge --set advertise=a:1 --set api.ingress.host=rialto.example.net
+expect "rialto@sha256:$anchor" render --set "image.digest=sha256:$anchor"
+expect 'nodePort: 30001' render --set gateway.service.nodePort=30000
+expect 'loadBalancerIP: "10.0.0.9"' render --set 'gateway.service.perGateway[0].loadBalancerIP=10.0.0.9'
+# The API server accepts what every option renders.
+render --set networkPolicy.enabled=true,dns.podLabels.team=platform,agent.podAnnotations.a=b \
+  --set 'gateway.service.loadBalancerSourceRanges={10.0.0.0/8}' --namespace default |
+  k "$EAST" create --dry-run=server -f - >/dev/null
+render_bridge --set advertise=a:1,adminTokenSecret=admin,networkPolicy.enabled=true \
+  --set api.tlsSecret=tls,api.ingress.host=rialto.example.net --namespace default |
+  k "$EAST" create --dry-run=server -f - >/dev/null
 expect "storage" render_bridge --set advertise=a:1 --set storage.size=big
 step "both charts render the same bytes twice, and refuse wrong values"
