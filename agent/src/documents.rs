@@ -285,8 +285,8 @@ impl Core {
             feed::Event::TableHeld { epoch, revision } => {
                 self.fold.handle_held_table(epoch, revision)
             }
-            feed::Event::GatewayGone { id } => {
-                self.gateways.handle_gone(&id, Instant::now());
+            feed::Event::GatewayGone { id, stated } => {
+                self.gateways.handle_gone(&id, stated, Instant::now());
             }
         }
         self.take_gateways().await;
@@ -311,6 +311,7 @@ impl Core {
     fn publish(&mut self) {
         let changed = self.fold.refresh();
         let mut findings = told::findings(&self.outputs.faults.borrow(), &self.failing);
+        findings.extend(self.gateways.shared_ids().map(told::shared_id));
         let unreported = self.fold.unreported().map(str::to_owned);
         findings.extend(told::left_out(
             &self.skipped.iter().cloned().chain(unreported).collect::<Vec<_>>(),

@@ -44,7 +44,7 @@ use crate::metrics::Metrics;
 #[derive(Debug, PartialEq, Eq)]
 pub enum Event {
     GatewayConnected { id: InstanceId, stated: Stated },
-    GatewayGone { id: InstanceId },
+    GatewayGone { id: InstanceId, stated: Stated },
     TableHeld { epoch: u64, revision: u64 },
 }
 
@@ -268,6 +268,7 @@ impl Told {
 /// A gateway is registered for as long as this lives.
 struct Registered {
     id: InstanceId,
+    stated: Stated,
     events: mpsc::Sender<Event>,
     streams: TaskTracker,
 }
@@ -275,9 +276,10 @@ struct Registered {
 impl Drop for Registered {
     fn drop(&mut self) {
         // The stream may be dropped where nothing can be awaited; the loop may be full.
-        let (events, id) = (self.events.clone(), self.id.clone());
+        let events = self.events.clone();
+        let gone = Event::GatewayGone { id: self.id.clone(), stated: self.stated };
         self.streams.spawn(async move {
-            if events.send(Event::GatewayGone { id }).await.is_err() {
+            if events.send(gone).await.is_err() {
                 tracing::debug!("the agent is stopping");
             }
         });
@@ -396,7 +398,7 @@ impl Subscriber {
         }
         let (id, events) = (self.id.clone(), self.feed.events.clone());
         let streams = self.feed.streams.clone();
-        self.gateway = Some(Registered { id, events, streams });
+        self.gateway = Some(Registered { id, stated, events, streams });
         Ok(())
     }
 }

@@ -52,8 +52,9 @@ pub struct Gateways {
 #[derive(Debug)]
 struct Known {
     stated: Stated,
-    /// Subscriptions that are open; a gateway that reconnects has two for a moment.
-    streams: usize,
+    /// What each open subscription stated, oldest first. A gateway that reconnects has two for a
+    /// moment.
+    streams: Vec<Stated>,
     forget_at: Option<Instant>,
 }
 
@@ -61,7 +62,7 @@ impl Gateways {
     /// Starts from those that an earlier agent saw.
     pub fn restore(kept: BTreeMap<InstanceId, Stated>, now: Instant) -> Self {
         let forget_at = Some(now + limits::GATEWAY_FORGOTTEN);
-        let known = |(id, stated)| (id, Known { stated, streams: 0, forget_at });
+        let known = |(id, stated)| (id, Known { stated, streams: Vec::new(), forget_at });
         Self { known: kept.into_iter().map(known).collect() }
     }
 
@@ -71,7 +72,7 @@ impl Gateways {
         let forget_at = Some(now + limits::GATEWAY_FORGOTTEN);
         for id in ids.take(limits::GATEWAYS_PER_CLUSTER_MAX) {
             let stated = Stated::default();
-            self.known.entry(id).or_insert(Known { stated, streams: 0, forget_at });
+            self.known.entry(id).or_insert(Known { stated, streams: Vec::new(), forget_at });
         }
     }
 
@@ -80,22 +81,30 @@ impl Gateways {
         if !self.known.contains_key(&id) && self.known.len() >= limits::GATEWAYS_PER_CLUSTER_MAX {
             return false;
         }
-        let entry = Known { stated, streams: 0, forget_at: None };
+        let entry = Known { stated, streams: Vec::new(), forget_at: None };
         let known = self.known.entry(id).or_insert(entry);
         known.stated = stated;
-        known.streams += 1;
+        known.streams.push(stated);
         known.forget_at = None;
         true
     }
 
     /// A subscription of a gateway ended.
-    pub fn handle_gone(&mut self, id: &InstanceId, now: Instant) {
-        if let Some(known) = self.known.get_mut(id) {
-            known.streams = known.streams.saturating_sub(1);
-            if known.streams == 0 {
-                known.forget_at = Some(now + limits::GATEWAY_FORGOTTEN);
-            }
+    pub fn handle_gone(&mut self, id: &InstanceId, stated: Stated, now: Instant) {
+        let Some(known) = self.known.get_mut(id) else { return };
+        if let Some(at) = known.streams.iter().position(|open| *open == stated) {
+            known.streams.remove(at);
         }
+        match known.streams.last() {
+            Some(newest) => known.stated = *newest,
+            None => known.forget_at = Some(now + limits::GATEWAY_FORGOTTEN),
+        }
+    }
+
+    /// The ids that gateways at different addresses share. Only the newest of them is announced.
+    pub fn shared_ids(&self) -> impl Iterator<Item = &InstanceId> {
+        let is_shared = |known: &Known| known.streams.iter().any(|open| *open != known.stated);
+        self.known.iter().filter(move |(_, known)| is_shared(known)).map(|(id, _)| id)
     }
 
     pub fn poll_timeout(&self) -> Option<Instant> {

@@ -145,7 +145,8 @@ impl Session<'_> {
     async fn run(&mut self, channel: Channel, sources: &mut Sources) -> String {
         let (sender, outgoing) = mpsc::channel(limits::SUBSCRIBER_QUEUE);
         let sender = Sender { sender };
-        if let Err(reason) = sender.send(ToBridge::Hello(hello(sources))).await {
+        if let Err(reason) = sender.send(ToBridge::Hello(hello(sources, self.uplink.epoch()))).await
+        {
             return reason;
         }
         let mut client = ControlClient::new(channel)
@@ -274,11 +275,11 @@ impl Session<'_> {
     }
 }
 
-fn hello(sources: &Sources) -> AgentHello {
+fn hello(sources: &Sources, epoch: u64) -> AgentHello {
     let revision = sources.report.borrow().as_ref().map_or(0, |report| report.revision);
     let id = sources.identity.id().as_part();
     AgentHello {
-        epoch: sources.epoch,
+        epoch,
         revision,
         id: id.map(|(_, id)| id.to_string()).unwrap_or_default(),
         version: env!("CARGO_PKG_VERSION").into(),

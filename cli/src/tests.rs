@@ -30,7 +30,7 @@ fn every_command_and_argument_says_what_it_is() {
 fn examples(command: &clap::Command) -> Vec<String> {
     let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
     let shown = help.lines().filter_map(|line| line.strip_prefix("  "));
-    let own = shown.map(|line| line.split(" > ").next().unwrap_or(line).to_owned());
+    let own = shown.map(|line| line.split(['>', '|']).next().unwrap_or(line).to_owned());
     own.chain(command.get_subcommands().flat_map(examples)).collect()
 }
 

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use crate::limits;
 use rialto_types::api::{Convergence, MemberRole, MemberStatus};
 use rialto_types::cluster::{Contact, ContactState, GatewayAddress, SubscriberStatus};
-use rialto_types::finding::{Examination, Examined, Finding};
+use rialto_types::finding::{Examination, Examined, Finding, FindingLevel};
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, InstanceId, Revision, Role, ServiceName, Timestamp};
 use rialto_types::report::HealthSummary;
@@ -37,6 +37,8 @@ pub struct Heard {
     left: BTreeMap<SubscriberKey, Instant>,
     agents: BTreeMap<ClusterName, Agent>,
     standings: BTreeMap<SubscriberKey, (Instant, Standing)>,
+    /// When a copy of each cluster's agent was last refused.
+    copies: BTreeMap<ClusterName, Instant>,
     streams: u64,
 }
 
@@ -127,10 +129,18 @@ impl Heard {
         }
     }
 
-    pub fn subscriber_heard(&mut self, key: &SubscriberKey, stream: StreamId, now: Instant) {
+    /// `false` if the stream has to be opened again: a later one under the same name took its
+    /// place and has ended since.
+    pub fn subscriber_heard(
+        &mut self,
+        key: &SubscriberKey,
+        stream: StreamId,
+        now: Instant,
+    ) -> bool {
         if let Some(subscriber) = self.subscriber(key, stream) {
             subscriber.line.heard = now;
         }
+        self.subscribers.get(key).is_some_and(|held| held.line.is_open)
     }
 
     pub fn subscriber_acked(&mut self, key: &SubscriberKey, stream: StreamId, revision: Revision) {
@@ -173,10 +183,28 @@ impl Heard {
         stream
     }
 
-    pub fn agent_heard(&mut self, cluster: &ClusterName, stream: StreamId, now: Instant) {
+    /// `false` if the session has to be opened again, as for [`Self::subscriber_heard`].
+    pub fn agent_heard(&mut self, cluster: &ClusterName, stream: StreamId, now: Instant) -> bool {
         if let Some(agent) = self.agent(cluster, stream) {
             agent.line.heard = now;
         }
+        self.agents.get(cluster).is_some_and(|held| held.line.is_open)
+    }
+
+    /// A second process with the identity of a cluster's agent was refused.
+    pub fn agent_copy_refused(&mut self, cluster: &ClusterName, now: Instant) {
+        self.copies.retain(|_, at| now.saturating_duration_since(*at) < limits::AGENT_COPY_SHOWN);
+        self.copies.insert(cluster.clone(), now);
+    }
+
+    /// One for each cluster whose agent has a copy that is still trying to connect.
+    pub fn agent_copy_findings(&self, now: Instant) -> impl Iterator<Item = Finding> {
+        let is_recent = move |at| now.saturating_duration_since(at) < limits::AGENT_COPY_SHOWN;
+        self.copies.iter().filter(move |(_, at)| is_recent(**at)).map(|(cluster, _)| {
+            let text = "a second process has its identity, and is refused while the first runs";
+            Finding::new(&format!("agent of {cluster}"), FindingLevel::Failed, text)
+                .with_fix("stop the copy; a cloned machine joins as a cluster of its own")
+        })
     }
 
     pub fn agent_health(

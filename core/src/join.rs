@@ -5,6 +5,7 @@ use std::time::Duration;
 use rialto_types::cluster::{Contact, ContactState};
 use rialto_types::error::{Code, Problem};
 use rialto_types::format::Format;
+use rialto_types::id::ClusterName;
 
 use crate::state::ClusterView;
 
@@ -46,6 +47,12 @@ pub fn check_current(
     let text = format!("another agent has joined as `{}` since, by token {current}", cluster.name);
     let hint = "stop this agent; or stop the other one, and give this one a new join token";
     Err(Problem::new(Code::InUse, text).with_hint(hint))
+}
+
+/// The refusal of a second process that has the identity of a cluster's running agent.
+pub fn copy_refused(cluster: &ClusterName) -> Problem {
+    Problem::new(Code::InUse, format!("another process is connected as the agent of `{cluster}`"))
+        .with_hint("stop one of the two; was this data directory copied from another machine?")
 }
 
 #[cfg(test)]

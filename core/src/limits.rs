@@ -299,3 +299,5 @@ pub(crate) const LAG_WARNING_ENTRIES: u64 = 100;
 pub(crate) const CA_EXPIRY_WARNING: Duration = Duration::from_secs(30 * 24 * 3600);
 /// After a recovery, the lost nodes are told to stop for so long, in case they come back.
 pub(crate) const DISMISSAL_TIME_MAX: Duration = Duration::from_secs(30 * 24 * 3600);
+/// How long `check` names a copy of an agent after it was refused; a running copy retries sooner.
+pub(crate) const AGENT_COPY_SHOWN: Duration = Duration::from_secs(15);

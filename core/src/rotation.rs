@@ -3,11 +3,14 @@
 //! A phase ends when every component that it concerns has caught up with it. A component that
 //! cannot be asked may still be carrying calls, so it is waited for too.
 
+use std::time::Duration;
+
 use rialto_types::cluster::{ContactState, SubscriberStatus};
 use rialto_types::format::Format;
-use rialto_types::id::{ClusterName, Revision, Role};
+use rialto_types::id::{ClusterName, Revision, Role, Timestamp};
 
 use crate::heard::{MemberReport, Report};
+use crate::limits;
 use crate::state::{ClusterView, State};
 
 /// What is known of all components.
@@ -17,6 +20,9 @@ pub struct Observed<'a> {
     pub reports: &'a [MemberReport],
     /// The digest of CAs that components of a cluster, or control plane nodes, should report.
     pub expected: &'a dyn Fn(Option<&ClusterName>) -> String,
+    /// Whether the rotated trust domain's signing CA is valid now. If not, nobody can renew.
+    pub can_sign: bool,
+    pub now: Timestamp,
 }
 
 impl std::fmt::Debug for Observed<'_> {
@@ -27,6 +33,7 @@ impl std::fmt::Debug for Observed<'_> {
 
 const UNREACHABLE: &str = "is unreachable";
 const EARLIER: &str = "runs an earlier release; upgrade it";
+const OTHER_CLOCK: &str = "has another time than the node that answers; synchronise the clocks";
 const NOT_RENEWED: &str = "has not renewed its certificate yet";
 
 impl Observed<'_> {
@@ -34,11 +41,20 @@ impl Observed<'_> {
     pub fn waiting_for(&self, rotated: Option<&ClusterName>, since: Revision) -> Vec<String> {
         let mut waiting = self.nodes(since);
         for cluster in self.state.clusters() {
-            let renews = rotated.is_none_or(|rotated| rotated == cluster.name);
+            let renews = rotated.is_none_or(|rotated| rotated == cluster.name && self.can_sign);
             let expected = renews.then(|| (self.expected)(Some(cluster.name)));
             waiting.extend(self.cluster(&cluster, expected.as_deref(), since));
         }
         waiting
+    }
+
+    fn is_wrong(&self, clock: Timestamp) -> bool {
+        clock.age(self.now).max(self.now.age(clock)) > limits::CLOCK_SKEW_MAX
+    }
+
+    fn has_other_clock(&self, cluster: &ClusterName) -> bool {
+        let skew = self.heard.examined(cluster).map_or(0, |it| it.clock_ahead_ms.unsigned_abs());
+        Duration::from_millis(skew) > limits::CLOCK_SKEW_MAX
     }
 
     fn nodes(&self, since: Revision) -> Vec<String> {
@@ -47,6 +63,7 @@ impl Observed<'_> {
             let report = self.reports.iter().find(|report| report.raft_id == member.raft_id);
             let reason = match report {
                 None => UNREACHABLE,
+                Some(report) if report.own.clock.is_some_and(|it| self.is_wrong(it)) => OTHER_CLOCK,
                 Some(report) if report.applied < since.index => "has not applied this phase yet",
                 Some(report) if report.own.trust != expected => NOT_RENEWED,
                 Some(_) => return None,
@@ -70,6 +87,7 @@ impl Observed<'_> {
         if let Some(expected) = expected.filter(|_| cluster.position.is_some()) {
             let reason = match self.heard.trust(name, Role::Agent, None) {
                 _ if self.heard.agent(name).state != ContactState::Connected => Some(UNREACHABLE),
+                _ if self.has_other_clock(name) => Some(OTHER_CLOCK),
                 trust => mismatch(trust, expected),
             };
             waiting.extend(reason.map(|reason| format!("the agent of {name} {reason}")));

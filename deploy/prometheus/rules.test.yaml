@@ -83,7 +83,7 @@ tests:
   - eval_time: 6m
     alertname: RialtoCheckFails
     exp_alerts:
-    - exp_labels: {severity: critical, subject: agent east}
+    - exp_labels: {severity: warning, subject: agent east}
       exp_annotations:
         summary: "`rialto check` fails for agent east"
         runbook: "`rialto check` and the overview of the web UI say what is wrong, and what to do about it."

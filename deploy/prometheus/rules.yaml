@@ -178,7 +178,7 @@ groups:
   - alert: RialtoCheckFails
     expr: max by (subject) (rialto_check_problems{level="failed"}) > 0
     for: 1m
-    labels: {severity: critical}
+    labels: {severity: warning}
     annotations:
       summary: "`rialto check` fails for {{ $labels.subject }}"
       runbook: "`rialto check` and the overview of the web UI say what is wrong, and what to do about it."

@@ -485,5 +485,7 @@ pub(crate) const WORKER_COMMANDS_MAX: usize = 32;
 pub(crate) const HANDOVER_QUIET: Duration = Duration::from_secs(5);
 /// It waits so long for an agent that does not say where connections go, as during its restart.
 pub(crate) const HANDOVER_UNKNOWN_MAX: Duration = Duration::from_secs(25);
-/// Each worker warns of refused tunnel connections this often at most: strangers can cause them.
-pub(crate) const REFUSAL_WARNING_INTERVAL: Duration = Duration::from_secs(10);
+/// Warnings of refused tunnel connections, for each worker and interval: strangers can cause them.
+pub(crate) const REFUSAL_WARNINGS_MAX: u32 = 20;
+/// The interval of [`REFUSAL_WARNINGS_MAX`].
+pub(crate) const REFUSAL_WARNING_INTERVAL: Duration = Duration::from_secs(60);

@@ -70,7 +70,8 @@ struct Inner {
     detector: Rc<detect::Detector>,
     /// Asks `run` to tell the peers at once of a change in health.
     summary_due: Notify,
-    refusal_warned_at: Cell<Option<Instant>>,
+    /// When the current interval began, and the refused connections in it.
+    refusal_warnings: Cell<(Instant, u32)>,
 }
 
 impl fmt::Debug for Worker {
@@ -155,7 +156,7 @@ impl Worker {
                 streams: TaskPool::default(),
                 detector: Rc::default(),
                 summary_due: Notify::new(),
-                refusal_warned_at: Cell::default(),
+                refusal_warnings: Cell::new((Instant::now(), 0)),
             }
         });
         Ok(Self { inner })
@@ -223,13 +224,11 @@ impl Worker {
             }
             Event::Refused { address, reason } => {
                 count("refused", reason.label());
-                let (error, warned_at) = (Chain(&reason), &self.inner.refusal_warned_at);
-                if warned_at.get().is_some_and(|at| at.elapsed() < limits::REFUSAL_WARNING_INTERVAL)
-                {
-                    tracing::debug!(%address, %error, "connection to the tunnel refused");
-                } else {
-                    warned_at.set(Some(Instant::now()));
+                let error = Chain(&reason);
+                if self.may_warn_of_refusal() {
                     tracing::warn!(%address, %error, "connection to the tunnel refused");
+                } else {
+                    tracing::debug!(%address, %error, "connection to the tunnel refused");
                 }
             }
             Event::Stream { peer, send, recv } => self.serve(Stream { peer, send, recv }),
@@ -246,6 +245,17 @@ impl Worker {
             }
         }
         shared.tell_notices();
+    }
+
+    fn may_warn_of_refusal(&self) -> bool {
+        let (began, count) = match self.inner.refusal_warnings.get() {
+            (began, _) if began.elapsed() >= limits::REFUSAL_WARNING_INTERVAL => {
+                (Instant::now(), 0)
+            }
+            current => current,
+        };
+        self.inner.refusal_warnings.set((began, count.saturating_add(1)));
+        count < limits::REFUSAL_WARNINGS_MAX
     }
 
     fn path(&self, peer: &PeerId) -> Path {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use rialto_types::cluster::{Joiner, bridge_trust_domain, trust_domain};
 use rialto_types::error::Chain;
-use rialto_types::id::Role;
+use rialto_types::id::{Role, TrustDomain};
 use rialto_types::text;
 use rialto_types::token::JoinToken;
 use rialto_wire::bridges::Bridges;
@@ -99,17 +99,23 @@ impl Rejoin {
     async fn redeem(&self, token: &JoinToken) -> anyhow::Result<bool> {
         let (id, trusted) = (self.identity.id(), self.identity.bundle());
         let is_ours = token.cluster.as_ref().map(trust_domain) == Some(id.trust_domain());
-        let known = trusted.fingerprints(&bridge_trust_domain());
-        anyhow::ensure!(
-            is_ours && known.iter().any(|known| known.to_string() == token.fingerprint),
-            "it is for another cluster or federation than `{id}`; to move there, empty the data \
-             directories of this cluster's components"
+        let elsewhere = format!(
+            "it is for another cluster or federation than `{id}`, or all CAs were replaced; empty \
+             the data directories of this cluster's components to join by it"
         );
+        anyhow::ensure!(is_ours, "{elsewhere}");
         let (_, instance) = id.as_part().context("the identity is not an agent's")?;
         let redeemed = timeout(limits::REJOIN_TIME_MAX, enroll::redeem(token, &instance, ""));
         // Not given up when the link comes back: the control plane may have admitted this token.
         let Ok(redeemed) = redeemed.await else { return Ok(false) };
         let enrolled = redeemed?.0;
+        // It is the same federation if one CA is: the other may have been replaced meanwhile.
+        let is_shared = |domain: &TrustDomain| {
+            let known = trusted.fingerprints(domain);
+            enrolled.bundle.fingerprints(domain).iter().any(|new| known.contains(new))
+        };
+        let domains = [bridge_trust_domain(), id.trust_domain()];
+        anyhow::ensure!(domains.iter().any(is_shared), "{elsewhere}");
         if let Err(error) = self.folder.store_joined(&enrolled, token) {
             tracing::error!(error = %Chain(&error), "the new identity cannot be kept");
         }

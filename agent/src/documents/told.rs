@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use rialto_types::finding::{Finding, FindingLevel};
-use rialto_types::id::ServiceName;
+use rialto_types::id::{InstanceId, ServiceName};
 
 use crate::fold::Target;
 use crate::limits;
@@ -34,6 +34,13 @@ pub(super) fn left_out(objects: &[String]) -> Option<Finding> {
     let fix = "correct or delete them; all other objects are in service";
     let finding = || Finding::new("objects", FindingLevel::Warning, text()).with_fix(fix);
     (!objects.is_empty()).then(finding)
+}
+
+/// Several gateways have the same id.
+pub(super) fn shared_id(id: &InstanceId) -> Finding {
+    let text = "gateways at several addresses have this id, and only the newest gets calls";
+    Finding::new(&format!("gateway {id}"), FindingLevel::Warning, text)
+        .with_fix("give each gateway an `id` and a data directory of its own")
 }
 
 fn some_of(texts: &[String]) -> String {

@@ -13,15 +13,15 @@ fn a_restart_is_not_seen_and_an_end_is() {
     let (mut gateways, now) = (Gateways::default(), Instant::now());
     assert!(gateways.handle_connected(id(1), address(1)));
     assert_eq!(gateways.poll_timeout(), None);
-    gateways.handle_gone(&id(1), now);
+    gateways.handle_gone(&id(1), address(1), now);
     gateways.handle_timeout(now + limits::GATEWAY_FORGOTTEN / 2);
     assert!(gateways.handle_connected(id(1), address(2)));
     // It reconnects before its old stream ended.
     assert!(gateways.handle_connected(id(1), address(2)));
-    gateways.handle_gone(&id(1), now);
+    gateways.handle_gone(&id(1), address(2), now);
     gateways.handle_timeout(now + limits::GATEWAY_FORGOTTEN * 2);
     assert_eq!(gateways.stated(), [(id(1), address(2))].into());
-    gateways.handle_gone(&id(1), now);
+    gateways.handle_gone(&id(1), address(2), now);
     assert_eq!(gateways.poll_timeout(), Some(now + limits::GATEWAY_FORGOTTEN));
     gateways.handle_timeout(now + limits::GATEWAY_FORGOTTEN);
     assert!(gateways.stated().is_empty());
@@ -69,4 +69,15 @@ fn what_is_kept_is_as_every_release_reads_it_unless_there_is_more_to_say() {
         assert_eq!(serde_json::to_string(&stated).expect("JSON"), kept);
         assert_eq!(serde_json::from_str::<Stated>(kept).expect("as kept"), stated);
     }
+}
+
+#[test]
+fn a_second_gateway_with_the_same_id_is_named_and_the_first_returns_when_it_ends() {
+    let (mut gateways, now) = (Gateways::default(), Instant::now());
+    gateways.handle_connected(id(1), address(1));
+    gateways.handle_connected(id(1), address(2));
+    assert_eq!(gateways.shared_ids().collect::<Vec<_>>(), [&id(1)]);
+    gateways.handle_gone(&id(1), address(2), now);
+    assert_eq!(gateways.shared_ids().count(), 0);
+    assert_eq!(gateways.stated(), [(id(1), address(1))].into());
 }

@@ -56,6 +56,10 @@ impl Uplink {
         }
     }
 
+    pub fn epoch(&self) -> u64 {
+        self.epoch
+    }
+
     /// What the members read, said before their position and whenever it is more. A report that
     /// said less than it could now is sent again, whole.
     pub fn handle_format(&mut self, format: Format) {

@@ -76,9 +76,11 @@ fn internal(state: &State, gathered: Gathered) -> Internal {
         .filter_map(|report| Some((state.member(report.raft_id)?.name.clone(), report.own)));
     let authorities = state.authorities().filter_map(|(cluster, held)| {
         let certificate = authority::anchor(&trust::domain_of(cluster), held.issuer).ok()?;
+        let anchor = Anchor::parse(&certificate).ok()?;
         Some(CaFacts {
             cluster: cluster.cloned(),
-            not_after: Anchor::parse(&certificate).ok()?.not_after(),
+            not_before: anchor.not_before(),
+            not_after: anchor.not_after(),
             rotation: held.rotation.map(|rotation| rotation.phase),
         })
     });

@@ -9,7 +9,7 @@ use crate::limits;
 use bytes::Bytes;
 use futures::Stream;
 use rialto_core::heard::{StreamId, SubscriberKey};
-use rialto_core::join;
+use rialto_core::join::{self, Vacancy};
 use rialto_core::state::command::Action;
 use rialto_core::traffic::Gateway;
 use rialto_types::error::{Code, Problem};
@@ -103,6 +103,7 @@ impl Control for ControlService {
             service: self.0.clone(),
             cluster,
             id,
+            epoch: 0,
             replies,
             reads: Format::FIRST,
             told: Format::FIRST,
@@ -149,6 +150,8 @@ struct AgentSession {
     reads: Format,
     /// What it was told that the members read.
     told: Format,
+    /// The highest epoch that it was told of, or has reported in.
+    epoch: u64,
 }
 
 impl AgentSession {
@@ -159,10 +162,21 @@ impl AgentSession {
             return Err(Problem::new(Code::Unparsable, "the first message must be a hello"));
         };
         self.reads = hello.format.into();
-        let state = self.service.store.read();
-        let cluster = state.cluster(&self.cluster);
-        cluster
-            .map_or(Ok(()), |cluster| join::check_current(&cluster, &hello.joined_by, self.reads))
+        if let Some(cluster) = self.service.store.read().cluster(&self.cluster) {
+            join::check_current(&cluster, &hello.joined_by, self.reads)?;
+        }
+        // A copy of a data directory has the same certificate, and another epoch.
+        let is_another_run = self.held().is_some_and(|held| held.epoch != hello.epoch);
+        if is_another_run && self.service.vacancy(&self.cluster, false).await == Vacancy::Occupied {
+            self.service.observed.lock().agent_copy_refused(&self.cluster, Instant::now());
+            return Err(join::copy_refused(&self.cluster));
+        }
+        Ok(())
+    }
+
+    /// The position of the cluster's last report.
+    fn held(&self) -> Option<Revision> {
+        self.service.store.read().cluster(&self.cluster).and_then(|cluster| cluster.position)
     }
 
     async fn run(mut self, mut incoming: Streaming<AgentMessage>) {
@@ -191,7 +205,9 @@ impl AgentSession {
             };
             let Ok(Some(AgentMessage { message })) = message else { break };
             beat.heard();
-            self.service.observed.lock().agent_heard(&self.cluster, stream, Instant::now());
+            if !self.service.observed.lock().agent_heard(&self.cluster, stream, Instant::now()) {
+                break;
+            }
             // A newer agent says something that this release does not know: a sign of life.
             let Some(message) = message else { continue };
             if self.handle(message, stream).await.is_err() {
@@ -203,6 +219,10 @@ impl AgentSession {
     }
 
     async fn beat(&mut self) -> Result<(), ()> {
+        // Another process has reported for the cluster. A new session sends everything again.
+        if self.held().is_some_and(|held| held.epoch > self.epoch) {
+            return Err(());
+        }
         // An agent may have more to say than could be stored before an upgrade was finished.
         if self.told < self.reads.min(self.service.store.format()) {
             self.tell_position().await?;
@@ -212,11 +232,8 @@ impl AgentSession {
 
     async fn tell_position(&mut self) -> Result<(), ()> {
         self.told = self.service.store.format();
-        let held = {
-            let state = self.service.store.read();
-            state.cluster(&self.cluster).and_then(|cluster| cluster.position)
-        };
-        let held = held.unwrap_or_default();
+        let held = self.held().unwrap_or_default();
+        self.epoch = self.epoch.max(held.epoch);
         let (epoch, revision, format) = (held.epoch, held.index, self.told.into());
         self.reply(ToAgent::Position(ReportPosition { epoch, revision, format })).await
     }
@@ -264,7 +281,7 @@ impl AgentSession {
         }
     }
 
-    async fn report(&self, document: &[u8]) -> Result<(), ()> {
+    async fn report(&mut self, document: &[u8]) -> Result<(), ()> {
         let change: ReportChange = match serde_json::from_slice(document) {
             Ok(change) => change,
             Err(error) => {
@@ -278,6 +295,7 @@ impl AgentSession {
             );
             return self.refuse(&Problem::new(Code::IdentityRefused, text)).await;
         }
+        self.epoch = self.epoch.max(change.epoch);
         let revision = change.revision;
         let actor = format!("agent:{}", self.cluster);
         let action = Action::ApplyReport(Box::new(change));
@@ -360,7 +378,9 @@ impl Subscription {
                     };
                     beat.heard();
                     let now = Instant::now();
-                    self.service.observed.lock().subscriber_heard(&self.key, stream, now);
+                    if !self.service.observed.lock().subscriber_heard(&self.key, stream, now) {
+                        return Err(Ended);
+                    }
                     // Nothing is what a newer release says and this one does not know.
                     if let Some(message) = message {
                         self.handle(message, stream, &mut cursor, &mut asked);

@@ -85,20 +85,30 @@ impl Service {
         Ok(credentials)
     }
 
-    /// The first report of a second agent would replace all that the first one told.
-    async fn check_vacant(&self, cluster: &ClusterName, redeem: &RedeemToken) -> Answer<()> {
+    /// Waits, for a limited time, until it is known whether a cluster's agent is alive. With
+    /// `needs_all_nodes`, an agent that may be connected to a silent node is waited for too.
+    pub(super) async fn vacancy(&self, cluster: &ClusterName, needs_all_nodes: bool) -> Vacancy {
         let began = Instant::now();
         loop {
             let (waited, gathered) = (began.elapsed(), self.gather().await);
-            let agent = gathered.merged.agent(cluster);
-            match join::vacancy(&agent, waited, !gathered.warnings.is_empty()) {
-                Vacancy::Vacant => return Ok(()),
-                Vacancy::Occupied => break,
-                Vacancy::Undecided if waited > 2 * limits::LEASE => {
-                    let text = format!("whether `{cluster}` has an agent is not known yet");
-                    return Err(Problem::new(Code::MemberUnreachable, text));
+            let is_unsettled = needs_all_nodes && !gathered.warnings.is_empty();
+            match join::vacancy(&gathered.merged.agent(cluster), waited, is_unsettled) {
+                Vacancy::Undecided if waited <= 2 * limits::LEASE => {
+                    tokio::time::sleep(limits::VACANCY_LOOK).await;
                 }
-                Vacancy::Undecided => tokio::time::sleep(limits::VACANCY_LOOK).await,
+                vacancy => return vacancy,
+            }
+        }
+    }
+
+    /// The first report of a second agent would replace all that the first one told.
+    async fn check_vacant(&self, cluster: &ClusterName, redeem: &RedeemToken) -> Answer<()> {
+        match self.vacancy(cluster, true).await {
+            Vacancy::Vacant => return Ok(()),
+            Vacancy::Occupied => {}
+            Vacancy::Undecided => {
+                let text = format!("whether `{cluster}` has an agent is not known yet");
+                return Err(Problem::new(Code::MemberUnreachable, text));
             }
         }
         let text = format!("`{cluster}` has an agent that is connected");

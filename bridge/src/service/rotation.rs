@@ -16,6 +16,7 @@ use rialto_types::id::{ClusterName, Role, SpiffeId, TrustDomain};
 use rialto_types::rotation::{
     RotationPhase, RotationRequest, RotationStatus, RotationStep, SealKeyReplaced,
 };
+use rialto_wire::identity::bundle::Anchor;
 use rialto_wire::identity::{Expected, Issuer, KeyRequest, TrustBundle, now, peer};
 use rialto_wire::rest::Context;
 use rustls::pki_types::CertificateDer;
@@ -72,8 +73,9 @@ impl Service {
             }
             RotationStep::Import => {
                 let requested = requested.ok_or_else(|| {
-                    Problem::new(Code::InUse, "no certificate was requested for this CA")
-                        .with_hint("begin with `--request FILE`")
+                    Problem::new(Code::InUse, "no certificate was requested for this CA").with_hint(
+                        "a finished rotation needs nothing more; `--request FILE` begins one",
+                    )
                 })?;
                 let key = self.authority.open_key(&domain, &requested.other).map_err(problem)?;
                 let pem = request.certificate.as_deref().unwrap_or_default();
@@ -81,6 +83,14 @@ impl Service {
                 Some(Order::Distribute(trust::Issuer { certificate, ..requested.other.clone() }))
             }
             RotationStep::Continue => {
+                if let Some(rotation) =
+                    rotation.filter(|it| it.phase == RotationPhase::Distributing)
+                {
+                    let successor = crate::authority::anchor(&domain, &rotation.other);
+                    check_valid(&successor.map_err(problem)?).map_err(|refusal| {
+                        refusal.with_hint("check the clocks; `--abort` discards this CA")
+                    })?;
+                }
                 let is_due = request.force || status.waiting_for.is_empty();
                 rotation.filter(|_| is_due).map(|rotation| Order::Advance(rotation.since))
             }
@@ -115,7 +125,9 @@ impl Service {
         let gathered = self.gather().await;
         let expected = |cluster: Option<&ClusterName>| trusted::expected(&bundle, cluster);
         let (heard, reports) = (&gathered.merged, &gathered.members);
-        let observed = Observed { state, heard, reports, expected: &expected };
+        let can_sign = signer.is_valid(now());
+        let observed =
+            Observed { state, heard, reports, expected: &expected, can_sign, now: now() };
         status.waiting_for = observed.waiting_for(cluster, rotation.since);
         status.waiting_for.extend(gathered.warnings);
         Ok(status)
@@ -182,8 +194,22 @@ fn internal(error: &dyn std::error::Error) -> Problem {
     Problem::new(Code::Internal, Chain(error).to_string())
 }
 
+/// A CA that is not valid now would stop every renewal. What is no CA at all fails elsewhere.
+fn check_valid(certificate: &[u8]) -> Answer<()> {
+    let Some(ca) = Anchor::parse(certificate).ok().filter(|ca| !ca.is_valid(now())) else {
+        return Ok(());
+    };
+    let (from, to) = (ca.not_before(), ca.not_after());
+    let text = format!("the new CA is valid from {from} to {to}, and it is {}", now());
+    Err(Problem::new(Code::Invalid, text))
+}
+
 /// The first certificate of `pem` (DER), if components would accept what it signs with `key`.
 fn signed_certificate(pem: &str, key: &[u8], domain: &TrustDomain) -> Answer<Vec<u8>> {
+    if let Ok(der) = CertificateDer::from_pem_slice(pem.as_bytes()) {
+        let hint = "have the request signed again, with other dates";
+        check_valid(&der).map_err(|refusal| refusal.with_field("certificate").with_hint(hint))?;
+    }
     let tried = || -> anyhow::Result<Vec<u8>> {
         let der = CertificateDer::from_pem_slice(pem.as_bytes());
         let der = der.map_err(|_| anyhow::anyhow!("it holds no certificate in PEM"))?;
@@ -199,7 +225,7 @@ fn signed_certificate(pem: &str, key: &[u8], domain: &TrustDomain) -> Answer<Vec
     tried().map_err(|error| {
         let hint = format!(
             "sign the request with its extensions: CA:TRUE, keyCertSign, URI:spiffe://{domain}; \
-             that certificate must come first in the file"
+             name constraints must allow that URI, and the certificate must come first in the file"
         );
         Problem::new(Code::Invalid, format!("the certificate cannot be used: {error:#}"))
             .with_field("certificate")

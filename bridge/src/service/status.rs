@@ -47,8 +47,9 @@ impl Service {
         let (identity, clock) = (self.members.identity(), identity::now());
         let mut findings = identity.findings(clock);
         findings.extend(self.token_finding.borrow().clone());
-        let own = NodeStanding { trust: identity.trust(), clock: Some(clock), findings };
         let (heard, now) = (self.observed.lock(), Instant::now());
+        findings.extend(heard.agent_copy_findings(now));
+        let own = NodeStanding { trust: identity.trust(), clock: Some(clock), findings };
         let member = MemberReport {
             raft_id: status.member.get(),
             role,

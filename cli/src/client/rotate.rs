@@ -131,7 +131,11 @@ impl Rotation {
     async fn run(&mut self) -> Result<RotationStatus, Failure> {
         let before = self.send(self.request(RotationStep::Show)).await?;
         if self.options.abort {
-            return Ok(self.send(self.request(RotationStep::Abort)).await?);
+            let status = self.send(self.request(RotationStep::Abort)).await?;
+            if !self.options.common.dry_run {
+                print::note("The new CA is discarded, and this one stays.");
+            }
+            return Ok(status);
         }
         if let Some(path) = self.options.request.clone() {
             return self.write_request(&path).await;
@@ -207,8 +211,8 @@ impl Rotation {
                     let text =
                         format!("the rotation is paused, which is safe, because\n  {waiting}");
                     return Err(Failure::new(Exit::TimedOut, text).with_hint(
-                        "run the command again; with `--force` it goes on without them, and they \
-                         have to join again",
+                        "run the command again; with `--force` it goes on without them, and a \
+                         cluster that is left behind needs a new join token",
                     ));
                 }
                 print::warnings(&[format!("going on, although\n  {waiting}")]);

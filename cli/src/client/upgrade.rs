@@ -1,6 +1,7 @@
 //! `upgrade`: whether the release before can still be started, and the end of that.
 
 use rialto_core::check::text::{UPGRADE_NEXT, UPGRADE_UNFINISHED};
+use rialto_types::format::Format;
 use rialto_types::upgrade::Upgrade;
 use rialto_wire::client::WriteOptions;
 
@@ -39,7 +40,16 @@ struct Finish {
     api: Api,
 }
 
-const FINISHED: &str = "the upgrade is finished: members of earlier releases do not start";
+/// A node calls the upgrade to its own release finished, and that may not be this command's.
+fn finished(upgrade: &Upgrade) -> &'static str {
+    match upgrade.newest < Format::OWN {
+        true => {
+            "the node that answers runs an earlier release than this command; upgrade every node, \
+             then run `rialto upgrade finish`"
+        }
+        false => "the upgrade is finished: members of earlier releases do not start",
+    }
+}
 
 pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
     match arguments.change {
@@ -65,7 +75,7 @@ fn standing(upgrade: &Upgrade) -> String {
     let (stored, newest) = (upgrade.stored.number(), upgrade.newest.number());
     let facts = format!("stored: format {stored} of {newest}\n\n{}", table.render());
     match upgrade.finished {
-        true => format!("{FINISHED}\n{facts}"),
+        true => format!("{}\n{facts}", finished(upgrade)),
         false => format!("{UPGRADE_UNFINISHED}\n{facts}\nnext: {UPGRADE_NEXT}\n"),
     }
 }
@@ -75,7 +85,7 @@ async fn finish(Finish { dry_run, reason, api }: Finish) -> Result<Exit, Failure
     let options = WriteOptions { dry_run, reason, ..WriteOptions::default() };
     let upgrade = client.finish_upgrade(&options).await?;
     printer.value(&upgrade, |_| match upgrade.finished {
-        true => format!("{FINISHED}\n"),
+        true => format!("{}\n", finished(&upgrade)),
         false => "the upgrade can be finished; nothing was changed\n".into(),
     })?;
     print::warnings(&upgrade.warnings);

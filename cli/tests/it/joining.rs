@@ -7,7 +7,7 @@ use rialto_wire::grpc::agent_message::Message as FromAgent;
 use rialto_wire::grpc::control_client::ControlClient;
 use rialto_wire::grpc::subscriber_message::Message as FromSubscriber;
 use rialto_wire::grpc::{
-    AgentHello, AgentMessage, LeaveRequest, SubscriberHello, SubscriberMessage,
+    AgentHello, AgentMessage, Heartbeat, LeaveRequest, SubscriberHello, SubscriberMessage,
 };
 use rialto_wire::identity::token;
 use rialto_wire::transport;
@@ -19,7 +19,7 @@ use crate::agent::Agent;
 use crate::rest::Bridge;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_second_agent_waits_until_the_first_is_gone() {
+async fn a_token_that_was_refused_never_takes_over_and_a_new_one_does() {
     let bridge = Bridge::start();
     let first = Agent::join(&bridge).await;
     let issued = bridge.told(&["join", "token", "--cluster", "east"]);
@@ -33,13 +33,61 @@ async fn a_second_agent_waits_until_the_first_is_gone() {
     let session = ControlClient::new(channel).agent(ReceiverStream::new(outgoing)).await;
     let mut session = session.expect("a session").into_inner();
     session.message().await.expect("no error").expect("an answer");
-    let refused = enroll::redeem(&issued, &id, "").await.expect_err("the name is in use");
+    let keep_alive = async {
+        while session.message().await.expect("no error").is_some() {
+            let beat = FromAgent::Heartbeat(Heartbeat::default());
+            sender.send(AgentMessage { message: Some(beat) }).await.expect("room");
+        }
+    };
+    let refused = tokio::select! {
+        redeemed = enroll::redeem(&issued, &id, "") => redeemed.expect_err("the name is in use"),
+        () = keep_alive => panic!("the first agent's session ended"),
+    };
     let told = Chain(&refused).to_string();
     assert!(told.contains(&Code::InUse.to_string()), "{told}");
 
     drop(sender);
     while session.message().await.expect("no error").is_some() {}
-    enroll::redeem(&issued, &id, "").await.expect("the token is still good");
+    enroll::redeem(&issued, &id, "").await.expect_err("the token is used up");
+    let issued = bridge.told(&["join", "token", "--cluster", "east"]);
+    let issued = token::decode(&issued).expect("a token");
+    enroll::redeem(&issued, &id, "").await.expect("a new token replaces an agent that is gone");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_of_a_running_agent_is_refused_and_named() {
+    let bridge = Bridge::start();
+    let agent = Agent::join(&bridge).await;
+    let report = Agent::empty_report();
+    agent.report(&report, None).await;
+    let open = async |epoch| {
+        let (sender, outgoing) = mpsc::channel(8);
+        let hello = FromAgent::Hello(AgentHello { epoch, ..AgentHello::default() });
+        sender.send(AgentMessage { message: Some(hello) }).await.expect("room");
+        let channel =
+            transport::connect(agent.bridges.clone(), &agent.identity, agent.member.clone());
+        let session = ControlClient::new(channel).agent(ReceiverStream::new(outgoing)).await;
+        let mut session = session.expect("a session").into_inner();
+        session.message().await.map(|_| (sender, session))
+    };
+    let (sender, mut session) = open(report.epoch).await.expect("the same run");
+    let keep_alive = async {
+        while session.message().await.expect("no error").is_some() {
+            let beat = FromAgent::Heartbeat(Heartbeat::default());
+            sender.send(AgentMessage { message: Some(beat) }).await.expect("room");
+        }
+    };
+    let refused = tokio::select! {
+        opened = open(report.epoch + 1) => opened.expect_err("a copy"),
+        () = keep_alive => panic!("the first agent's session ended"),
+    };
+    assert!(refused.message().contains("another process is connected"), "{refused}");
+    let checked = String::from_utf8(bridge.rialto(&["check"]).stdout).expect("text");
+    assert!(checked.contains("agent of east: a second process"), "{checked}");
+
+    drop(sender);
+    while session.message().await.expect("no error").is_some() {}
+    open(report.epoch + 1).await.expect("a successor");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -55,9 +55,13 @@ fn an_organisation_signs_the_control_planes_ca_and_a_backup_has_the_new_keys() {
 
     let wrong = first.rialto(&["rotate", "control-plane-ca", "--certificate", &root]);
     assert!(String::from_utf8_lossy(&wrong.stderr).contains("sign the request"), "{wrong:?}");
-    openssl(format!(
-        "x509 -req -in {request} -CA {root} -CAkey {key} -copy_extensions copy -days 365 -out {signed}"
-    ));
+    let sign = format!(
+        "x509 -req -in {request} -CA {root} -CAkey {key} -copy_extensions copy -out {signed}"
+    );
+    openssl(format!("{sign} -days -1"));
+    let expired = first.rialto(&["rotate", "control-plane-ca", "--certificate", &signed]);
+    assert!(String::from_utf8_lossy(&expired.stderr).contains("is valid from"), "{expired:?}");
+    openssl(format!("{sign} -days 365"));
     let done = first.told(&["rotate", "control-plane-ca", "--certificate", &signed, "-o", "json"]);
     let done: Value = serde_json::from_str(&done).expect("JSON");
     let anchors = first.file("anchors", done["anchors"].as_str().expect("PEM"));

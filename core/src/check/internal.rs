@@ -29,6 +29,7 @@ pub struct Internal {
 #[derive(Debug, Clone)]
 pub struct CaFacts {
     pub cluster: Option<ClusterName>,
+    pub not_before: Timestamp,
     pub not_after: Timestamp,
     pub rotation: Option<RotationPhase>,
 }
@@ -94,7 +95,16 @@ impl CaFacts {
             Some(cluster) => format!("rialto rotate cluster-ca {cluster}"),
             None => "rialto rotate control-plane-ca".into(),
         };
+        let option = match self.rotation {
+            Some(RotationPhase::Requested) => " --certificate FILE",
+            Some(RotationPhase::Distributing | RotationPhase::Renewing) | None => "",
+        };
         let (level, text) = match self.rotation {
+            _ if now < self.not_before => {
+                let text = format!("{name} is not valid before {}", self.not_before);
+                let fix = format!("correct the clocks; if they are right, run `{command}`");
+                return Some(Check::new(CONTROL_PLANE, Level::Failed, text).about(name).fix(fix));
+            }
             _ if end < now => (Level::Failed, format!("{name} expired at {end}")),
             Some(RotationPhase::Requested) => {
                 (Level::Warning, format!("the successor of {name} waits for its certificate"))
@@ -107,6 +117,10 @@ impl CaFacts {
             }
             None => return None,
         };
-        Some(Check::new(CONTROL_PLANE, level, text).about(name).fix(format!("run `{command}`")))
+        Some(
+            Check::new(CONTROL_PLANE, level, text)
+                .about(name)
+                .fix(format!("run `{command}{option}`")),
+        )
     }
 }

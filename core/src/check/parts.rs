@@ -84,7 +84,13 @@ fn cluster(status: &Status, cluster: &ClusterSummary) -> Check {
         return finding(Level::Skipped).fix(LOOK_AGAIN);
     }
     match agent.state {
-        ContactState::Silent | ContactState::Unknown => {
+        ContactState::Unknown => {
+            return finding(Level::Failed).code(Code::AgentSilent).fix(format!(
+                "is `rialto agent` of {name} running? after a restore or a forced rotation it may \
+                 need a new join token"
+            ));
+        }
+        ContactState::Silent => {
             return finding(Level::Failed).code(Code::AgentSilent).fix(format!(
                 "is `rialto agent` of {name} running, and can it dial the bridge? traffic goes on"
             ));

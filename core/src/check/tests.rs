@@ -278,6 +278,7 @@ fn what_nodes_and_gateways_know_about_themselves_is_reported() {
         authorities: [day * 10, day * 400]
             .map(|left| super::CaFacts {
                 cluster: None,
+                not_before: Timestamp::default(),
                 not_after: Timestamp::default().plus(left),
                 rotation: None,
             })

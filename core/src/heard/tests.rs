@@ -300,3 +300,19 @@ fn a_connected_gateway_that_reads_less_than_is_written_is_named() {
     assert!(named.len() == 1 && named[0].starts_with("gateway old of east"), "{named:?}");
     assert_eq!(told(Format::SIXTH, after(start, 7)), [""; 0], "it may have gone");
 }
+
+#[test]
+fn a_stream_that_was_displaced_is_opened_again_when_the_other_one_ends() {
+    let (mut heard, now, key) = (Heard::default(), start(), key("gw-1"));
+    let first = heard.subscriber_opened(key.clone(), now);
+    let second = heard.subscriber_opened(key.clone(), now);
+    assert!(heard.subscriber_heard(&key, first, now), "the two must not take turns");
+    heard.subscriber_closed(&key, second);
+    assert!(!heard.subscriber_heard(&key, first, now));
+
+    let first = heard.agent_opened(&east(), now);
+    let second = heard.agent_opened(&east(), now);
+    assert!(heard.agent_heard(&east(), first, now));
+    heard.agent_closed(&east(), second);
+    assert!(!heard.agent_heard(&east(), first, now));
+}

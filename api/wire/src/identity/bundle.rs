@@ -90,7 +90,7 @@ impl Anchor {
         Fingerprint::of(&self.der)
     }
 
-    pub(super) fn not_before(&self) -> Timestamp {
+    pub fn not_before(&self) -> Timestamp {
         self.not_before
     }
 
@@ -98,7 +98,7 @@ impl Anchor {
         self.not_after
     }
 
-    pub(super) fn is_valid(&self, now: Timestamp) -> bool {
+    pub fn is_valid(&self, now: Timestamp) -> bool {
         self.not_before <= now && now <= self.not_after
     }
 

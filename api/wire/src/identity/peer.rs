@@ -52,7 +52,7 @@ pub enum Error {
     NotSigned { id: SpiffeId, source: rustls::Error },
     #[error(
         "no certificate with the expected fingerprint was presented: the token is of another \
-         federation, or someone answers in its place"
+         federation or from before a rotation, or someone answers in its place"
     )]
     Fingerprint,
     #[error("the peer is `{id}`, expected was {expected}")]

@@ -230,6 +230,7 @@ fn a_pin_needs_its_issuer_in_the_chain() {
 
 #[test]
 fn clusters_under_one_root_cannot_speak_for_each_other() {
+    use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
     use rcgen::{
         BasicConstraints, CertificateParams, DnType, IsCa, KeyPair, KeyUsagePurpose, SanType,
     };
@@ -244,6 +245,7 @@ fn clusters_under_one_root_cannot_speak_for_each_other() {
             true => KeyUsagePurpose::KeyCertSign,
             false => KeyUsagePurpose::DigitalSignature,
         }];
+        params.extended_key_usages = vec![ServerAuth, ClientAuth];
         params
     };
     let key = || KeyPair::generate().expect("a key");
@@ -475,9 +477,9 @@ fn an_svid_survives_on_disk_and_is_private() {
     let mode = std::fs::metadata(&path).expect("there").permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
 
-    std::fs::set_permissions(&path, PermissionsExt::from_mode(0o640)).expect("set");
+    std::fs::set_permissions(&path, PermissionsExt::from_mode(0o644)).expect("set");
     let error = Svid::load(&path).expect_err("open to others");
-    assert!(matches!(error, svid::Error::File(file::Error::Open { mode: 0o640, .. })));
+    assert!(matches!(error, svid::Error::File(file::Error::Open { mode: 0o644, .. })));
 
     file::write_private(&path, b"half a fi").expect("stored");
     assert!(matches!(Svid::load(&path), Err(svid::Error::Pem { .. })));

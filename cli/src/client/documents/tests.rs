@@ -236,7 +236,9 @@ fn a_cluster_that_does_not_mention_its_drain_is_sent_without_it() {
 
 #[test]
 fn deep_nesting_is_named() {
-    let faults = parse("a.yaml", &format!("{}{}", "[".repeat(99), "]".repeat(99)), None);
-    let faults = faults.expect_err("too deep");
+    let deep = || parse("a.yaml", &format!("{}{}", "[".repeat(99), "]".repeat(99)), None);
+    // The stack of a main thread: without optimisation, that of a test is too small.
+    let thread = std::thread::Builder::new().stack_size(8 << 20).spawn(deep).expect("a thread");
+    let faults = thread.join().expect("no panic").expect_err("too deep");
     assert!(faults[0].contains("nested more than 64 levels"), "{faults:?}");
 }

@@ -138,7 +138,7 @@ fn every_wrong_body_of_an_action_gets_its_code() {
         ("an unknown role", post(tokens, "{\"role\": \"king\"}"), 422, "RIA6002"),
         ("an unknown field", post(tokens, "{\"role\": \"member\", \"a\": 1}"), 422, "RIA6002"),
         ("a life without unit", post(tokens, &token("15")), 422, "RIA6002"),
-        ("a life of two days", post(tokens, &token("48h")), 422, "RIA6002"),
+        ("a life of 100 days", post(tokens, &token("2400h")), 422, "RIA6002"),
         (
             "a cluster that is not there",
             post(tokens, "{\"role\": \"agent\", \"cluster\": \"north\"}"),

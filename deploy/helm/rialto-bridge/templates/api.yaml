@@ -5,7 +5,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ .Release.Name }}-api
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "rialto-bridge.labels" . | nindent 4 }}
 spec:
   selector: {{- include "rialto-bridge.selector" . | nindent 4 }}
@@ -19,7 +19,7 @@ apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:
   name: {{ $.Release.Name }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "rialto-bridge.labels" $ | nindent 4 }}
   {{- $nginx := dict "nginx.ingress.kubernetes.io/backend-protocol" "HTTPS" "nginx.ingress.kubernetes.io/proxy-buffering" "off" }}
   annotations: {{- mergeOverwrite $nginx (dig "ingress" "annotations" dict $api) | toYaml | nindent 4 }}

@@ -27,7 +27,7 @@ template:
       - {name: backups, mountPath: /var/backups/rialto}
       - {name: token, mountPath: /run/rialto-admin, readOnly: true}
     volumes:
-    - {name: backups, persistentVolumeClaim: {claimName: {{ include "rialto-bridge.backupClaim" . }}}}
+    - {name: backups, persistentVolumeClaim: {claimName: {{ include "rialto-bridge.backupClaim" . | quote }}}}
     - {name: token, secret: {secretName: {{ .Values.adminTokenSecret | quote }}}}
 {{- end }}
 {{- $backup := .Values.backup | default dict }}
@@ -37,7 +37,7 @@ apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   name: {{ include "rialto-bridge.backupClaim" . }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "rialto-bridge.labels" . | nindent 4 }}
   annotations:
     helm.sh/resource-policy: keep
@@ -57,7 +57,7 @@ apiVersion: batch/v1
 kind: CronJob
 metadata:
   name: {{ .Release.Name }}-backup
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "rialto-bridge.labels" . | nindent 4 }}
 spec:
   schedule: {{ dig "schedule" "17 * * * *" $backup | quote }}
@@ -72,7 +72,7 @@ apiVersion: batch/v1
 kind: Job
 metadata:
   name: {{ .Release.Name }}-backup-{{ $job | sha256sum | trunc 8 }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "rialto-bridge.labels" . | nindent 4 }}
 spec: {{- $job | nindent 2 }}
 {{- end }}

@@ -7,7 +7,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $name }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "rialto-bridge.labels" . | nindent 4 }}
 automountServiceAccountToken: false
 ---
@@ -15,7 +15,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $name }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "rialto-bridge.labels" . | nindent 4 }}
 data:
   {{- range until $replicas }}
@@ -27,7 +27,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "rialto-bridge.labels" . | nindent 4 }}
   {{- with .Values.service.annotations }}
   annotations: {{- toYaml . | nindent 4 }}
@@ -52,7 +52,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-{{ . }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "rialto-bridge.labels" $ | nindent 4 }}
 spec:
   selector:
@@ -70,7 +70,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ $name }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "rialto-bridge.labels" . | nindent 4 }}
 spec:
   maxUnavailable: 1
@@ -82,7 +82,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "rialto-bridge.labels" . | nindent 4 }}
 spec:
   replicas: {{ $replicas }}
@@ -170,7 +170,7 @@ spec:
       - {name: tls, secret: {secretName: {{ . | quote }}}}
       {{- end }}
       {{- if $restore }}
-      - {name: backups, persistentVolumeClaim: {claimName: {{ include "rialto-bridge.backupClaim" . }}}}
+      - {name: backups, persistentVolumeClaim: {claimName: {{ include "rialto-bridge.backupClaim" . | quote }}}}
       {{- end }}
   volumeClaimTemplates:
   - metadata:

@@ -5,7 +5,7 @@ certificateGrace: {{ quote . }}
 {{- end }}
 registry:
   kubernetes:
-    namespace: {{ .Release.Namespace }}
+    namespace: {{ .Release.Namespace | quote }}
     mode: {{ .Values.mode }}
     {{- if eq .Values.mode "Control" }}
     gatewaySelector:

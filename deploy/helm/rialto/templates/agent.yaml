@@ -6,7 +6,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $name }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 automountServiceAccountToken: false
 ---
@@ -66,13 +66,13 @@ metadata:
   labels: {{- include "rialto.labels" . | nindent 4 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ .Release.Namespace }}-{{ $name }}}
 subjects:
-- {kind: ServiceAccount, name: {{ $name }}, namespace: {{ .Release.Namespace }}}
+- {kind: ServiceAccount, name: {{ $name }}, namespace: {{ .Release.Namespace | quote }}}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ $name }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 rules:
 # The agent's own identity, and no other Secret.
@@ -109,18 +109,18 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ $name }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
 subjects:
-- {kind: ServiceAccount, name: {{ $name }}, namespace: {{ .Release.Namespace }}}
+- {kind: ServiceAccount, name: {{ $name }}, namespace: {{ .Release.Namespace | quote }}}
 ---
 # Filled by the agent.
 apiVersion: v1
 kind: Secret
 metadata:
   name: {{ $name }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 type: Opaque
 ---
@@ -129,7 +129,7 @@ apiVersion: coordination.k8s.io/v1
 kind: Lease
 metadata:
   name: {{ $name }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 {{- if and .Values.joinToken (not .Values.joinTokenSecret) }}
 ---
@@ -137,7 +137,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   name: {{ $token }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 type: Opaque
 stringData:
@@ -148,7 +148,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $name }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 data:
   agent.yaml: {{- $config | toYaml | indent 1 }}
@@ -157,7 +157,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 spec:
   selector: {{- include "rialto.selector" $selector | nindent 4 }}
@@ -170,7 +170,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ $name }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 spec:
   replicas: {{ dig "replicas" 1 .Values.agent }}

@@ -8,7 +8,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $name }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 automountServiceAccountToken: false
 ---
@@ -16,7 +16,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $name }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 data:
   gateway.yaml: {{- $config | toYaml | indent 1 }}
@@ -38,7 +38,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-{{ $at }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels:
     {{- include "rialto.labels" $ | nindent 4 }}
     rialto.dev/gateway: {{ $name }}-{{ $at }}
@@ -87,7 +87,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 spec:
   selector: {{- include "rialto.selector" $selector | nindent 4 }}
@@ -98,7 +98,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ $name }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 spec:
   maxUnavailable: 1
@@ -109,7 +109,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 spec:
   replicas: {{ .Values.gateway.replicas }}

@@ -1,0 +1,58 @@
+# A bad object costs that object alone, large pods do not keep an agent from starting, an agent
+# hands over to its successor, and it restores an identity that was wiped.
+# shellcheck shell=bash
+
+agent_log() { k "$WEST" --namespace rialto logs deployment/rialto-agent "$@"; }
+scale_details() {
+  k "$WEST" --namespace books scale deployment/details --replicas "$1" >/dev/null
+  until_has "$1/$1 healthy" r describe service books/details
+}
+restart_agent() {
+  local pod
+  pod=$(k "$WEST" --namespace rialto get pods --output name | grep rialto-agent)
+  agent_log --follow >"$work/old-agent.log" &
+  k "$WEST" --namespace rialto rollout restart deployment/rialto-agent >/dev/null
+  are_ready "$WEST"
+  k "$WEST" --namespace rialto wait --for delete "$pod" --timeout 60s >/dev/null
+  until_has "agent is up" agent_log
+}
+# time_of TEXT: when the first line of a log with TEXT was written, in seconds.
+time_of() { date --date "$(grep -F "$1" | sed -n '1s/{"timestamp":"\([^"]*\)".*/\1/p')" +%s.%N; }
+
+k "$WEST" create -f - >/dev/null <<X
+apiVersion: discovery.k8s.io/v1
+kind: EndpointSlice
+metadata: {name: typo, namespace: default, labels: {kubernetes.io/service-name: typo}}
+addressType: IPv4
+ports: [{name: db, port: 80800}]
+endpoints: []
+X
+until_has "default/typo" checked
+scale_details 3
+k "$WEST" --namespace default delete endpointslice typo >/dev/null
+step "check names an EndpointSlice with port 80800, and new endpoints still arrive"
+
+python3 - <<'X' | k "$WEST" create -f - >/dev/null
+import json
+for number in range(170):
+    print(json.dumps({
+        "apiVersion": "v1", "kind": "Pod",
+        "metadata": {"name": f"large-{number}", "namespace": "default", "labels": {"large": ""},
+                     "annotations": {"template": "x" * 200_000}},
+        "spec": {"schedulingGates": [{"name": "never"}], "containers": [{"name": "c", "image": "busybox:1"}]},
+    }))
+X
+restart_agent
+scale_details 1
+k "$WEST" --namespace default delete pods --selector large --wait=false >/dev/null
+step "the agent starts beside 170 pods of 200 kB"
+
+h_west() { helm --kubeconfig "$WEST" --namespace rialto "$@"; }
+if [[ $(helm version --short) == v3.* ]]; then replace=(--force); else replace=(--force-replace --server-side=false); fi
+h_west upgrade rialto deploy/helm/rialto --reuse-values "${replace[@]}" >/dev/null
+restart_agent
+stopped=$(time_of "stopping; a second signal" <"$work/old-agent.log")
+started_at=$(agent_log | time_of "agent is up")
+scale_details 2
+step "the agent keeps its identity through a forced upgrade, and hands over in $(
+  echo "$started_at $stopped" | awk '{printf "%.2f s", $1 - $2}')"
