@@ -400,9 +400,10 @@ impl Timestamp {
         std::time::Duration::from_millis(now.unix_ms.saturating_sub(self.unix_ms))
     }
 
+    /// At most the end of the year 9999: RFC 3339 has no text for a later time.
     pub fn plus(self, duration: std::time::Duration) -> Self {
         let ms = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-        Self { unix_ms: self.unix_ms.saturating_add(ms) }
+        Self { unix_ms: self.unix_ms.saturating_add(ms).min(253_402_300_799_999) }
     }
 }
 

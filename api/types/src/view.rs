@@ -159,7 +159,7 @@ pub enum Answer {
     Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(try_from = "String", into = "String")]
-#[schemars(with = "String")]
+#[schemars(with = "String", extend("pattern" = "^(-|[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?)$"))]
 pub enum WorkspaceFilter {
     None,
     Named(ResourceName),

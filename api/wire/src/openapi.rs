@@ -157,8 +157,10 @@ impl Document {
         properties.insert("apiVersion".into(), json!({ "enum": kind.api_versions() }));
         properties.insert("kind".into(), json!({ "const": kind.as_str() }));
         properties.insert("metadata".into(), metadata);
-        properties.insert("spec".into(), spec);
-        if let Some(status) = status {
+        properties.insert("spec".into(), json!({ "anyOf": [spec, { "type": "null" }] }));
+        if let Some(mut status) = status {
+            // A write ignores it, so that what was read can be sent back.
+            status["readOnly"] = true.into();
             properties.insert("status".into(), status);
         }
         let schema = json!({

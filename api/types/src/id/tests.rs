@@ -56,6 +56,8 @@ fn reserved_identities_are_told_from_workloads() {
 
 #[test]
 fn timestamps() {
+    let latest = Timestamp::default().plus(std::time::Duration::MAX);
+    assert_eq!(latest.to_string(), "9999-12-31T23:59:59.999Z");
     let time: Timestamp = "2026-11-24T16:18:23.045Z".parse().expect("valid");
     assert_eq!(time.unix_ms, 1_795_537_103_045);
     check::<Timestamp>(

@@ -52,7 +52,8 @@ impl ListQuery {
                 .with_expected(format!("1 to {}", limits::REST_PAGE_MAX));
             return Err(Refused(problem));
         }
-        Ok(Page { limit, continue_token: self.continue_token.clone() })
+        // As in Kubernetes, an empty token asks for the first page.
+        Ok(Page { limit, continue_token: self.continue_token.clone().filter(|it| !it.is_empty()) })
     }
 }
 
@@ -84,6 +85,7 @@ impl WriteQuery {
 #[serde(deny_unknown_fields, default)]
 pub(super) struct HistoryQuery {
     /// Newest revisions to show; 50 by default.
+    #[schemars(range(max = usize::MAX))]
     pub(super) limit: Option<usize>,
 }
 
