@@ -55,6 +55,10 @@ pub struct Config {
     /// control plane is away nothing renews them.
     #[serde(default = "certificate_grace_default", with = "duration")]
     pub certificate_grace: Duration,
+    /// After a request to stop, the proxy fails its readiness check and keeps answering for this
+    /// long. Kubernetes moves a client's open UDP socket to another pod only when that check fails.
+    #[serde(default, with = "duration")]
+    pub shutdown_delay: Duration,
 }
 
 /// Why a configuration cannot be used.

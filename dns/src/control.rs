@@ -8,6 +8,7 @@
 
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use anyhow::Context;
 use prometheus_client::registry::Registry;
@@ -52,7 +53,7 @@ async fn serve(
     config: Config,
     listeners: Vec<Listener>,
     secure: Vec<TcpListener>,
-    stop: CancellationToken,
+    stopping: CancellationToken,
 ) -> anyhow::Result<()> {
     let admin = TcpListener::bind(config.admin)
         .await
@@ -77,6 +78,7 @@ async fn serve(
         snapshot_state: watch::Sender::default(),
         agent_connected: watch::Sender::default(),
         findings: watch::Sender::default(),
+        stopping: stopping.clone(),
     });
     let machine = Machine {
         id: config.id()?.clone(),
@@ -87,6 +89,7 @@ async fn serve(
         findings: control.findings.clone(),
     };
 
+    let stop = CancellationToken::new();
     let mut serving = start_serving(&server, listeners, &stop);
     let certificate = certificate(&config, &control.identity);
     start_serving_tls(&mut serving, &server, secure, certificate, &stop);
@@ -103,20 +106,24 @@ async fn serve(
         "the look at the machine"
     });
     let followed = tokio::select! {
-        () = stop.cancelled() => Ok(()),
+        () = after(&stopping, config.shutdown_delay) => Ok(()),
         followed = follow(&mut tasks, &control, &config) => followed,
-        Some(ended) = serving.join_next() => match ended {
-            // All end at the same word; one may be heard before it.
-            Ok(ended) if stop.is_cancelled() => ended.context("a DNS listener failed"),
-            ended => Err(anyhow::anyhow!("a DNS listener ended: {ended:?}")),
-        },
+        Some(ended) = serving.join_next() => {
+            Err(anyhow::anyhow!("a DNS listener ended: {ended:?}"))
+        }
     };
+    stop.cancel();
     if followed.is_ok() {
         while serving.join_next().await.is_some() {}
     }
     end(tasks, followed.is_ok().then_some(&control)).await;
     tracing::info!("DNS proxy has stopped");
     followed
+}
+
+async fn after(stopping: &CancellationToken, delay: Duration) {
+    stopping.cancelled().await;
+    tokio::time::sleep(delay).await;
 }
 
 /// Nobody is to miss a proxy that ends in order.
@@ -245,6 +252,7 @@ struct Control {
     snapshot_state: watch::Sender<subscribe::State>,
     agent_connected: watch::Sender<bool>,
     findings: watch::Sender<Vec<Finding>>,
+    stopping: CancellationToken,
 }
 
 impl Receiver for Control {
@@ -278,6 +286,9 @@ impl Admin for Control {
         }
         if held.table.is_none() {
             pending.push("a first local table from the agent".into());
+        }
+        if self.stopping.is_cancelled() {
+            pending.push("nothing: this DNS proxy is stopping".into());
         }
         pending
     }

@@ -1,5 +1,3 @@
-use std::time::Duration;
-
 use tokio::net::UdpSocket;
 
 use super::*;
@@ -25,6 +23,7 @@ async fn others_names_do_not_wait_for_an_identity() {
         clients: vec!["127.0.0.0/8".parse().expect("a range")],
         admin: SocketAddr::from(([127, 0, 0, 1], 0)),
         certificate_grace: Duration::ZERO,
+        shutdown_delay: Duration::from_secs(3),
     };
     let stop = CancellationToken::new();
     let running = tokio::spawn(serve(config, listeners, Vec::new(), stop.clone()));
@@ -39,6 +38,7 @@ async fn others_names_do_not_wait_for_an_identity() {
     assert_eq!(ask(listen, "details.books.svc.clusterset.local").await, 2, "SERVFAIL");
     assert_eq!(ask(listen, "example.com").await, 3, "the upstream's NXDOMAIN");
     stop.cancel();
+    assert_eq!(ask(listen, "example.com").await, 3, "it answers during the shutdown delay");
     running.await.expect("no panic").expect("a good end");
     answering.abort();
 }

@@ -64,8 +64,10 @@ pub(super) fn parse(text: &str) -> Result<Vec<Located>, (Option<Place>, String)>
         .map_err(|error| {
             let message = error.render_with_formatter(&UserMessageFormatter);
             let message = message.split(" at line ").next().unwrap_or_default().trim();
-            let message = match message.contains("too complex") {
-                true if error.to_string().contains("Depth") => {
+            let is_deep =
+                message.contains("recursion limit") || error.to_string().contains("Depth");
+            let message = match message.contains("too complex") || message.contains("recursion") {
+                true if is_deep => {
                     format!("it is nested more than {} levels deep", limits::YAML_DEPTH_MAX)
                 }
                 true => "its aliases repeat too much; write the values out".into(),

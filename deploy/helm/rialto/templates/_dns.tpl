@@ -7,6 +7,7 @@ agent:
   {{- include "rialto.introduction" . | nindent 2 }}
 listen: [{{ include "rialto.any" . }}:5353"]
 upstreams: []
+shutdownDelay: 15s
 clients: {{ .Values.dns.clients | toJson }}
 admin: {{ include "rialto.any" . }}:9904"
 {{- end }}

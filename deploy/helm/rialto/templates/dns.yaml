@@ -67,8 +67,6 @@ spec:
         - {name: dns, containerPort: 5353, protocol: UDP}
         - {name: dns-tcp, containerPort: 5353, protocol: TCP}
         - {name: admin, containerPort: 9904}
-        # Until no Service leads here any more.
-        lifecycle: {preStop: {sleep: {seconds: 5}}}
         volumeMounts:
         - {name: config, mountPath: /etc/rialto, readOnly: true}
         - {name: data, mountPath: /var/lib/rialto}
