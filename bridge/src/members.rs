@@ -36,6 +36,8 @@ pub struct Members {
     channels: Mutex<BTreeMap<MemberId, (String, Channel)>>,
     silent_since: Mutex<BTreeMap<MemberId, Instant>>,
     lately: tokio::sync::Mutex<Option<(Instant, Arc<Gathered>)>>,
+    /// The last result of [`Self::gather_shared`], and when that gathering began.
+    shared: tokio::sync::Mutex<Option<(Instant, Arc<Gathered>)>>,
 }
 
 /// What all members hear, and who of them did not answer.
@@ -58,6 +60,7 @@ impl Members {
             channels: Mutex::default(),
             silent_since: Mutex::default(),
             lately: tokio::sync::Mutex::default(),
+            shared: tokio::sync::Mutex::default(),
         }
     }
 
@@ -160,6 +163,18 @@ impl Members {
                 gathered
             }
         }
+    }
+
+    /// A gathering that began after this call, and when it did. Callers that wait at the same time
+    /// share one, so that a thousand agents which start together do not cause a thousand.
+    pub async fn gather_shared(&self, own: impl FnOnce() -> Report) -> (Instant, Arc<Gathered>) {
+        let asked = Instant::now();
+        let mut shared = self.shared.lock().await;
+        if let Some(fresh) = shared.as_ref().filter(|(began, _)| *began >= asked) {
+            return fresh.clone();
+        }
+        let began = Instant::now();
+        shared.insert((began, Arc::new(self.gather(own()).await))).clone()
     }
 
     async fn observed(&self, member: MemberId) -> Option<ObservedReply> {

@@ -49,6 +49,22 @@ pub fn check_current(
     Err(Problem::new(Code::InUse, text).with_hint(hint))
 }
 
+/// Agents of earlier releases never raise their epoch, so one that is behind can report nothing.
+/// Its session would only keep out an agent that can. An `epoch` of zero is unknown.
+pub fn check_can_report(
+    cluster: &ClusterName,
+    epoch: u64,
+    held: u64,
+    format: Format,
+) -> Result<(), Problem> {
+    if format >= Format::EIGHTH || epoch == 0 || epoch >= held {
+        return Ok(());
+    }
+    let text = format!("an agent that started later by its clock has reported for `{cluster}`");
+    Err(Problem::new(Code::InUse, text)
+        .with_hint("stop this agent if it was replaced; otherwise upgrade it, or restart it"))
+}
+
 /// The refusal of a second process that has the identity of a cluster's running agent.
 pub fn copy_refused(cluster: &ClusterName) -> Problem {
     Problem::new(Code::InUse, format!("another process is connected as the agent of `{cluster}`"))

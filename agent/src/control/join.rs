@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use rialto_types::cluster::{Joiner, bridge_trust_domain, trust_domain};
 use rialto_types::error::Chain;
-use rialto_types::id::{Role, TrustDomain};
+use rialto_types::id::Role;
 use rialto_types::text;
 use rialto_types::token::JoinToken;
 use rialto_wire::bridges::Bridges;
 use rialto_wire::enroll::{self, Enrolled, Folder};
-use rialto_wire::identity::{self, Identity, token};
+use rialto_wire::identity::{self, Expected, Identity, peer, token};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
@@ -101,7 +101,7 @@ impl Rejoin {
         let is_ours = token.cluster.as_ref().map(trust_domain) == Some(id.trust_domain());
         let elsewhere = format!(
             "it is for another cluster or federation than `{id}`, or all CAs were replaced; empty \
-             the data directories of this cluster's components to join by it"
+             the data directories of this cluster's components to move there"
         );
         anyhow::ensure!(is_ours, "{elsewhere}");
         let (_, instance) = id.as_part().context("the identity is not an agent's")?;
@@ -109,13 +109,15 @@ impl Rejoin {
         // Not given up when the link comes back: the control plane may have admitted this token.
         let Ok(redeemed) = redeemed.await else { return Ok(false) };
         let enrolled = redeemed?.0;
-        // It is the same federation if one CA is: the other may have been replaced meanwhile.
-        let is_shared = |domain: &TrustDomain| {
-            let known = trusted.fingerprints(domain);
-            enrolled.bundle.fingerprints(domain).iter().any(|new| known.contains(new))
-        };
-        let domains = [bridge_trust_domain(), id.trust_domain()];
-        anyhow::ensure!(domains.iter().any(is_shared), "{elsewhere}");
+        // The server must have used the key of a CA that this agent trusts: the control plane's in
+        // the handshake, or the cluster's for the new certificate. The other one may be new.
+        let known = trusted.fingerprints(&bridge_trust_domain());
+        let chain = enrolled.svid.chain();
+        anyhow::ensure!(
+            known.iter().any(|known| known.to_string() == token.fingerprint)
+                || peer::verify(chain, &trusted, &Expected::Anyone, identity::now()).is_ok(),
+            "{elsewhere}; this token is used up"
+        );
         if let Err(error) = self.folder.store_joined(&enrolled, token) {
             tracing::error!(error = %Chain(&error), "the new identity cannot be kept");
         }

@@ -166,8 +166,15 @@ impl AgentSession {
             join::check_current(&cluster, &hello.joined_by, self.reads)?;
         }
         // A copy of a data directory has the same certificate, and another epoch.
-        let is_another_run = self.held().is_some_and(|held| held.epoch != hello.epoch);
-        if is_another_run && self.service.vacancy(&self.cluster, false).await == Vacancy::Occupied {
+        let Some(held) = self.held().filter(|held| held.epoch != hello.epoch) else {
+            return Ok(());
+        };
+        join::check_can_report(&self.cluster, hello.epoch, held.epoch, self.reads)?;
+        let vacancy = tokio::select! {
+            vacancy = self.service.vacancy(&self.cluster, false) => vacancy,
+            () = self.replies.closed() => Vacancy::Undecided,
+        };
+        if vacancy == Vacancy::Occupied {
             self.service.observed.lock().agent_copy_refused(&self.cluster, Instant::now());
             return Err(join::copy_refused(&self.cluster));
         }

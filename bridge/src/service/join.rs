@@ -90,14 +90,14 @@ impl Service {
     pub(super) async fn vacancy(&self, cluster: &ClusterName, needs_all_nodes: bool) -> Vacancy {
         let began = Instant::now();
         loop {
-            let (waited, gathered) = (began.elapsed(), self.gather().await);
+            let (at, gathered) = self.members.gather_shared(|| self.own_report()).await;
+            let waited = at.saturating_duration_since(began);
             let is_unsettled = needs_all_nodes && !gathered.warnings.is_empty();
-            match join::vacancy(&gathered.merged.agent(cluster), waited, is_unsettled) {
-                Vacancy::Undecided if waited <= 2 * limits::LEASE => {
-                    tokio::time::sleep(limits::VACANCY_LOOK).await;
-                }
-                vacancy => return vacancy,
+            let vacancy = join::vacancy(&gathered.merged.agent(cluster), waited, is_unsettled);
+            if vacancy != Vacancy::Undecided || waited > 2 * limits::LEASE {
+                return vacancy;
             }
+            tokio::time::sleep(limits::VACANCY_LOOK).await;
         }
     }
 

@@ -11,3 +11,11 @@ fn only_a_sign_of_life_after_the_request_keeps_a_second_agent_out() {
     assert_eq!(after_3_s(ContactState::Unknown, None, false), Vacancy::Vacant);
     assert_eq!(after_3_s(ContactState::Unknown, None, true), Vacancy::Undecided);
 }
+
+#[test]
+fn only_an_earlier_release_is_refused_for_an_epoch_that_is_behind() {
+    let east = "east".parse().expect("a name");
+    assert!(check_can_report(&east, 5, 9, Format::FIRST).is_err());
+    assert!(check_can_report(&east, 10, 9, Format::FIRST).is_ok());
+    assert!(check_can_report(&east, 5, 9, Format::EIGHTH).is_ok());
+}
