@@ -5,6 +5,7 @@
 if [ -n "${KUBEBOX:-}" ]; then
   . deploy/test-kubernetes/production.sh
   begin_production
+  export_services
   openssl rand -hex 32 >"$token"
   b create secret generic admin --from-file "token=$token" >/dev/null
   install_control_plane() {
@@ -31,7 +32,7 @@ if [ -n "${KUBEBOX:-}" ]; then
   step "east has joined by --install, west by rendered manifests and one Secret"
   expect "does not run in namespace" r uninstall kubernetes east --kubeconfig "$WEST" --namespace default
   expect "Helm did not install it" r uninstall kubernetes west --kubeconfig "$WEST"
-  export_services
+  await_imports
   begin_load
 
   h "$WEST" upgrade rialto-bridge deploy/helm/rialto-bridge --namespace rialto-bridge --reuse-values \

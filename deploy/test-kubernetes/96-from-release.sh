@@ -7,6 +7,7 @@ if [ -z "${KUBEBOX:-}" ] || [ -z "${RIALTO_RELEASED:-}" ]; then
 else
   . deploy/test-kubernetes/production.sh
   begin_production
+  export_services
   mkdir "$work/released"
   git archive 508d764 deploy/helm | tar -x -C "$work/released"
   WITHOUT_PAGE=1 deploy/image-root.sh "$RIALTO_RELEASED" "$work/released/image"
@@ -19,7 +20,7 @@ else
   until_has bridge-1 r members
   ( cd "$work/released" && IMAGE=rialto:released && join east "$EAST" && join west "$WEST" )
   install_dns "$EAST"
-  export_services
+  await_imports
   begin_load
 
   h "$WEST" upgrade rialto-bridge deploy/helm/rialto-bridge --namespace rialto-bridge --reuse-values \

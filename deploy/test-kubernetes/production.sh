@@ -92,10 +92,14 @@ X
       echo "--- {apiVersion: multicluster.x-k8s.io/v1beta1, kind: ServiceExport, metadata: {name: $name}}"
     done | sed 's/^--- /---\n/'
   } | k "$WEST" --namespace many create -f - >/dev/null
+}
+
+await_imports() {
   routed() {
     k "$EAST" --namespace rialto get endpointslices --selector rialto.dev/import --no-headers | wc -l
   }
-  for _ in $(seq 60); do [ "$(routed)" -gt "$IMPORTS" ] && break; sleep 5; done
+  for _ in $(seq 180); do [ "$(routed)" -gt "$IMPORTS" ] && break; sleep 5; done
+  [ "$(routed)" -gt "$IMPORTS" ]
   k "$EAST" --namespace many run probe --image busybox:1 --command -- sleep infinity >/dev/null
   probe() {
     k "$EAST" --namespace many exec probe -- sh -c \
