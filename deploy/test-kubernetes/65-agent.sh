@@ -7,9 +7,16 @@ scale_details() {
   k "$WEST" --namespace books scale deployment/details --replicas "$1" >/dev/null
   until_has "$1/$1 healthy" r describe service books/details
 }
+# Fails while there is more than one, as during a rollout.
+agent_pod() {
+  k "$WEST" --namespace rialto get pods --selector app.kubernetes.io/component=agent --output name |
+    awk '{ print } END { exit NR != 1 }'
+}
 restart_agent() {
   local pod
-  pod=$(k "$WEST" --namespace rialto get pods --output name | grep rialto-agent)
+  are_ready "$WEST"
+  until_has rialto-agent agent_pod
+  pod=$(agent_pod)
   agent_log --follow >"$work/old-agent.log" &
   k "$WEST" --namespace rialto rollout restart deployment/rialto-agent >/dev/null
   are_ready "$WEST"
