@@ -93,18 +93,7 @@ async fn serve(
     let mut serving = start_serving(&server, listeners, &stop);
     let certificate = certificate(&config, &control.identity);
     start_serving_tls(&mut serving, &server, secure, certificate, &stop);
-    let showing = control.clone();
-    let mut tasks = JoinSet::new();
-    tasks.spawn(async move {
-        if let Err(error) = admin::serve(admin, showing).await {
-            tracing::error!(%error, "the admin endpoints ended");
-        }
-        "the admin listener"
-    });
-    tasks.spawn(async move {
-        machine.watch().await;
-        "the look at the machine"
-    });
+    let mut tasks = start_tasks(admin, control.clone(), machine);
     let followed = tokio::select! {
         () = after(&stopping, config.shutdown_delay) => Ok(()),
         followed = follow(&mut tasks, &control, &config) => followed,
@@ -119,6 +108,26 @@ async fn serve(
     end(tasks, followed.is_ok().then_some(&control)).await;
     tracing::info!("DNS proxy has stopped");
     followed
+}
+
+/// Starts the background tasks. One that ends returns its name.
+fn start_tasks(
+    admin: TcpListener,
+    control: Arc<Control>,
+    machine: Machine,
+) -> JoinSet<&'static str> {
+    let mut tasks = JoinSet::new();
+    tasks.spawn(async move {
+        if let Err(error) = admin::serve(admin, control).await {
+            tracing::error!(%error, "the admin endpoints ended");
+        }
+        "the admin listener"
+    });
+    tasks.spawn(async move {
+        machine.watch().await;
+        "the look at the machine"
+    });
+    tasks
 }
 
 async fn after(stopping: &CancellationToken, delay: Duration) {
