@@ -32,7 +32,7 @@ if [ -n "${KUBEBOX:-}" ]; then
   step "east has joined by --install, west by rendered manifests and one Secret"
   expect "does not run in namespace" r uninstall kubernetes east --kubeconfig "$WEST" --namespace default
   expect "Helm did not install it" r uninstall kubernetes west --kubeconfig "$WEST"
-  await_imports
+  await_imports west
   begin_load
 
   h "$WEST" upgrade rialto-bridge deploy/helm/rialto-bridge --namespace rialto-bridge --reuse-values \

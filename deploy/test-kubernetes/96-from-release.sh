@@ -20,7 +20,7 @@ else
   until_has bridge-1 r members
   ( cd "$work/released" && IMAGE=rialto:released && join east "$EAST" && join west "$WEST" )
   install_dns "$EAST"
-  await_imports
+  await_imports west
   begin_load
 
   h "$WEST" upgrade rialto-bridge deploy/helm/rialto-bridge --namespace rialto-bridge --reuse-values \

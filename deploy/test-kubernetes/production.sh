@@ -94,6 +94,7 @@ X
   } | k "$WEST" --namespace many create -f - >/dev/null
 }
 
+# await_imports CLUSTER: until east routes all imports, and reaches `details` in CLUSTER.
 await_imports() {
   routed() {
     k "$EAST" --namespace rialto get endpointslices --selector rialto.dev/import --no-headers | wc -l
@@ -105,7 +106,7 @@ await_imports() {
     k "$EAST" --namespace many exec probe -- sh -c \
       "{ printf 'GET /about HTTP/1.0\r\n\r\n'; sleep 1; } | nc -w 5 details.many.svc.clusterset.local 9080"
   }
-  until_has '"cluster":"west"' probe
+  until_has "\"cluster\":\"$1\"" probe
   step "east routes $(routed) imports"
 }
 
