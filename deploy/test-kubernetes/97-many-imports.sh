@@ -40,6 +40,12 @@ gateway:
   tunnel: {listen: "$host:$((app_port + 3))"}
   capture: "off"
   admin: 127.0.0.1:$((app_port + 4))
+dns:
+  id: vm-1
+  dataFolder: $fleet_dir/dns
+  agentSocket: $fleet_dir/agent.sock
+  listen: ["127.0.0.1:$((app_port + 5))"]
+  admin: 127.0.0.1:$((app_port + 6))
 X
   echo '{apiVersion: rialto.dev/v1alpha1, kind: Cluster, metadata: {name: many}, spec: {}}' |
     r apply -f - >/dev/null
