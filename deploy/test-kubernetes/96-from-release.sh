@@ -42,5 +42,5 @@ else
   step "the control plane has grown to three nodes"
   end_writes
   end_load
-  step "the pods of 508d764 failed $lost calls"
+  step "$lost calls failed during the upgrade from 508d764"
 fi
