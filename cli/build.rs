@@ -14,10 +14,10 @@ fn main() {
     let commit = git(&package, &["rev-parse", "--short=12", "HEAD"]).filter(|_| is_checkout);
     // Written with each commit and checkout, and by nothing else. For a file that is not there
     // Cargo would build anew each time.
-    let moved = git(&package, &["rev-parse", "--git-path", "logs/HEAD"]);
-    let moved = moved.map(|path| package.join(path)).filter(|path| path.exists());
-    if let Some(moved) = moved.filter(|_| commit.is_some()) {
-        println!("cargo::rerun-if-changed={}", moved.display());
+    let reflog = git(&package, &["rev-parse", "--git-path", "logs/HEAD"]);
+    let reflog = reflog.map(|path| package.join(path)).filter(|path| path.exists());
+    if let Some(reflog) = reflog.filter(|_| commit.is_some()) {
+        println!("cargo::rerun-if-changed={}", reflog.display());
     }
     let commit = commit.unwrap_or_default();
     let release = if commit.is_empty() { version } else { format!("{version} ({commit})") };
@@ -44,8 +44,8 @@ fn list_charts(root: &Path) {
     std::fs::write(out.join("charts.rs"), format!("&[{}]", entries.concat())).expect("written");
 }
 
-fn git(folder: &Path, arguments: &[&str]) -> Option<String> {
-    let output = Command::new("git").arg("-C").arg(folder).args(arguments).output().ok()?;
+fn git(dir: &Path, arguments: &[&str]) -> Option<String> {
+    let output = Command::new("git").arg("-C").arg(dir).args(arguments).output().ok()?;
     let text = String::from_utf8(output.stdout).ok()?;
     output.status.success().then(|| text.trim().to_owned())
 }

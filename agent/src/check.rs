@@ -8,39 +8,39 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::limits;
-use rialto_core::health::{Check, check};
+use rialto_core::health::{ActiveHealthCheck, check};
 use rialto_types::duration;
 use rialto_types::local::EndpointHealth;
-use rialto_types::usage::Usage;
+use rialto_types::usage::EndpointUsage;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
 
-use crate::fold::Target;
-use crate::provider::CheckSpec;
+use crate::aggregate::CheckTarget;
+use crate::provider::HealthCheckSpec;
 
 mod grpc;
 mod load;
 mod probe;
 
 /// What is to be checked.
-pub type Wanted = Arc<BTreeMap<Target, CheckSpec>>;
+pub type CheckTargets = Arc<BTreeMap<CheckTarget, HealthCheckSpec>>;
 
 /// An endpoint's health is another, or it is busier than before, or less.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Checked {
-    pub target: Target,
+pub struct CheckResult {
+    pub target: CheckTarget,
     pub health: EndpointHealth,
     /// What was asked and what came, of one that fails.
     pub why: Option<String>,
     /// As it says itself.
-    pub usage: Usage,
+    pub usage: EndpointUsage,
 }
 
 /// Runs until `wanted` is dropped, or nobody reads `results`.
-pub async fn run(mut wanted: watch::Receiver<Wanted>, results: mpsc::Sender<Checked>) {
+pub async fn run(mut targets: watch::Receiver<CheckTargets>, results: mpsc::Sender<CheckResult>) {
     let mut checker = Checker::default();
-    let first = wanted.borrow_and_update().clone();
-    checker.handle_wanted(&first, Instant::now());
+    let first = targets.borrow_and_update().clone();
+    checker.set_targets(&first, Instant::now());
     loop {
         checker.handle_due(Instant::now());
         while let Some(changed) = checker.changes.pop_front() {
@@ -52,67 +52,67 @@ pub async fn run(mut wanted: watch::Receiver<Wanted>, results: mpsc::Sender<Chec
         let event = tokio::select! {
             // After a standstill a probe that has ended comes before the end of its time.
             biased;
-            changed = wanted.changed() => match changed {
-                Ok(()) => Event::Wanted,
-                Err(_) => Event::Stop,
+            changed = targets.changed() => match changed {
+                Ok(()) => CheckerEvent::TargetsChanged,
+                Err(_) => CheckerEvent::Stop,
             },
-            Some(probed) = checker.probes.join_next() => Event::Probed(probed.ok()),
-            () = sleep_until(due) => Event::Due,
+            Some(probed) = checker.probes.join_next() => CheckerEvent::Probed(probed.ok()),
+            () = sleep_until(due) => CheckerEvent::Due,
         };
         match event {
-            Event::Wanted => {
-                let next = wanted.borrow_and_update().clone();
-                checker.handle_wanted(&next, Instant::now());
+            CheckerEvent::TargetsChanged => {
+                let next = targets.borrow_and_update().clone();
+                checker.set_targets(&next, Instant::now());
             }
-            Event::Probed(probed) => checker.handle_probed(probed, Instant::now()),
-            Event::Due => {}
-            Event::Stop => return,
+            CheckerEvent::Probed(probed) => checker.handle_probed(probed, Instant::now()),
+            CheckerEvent::Due => {}
+            CheckerEvent::Stop => return,
         }
     }
 }
 
-enum Event {
-    Wanted,
+enum CheckerEvent {
+    TargetsChanged,
     /// `None` is a probe that was dropped.
-    Probed(Option<Probed>),
+    Probed(Option<ProbeResult>),
     Due,
     Stop,
 }
 
-struct Probed {
-    target: Target,
+struct ProbeResult {
+    target: CheckTarget,
     number: u64,
-    seen: Result<Usage, String>,
+    result: Result<EndpointUsage, String>,
 }
 
 #[derive(Default)]
 struct Checker {
-    entries: BTreeMap<Target, Entry>,
-    due: BTreeSet<(Instant, Target)>,
+    entries: BTreeMap<CheckTarget, CheckEntry>,
+    due: BTreeSet<(Instant, CheckTarget)>,
     /// Due, and waiting for a free place.
-    crowded: VecDeque<Target>,
-    probes: JoinSet<Probed>,
+    queued: VecDeque<CheckTarget>,
+    probes: JoinSet<ProbeResult>,
     probe_number: u64,
-    changes: VecDeque<Checked>,
+    changes: VecDeque<CheckResult>,
 }
 
-struct Entry {
-    spec: CheckSpec,
-    check: Check,
+struct CheckEntry {
+    spec: HealthCheckSpec,
+    check: ActiveHealthCheck,
     /// Where this entry stands in `due`.
     due: Instant,
     running: Option<(u64, AbortHandle)>,
     /// Of the last probe that failed.
-    why: String,
+    last_error: String,
     /// As the endpoint said last.
-    usage: Usage,
+    usage: EndpointUsage,
 }
 
 impl Checker {
-    fn handle_wanted(&mut self, wanted: &BTreeMap<Target, CheckSpec>, now: Instant) {
+    fn set_targets(&mut self, targets: &BTreeMap<CheckTarget, HealthCheckSpec>, now: Instant) {
         let due = &mut self.due;
         self.entries.retain(|target, entry| {
-            let stays = wanted.get(target) == Some(&entry.spec);
+            let stays = targets.get(target) == Some(&entry.spec);
             if !stays {
                 due.remove(&(entry.due, target.clone()));
                 entry.stop();
@@ -120,7 +120,7 @@ impl Checker {
             stays
         });
         let mut offset = Duration::ZERO;
-        for (target, spec) in wanted {
+        for (target, spec) in targets {
             if self.entries.contains_key(target) {
                 continue;
             }
@@ -135,14 +135,14 @@ impl Checker {
                 rise: spec.healthy_after,
                 fall: spec.unhealthy_after,
             };
-            let check = Check::new(config, first);
-            let entry = Entry {
+            let check = ActiveHealthCheck::new(config, first);
+            let entry = CheckEntry {
                 spec: spec.clone(),
                 check,
                 due: first,
                 running: None,
-                why: String::new(),
-                usage: Usage::default(),
+                last_error: String::new(),
+                usage: EndpointUsage::default(),
             };
             self.due.insert((first, target.clone()));
             self.entries.insert(target.clone(), entry);
@@ -156,7 +156,7 @@ impl Checker {
     /// Starts and ends what is due.
     fn handle_due(&mut self, now: Instant) {
         while self.probes.len() < limits::CHECKS_CONCURRENT_MAX {
-            let Some(target) = self.crowded.pop_front() else { break };
+            let Some(target) = self.queued.pop_front() else { break };
             self.advance(&target, now);
         }
         while let Some((at, _)) = self.due.first()
@@ -166,67 +166,67 @@ impl Checker {
             let is_full = self.probes.len() >= limits::CHECKS_CONCURRENT_MAX;
             let probes_now = self.entries.get(&target).is_some_and(|e| e.running.is_some());
             if is_full && !probes_now {
-                self.crowded.push_back(target);
+                self.queued.push_back(target);
             } else {
                 self.advance(&target, now);
             }
         }
     }
 
-    fn handle_probed(&mut self, probed: Option<Probed>, now: Instant) {
-        let Some(Probed { target, number, seen }) = probed else { return };
+    fn handle_probed(&mut self, probed: Option<ProbeResult>, now: Instant) {
+        let Some(ProbeResult { target, number, result }) = probed else { return };
         let Some(entry) = self.entries.get_mut(&target) else { return };
         // A probe that was replaced may still have ended.
         if entry.running.as_ref().map(|(number, _)| *number) != Some(number) {
             return;
         }
         entry.running = None;
-        let usage = seen.as_ref().copied().unwrap_or_default();
+        let usage = result.as_ref().copied().unwrap_or_default();
         let differs = usage != entry.usage;
         entry.usage = usage;
-        match seen {
+        match result {
             Ok(_) => entry.check.handle_passed(now),
             Err(why) => {
-                entry.why = why;
+                entry.last_error = why;
                 entry.check.handle_failed(now);
             }
         }
-        let told = self.changes.len();
-        self.settle(&target);
-        if differs && self.changes.len() == told {
-            self.tell(&target);
+        let change_count = self.changes.len();
+        self.drive(&target);
+        if differs && self.changes.len() == change_count {
+            self.push_result(&target);
         }
     }
 
-    fn advance(&mut self, target: &Target, now: Instant) {
+    fn advance(&mut self, target: &CheckTarget, now: Instant) {
         if let Some(entry) = self.entries.get_mut(target) {
             if entry.running.is_some() {
                 let within = duration::format(entry.spec.timeout.min(entry.spec.interval));
-                entry.why = format!("{} gave no answer within {within}", target.address);
+                entry.last_error = format!("{} gave no answer within {within}", target.address);
             }
             entry.check.handle_timeout(now);
-            self.settle(target);
+            self.drive(target);
         }
     }
 
     /// Does what the check asks for, and notes when it is due again.
-    fn settle(&mut self, target: &Target) {
+    fn drive(&mut self, target: &CheckTarget) {
         let Some(entry) = self.entries.get_mut(target) else { return };
         let mut has_changed = false;
         while let Some(event) = entry.check.poll_event() {
             match event {
-                check::Event::Probe => {
+                check::HealthCheckEvent::Probe => {
                     entry.stop();
                     self.probe_number += 1;
                     let (number, probe) = (self.probe_number, entry.spec.probe.clone());
                     let target = target.clone();
                     let handle = self.probes.spawn(async move {
-                        let seen = probe::look(&probe, target.address).await;
-                        Probed { target, number, seen }
+                        let result = probe::run(&probe, target.address).await;
+                        ProbeResult { target, number, result }
                     });
                     entry.running = Some((number, handle));
                 }
-                check::Event::Changed(_) => has_changed = true,
+                check::HealthCheckEvent::Changed(_) => has_changed = true,
             }
         }
         let due = entry.check.poll_timeout();
@@ -234,20 +234,20 @@ impl Checker {
         self.due.insert((due, target.clone()));
         entry.due = due;
         if has_changed {
-            self.tell(target);
+            self.push_result(target);
         }
     }
 
-    fn tell(&mut self, target: &Target) {
+    fn push_result(&mut self, target: &CheckTarget) {
         let Some(entry) = self.entries.get(target) else { return };
         let health = entry.check.health();
-        let why = (health == EndpointHealth::Unhealthy).then(|| entry.why.clone());
+        let why = (health == EndpointHealth::Unhealthy).then(|| entry.last_error.clone());
         let usage = entry.usage;
-        self.changes.push_back(Checked { target: target.clone(), health, why, usage });
+        self.changes.push_back(CheckResult { target: target.clone(), health, why, usage });
     }
 }
 
-impl Entry {
+impl CheckEntry {
     fn stop(&mut self) {
         if let Some((_, handle)) = self.running.take() {
             handle.abort();

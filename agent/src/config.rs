@@ -9,8 +9,8 @@ use rialto_types::duration;
 use rialto_types::id::InstanceId;
 use serde::{Deserialize, Serialize};
 
-use crate::kubernetes::api::Server;
-use crate::kubernetes::review::Accounts;
+use crate::kubernetes::api::ApiServerConfig;
+use crate::kubernetes::review::ServiceAccounts;
 use crate::limits;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,18 +51,18 @@ pub enum RegistrySource {
     /// A YAML file (`provider::static_file::document`).
     Static(PathBuf),
     /// The Kubernetes cluster that this agent runs in.
-    Kubernetes(Box<Kubernetes>),
+    Kubernetes(Box<KubernetesConfig>),
 }
 
 /// How the agent uses the cluster that it runs in. The chart `deploy/helm/rialto` makes all that is
 /// named here.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Kubernetes {
+pub struct KubernetesConfig {
     /// Where our own parts run.
     pub namespace: String,
     #[serde(default)]
-    pub mode: Mode,
+    pub mode: AgentMode,
     /// The labels of our gateways' pods: what is imported leads there. Needed to control.
     #[serde(default)]
     pub gateway_selector: BTreeMap<String, String>,
@@ -81,18 +81,18 @@ pub struct Kubernetes {
     pub cluster_role: Option<String>,
     /// The service accounts whose pods may become a gateway or a DNS proxy.
     #[serde(default)]
-    pub accounts: Accounts,
+    pub accounts: ServiceAccounts,
     /// `HOST:PORT` of a Service that leads to the admin listeners of our gateways: tells whether
     /// the platform keeps the pods' source addresses. Not looked at without.
     #[serde(default)]
     pub gateway_probe: Option<String>,
     #[serde(default)]
-    pub server: Server,
+    pub server: ApiServerConfig,
 }
 
 /// What an agent does to its cluster.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Mode {
+pub enum AgentMode {
     /// It shows all and writes nothing.
     #[default]
     Observe,
@@ -100,7 +100,7 @@ pub enum Mode {
     Control,
 }
 
-impl Kubernetes {
+impl KubernetesConfig {
     /// Who this process is among the agents of the cluster.
     pub(crate) fn holder(&self) -> Result<String, Error> {
         let pod = self.pod.clone().or_else(|| std::env::var("HOSTNAME").ok());
@@ -137,9 +137,9 @@ impl Config {
         if self.advertise.is_none() && self.listen.ip().is_unspecified() {
             return Err(Error::Advertise(self.listen));
         }
-        if let RegistrySource::Kubernetes(settings) = &self.registry
-            && settings.mode == Mode::Control
-            && settings.gateway_selector.is_empty()
+        if let RegistrySource::Kubernetes(kubernetes) = &self.registry
+            && kubernetes.mode == AgentMode::Control
+            && kubernetes.gateway_selector.is_empty()
         {
             return Err(Error::NoSelector);
         }

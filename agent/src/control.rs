@@ -15,12 +15,12 @@ use crate::limits;
 use anyhow::Context;
 use prometheus_client::registry::Registry;
 use rialto_types::cluster::trust_domain;
-use rialto_wire::admin::{self, Admin, Starting};
-use rialto_wire::bridges::Bridges;
-use rialto_wire::enroll::{self, Contacts, Folder};
+use rialto_wire::admin::{self, Admin, StartupAdmin};
+use rialto_wire::control_plane::ControlPlaneNodes;
+use rialto_wire::enroll::{self, IdentityDir, PeerAddresses};
 use rialto_wire::grpc::control_client::ControlClient;
 use rialto_wire::grpc::{IssueRequest, status_problem};
-use rialto_wire::identity::{self, Clients, Expected, Identity};
+use rialto_wire::identity::{self, ClientAuth, ExpectedPeer, Identity};
 use rialto_wire::transport;
 use tokio::net::{TcpListener, TcpSocket, UnixListener};
 use tokio::sync::{mpsc, watch};
@@ -29,88 +29,89 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::transport::Channel;
 
+use crate::aggregate::Aggregator;
 use crate::check;
 use crate::config::{Config, RegistrySource};
-use crate::documents::{Core, Inputs, Loop, Outputs, Published};
+use crate::documents::{EventLoop, Inputs, LoopState, OutputReceivers, Outputs};
 use crate::feed::Feed;
-use crate::fold::Fold;
 use crate::link;
 use crate::metrics::Metrics;
-use crate::provider::kubernetes::Kubernetes;
+use crate::provider::kubernetes::KubernetesProvider;
 use crate::provider::static_file::StaticFile;
 
 mod in_cluster;
 mod join;
 
-use in_cluster::{InCluster, enter};
+use in_cluster::{InCluster, acquire_identity};
 use join::Rejoin;
 
 /// Runs an agent until `stop`.
 pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> {
     config.check()?;
-    let listeners = Listeners::bind(&config)?;
+    let listeners = AgentListeners::bind(&config)?;
     let admin = TcpListener::bind(config.admin)
         .await
         .with_context(|| format!("cannot listen on the admin address `{}`", config.admin))?;
-    let listeners = Listeners { admin: admin.local_addr()?, ..listeners };
-    let starting = Arc::new(Starting::new("an identity"));
+    let listeners = AgentListeners { admin: admin.local_addr()?, ..listeners };
+    let starting = Arc::new(StartupAdmin::new("an identity"));
     let mut tasks = JoinSet::new();
     spawn(&mut tasks, "the admin listener", serve_admin(admin, starting.clone()));
-    let folder = Folder::new(config.data_folder.join("identity"));
+    let dir = IdentityDir::new(config.data_folder.join("identity"));
     let in_cluster = match &config.registry {
         RegistrySource::Static(_) => None,
         RegistrySource::Kubernetes(settings) => Some(InCluster::new(settings)?),
     };
     let standby = || starting.wait_for_peer("the Lease, which another agent holds", true);
     let (enrolled, election) = tokio::select! {
-        entered = enter(&config, &folder, in_cluster.as_ref(), standby) => entered?,
+        entered = acquire_identity(&config, &dir, in_cluster.as_ref(), standby) => entered?,
         () = stop.cancelled() => return Ok(()),
     };
     let identity =
         Identity::new(enrolled.svid, enrolled.bundle).with_grace(config.certificate_grace);
-    if let (Some(parts), Some(election)) = (&in_cluster, election) {
-        parts.start(&mut tasks, election, &folder, &identity);
+    if let (Some(kube), Some(election)) = (&in_cluster, election) {
+        kube.start(&mut tasks, election, &dir, &identity);
     }
-    let (contacts, folder, in_cluster) = (enrolled.contacts, folder.clone(), in_cluster.as_ref());
-    let joined = Joined { identity, contacts, folder, in_cluster };
-    let agent = Agent::start(&config, listeners, joined, tasks, &stop)?;
+    let (contacts, dir, in_cluster) = (enrolled.contacts, dir.clone(), in_cluster.as_ref());
+    let joined = Joined { identity, contacts, dir, in_cluster };
+    let agent = RunningAgent::start(&config, listeners, joined, tasks, &stop)?;
     starting.run(agent.control.clone());
-    agent.run_until(&stop, in_cluster.map(|parts| parts.leave(&config))).await
+    agent.run_until(&stop, in_cluster.map(|kube| kube.leave(&config))).await
 }
 
 /// What an agent has when it has joined.
 struct Joined<'a> {
     identity: Identity,
-    contacts: Contacts,
-    folder: Folder,
+    contacts: PeerAddresses,
+    dir: IdentityDir,
     in_cluster: Option<&'a InCluster>,
 }
 
 /// An agent that has its identity and serves.
-struct Agent {
+struct RunningAgent {
     /// Each runs for ever; one that ends ends the agent, and its name says which.
     tasks: JoinSet<&'static str>,
     serving: JoinSet<()>,
     /// The open streams of gateways and DNS proxies.
     streams: TaskTracker,
-    control: Arc<Control>,
+    control: Arc<AgentAdmin>,
 }
 
-impl Agent {
+impl RunningAgent {
     fn start(
         config: &Config,
-        listeners: Listeners,
+        listeners: AgentListeners,
         joined: Joined<'_>,
         tasks: JoinSet<&'static str>,
         stop: &CancellationToken,
     ) -> anyhow::Result<Self> {
-        let Joined { identity, contacts, folder, in_cluster } = joined;
+        let Joined { identity, contacts, dir, in_cluster } = joined;
         let cluster = contacts.cluster.clone().context("the identity is of no cluster")?;
         let (id, listen, admin) = (identity.id(), listeners.address, listeners.admin);
         tracing::info!(%cluster, %id, %listen, %admin, "agent is up");
         // Agents spread over the members.
         let first = rand::random_range(0..limits::MEMBERS_MAX);
-        let bridges = Bridges::new(identity.clone(), folder.clone(), contacts.clone(), first);
+        let bridges =
+            ControlPlaneNodes::new(identity.clone(), dir.clone(), contacts.clone(), first);
         // Only a first guess: it is raised above the epochs of earlier agents.
         let epoch = identity::now().unix_ms;
         let metrics = Arc::new(Metrics::default());
@@ -119,24 +120,29 @@ impl Agent {
         let (gateway_sender, gateway_events) = mpsc::channel(limits::AGENT_EVENTS_MAX);
         let (measured, usage) = watch::channel(BTreeMap::new());
         let inputs = Inputs { check_results, gateway_events, usage };
-        let fold = Fold::new(cluster.clone(), epoch);
-        let core = Core::new(config, fold, inputs, metrics.clone(), outputs);
-        let control = Arc::new(Control::new(identity.clone(), metrics.clone(), published.clone()));
+        let fold = Aggregator::new(cluster.clone(), epoch);
+        let core = LoopState::new(config, fold, inputs, metrics.clone(), outputs);
+        let control =
+            Arc::new(AgentAdmin::new(identity.clone(), metrics.clone(), published.clone()));
 
         let (serving, streams) = (JoinSet::new(), TaskTracker::new());
         let mut agent = Self { tasks, serving, streams, control: control.clone() };
         let tasks = &mut agent.tasks;
         start_loop(tasks, &config.registry, in_cluster, core);
         let (found, findings) = watch::channel(Vec::new());
-        if let Some(parts) = in_cluster {
-            parts.start_examiner(tasks, published.unaddressed.clone(), found);
-            parts.start_imports(tasks, &bridges, config, published.virtual_ips.clone(), measured);
+        if let Some(kube) = in_cluster {
+            kube.start_diagnostics(tasks, published.unaddressed.clone(), found);
+            kube.start_imports(tasks, &bridges, config, published.virtual_ips.clone(), measured);
         }
-        spawn(tasks, "the health checks", check::run(published.wanted.clone(), check_sender));
-        let part_findings = watch::Sender::default();
-        let of_parts = part_findings.subscribe();
-        let run = (epoch, in_cluster.map(|parts| parts.home().pod));
-        let sources = published.sources((identity.clone(), folder), run, findings, of_parts);
+        spawn(
+            tasks,
+            "the health checks",
+            check::run(published.check_targets.clone(), check_sender),
+        );
+        let component_findings = watch::Sender::default();
+        let components = component_findings.subscribe();
+        let run = (epoch, in_cluster.map(|kube| kube.home().pod));
+        let sources = published.sources((identity.clone(), dir), run, findings, components);
         start_link(tasks, config, sources, (&bridges, contacts), &control.link);
 
         let (link, known) = (control.link.subscribe(), bridges.clone());
@@ -148,14 +154,14 @@ impl Agent {
             domain: trust_domain(&cluster),
             cluster,
             user: listeners.user,
-            reviewer: in_cluster.map(|parts| parts.reviewer.clone()),
+            reviewer: in_cluster.map(|kube| kube.reviewer.clone()),
             address: config.advertise.clone().unwrap_or_else(|| listeners.address.to_string()),
             bridge: Arc::new(move || bridges.channel()),
             control_plane: Arc::new(control_plane),
             routing: published.routing,
             table: published.table,
             events: gateway_sender,
-            findings: part_findings,
+            findings: component_findings,
             streams: agent.streams.clone(),
             metrics,
         };
@@ -167,14 +173,14 @@ impl Agent {
     fn serve(
         &mut self,
         feed: Feed,
-        listeners: Listeners,
+        listeners: AgentListeners,
         identity: Identity,
         stop: &CancellationToken,
     ) -> anyhow::Result<()> {
         // A pod without a certificate presents its service account's token.
         let clients = match feed.reviewer {
-            Some(_) => Clients::Optional(Expected::Anyone),
-            None => Clients::Required(Expected::Anyone),
+            Some(_) => ClientAuth::Optional(ExpectedPeer::Anyone),
+            None => ClientAuth::Required(ExpectedPeer::Anyone),
         };
         let local_routes = feed.local_routes();
         self.serving.spawn(transport::serve_local(listeners.local, local_routes, stop.clone()));
@@ -208,7 +214,7 @@ impl Agent {
         tracing::info!("agent has stopped");
         match failed {
             None => Ok(()),
-            Some(Ok(part)) => anyhow::bail!("{part} ended"),
+            Some(Ok(task)) => anyhow::bail!("{task} ended"),
             Some(Err(error)) => Err(error).context("a part of the agent panicked"),
         }
     }
@@ -218,40 +224,40 @@ impl Agent {
 fn start_link(
     tasks: &mut JoinSet<&'static str>,
     config: &Config,
-    sources: link::Sources,
-    (bridges, contacts): (&Bridges, Contacts),
-    state: &watch::Sender<link::State>,
+    sources: link::LinkInputs,
+    (bridges, contacts): (&ControlPlaneNodes, PeerAddresses),
+    state: &watch::Sender<link::LinkStatus>,
 ) {
-    let (identity, folder) = (sources.identity.clone(), sources.folder.clone());
+    let (identity, dir) = (sources.identity.clone(), sources.dir.clone());
     spawn(tasks, "the link to the bridge", link::run(bridges.clone(), sources, state.clone()));
     let rejoin = Rejoin {
         token_file: config.token_file.clone(),
         identity: identity.clone(),
-        folder: folder.clone(),
+        dir: dir.clone(),
         bridges: bridges.clone(),
         link: state.subscribe(),
     };
     spawn(tasks, "the watch on the join token", rejoin.run());
     let issuing = bridges.clone();
     let issue = move |csr| issue_own(issuing.channel(), csr);
-    let renewal = enroll::keep_renewed(identity, folder, contacts, issue);
+    let renewal = enroll::keep_renewed(identity, dir, contacts, issue);
     spawn(tasks, "the renewal of certificates", renewal);
 }
 
 fn start_loop(
     tasks: &mut JoinSet<&'static str>,
     source: &RegistrySource,
-    parts: Option<&InCluster>,
-    core: Core,
+    kube: Option<&InCluster>,
+    core: LoopState,
 ) {
     const NAME: &str = "the agent's loop";
-    match (source, parts) {
+    match (source, kube) {
         (RegistrySource::Static(path), _) => {
-            spawn(tasks, NAME, Loop { provider: StaticFile::new(path), core }.run());
+            spawn(tasks, NAME, EventLoop { provider: StaticFile::new(path), core }.run());
         }
-        (RegistrySource::Kubernetes(_), Some(parts)) => {
-            let provider = Kubernetes::new(&parts.api, parts.home(), parts.exports.clone());
-            spawn(tasks, NAME, Loop { provider, core }.run());
+        (RegistrySource::Kubernetes(_), Some(kube)) => {
+            let provider = KubernetesProvider::new(&kube.api, kube.home(), kube.exports.clone());
+            spawn(tasks, NAME, EventLoop { provider, core }.run());
         }
         (RegistrySource::Kubernetes(_), None) => unreachable!("made from the same setting"),
     }
@@ -260,21 +266,21 @@ fn start_loop(
 fn spawn(
     tasks: &mut JoinSet<&'static str>,
     name: &'static str,
-    part: impl Future<Output = ()> + Send + 'static,
+    task: impl Future<Output = ()> + Send + 'static,
 ) {
     tasks.spawn(async move {
-        part.await;
+        task.await;
         name
     });
 }
 
-async fn serve_admin(listener: TcpListener, control: Arc<Starting<Control>>) {
+async fn serve_admin(listener: TcpListener, control: Arc<StartupAdmin<AgentAdmin>>) {
     if let Err(error) = admin::serve(listener, control).await {
         tracing::error!(%error, "the admin endpoints ended");
     }
 }
 
-struct Listeners {
+struct AgentListeners {
     local: UnixListener,
     /// Not listening yet: an agent that waits for the Lease must refuse gateways at once.
     tls: TcpSocket,
@@ -284,13 +290,13 @@ struct Listeners {
     user: u32,
 }
 
-impl Listeners {
+impl AgentListeners {
     fn bind(config: &Config) -> anyhow::Result<Self> {
         use std::os::unix::fs::{MetadataExt, PermissionsExt};
         let socket = &config.socket;
         let on_socket = || format!("cannot listen on the socket `{}`", socket.display());
-        if let Some(folder) = socket.parent() {
-            std::fs::create_dir_all(folder).with_context(on_socket)?;
+        if let Some(dir) = socket.parent() {
+            std::fs::create_dir_all(dir).with_context(on_socket)?;
         }
         let local = transport::bind_local(socket)
             .with_context(on_socket)
@@ -315,25 +321,25 @@ async fn issue_own(
 }
 
 /// What the admin endpoints show.
-struct Control {
+struct AgentAdmin {
     identity: Identity,
     metrics: Arc<Metrics>,
     registry: Registry,
-    published: Published,
-    link: watch::Sender<link::State>,
+    published: OutputReceivers,
+    link: watch::Sender<link::LinkStatus>,
 }
 
-impl Control {
-    fn new(identity: Identity, metrics: Arc<Metrics>, published: Published) -> Self {
+impl AgentAdmin {
+    fn new(identity: Identity, metrics: Arc<Metrics>, published: OutputReceivers) -> Self {
         let mut registry = Registry::default();
         metrics.register(&identity, &mut registry);
         Self { identity, metrics, registry, published, link: watch::Sender::default() }
     }
 }
 
-impl Admin for Control {
+impl Admin for AgentAdmin {
     fn pending(&self) -> Vec<String> {
-        let mut pending = self.published.faults.borrow().clone();
+        let mut pending = self.published.errors.borrow().clone();
         if self.published.table.borrow().is_none() {
             pending.push("a first good look at the registry".into());
         }
@@ -366,7 +372,7 @@ impl Admin for Control {
                 "committed": link.committed,
                 "problem": link.problem,
             },
-            "faults": *self.published.faults.borrow(),
+            "faults": *self.published.errors.borrow(),
             "table": self.published.table.borrow().as_deref(),
         })
     }

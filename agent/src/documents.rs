@@ -17,30 +17,30 @@ use rialto_types::finding::Finding;
 use rialto_types::id::{InstanceId, ServiceName};
 use rialto_types::local::LocalTable;
 use rialto_types::report::{HealthSummary, VirtualIps};
-use rialto_types::usage::Usage;
-use rialto_wire::enroll::Folder;
+use rialto_types::usage::EndpointUsage;
+use rialto_wire::enroll::IdentityDir;
 use rialto_wire::grpc::Routing;
 use rialto_wire::identity::{Identity, file};
 use tokio::sync::{mpsc, watch};
 
-use crate::check::{Checked, Wanted};
+use crate::aggregate::{Aggregator, CheckTarget, VersionedReport};
+use crate::check::{CheckResult, CheckTargets};
 use crate::config::Config;
-use crate::feed::{self, PartFindings};
-use crate::fold::{Fold, Numbered, Target};
-use crate::gateways::{Gateways, Stated};
+use crate::feed::{self, ComponentFindings};
+use crate::gateways::{Advertised, GatewayTracker};
 use crate::link;
 use crate::metrics::Metrics;
 use crate::provider::{self, Provider};
 
-mod told;
+mod findings;
 
 /// What the loop gives away.
 pub(crate) struct Outputs {
     table: watch::Sender<Option<Arc<LocalTable>>>,
-    report: watch::Sender<Option<Numbered>>,
+    report: watch::Sender<Option<VersionedReport>>,
     summaries: watch::Sender<Arc<Vec<HealthSummary>>>,
-    wanted: watch::Sender<Wanted>,
-    faults: watch::Sender<Vec<String>>,
+    check_targets: watch::Sender<CheckTargets>,
+    errors: watch::Sender<Vec<String>>,
     findings: watch::Sender<Vec<Finding>>,
     virtual_ips: watch::Sender<Option<VirtualIps>>,
     unaddressed: watch::Sender<Vec<InstanceId>>,
@@ -49,13 +49,13 @@ pub(crate) struct Outputs {
 
 /// Where it is read.
 #[derive(Clone)]
-pub(crate) struct Published {
+pub(crate) struct OutputReceivers {
     pub(crate) table: watch::Receiver<Option<Arc<LocalTable>>>,
-    pub(crate) report: watch::Receiver<Option<Numbered>>,
+    pub(crate) report: watch::Receiver<Option<VersionedReport>>,
     pub(crate) summaries: watch::Receiver<Arc<Vec<HealthSummary>>>,
-    pub(crate) wanted: watch::Receiver<Wanted>,
+    pub(crate) check_targets: watch::Receiver<CheckTargets>,
     /// What is wrong with the registry as it stands.
-    pub(crate) faults: watch::Receiver<Vec<String>>,
+    pub(crate) errors: watch::Receiver<Vec<String>>,
     /// The same for people, and why endpoints fail.
     pub(crate) findings: watch::Receiver<Vec<Finding>>,
     /// The addresses that the platform gave to imported services; `None` until it was asked.
@@ -67,23 +67,23 @@ pub(crate) struct Published {
 }
 
 impl Outputs {
-    pub(crate) fn new() -> (Self, Published) {
+    pub(crate) fn new() -> (Self, OutputReceivers) {
         let (table, table_read) = watch::channel(None);
         let (report, report_read) = watch::channel(None);
         let (summaries, summaries_read) = watch::channel(Arc::default());
-        let (wanted, wanted_read) = watch::channel(Arc::default());
-        let (faults, faults_read) = watch::channel(Vec::new());
+        let (check_targets, targets_read) = watch::channel(Arc::default());
+        let (errors, errors_read) = watch::channel(Vec::new());
         let (findings, findings_read) = watch::channel(Vec::new());
         let (virtual_ips, virtual_ips_read) = watch::channel(None);
         let (unaddressed, unaddressed_read) = watch::channel(Vec::new());
         let (routing, routing_read) = watch::channel(BTreeMap::new());
-        let published = Published {
+        let published = OutputReceivers {
             routing: routing_read,
             table: table_read,
             report: report_read,
             summaries: summaries_read,
-            wanted: wanted_read,
-            faults: faults_read,
+            check_targets: targets_read,
+            errors: errors_read,
             findings: findings_read,
             virtual_ips: virtual_ips_read,
             unaddressed: unaddressed_read,
@@ -92,8 +92,8 @@ impl Outputs {
             table,
             report,
             summaries,
-            wanted,
-            faults,
+            check_targets,
+            errors,
             findings,
             virtual_ips,
             unaddressed,
@@ -103,73 +103,74 @@ impl Outputs {
     }
 }
 
-impl Published {
+impl OutputReceivers {
     /// What goes up to the bridge.
     pub(crate) fn sources(
         &self,
-        (identity, folder): (Identity, Folder),
+        (identity, dir): (Identity, IdentityDir),
         (epoch, pod): (u64, Option<String>),
-        of_cluster: watch::Receiver<Vec<Finding>>,
-        of_parts: watch::Receiver<PartFindings>,
-    ) -> link::Sources {
+        cluster: watch::Receiver<Vec<Finding>>,
+        components: watch::Receiver<ComponentFindings>,
+    ) -> link::LinkInputs {
         let (report, summaries) = (self.report.clone(), self.summaries.clone());
-        let findings = link::Findings { own: self.findings.clone(), of_cluster, of_parts };
-        link::Sources { identity, folder, epoch, pod, report, summaries, findings }
+        let findings =
+            link::FindingSources { registry: self.findings.clone(), cluster, components };
+        link::LinkInputs { identity, dir, epoch, pod, report, summaries, findings }
     }
 }
 
 /// What the loop hears, besides its registry.
 pub(crate) struct Inputs {
-    pub(crate) check_results: mpsc::Receiver<Checked>,
-    pub(crate) gateway_events: mpsc::Receiver<feed::Event>,
+    pub(crate) check_results: mpsc::Receiver<CheckResult>,
+    pub(crate) gateway_events: mpsc::Receiver<feed::FeedEvent>,
     /// How busy endpoints are, where the platform says so.
-    pub(crate) usage: watch::Receiver<BTreeMap<ServiceName, Usage>>,
+    pub(crate) usage: watch::Receiver<BTreeMap<ServiceName, EndpointUsage>>,
 }
 
 /// The task that owns the documents.
-pub(crate) struct Loop<P> {
+pub(crate) struct EventLoop<P> {
     pub(crate) provider: P,
-    pub(crate) core: Core,
+    pub(crate) core: LoopState,
 }
 
 /// What it is made of, whatever its registry is.
-pub(crate) struct Core {
+pub(crate) struct LoopState {
     inputs: Inputs,
-    fold: Fold,
-    gateways: Gateways,
+    aggregator: Aggregator,
+    gateways: GatewayTracker,
     gateways_file: PathBuf,
     metrics: Arc<Metrics>,
     outputs: Outputs,
     /// Why endpoints fail their checks.
-    failing: BTreeMap<Target, String>,
+    failing: BTreeMap<CheckTarget, String>,
     /// Objects of the registry that cannot be read.
     skipped: Vec<String>,
 }
 
-enum Event {
-    Registry(provider::Event),
-    Checked(Checked),
-    Gateway(feed::Event),
+enum LoopEvent {
+    Registry(provider::RegistryEvent),
+    Checked(CheckResult),
+    Gateway(feed::FeedEvent),
     Usage,
     Due,
     Stop,
 }
 
-impl Core {
+impl LoopState {
     pub(crate) fn new(
         config: &Config,
-        fold: Fold,
+        fold: Aggregator,
         inputs: Inputs,
         metrics: Arc<Metrics>,
         outputs: Outputs,
     ) -> Self {
         let gateways_file = config.data_folder.join("gateways.json");
-        let kept = kept_gateways(&gateways_file);
-        let gateways = Gateways::restore(kept, Instant::now());
+        let persisted = load_gateways(&gateways_file);
+        let gateways = GatewayTracker::restore(persisted, Instant::now());
         let failing = BTreeMap::new();
         Self {
             inputs,
-            fold,
+            aggregator: fold,
             gateways,
             gateways_file,
             metrics,
@@ -180,39 +181,39 @@ impl Core {
     }
 }
 
-impl<P: Provider> Loop<P> {
+impl<P: Provider> EventLoop<P> {
     pub(crate) async fn run(self) {
         let Self { mut provider, mut core } = self;
-        core.fold.handle_gateways(core.gateways.stated());
+        core.aggregator.handle_gateways(core.gateways.advertised());
         loop {
             let due = core.gateways.poll_timeout();
             let event = tokio::select! {
-                event = provider.next() => Event::Registry(event),
+                event = provider.next() => LoopEvent::Registry(event),
                 checked = core.inputs.check_results.recv() => match checked {
-                    Some(checked) => Event::Checked(checked),
-                    None => Event::Stop,
+                    Some(checked) => LoopEvent::Checked(checked),
+                    None => LoopEvent::Stop,
                 },
                 event = core.inputs.gateway_events.recv() => match event {
-                    Some(event) => Event::Gateway(event),
-                    None => Event::Stop,
+                    Some(event) => LoopEvent::Gateway(event),
+                    None => LoopEvent::Stop,
                 },
                 // Where no platform says anything, the sender is gone.
-                Ok(()) = core.inputs.usage.changed() => Event::Usage,
-                () = sleep_until(due) => Event::Due,
+                Ok(()) = core.inputs.usage.changed() => LoopEvent::Usage,
+                () = sleep_until(due) => LoopEvent::Due,
             };
             match event {
-                Event::Registry(event) => core.handle_registry(event),
-                Event::Checked(checked) => core.handle_check(checked),
-                Event::Gateway(event) => core.handle_gateway(event).await,
-                Event::Usage => {
+                LoopEvent::Registry(event) => core.handle_registry(event),
+                LoopEvent::Checked(checked) => core.handle_check(checked),
+                LoopEvent::Gateway(event) => core.handle_gateway(event).await,
+                LoopEvent::Usage => {
                     let usage = core.inputs.usage.borrow_and_update().clone();
-                    core.fold.handle_usage(usage);
+                    core.aggregator.handle_usage(usage);
                 }
-                Event::Due => {
+                LoopEvent::Due => {
                     core.gateways.handle_timeout(Instant::now());
-                    core.take_gateways().await;
+                    core.sync_gateways().await;
                 }
-                Event::Stop => return,
+                LoopEvent::Stop => return,
             }
             // Whatever else is ready goes into the same documents.
             while let Ok(checked) = core.inputs.check_results.try_recv() {
@@ -223,44 +224,44 @@ impl<P: Provider> Loop<P> {
     }
 }
 
-impl Core {
-    fn handle_registry(&mut self, event: provider::Event) {
+impl LoopState {
+    fn handle_registry(&mut self, event: provider::RegistryEvent) {
         match event {
-            provider::Event::Replaced(registry) => {
+            provider::RegistryEvent::Replaced(registry) => {
                 let services = registry.services.len();
                 tracing::info!(services, callers = registry.callers.len(), "registry read");
                 self.metrics.count_registry_read("good");
                 let virtual_ips = Some(registry.virtual_ips.clone().unwrap_or_default());
-                self.outputs.virtual_ips.send_if_modified(|held| {
-                    let differs = *held != virtual_ips;
-                    *held = virtual_ips;
+                self.outputs.virtual_ips.send_if_modified(|current| {
+                    let differs = *current != virtual_ips;
+                    *current = virtual_ips;
                     differs
                 });
-                if self.fold.report().is_none() {
+                if self.aggregator.report().is_none() {
                     let named = registry.gateways.keys().cloned();
-                    self.gateways.handle_named(named, Instant::now());
-                    self.fold.handle_gateways(self.gateways.stated());
+                    self.gateways.handle_discovered(named, Instant::now());
+                    self.aggregator.handle_gateways(self.gateways.advertised());
                 }
                 self.skipped.clone_from(&registry.skipped);
                 self.outputs.routing.send_replace(registry.routing.clone());
-                self.fold.handle_registry(registry);
-                let checks = self.fold.checks();
+                self.aggregator.handle_registry(registry);
+                let checks = self.aggregator.checks();
                 self.failing.retain(|target, _| checks.contains_key(target));
-                self.outputs.wanted.send_replace(Arc::new(checks));
-                self.outputs.faults.send_replace(Vec::new());
+                self.outputs.check_targets.send_replace(Arc::new(checks));
+                self.outputs.errors.send_replace(Vec::new());
             }
-            provider::Event::Failed(faults) => {
-                for fault in &faults {
+            provider::RegistryEvent::Failed(errors) => {
+                for fault in &errors {
                     tracing::error!(%fault, "the registry is not good; the last good one stays");
                 }
                 self.metrics.count_registry_read("bad");
-                self.outputs.faults.send_replace(faults.iter().map(ToString::to_string).collect());
+                self.outputs.errors.send_replace(errors.iter().map(ToString::to_string).collect());
             }
         }
     }
 
-    fn handle_check(&mut self, checked: Checked) {
-        let Checked { target, health, why, usage } = checked;
+    fn handle_check(&mut self, checked: CheckResult) {
+        let CheckResult { target, health, why, usage } = checked;
         match why {
             Some(why) => {
                 tracing::warn!(service = %target.service, why, "an endpoint fails its check");
@@ -270,36 +271,36 @@ impl Core {
                 self.failing.remove(&target);
             }
         }
-        self.fold.handle_check(target, health, usage);
+        self.aggregator.handle_check(target, health, usage);
     }
 
-    async fn handle_gateway(&mut self, event: feed::Event) {
+    async fn handle_gateway(&mut self, event: feed::FeedEvent) {
         match event {
-            feed::Event::GatewayConnected { id, stated } => {
+            feed::FeedEvent::GatewayConnected { id, stated } => {
                 if !self.gateways.handle_connected(id.clone(), stated) {
                     let limit = limits::GATEWAYS_PER_CLUSTER_MAX;
                     tracing::error!(%id, limit, "the cluster has too many gateways");
                     self.metrics.count_refused("gateways");
                 }
             }
-            feed::Event::TableHeld { epoch, revision } => {
-                self.fold.handle_held_table(epoch, revision)
+            feed::FeedEvent::TableAhead { epoch, revision } => {
+                self.aggregator.handle_table_ahead(epoch, revision)
             }
-            feed::Event::GatewayGone { id, stated } => {
-                self.gateways.handle_gone(&id, stated, Instant::now());
+            feed::FeedEvent::GatewayDisconnected { id, stated } => {
+                self.gateways.handle_disconnected(&id, stated, Instant::now());
             }
         }
-        self.take_gateways().await;
+        self.sync_gateways().await;
     }
 
-    async fn take_gateways(&mut self) {
-        let gateways = self.gateways.stated();
-        if gateways == *self.fold.gateways() {
+    async fn sync_gateways(&mut self) {
+        let gateways = self.gateways.advertised();
+        if gateways == *self.aggregator.gateways() {
             return;
         }
         self.metrics.gateways.set(i64::try_from(gateways.len()).unwrap_or(i64::MAX));
         let bytes = serde_json::to_vec(&gateways).expect("addresses are JSON");
-        self.fold.handle_gateways(gateways);
+        self.aggregator.handle_gateways(gateways);
         let path = self.gateways_file.clone();
         let write = move || file::write_private(&path, &bytes);
         if let Ok(Err(error)) = tokio::task::spawn_blocking(write).await {
@@ -309,38 +310,38 @@ impl Core {
     }
 
     fn publish(&mut self) {
-        let changed = self.fold.refresh();
-        let mut findings = told::findings(&self.outputs.faults.borrow(), &self.failing);
-        findings.extend(self.gateways.shared_ids().map(told::shared_id));
-        let unreported = self.fold.unreported().map(str::to_owned);
-        findings.extend(told::left_out(
+        let changed = self.aggregator.refresh();
+        let mut findings = findings::collect(&self.outputs.errors.borrow(), &self.failing);
+        findings.extend(self.gateways.duplicate_ids().map(findings::duplicate_id));
+        let unreported = self.aggregator.unreported().map(str::to_owned);
+        findings.extend(findings::skipped(
             &self.skipped.iter().cloned().chain(unreported).collect::<Vec<_>>(),
         ));
-        self.outputs.findings.send_if_modified(|held| {
-            let differs = *held != findings;
-            *held = findings;
+        self.outputs.findings.send_if_modified(|current| {
+            let differs = *current != findings;
+            *current = findings;
             differs
         });
         if changed.table
-            && let Some(table) = self.fold.table()
+            && let Some(table) = self.aggregator.table()
         {
             self.metrics.set_endpoints(table);
             self.outputs.table.send_replace(Some(table.clone()));
         }
         if changed.report
-            && let Some(report) = self.fold.report()
+            && let Some(report) = self.aggregator.report()
         {
             self.metrics.report_revision.set(report.revision);
             self.outputs.report.send_replace(Some(report.clone()));
         }
-        let unaddressed = self.fold.unaddressed();
-        self.outputs.unaddressed.send_if_modified(|held| {
-            let differs = *held != unaddressed;
-            *held = unaddressed;
+        let unaddressed = self.aggregator.unaddressed();
+        self.outputs.unaddressed.send_if_modified(|current| {
+            let differs = *current != unaddressed;
+            *current = unaddressed;
             differs
         });
         if changed.summaries {
-            self.outputs.summaries.send_replace(Arc::new(self.fold.summaries().to_vec()));
+            self.outputs.summaries.send_replace(Arc::new(self.aggregator.summaries().to_vec()));
         }
     }
 }
@@ -354,7 +355,7 @@ async fn sleep_until(at: Option<Instant>) {
 
 /// The gateways that an earlier agent saw. Without the file they come back by themselves, only the
 /// other clusters would have to learn them again.
-fn kept_gateways(path: &Path) -> BTreeMap<InstanceId, Stated> {
+fn load_gateways(path: &Path) -> BTreeMap<InstanceId, Advertised> {
     let bytes = file::read_private(path, limits::CONTACTS_FILE_BYTES_MAX);
     bytes.ok().and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default()
 }

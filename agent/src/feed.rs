@@ -17,7 +17,6 @@ use rialto_types::finding::Finding;
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, InstanceId, Role, TrustDomain};
 use rialto_types::local::LocalTable;
-use rialto_wire::beat::{Beat, Due};
 use rialto_wire::grpc::control_client::ControlClient;
 use rialto_wire::grpc::local_join_server::{LocalJoin, LocalJoinServer};
 use rialto_wire::grpc::local_message::Message as FromPart;
@@ -27,6 +26,7 @@ use rialto_wire::grpc::{
     Credentials, FirstRequest, Heartbeat, IssueRequest, LocalCredentials, LocalHello, LocalMessage,
     LocalReply, Routing, Table, TableChange, TablePosition, problem_status,
 };
+use rialto_wire::heartbeat::{HeartbeatTick, HeartbeatTimer};
 use rialto_wire::transport::{PeerIdentity, PeerUser};
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
@@ -36,23 +36,23 @@ use tonic::transport::Channel;
 
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::gateways::Stated;
-use crate::kubernetes::review::Reviewer;
+use crate::gateways::Advertised;
+use crate::kubernetes::review::TokenReviewer;
 use crate::metrics::Metrics;
 
 /// A gateway came or went, or a subscriber holds a table that is ahead of ours.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Event {
-    GatewayConnected { id: InstanceId, stated: Stated },
-    GatewayGone { id: InstanceId, stated: Stated },
-    TableHeld { epoch: u64, revision: u64 },
+pub enum FeedEvent {
+    GatewayConnected { id: InstanceId, stated: Advertised },
+    GatewayDisconnected { id: InstanceId, stated: Advertised },
+    TableAhead { epoch: u64, revision: u64 },
 }
 
 /// A channel to a member, as the members are now.
-pub type ToBridge = Arc<dyn Fn() -> Channel + Send + Sync>;
+pub type ChannelFactory = Arc<dyn Fn() -> Channel + Send + Sync>;
 
 /// What connected parts found out about their machines, by stream.
-pub type PartFindings = BTreeMap<u64, Vec<Finding>>;
+pub type ComponentFindings = BTreeMap<u64, Vec<Finding>>;
 
 /// What both listeners share.
 #[derive(Clone)]
@@ -62,17 +62,17 @@ pub struct Feed {
     /// Whose processes may ask on the Unix socket, besides root's.
     pub user: u32,
     /// Who says whose token it is that a pod shows.
-    pub reviewer: Option<Reviewer>,
+    pub reviewer: Option<TokenReviewer>,
     /// `HOST:PORT` of the mutual TLS listener, as parts reach it.
     pub address: String,
-    pub bridge: ToBridge,
+    pub bridge: ChannelFactory,
     /// Where the agent reaches the control plane, and the digest of its CAs; both are empty while
     /// it does not.
     pub control_plane: Arc<dyn Fn() -> (Vec<String>, String) + Send + Sync>,
     pub routing: watch::Receiver<BTreeMap<InstanceId, Routing>>,
     pub table: watch::Receiver<Option<Arc<LocalTable>>>,
-    pub events: mpsc::Sender<Event>,
-    pub findings: watch::Sender<PartFindings>,
+    pub events: mpsc::Sender<FeedEvent>,
+    pub findings: watch::Sender<ComponentFindings>,
     /// Owns the tasks of open streams.
     pub streams: TaskTracker,
     pub metrics: Arc<Metrics>,
@@ -135,12 +135,12 @@ impl Feed {
     }
 
     /// The gateway or DNS proxy of this cluster that sent a request.
-    fn part<T>(&self, request: &Request<T>) -> Result<(Role, InstanceId), Status> {
+    fn authenticate<T>(&self, request: &Request<T>) -> Result<(Role, InstanceId), Status> {
         let peer = request.extensions().get::<PeerIdentity>().and_then(|peer| peer.0.as_ref());
         let Some(peer) = peer else {
             return Err(self.refuse("no-certificate", Code::IdentityRefused, "no certificate"));
         };
-        match peer.as_part() {
+        match peer.as_component() {
             Some((role @ (Role::Gateway | Role::Dns), id))
                 if peer.trust_domain() == self.domain =>
             {
@@ -202,63 +202,63 @@ impl Local for Feed {
         &self,
         request: Request<Streaming<LocalMessage>>,
     ) -> Result<Response<Self::TableStream>, Status> {
-        let (role, id) = self.part(&request)?;
+        let (role, id) = self.authenticate(&request)?;
         let (replies, outgoing) = mpsc::channel(limits::SUBSCRIBER_QUEUE);
-        let subscriber = Subscriber {
+        let subscriber = TableSubscriber {
             feed: self.clone(),
             role,
             id,
             incoming: request.into_inner(),
             replies,
             gateway: None,
-            told: Told::default(),
-            number: rand::random(),
+            sent: SentState::default(),
+            stream_id: rand::random(),
         };
         self.streams.spawn(subscriber.run());
         Ok(Response::new(ReceiverStream::new(outgoing)))
     }
 
     async fn renew(&self, request: Request<IssueRequest>) -> Result<Response<Credentials>, Status> {
-        let (role, id) = self.part(&request)?;
+        let (role, id) = self.authenticate(&request)?;
         let csr = request.into_inner().certificate_request;
         self.issue(role, &id, csr).await.map(Response::new)
     }
 }
 
 /// One open stream.
-struct Subscriber {
+struct TableSubscriber {
     feed: Feed,
     role: Role,
     id: InstanceId,
     incoming: Streaming<LocalMessage>,
     replies: mpsc::Sender<Result<LocalReply, Status>>,
-    gateway: Option<Registered>,
-    told: Told,
+    gateway: Option<GatewayRegistration>,
+    sent: SentState,
     /// By which its findings are known: a part may have a new stream before the old one ends.
-    number: u64,
+    stream_id: u64,
 }
 
 /// What a part was told on its stream.
 #[derive(Debug, Default)]
-struct Told {
-    takes_changes: bool,
+struct SentState {
+    accepts_deltas: bool,
     /// What it reads; it says so first.
     reader: Option<Format>,
     /// The epoch and revision that it held when it connected.
-    held: (u64, u64),
+    initial: (u64, u64),
     table: Option<Arc<LocalTable>>,
 }
 
-impl Told {
+impl SentState {
     /// The newest table: whole at first, in a new epoch, and for who takes no changes. Nothing if
     /// the subscriber would refuse it; one of a higher epoch follows then.
     fn next(&mut self, newest: Arc<LocalTable>) -> Option<ToPart> {
-        if (newest.epoch, newest.revision) < self.held {
+        if (newest.epoch, newest.revision) < self.initial {
             return None;
         }
         let newest = newest.for_reader(self.reader.unwrap_or_default());
         let before = self.table.replace(newest.clone());
-        Some(match before.filter(|before| self.takes_changes && before.epoch == newest.epoch) {
+        Some(match before.filter(|before| self.accepts_deltas && before.epoch == newest.epoch) {
             Some(before) => ToPart::Change(TableChange::between(&before, &newest)),
             None => ToPart::Table(Table::of(&newest)),
         })
@@ -266,18 +266,18 @@ impl Told {
 }
 
 /// A gateway is registered for as long as this lives.
-struct Registered {
+struct GatewayRegistration {
     id: InstanceId,
-    stated: Stated,
-    events: mpsc::Sender<Event>,
+    stated: Advertised,
+    events: mpsc::Sender<FeedEvent>,
     streams: TaskTracker,
 }
 
-impl Drop for Registered {
+impl Drop for GatewayRegistration {
     fn drop(&mut self) {
         // The stream may be dropped where nothing can be awaited; the loop may be full.
         let events = self.events.clone();
-        let gone = Event::GatewayGone { id: self.id.clone(), stated: self.stated };
+        let gone = FeedEvent::GatewayDisconnected { id: self.id.clone(), stated: self.stated };
         self.streams.spawn(async move {
             if events.send(gone).await.is_err() {
                 tracing::debug!("the agent is stopping");
@@ -286,14 +286,14 @@ impl Drop for Registered {
     }
 }
 
-impl Subscriber {
+impl TableSubscriber {
     async fn run(mut self) {
         let (role, id) = (self.role, self.id.clone());
         tracing::info!(%role, %id, "a local part is connected");
         self.feed.metrics.subscribers.inc();
         let reason = self.serve().await;
-        let number = self.number;
-        self.feed.findings.send_if_modified(|held| held.remove(&number).is_some());
+        let number = self.stream_id;
+        self.feed.findings.send_if_modified(|current| current.remove(&number).is_some());
         self.feed.metrics.subscribers.dec();
         tracing::info!(%role, %id, reason, "a local part is gone");
     }
@@ -302,29 +302,29 @@ impl Subscriber {
     async fn serve(&mut self) -> &'static str {
         let mut table = self.feed.table.clone();
         table.mark_changed();
-        let mut beat = Beat::default();
+        let mut beat = HeartbeatTimer::default();
         loop {
             let reply = tokio::select! {
                 message = self.incoming.message() => {
-                    beat.heard();
+                    beat.record_activity();
                     match message {
-                        Ok(Some(message)) => match self.take(message).await {
+                        Ok(Some(message)) => match self.handle_message(message).await {
                             Ok(()) => continue,
                             Err(reason) => return reason,
                         },
                         Ok(None) | Err(_) => return "it ended the stream",
                     }
                 }
-                changed = table.changed(), if self.told.reader.is_some() => match changed {
+                changed = table.changed(), if self.sent.reader.is_some() => match changed {
                     Ok(()) => {
                         let newest = table.borrow_and_update().clone();
-                        newest.and_then(|newest| self.told.next(newest))
+                        newest.and_then(|newest| self.sent.next(newest))
                     }
                     Err(_) => return "the agent is stopping",
                 },
                 due = beat.next() => match due {
-                    Due::Silence => return "it was silent",
-                    Due::Sign => Some(ToPart::Heartbeat(self.heartbeat())),
+                    HeartbeatTick::TimedOut => return "it was silent",
+                    HeartbeatTick::Send => Some(ToPart::Heartbeat(self.heartbeat())),
                 },
                 () = self.replies.closed() => return "it is gone",
             };
@@ -341,30 +341,30 @@ impl Subscriber {
         Heartbeat { bridges, trust, routing: routing.into(), ..Heartbeat::default() }
     }
 
-    async fn take(&mut self, message: LocalMessage) -> Result<(), &'static str> {
+    async fn handle_message(&mut self, message: LocalMessage) -> Result<(), &'static str> {
         let hello = match message.message {
             Some(FromPart::Hello(hello)) => hello,
             Some(FromPart::Findings(bytes)) => {
-                self.take_findings(&bytes);
+                self.handle_findings(&bytes);
                 return Ok(());
             }
             Some(FromPart::Ack(_) | FromPart::Heartbeat(_)) | None => return Ok(()),
         };
-        self.told.takes_changes = hello.takes_changes;
-        self.told.reader = Some(hello.format.into());
+        self.sent.accepts_deltas = hello.takes_changes;
+        self.sent.reader = Some(hello.format.into());
         let TablePosition { epoch, revision } = hello.position.unwrap_or_default();
-        self.told.held = (epoch, revision);
+        self.sent.initial = (epoch, revision);
         let own = self.feed.table.borrow().as_ref().map(|table| (table.epoch, table.revision));
-        if self.told.held > own.unwrap_or_default() {
-            let sent = self.feed.events.send(Event::TableHeld { epoch, revision }).await;
+        if self.sent.initial > own.unwrap_or_default() {
+            let sent = self.feed.events.send(FeedEvent::TableAhead { epoch, revision }).await;
             sent.map_err(|_| "the agent is stopping")?;
         }
         let is_gateway = self.role == Role::Gateway;
-        let says_address = !hello.advertise.is_empty() || !hello.advertise_tcp.is_empty();
-        if self.gateway.is_some() || !(is_gateway || says_address) {
+        let has_address = !hello.advertise.is_empty() || !hello.advertise_tcp.is_empty();
+        if self.gateway.is_some() || !(is_gateway || has_address) {
             return Ok(());
         }
-        let refusal = match (self.role, stated(&hello)) {
+        let refusal = match (self.role, parse_advertised(&hello)) {
             (Role::Gateway, Ok(stated)) => return self.register(stated).await,
             (Role::Gateway, Err(refusal)) => refusal,
             (Role::Dns | Role::Agent | Role::Member, _) => {
@@ -377,45 +377,46 @@ impl Subscriber {
         Err("it was refused")
     }
 
-    fn take_findings(&self, bytes: &[u8]) {
-        let Ok(told) = serde_json::from_slice::<Vec<Finding>>(bytes) else {
+    fn handle_findings(&self, bytes: &[u8]) {
+        let Ok(findings) = serde_json::from_slice::<Vec<Finding>>(bytes) else {
             tracing::warn!(role = %self.role, id = %self.id, "findings that cannot be read");
             return;
         };
-        let told = told.into_iter().take(limits::PART_FINDINGS_MAX).map(Finding::clipped);
-        let told: Vec<Finding> = told.collect();
-        self.feed.findings.send_if_modified(|held| match told.is_empty() {
-            true => held.remove(&self.number).is_some(),
-            false => held.insert(self.number, told.clone()).as_ref() != Some(&told),
+        let findings =
+            findings.into_iter().take(limits::COMPONENT_FINDINGS_MAX).map(Finding::truncated);
+        let findings: Vec<Finding> = findings.collect();
+        self.feed.findings.send_if_modified(|current| match findings.is_empty() {
+            true => current.remove(&self.stream_id).is_some(),
+            false => current.insert(self.stream_id, findings.clone()).as_ref() != Some(&findings),
         });
     }
 
-    async fn register(&mut self, stated: Stated) -> Result<(), &'static str> {
+    async fn register(&mut self, stated: Advertised) -> Result<(), &'static str> {
         let id = self.id.clone();
-        let event = Event::GatewayConnected { id, stated };
+        let event = FeedEvent::GatewayConnected { id, stated };
         if self.feed.events.send(event).await.is_err() {
             return Err("the agent is stopping");
         }
         let (id, events) = (self.id.clone(), self.feed.events.clone());
         let streams = self.feed.streams.clone();
-        self.gateway = Some(Registered { id, stated, events, streams });
+        self.gateway = Some(GatewayRegistration { id, stated, events, streams });
         Ok(())
     }
 }
 
 /// The addresses that a gateway states, if others can dial them.
-fn stated(hello: &LocalHello) -> Result<Stated, String> {
-    let is_dialled = |address: &SocketAddr| !address.ip().is_unspecified() && address.port() > 0;
-    let address = |said: &str, setting: &str| {
-        if said.is_empty() {
+fn parse_advertised(hello: &LocalHello) -> Result<Advertised, String> {
+    let is_dialable = |address: &SocketAddr| !address.ip().is_unspecified() && address.port() > 0;
+    let address = |text: &str, setting: &str| {
+        if text.is_empty() {
             return Ok(None);
         }
-        let address = said.parse().ok().filter(is_dialled);
+        let address = text.parse().ok().filter(is_dialable);
         address.map(Some).ok_or_else(|| {
-            format!("`{said}` is no address that others can dial; set the gateway's `{setting}`")
+            format!("`{text}` is no address that others can dial; set the gateway's `{setting}`")
         })
     };
-    Ok(Stated {
+    Ok(Advertised {
         address: address(&hello.advertise, "tunnel.advertise")?,
         tcp: address(&hello.advertise_tcp, "tunnel.advertiseTcp")?,
     })

@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 
 /// What a gateway says of how other clusters reach it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "Kept", into = "Kept")]
-pub struct Stated {
+#[serde(from = "StoredAddress", into = "StoredAddress")]
+pub struct Advertised {
     /// `None` where the platform decides by which address others reach it.
     pub address: Option<SocketAddr>,
     /// `None` if the address and port number are the same over TCP.
@@ -24,86 +24,92 @@ pub struct Stated {
 /// As it is on disk: the address alone is what every release reads.
 #[derive(Serialize, Deserialize)]
 #[serde(untagged)]
-enum Kept {
+enum StoredAddress {
     Address(Option<SocketAddr>),
     Both { address: Option<SocketAddr>, tcp: Option<SocketAddr> },
 }
 
-impl From<Kept> for Stated {
-    fn from(kept: Kept) -> Self {
-        match kept {
-            Kept::Address(address) => Self { address, tcp: None },
-            Kept::Both { address, tcp } => Self { address, tcp },
+impl From<StoredAddress> for Advertised {
+    fn from(stored: StoredAddress) -> Self {
+        match stored {
+            StoredAddress::Address(address) => Self { address, tcp: None },
+            StoredAddress::Both { address, tcp } => Self { address, tcp },
         }
     }
 }
 
-impl From<Stated> for Kept {
-    fn from(Stated { address, tcp }: Stated) -> Self {
+impl From<Advertised> for StoredAddress {
+    fn from(Advertised { address, tcp }: Advertised) -> Self {
         if tcp.is_some() { Self::Both { address, tcp } } else { Self::Address(address) }
     }
 }
 
 #[derive(Debug, Default)]
-pub struct Gateways {
-    known: BTreeMap<InstanceId, Known>,
+pub struct GatewayTracker {
+    known: BTreeMap<InstanceId, TrackedGateway>,
 }
 
 #[derive(Debug)]
-struct Known {
-    stated: Stated,
+struct TrackedGateway {
+    advertised: Advertised,
     /// What each open subscription stated, oldest first. A gateway that reconnects has two for a
     /// moment.
-    streams: Vec<Stated>,
+    streams: Vec<Advertised>,
     forget_at: Option<Instant>,
 }
 
-impl Gateways {
+impl GatewayTracker {
     /// Starts from those that an earlier agent saw.
-    pub fn restore(kept: BTreeMap<InstanceId, Stated>, now: Instant) -> Self {
-        let forget_at = Some(now + limits::GATEWAY_FORGOTTEN);
-        let known = |(id, stated)| (id, Known { stated, streams: Vec::new(), forget_at });
-        Self { known: kept.into_iter().map(known).collect() }
+    pub fn restore(stored: BTreeMap<InstanceId, Advertised>, now: Instant) -> Self {
+        let forget_at = Some(now + limits::GATEWAY_RETENTION);
+        let known =
+            |(id, advertised)| (id, TrackedGateway { advertised, streams: Vec::new(), forget_at });
+        Self { known: stored.into_iter().map(known).collect() }
     }
 
     /// The gateways that a registry names when it is read first: they get time to subscribe, like
     /// those that an earlier agent saw, so that a new agent's first report does not withdraw them.
-    pub fn handle_named(&mut self, ids: impl Iterator<Item = InstanceId>, now: Instant) {
-        let forget_at = Some(now + limits::GATEWAY_FORGOTTEN);
+    pub fn handle_discovered(&mut self, ids: impl Iterator<Item = InstanceId>, now: Instant) {
+        let forget_at = Some(now + limits::GATEWAY_RETENTION);
         for id in ids.take(limits::GATEWAYS_PER_CLUSTER_MAX) {
-            let stated = Stated::default();
-            self.known.entry(id).or_insert(Known { stated, streams: Vec::new(), forget_at });
+            let advertised = Advertised::default();
+            self.known.entry(id).or_insert(TrackedGateway {
+                advertised,
+                streams: Vec::new(),
+                forget_at,
+            });
         }
     }
 
     /// A gateway subscribed; `false` if there are too many.
-    pub fn handle_connected(&mut self, id: InstanceId, stated: Stated) -> bool {
+    pub fn handle_connected(&mut self, id: InstanceId, advertised: Advertised) -> bool {
         if !self.known.contains_key(&id) && self.known.len() >= limits::GATEWAYS_PER_CLUSTER_MAX {
             return false;
         }
-        let entry = Known { stated, streams: Vec::new(), forget_at: None };
+        let entry = TrackedGateway { advertised, streams: Vec::new(), forget_at: None };
         let known = self.known.entry(id).or_insert(entry);
-        known.stated = stated;
-        known.streams.push(stated);
+        known.advertised = advertised;
+        known.streams.push(advertised);
         known.forget_at = None;
         true
     }
 
     /// A subscription of a gateway ended.
-    pub fn handle_gone(&mut self, id: &InstanceId, stated: Stated, now: Instant) {
+    pub fn handle_disconnected(&mut self, id: &InstanceId, advertised: Advertised, now: Instant) {
         let Some(known) = self.known.get_mut(id) else { return };
-        if let Some(at) = known.streams.iter().position(|open| *open == stated) {
+        if let Some(at) = known.streams.iter().position(|open| *open == advertised) {
             known.streams.remove(at);
         }
         match known.streams.last() {
-            Some(newest) => known.stated = *newest,
-            None => known.forget_at = Some(now + limits::GATEWAY_FORGOTTEN),
+            Some(newest) => known.advertised = *newest,
+            None => known.forget_at = Some(now + limits::GATEWAY_RETENTION),
         }
     }
 
     /// The ids that gateways at different addresses share. Only the newest of them is announced.
-    pub fn shared_ids(&self) -> impl Iterator<Item = &InstanceId> {
-        let is_shared = |known: &Known| known.streams.iter().any(|open| *open != known.stated);
+    pub fn duplicate_ids(&self) -> impl Iterator<Item = &InstanceId> {
+        let is_shared =
+            |known: &TrackedGateway| known.streams.iter().any(|open| *open != known.advertised);
         self.known.iter().filter(move |(_, known)| is_shared(known)).map(|(id, _)| id)
     }
 
@@ -115,8 +121,8 @@ impl Gateways {
         self.known.retain(|_, known| known.forget_at.is_none_or(|at| now < at));
     }
 
-    pub fn stated(&self) -> BTreeMap<InstanceId, Stated> {
-        self.known.iter().map(|(id, known)| (id.clone(), known.stated)).collect()
+    pub fn advertised(&self) -> BTreeMap<InstanceId, Advertised> {
+        self.known.iter().map(|(id, known)| (id.clone(), known.advertised)).collect()
     }
 }
 

@@ -13,7 +13,7 @@
 //! - `usage`: how busy pods are
 
 pub mod api;
-pub mod examine;
+pub mod diagnose;
 pub mod identity;
 pub mod import;
 pub mod lease;

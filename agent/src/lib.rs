@@ -10,19 +10,19 @@
 //! - [`question`]: one question to a DNS server
 //! - [`feed`]: certificates and the local table for gateways and DNS proxies
 
+pub mod aggregate;
 pub mod check;
 pub mod config;
 mod control;
+pub mod dns_query;
 mod documents;
 pub mod feed;
-pub mod fold;
 pub mod gateways;
 pub mod kubernetes;
 mod limits;
 pub mod link;
 pub mod metrics;
 pub mod provider;
-pub mod question;
 
 pub use config::Config;
 pub use control::run;

@@ -14,16 +14,16 @@ use std::sync::Arc;
 
 use crate::limits;
 use rialto_types::error::Problem;
-use rialto_types::finding::{Examination, Finding, FindingLevel};
+use rialto_types::finding::{DiagnosticsReport, Finding, FindingLevel};
 use rialto_types::format::Format;
 use rialto_types::report::HealthSummary;
-use rialto_wire::beat::{Beat, Due};
-use rialto_wire::bridges::Bridges;
-use rialto_wire::enroll::Folder;
+use rialto_wire::control_plane::ControlPlaneNodes;
+use rialto_wire::enroll::IdentityDir;
 use rialto_wire::grpc::agent_message::Message as ToBridge;
 use rialto_wire::grpc::agent_reply::Message as FromBridge;
 use rialto_wire::grpc::control_client::ControlClient;
 use rialto_wire::grpc::{AgentHello, AgentMessage, Heartbeat, status_problem};
+use rialto_wire::heartbeat::{HeartbeatTick, HeartbeatTimer};
 use rialto_wire::identity::{self, Identity};
 use rialto_wire::subscribe::Backoff;
 use tokio::sync::{mpsc, watch};
@@ -31,52 +31,52 @@ use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 
-use crate::feed::PartFindings;
-use crate::fold::Numbered;
+use crate::aggregate::VersionedReport;
+use crate::feed::ComponentFindings;
 
 pub mod uplink;
 
-use uplink::{Next, Uplink};
+use uplink::{Uplink, UplinkAction};
 
 /// What goes up.
 #[derive(Debug, Clone)]
-pub struct Sources {
+pub struct LinkInputs {
     pub identity: Identity,
     pub epoch: u64,
     /// Has the name of the token by which the agent joined.
-    pub folder: Folder,
+    pub dir: IdentityDir,
     /// In Kubernetes, the agent's own pod.
     pub pod: Option<String>,
-    pub report: watch::Receiver<Option<Numbered>>,
+    pub report: watch::Receiver<Option<VersionedReport>>,
     pub summaries: watch::Receiver<Arc<Vec<HealthSummary>>>,
-    pub findings: Findings,
+    pub findings: FindingSources,
 }
 
 /// What people are to be told.
 #[derive(Debug, Clone)]
-pub struct Findings {
+pub struct FindingSources {
     /// Of the registry and its endpoints.
-    pub own: watch::Receiver<Vec<Finding>>,
+    pub registry: watch::Receiver<Vec<Finding>>,
     /// Of the Kubernetes cluster.
-    pub of_cluster: watch::Receiver<Vec<Finding>>,
+    pub cluster: watch::Receiver<Vec<Finding>>,
     /// Of the machines of gateways and DNS proxies.
-    pub of_parts: watch::Receiver<PartFindings>,
+    pub components: watch::Receiver<ComponentFindings>,
 }
 
-impl Findings {
+impl FindingSources {
     async fn changed(&mut self) {
         tokio::select! {
-            Ok(()) = self.own.changed() => {}
-            Ok(()) = self.of_cluster.changed() => {}
-            Ok(()) = self.of_parts.changed() => {}
+            Ok(()) = self.registry.changed() => {}
+            Ok(()) = self.cluster.changed() => {}
+            Ok(()) = self.components.changed() => {}
             else => std::future::pending().await,
         }
     }
 
     fn all(&mut self) -> Vec<Finding> {
-        let mut all = self.of_cluster.borrow_and_update().clone();
-        all.extend(self.own.borrow_and_update().iter().cloned());
-        for found in self.of_parts.borrow_and_update().values().flatten() {
+        let mut all = self.cluster.borrow_and_update().clone();
+        all.extend(self.registry.borrow_and_update().iter().cloned());
+        for found in self.components.borrow_and_update().values().flatten() {
             // Two gateways see the same of their cluster.
             if !all.contains(found) {
                 all.push(found.clone());
@@ -88,7 +88,7 @@ impl Findings {
 
 /// How the session stands; for `/readyz`, metrics and logs.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct State {
+pub struct LinkStatus {
     pub connected: bool,
     /// The newest report that the bridge has committed.
     pub committed: Option<u64>,
@@ -99,11 +99,15 @@ pub struct State {
 }
 
 /// Holds a session for ever, with backoff between attempts.
-pub async fn run(bridges: Bridges, mut sources: Sources, state: watch::Sender<State>) {
+pub async fn run(
+    bridges: ControlPlaneNodes,
+    mut sources: LinkInputs,
+    state: watch::Sender<LinkStatus>,
+) {
     let mut uplink = Uplink::new(sources.epoch);
     let mut backoff = Backoff::default();
     loop {
-        let mut session = Session {
+        let mut session = LinkSession {
             uplink: &mut uplink,
             state: &state,
             bridges: &bridges,
@@ -120,31 +124,31 @@ pub async fn run(bridges: Bridges, mut sources: Sources, state: watch::Sender<St
     }
 }
 
-struct Session<'a> {
+struct LinkSession<'a> {
     uplink: &'a mut Uplink,
-    state: &'a watch::Sender<State>,
-    bridges: &'a Bridges,
+    state: &'a watch::Sender<LinkStatus>,
+    bridges: &'a ControlPlaneNodes,
     backoff: &'a mut Backoff,
 }
 
-enum Event {
+enum LinkEvent {
     Reply(Option<FromBridge>),
     Ended(String),
     Report,
     Summaries,
     Findings,
-    Beat,
+    Heartbeat,
 }
 
-fn silence() -> String {
-    format!("the bridge was silent for {} s", limits::STREAM_SILENCE_MAX.as_secs())
+fn timeout_message() -> String {
+    format!("the bridge was silent for {} s", limits::STREAM_IDLE_TIMEOUT.as_secs())
 }
 
-impl Session<'_> {
+impl LinkSession<'_> {
     /// Runs one session to its end; returns why it ended.
-    async fn run(&mut self, channel: Channel, sources: &mut Sources) -> String {
+    async fn run(&mut self, channel: Channel, sources: &mut LinkInputs) -> String {
         let (sender, outgoing) = mpsc::channel(limits::SUBSCRIBER_QUEUE);
-        let sender = Sender { sender };
+        let sender = MessageSender { sender };
         if let Err(reason) = sender.send(ToBridge::Hello(hello(sources, self.uplink.epoch()))).await
         {
             return reason;
@@ -154,42 +158,46 @@ impl Session<'_> {
             .max_encoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
         let mut incoming = match client.agent(ReceiverStream::new(outgoing)).await {
             Ok(response) => response.into_inner(),
-            Err(status) => return status_problem(&status).with_advice(),
+            Err(status) => return status_problem(&status).message_with_hint(),
         };
-        let (mut beat, mut told) = (Beat::default(), None);
+        let (mut beat, mut sent_at) = (HeartbeatTimer::default(), None);
         loop {
             let event = tokio::select! {
                 reply = incoming.message() => match reply {
-                    Ok(Some(reply)) => Event::Reply(reply.message),
-                    Ok(None) => Event::Ended("the bridge ended the session".into()),
-                    Err(status) => Event::Ended(status_problem(&status).with_advice()),
+                    Ok(Some(reply)) => LinkEvent::Reply(reply.message),
+                    Ok(None) => LinkEvent::Ended("the bridge ended the session".into()),
+                    Err(status) => LinkEvent::Ended(status_problem(&status).message_with_hint()),
                 },
-                Ok(()) = sources.report.changed() => Event::Report,
-                Ok(()) = sources.summaries.changed() => Event::Summaries,
-                () = sources.findings.changed() => Event::Findings,
+                Ok(()) = sources.report.changed() => LinkEvent::Report,
+                Ok(()) = sources.summaries.changed() => LinkEvent::Summaries,
+                () = sources.findings.changed() => LinkEvent::Findings,
                 due = beat.next() => match due {
-                    Due::Sign => Event::Beat,
-                    Due::Silence => Event::Ended(silence()),
+                    HeartbeatTick::Send => LinkEvent::Heartbeat,
+                    HeartbeatTick::TimedOut => LinkEvent::Ended(timeout_message()),
                 },
             };
             let handled = match event {
-                Event::Ended(reason) => Err(reason),
-                Event::Reply(reply) => {
-                    beat.heard();
-                    self.take(reply, &sources.identity)
+                LinkEvent::Ended(reason) => Err(reason),
+                LinkEvent::Reply(reply) => {
+                    beat.record_activity();
+                    self.handle_reply(reply, &sources.identity)
                 }
-                Event::Report => Ok(()),
-                Event::Summaries => {
-                    told = Some(Instant::now());
-                    tell(&sender, sources).await
+                LinkEvent::Report => Ok(()),
+                LinkEvent::Summaries => {
+                    sent_at = Some(Instant::now());
+                    send_health(&sender, sources).await
                 }
-                Event::Findings => self.tell_findings(&sender, sources).await,
+                LinkEvent::Findings => self.send_findings(&sender, sources).await,
                 // The bridge shows the age of what it was told, so that it is told again.
-                Event::Beat if told.is_none_or(|told: Instant| told.elapsed() > limits::LEASE) => {
-                    told = Some(Instant::now());
-                    self.tell_findings(&sender, sources).await.and(tell(&sender, sources).await)
+                LinkEvent::Heartbeat
+                    if sent_at.is_none_or(|sent_at: Instant| sent_at.elapsed() > limits::LEASE) =>
+                {
+                    sent_at = Some(Instant::now());
+                    self.send_findings(&sender, sources)
+                        .await
+                        .and(send_health(&sender, sources).await)
                 }
-                Event::Beat => sender.send(heartbeat(&sources.identity)).await,
+                LinkEvent::Heartbeat => sender.send(heartbeat(&sources.identity)).await,
             };
             let sent = match handled {
                 Ok(()) => self.advance(&sender, sources).await,
@@ -202,19 +210,27 @@ impl Session<'_> {
     }
 
     /// Sends the report if it is time to.
-    async fn advance(&mut self, sender: &Sender, sources: &mut Sources) -> Result<(), String> {
+    async fn advance(
+        &mut self,
+        sender: &MessageSender,
+        sources: &mut LinkInputs,
+    ) -> Result<(), String> {
         let report = sources.report.borrow_and_update().clone();
         match self.uplink.poll(report.as_ref(), std::time::Instant::now()) {
-            Next::Nothing => Ok(()),
-            Next::Send(change) => {
+            UplinkAction::Nothing => Ok(()),
+            UplinkAction::Send(change) => {
                 let bytes = serde_json::to_vec(&change).expect("a report has text keys only");
                 sender.send(ToBridge::Report(bytes.into())).await
             }
-            Next::Late => Err("the bridge did not decide on the report in time".into()),
+            UplinkAction::TimedOut => Err("the bridge did not decide on the report in time".into()),
         }
     }
 
-    fn take(&mut self, reply: Option<FromBridge>, identity: &Identity) -> Result<(), String> {
+    fn handle_reply(
+        &mut self,
+        reply: Option<FromBridge>,
+        identity: &Identity,
+    ) -> Result<(), String> {
         match reply {
             Some(FromBridge::Position(position)) => {
                 self.state.send_modify(|state| state.connected = true);
@@ -251,7 +267,7 @@ impl Session<'_> {
                     .send_modify(|state| (state.problem, state.refusal) = (Some(text), refusal));
             }
             Some(FromBridge::Heartbeat(heartbeat)) => {
-                self.bridges.learn(&heartbeat.bridges);
+                self.bridges.set_addresses(&heartbeat.bridges);
                 identity.expect_trust(&heartbeat.trust);
             }
             // A newer bridge says something that this release does not know.
@@ -260,7 +276,11 @@ impl Session<'_> {
         Ok(())
     }
 
-    async fn tell_findings(&self, sender: &Sender, sources: &mut Sources) -> Result<(), String> {
+    async fn send_findings(
+        &self,
+        sender: &MessageSender,
+        sources: &mut LinkInputs,
+    ) -> Result<(), String> {
         let (mut findings, at) = (sources.findings.all(), identity::now());
         findings.extend(sources.identity.findings(at));
         findings.extend(self.state.borrow().refusal.as_ref().map(|reason| {
@@ -269,22 +289,22 @@ impl Session<'_> {
             Finding::new("report", FindingLevel::Failed, text).with_fix(fix)
         }));
         let version = env!("CARGO_PKG_VERSION").to_owned();
-        let told = Examination { version, at, pod: sources.pod.clone(), findings };
-        let bytes = serde_json::to_vec(&told).expect("findings are JSON");
+        let diagnostics = DiagnosticsReport { version, at, pod: sources.pod.clone(), findings };
+        let bytes = serde_json::to_vec(&diagnostics).expect("findings are JSON");
         sender.send(ToBridge::Examination(bytes.into())).await
     }
 }
 
-fn hello(sources: &Sources, epoch: u64) -> AgentHello {
+fn hello(sources: &LinkInputs, epoch: u64) -> AgentHello {
     let revision = sources.report.borrow().as_ref().map_or(0, |report| report.revision);
-    let id = sources.identity.id().as_part();
+    let id = sources.identity.id().as_component();
     AgentHello {
         epoch,
         revision,
         id: id.map(|(_, id)| id.to_string()).unwrap_or_default(),
         version: env!("CARGO_PKG_VERSION").into(),
-        format: Format::OWN.into(),
-        joined_by: sources.folder.joined_by(),
+        format: Format::CURRENT.into(),
+        joined_by: sources.dir.joined_by(),
     }
 }
 
@@ -292,17 +312,17 @@ fn heartbeat(identity: &Identity) -> ToBridge {
     ToBridge::Heartbeat(Heartbeat { trust: identity.trust(), ..Heartbeat::default() })
 }
 
-async fn tell(sender: &Sender, sources: &mut Sources) -> Result<(), String> {
+async fn send_health(sender: &MessageSender, sources: &mut LinkInputs) -> Result<(), String> {
     let summaries = sources.summaries.borrow_and_update().clone();
     let bytes = serde_json::to_vec(&*summaries).expect("summaries are JSON");
     sender.send(ToBridge::Health(bytes.into())).await
 }
 
-struct Sender {
+struct MessageSender {
     sender: mpsc::Sender<AgentMessage>,
 }
 
-impl Sender {
+impl MessageSender {
     async fn send(&self, message: ToBridge) -> Result<(), String> {
         let message = AgentMessage { message: Some(message) };
         self.sender.send(message).await.map_err(|_| "the stream was closed".to_owned())

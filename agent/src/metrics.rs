@@ -8,44 +8,44 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use rialto_types::local::{EndpointHealth, LocalTable};
-use rialto_wire::admin::IdentityFigures;
+use rialto_wire::admin::IdentityMetrics;
 use rialto_wire::identity::Identity;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Reason {
+struct RefusalReasonLabel {
     reason: &'static str,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Outcome {
+struct AgentResultLabel {
     result: &'static str,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Health {
+struct HealthLabel {
     health: &'static str,
 }
 
 /// Counters of one agent.
 #[derive(Debug, Default)]
 pub struct Metrics {
-    registry_reads: Family<Outcome, Counter>,
+    registry_reads: Family<AgentResultLabel, Counter>,
     /// Whether the registry can be read, as 0 or 1.
     pub registry_readable: Gauge,
-    endpoints: Family<Health, Gauge>,
+    endpoints: Family<HealthLabel, Gauge>,
     pub gateways: Gauge,
     pub subscribers: Gauge,
     pub connected: Gauge,
     pub report_revision: Gauge<u64, AtomicU64>,
     pub committed_revision: Gauge<u64, AtomicU64>,
-    certificates: Family<Outcome, Counter>,
-    refused: Family<Reason, Counter>,
+    certificates: Family<AgentResultLabel, Counter>,
+    refused: Family<RefusalReasonLabel, Counter>,
 }
 
 impl Metrics {
     pub fn register(&self, identity: &Identity, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("rialto_agent");
-        registry.register_collector(Box::new(IdentityFigures(identity.clone())));
+        registry.register_collector(Box::new(IdentityMetrics(identity.clone())));
         let text = "Times that the registry differed when it was read";
         registry.register("registry_reads", text, self.registry_reads.clone());
         let text = "Whether the registry can be read";
@@ -67,16 +67,16 @@ impl Metrics {
     }
 
     pub fn count_registry_read(&self, result: &'static str) {
-        self.registry_reads.get_or_create(&Outcome { result }).inc();
+        self.registry_reads.get_or_create(&AgentResultLabel { result }).inc();
         self.registry_readable.set(i64::from(result == "good"));
     }
 
     pub fn count_certificate(&self, result: &'static str) {
-        self.certificates.get_or_create(&Outcome { result }).inc();
+        self.certificates.get_or_create(&AgentResultLabel { result }).inc();
     }
 
     pub fn count_refused(&self, reason: &'static str) {
-        self.refused.get_or_create(&Reason { reason }).inc();
+        self.refused.get_or_create(&RefusalReasonLabel { reason }).inc();
     }
 
     pub fn set_endpoints(&self, table: &LocalTable) {
@@ -89,7 +89,7 @@ impl Metrics {
             }] += 1;
         }
         for (health, count) in ["healthy", "unhealthy", "unknown"].into_iter().zip(counts) {
-            self.endpoints.get_or_create(&Health { health }).set(count);
+            self.endpoints.get_or_create(&HealthLabel { health }).set(count);
         }
     }
 }

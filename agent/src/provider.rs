@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use crate::limits;
 use rialto_types::id::{InstanceId, Namespace, ResourceName, ServiceName};
-use rialto_types::local::Caller;
+use rialto_types::local::LocalCaller;
 use rialto_types::report::{ReportedExport, VirtualIps};
 use rialto_types::service::{AppProtocol, ServicePort};
 use rialto_wire::grpc::Routing;
@@ -21,16 +21,16 @@ pub mod static_file;
 /// A registry, as a stream of events that never ends.
 pub trait Provider: Send + 'static {
     /// Waits for the next event. Dropping the future loses nothing.
-    fn next(&mut self) -> impl Future<Output = Event> + Send;
+    fn next(&mut self) -> impl Future<Output = RegistryEvent> + Send;
 }
 
 /// What a registry tells.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Event {
+pub enum RegistryEvent {
     /// Everything that the registry holds; it replaces what was known.
     Replaced(Registry),
     /// The registry cannot be read; what was known stays.
-    Failed(Vec<Fault>),
+    Failed(Vec<RegistryError>),
 }
 
 /// Everything that a registry holds.
@@ -39,8 +39,8 @@ pub struct Registry {
     /// The namespaces that exist in the cluster; `None` means all.
     pub namespaces: Option<BTreeSet<Namespace>>,
     /// Shared with what the provider keeps, as a change is of few of them.
-    pub services: BTreeMap<ServiceName, Arc<Service>>,
-    pub callers: Arc<BTreeMap<IpAddr, Caller>>,
+    pub services: BTreeMap<ServiceName, Arc<RegistryService>>,
+    pub callers: Arc<BTreeMap<IpAddr, LocalCaller>>,
     /// Where other clusters reach gateways that do not know it themselves.
     pub gateways: BTreeMap<InstanceId, SocketAddr>,
     /// The virtual IPs that the platform gave; `None` where it gives none.
@@ -52,8 +52,8 @@ pub struct Registry {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Service {
-    pub ports: Vec<Port>,
+pub struct RegistryService {
+    pub ports: Vec<RegistryPort>,
     pub labels: BTreeMap<String, String>,
     pub exported: bool,
     /// What the object by which it is exported says, where the registry has such objects.
@@ -61,13 +61,13 @@ pub struct Service {
     pub headless: bool,
     /// How many seconds a caller stays with an endpoint; `None` if it does not.
     pub client_affinity_s: Option<u32>,
-    pub endpoints: Vec<Endpoint>,
+    pub endpoints: Vec<RegistryEndpoint>,
     /// How its endpoints are checked; `None` leaves their health Unknown.
-    pub check: Option<CheckSpec>,
+    pub check: Option<HealthCheckSpec>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Port {
+pub struct RegistryPort {
     pub name: Option<rialto_types::id::PortName>,
     /// What clients dial.
     pub number: u16,
@@ -76,7 +76,7 @@ pub struct Port {
     pub protocol: AppProtocol,
 }
 
-impl Port {
+impl RegistryPort {
     /// The port as other clusters know it.
     pub fn as_service_port(&self) -> ServicePort {
         ServicePort {
@@ -88,7 +88,7 @@ impl Port {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Endpoint {
+pub struct RegistryEndpoint {
     pub address: IpAddr,
     pub hostname: Option<ResourceName>,
     /// By service port, where this endpoint listens.
@@ -99,8 +99,8 @@ pub struct Endpoint {
 
 /// An active health check.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CheckSpec {
-    pub probe: Probe,
+pub struct HealthCheckSpec {
+    pub probe: ProbeKind,
     /// The service port that is checked.
     pub port: u16,
     pub interval: Duration,
@@ -109,11 +109,11 @@ pub struct CheckSpec {
     pub healthy_after: u32,
 }
 
-impl CheckSpec {
+impl HealthCheckSpec {
     /// A TCP connection to `port`, with every number at its default.
     pub fn tcp(port: u16) -> Self {
         Self {
-            probe: Probe::Tcp,
+            probe: ProbeKind::Tcp,
             port,
             interval: limits::CHECK_INTERVAL_DEFAULT,
             timeout: limits::CHECK_TIMEOUT_DEFAULT,
@@ -124,7 +124,7 @@ impl CheckSpec {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Probe {
+pub enum ProbeKind {
     /// Healthy if it accepts a connection.
     Tcp,
     /// Healthy if `GET` of this path answers 200 to 399.
@@ -136,7 +136,7 @@ pub enum Probe {
 
 /// One thing that is wrong with a registry, for a person to put right.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Fault {
+pub struct RegistryError {
     /// Where: a file, or an object of the registry.
     pub place: String,
     /// Line and column, from 1, where the registry is a file and they are known.
@@ -147,7 +147,7 @@ pub struct Fault {
     pub message: String,
 }
 
-impl fmt::Display for Fault {
+impl fmt::Display for RegistryError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.place)?;
         if let Some((line, column)) = self.position {

@@ -11,16 +11,16 @@
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use rialto_bridge::publish::{Cursor, Publisher};
+use rialto_bridge::publish::{DeltaCursor, Publisher};
 use rialto_bridge::raft::StateMachine as _;
-use rialto_bridge::store::{Machine, Store};
+use rialto_bridge::store::{Store, StoreWriter};
 use rialto_core::state::command::{Action, Bootstrap, Command, Precondition, Put};
-use rialto_core::state::trust::Issuer;
+use rialto_core::state::trust::SealedCa;
 use rialto_types::format::Format;
 use rialto_types::id::Timestamp;
 use rialto_types::object::{Document, Kind};
 use rialto_types::report::ReportChange;
-use rialto_wire::subscribe::Assembly;
+use rialto_wire::subscribe::Assembler;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
@@ -35,11 +35,11 @@ const BATCH: usize = 16;
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    if let [verb, address, token, objects, clients, seconds] = &arguments[..]
-        && verb == "writes"
+    if let [mode, address, token, objects, clients, seconds] = &arguments[..]
+        && mode == "writes"
     {
         let (objects, clients) = (objects.parse()?, clients.parse()?);
-        let target = Target { address, token };
+        let target = RestTarget { address, token };
         // Every object is there before the time runs.
         target.write(0..objects, clients, Duration::MAX).await?;
         let duration = Duration::from_secs(seconds.parse()?);
@@ -47,15 +47,18 @@ async fn main() -> anyhow::Result<()> {
         println!("{}", written as u64 / duration.as_secs());
         return Ok(());
     }
-    if let [verb, address, token, count] = &arguments[..]
-        && verb == "watchers"
+    if let [mode, address, token, count] = &arguments[..]
+        && mode == "watchers"
     {
-        println!("{}", Target { address, token }.reach_last(count.parse()?).await?.as_micros());
+        println!(
+            "{}",
+            RestTarget { address, token }.fan_out_latency(count.parse()?).await?.as_micros()
+        );
         return Ok(());
     }
     println!("{:>9} {:>10} {:>12} {:>11}", "services", "command us", "live on 4 us", "memory MiB");
     for services in [10, 10_000] {
-        let mut federation = Federation::new(services)?;
+        let mut federation = BenchFederation::new(services)?;
         let command = federation.write_objects(services)?;
         let live = federation.change_policies().await?;
         let (command, live) = (command.as_micros(), live.as_micros());
@@ -64,24 +67,24 @@ async fn main() -> anyhow::Result<()> {
     Ok(())
 }
 
-struct Federation {
+struct BenchFederation {
     store: Store,
-    machine: Machine,
+    machine: StoreWriter,
     index: u64,
 }
 
-impl Federation {
+impl BenchFederation {
     fn new(services: usize) -> anyhow::Result<Self> {
         let (store, machine) = Store::new();
         let mut federation = Self { store, machine, index: 0 };
         let issuer =
-            Issuer { sealed_key: "key".into(), certificate: "certificate".into(), seal: None };
+            SealedCa { sealed_key: "key".into(), certificate: "certificate".into(), seal: None };
         federation.apply(Action::Bootstrap(Bootstrap {
             epoch: 1,
             federation: "bench".into(),
             issuer,
             admin_token_hash: String::new(),
-            format: Format::OWN,
+            format: Format::CURRENT,
         }));
         for cluster in 0..CLUSTERS {
             federation.put("Cluster", None, &format!("c{cluster}"), json!({}))?;
@@ -126,7 +129,7 @@ impl Federation {
         let mut subscribers = Vec::new();
         for cluster in 0..CLUSTERS {
             let published = publisher.subscribe(&format!("c{cluster}").parse()?);
-            subscribers.push((published, Cursor::default(), Assembly::default()));
+            subscribers.push((published, DeltaCursor::default(), Assembler::default()));
         }
         let mut took = Vec::new();
         let changes = async {
@@ -177,7 +180,7 @@ impl Federation {
         let document: Document = serde_json::from_value(document)?;
         let resource = document.into_resource()?;
         let fresh_issuer =
-            Some(Issuer { sealed_key: name.into(), certificate: name.into(), seal: None });
+            Some(SealedCa { sealed_key: name.into(), certificate: name.into(), seal: None });
         let put = Put { resource, precondition: Precondition::None, fresh_issuer };
         self.apply(Action::Put(Box::new(put)));
         Ok(())
@@ -195,12 +198,12 @@ impl Federation {
 
 /// A running control plane's REST API.
 #[derive(Clone, Copy)]
-struct Target<'a> {
+struct RestTarget<'a> {
     address: &'a str,
     token: &'a str,
 }
 
-impl Target<'_> {
+impl RestTarget<'_> {
     /// Each client has a connection, and waits for one answer before it writes again.
     async fn write(
         self,
@@ -226,7 +229,7 @@ impl Target<'_> {
     }
 
     /// From before a write until the last watcher has read of it.
-    async fn reach_last(self, watchers: usize) -> anyhow::Result<Duration> {
+    async fn fan_out_latency(self, watchers: usize) -> anyhow::Result<Duration> {
         let mut writer = BufReader::new(TcpStream::connect(self.address).await?);
         self.put(&mut writer, 0).await?;
         let mut streams = Vec::new();
@@ -278,8 +281,8 @@ impl Target<'_> {
                 length = stated.trim().parse()?;
             }
         }
-        let mut answer = vec![0; length];
-        stream.read_exact(&mut answer).await?;
+        let mut response = vec![0; length];
+        stream.read_exact(&mut response).await?;
         Ok(())
     }
 }

@@ -6,16 +6,16 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 /// Every file below the folder, in the order of paths; nothing if there is no such folder.
-pub(crate) fn pack(folder: &Path) -> io::Result<Vec<u8>> {
+pub(crate) fn pack(dir: &Path) -> io::Result<Vec<u8>> {
     let mut paths = Vec::new();
-    if folder.is_dir() {
-        find(folder, &mut paths)?;
+    if dir.is_dir() {
+        find(dir, &mut paths)?;
     }
     paths.sort();
     let (mut index, mut content) = (String::new(), Vec::new());
     for path in paths {
         let bytes = fs::read(&path)?;
-        let below = path.strip_prefix(folder).map_err(io::Error::other)?;
+        let below = path.strip_prefix(dir).map_err(io::Error::other)?;
         let name = below.to_str().filter(|name| !name.contains(['\n', '\\']));
         let name = name.ok_or_else(|| io::Error::other(format!("{}", path.display())))?;
         index.push_str(&format!("{} {name}\n", bytes.len()));
@@ -24,8 +24,8 @@ pub(crate) fn pack(folder: &Path) -> io::Result<Vec<u8>> {
     Ok([index.as_bytes(), b"\n", &content].concat())
 }
 
-fn find(folder: &Path, paths: &mut Vec<PathBuf>) -> io::Result<()> {
-    for entry in fs::read_dir(folder)? {
+fn find(dir: &Path, paths: &mut Vec<PathBuf>) -> io::Result<()> {
+    for entry in fs::read_dir(dir)? {
         let path = entry?.path();
         if path.is_dir() {
             find(&path, paths)?;

@@ -4,18 +4,18 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use rialto_types::cluster::bridge_trust_domain;
-use rialto_types::rollout::Phase;
+use rialto_types::rollout::RolloutPhase;
 use rialto_wire::admin::Admin;
 use rialto_wire::identity::Identity;
-use rialto_wire::identity::proof::Proof;
+use rialto_wire::identity::proof::AnchorProof;
 
 use crate::limits;
-use crate::metrics::RaftFigures;
-use crate::raft::Role as RaftRole;
-use crate::service::Service;
+use crate::metrics::RaftStats;
+use crate::raft::RaftRole;
+use crate::service::NodeService;
 
 pub(crate) struct BridgeAdmin {
-    pub(crate) service: Arc<Service>,
+    pub(crate) service: Arc<NodeService>,
     pub(crate) started: Instant,
     pub(crate) serves_tls: bool,
 }
@@ -44,32 +44,32 @@ impl Admin for BridgeAdmin {
         pending
     }
 
-    fn pending_alone(&self) -> Vec<String> {
+    fn pending_without_peers(&self) -> Vec<String> {
         let is_alone = self.service.raft.status().borrow().leader.is_none()
-            && self.started.elapsed() >= limits::ALONE_AFTER;
+            && self.started.elapsed() >= limits::QUORUM_WAIT;
         if is_alone { Vec::new() } else { self.pending() }
     }
 
-    fn proof(&self, nonce: &str) -> Option<Proof> {
+    fn proof(&self, nonce: &str) -> Option<AnchorProof> {
         let state = self.service.store.read();
         let anchors = self.service.members.identity().bundle().to_pem(&bridge_trust_domain());
         let federation = state.federation().filter(|_| self.serves_tls)?;
-        Some(Proof::new(anchors, &federation.admin_token_hash, nonce))
+        Some(AnchorProof::new(anchors, &federation.admin_token_hash, nonce))
     }
 
     fn metrics(&self) -> String {
         let status = self.service.raft.status().borrow().clone();
-        let figures = RaftFigures {
+        let stats = RaftStats {
             term: status.term,
             applied: status.applied,
             commit: status.commit,
             is_leader: status.role == RaftRole::Leader,
         };
-        let phases: Vec<Phase> = {
+        let phases: Vec<RolloutPhase> = {
             let state = self.service.store.read();
             state.rollouts().map(|(_, rollout)| rollout.phase).collect()
         };
-        self.service.metrics.text(figures, &phases, &self.service.problems.borrow())
+        self.service.metrics.text(stats, &phases, &self.service.problems.borrow())
     }
 
     fn debug(&self) -> serde_json::Value {

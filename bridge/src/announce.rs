@@ -6,21 +6,21 @@ use rialto_wire::identity::now;
 
 use crate::config::Config;
 use crate::limits;
-use crate::service::Service;
+use crate::service::NodeService;
 
 /// Returns once the state has the address of this start's settings.
-pub(crate) async fn announce(config: &Config, raft_id: u64, service: &Service) {
+pub(crate) async fn announce(config: &Config, raft_id: u64, service: &NodeService) {
     let address = config.member_address();
     let mut revision = service.store.watch();
     loop {
         revision.borrow_and_update();
-        let held = service.store.read().member(raft_id).cloned();
-        if held.as_ref().is_some_and(|held| held.address == address) {
+        let stored = service.store.read().member(raft_id).cloned();
+        if stored.as_ref().is_some_and(|stored| stored.address == address) {
             return;
         }
         // A member that is not in the state yet is being added with this address.
-        if let Some(held) = held {
-            let member = Member { address: address.clone(), ..held };
+        if let Some(stored) = stored {
+            let member = Member { address: address.clone(), ..stored };
             let command = Command {
                 now: now(),
                 actor: format!("member:{}", config.id),
@@ -28,13 +28,13 @@ pub(crate) async fn announce(config: &Config, raft_id: u64, service: &Service) {
                 action: Action::PutMember(member),
             };
             let others = service.members.others().into_iter().map(|(id, _)| id);
-            let proposed = service.forward.propose_by(others, command.encode().into()).await;
+            let proposed = service.forward.propose_via(others, command.encode().into()).await;
             match proposed {
                 Ok(()) => tracing::info!(%address, "told the others where this member is reached"),
                 Err(error) => tracing::debug!(%error, "nobody took this member's address yet"),
             }
         }
         // Both ends mean another look.
-        let _ = tokio::time::timeout(limits::LEASE_BEAT, revision.changed()).await;
+        let _ = tokio::time::timeout(limits::HEARTBEAT_INTERVAL, revision.changed()).await;
     }
 }

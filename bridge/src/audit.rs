@@ -19,7 +19,9 @@ use rialto_types::error::Chain;
 use rialto_types::id::{Revision, Timestamp};
 use rialto_wire::identity::file;
 use rialto_wire::log_file::LogFile;
-use rialto_wire::otlp::{Attributes, Exported, Exporter, Log, Records, Severity, Source};
+use rialto_wire::otlp::{
+    Attributes, ExportMetrics, Exporter, OtlpLog, OtlpResource, Records, Severity,
+};
 use serde::Serialize;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
@@ -28,16 +30,16 @@ use crate::config::{AuditLogTarget, Config};
 use crate::limits;
 use crate::store::Store;
 
-pub(crate) struct Audit {
-    output: Output,
+pub(crate) struct AuditLog {
+    output: AuditSink,
     /// The revision that was told last, and where it is kept.
     last: Option<Revision>,
-    place: PathBuf,
+    position_path: PathBuf,
     /// Whether the last attempt failed.
     is_broken: bool,
 }
 
-enum Output {
+enum AuditSink {
     Off,
     File(Arc<Mutex<LogFile>>),
     Collector(Exporter),
@@ -46,7 +48,7 @@ enum Output {
 /// An entry of the history, without the documents that changed: `rialto history REVISION` has them.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Line<'a> {
+struct AuditRecord<'a> {
     time: Timestamp,
     revision: Revision,
     actor: &'a str,
@@ -57,42 +59,48 @@ struct Line<'a> {
     refused: Option<&'a str>,
 }
 
-impl Audit {
-    pub(crate) fn start(config: &Config, exported: &Exported) -> anyhow::Result<Self> {
+impl AuditLog {
+    pub(crate) fn start(config: &Config, exported: &ExportMetrics) -> anyhow::Result<Self> {
         let output = match &config.audit_log {
-            AuditLogTarget::Off => Output::Off,
+            AuditLogTarget::Off => AuditSink::Off,
             AuditLogTarget::File(path) => {
                 let opened = LogFile::open(path.clone());
                 let failed = || format!("cannot open the audit log `{}`", path.display());
-                Output::File(Arc::new(Mutex::new(opened.with_context(failed)?)))
+                AuditSink::File(Arc::new(Mutex::new(opened.with_context(failed)?)))
             }
             AuditLogTarget::Otlp => {
-                let source = Source { part: "rialto-bridge", id: config.id.clone(), cluster: None };
+                let source = OtlpResource {
+                    component: "rialto-bridge",
+                    id: config.id.clone(),
+                    cluster: None,
+                };
                 let collector = config.otlp.as_ref().context("`auditLog: otlp` needs `otlp`")?;
                 let exporter = Exporter::start(collector, &source, exported.clone());
-                Output::Collector(exporter.context("`otlp` names no collector that can be used")?)
+                AuditSink::Collector(
+                    exporter.context("`otlp` names no collector that can be used")?,
+                )
             }
         };
-        let place = config.data.join("audit");
-        let kept = std::fs::read_to_string(&place).ok();
+        let position_path = config.data.join("audit");
+        let persisted = std::fs::read_to_string(&position_path).ok();
         Ok(Self {
             output,
-            last: kept.and_then(|text| text.trim().parse().ok()),
-            place,
+            last: persisted.and_then(|text| text.trim().parse().ok()),
+            position_path,
             is_broken: false,
         })
     }
 
     /// Tells of each revision, for ever.
-    pub(crate) async fn follow(&mut self, store: &Store) {
-        if matches!(self.output, Output::Off) {
+    pub(crate) async fn run(&mut self, store: &Store) {
+        if matches!(self.output, AuditSink::Off) {
             return std::future::pending().await;
         }
         let mut revision = store.watch();
         loop {
             self.catch_up(store).await;
             // A refused write is none that changes the revision.
-            if let Ok(Err(_)) = timeout(limits::AUDIT_LOOK, revision.changed()).await {
+            if let Ok(Err(_)) = timeout(limits::AUDIT_POLL_INTERVAL, revision.changed()).await {
                 return std::future::pending().await;
             }
         }
@@ -100,40 +108,40 @@ impl Audit {
 
     /// What cannot be told now is told at one of the next looks.
     async fn catch_up(&mut self, store: &Store) {
-        let told = self.tell_news(store).await;
-        let was_broken = std::mem::replace(&mut self.is_broken, told.is_err());
-        if let Err(error) = &told
+        let result = self.write_new_entries(store).await;
+        let was_broken = std::mem::replace(&mut self.is_broken, result.is_err());
+        if let Err(error) = &result
             && !was_broken
         {
             tracing::warn!(error = %Chain(&**error), "the audit log cannot be written for now");
         }
     }
 
-    async fn tell_news(&mut self, store: &Store) -> anyhow::Result<()> {
-        let news = news(store, self.last);
-        let Some(newest) = news.last().map(|entry| entry.revision) else { return Ok(()) };
+    async fn write_new_entries(&mut self, store: &Store) -> anyhow::Result<()> {
+        let pending = entries_after(store, self.last);
+        let Some(newest) = pending.last().map(|entry| entry.revision) else { return Ok(()) };
         match &mut self.output {
-            Output::Off => {}
-            Output::File(file) => {
+            AuditSink::Off => {}
+            AuditSink::File(file) => {
                 let mut lines = Vec::new();
-                for entry in &news {
-                    serde_json::to_writer(&mut lines, &Line::of(entry))?;
+                for entry in &pending {
+                    serde_json::to_writer(&mut lines, &AuditRecord::of(entry))?;
                     lines.push(b'\n');
                 }
                 write(file, lines).await?;
             }
-            Output::Collector(exporter) => {
-                exporter.sender().send(Records::Logs(news.iter().map(log).collect()));
+            AuditSink::Collector(exporter) => {
+                exporter.sender().send(Records::Logs(pending.iter().map(log).collect()));
             }
         }
         self.last = Some(newest);
-        file::write_private(&self.place, newest.to_string().as_bytes())?;
+        file::write_private(&self.position_path, newest.to_string().as_bytes())?;
         Ok(())
     }
 
     /// Sends what is left.
     pub(crate) async fn finish(self) {
-        if let Output::Collector(exporter) = self.output {
+        if let AuditSink::Collector(exporter) = self.output {
             exporter.finish().await;
         }
     }
@@ -141,27 +149,27 @@ impl Audit {
 
 /// On a thread of its own, which a disk that hangs holds up alone.
 async fn write(file: &Arc<Mutex<LogFile>>, lines: Vec<u8>) -> anyhow::Result<()> {
-    let (told, written) = oneshot::channel();
+    let (sender, written) = oneshot::channel();
     let file = Arc::clone(file);
     thread::Builder::new().name("audit".into()).spawn(move || {
         let mut file = file.lock().unwrap_or_else(PoisonError::into_inner);
         // Who asked may have ended.
-        let _ = told.send(file.write_all(&lines));
+        let _ = sender.send(file.write_all(&lines));
     })?;
     Ok(written.await??)
 }
 
 /// Oldest first.
-fn news(store: &Store, last: Option<Revision>) -> Vec<HistoryEntry> {
+fn entries_after(store: &Store, last: Option<Revision>) -> Vec<HistoryEntry> {
     let state = store.read();
     let entries = state.entries();
     let later = entries.take_while(|entry| last.is_none_or(|last| entry.revision > last));
-    let mut news: Vec<HistoryEntry> = later.cloned().collect();
-    news.reverse();
-    news
+    let mut pending: Vec<HistoryEntry> = later.cloned().collect();
+    pending.reverse();
+    pending
 }
 
-impl<'a> Line<'a> {
+impl<'a> AuditRecord<'a> {
     fn of(entry: &'a HistoryEntry) -> Self {
         Self {
             time: entry.time,
@@ -175,8 +183,8 @@ impl<'a> Line<'a> {
     }
 }
 
-fn log(entry: &HistoryEntry) -> Log {
-    let line = Line::of(entry);
+fn log(entry: &HistoryEntry) -> OtlpLog {
+    let line = AuditRecord::of(entry);
     let mut attributes: Attributes = vec![
         ("rialto.revision", line.revision.to_string().into()),
         ("user.id", line.actor.into()),
@@ -184,7 +192,7 @@ fn log(entry: &HistoryEntry) -> Log {
     ];
     attributes.extend(line.reason.map(|reason| ("rialto.reason", reason.into())));
     attributes.extend(line.refused.map(|refused| ("rialto.refused", refused.into())));
-    Log {
+    OtlpLog {
         unix_ns: line.time.unix_ms * 1_000_000,
         severity: if line.refused.is_some() { Severity::Warn } else { Severity::Info },
         event: "rialto.change",

@@ -4,7 +4,7 @@
 //! Randomness is drawn here, at the border; what signs and seals below gets it as an argument or
 //! draws only a nonce.
 
-mod ring;
+mod key_ring;
 pub mod seal;
 mod secret;
 
@@ -17,9 +17,9 @@ use rialto_types::error::Code;
 use rialto_types::id::{SpiffeId, Timestamp, TrustDomain};
 use rialto_wire::identity::{Issuer, KeyRequest, Svid, issuer, key, svid};
 
-pub use ring::Ring;
+pub use key_ring::KeyRing;
 pub use seal::SealKey;
-pub use secret::Secret;
+pub use secret::TokenSecret;
 
 /// Why the authority could not do what it was asked.
 #[derive(Debug, thiserror::Error)]
@@ -57,7 +57,7 @@ impl Error {
             issuer::Error::IssuerExpired { .. }
             | issuer::Error::Certificate(_)
             | issuer::Error::Key(_)
-            | issuer::Error::OtherKey
+            | issuer::Error::KeyMismatch
             | issuer::Error::Sign { .. } => Code::Internal,
         }
     }
@@ -65,18 +65,18 @@ impl Error {
 
 /// Issues certificates with the sealed issuers of the state.
 #[derive(Debug)]
-pub struct Authority {
-    keys: Ring,
+pub struct CertAuthority {
+    keys: KeyRing,
     /// How long its certificates live.
     lifetime: Duration,
 }
 
-impl Authority {
-    pub fn new(keys: impl Into<Ring>, lifetime: Duration) -> Self {
+impl CertAuthority {
+    pub fn new(keys: impl Into<KeyRing>, lifetime: Duration) -> Self {
         Self { keys: keys.into(), lifetime }
     }
 
-    pub fn keys(&self) -> &Ring {
+    pub fn keys(&self) -> &KeyRing {
         &self.keys
     }
 
@@ -87,11 +87,11 @@ impl Authority {
         domain: &TrustDomain,
         seal: Option<&str>,
         now: Timestamp,
-    ) -> Result<trust::Issuer, Error> {
-        let issuer = Issuer::create(domain, draw()?, now)
+    ) -> Result<trust::SealedCa, Error> {
+        let issuer = Issuer::create(domain, random_bytes()?, now)
             .map_err(|source| Error::Create { domain: domain.clone(), source })?;
         let certificate = STANDARD.encode(issuer.certificate());
-        Ok(trust::Issuer { certificate, ..self.seal(domain, &issuer.key(), seal)? })
+        Ok(trust::SealedCa { certificate, ..self.seal(domain, &issuer.key(), seal)? })
     }
 
     /// An issuer that has this key and no certificate yet.
@@ -100,18 +100,18 @@ impl Authority {
         domain: &TrustDomain,
         key: &[u8],
         seal: Option<&str>,
-    ) -> Result<trust::Issuer, Error> {
+    ) -> Result<trust::SealedCa, Error> {
         let sealed = self.keys.get(seal).and_then(|sealing| sealing.seal(key, domain.as_str()));
         let sealed = sealed.map_err(|source| Error::Seal { domain: domain.clone(), source })?;
         let (sealed_key, seal) = (STANDARD.encode(sealed), seal.map(str::to_owned));
-        Ok(trust::Issuer { sealed_key, certificate: String::new(), seal })
+        Ok(trust::SealedCa { sealed_key, certificate: String::new(), seal })
     }
 
     /// The key of an issuer of the state (PKCS #8, DER).
-    pub(crate) fn open_key(
+    pub(crate) fn unseal_key(
         &self,
         domain: &TrustDomain,
-        issuer: &trust::Issuer,
+        issuer: &trust::SealedCa,
     ) -> Result<Vec<u8>, Error> {
         let sealed = decode(domain, &issuer.sealed_key)?;
         let sealing = self.keys.get(issuer.seal.as_deref());
@@ -120,12 +120,12 @@ impl Authority {
     }
 
     /// The usable form of an issuer of the state.
-    pub fn open_issuer(
+    pub fn unseal_issuer(
         &self,
         domain: &TrustDomain,
-        issuer: &trust::Issuer,
+        issuer: &trust::SealedCa,
     ) -> Result<Issuer, Error> {
-        let (key, certificate) = (self.open_key(domain, issuer)?, anchor(domain, issuer)?);
+        let (key, certificate) = (self.unseal_key(domain, issuer)?, trust_anchor(domain, issuer)?);
         Issuer::from_parts(&certificate, &key)
             .map_err(|source| Error::Issuer { domain: domain.clone(), source })
     }
@@ -136,11 +136,11 @@ impl Authority {
         &self,
         csr: &[u8],
         id: &SpiffeId,
-        issuer: &trust::Issuer,
+        issuer: &trust::SealedCa,
         now: Timestamp,
     ) -> Result<Vec<Vec<u8>>, Error> {
-        self.open_issuer(&id.trust_domain(), issuer)?
-            .sign(csr, id, draw()?, self.lifetime, now)
+        self.unseal_issuer(&id.trust_domain(), issuer)?
+            .sign(csr, id, random_bytes()?, self.lifetime, now)
             .map_err(|source| Error::Sign { id: id.clone(), source })
     }
 
@@ -148,7 +148,7 @@ impl Authority {
     pub fn certify_self(
         &self,
         id: &SpiffeId,
-        issuer: &trust::Issuer,
+        issuer: &trust::SealedCa,
         now: Timestamp,
     ) -> Result<Svid, Error> {
         let request = KeyRequest::new().map_err(|source| Error::Key { id: id.clone(), source })?;
@@ -159,7 +159,7 @@ impl Authority {
 
 /// The certificate of an issuer of the state (DER): the anchor of its trust domain. Its key stays
 /// sealed.
-pub fn anchor(domain: &TrustDomain, issuer: &trust::Issuer) -> Result<Vec<u8>, Error> {
+pub fn trust_anchor(domain: &TrustDomain, issuer: &trust::SealedCa) -> Result<Vec<u8>, Error> {
     decode(domain, &issuer.certificate)
 }
 
@@ -168,7 +168,7 @@ fn decode(domain: &TrustDomain, text: &str) -> Result<Vec<u8>, Error> {
 }
 
 /// Bytes from the system's source of randomness.
-pub fn draw<const N: usize>() -> Result<[u8; N], Error> {
+pub fn random_bytes<const N: usize>() -> Result<[u8; N], Error> {
     let mut bytes = [0; N];
     aws_lc_rs::rand::fill(&mut bytes).map_err(|_| Error::Random)?;
     Ok(bytes)

@@ -7,10 +7,10 @@ use std::time::Duration;
 use crate::limits;
 use rialto_types::duration;
 use rialto_types::id::InstanceId;
-use rialto_wire::bridges::own_address_towards;
+use rialto_wire::control_plane::local_address_for;
 use rialto_wire::identity::CertificateFiles;
-use rialto_wire::otlp::Collector;
-use rialto_wire::web::{Base, Site};
+use rialto_wire::otlp::OtlpCollector;
+use rialto_wire::web::{BaseUrl, ExternalServer};
 use serde::{Deserialize, Serialize};
 
 /// A member of the control plane.
@@ -58,7 +58,7 @@ pub struct Config {
     pub given_token_file: Option<PathBuf>,
     /// The other nodes, which this one joins by itself when its data directory is empty.
     #[serde(default)]
-    pub group: Option<Group>,
+    pub group: Option<PeerGroup>,
     /// A backup to begin from, instead of a new federation, when the data directory is empty.
     #[serde(default)]
     pub restore_from: Option<PathBuf>,
@@ -75,16 +75,16 @@ pub struct Config {
     pub audit_log: AuditLogTarget,
     /// The collector for it, where that says so.
     #[serde(default)]
-    pub otlp: Option<Collector>,
+    pub otlp: Option<OtlpCollector>,
     /// What knows of the gateways' traffic for longer than members do.
     #[serde(default)]
-    pub prometheus: Option<Site>,
+    pub prometheus: Option<ExternalServer>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Group {
-    pub peers: Vec<Peer>,
+pub struct PeerGroup {
+    pub peers: Vec<GroupPeer>,
     /// Whether this node founds the federation if no peer has one. At most one node may.
     #[serde(default)]
     pub bootstrap: bool,
@@ -93,9 +93,9 @@ pub struct Group {
 /// Another node of the group.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Peer {
+pub struct GroupPeer {
     /// `http://HOST:PORT` of its admin port.
-    pub admin: Base,
+    pub admin: BaseUrl,
     /// `https://HOST:PORT` of its REST API.
     pub rest: String,
 }
@@ -130,7 +130,7 @@ pub enum Error {
 }
 
 impl Config {
-    pub fn check(&self) -> Result<(), Error> {
+    pub fn validate(&self) -> Result<(), Error> {
         let lifetime = self.certificate_lifetime;
         if !(limits::CERTIFICATE_TTL_MIN..=limits::CERTIFICATE_TTL_MAX).contains(&lifetime) {
             return Err(Error::CertificateLifetime(lifetime));
@@ -161,7 +161,7 @@ impl Config {
     /// by which the machine speaks to its network.
     pub(crate) fn advertised(&self) -> String {
         let listen = || match self.listen.ip() {
-            any if any.is_unspecified() => SocketAddr::new(outward(any), self.listen.port()),
+            any if any.is_unspecified() => SocketAddr::new(outbound_ip(any), self.listen.port()),
             _ => self.listen,
         };
         self.advertise.clone().unwrap_or_else(|| listen().to_string())
@@ -170,13 +170,13 @@ impl Config {
 
 /// By which of its addresses this machine would send to strangers; loopback if it has no way to
 /// them.
-fn outward(any: IpAddr) -> IpAddr {
+fn outbound_ip(any: IpAddr) -> IpAddr {
     // For documentation (RFC 5737, RFC 3849): nobody has them, and they are routed as others are.
-    let strangers: [IpAddr; 2] =
+    let probes: [IpAddr; 2] =
         [Ipv4Addr::new(192, 0, 2, 1).into(), Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1).into()];
     // A wildcard of IPv6 takes IPv4, too.
-    let usable = strangers.into_iter().filter(|stranger| any.is_ipv6() || stranger.is_ipv4());
-    let own = usable.filter_map(|stranger| own_address_towards((stranger, 9).into())).next();
+    let usable = probes.into_iter().filter(|probe| any.is_ipv6() || probe.is_ipv4());
+    let own = usable.filter_map(|probe| local_address_for((probe, 9).into())).next();
     own.unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST))
 }
 

@@ -7,10 +7,10 @@ use futures::future::join_all;
 use rialto_wire::identity::now;
 
 use crate::limits;
-use crate::service::Service;
+use crate::service::NodeService;
 
 /// Runs until dropped.
-pub(crate) async fn run(service: &Service) {
+pub(crate) async fn run(service: &NodeService) {
     loop {
         let (lost, epoch): (Vec<_>, u64) = {
             let state = service.store.read();

@@ -5,39 +5,39 @@
 
 use anyhow::{Context as _, ensure};
 use futures::future::join_all;
-use rialto_types::cluster::{ContactState, JoinTokenRequest, Joiner, Platform};
+use rialto_types::cluster::{ContactState, JoinRole, JoinTokenRequest, Platform};
 use rialto_types::id::InstanceId;
-use rialto_wire::client::{Client, Server, WriteOptions, tls_config};
+use rialto_wire::client::{RestClient, RestEndpoint, WriteOptions, tls_config};
 use rialto_wire::enroll::{self, Enrolled};
 use rialto_wire::grpc::MemberSecrets;
 use rialto_wire::identity::{TrustBundle, proof, token};
-use rialto_wire::web::Site;
+use rialto_wire::web::ExternalServer;
 use tokio::time::{sleep, timeout};
 
-use crate::authority::Secret;
-use crate::config::{Config, Group, Peer};
+use crate::authority::TokenSecret;
+use crate::config::{Config, GroupPeer, PeerGroup};
 use crate::limits;
 
 pub(crate) type Redeemed = (Enrolled, Option<MemberSecrets>);
 
 /// Tries until it has joined. `None` if no peer has a federation and this node is to found it.
-pub(crate) async fn join(config: &Config, group: &Group) -> anyhow::Result<Option<Redeemed>> {
+pub(crate) async fn join(config: &Config, group: &PeerGroup) -> anyhow::Result<Option<Redeemed>> {
     let path = config.given_token_file.as_deref().context("`group` needs `givenTokenFile`")?;
     let mut logged = String::new();
     loop {
         // Read each time: somebody may be correcting it.
-        let secret = Secret::read(path)?;
-        let asked =
+        let secret = TokenSecret::read(path)?;
+        let proofs =
             group.peers.iter().map(|peer| proof::fetch(peer.admin.clone(), secret.reveal()));
         let mut problem = None;
-        for (peer, proved) in group.peers.iter().zip(join_all(asked).await) {
+        for (peer, proved) in group.peers.iter().zip(join_all(proofs).await) {
             let joined = match proved {
                 Err(proof::Error::Fetch(_)) => continue,
-                Err(error @ proof::Error::OtherToken) => Err(error.into()),
+                Err(error @ proof::Error::TokenMismatch) => Err(error.into()),
                 Ok(bundle) => {
                     let attempt = join_at(config, peer, &bundle, &secret);
                     let late = |_| Err(anyhow::anyhow!("it did not answer in time"));
-                    timeout(limits::GROUP_JOIN_TIME_MAX, attempt).await.unwrap_or_else(late)
+                    timeout(limits::GROUP_JOIN_TIMEOUT, attempt).await.unwrap_or_else(late)
                 }
             };
             match joined {
@@ -53,15 +53,15 @@ pub(crate) async fn join(config: &Config, group: &Group) -> anyhow::Result<Optio
             tracing::warn!(problem, "this node has not joined its group yet; trying again");
             logged = problem;
         }
-        sleep(limits::GROUP_JOIN_PAUSE).await;
+        sleep(limits::GROUP_JOIN_RETRY_DELAY).await;
     }
 }
 
 /// Whether some peer could let this node join now. If so, a node that has not joined is at fault,
 /// and a rollout must not go on to stop the next one.
-pub(crate) async fn is_open(config: &Config) -> bool {
-    let is_open = async |peer: &Peer| {
-        let site = Site { url: peer.admin.clone(), headers_file: None, ca_file: None };
+pub(crate) async fn is_joinable(config: &Config) -> bool {
+    let is_open = async |peer: &GroupPeer| {
+        let site = ExternalServer { url: peer.admin.clone(), headers_file: None, ca_file: None };
         site.get("/readyz", &[]).await.is_ok() && site.get(proof::PATH, &[]).await.is_ok()
     };
     let peers = config.group.iter().flat_map(|group| &group.peers);
@@ -70,16 +70,16 @@ pub(crate) async fn is_open(config: &Config) -> bool {
 
 async fn join_at(
     config: &Config,
-    peer: &Peer,
+    peer: &GroupPeer,
     bundle: &TrustBundle,
-    secret: &Secret,
+    secret: &TokenSecret,
 ) -> anyhow::Result<Redeemed> {
-    let server = Server::parse(&peer.rest, tls_config(bundle))?;
-    let client = Client::new(server, secret.reveal().into(), limits::GROUP_JOIN_TIME_MAX);
+    let server = RestEndpoint::parse(&peer.rest, tls_config(bundle))?;
+    let client = RestClient::new(server, secret.reveal().into(), limits::GROUP_JOIN_TIMEOUT);
     let reason = Some(format!("{} joins its group with an empty data directory", config.id));
     remove_predecessor(&client, &config.id, reason.clone()).await?;
     let request = JoinTokenRequest {
-        role: Joiner::Member,
+        role: JoinRole::Member,
         cluster: None,
         ttl: limits::JOIN_TOKEN_TTL_DEFAULT,
         platform: Platform::Machine,
@@ -89,7 +89,7 @@ async fn join_at(
 }
 
 async fn remove_predecessor(
-    client: &Client,
+    client: &RestClient,
     id: &InstanceId,
     reason: Option<String>,
 ) -> anyhow::Result<()> {

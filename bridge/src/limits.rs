@@ -45,14 +45,14 @@ pub(crate) const SIGN_IN_ADDRESSES_MAX: usize = 1_024;
 pub(crate) const DELTA_PART_BYTES: usize = 1024 * 1024;
 /// Deltas whose removals are remembered until the subscriber says that it took them: far more than
 /// are ever on their way.
-pub(crate) const DELTAS_UNANSWERED_MAX: usize = 1_024;
+pub(crate) const DELTAS_UNACKED_MAX: usize = 1_024;
 /// Snapshots of other clusters in which an entry is looked for before it is kept once more: most
 /// are the same in all.
 pub(crate) const PUBLISHED_SHARED_MAX: usize = 4;
 /// How old the list of gateways may be by which a write names those of older releases.
-pub(crate) const GATHERED_LATELY: Duration = Duration::from_secs(3);
+pub(crate) const GATHER_CACHE_TTL: Duration = Duration::from_secs(3);
 /// A member answers another within this time, or it is named as silent: a person waits for it.
-pub(crate) const MEMBER_ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const MEMBER_RPC_TIMEOUT: Duration = Duration::from_secs(1);
 /// For every member to write the snapshot that ends an upgrade; well within a client's patience.
 pub(crate) const UPGRADE_STORED_TIMEOUT: Duration = Duration::from_secs(5);
 /// A gateway explains within this time, or another one is asked.
@@ -60,17 +60,17 @@ pub(crate) const EXPLAIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// A member that was asked to pass a question on answers within this time: two gateways' turns.
 pub(crate) const EXPLAIN_RELAY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Questions that wait for one gateway; more are asked elsewhere.
-pub(crate) const EXPLAIN_QUESTIONS_MAX: usize = 16;
+pub(crate) const EXPLAIN_QUEUE_MAX: usize = 16;
 
 // traffic figures
 
 /// Bytes of one answer to a member that asks for figures, before the last interval in it; it asks
 /// again for the rest.
-pub(crate) const TRAFFIC_ANSWER_BYTES: usize = 1024 * 1024;
+pub(crate) const TRAFFIC_PAGE_BYTES: usize = 1024 * 1024;
 /// Such answers in a row; the rest comes two seconds later.
-pub(crate) const TRAFFIC_ANSWERS_MAX: usize = 64;
+pub(crate) const TRAFFIC_PAGES_MAX: usize = 64;
 /// Figures of other members are given up if nobody asked for this long: memory.
-pub(crate) const TRAFFIC_FORGOTTEN: Duration = Duration::from_secs(60);
+pub(crate) const TRAFFIC_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 // raft
 
@@ -140,17 +140,17 @@ pub(crate) const RAFT_LEADER_RETRY_DELAY: Duration = Duration::from_millis(100);
 // audit log
 
 /// How often it is looked for refused writes, which nothing else announces.
-pub(crate) const AUDIT_LOOK: Duration = Duration::from_secs(1);
+pub(crate) const AUDIT_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 // joining, restoring and checking
 
 /// How often a join looks again whether the cluster's agent is alive.
-pub(crate) const VACANCY_LOOK: Duration = Duration::from_millis(250);
+pub(crate) const VACANCY_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// A node that joins its group gives one attempt this long, and waits so long before the next.
-pub(crate) const GROUP_JOIN_TIME_MAX: Duration = Duration::from_secs(30);
-pub(crate) const GROUP_JOIN_PAUSE: Duration = Duration::from_secs(1);
+pub(crate) const GROUP_JOIN_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const GROUP_JOIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// A node that has found no quorum for so long lets an orchestrator start the next node.
-pub(crate) const ALONE_AFTER: Duration = Duration::from_secs(15);
+pub(crate) const QUORUM_WAIT: Duration = Duration::from_secs(15);
 /// Characters of an administrator's token that somebody else made: its hash is the key of a proof
 /// that anybody can fetch, so it must not be guessable.
 pub(crate) const ADMIN_TOKEN_CHARS_MIN: usize = 32;

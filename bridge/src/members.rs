@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use crate::limits;
 use futures::future::join_all;
-use rialto_core::heard::{self, MemberReport, Report};
+use rialto_core::liveness::{self, LivenessReport, MemberReport};
 use rialto_core::state::trust::Member;
 use rialto_types::cluster::bridge_trust_domain;
 use rialto_types::format::Format;
@@ -17,7 +17,7 @@ use rialto_wire::grpc::{
     AddSealKeyRequest, DismissRequest, ExplainAnswer, ExplainRelay, ObservedReply, ObservedRequest,
     QuotaReply, QuotaRequest, TrafficReply, TrafficRequest, status_problem,
 };
-use rialto_wire::identity::{Expected, Identity};
+use rialto_wire::identity::{ExpectedPeer, Identity};
 use rialto_wire::transport;
 use tonic::transport::Channel;
 
@@ -32,18 +32,18 @@ pub struct Members {
     identity: Identity,
     store: Store,
     /// What a joining member was told: used until the state itself is here.
-    told: Vec<Member>,
+    seeds: Vec<Member>,
     channels: Mutex<BTreeMap<MemberId, (String, Channel)>>,
-    silent_since: Mutex<BTreeMap<MemberId, Instant>>,
-    lately: tokio::sync::Mutex<Option<(Instant, Arc<Gathered>)>>,
+    unreachable_since: Mutex<BTreeMap<MemberId, Instant>>,
+    cached: tokio::sync::Mutex<Option<(Instant, Arc<LivenessReports>)>>,
     /// The last result of [`Self::gather_shared`], and when that gathering began.
-    shared: tokio::sync::Mutex<Option<(Instant, Arc<Gathered>)>>,
+    shared: tokio::sync::Mutex<Option<(Instant, Arc<LivenessReports>)>>,
 }
 
 /// What all members hear, and who of them did not answer.
 #[derive(Debug, Default)]
-pub struct Gathered {
-    pub merged: Report,
+pub struct LivenessReports {
+    pub merged: LivenessReport,
     pub members: Vec<MemberReport>,
     /// Members that are silent, or started again, for less than a lease: what only they heard may
     /// be missing.
@@ -51,15 +51,15 @@ pub struct Gathered {
 }
 
 impl Members {
-    pub fn new(own: MemberId, identity: Identity, store: Store, told: Vec<Member>) -> Self {
+    pub fn new(own: MemberId, identity: Identity, store: Store, seeds: Vec<Member>) -> Self {
         Self {
             own,
             identity,
             store,
-            told,
+            seeds,
             channels: Mutex::default(),
-            silent_since: Mutex::default(),
-            lately: tokio::sync::Mutex::default(),
+            unreachable_since: Mutex::default(),
+            cached: tokio::sync::Mutex::default(),
             shared: tokio::sync::Mutex::default(),
         }
     }
@@ -70,26 +70,26 @@ impl Members {
 
     /// Asks every member what it reads.
     pub async fn formats(&self) -> Vec<MemberFormat> {
-        let asked = self.all().into_iter().map(async |known| {
+        let calls = self.all().into_iter().map(async |known| {
             let reads = match MemberId::new(known.raft_id) {
-                Some(member) if member == self.own => Some(Format::OWN),
-                Some(member) => self.observed(member).await.map(|reply| reply.format.into()),
+                Some(member) if member == self.own => Some(Format::CURRENT),
+                Some(member) => self.fetch_liveness(member).await.map(|reply| reply.format.into()),
                 None => None,
             };
             MemberFormat { id: known.name, reads }
         });
-        join_all(asked).await
+        join_all(calls).await
     }
 
     /// Every member, from the state or, before it is here, from what we were told.
     pub fn all(&self) -> Vec<Member> {
         let known: Vec<Member> = self.store.read().members().cloned().collect();
-        if known.is_empty() { self.told.clone() } else { known }
+        if known.is_empty() { self.seeds.clone() } else { known }
     }
 
     /// Which member an identity is.
     pub fn identify(&self, id: &SpiffeId) -> Option<MemberId> {
-        let (role, name) = id.as_part()?;
+        let (role, name) = id.as_component()?;
         if role != Role::Member || id.trust_domain() != bridge_trust_domain() {
             return None;
         }
@@ -110,9 +110,9 @@ impl Members {
         {
             return Some(channel.clone());
         }
-        let id = SpiffeId::part(&bridge_trust_domain(), Role::Member, &known.name);
+        let id = SpiffeId::component(&bridge_trust_domain(), Role::Member, &known.name);
         let addresses = vec![known.address.clone()];
-        let channel = transport::connect(addresses, &self.identity, Expected::Exactly(id));
+        let channel = transport::connect(addresses, &self.identity, ExpectedPeer::Exactly(id));
         channels.insert(member, (known.address, channel.clone()));
         Some(channel)
     }
@@ -123,43 +123,46 @@ impl Members {
     }
 
     /// Asks every member what it hears.
-    pub async fn gather(&self, own: Report) -> Gathered {
+    pub async fn gather(&self, own: LivenessReport) -> LivenessReports {
         let others = self.all().into_iter().filter(|known| known.raft_id != self.own.get());
-        let asked = others.map(async |known| {
+        let calls = others.map(async |known| {
             let member = MemberId::new(known.raft_id);
             let report = match member {
-                Some(member) => self.ask(member).await,
+                Some(member) => self.fetch_report(member).await,
                 None => None,
             };
             (known, report)
         });
-        let mut gathered = Gathered::default();
+        let mut gathered = LivenessReports::default();
         let mut reports = vec![own];
-        for (known, report) in join_all(asked).await {
+        for (known, report) in join_all(calls).await {
             match report {
                 Some(report) => reports.push(report),
-                None if self.is_newly_silent(&known) => {
+                None if self.is_newly_unreachable(&known) => {
                     gathered.warnings.push(format!("member {} does not answer", known.name));
                 }
                 None => {}
             }
         }
         gathered.members = reports.iter().filter_map(|report| report.member.clone()).collect();
-        gathered.warnings.extend(heard::unsettled(&self.all(), &gathered.members));
+        gathered.warnings.extend(liveness::restart_warnings(&self.all(), &gathered.members));
         let state = self.store.read();
         let is_member = |cluster: &ClusterName| state.cluster(cluster).is_some();
-        gathered.merged = heard::merge(&reports).of_clusters(is_member);
+        gathered.merged = liveness::merge(&reports).filter_clusters(is_member);
         gathered
     }
 
     /// The same of a moment ago, so that many writes in a row do not each wait for a silent member.
-    pub async fn gathered_lately(&self, own: impl FnOnce() -> Report) -> Arc<Gathered> {
-        let mut lately = self.lately.lock().await;
-        match &*lately {
-            Some((at, gathered)) if at.elapsed() < limits::GATHERED_LATELY => gathered.clone(),
+    pub async fn gather_cached(
+        &self,
+        own: impl FnOnce() -> LivenessReport,
+    ) -> Arc<LivenessReports> {
+        let mut cached = self.cached.lock().await;
+        match &*cached {
+            Some((at, gathered)) if at.elapsed() < limits::GATHER_CACHE_TTL => gathered.clone(),
             _ => {
                 let gathered = Arc::new(self.gather(own()).await);
-                *lately = Some((Instant::now(), gathered.clone()));
+                *cached = Some((Instant::now(), gathered.clone()));
                 gathered
             }
         }
@@ -167,33 +170,36 @@ impl Members {
 
     /// A gathering that began after this call, and when it did. Callers that wait at the same time
     /// share one, so that a thousand agents which start together do not cause a thousand.
-    pub async fn gather_shared(&self, own: impl FnOnce() -> Report) -> (Instant, Arc<Gathered>) {
-        let asked = Instant::now();
+    pub async fn gather_shared(
+        &self,
+        own: impl FnOnce() -> LivenessReport,
+    ) -> (Instant, Arc<LivenessReports>) {
+        let called_at = Instant::now();
         let mut shared = self.shared.lock().await;
-        if let Some(fresh) = shared.as_ref().filter(|(began, _)| *began >= asked) {
+        if let Some(fresh) = shared.as_ref().filter(|(began, _)| *began >= called_at) {
             return fresh.clone();
         }
         let began = Instant::now();
         shared.insert((began, Arc::new(self.gather(own()).await))).clone()
     }
 
-    async fn observed(&self, member: MemberId) -> Option<ObservedReply> {
+    async fn fetch_liveness(&self, member: MemberId) -> Option<ObservedReply> {
         let mut client = self.client(member)?;
         let call = client.observed(ObservedRequest {});
-        let answered = tokio::time::timeout(limits::MEMBER_ANSWER_TIMEOUT, call).await;
-        Some(answered.ok()?.ok()?.into_inner())
+        let response = tokio::time::timeout(limits::MEMBER_RPC_TIMEOUT, call).await;
+        Some(response.ok()?.ok()?.into_inner())
     }
 
-    async fn ask(&self, member: MemberId) -> Option<Report> {
-        let report = serde_json::from_slice(&self.observed(member).await?.observed).ok()?;
-        self.silent_since.lock().unwrap_or_else(PoisonError::into_inner).remove(&member);
+    async fn fetch_report(&self, member: MemberId) -> Option<LivenessReport> {
+        let report = serde_json::from_slice(&self.fetch_liveness(member).await?.observed).ok()?;
+        self.unreachable_since.lock().unwrap_or_else(PoisonError::into_inner).remove(&member);
         Some(report)
     }
 
-    fn is_newly_silent(&self, known: &Member) -> bool {
+    fn is_newly_unreachable(&self, known: &Member) -> bool {
         let Some(member) = MemberId::new(known.raft_id) else { return true };
-        let mut silent = self.silent_since.lock().unwrap_or_else(PoisonError::into_inner);
-        let since = *silent.entry(member).or_insert_with(Instant::now);
+        let mut unreachable = self.unreachable_since.lock().unwrap_or_else(PoisonError::into_inner);
+        let since = *unreachable.entry(member).or_insert_with(Instant::now);
         since.elapsed() <= limits::LEASE
     }
 
@@ -203,9 +209,10 @@ impl Members {
             let member = MemberId::new(known.raft_id).filter(|member| *member != self.own);
             let Some(mut client) = member.and_then(|member| self.client(member)) else { continue };
             let call = client.explain(relay.clone());
-            if let Ok(Ok(answer)) = tokio::time::timeout(limits::EXPLAIN_RELAY_TIMEOUT, call).await
+            if let Ok(Ok(response)) =
+                tokio::time::timeout(limits::EXPLAIN_RELAY_TIMEOUT, call).await
             {
-                return Some(answer.into_inner());
+                return Some(response.into_inner());
             }
         }
         None
@@ -221,16 +228,16 @@ impl Members {
     pub async fn traffic(&self, member: MemberId, request: TrafficRequest) -> Option<TrafficReply> {
         let mut client = self.client(member)?;
         let call = client.traffic(request);
-        let answered = tokio::time::timeout(limits::MEMBER_ANSWER_TIMEOUT, call).await;
-        Some(answered.ok()?.ok()?.into_inner())
+        let response = tokio::time::timeout(limits::MEMBER_RPC_TIMEOUT, call).await;
+        Some(response.ok()?.ok()?.into_inner())
     }
 
     /// Tells a member the shares of its gateways, and what they ask for; as above, but sooner: the
     /// next question comes.
     pub async fn quota(&self, member: MemberId, request: QuotaRequest) -> Option<QuotaReply> {
         let mut client = self.client(member)?;
-        let answered = tokio::time::timeout(limits::QUOTA_STEP, client.quota(request)).await;
-        Some(answered.ok()?.ok()?.into_inner())
+        let response = tokio::time::timeout(limits::QUOTA_STEP, client.quota(request)).await;
+        Some(response.ok()?.ok()?.into_inner())
     }
 
     /// Tells a node that a recovery left it out, if it runs.
@@ -247,16 +254,16 @@ impl Members {
     pub async fn add_seal_key(&self, member: MemberId, key: &SealKey) -> Result<(), String> {
         let mut client = self.client(member).ok_or("its address is not known")?;
         let call = client.add_seal_key(AddSealKeyRequest { key: key.as_bytes().to_vec().into() });
-        let answered = tokio::time::timeout(limits::CONNECT_TIMEOUT, call).await;
-        let answered = answered.map_err(|_| "it does not answer")?;
-        answered.map(drop).map_err(|status| status_problem(&status).detail)
+        let response = tokio::time::timeout(limits::CONNECT_TIMEOUT, call).await;
+        let response = response.map_err(|_| "it does not answer")?;
+        response.map(drop).map_err(|status| status_problem(&status).detail)
     }
 
     /// Notices who is silent, so that a write need not wait a lease for a member long gone.
     pub async fn watch(self: Arc<Self>) {
         loop {
-            tokio::time::sleep(limits::LEASE_BEAT).await;
-            self.gather(Report::default()).await;
+            tokio::time::sleep(limits::HEARTBEAT_INTERVAL).await;
+            self.gather(LivenessReport::default()).await;
         }
     }
 }

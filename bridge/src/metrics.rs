@@ -10,11 +10,11 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
-use rialto_types::check::{Check, CheckLevel};
-use rialto_types::rollout::Phase;
-use rialto_wire::admin::{IdentityFigures, encode_metrics};
+use rialto_types::check::{CheckLevel, CheckOutcome};
+use rialto_types::rollout::RolloutPhase;
+use rialto_wire::admin::{IdentityMetrics, encode_metrics};
 use rialto_wire::identity::Identity;
-use rialto_wire::otlp::Exported;
+use rialto_wire::otlp::ExportMetrics;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -49,12 +49,12 @@ pub(crate) struct Metrics {
     traffic_reports: Family<ResultLabel, Counter>,
     rollouts: Family<PhaseLabel, Gauge>,
     checks: Family<CheckLabels, Gauge>,
-    pub(crate) exported: Exported,
+    pub(crate) exported: ExportMetrics,
 }
 
 /// What raft says, for gauges.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct RaftFigures {
+pub(crate) struct RaftStats {
     pub(crate) term: u64,
     pub(crate) applied: u64,
     pub(crate) commit: u64,
@@ -70,8 +70,8 @@ fn gauge(registry: &mut Registry, name: &str, help: &str) -> Gauge {
 impl Metrics {
     pub(crate) fn new(identity: &Identity) -> Self {
         let mut registry = Registry::with_prefix("rialto");
-        registry.register_collector(Box::new(IdentityFigures(identity.clone())));
-        let exported = Exported::default();
+        registry.register_collector(Box::new(IdentityMetrics(identity.clone())));
+        let exported = ExportMetrics::default();
         exported.register(&mut registry);
         let proposals = Family::<ResultLabel, Counter>::default();
         registry.register("raft_proposals", "Changes proposed by this member", proposals.clone());
@@ -120,11 +120,16 @@ impl Metrics {
     }
 
     /// `None` when as many watches as allowed are open.
-    pub(crate) fn watch_opened(&self) -> Option<OwnedSemaphorePermit> {
+    pub(crate) fn acquire_watch(&self) -> Option<OwnedSemaphorePermit> {
         self.watches.clone().try_acquire_owned().ok()
     }
 
-    pub(crate) fn text(&self, raft: RaftFigures, rollouts: &[Phase], problems: &[Check]) -> String {
+    pub(crate) fn text(
+        &self,
+        raft: RaftStats,
+        rollouts: &[RolloutPhase],
+        problems: &[CheckOutcome],
+    ) -> String {
         // Held from here on: another scrape must not see the labels half rebuilt.
         let registry = self.registry.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         self.checks.clear();
@@ -142,8 +147,8 @@ impl Metrics {
         self.applied.set(number(raft.applied));
         self.commit.set(number(raft.commit));
         self.is_leader.set(i64::from(raft.is_leader));
-        for phase in Phase::ALL {
-            let count = rollouts.iter().filter(|held| **held == phase).count();
+        for phase in RolloutPhase::ALL {
+            let count = rollouts.iter().filter(|other| **other == phase).count();
             let label = PhaseLabel { phase: phase.as_str() };
             self.rollouts.get_or_create(&label).set(i64::try_from(count).unwrap_or(i64::MAX));
         }

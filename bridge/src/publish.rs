@@ -13,7 +13,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use rialto_core::compile::{Common, Source};
+use rialto_core::compile::{Compilation, EntrySource};
 use rialto_core::state::State;
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, Revision};
@@ -22,27 +22,27 @@ use rialto_types::snapshot;
 use rialto_wire::grpc::{Entry, delta_entry};
 use tokio::sync::{Notify, watch};
 
+use crate::blocking::run_blocking;
 use crate::limits;
-use crate::long::long;
 use crate::store::Store;
 
 mod cursor;
 
-pub use cursor::Cursor;
+pub use cursor::DeltaCursor;
 
 /// By name.
-type Entries = Map<Arc<str>, Arc<Forms>>;
+type Entries = Map<Arc<str>, Arc<EncodedEntry>>;
 
 /// One entry, encoded for every reader; nearly all have one form for all.
 #[derive(Debug, PartialEq)]
-struct Forms {
+struct EncodedEntry {
     newest: Entry,
     /// For readers of these formats, which get another form, or nothing.
     older: BTreeMap<Format, Option<Entry>>,
 }
 
-impl Forms {
-    fn new(entry: &snapshot::Entry) -> Self {
+impl EncodedEntry {
+    fn new(entry: &snapshot::SnapshotEntry) -> Self {
         let older = Format::older_than(entry.format());
         let older =
             older.map(|format| (format, entry.for_reader(format).as_ref().map(delta_entry)));
@@ -56,34 +56,34 @@ impl Forms {
 
 /// One cluster's snapshot in the form in which it is sent.
 #[derive(Debug, Default)]
-pub struct Published {
+pub struct PublishedSnapshot {
     revision: Revision,
-    common: Arc<Common>,
+    common: Arc<Compilation>,
     entries: Entries,
 }
 
-impl Published {
+impl PublishedSnapshot {
     /// A cluster's snapshot, compiled from scratch.
     pub fn of(state: &State, cluster: &ClusterName) -> Self {
-        let common = Arc::new(Common::new(state, &Common::default()));
+        let common = Arc::new(Compilation::new(state, &Compilation::default()));
         Self::new(common, cluster, &Self::default(), &[])
     }
 
     /// Encodes what `before`, of the same cluster, does not have. `others` are of other clusters:
     /// most of their entries are the same.
     fn new(
-        common: Arc<Common>,
+        common: Arc<Compilation>,
         cluster: &ClusterName,
         before: &Self,
         others: &[Arc<Self>],
     ) -> Self {
         let revision = common.revision();
-        let encoded = |name: &Arc<str>, source: Source| {
-            let forms = Forms::new(&source.entry());
-            let mut held = others.iter().map(|other| &other.entries).chain([&before.entries]);
-            let is_same = |held: &&Arc<Forms>| held.newest.hash == forms.newest.hash;
-            let same = held.find_map(|held| held.get(name).filter(is_same));
-            same.cloned().unwrap_or_else(|| Arc::new(forms))
+        let encoded = |name: &Arc<str>, source: EntrySource| {
+            let entry = EncodedEntry::new(&source.entry());
+            let mut existing = others.iter().map(|other| &other.entries).chain([&before.entries]);
+            let is_same = |existing: &&Arc<EncodedEntry>| existing.newest.hash == entry.newest.hash;
+            let same = existing.find_map(|existing| existing.get(name).filter(is_same));
+            same.cloned().unwrap_or_else(|| Arc::new(entry))
         };
         let Some(changes) = common.since(&before.common, cluster) else {
             let sources = common.sources(cluster).into_iter();
@@ -102,31 +102,34 @@ impl Published {
 }
 
 /// Nothing until it is compiled for the first time.
-type Sender = watch::Sender<Option<Arc<Published>>>;
+type SnapshotSender = watch::Sender<Option<Arc<PublishedSnapshot>>>;
 
 /// Publishes to whoever subscribes; a cluster without subscribers costs nothing.
 #[derive(Debug)]
 pub struct Publisher {
-    shared: Arc<Shared>,
+    shared: Arc<PublisherState>,
     subscribed: Notify,
 }
 
 #[derive(Debug)]
-struct Shared {
+struct PublisherState {
     store: Store,
-    clusters: Mutex<BTreeMap<ClusterName, Sender>>,
+    clusters: Mutex<BTreeMap<ClusterName, SnapshotSender>>,
     /// Of the last compilation.
-    common: Mutex<Arc<Common>>,
+    common: Mutex<Arc<Compilation>>,
 }
 
 impl Publisher {
     pub fn new(store: Store) -> Self {
-        let shared = Shared { store, clusters: Mutex::default(), common: Mutex::default() };
+        let shared = PublisherState { store, clusters: Mutex::default(), common: Mutex::default() };
         Self { shared: Arc::new(shared), subscribed: Notify::new() }
     }
 
     /// The cluster's snapshot from now on.
-    pub fn subscribe(&self, cluster: &ClusterName) -> watch::Receiver<Option<Arc<Published>>> {
+    pub fn subscribe(
+        &self,
+        cluster: &ClusterName,
+    ) -> watch::Receiver<Option<Arc<PublishedSnapshot>>> {
         let mut clusters = lock(&self.shared.clusters);
         if let Some(sender) = clusters.get(cluster) {
             return sender.subscribe();
@@ -147,14 +150,14 @@ impl Publisher {
             }
             revision.borrow_and_update();
             let shared = self.shared.clone();
-            long(move || shared.refresh()).await;
+            run_blocking(move || shared.refresh()).await;
         }
     }
 }
 
-impl Shared {
+impl PublisherState {
     fn refresh(&self) {
-        let wanted: Vec<(ClusterName, Sender)> = {
+        let wanted: Vec<(ClusterName, SnapshotSender)> = {
             let mut clusters = lock(&self.clusters);
             clusters.retain(|_, sender| sender.receiver_count() > 0);
             clusters.iter().map(|(name, sender)| (name.clone(), sender.clone())).collect()
@@ -166,16 +169,17 @@ impl Shared {
         // One for all clusters: they get the same revision, and what changes meanwhile is the next.
         let state = self.store.copy();
         if common.revision() != state.revision() {
-            *common = Arc::new(Common::new(&state, &common));
+            *common = Arc::new(Compilation::new(&state, &common));
         }
         let mut others = Vec::new();
         for (cluster, sender) in wanted {
-            let held = sender.borrow().clone();
-            let published = match held {
-                Some(held) if held.revision == state.revision() => held,
-                held => {
-                    let held = held.unwrap_or_default();
-                    let published = Published::new(common.clone(), &cluster, &held, &others);
+            let current = sender.borrow().clone();
+            let published = match current {
+                Some(current) if current.revision == state.revision() => current,
+                current => {
+                    let current = current.unwrap_or_default();
+                    let published =
+                        PublishedSnapshot::new(common.clone(), &cluster, &current, &others);
                     let published = Arc::new(published);
                     sender.send_replace(Some(published.clone()));
                     published

@@ -13,44 +13,49 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::future::join_all;
-use rialto_core::quota::{Divider, Told};
-use rialto_core::traffic::Gateway;
-use rialto_types::quota::Shares;
+use rialto_core::quota::{DemandReport, QuotaAllocator};
+use rialto_core::traffic::GatewayKey;
+use rialto_types::quota::QuotaShares;
 use rialto_wire::grpc::{GatewayDemands, GatewayShares, QuotaReply, QuotaRequest};
 use tokio::sync::watch;
 
 use crate::limits;
 use crate::members::Members;
-use crate::raft::{MemberId, Role, Status};
+use crate::raft::{MemberId, RaftRole, RaftStatus};
 
 /// What this member knows of the gateways that are subscribed here; one per process.
 #[derive(Debug, Default)]
-pub(crate) struct Quotas {
-    told: Mutex<BTreeMap<Gateway, (Instant, Bytes)>>,
-    shares: watch::Sender<Arc<BTreeMap<Gateway, Bytes>>>,
+pub(crate) struct NodeQuotas {
+    demands: Mutex<BTreeMap<GatewayKey, (Instant, Bytes)>>,
+    shares: watch::Sender<Arc<BTreeMap<GatewayKey, Bytes>>>,
 }
 
 /// What the leader does for all.
 #[derive(Debug, Default)]
-pub(crate) struct Leading {
-    divider: Option<Divider>,
+pub(crate) struct QuotaLeader {
+    divider: Option<QuotaAllocator>,
     /// The newest division, by the member that reaches the gateways.
     shares: BTreeMap<MemberId, Vec<GatewayShares>>,
 }
 
-impl Quotas {
+impl NodeQuotas {
     /// Keeps what a gateway asks for; the JSON is for the leader to read.
-    pub(crate) fn hear(&self, gateway: Gateway, demands: Bytes, now: Instant) {
-        lock(&self.told).insert(gateway, (now, demands));
+    pub(crate) fn record_demands(&self, gateway: GatewayKey, demands: Bytes, now: Instant) {
+        lock(&self.demands).insert(gateway, (now, demands));
     }
 
     /// The newest shares of all gateways that are subscribed here.
-    pub(crate) fn watch(&self) -> watch::Receiver<Arc<BTreeMap<Gateway, Bytes>>> {
+    pub(crate) fn watch(&self) -> watch::Receiver<Arc<BTreeMap<GatewayKey, Bytes>>> {
         self.shares.subscribe()
     }
 
     /// Answers the leader, unless a newer one is known.
-    pub(crate) fn answer(&self, request: QuotaRequest, term: u64, now: Instant) -> QuotaReply {
+    pub(crate) fn handle_request(
+        &self,
+        request: QuotaRequest,
+        term: u64,
+        now: Instant,
+    ) -> QuotaReply {
         if request.term < term {
             return QuotaReply { term, demands: Vec::new() };
         }
@@ -59,13 +64,13 @@ impl Quotas {
     }
 
     fn demands(&self, now: Instant) -> Vec<GatewayDemands> {
-        let mut told = lock(&self.told);
-        let age = |heard: Instant| now.saturating_duration_since(heard);
-        told.retain(|_, (heard, _)| age(*heard) < limits::LEASE);
-        let demands = told.iter().map(|(gateway, (heard, demands))| GatewayDemands {
+        let mut reported = lock(&self.demands);
+        let age = |last_seen: Instant| now.saturating_duration_since(last_seen);
+        reported.retain(|_, (last_seen, _)| age(*last_seen) < limits::LEASE);
+        let demands = reported.iter().map(|(gateway, (last_seen, demands))| GatewayDemands {
             cluster: gateway.cluster.to_string(),
             gateway: gateway.id.to_string(),
-            age_ms: u64::try_from(age(*heard).as_millis()).unwrap_or(u64::MAX),
+            age_ms: u64::try_from(age(*last_seen).as_millis()).unwrap_or(u64::MAX),
             demands: demands.clone(),
         });
         demands.collect()
@@ -82,15 +87,15 @@ impl Quotas {
     }
 }
 
-impl Leading {
+impl QuotaLeader {
     /// Asks all members and divides, as long as most of them follow this one.
     pub(crate) async fn divide(
         &mut self,
-        (quotas, members): (&Quotas, &Members),
-        status: &Status,
+        (quotas, members): (&NodeQuotas, &Members),
+        status: &RaftStatus,
         gateways: u32,
     ) {
-        if status.role != Role::Leader {
+        if status.role != RaftRole::Leader {
             *self = Self::default();
             return;
         }
@@ -115,43 +120,44 @@ impl Leading {
             return;
         }
         let divider = self.divider.take().filter(|divider| divider.term() == term);
-        let divider = self.divider.insert(divider.unwrap_or_else(|| Divider::new(term, now)));
-        divider.expect(gateways);
-        let reached = hear(divider, replies, now);
-        for (gateway, shares) in divider.divide(now) {
+        let divider =
+            self.divider.insert(divider.unwrap_or_else(|| QuotaAllocator::new(term, now)));
+        divider.set_gateway_count(gateways);
+        let reached = collect_demands(divider, replies, now);
+        for (gateway, shares) in divider.allocate(now) {
             let Some(member) = reached.get(&gateway) else { continue };
-            self.shares.entry(*member).or_default().push(written(&gateway, &shares));
+            self.shares.entry(*member).or_default().push(encode_shares(&gateway, &shares));
         }
         quotas.publish(self.shares.remove(&status.member).unwrap_or_default());
     }
 }
 
 /// By which member each gateway was heard last.
-fn hear(
-    divider: &mut Divider,
+fn collect_demands(
+    divider: &mut QuotaAllocator,
     replies: Vec<(MemberId, QuotaReply)>,
     now: Instant,
-) -> BTreeMap<Gateway, MemberId> {
-    let mut reached: BTreeMap<Gateway, (u64, MemberId)> = BTreeMap::new();
-    let told = replies.into_iter().flat_map(|(member, reply)| {
+) -> BTreeMap<GatewayKey, MemberId> {
+    let mut reached: BTreeMap<GatewayKey, (u64, MemberId)> = BTreeMap::new();
+    let reported = replies.into_iter().flat_map(|(member, reply)| {
         reply.demands.into_iter().map(move |demands| (member, demands))
     });
-    for (member, GatewayDemands { cluster, gateway: id, age_ms, demands }) in told {
+    for (member, GatewayDemands { cluster, gateway: id, age_ms, demands }) in reported {
         let (Some(gateway), Ok(demands)) =
             (gateway(&cluster, &id), serde_json::from_slice(&demands))
         else {
             tracing::debug!(cluster, id, "a gateway's demands cannot be read");
             continue;
         };
-        let heard = now.checked_sub(Duration::from_millis(age_ms)).unwrap_or(now);
-        divider.hear(gateway.clone(), Told { heard, demands });
+        let last_seen = now.checked_sub(Duration::from_millis(age_ms)).unwrap_or(now);
+        divider.handle_report(gateway.clone(), DemandReport { received_at: last_seen, demands });
         let last = reached.entry(gateway).or_insert((age_ms, member));
         *last = (*last).min((age_ms, member));
     }
     reached.into_iter().map(|(gateway, (_, member))| (gateway, member)).collect()
 }
 
-fn written(gateway: &Gateway, shares: &Shares) -> GatewayShares {
+fn encode_shares(gateway: &GatewayKey, shares: &QuotaShares) -> GatewayShares {
     GatewayShares {
         cluster: gateway.cluster.to_string(),
         gateway: gateway.id.to_string(),
@@ -159,8 +165,8 @@ fn written(gateway: &Gateway, shares: &Shares) -> GatewayShares {
     }
 }
 
-fn gateway(cluster: &str, id: &str) -> Option<Gateway> {
-    Some(Gateway { cluster: cluster.parse().ok()?, id: id.parse().ok()? })
+fn gateway(cluster: &str, id: &str) -> Option<GatewayKey> {
+    Some(GatewayKey { cluster: cluster.parse().ok()?, id: id.parse().ok()? })
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

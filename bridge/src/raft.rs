@@ -28,16 +28,16 @@ use tokio::sync::{Semaphore, oneshot, watch};
 use disk::Disk;
 #[doc(hidden)]
 pub use log::fuzz;
-use member::Member;
-pub use member::{Failure, StartError};
+use member::Replica;
+pub use member::{FatalError, RaftStartError};
 
+pub mod bootstrap;
 pub mod disk;
-pub mod found;
-pub mod kept;
 mod log;
 mod logger;
 mod member;
 mod node;
+pub mod offline;
 mod requests;
 mod snapshot;
 mod storage;
@@ -78,7 +78,7 @@ pub trait StateMachine: Send {
     fn snapshot(&self) -> Vec<u8>;
 
     /// Whether something was applied, since the last call, that must be in a snapshot at once.
-    fn take_snapshot_wish(&mut self) -> bool {
+    fn take_snapshot_request(&mut self) -> bool {
         false
     }
 
@@ -96,17 +96,17 @@ pub trait StateMachine: Send {
 }
 
 #[derive(Debug, Clone)]
-pub struct Options {
+pub struct RaftOptions {
     pub member: MemberId,
-    pub start: Start,
-    pub timing: Timing,
+    pub start: StartMode,
+    pub timing: RaftTiming,
     pub snapshot_interval_entries: u64,
     log_sizes: log::Sizes,
 }
 
 /// What this start may find in the folder.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Start {
+pub enum StartMode {
     /// The first member: begins a federation when the folder is empty.
     Bootstrap,
     /// A new member, already added as learner: waits for a snapshot when the folder is empty.
@@ -116,7 +116,7 @@ pub enum Start {
 }
 
 #[derive(Debug, Clone)]
-pub struct Timing {
+pub struct RaftTiming {
     pub tick: Duration,
     /// An election begins after this many ticks of silence, drawn anew each time.
     pub election_ticks: Range<usize>,
@@ -125,9 +125,9 @@ pub struct Timing {
     pub request_timeout: Duration,
 }
 
-impl Default for Timing {
-    fn default() -> Timing {
-        Timing {
+impl Default for RaftTiming {
+    fn default() -> RaftTiming {
+        RaftTiming {
             tick: RAFT_TICK,
             election_ticks: RAFT_ELECTION_TICKS_MIN..RAFT_ELECTION_TICKS_MAX,
             heartbeat_ticks: RAFT_HEARTBEAT_TICKS,
@@ -136,12 +136,12 @@ impl Default for Timing {
     }
 }
 
-impl Options {
-    pub fn new(member: MemberId, start: Start) -> Options {
-        Options {
+impl RaftOptions {
+    pub fn new(member: MemberId, start: StartMode) -> RaftOptions {
+        RaftOptions {
             member,
             start,
-            timing: Timing::default(),
+            timing: RaftTiming::default(),
             snapshot_interval_entries: RAFT_SNAPSHOT_INTERVAL_ENTRIES,
             log_sizes: log::Sizes::default(),
         }
@@ -149,7 +149,7 @@ impl Options {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Applied {
+pub struct AppliedEntry {
     pub index: u64,
     pub result: Bytes,
 }
@@ -157,7 +157,7 @@ pub struct Applied {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// Nothing happened, and nothing will.
-    #[error("this member is not the leader{}", at_leader(*.leader))]
+    #[error("this member is not the leader{}", leader_hint(*.leader))]
     NotLeader { leader: Option<MemberId> },
     /// The command may yet be applied.
     #[error("no answer came; the change may still take effect, so read before trying again")]
@@ -173,7 +173,7 @@ pub enum Error {
 
 /// A change of who is a member.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Change {
+pub enum MembershipChange {
     /// The new member gets everything, counts in no majority, and may then be promoted.
     AddLearner(MemberId),
     /// Makes voters of learners, all in one change.
@@ -211,7 +211,7 @@ pub enum SnapshotError {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Role {
+pub enum RaftRole {
     Leader,
     Follower,
     Candidate,
@@ -220,25 +220,25 @@ pub enum Role {
 
 /// What this member knows. Of others only hearsay: `last_contact` gives it an age.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Status {
+pub struct RaftStatus {
     pub member: MemberId,
-    pub role: Role,
+    pub role: RaftRole,
     pub term: u64,
     pub leader: Option<MemberId>,
     pub commit: u64,
     pub applied: u64,
     pub snapshot: u64,
-    pub members: Vec<MemberStatus>,
+    pub members: Vec<MemberProgress>,
 }
 
-impl Status {
+impl RaftStatus {
     fn has_other_voters(&self) -> bool {
         self.members.iter().any(|other| other.voter && other.member != self.member)
     }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MemberStatus {
+pub struct MemberProgress {
     pub member: MemberId,
     pub voter: bool,
     /// Known to the leader only.
@@ -249,16 +249,16 @@ pub struct MemberStatus {
 
 /// Everything that reaches the raft thread, except time.
 #[derive(Debug)]
-enum Event {
+enum RaftEvent {
     Propose {
         command: Bytes,
-        reply: oneshot::Sender<Result<Applied, Error>>,
+        reply: oneshot::Sender<Result<AppliedEntry, Error>>,
     },
     Read {
         reply: oneshot::Sender<Result<u64, Error>>,
     },
     Change {
-        change: Change,
+        change: MembershipChange,
         reply: oneshot::Sender<Result<u64, MembershipError>>,
     },
     /// The others say that this one is no member any more.
@@ -275,7 +275,7 @@ enum Event {
         member: MemberId,
         delivered: bool,
     },
-    HandOver,
+    TransferLeadership,
     Stop,
 }
 
@@ -290,9 +290,9 @@ struct ReceivedSnapshot {
 /// The handle; clones speak to the same thread.
 #[derive(Debug, Clone)]
 pub struct Raft {
-    events: SyncSender<Event>,
+    events: SyncSender<RaftEvent>,
     requests: Arc<Semaphore>,
-    status: watch::Receiver<Status>,
+    status: watch::Receiver<RaftStatus>,
     ended: watch::Receiver<bool>,
     request_timeout: Duration,
 }
@@ -305,16 +305,16 @@ impl Raft {
     /// known.
     pub fn start<S, P>(
         disk: Box<dyn Disk>,
-        options: Options,
+        options: RaftOptions,
         machine: S,
         peers: impl FnOnce(&Raft) -> P,
-        on_failure: impl FnOnce(Failure) + Send + 'static,
-    ) -> Result<Raft, StartError>
+        on_failure: impl FnOnce(FatalError) + Send + 'static,
+    ) -> Result<Raft, RaftStartError>
     where
         S: StateMachine + 'static,
         P: transport::Peers + 'static,
     {
-        let member = Member::open(&options, disk, Box::new(machine))?;
+        let member = Replica::open(&options, disk, Box::new(machine))?;
         let (events, inbox) = sync_channel(RAFT_EVENTS_MAX);
         let (status_sender, status) = watch::channel(member.status());
         let (ended_sender, ended) = watch::channel(false);
@@ -335,7 +335,7 @@ impl Raft {
                 Ok(Ok(())) => {}
                 Ok(Err(failure)) => on_failure(failure),
                 // raft panics when its storage contradicts it.
-                Err(panic) => on_failure(Failure::Panic(panic_text(panic.as_ref()))),
+                Err(panic) => on_failure(FatalError::Panic(panic_text(panic.as_ref()))),
             }
             drop(inbox);
             drop(member);
@@ -344,37 +344,37 @@ impl Raft {
         std::thread::Builder::new()
             .name("raft".to_owned())
             .spawn(body)
-            .map_err(StartError::Thread)?;
+            .map_err(RaftStartError::Thread)?;
         Ok(raft)
     }
 
     /// Resolves when the command is durable on a majority and applied here.
-    pub async fn propose(&self, command: Bytes) -> Result<Applied, Error> {
+    pub async fn propose(&self, command: Bytes) -> Result<AppliedEntry, Error> {
         if command.len() > RAFT_COMMAND_BYTES_MAX {
             return Err(Error::TooLarge { size: command.len(), max: RAFT_COMMAND_BYTES_MAX });
         }
-        self.request(|reply| Event::Propose { command, reply }).await?
+        self.request(|reply| RaftEvent::Propose { command, reply }).await?
     }
 
     /// Resolves when everything that was acknowledged anywhere before the call is applied here.
     pub async fn read_index(&self) -> Result<u64, Error> {
-        self.request(|reply| Event::Read { reply }).await?
+        self.request(|reply| RaftEvent::Read { reply }).await?
     }
 
     /// Resolves when the members have changed.
-    pub async fn change(&self, change: Change) -> Result<u64, MembershipError> {
-        self.request(|reply| Event::Change { change, reply }).await?
+    pub async fn change(&self, change: MembershipChange) -> Result<u64, MembershipError> {
+        self.request(|reply| RaftEvent::Change { change, reply }).await?
     }
 
     /// The others have proved to know that this member is none any more.
     pub fn report_removed(&self) {
-        self.tell(Event::Removed);
+        self.send_event(RaftEvent::Removed);
     }
 
     /// A message from a peer. `from` is who the connection proved to be. Dropped when the thread
     /// is busy: raft sends again.
     pub fn step(&self, from: MemberId, message: Bytes) {
-        self.tell(Event::Message { from, message });
+        self.send_event(RaftEvent::Message { from, message });
     }
 
     /// A snapshot from a peer; resolves when it is durable and restored here.
@@ -384,26 +384,26 @@ impl Raft {
         message: Bytes,
         file: Bytes,
     ) -> Result<(), SnapshotError> {
-        let (reply, answer) = oneshot::channel();
-        let event = Event::Snapshot(ReceivedSnapshot { from, message, file, reply });
+        let (reply, response) = oneshot::channel();
+        let event = RaftEvent::Snapshot(ReceivedSnapshot { from, message, file, reply });
         self.events.try_send(event).map_err(|_| SnapshotError::Unavailable)?;
-        answer.await.unwrap_or(Err(SnapshotError::Unavailable))
+        response.await.unwrap_or(Err(SnapshotError::Unavailable))
     }
 
     pub fn report_unreachable(&self, member: MemberId) {
-        self.tell(Event::Unreachable { member });
+        self.send_event(RaftEvent::Unreachable { member });
     }
 
     /// How a transfer that `Peers::send_snapshot` began has ended. Waits for room: until it is
     /// heard, the member gets nothing.
     pub async fn report_snapshot(&self, member: MemberId, delivered: bool) {
-        let event = || Event::SnapshotSent { member, delivered };
+        let event = || RaftEvent::SnapshotSent { member, delivered };
         while let Err(TrySendError::Full(_)) = self.events.try_send(event()) {
             tokio::time::sleep(RAFT_TICK).await;
         }
     }
 
-    pub fn status(&self) -> watch::Receiver<Status> {
+    pub fn status(&self) -> watch::Receiver<RaftStatus> {
         self.status.clone()
     }
 
@@ -420,13 +420,13 @@ impl Raft {
 
     /// Lets another member lead, if this one does, and waits until every caller has its answer.
     /// Within a bound: without a majority there is nobody to take over.
-    pub async fn hand_over(&self) {
+    pub async fn transfer_leadership(&self) {
         let mut status = self.status.clone();
         let handed_over = async {
-            if status.borrow().role == Role::Leader && status.borrow().has_other_voters() {
-                self.tell(Event::HandOver);
+            if status.borrow().role == RaftRole::Leader && status.borrow().has_other_voters() {
+                self.send_event(RaftEvent::TransferLeadership);
                 // An error means that the thread has ended.
-                let _ = status.wait_for(|status| status.role != Role::Leader).await;
+                let _ = status.wait_for(|status| status.role != RaftRole::Leader).await;
             }
             let all = u32::try_from(RAFT_REQUESTS_MAX).unwrap_or(u32::MAX);
             drop(self.requests.acquire_many(all).await);
@@ -439,7 +439,7 @@ impl Raft {
     /// Ends the thread; resolves when the folder is free.
     pub async fn stop(&self) {
         while !*self.ended.borrow() {
-            match self.events.try_send(Event::Stop) {
+            match self.events.try_send(RaftEvent::Stop) {
                 Ok(()) | Err(TrySendError::Disconnected(_)) => self.ended().await,
                 Err(TrySendError::Full(_)) => tokio::task::yield_now().await,
             }
@@ -454,23 +454,23 @@ impl Raft {
 
     async fn request<T>(
         &self,
-        event: impl FnOnce(oneshot::Sender<T>) -> Event,
+        event: impl FnOnce(oneshot::Sender<T>) -> RaftEvent,
     ) -> Result<T, Error> {
         let waiting = async {
             let _permit = self.requests.acquire().await.map_err(|_| Error::Shutdown)?;
-            let (reply, answer) = oneshot::channel();
+            let (reply, response) = oneshot::channel();
             match self.events.try_send(event(reply)) {
                 Ok(()) => {}
                 Err(TrySendError::Full(_)) => return Err(Error::Overloaded),
                 Err(TrySendError::Disconnected(_)) => return Err(Error::Shutdown),
             }
             // The thread ended with the request in its hands.
-            answer.await.map_err(|_| Error::Timeout)
+            response.await.map_err(|_| Error::Timeout)
         };
         tokio::time::timeout(self.request_timeout, waiting).await.unwrap_or(Err(Error::Timeout))
     }
 
-    fn tell(&self, event: Event) {
+    fn send_event(&self, event: RaftEvent) {
         if let Err(TrySendError::Full(_)) = self.events.try_send(event) {
             tracing::debug!("raft is busy, an event was dropped");
         }
@@ -478,13 +478,13 @@ impl Raft {
 }
 
 fn run(
-    member: &mut Member,
-    inbox: &Receiver<Event>,
-    status: &watch::Sender<Status>,
+    member: &mut Replica,
+    inbox: &Receiver<RaftEvent>,
+    status: &watch::Sender<RaftStatus>,
     tick: Duration,
-) -> Result<(), Failure> {
+) -> Result<(), FatalError> {
     let mut next_tick = Instant::now() + tick;
-    member.settle()?;
+    member.process_ready()?;
     loop {
         publish(member, status);
         let wait = next_tick.saturating_duration_since(Instant::now());
@@ -498,7 +498,7 @@ fn run(
         let now = Instant::now();
         let mut stopping = false;
         for event in batch {
-            if let Event::Stop = event {
+            if let RaftEvent::Stop = event {
                 stopping = true;
             } else {
                 member.handle(event, now)?;
@@ -510,14 +510,14 @@ fn run(
             // in an election for no fault of the leader.
             next_tick = now + tick;
         }
-        member.settle()?;
+        member.process_ready()?;
         if stopping {
             return Ok(());
         }
     }
 }
 
-fn publish(member: &Member, status: &watch::Sender<Status>) {
+fn publish(member: &Replica, status: &watch::Sender<RaftStatus>) {
     let current = member.status();
     status.send_if_modified(|published| {
         let changed = *published != current;
@@ -526,7 +526,7 @@ fn publish(member: &Member, status: &watch::Sender<Status>) {
     });
 }
 
-fn at_leader(leader: Option<MemberId>) -> String {
+fn leader_hint(leader: Option<MemberId>) -> String {
     leader.map_or(", and no leader is known now; try again in a second".to_owned(), |leader| {
         format!("; member {leader} is")
     })

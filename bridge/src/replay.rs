@@ -3,50 +3,50 @@
 use std::path::Path;
 
 use bytes::Bytes;
-use rialto_core::state::command::DecodeError;
-use rialto_core::state::{Applied, Command, State, codec};
+use rialto_core::state::command::CommandDecodeError;
+use rialto_core::state::{ApplyResult, Command, State, codec};
 
-use crate::raft::kept::{self, End, Extent, Kept, ReadError};
+use crate::raft::offline::{self, LogContents, LogEnd, LogExtent, ReadLogError};
 
 /// Applies one command a step.
 #[derive(Debug)]
-pub struct Replay {
+pub struct LogReplay {
     state: State,
     commands: std::vec::IntoIter<(u64, Bytes)>,
-    end: End,
+    end: LogEnd,
 }
 
 /// A command, and what it did.
 #[derive(Debug)]
-pub struct Step {
+pub struct ReplayStep {
     pub index: u64,
     pub command: Command,
-    pub applied: Applied,
+    pub applied: ApplyResult,
 }
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error(transparent)]
-    Read(#[from] ReadError),
+    Read(#[from] ReadLogError),
     #[error("the state that the log continues")]
-    State(#[from] codec::DecodeError),
+    State(#[from] codec::StateDecodeError),
     #[error("the command at {index}")]
-    Command { index: u64, source: DecodeError },
+    Command { index: u64, source: CommandDecodeError },
 }
 
-impl Replay {
+impl LogReplay {
     /// `data` is the member's setting of that name.
     pub fn open(data: &Path) -> Result<Self, Error> {
-        Self::read(data, Extent::Committed)
+        Self::read(data, LogExtent::Committed)
     }
 
     /// With what may never have been committed.
-    pub(crate) fn whole(data: &Path) -> Result<Self, Error> {
-        Self::read(data, Extent::Whole)
+    pub(crate) fn open_uncommitted(data: &Path) -> Result<Self, Error> {
+        Self::read(data, LogExtent::All)
     }
 
-    fn read(data: &Path, extent: Extent) -> Result<Self, Error> {
-        let Kept { state, commands, end } = kept::read(&data.join("raft"), extent)?;
+    fn read(data: &Path, extent: LogExtent) -> Result<Self, Error> {
+        let LogContents { state, commands, end } = offline::read(&data.join("raft"), extent)?;
         Ok(Self { state: codec::decode(&state)?, commands: commands.into_iter(), end })
     }
 
@@ -56,13 +56,13 @@ impl Replay {
     }
 
     /// The state after the steps so far, and where the log ends.
-    pub(crate) fn into_end(self) -> (State, End) {
+    pub(crate) fn into_end(self) -> (State, LogEnd) {
         (self.state, self.end)
     }
 }
 
-impl Iterator for Replay {
-    type Item = Result<Step, Error>;
+impl Iterator for LogReplay {
+    type Item = Result<ReplayStep, Error>;
 
     fn next(&mut self) -> Option<Self::Item> {
         let (index, bytes) = self.commands.next()?;
@@ -71,7 +71,7 @@ impl Iterator for Replay {
             Err(source) => return Some(Err(Error::Command { index, source })),
         };
         let applied = self.state.apply(index, command.clone());
-        Some(Ok(Step { index, command, applied }))
+        Some(Ok(ReplayStep { index, command, applied }))
     }
 }
 

@@ -12,13 +12,13 @@ use rialto_core::state::trust::Member;
 use rialto_types::cluster::bridge_trust_domain;
 use rialto_types::error::Chain;
 use rialto_types::id::{Role, SpiffeId};
-use rialto_wire::admin::{self, Starting};
-use rialto_wire::enroll::{Contacts, keep_renewed};
+use rialto_wire::admin::{self, StartupAdmin};
+use rialto_wire::enroll::{PeerAddresses, keep_renewed};
 use rialto_wire::grpc::Credentials;
 use rialto_wire::grpc::control_server::ControlServer;
 use rialto_wire::grpc::join_server::JoinServer;
 use rialto_wire::grpc::members_server::MembersServer;
-use rialto_wire::identity::{Clients, Expected, Identity, file, now};
+use rialto_wire::identity::{ClientAuth, ExpectedPeer, Identity, file, now};
 use rialto_wire::rest;
 use rialto_wire::transport::{self, PeerIdentity};
 use tokio::net::{TcpListener, TcpSocket};
@@ -29,40 +29,41 @@ use tonic::service::Routes;
 
 use crate::admin::BridgeAdmin;
 use crate::announce::announce;
-use crate::audit::Audit;
+use crate::audit::AuditLog;
 use crate::config::Config;
+use crate::liveness::SharedLiveness;
 use crate::members::Members;
 use crate::metrics::Metrics;
-use crate::observed::Observed;
 use crate::publish::Publisher;
-use crate::quota::Quotas;
-use crate::raft::disk::Folder;
+use crate::quota::NodeQuotas;
+use crate::raft::disk::RaftDir;
 use crate::raft::transport::client::GrpcPeers;
-use crate::raft::transport::forward::Forward;
+use crate::raft::transport::forward::LeaderForwarder;
 use crate::raft::transport::server;
-use crate::raft::{Change, Failure, MemberId, Options, Raft, Role as RaftRole, Start};
+use crate::raft::{FatalError, MemberId, MembershipChange, Raft, RaftOptions, RaftRole, StartMode};
 use crate::service::{
-    ControlService, Ends, JoinService, MembersService, RestService, Service, Subscribers, Watches,
+    ControlService, JoinService, MembersService, NodeService, RestService, RolloutTrackers,
+    ShutdownTokens, Subscribers,
 };
 use crate::session::Sessions;
-use crate::start::{self, Prepared};
+use crate::start::{self, PreparedNode};
 use crate::store::Store;
-use crate::traffic::Traffic;
-use crate::views::Views;
+use crate::traffic::TrafficStore;
+use crate::views::ViewCache;
 use crate::{dismiss, group, trust, ui};
 
 /// Runs a member until `stop`. Says on stdout where it listens, and at the first start the
 /// administrator's token.
 pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> {
-    config.check()?;
+    config.validate()?;
     if let Some(files) = &config.rest_tls {
         files.read().context("`restTls` names no certificate that can be used")?;
     }
-    let listeners = Listeners::bind(&config).await?;
+    let listeners = NodeListeners::bind(&config).await?;
     let config = Config { listen: listeners.grpc.local_addr()?, ..config };
     let admin_listener = bind(config.admin, "admin").await?;
-    say(&format!("admin {}", admin_listener.local_addr()?))?;
-    let admin = Arc::new(Starting::new("a place in the control plane"));
+    print_line(&format!("admin {}", admin_listener.local_addr()?))?;
+    let admin = Arc::new(StartupAdmin::new("a place in the control plane"));
     tokio::select! {
         ended = admin::serve(admin_listener, admin.clone()) => Ok(ended?),
         ended = serve(&config, listeners, &admin, stop) => ended,
@@ -70,20 +71,20 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
 }
 
 /// The listeners for components and for people.
-struct Listeners {
-    grpc: Unopened,
+struct NodeListeners {
+    grpc: DeferredListener,
     rest: TcpListener,
     remote: Option<TcpSocket>,
 }
 
 /// A node may wait long for its group. Until it has joined it refuses connections, so that a load
 /// balancer's clients try another node at once.
-enum Unopened {
+enum DeferredListener {
     Bound(TcpSocket),
     Listening(TcpListener),
 }
 
-impl Unopened {
+impl DeferredListener {
     fn local_addr(&self) -> std::io::Result<SocketAddr> {
         match self {
             Self::Bound(socket) => socket.local_addr(),
@@ -99,12 +100,12 @@ impl Unopened {
     }
 }
 
-impl Listeners {
+impl NodeListeners {
     async fn bind(config: &Config) -> anyhow::Result<Self> {
         let address = config.listen;
         let grpc = match config.group {
-            None => Unopened::Listening(bind(address, "listen").await?),
-            Some(_) => Unopened::Bound(
+            None => DeferredListener::Listening(bind(address, "listen").await?),
+            Some(_) => DeferredListener::Bound(
                 transport::bind(address).with_context(|| cannot_listen(address, "listen"))?,
             ),
         };
@@ -113,10 +114,10 @@ impl Listeners {
             Some(at) => Some(transport::bind(at).with_context(|| cannot_listen(at, "restRemote"))?),
             None => None,
         };
-        say(&format!("grpc {}", grpc.local_addr()?))?;
-        say(&format!("rest {}", rest.local_addr()?))?;
+        print_line(&format!("grpc {}", grpc.local_addr()?))?;
+        print_line(&format!("rest {}", rest.local_addr()?))?;
         if let Some(remote) = &remote {
-            say(&format!("rest-remote {}", remote.local_addr()?))?;
+            print_line(&format!("rest-remote {}", remote.local_addr()?))?;
         }
         Ok(Self { grpc, rest, remote })
     }
@@ -124,15 +125,18 @@ impl Listeners {
 
 async fn serve(
     config: &Config,
-    listeners: Listeners,
-    admin: &Starting<BridgeAdmin>,
+    listeners: NodeListeners,
+    admin: &StartupAdmin<BridgeAdmin>,
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
-    let with_owner = |error| start::with_owner(error, config);
+    let with_owner = |error| start::with_permission_hint(error, config);
     let alone = async {
         loop {
-            tokio::time::sleep(limits::ALONE_AFTER).await;
-            admin.wait_for_peer("another node to let this one join", !group::is_open(config).await);
+            tokio::time::sleep(limits::QUORUM_WAIT).await;
+            admin.wait_for_peer(
+                "another node to let this one join",
+                !group::is_joinable(config).await,
+            );
         }
     };
     let prepared = tokio::select! {
@@ -141,44 +145,52 @@ async fn serve(
         () = stop.cancelled() => return Ok(()),
         never = alone => return never,
     };
-    let failure = Failed::default();
-    let ends = Ends { stop: stop.clone(), close: CancellationToken::new() };
-    let service = begin(config, &prepared, &ends, failure.clone()).map_err(with_owner)?;
+    let failure = FailureSlot::default();
+    let shutdown = ShutdownTokens { stop: stop.clone(), close: CancellationToken::new() };
+    let service =
+        start_service(config, &prepared, &shutdown, failure.clone()).map_err(with_owner)?;
     let serves_tls = config.rest_remote.is_some() || !config.rest.ip().is_loopback();
     admin.run(Arc::new(BridgeAdmin {
         service: service.clone(),
         started: Instant::now(),
         serves_tls,
     }));
-    let mut audit = Audit::start(config, &service.metrics.exported)?;
+    let mut audit = AuditLog::start(config, &service.metrics.exported)?;
     // Tasks of their own, so that nothing else is in the way of accepting. They listen from the
     // start: joining members and agents wait for a leader, not for a port.
-    let (mut grpc, mut people) = (JoinSet::new(), JoinSet::new());
-    let (identity, clients) = (prepared.identity.clone(), Clients::Optional(Expected::Anyone));
+    let (mut grpc, mut rest_servers) = (JoinSet::new(), JoinSet::new());
+    let (identity, clients) =
+        (prepared.identity.clone(), ClientAuth::Optional(ExpectedPeer::Anyone));
     let listener = listeners.grpc.open()?;
-    grpc.spawn(transport::serve(listener, identity, clients, routes(&service), ends.close.clone()));
+    grpc.spawn(transport::serve(
+        listener,
+        identity,
+        clients,
+        routes(&service),
+        shutdown.close.clone(),
+    ));
     let tls = rest_tls(config, &prepared.identity);
-    let router = rest::router(Arc::new(RestService(service.clone())), ui::page()?);
+    let router = rest::router(Arc::new(RestService(service.clone())), ui::assets()?);
     if let Some(remote) = listeners.remote {
         let remote = remote.listen(limits::LISTEN_BACKLOG)?;
-        people.spawn(rest::serve(remote, router.clone(), Some(tls.clone()), stop.clone()));
+        rest_servers.spawn(rest::serve(remote, router.clone(), Some(tls.clone()), stop.clone()));
     }
     let tls = Some(tls).filter(|_| !config.rest.ip().is_loopback());
-    people.spawn(rest::serve(listeners.rest, router, tls, stop.clone()));
+    rest_servers.spawn(rest::serve(listeners.rest, router, tls, stop.clone()));
     tokio::select! {
         _ = grpc.join_next() => {}
-        _ = people.join_next() => {}
+        _ = rest_servers.join_next() => {}
         ended = background(config, &prepared, service.clone()) => ended?,
-        () = audit.follow(&service.store) => {}
+        () = audit.run(&service.store) => {}
         () = stop.cancelled() => {}
     }
     // People's calls end first, and need the other members for that; each step has its own bound.
     stop.cancel();
-    service.raft.hand_over().await;
-    while people.join_next().await.is_some() {}
+    service.raft.transfer_leadership().await;
+    while rest_servers.join_next().await.is_some() {}
     service.raft.stop().await;
     audit.finish().await;
-    ends.close.cancel();
+    shutdown.close.cancel();
     while grpc.join_next().await.is_some() {}
     let failure = failure.lock().unwrap_or_else(PoisonError::into_inner).take();
     match failure {
@@ -188,7 +200,7 @@ async fn serve(
 }
 
 /// Why the raft thread gave up, if it did: then the process ends with an error.
-type Failed = Arc<Mutex<Option<Failure>>>;
+type FailureSlot = Arc<Mutex<Option<FatalError>>>;
 
 async fn bind(address: SocketAddr, setting: &str) -> anyhow::Result<TcpListener> {
     let bound = TcpListener::bind(address).await;
@@ -200,31 +212,31 @@ fn cannot_listen(address: SocketAddr, setting: &str) -> String {
 }
 
 /// Lines for whoever started the process; logs go to stderr.
-fn say(line: &str) -> anyhow::Result<()> {
+fn print_line(line: &str) -> anyhow::Result<()> {
     let mut out = std::io::stdout().lock();
     writeln!(out, "{line}").and_then(|()| out.flush()).context("cannot write to stdout")
 }
 
 /// Starts Raft and puts the service together.
-fn begin(
+fn start_service(
     config: &Config,
-    prepared: &Prepared,
-    ends: &Ends,
-    failed: Failed,
-) -> anyhow::Result<Arc<Service>> {
+    prepared: &PreparedNode,
+    shutdown: &ShutdownTokens,
+    failed: FailureSlot,
+) -> anyhow::Result<Arc<NodeService>> {
     let own = MemberId::new(prepared.membership.raft_id).context("a member id of zero")?;
-    let observed = match prepared.start {
-        Start::Bootstrap | Start::Join => Observed::default(),
-        Start::Resume => Observed::again(Instant::now()),
+    let liveness = match prepared.start {
+        StartMode::Bootstrap | StartMode::Join => SharedLiveness::default(),
+        StartMode::Resume => SharedLiveness::after_restart(Instant::now()),
     };
     let (store, machine) = Store::new();
-    let told = prepared.membership.told.clone();
-    let members = Arc::new(Members::new(own, prepared.identity.clone(), store.clone(), told));
-    let dialler = members.clone();
-    let dial: crate::raft::transport::client::Dial = Arc::new(move |member| dialler.dial(member));
-    let disk = Folder::open(&config.data.join("raft"))?;
-    let options = Options::new(own, prepared.start);
-    let (peers_dial, stop) = (dial.clone(), ends.stop.clone());
+    let seeds = prepared.membership.told.clone();
+    let members = Arc::new(Members::new(own, prepared.identity.clone(), store.clone(), seeds));
+    let dialer = members.clone();
+    let dial: crate::raft::transport::client::Dial = Arc::new(move |member| dialer.dial(member));
+    let disk = RaftDir::open(&config.data.join("raft"))?;
+    let options = RaftOptions::new(own, prepared.start);
+    let (peers_dial, stop) = (dial.clone(), shutdown.stop.clone());
     let raft = Raft::start(
         Box::new(disk),
         options,
@@ -237,9 +249,9 @@ fn begin(
         },
     );
     let raft = raft
-        .map_err(|error| start::with_way_out(error.into(), config))
+        .map_err(|error| start::with_recovery_hint(error.into(), config))
         .context("this member cannot start")?;
-    Ok(Arc::new(Service {
+    Ok(Arc::new(NodeService {
         id: config.id.clone(),
         shared_address: config.shared_address(),
         group_size: config.group.as_ref().map(|group| group.peers.len() + 1),
@@ -247,25 +259,25 @@ fn begin(
         token_finding: watch::Sender::default(),
         problems: watch::Sender::default(),
         publisher: Publisher::new(store.clone()),
-        forward: Forward::new(raft.clone(), dial),
+        forward: LeaderForwarder::new(raft.clone(), dial),
         store,
         raft,
         members,
-        observed,
-        traffic: Traffic::new(),
+        liveness,
+        traffic: TrafficStore::new(),
         prometheus: config.prometheus.clone(),
-        quotas: Quotas::default(),
-        watches: Watches::default(),
+        quotas: NodeQuotas::default(),
+        rollout_stats: RolloutTrackers::default(),
         authority: prepared.authority.clone(),
         subscribers: Subscribers::default(),
         sessions: Sessions::default(),
-        views: Views::default(),
+        views: ViewCache::default(),
         metrics: Metrics::new(&prepared.identity),
-        ends: ends.clone(),
+        shutdown: shutdown.clone(),
     }))
 }
 
-fn routes(service: &Arc<Service>) -> Routes {
+fn routes(service: &Arc<NodeService>) -> Routes {
     let max = limits::GRPC_MESSAGE_BYTES_MAX;
     let members = service.members.clone();
     let identify: server::Identify =
@@ -274,8 +286,8 @@ fn routes(service: &Arc<Service>) -> Routes {
             Some(PeerIdentity(None)) | None => None,
         });
     let store = service.store.clone();
-    let is_removed: server::IsRemoved = Arc::new(move |id| store.read().is_gone(id.get()));
-    Routes::new(server::Service::server(service.raft.clone(), identify, is_removed))
+    let is_removed: server::IsRemoved = Arc::new(move |id| store.read().is_retired(id.get()));
+    Routes::new(server::RaftService::server(service.raft.clone(), identify, is_removed))
         .add_service(
             JoinServer::new(JoinService(service.clone()))
                 .max_decoding_message_size(limits::REST_BODY_BYTES_MAX),
@@ -291,10 +303,10 @@ fn routes(service: &Arc<Service>) -> Routes {
 }
 
 fn rest_tls(config: &Config, identity: &Identity) -> Arc<rustls::ServerConfig> {
-    let clients = Clients::Optional(Expected::Anyone);
+    let clients = ClientAuth::Optional(ExpectedPeer::Anyone);
     let alpn: &[&[u8]] = &[b"http/1.1"];
     Arc::new(match config.rest_tls.clone() {
-        Some(files) => identity.named_server_config(files, clients, alpn),
+        Some(files) => identity.sni_server_config(files, clients, alpn),
         None => identity.server_config(clients, alpn),
     })
 }
@@ -302,15 +314,15 @@ fn rest_tls(config: &Config, identity: &Identity) -> Arc<rustls::ServerConfig> {
 /// What runs beside the listeners: becoming a member, trust, renewal, publishing.
 async fn background(
     config: &Config,
-    prepared: &Prepared,
-    service: Arc<Service>,
+    prepared: &PreparedNode,
+    service: Arc<NodeService>,
 ) -> anyhow::Result<()> {
     let settled = async {
-        settle(config, prepared, &service).await?;
-        let contacts = Contacts { cluster: None, bridges: Vec::new(), agent: None };
-        let (identity, folder) = (prepared.identity.clone(), prepared.folder.clone());
+        become_voter(config, prepared, &service).await?;
+        let contacts = PeerAddresses { cluster: None, bridges: Vec::new(), agent: None };
+        let (identity, dir) = (prepared.identity.clone(), prepared.identity_dir.clone());
         let issuing = service.clone();
-        let renewed = keep_renewed(identity, folder, contacts, move |csr| {
+        let renewed = keep_renewed(identity, dir, contacts, move |csr| {
             let service = issuing.clone();
             async move { service.renew_own(&csr) }
         });
@@ -327,12 +339,16 @@ async fn background(
         () = service.divide_quotas() => Ok(()),
         () = service.watch_checks() => Ok(()),
         () = dismiss::run(&service) => Ok(()),
-        () = trust::follow(&service) => Ok(()),
+        () = trust::sync(&service) => Ok(()),
     }
 }
 
 /// Makes this a full member: bootstraps, or asks to be promoted until it is.
-async fn settle(config: &Config, prepared: &Prepared, service: &Service) -> anyhow::Result<()> {
+async fn become_voter(
+    config: &Config,
+    prepared: &PreparedNode,
+    service: &NodeService,
+) -> anyhow::Result<()> {
     let own = prepared.membership.raft_id;
     if let Some(issuer) = prepared.issuer.clone() {
         // Nobody else can lead before the federation exists.
@@ -342,25 +358,25 @@ async fn settle(config: &Config, prepared: &Prepared, service: &Service) -> anyh
         if service.store.read().federation().is_none() {
             bootstrap(config, service, issuer).await?;
         }
-        let held = service.store.read().federation().map(|held| held.issuer.clone());
-        start::keep_first(config, prepared, &held.context("the federation was just made")?)?;
+        let stored = service.store.read().federation().map(|stored| stored.issuer.clone());
+        start::persist_first(config, prepared, &stored.context("the federation was just made")?)?;
     }
     let member = MemberId::new(own).context("a member id of zero")?;
     let mut status = service.raft.status();
     while status.borrow_and_update().role == RaftRole::Learner {
-        if let Err(error) = service.forward.change(Change::Promote(vec![member])).await {
+        if let Err(error) = service.forward.change(MembershipChange::Promote(vec![member])).await {
             tracing::debug!(%error, "not promoted yet");
         }
         tokio::time::sleep(limits::RAFT_LEADER_RETRY_DELAY).await;
     }
-    say("ready")?;
+    print_line("ready")?;
     Ok(())
 }
 
 async fn bootstrap(
     config: &Config,
-    service: &Service,
-    issuer: rialto_core::state::trust::Issuer,
+    service: &NodeService,
+    issuer: rialto_core::state::trust::SealedCa,
 ) -> anyhow::Result<()> {
     let (command, admin) = start::bootstrap(config, issuer, now())?;
     if let Some(path) = &config.admin_token_file {
@@ -379,13 +395,13 @@ async fn bootstrap(
     if config.given_token_file.is_some() {
         return Ok(());
     }
-    say(&format!("admin-token {}", admin.reveal()))
+    print_line(&format!("admin-token {}", admin.reveal()))
 }
 
-impl Service {
+impl NodeService {
     /// A member certifies itself: it holds the key that opens the issuer.
     fn renew_own(&self, csr: &[u8]) -> Result<Credentials, rialto_types::error::Problem> {
-        let id = SpiffeId::part(&bridge_trust_domain(), Role::Member, &self.id);
+        let id = SpiffeId::component(&bridge_trust_domain(), Role::Member, &self.id);
         self.certify(&id, csr)
     }
 }

@@ -31,11 +31,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
-use rialto_core::heard;
+use rialto_core::liveness;
 use rialto_core::state::command::{Action, Command};
-use rialto_core::traffic::{Gateway, Window};
+use rialto_core::traffic::{GatewayKey, MetricsWindow};
 use rialto_types::api::MemberStatus;
-use rialto_types::check::Check;
+use rialto_types::check::CheckOutcome;
 use rialto_types::cluster::{ContactState, trust_domain};
 use rialto_types::error::{Chain, Code, Problem};
 use rialto_types::finding::Finding;
@@ -44,35 +44,35 @@ use rialto_types::id::{ClusterName, InstanceId, Role, SpiffeId};
 use rialto_wire::grpc::Heartbeat;
 use rialto_wire::identity::now;
 use rialto_wire::transport::PeerIdentity;
-use rialto_wire::web::Site;
+use rialto_wire::web::ExternalServer;
 use tokio::sync::watch::Sender;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
-use crate::authority::{self, Authority};
+use crate::authority::{self, CertAuthority};
 use crate::limits;
+use crate::liveness::SharedLiveness;
 use crate::members::Members;
 use crate::metrics::Metrics;
-use crate::observed::Observed;
 use crate::publish::Publisher;
-use crate::quota::{self, Quotas};
-use crate::raft::transport::forward::Forward;
+use crate::quota::{self, NodeQuotas};
+use crate::raft::transport::forward::LeaderForwarder;
 use crate::raft::{self, MembershipError, Raft};
 use crate::session::Sessions;
-use crate::store::{Outcome, Store};
-use crate::traffic::Traffic;
+use crate::store::{CommandOutcome, Store};
+use crate::traffic::TrafficStore;
 use crate::trust;
-use crate::views::Views;
+use crate::views::ViewCache;
 
 pub(crate) use control::{ControlService, Subscribers};
 pub(crate) use join::JoinService;
 pub(crate) use members::MembersService;
 pub(crate) use rest::RestService;
-pub(crate) use rollout::Watches;
+pub(crate) use rollout::RolloutTrackers;
 
 /// Everything that answering needs; one per process.
 #[derive(Debug)]
-pub(crate) struct Service {
+pub(crate) struct NodeService {
     pub(crate) id: InstanceId,
     /// The address that leads clusters to any node, if there is one.
     pub(crate) shared_address: Option<String>,
@@ -81,56 +81,56 @@ pub(crate) struct Service {
     /// Set while that file does not hold the administrator's token.
     pub(crate) token_finding: Sender<Option<Finding>>,
     /// The failures and warnings of the last check.
-    pub(crate) problems: Sender<Vec<Check>>,
+    pub(crate) problems: Sender<Vec<CheckOutcome>>,
     pub(crate) store: Store,
     pub(crate) raft: Raft,
-    pub(crate) forward: Forward,
+    pub(crate) forward: LeaderForwarder,
     pub(crate) members: Arc<Members>,
-    pub(crate) observed: Observed,
-    pub(crate) traffic: Traffic,
-    pub(crate) prometheus: Option<Site>,
-    pub(crate) quotas: Quotas,
-    pub(crate) watches: Watches,
+    pub(crate) liveness: SharedLiveness,
+    pub(crate) traffic: TrafficStore,
+    pub(crate) prometheus: Option<ExternalServer>,
+    pub(crate) quotas: NodeQuotas,
+    pub(crate) rollout_stats: RolloutTrackers,
     pub(crate) publisher: Publisher,
-    pub(crate) authority: Arc<Authority>,
+    pub(crate) authority: Arc<CertAuthority>,
     pub(crate) subscribers: Subscribers,
     pub(crate) sessions: Sessions,
-    pub(crate) views: Views,
+    pub(crate) views: ViewCache,
     pub(crate) metrics: Metrics,
-    pub(crate) ends: Ends,
+    pub(crate) shutdown: ShutdownTokens,
 }
 
 /// What ends the streams that would never end by themselves.
 #[derive(Debug, Clone)]
-pub(crate) struct Ends {
+pub(crate) struct ShutdownTokens {
     /// People's: the member was told to stop, and takes no more calls from them.
     pub(crate) stop: CancellationToken,
     /// Those of agents, gateways and DNS proxies: nobody needs this member any more.
     pub(crate) close: CancellationToken,
 }
 
-pub(crate) type Answer<T> = Result<T, Problem>;
+pub(crate) type ApiResult<T> = Result<T, Problem>;
 
-impl Service {
+impl NodeService {
     /// Commits one command; a refusal is a problem.
     pub(crate) async fn commit(
         &self,
         actor: String,
         reason: Option<String>,
         action: Action,
-    ) -> Answer<Outcome> {
+    ) -> ApiResult<CommandOutcome> {
         let action = action.for_reader(self.store.format());
         self.check_format(&action).await?;
-        self.commit_read_by_all(actor, reason, action).await
+        self.commit_unchecked(actor, reason, action).await
     }
 
     /// Commits one command that every member reads as it is.
-    async fn commit_read_by_all(
+    async fn commit_unchecked(
         &self,
         actor: String,
         reason: Option<String>,
         action: Action,
-    ) -> Answer<Outcome> {
+    ) -> ApiResult<CommandOutcome> {
         let started = Instant::now();
         let command = Command { now: now(), actor, reason, action };
         let applied = self.forward.propose(command.encode().into()).await;
@@ -139,7 +139,7 @@ impl Service {
         let outcome = serde_json::from_slice(&applied.result).map_err(|error| {
             Problem::new(Code::Internal, format!("the leader's answer cannot be read: {error}"))
         })?;
-        if let Outcome::Refused(problem) = outcome {
+        if let CommandOutcome::Refused(problem) = outcome {
             return Err(*problem);
         }
         Ok(outcome)
@@ -150,7 +150,7 @@ impl Service {
         Heartbeat {
             bridges: self.addresses(),
             takes_traffic: true,
-            format: Format::OWN.into(),
+            format: Format::CURRENT.into(),
             trust: trust::expected(&self.members.identity().bundle(), Some(cluster)),
             ..Heartbeat::default()
         }
@@ -165,26 +165,26 @@ impl Service {
     }
 
     /// Waits until everything acknowledged anywhere is applied here: a linearizable read.
-    async fn catch_up(&self) -> Answer<()> {
+    async fn catch_up(&self) -> ApiResult<()> {
         match self.raft.read_index().await {
             Ok(_) => Ok(()),
-            Err(raft::Error::Timeout) => Err(self.without_majority().await),
+            Err(raft::Error::Timeout) => Err(self.no_quorum_problem().await),
             Err(error) => Err(raft_problem(&error)),
         }
     }
 
     /// Names who is missing.
-    async fn without_majority(&self) -> Problem {
+    async fn no_quorum_problem(&self) -> Problem {
         let gathered = self.gather().await;
-        let members = heard::member_statuses(&self.members.all(), &gathered.members);
-        let is_silent = |member: &&MemberStatus| member.state != ContactState::Connected;
-        let silent = members.iter().filter(is_silent).map(|member| member.id.to_string());
-        let silent = silent.collect::<Vec<_>>().join(", ");
+        let members = liveness::member_statuses(&self.members.all(), &gathered.members);
+        let is_unreachable = |member: &&MemberStatus| member.state != ContactState::Connected;
+        let unreachable = members.iter().filter(is_unreachable).map(|member| member.id.to_string());
+        let unreachable = unreachable.collect::<Vec<_>>().join(", ");
         let text = "no majority of the members answers, so that nobody knows what is newest";
-        if silent.is_empty() {
+        if unreachable.is_empty() {
             return Problem::new(Code::NoLeader, text);
         }
-        Problem::new(Code::NoLeader, format!("{text}; silent: {silent}"))
+        Problem::new(Code::NoLeader, format!("{text}; silent: {unreachable}"))
             .with_hint("start them again; `rialto recover` is for members that are lost for good")
     }
 
@@ -192,39 +192,39 @@ impl Service {
     pub(crate) async fn divide_quotas(&self) {
         let mut rounds = tokio::time::interval(limits::QUOTA_STEP);
         rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let (mut leading, mut looked, mut is_used) = (quota::Leading::default(), None, false);
+        let (mut leader, mut checked, mut is_used) = (quota::QuotaLeader::default(), None, false);
         let mut gateways = 0;
         loop {
             rounds.tick().await;
             let status = self.raft.status().borrow().clone();
-            if status.role == raft::Role::Leader {
+            if status.role == raft::RaftRole::Leader {
                 let state = self.store.read();
-                if looked != Some(state.revision()) {
-                    (looked, is_used) =
+                if checked != Some(state.revision()) {
+                    (checked, is_used) =
                         (Some(state.revision()), rialto_core::quota::is_used(&state));
                     let all = state.clusters().map(|cluster| cluster.gateways.len()).sum::<usize>();
                     gateways = u32::try_from(all).unwrap_or(u32::MAX);
                 }
             }
-            if is_used || status.role != raft::Role::Leader {
+            if is_used || status.role != raft::RaftRole::Leader {
                 let sides = (&self.quotas, &*self.members);
-                leading.divide(sides, &status, gateways).await;
+                leader.divide(sides, &status, gateways).await;
             }
         }
     }
 
     /// What the gateways of all clusters carried in the last minutes, as all members know it.
-    pub(crate) async fn traffic(&self) -> Window {
+    pub(crate) async fn traffic(&self) -> MetricsWindow {
         self.traffic.refresh().await;
         let expected = {
             let state = self.store.read();
-            let gateway = |cluster: &ClusterName, id: &InstanceId| Gateway {
+            let gateway = |cluster: &ClusterName, id: &InstanceId| GatewayKey {
                 cluster: cluster.clone(),
                 id: id.clone(),
             };
             let clusters = state.clusters();
             let gateways = clusters.flat_map(|view| {
-                view.gateways.iter().map(move |held| gateway(view.name, &held.id))
+                view.gateways.iter().map(move |known| gateway(view.name, &known.id))
             });
             gateways.collect()
         };
@@ -233,7 +233,7 @@ impl Service {
 }
 
 /// The leader answered something else than was asked: another release, or a bug.
-fn unexpected(outcome: &Outcome) -> Problem {
+fn unexpected(outcome: &CommandOutcome) -> Problem {
     Problem::new(Code::Internal, format!("the leader answered {outcome:?}"))
         .with_hint("run the same release on every member")
 }
@@ -272,7 +272,7 @@ fn membership_problem(error: &MembershipError) -> Problem {
 }
 
 /// Who calls, if it is a part of a cluster with one of these roles.
-fn cluster_part(
+fn authenticate_component(
     extensions: &tonic::Extensions,
     roles: &[Role],
 ) -> Result<(ClusterName, Role, InstanceId), tonic::Status> {
@@ -285,8 +285,8 @@ fn cluster_part(
     let Some(PeerIdentity(Some(id))) = extensions.get::<PeerIdentity>() else {
         return Err(refuse("the caller showed no certificate".into()));
     };
-    let part = id.as_part().filter(|(role, _)| roles.contains(role));
-    let Some(((role, instance), cluster)) = part.zip(cluster_of(id)) else {
+    let component = id.as_component().filter(|(role, _)| roles.contains(role));
+    let Some(((role, instance), cluster)) = component.zip(cluster_of(id)) else {
         return Err(refuse(format!("`{id}` may not call this")));
     };
     Ok((cluster, role, instance))

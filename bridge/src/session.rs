@@ -17,19 +17,19 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use rialto_core::state::command::Action;
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::Timestamp;
-use rialto_types::session::{Session, SignIn, SignInCode};
+use rialto_types::session::{BrowserSession, SignIn, SignInCode};
 use rialto_wire::identity::now;
-use rialto_wire::rest::Opened;
+use rialto_wire::rest::NewSession;
 use serde::{Deserialize, Serialize};
 
-use crate::authority::{SealKey, Secret, draw};
-use crate::service::Service;
-use attempts::Attempts;
-use codes::Codes;
+use crate::authority::{SealKey, TokenSecret, random_bytes};
+use crate::service::NodeService;
+use attempts::SignInLimiter;
+use codes::SignInCodes;
 
 /// What one cookie holds.
 #[derive(Serialize, Deserialize)]
-struct Content {
+struct SessionClaims {
     actor: String,
     expires: Timestamp,
     csrf: String,
@@ -38,19 +38,19 @@ struct Content {
 /// What this member keeps in memory for signing in.
 #[derive(Debug, Default)]
 pub(crate) struct Sessions {
-    attempts: Mutex<Attempts>,
-    codes: Mutex<Codes>,
+    attempts: Mutex<SignInLimiter>,
+    codes: Mutex<SignInCodes>,
 }
 
 /// Bound into what is sealed, so that nothing else that is sealed passes for a session.
 const CONTEXT: &str = "session";
 
-impl Service {
+impl NodeService {
     /// The actor that an API token stands for.
     pub(crate) fn actor_of(&self, token: &str) -> Option<String> {
         let state = self.store.read();
         let known = &state.federation()?.admin_token_hash;
-        Secret::is(token, known).then(|| "token:admin".to_string())
+        TokenSecret::verify(token, known).then(|| "token:admin".to_string())
     }
 
     fn session_key(&self) -> Option<SealKey> {
@@ -59,41 +59,45 @@ impl Service {
         Some(self.authority.keys().current().derive(&format!("{CONTEXT} {token_hash}")))
     }
 
-    pub(crate) fn open_session(&self, sealed: &str, now: Timestamp) -> Option<Session> {
+    pub(crate) fn verify_session(&self, sealed: &str, now: Timestamp) -> Option<BrowserSession> {
         let sealed = URL_SAFE_NO_PAD.decode(sealed).ok()?;
-        let content = self.session_key()?.open(&sealed, CONTEXT).ok()?;
-        let content: Content = serde_json::from_slice(&content).ok()?;
-        let id = id_of(&content.csrf);
-        let is_good =
-            now < content.expires && !self.store.read().is_session_ended(&id, content.expires);
-        is_good.then(|| self.describe(content))
+        let claims = self.session_key()?.open(&sealed, CONTEXT).ok()?;
+        let claims: SessionClaims = serde_json::from_slice(&claims).ok()?;
+        let id = session_id(&claims.csrf);
+        let is_valid =
+            now < claims.expires && !self.store.read().is_session_ended(&id, claims.expires);
+        is_valid.then(|| self.describe(claims))
     }
 
     /// Ends the session at every member.
-    pub(crate) async fn end_session(&self, session: &Session) -> Result<(), Problem> {
-        let (id, expires) = (id_of(&session.csrf), session.expires_at);
+    pub(crate) async fn end_session(&self, session: &BrowserSession) -> Result<(), Problem> {
+        let (id, expires) = (session_id(&session.csrf), session.expires_at);
         let action = Action::EndSession { id, expires };
         self.commit(session.actor.clone(), None, action).await.map(drop)
     }
 
     /// Resolves when the session was ended, at whatever member.
-    pub(crate) async fn session_ended(self: Arc<Self>, session: Session) {
-        let id = id_of(&session.csrf);
+    pub(crate) async fn session_ended(self: Arc<Self>, session: BrowserSession) {
+        let id = session_id(&session.csrf);
         let mut revision = self.store.watch();
         while !self.store.read().is_session_ended(&id, session.expires_at)
             && revision.changed().await.is_ok()
         {}
     }
 
-    fn describe(&self, content: Content) -> Session {
-        let Content { actor, expires, csrf } = content;
+    fn describe(&self, claims: SessionClaims) -> BrowserSession {
+        let SessionClaims { actor, expires, csrf } = claims;
         let state = self.store.read();
-        let federation = state.federation().map(|held| held.id.clone()).unwrap_or_default();
+        let federation = state.federation().map(|stored| stored.id.clone()).unwrap_or_default();
         let version = env!("CARGO_PKG_VERSION").to_string();
-        Session { actor, expires_at: expires, csrf, federation, version }
+        BrowserSession { actor, expires_at: expires, csrf, federation, version }
     }
 
-    pub(crate) fn open_new_session(&self, proof: &SignIn, from: IpAddr) -> Result<Opened, Problem> {
+    pub(crate) fn create_session(
+        &self,
+        proof: &SignIn,
+        from: IpAddr,
+    ) -> Result<NewSession, Problem> {
         let moment = Instant::now();
         self.sessions.attempts().check(from, moment).map_err(|wait| {
             let detail = format!("{from} tried to sign in too often; wait {} s", wait.as_secs());
@@ -118,19 +122,19 @@ impl Service {
         let internal = |error: &dyn std::error::Error| {
             Problem::new(Code::Internal, format!("cannot make a session: {error}"))
         };
-        let random: [u8; 32] = draw().map_err(|error| internal(&error))?;
+        let random: [u8; 32] = random_bytes().map_err(|error| internal(&error))?;
         let expires = now().plus(limits::SESSION_TTL);
-        let content = Content { actor, expires, csrf: URL_SAFE_NO_PAD.encode(random) };
-        let bytes = serde_json::to_vec(&content).expect("text keys only");
+        let claims = SessionClaims { actor, expires, csrf: URL_SAFE_NO_PAD.encode(random) };
+        let bytes = serde_json::to_vec(&claims).expect("text keys only");
         let key = self.session_key();
         let key = key.ok_or_else(|| Problem::new(Code::NoLeader, "not bootstrapped yet"))?;
         let sealed = key.seal(&bytes, CONTEXT).map_err(|error| internal(&error))?;
         let sealed = URL_SAFE_NO_PAD.encode(sealed);
-        Ok(Opened { session: self.describe(content), sealed })
+        Ok(NewSession { session: self.describe(claims), sealed })
     }
 
     pub(crate) fn new_code(&self, actor: String) -> Result<SignInCode, Problem> {
-        let random: [u8; 32] = draw().map_err(|error| {
+        let random: [u8; 32] = random_bytes().map_err(|error| {
             Problem::new(Code::Internal, format!("cannot make a code: {error}"))
         })?;
         let code = URL_SAFE_NO_PAD.encode(random);
@@ -141,16 +145,16 @@ impl Service {
 }
 
 /// What tells a session from every other, without being of use to whoever learns it.
-fn id_of(csrf: &str) -> String {
-    Secret::hash_of(csrf)
+fn session_id(csrf: &str) -> String {
+    TokenSecret::hash_of(csrf)
 }
 
 impl Sessions {
-    fn attempts(&self) -> std::sync::MutexGuard<'_, Attempts> {
+    fn attempts(&self) -> std::sync::MutexGuard<'_, SignInLimiter> {
         self.attempts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn codes(&self) -> std::sync::MutexGuard<'_, Codes> {
+    fn codes(&self) -> std::sync::MutexGuard<'_, SignInCodes> {
         self.codes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -2,9 +2,9 @@
 
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
-use rialto_core::state::command::DecodeError;
-use rialto_core::state::{Action, Command, Done, State, codec};
-use rialto_types::api::{Change, Written};
+use rialto_core::state::command::CommandDecodeError;
+use rialto_core::state::{Action, Command, State, Success, codec};
+use rialto_types::api::{ObjectChange, WriteResponse};
 use rialto_types::cluster::JoinTokenSpec;
 use rialto_types::error::{Chain, Code, Problem};
 use rialto_types::format::Format;
@@ -17,12 +17,12 @@ use crate::raft::StateMachine;
 /// What a command did, as it travels from the leader to the member that proposed it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Outcome {
-    Written(Box<Written>),
+pub enum CommandOutcome {
+    Written(Box<WriteResponse>),
     Redeemed(JoinTokenSpec),
     Reverted {
         revision: Revision,
-        changes: Vec<Change>,
+        changes: Vec<ObjectChange>,
     },
     Accepted {
         revision: Revision,
@@ -42,17 +42,17 @@ pub struct Store {
 
 /// The writing side, which raft owns.
 #[derive(Debug)]
-pub struct Machine {
+pub struct StoreWriter {
     state: Arc<RwLock<State>>,
     revision: watch::Sender<Revision>,
     format: watch::Sender<Format>,
     /// The first release passes over newer commands; only a newer snapshot keeps it from starting.
     /// And a node that restarts must not begin with keys that were replaced.
-    wishes_snapshot: bool,
+    needs_snapshot: bool,
 }
 
 impl Store {
-    pub fn new() -> (Store, Machine) {
+    pub fn new() -> (Store, StoreWriter) {
         let state = Arc::new(RwLock::new(State::default()));
         let (revision, format) = (watch::Sender::default(), watch::Sender::default());
         let store = Store {
@@ -60,7 +60,7 @@ impl Store {
             revision: revision.subscribe(),
             format: format.subscribe(),
         };
-        (store, Machine { state, revision, format, wishes_snapshot: false })
+        (store, StoreWriter { state, revision, format, needs_snapshot: false })
     }
 
     /// The newest format in the snapshot and the log after it: to store as much closes no way back.
@@ -84,7 +84,7 @@ impl Store {
     }
 }
 
-impl StateMachine for Machine {
+impl StateMachine for StoreWriter {
     fn apply(
         &mut self,
         index: u64,
@@ -97,15 +97,18 @@ impl StateMachine for Machine {
                 let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
                 let (format, agreed) = (command.action.format(), state.agreed_format());
                 let outcome = apply(&mut state, index, command);
-                if !matches!(outcome, Outcome::Refused(_)) {
-                    self.note_stored(format);
+                if !matches!(outcome, CommandOutcome::Refused(_)) {
+                    self.record_format(format);
                 }
-                self.wishes_snapshot |= replaces_keys || state.agreed_format() > agreed;
+                self.needs_snapshot |= replaces_keys || state.agreed_format() > agreed;
                 outcome
             }
-            Err(error @ DecodeError::Newer(_)) => return Err(error.into()),
-            Err(error @ (DecodeError::Empty | DecodeError::Body(_))) => {
-                Outcome::Refused(Box::new(Problem::new(Code::Internal, Chain(&error).to_string())))
+            Err(error @ CommandDecodeError::Newer(_)) => return Err(error.into()),
+            Err(error @ (CommandDecodeError::Empty | CommandDecodeError::Body(_))) => {
+                CommandOutcome::Refused(Box::new(Problem::new(
+                    Code::Internal,
+                    Chain(&error).to_string(),
+                )))
             }
         };
         Ok(serde_json::to_vec(&outcome).expect("an outcome has text keys only"))
@@ -116,8 +119,8 @@ impl StateMachine for Machine {
         codec::encode(&state)
     }
 
-    fn take_snapshot_wish(&mut self) -> bool {
-        std::mem::take(&mut self.wishes_snapshot)
+    fn take_snapshot_request(&mut self) -> bool {
+        std::mem::take(&mut self.needs_snapshot)
     }
 
     fn restore(
@@ -126,29 +129,29 @@ impl StateMachine for Machine {
         state: &[u8],
     ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
         let restored = codec::decode(state)?;
-        self.note_stored(restored.stored_format());
+        self.record_format(restored.stored_format());
         *self.state.write().unwrap_or_else(PoisonError::into_inner) = restored;
-        self.announce();
+        self.notify_watchers();
         Ok(())
     }
 
     fn batch_applied(&mut self, _index: u64) {
-        self.announce();
+        self.notify_watchers();
     }
 }
 
-impl Machine {
-    fn note_stored(&self, format: Format) {
-        self.format.send_modify(|held| *held = format.max(*held));
+impl StoreWriter {
+    fn record_format(&self, format: Format) {
+        self.format.send_modify(|current| *current = format.max(*current));
     }
 
-    fn announce(&self) {
+    fn notify_watchers(&self) {
         let revision = self.state.read().unwrap_or_else(PoisonError::into_inner).revision();
-        self.revision.send_if_modified(|held| std::mem::replace(held, revision) != revision);
+        self.revision.send_if_modified(|current| std::mem::replace(current, revision) != revision);
     }
 }
 
-fn apply(state: &mut State, index: u64, command: Command) -> Outcome {
+fn apply(state: &mut State, index: u64, command: Command) -> CommandOutcome {
     let is_write = matches!(
         command.action,
         Action::Put(_)
@@ -164,15 +167,17 @@ fn apply(state: &mut State, index: u64, command: Command) -> Outcome {
     let applied = state.apply(index, command);
     let revision = applied.revision;
     match &applied.outcome {
-        Err(refused) if refused.needs_full() => Outcome::NeedsFull,
-        Err(refused) => Outcome::Refused(Box::new(Problem::from(refused))),
-        Ok(Done::Redeemed(spec)) => Outcome::Redeemed(spec.clone()),
-        Ok(Done::Reverted(changes)) => Outcome::Reverted { revision, changes: changes.clone() },
-        Ok(Done::Written(_) | Done::Accepted) if is_write => match applied.into_written() {
-            Ok(written) => Outcome::Written(Box::new(written)),
-            Err(refused) => Outcome::Refused(Box::new(Problem::from(refused))),
+        Err(refused) if refused.needs_full() => CommandOutcome::NeedsFull,
+        Err(refused) => CommandOutcome::Refused(Box::new(Problem::from(refused))),
+        Ok(Success::Redeemed(spec)) => CommandOutcome::Redeemed(spec.clone()),
+        Ok(Success::Reverted(changes)) => {
+            CommandOutcome::Reverted { revision, changes: changes.clone() }
+        }
+        Ok(Success::Written(_) | Success::Accepted) if is_write => match applied.into_written() {
+            Ok(written) => CommandOutcome::Written(Box::new(written)),
+            Err(refused) => CommandOutcome::Refused(Box::new(Problem::from(refused))),
         },
-        Ok(Done::Written(_) | Done::Accepted) => Outcome::Accepted { revision },
+        Ok(Success::Written(_) | Success::Accepted) => CommandOutcome::Accepted { revision },
     }
 }
 

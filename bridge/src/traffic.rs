@@ -13,9 +13,12 @@ use std::time::{Duration, Instant};
 use crate::limits;
 use futures::future::join_all;
 use rialto_core::state::trust::Member;
-use rialto_core::traffic::{Gateway, Refused, Rings, Silent, Sources, Told, Window};
+use rialto_core::traffic::{
+    ForwardedReport, GatewayKey, MetricsStore, MetricsWindow, ReportRejected, UnreachableNode,
+    WindowSources,
+};
 use rialto_types::id::InstanceId;
-use rialto_types::traffic::{self, Report};
+use rialto_types::traffic::{self, TrafficReport};
 use rialto_wire::grpc::{TrafficInterval, TrafficReply, TrafficRequest};
 use rialto_wire::identity::now;
 use tokio::sync::{Notify, watch};
@@ -25,25 +28,25 @@ use crate::raft::MemberId;
 
 /// The figures that this member knows; one per process.
 #[derive(Debug)]
-pub(crate) struct Traffic {
+pub(crate) struct TrafficStore {
     /// When this member began to number what it is told.
     epoch: u64,
-    own: Mutex<Rings>,
-    mirrors: Mutex<BTreeMap<MemberId, Mirror>>,
-    asked: Notify,
-    last_asked: Mutex<Option<Instant>>,
+    own: Mutex<MetricsStore>,
+    replicas: Mutex<BTreeMap<MemberId, TrafficReplica>>,
+    queried: Notify,
+    last_query: Mutex<Option<Instant>>,
     gathered: watch::Sender<Option<Instant>>,
 }
 
 /// What another member holds, as far as it told.
 #[derive(Debug)]
-struct Mirror {
+struct TrafficReplica {
     name: InstanceId,
-    rings: Rings,
+    rings: MetricsStore,
     epoch: u64,
     position: u64,
-    answered: Option<Instant>,
-    is_silent: bool,
+    last_response: Option<Instant>,
+    is_unreachable: bool,
 }
 
 /// Why a report is not kept.
@@ -52,7 +55,7 @@ pub(crate) enum PushError {
     #[error("it is not valid")]
     Invalid(#[source] traffic::Error),
     #[error("there is no place for it")]
-    Refused(#[source] Refused),
+    Refused(#[source] ReportRejected),
 }
 
 impl PushError {
@@ -60,20 +63,20 @@ impl PushError {
     pub(crate) fn label(&self) -> &'static str {
         match self {
             Self::Invalid(_) => "invalid",
-            Self::Refused(Refused::OutOfOrder) => "out_of_order",
-            Self::Refused(Refused::TooManyGateways) => "too_many_gateways",
+            Self::Refused(ReportRejected::OutOfOrder) => "out_of_order",
+            Self::Refused(ReportRejected::TooManyGateways) => "too_many_gateways",
         }
     }
 }
 
-impl Traffic {
+impl TrafficStore {
     pub(crate) fn new() -> Self {
         Self {
             epoch: now().unix_ms,
-            own: Mutex::new(Rings::new(Instant::now())),
-            mirrors: Mutex::default(),
-            asked: Notify::new(),
-            last_asked: Mutex::default(),
+            own: Mutex::new(MetricsStore::new(Instant::now())),
+            replicas: Mutex::default(),
+            queried: Notify::new(),
+            last_query: Mutex::default(),
             gathered: watch::Sender::default(),
         }
     }
@@ -81,23 +84,23 @@ impl Traffic {
     /// Keeps what a gateway counted.
     pub(crate) fn push(
         &self,
-        gateway: Gateway,
+        gateway: GatewayKey,
         document: &[u8],
         now: Instant,
     ) -> Result<(), PushError> {
-        let report = Report::parse(document).map_err(PushError::Invalid)?;
+        let report = TrafficReport::parse(document).map_err(PushError::Invalid)?;
         lock(&self.own).push(gateway, report, now).map_err(PushError::Refused)
     }
 
     /// Answers another member.
     pub(crate) fn since(&self, request: &TrafficRequest, now: Instant) -> TrafficReply {
         let position = if request.epoch == self.epoch { request.position } else { 0 };
-        let page = lock(&self.own).since(position, limits::TRAFFIC_ANSWER_BYTES, now);
-        let intervals = page.told.into_iter().map(|told| TrafficInterval {
-            cluster: told.gateway.cluster.to_string(),
-            gateway: told.gateway.id.to_string(),
-            age_ms: u64::try_from(told.age.as_millis()).unwrap_or(u64::MAX),
-            report: told.report.to_json().into(),
+        let page = lock(&self.own).since(position, limits::TRAFFIC_PAGE_BYTES, now);
+        let intervals = page.reports.into_iter().map(|item| TrafficInterval {
+            cluster: item.gateway.cluster.to_string(),
+            gateway: item.gateway.id.to_string(),
+            age_ms: u64::try_from(item.age.as_millis()).unwrap_or(u64::MAX),
+            report: item.report.to_json().into(),
         });
         let intervals = intervals.collect();
         TrafficReply { epoch: self.epoch, position: page.position, more: page.more, intervals }
@@ -106,89 +109,92 @@ impl Traffic {
     /// Waits until what the other members hold is known well enough; who does not answer in time
     /// is a gap.
     pub(crate) async fn refresh(&self) {
-        *lock(&self.last_asked) = Some(Instant::now());
-        self.asked.notify_one();
+        *lock(&self.last_query) = Some(Instant::now());
+        self.queried.notify_one();
         let mut gathered = self.gathered.subscribe();
         let is_fresh =
             |at: &Option<Instant>| at.is_some_and(|at| at.elapsed() < 2 * limits::TRAFFIC_STEP);
         let wait = gathered.wait_for(is_fresh);
-        if tokio::time::timeout(2 * limits::MEMBER_ANSWER_TIMEOUT, wait).await.is_err() {
+        if tokio::time::timeout(2 * limits::MEMBER_RPC_TIMEOUT, wait).await.is_err() {
             tracing::debug!("the other members' figures are not fresh");
         }
     }
 
     /// What all members together know.
-    pub(crate) fn window(&self, expected: BTreeSet<Gateway>, now: Instant) -> Window {
-        let mirrors = lock(&self.mirrors);
+    pub(crate) fn window(&self, expected: BTreeSet<GatewayKey>, now: Instant) -> MetricsWindow {
+        let replicas = lock(&self.replicas);
         let own = lock(&self.own);
-        let silent = mirrors.values().filter(|mirror| mirror.is_silent).map(|mirror| Silent {
-            member: mirror.name.clone(),
-            since: mirror.answered.map(|at| now.saturating_duration_since(at)),
+        let silent = replicas.values().filter(|replica| replica.is_unreachable).map(|replica| {
+            UnreachableNode {
+                member: replica.name.clone(),
+                since: replica.last_response.map(|at| now.saturating_duration_since(at)),
+            }
         });
         let silent = silent.collect();
-        let others = mirrors.values().map(|mirror| &mirror.rings);
-        let rings: Vec<&Rings> = std::iter::once(&*own).chain(others).collect();
-        Window::merge(&Sources { rings: &rings, expected, silent }, now)
+        let others = replicas.values().map(|replica| &replica.rings);
+        let rings: Vec<&MetricsStore> = std::iter::once(&*own).chain(others).collect();
+        MetricsWindow::merge(&WindowSources { rings: &rings, expected, unreachable: silent }, now)
     }
 
     /// Asks the other members every moment, as long as somebody asks this one.
     pub(crate) async fn gather(&self, members: &Members) {
         loop {
             if !self.is_wanted() {
-                let asked = tokio::time::timeout(limits::TRAFFIC_FORGOTTEN, self.asked.notified());
-                if asked.await.is_err() {
-                    lock(&self.mirrors).clear();
+                let queried =
+                    tokio::time::timeout(limits::TRAFFIC_IDLE_TIMEOUT, self.queried.notified());
+                if queried.await.is_err() {
+                    lock(&self.replicas).clear();
                     continue;
                 }
             }
             let started = Instant::now();
-            self.ask_all(members).await;
+            self.poll_all(members).await;
             self.gathered.send_replace(Some(started));
             tokio::time::sleep(limits::TRAFFIC_STEP.saturating_sub(started.elapsed())).await;
         }
     }
 
     fn is_wanted(&self) -> bool {
-        lock(&self.last_asked).is_some_and(|at| at.elapsed() < 3 * limits::TRAFFIC_STEP)
+        lock(&self.last_query).is_some_and(|at| at.elapsed() < 3 * limits::TRAFFIC_STEP)
     }
 
-    async fn ask_all(&self, members: &Members) {
+    async fn poll_all(&self, members: &Members) {
         let others = members.others();
         {
-            let mut mirrors = lock(&self.mirrors);
-            mirrors.retain(|member, _| others.iter().any(|(other, _)| other == member));
+            let mut replicas = lock(&self.replicas);
+            replicas.retain(|member, _| others.iter().any(|(other, _)| other == member));
             for (member, Member { name, .. }) in &others {
-                let mirror = || Mirror {
+                let replica = || TrafficReplica {
                     name: name.clone(),
-                    rings: Rings::new(Instant::now()),
+                    rings: MetricsStore::new(Instant::now()),
                     epoch: 0,
                     position: 0,
-                    answered: None,
-                    is_silent: false,
+                    last_response: None,
+                    is_unreachable: false,
                 };
-                mirrors.entry(*member).or_insert_with(mirror);
+                replicas.entry(*member).or_insert_with(replica);
             }
         }
-        join_all(others.iter().map(|(member, _)| self.ask(members, *member))).await;
+        join_all(others.iter().map(|(member, _)| self.poll_node(members, *member))).await;
     }
 
     /// Takes what a member was told since it was last asked.
-    async fn ask(&self, members: &Members, member: MemberId) {
-        for _ in 0..limits::TRAFFIC_ANSWERS_MAX {
+    async fn poll_node(&self, members: &Members, member: MemberId) {
+        for _ in 0..limits::TRAFFIC_PAGES_MAX {
             let request = {
-                let mirrors = lock(&self.mirrors);
-                let Some(mirror) = mirrors.get(&member) else { return };
-                TrafficRequest { epoch: mirror.epoch, position: mirror.position }
+                let replicas = lock(&self.replicas);
+                let Some(replica) = replicas.get(&member) else { return };
+                TrafficRequest { epoch: replica.epoch, position: replica.position }
             };
             let reply = members.traffic(member, request).await;
-            let mut mirrors = lock(&self.mirrors);
-            let Some(mirror) = mirrors.get_mut(&member) else { return };
+            let mut replicas = lock(&self.replicas);
+            let Some(replica) = replicas.get_mut(&member) else { return };
             let Some(reply) = reply else {
-                mirror.is_silent = true;
+                replica.is_unreachable = true;
                 return;
             };
             let more = reply.more;
-            mirror.take(reply, Instant::now());
+            replica.apply(reply, Instant::now());
             if !more {
                 return;
             }
@@ -196,31 +202,31 @@ impl Traffic {
     }
 }
 
-impl Mirror {
-    fn take(&mut self, reply: TrafficReply, now: Instant) {
+impl TrafficReplica {
+    fn apply(&mut self, reply: TrafficReply, now: Instant) {
         self.epoch = reply.epoch;
         self.position = reply.position;
-        self.answered = Some(now);
-        self.is_silent = false;
+        self.last_response = Some(now);
+        self.is_unreachable = false;
         for interval in reply.intervals {
-            let Some(told) = read(&interval) else {
+            let Some(item) = read(&interval) else {
                 tracing::debug!(member = %self.name, "a member told what cannot be read");
                 continue;
             };
             // A member that began a new numbering tells what is known already once more.
-            let _ = self.rings.take(told, now);
+            let _ = self.rings.push_forwarded(item, now);
         }
     }
 }
 
-fn read(interval: &TrafficInterval) -> Option<Told> {
-    Some(Told {
-        gateway: Gateway {
+fn read(interval: &TrafficInterval) -> Option<ForwardedReport> {
+    Some(ForwardedReport {
+        gateway: GatewayKey {
             cluster: interval.cluster.parse().ok()?,
             id: interval.gateway.parse().ok()?,
         },
         age: Duration::from_millis(interval.age_ms),
-        report: Report::parse(&interval.report).ok()?,
+        report: TrafficReport::parse(&interval.report).ok()?,
     })
 }
 

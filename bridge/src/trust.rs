@@ -1,14 +1,14 @@
 //! The CAs that a node trusts, and its sealing key, as the state has them.
 
 use rialto_core::state::State;
-use rialto_core::state::trust::Issuer;
+use rialto_core::state::trust::SealedCa;
 use rialto_types::cluster::{bridge_trust_domain, trust_domain};
 use rialto_types::error::Chain;
 use rialto_types::id::{ClusterName, TrustDomain};
 use rialto_wire::identity::{TrustBundle, trust_digest};
 
 use crate::authority;
-use crate::service::Service;
+use crate::service::NodeService;
 
 /// The trust domain of a cluster, or of the control plane.
 pub(crate) fn domain_of(cluster: Option<&ClusterName>) -> TrustDomain {
@@ -28,7 +28,7 @@ pub(crate) fn expected(bundle: &TrustBundle, cluster: Option<&ClusterName>) -> S
 }
 
 /// Follows the state until dropped.
-pub(crate) async fn follow(service: &Service) {
+pub(crate) async fn sync(service: &NodeService) {
     let identity = service.members.identity();
     let (mut revision, mut changes) = (service.store.watch(), identity.watch());
     let (mut trusted, mut bundle) = (Vec::new(), TrustBundle::default());
@@ -53,17 +53,18 @@ pub(crate) async fn follow(service: &Service) {
     }
 }
 
-fn issuers(state: &State) -> Vec<(TrustDomain, Issuer)> {
+fn issuers(state: &State) -> Vec<(TrustDomain, SealedCa)> {
     let all = state.authorities().flat_map(|(cluster, authority)| {
         authority.trusted().map(move |issuer| (domain_of(cluster), issuer.clone()))
     });
     all.collect()
 }
 
-fn bundle_of(issuers: &[(TrustDomain, Issuer)]) -> TrustBundle {
+fn bundle_of(issuers: &[(TrustDomain, SealedCa)]) -> TrustBundle {
     let mut bundle = TrustBundle::default();
     for (domain, issuer) in issuers {
-        let added = authority::anchor(domain, issuer).map(|anchor| bundle.insert(domain, &anchor));
+        let added =
+            authority::trust_anchor(domain, issuer).map(|anchor| bundle.insert(domain, &anchor));
         if !matches!(added, Ok(Ok(()))) {
             tracing::error!(%domain, "the issuer in the state cannot be used");
         }

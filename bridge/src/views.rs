@@ -14,41 +14,43 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use crate::limits;
-use rialto_core::heard;
-use rialto_core::traffic::Window;
-use rialto_core::view::{Catalog, Cluster, Figures, Heard, Picture, Since, changes};
-use rialto_types::api::Change;
+use rialto_core::liveness;
+use rialto_core::traffic::MetricsWindow;
+use rialto_core::view::{
+    Catalog, ClusterPageQuery, FederationView, LevelHistory, ViewLiveness, ViewMetrics, changes,
+};
+use rialto_types::api::ObjectChange;
 use rialto_types::cluster::ContactState;
 use rialto_types::error::Problem;
-use rialto_types::traffic::Gap;
+use rialto_types::traffic::ReportingGap;
 use rialto_types::view;
 use rialto_types::view::overview::Overview;
 use rialto_types::view::services::ServiceRow;
 use rialto_wire::diff;
 use rialto_wire::identity::now;
-use rialto_wire::rest::Rendered;
+use rialto_wire::rest::RenderedView;
 
-use crate::long::long;
-use crate::members::Gathered;
-use crate::service::Service;
+use crate::blocking::run_blocking;
+use crate::members::LivenessReports;
+use crate::service::NodeService;
 
-type Answer<T> = Result<T, Problem>;
+type ViewResult<T> = Result<T, Problem>;
 
 /// What is kept between two looks.
 #[derive(Debug, Default)]
-pub(crate) struct Views {
+pub(crate) struct ViewCache {
     /// Held while a frame is made, so that all who ask at once get the same one.
-    frame: Arc<tokio::sync::Mutex<Option<Arc<Frame>>>>,
+    frame: Arc<tokio::sync::Mutex<Option<Arc<ViewFrame>>>>,
     catalog: Mutex<Arc<Catalog>>,
-    since: Mutex<Since>,
+    since: Mutex<LevelHistory>,
 }
 
 /// The federation at one moment, and what was made of it.
 #[derive(Debug)]
-pub(crate) struct Frame {
-    picture: Picture,
-    made: Instant,
-    rendered: Mutex<BTreeMap<view::Query, Arc<Rendered>>>,
+pub(crate) struct ViewFrame {
+    picture: FederationView,
+    created: Instant,
+    rendered: Mutex<BTreeMap<view::ViewQuery, Arc<RenderedView>>>,
 }
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -57,150 +59,157 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// How new a view must be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Wanted {
+pub(crate) enum Freshness {
     /// Whoever changed something and then asks sees the change.
     Current,
     /// For those who look again and again anyway.
     Recent,
 }
 
-impl Service {
+impl NodeService {
     /// One view, as JSON.
     pub(crate) async fn render(
         self: &Arc<Self>,
-        query: &view::Query,
-        wanted: Wanted,
-    ) -> Answer<Arc<Rendered>> {
-        let frame = self.frame(wanted).await;
+        query: &view::ViewQuery,
+        freshness: Freshness,
+    ) -> ViewResult<Arc<RenderedView>> {
+        let frame = self.frame(freshness).await;
         if let Some(rendered) = locked(&frame.rendered).get(query) {
             return Ok(rendered.clone());
         }
-        let (service, seen, asked) = (self.clone(), frame.clone(), query.clone());
-        let rendered = long(move || -> Answer<Rendered> {
-            Ok(Rendered::new(&service.answer(&seen.picture, &asked)?))
+        let (service, shared, request) = (self.clone(), frame.clone(), query.clone());
+        let rendered = run_blocking(move || -> ViewResult<RenderedView> {
+            Ok(RenderedView::new(&service.build_view(&shared.picture, &request)?))
         });
         let rendered = Arc::new(rendered.await?);
-        let mut kept = locked(&frame.rendered);
-        if kept.len() < limits::VIEW_RENDERED_MAX {
-            kept.insert(query.clone(), rendered.clone());
+        let mut cache = locked(&frame.rendered);
+        if cache.len() < limits::VIEW_RENDERED_MAX {
+            cache.insert(query.clone(), rendered.clone());
         }
         Ok(rendered)
     }
 
     /// Takes long.
-    fn answer(&self, picture: &Picture, query: &view::Query) -> Answer<view::Answer> {
+    fn build_view(
+        &self,
+        picture: &FederationView,
+        query: &view::ViewQuery,
+    ) -> ViewResult<view::ViewResponse> {
         let state = self.store.copy();
         Ok(match query {
-            view::Query::Overview(query) => {
+            view::ViewQuery::Overview(query) => {
                 let since = locked(&self.views.since);
                 let overview = picture.overview(&state, &since, query)?;
                 let checks = self.problems.borrow().clone();
-                view::Answer::Overview(Box::new(Overview { checks, ..overview }))
+                view::ViewResponse::Overview(Box::new(Overview { checks, ..overview }))
             }
-            view::Query::Services(query) => {
-                view::Answer::Services(Box::new(picture.services(query)?))
+            view::ViewQuery::Services(query) => {
+                view::ViewResponse::Services(Box::new(picture.services(query)?))
             }
-            view::Query::Service(service, query) => {
+            view::ViewQuery::Service(service, query) => {
                 let since = locked(&self.views.since);
                 let page = picture.service(&state, &since, service, query)?;
-                view::Answer::Service(Box::new(page))
+                view::ViewResponse::Service(Box::new(page))
             }
-            view::Query::Clusters(query) => {
-                view::Answer::Clusters(Box::new(picture.clusters(query)?))
+            view::ViewQuery::Clusters(query) => {
+                view::ViewResponse::Clusters(Box::new(picture.clusters(query)?))
             }
-            view::Query::Cluster(name, query) => {
+            view::ViewQuery::Cluster(name, query) => {
                 let fingerprint = self.anchor_fingerprint(name);
-                let asked =
-                    Cluster { name, anchor_fingerprint: fingerprint.as_deref(), over: query.over };
-                view::Answer::Cluster(Box::new(picture.cluster(&state, asked)?))
+                let request = ClusterPageQuery {
+                    name,
+                    anchor_fingerprint: fingerprint.as_deref(),
+                    over: query.over,
+                };
+                view::ViewResponse::Cluster(Box::new(picture.cluster(&state, request)?))
             }
-            view::Query::Topology(query) => {
-                view::Answer::Topology(Box::new(picture.topology(query)?))
+            view::ViewQuery::Topology(query) => {
+                view::ViewResponse::Topology(Box::new(picture.topology(query)?))
             }
-            view::Query::Changes(query) => {
+            view::ViewQuery::Changes(query) => {
                 let found = changes(&state, query, now(), diff_of)?;
-                view::Answer::Changes(Box::new(found))
+                view::ViewResponse::Changes(Box::new(found))
             }
         })
     }
 
     /// The newest frame, or a new one: after a change soon, without one once a second.
-    async fn frame(self: &Arc<Self>, wanted: Wanted) -> Arc<Frame> {
-        let mut held = self.views.frame.clone().lock_owned().await;
-        if let Some(frame) = held.as_ref().filter(|frame| self.is_fresh(frame, wanted)) {
+    async fn frame(self: &Arc<Self>, freshness: Freshness) -> Arc<ViewFrame> {
+        let mut cached = self.views.frame.clone().lock_owned().await;
+        if let Some(frame) = cached.as_ref().filter(|frame| self.is_fresh(frame, freshness)) {
             return frame.clone();
         }
         let (gathered, window) = tokio::join!(self.gather(), self.traffic());
         let service = self.clone();
-        let made = long(move || {
+        let made = run_blocking(move || {
             let picture = service.picture(gathered, window);
             let (made, rendered) = (Instant::now(), Mutex::default());
-            let frame = Arc::new(Frame { picture, made, rendered });
+            let frame = Arc::new(ViewFrame { picture, created: made, rendered });
             // Also for the others, if whoever asked is gone meanwhile.
-            *held = Some(frame.clone());
+            *cached = Some(frame.clone());
             frame
         });
         made.await
     }
 
     /// Takes long.
-    fn picture(&self, gathered: Gathered, window: Window) -> Picture {
-        let members = heard::member_statuses(&self.members.all(), &gathered.members);
-        let silent = members.iter().filter(|member| member.state != ContactState::Connected);
-        let gaps = silent.map(|member| Gap {
+    fn picture(&self, gathered: LivenessReports, window: MetricsWindow) -> FederationView {
+        let members = liveness::member_statuses(&self.members.all(), &gathered.members);
+        let unreachable = members.iter().filter(|member| member.state != ContactState::Connected);
+        let gaps = unreachable.map(|member| ReportingGap {
             member: Some(member.id.clone()),
             cluster: None,
             gateway: None,
             silent_ms: None,
             text: format!("member {} does not answer: what only it hears is missing", member.id),
         });
-        let heard = Heard {
+        let liveness = ViewLiveness {
             agents: gathered.merged.agents,
             subscribers: gathered.merged.subscribers,
             gaps: gaps.collect(),
             members,
         };
         let catalog = self.catalog();
-        let figures = Figures::of(Arc::new(window), &catalog);
-        let picture = Picture::new(catalog, heard, figures, now());
+        let stats = ViewMetrics::new(Arc::new(window), &catalog);
+        let picture = FederationView::new(catalog, liveness, stats, now());
         locked(&self.views.since).observe(&picture);
         picture
     }
 
-    fn is_fresh(&self, frame: &Frame, wanted: Wanted) -> bool {
-        let age = frame.made.elapsed();
+    fn is_fresh(&self, frame: &ViewFrame, freshness: Freshness) -> bool {
+        let age = frame.created.elapsed();
         if frame.picture.revision() == self.store.read().revision() {
             return age < limits::VIEW_AGE_MAX;
         }
-        wanted == Wanted::Recent && age < limits::VIEW_AGE_MIN
+        freshness == Freshness::Recent && age < limits::VIEW_AGE_MIN
     }
 
     /// What the state says of all services, made once per revision.
     fn catalog(&self) -> Arc<Catalog> {
-        let mut held = locked(&self.views.catalog);
+        let mut cached = locked(&self.views.catalog);
         let state = self.store.copy();
-        if held.revision() != state.revision() {
-            *held = Arc::new(Catalog::new(&state, &held));
+        if cached.revision() != state.revision() {
+            *cached = Arc::new(Catalog::new(&state, &cached));
         }
-        held.clone()
+        cached.clone()
     }
 
     /// The services whose callers see failures.
     pub(crate) async fn failing_services(self: &Arc<Self>) -> Vec<ServiceRow> {
-        self.frame(Wanted::Current).await.picture.failing_services()
+        self.frame(Freshness::Current).await.picture.failing_services()
     }
 
     /// Looks also when nobody asks, so that it is known since when something is as it is.
     pub(crate) async fn watch_levels(self: &Arc<Self>) {
         loop {
-            self.frame(Wanted::Recent).await;
+            self.frame(Freshness::Recent).await;
             let state = self.store.copy();
-            self.observed.lock().retain_clusters(|name| state.cluster(name).is_some());
-            tokio::time::sleep(limits::LEASE_BEAT).await;
+            self.liveness.lock().retain_clusters(|name| state.cluster(name).is_some());
+            tokio::time::sleep(limits::HEARTBEAT_INTERVAL).await;
         }
     }
 }
 
-fn diff_of(change: &Change) -> String {
-    diff::shown(&change.key.to_string(), change.before.as_ref(), change.after.as_ref())
+fn diff_of(change: &ObjectChange) -> String {
+    diff::unified_or_error(&change.key.to_string(), change.before.as_ref(), change.after.as_ref())
 }

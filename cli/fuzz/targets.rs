@@ -9,9 +9,9 @@ use rialto_types::id::{AccountName, Revision, ServiceName, SpiffeId, Timestamp};
 use rialto_types::text;
 use rialto_wire::identity::token;
 
-pub(crate) type Target = fn(&[u8]);
+pub(crate) type FuzzTarget = fn(&[u8]);
 
-pub(crate) const TARGETS: [(&str, Target); 6] = [
+pub(crate) const TARGETS: [(&str, FuzzTarget); 6] = [
     ("http", rialto_gateway::fuzz::messages),
     ("tunnel", rialto_gateway::fuzz::frames),
     ("dns", rialto_dns::fuzz::queries),
@@ -36,14 +36,14 @@ fn words(bytes: &[u8]) {
     if let Ok(duration) = duration::parse(text) {
         assert_eq!(duration::parse(&duration::format(duration)), Ok(duration));
     }
-    same::<AccountName>(text);
-    same::<Revision>(text);
-    same::<ServiceName>(text);
-    same::<SpiffeId>(text);
-    same::<Timestamp>(text);
+    round_trip::<AccountName>(text);
+    round_trip::<Revision>(text);
+    round_trip::<ServiceName>(text);
+    round_trip::<SpiffeId>(text);
+    round_trip::<Timestamp>(text);
 }
 
-fn same<T: FromStr + ToString + PartialEq>(text: &str) {
+fn round_trip<T: FromStr + ToString + PartialEq>(text: &str) {
     if let Ok(value) = text.parse::<T>() {
         assert!(value.to_string().parse::<T>().is_ok_and(|again| again == value), "{text:?}");
     }

@@ -18,10 +18,10 @@ mod history;
 mod install;
 mod join;
 mod members;
-mod move_traffic;
 mod revert;
 mod rollout;
 mod rotate;
+mod shift;
 mod status;
 mod support;
 mod target;
@@ -32,16 +32,16 @@ mod uninstall;
 mod unshift;
 mod upgrade;
 
-use crate::failure::{Exit, Failure};
-use connect::Connection;
-pub(crate) use connect::behind_the_verb;
-use rialto_wire::client::Client;
+use crate::failure::{CliError, Exit};
+use connect::ConnectionOptions;
+pub(crate) use connect::reorder_common_options;
+use rialto_wire::client::RestClient;
 
 use crate::machine;
-use crate::print::{self, Format, Printer};
+use crate::print::{self, OutputFormat, Printer};
 
 #[derive(Debug, clap::Subcommand)]
-pub(crate) enum Verb {
+pub(crate) enum ClientCommand {
     Get(get::Arguments),
     Describe(describe::Arguments),
     Apply(apply::Arguments),
@@ -54,31 +54,31 @@ pub(crate) enum Verb {
     Support(support::Arguments),
     Explain(explain::Arguments),
     #[command(subcommand)]
-    Join(join::Command),
+    Join(join::JoinSubcommand),
     Leave(machine::Leave),
     #[command(subcommand)]
-    Install(install::Command),
+    Install(install::InstallCommand),
     #[command(subcommand)]
-    Uninstall(uninstall::Command),
+    Uninstall(uninstall::UninstallCommand),
     History(history::Arguments),
     Revert(revert::Arguments),
-    Shift(move_traffic::Shift),
+    Shift(shift::ShiftArguments),
     Unshift(unshift::Arguments),
     Rollout(rollout::Arguments),
     Fault(fault::Arguments),
-    Drain(move_traffic::Drain),
-    Undrain(move_traffic::Undrain),
+    Drain(shift::DrainArguments),
+    Undrain(shift::UndrainArguments),
     Ui(ui::Arguments),
     Backup(backup::Arguments),
     #[command(subcommand)]
-    Token(token::Command),
+    Token(token::TokenCommand),
     #[command(subcommand)]
-    Rotate(rotate::Command),
+    Rotate(rotate::RotateCommand),
 }
 
 /// In which form a verb prints its data.
 #[derive(Debug, Clone, clap::Args)]
-pub(crate) struct Output {
+pub(crate) struct OutputOptions {
     /// How to print
     #[arg(
         short,
@@ -88,10 +88,10 @@ pub(crate) struct Output {
         hide_possible_values = true,
         long_help = "How to print: table, wide, json, yaml or name"
     )]
-    output: Format,
+    output: OutputFormat,
 }
 
-impl Output {
+impl OutputOptions {
     pub(crate) fn printer(&self) -> Printer {
         Printer::new(self.output)
     }
@@ -99,57 +99,57 @@ impl Output {
 
 /// What every verb of the API takes.
 #[derive(Debug, Clone, clap::Args)]
-struct Api {
+struct ApiOptions {
     #[command(flatten)]
-    output: Output,
+    output: OutputOptions,
     #[command(flatten)]
-    connection: Connection,
+    connection: ConnectionOptions,
 }
 
-impl Api {
-    fn open(&self) -> Result<(Client, Printer), Failure> {
+impl ApiOptions {
+    fn open(&self) -> Result<(RestClient, Printer), CliError> {
         Ok((self.connection.client()?, self.output.printer()))
     }
 }
 
 /// Runs a verb to its exit code.
-pub(crate) fn run(verb: Verb) -> ExitCode {
+pub(crate) fn run(subcommand: ClientCommand) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let outcome = match runtime {
-        Ok(runtime) => runtime.block_on(perform(verb)),
-        Err(error) => Err(Failure::failed(format!("cannot start the runtime: {error}"))),
+        Ok(runtime) => runtime.block_on(dispatch(subcommand)),
+        Err(error) => Err(CliError::failed(format!("cannot start the runtime: {error}"))),
     };
     outcome.unwrap_or_else(|failure| print::failure(&failure)).into()
 }
 
-async fn perform(verb: Verb) -> Result<Exit, Failure> {
-    match verb {
-        Verb::Get(arguments) => get::run(arguments).await,
-        Verb::Describe(arguments) => describe::run(arguments).await,
-        Verb::Apply(arguments) => apply::run(arguments).await,
-        Verb::Delete(arguments) => delete::run(arguments).await,
-        Verb::Status(arguments) => status::run(arguments).await,
-        Verb::Members(arguments) => members::run(arguments).await,
-        Verb::Upgrade(arguments) => upgrade::run(arguments).await,
-        Verb::Top(arguments) => top::run(arguments).await,
-        Verb::Check(arguments) => check::run(arguments).await,
-        Verb::Support(arguments) => support::run(arguments).await,
-        Verb::Explain(arguments) => explain::run(arguments).await,
-        Verb::Join(command) => join::run(command).await,
-        Verb::Leave(arguments) => join::done(machine::leave(&arguments)),
-        Verb::Install(command) => install::run(command).await,
-        Verb::Uninstall(command) => uninstall::run(command).await,
-        Verb::History(arguments) => history::run(arguments).await,
-        Verb::Revert(arguments) => revert::run(arguments).await,
-        Verb::Shift(arguments) => move_traffic::shift(arguments).await,
-        Verb::Unshift(arguments) => unshift::run(arguments).await,
-        Verb::Rollout(arguments) => rollout::run(arguments).await,
-        Verb::Fault(arguments) => fault::run(arguments).await,
-        Verb::Drain(arguments) => move_traffic::drain(arguments).await,
-        Verb::Undrain(arguments) => move_traffic::undrain(arguments).await,
-        Verb::Ui(arguments) => ui::run(arguments).await,
-        Verb::Backup(arguments) => backup::run(arguments).await,
-        Verb::Token(command) => token::run(command).await,
-        Verb::Rotate(command) => rotate::run(command).await,
+async fn dispatch(subcommand: ClientCommand) -> Result<Exit, CliError> {
+    match subcommand {
+        ClientCommand::Get(arguments) => get::run(arguments).await,
+        ClientCommand::Describe(arguments) => describe::run(arguments).await,
+        ClientCommand::Apply(arguments) => apply::run(arguments).await,
+        ClientCommand::Delete(arguments) => delete::run(arguments).await,
+        ClientCommand::Status(arguments) => status::run(arguments).await,
+        ClientCommand::Members(arguments) => members::run(arguments).await,
+        ClientCommand::Upgrade(arguments) => upgrade::run(arguments).await,
+        ClientCommand::Top(arguments) => top::run(arguments).await,
+        ClientCommand::Check(arguments) => check::run(arguments).await,
+        ClientCommand::Support(arguments) => support::run(arguments).await,
+        ClientCommand::Explain(arguments) => explain::run(arguments).await,
+        ClientCommand::Join(command) => join::run(command).await,
+        ClientCommand::Leave(arguments) => join::to_exit(machine::leave(&arguments)),
+        ClientCommand::Install(command) => install::run(command).await,
+        ClientCommand::Uninstall(command) => uninstall::run(command).await,
+        ClientCommand::History(arguments) => history::run(arguments).await,
+        ClientCommand::Revert(arguments) => revert::run(arguments).await,
+        ClientCommand::Shift(arguments) => shift::shift(arguments).await,
+        ClientCommand::Unshift(arguments) => unshift::run(arguments).await,
+        ClientCommand::Rollout(arguments) => rollout::run(arguments).await,
+        ClientCommand::Fault(arguments) => fault::run(arguments).await,
+        ClientCommand::Drain(arguments) => shift::drain(arguments).await,
+        ClientCommand::Undrain(arguments) => shift::undrain(arguments).await,
+        ClientCommand::Ui(arguments) => ui::run(arguments).await,
+        ClientCommand::Backup(arguments) => backup::run(arguments).await,
+        ClientCommand::Token(command) => token::run(command).await,
+        ClientCommand::Rotate(command) => rotate::run(command).await,
     }
 }

@@ -2,18 +2,18 @@
 
 use std::io::{self, IsTerminal as _, Write as _};
 
-use crate::failure::Failure;
+use crate::failure::CliError;
 use crate::print;
 
 #[derive(Debug, Clone, Copy, clap::Args)]
-pub(crate) struct Consent {
+pub(crate) struct ConfirmOptions {
     /// Do not ask; nothing is asked either unless stdin and stderr are terminals
     #[arg(short, long)]
     yes: bool,
 }
 
-impl Consent {
-    pub(crate) fn ask(self, plan: &str) -> Result<(), Failure> {
+impl ConfirmOptions {
+    pub(crate) fn ask(self, plan: &str) -> Result<(), CliError> {
         print::note(plan);
         if self.yes || !io::stdin().is_terminal() || !io::stderr().is_terminal() {
             return Ok(());
@@ -24,6 +24,6 @@ impl Consent {
         if is_read && matches!(answer.trim().to_lowercase().as_str(), "y" | "yes") {
             return Ok(());
         }
-        Err(Failure::failed("not confirmed; nothing was changed"))
+        Err(CliError::failed("not confirmed; nothing was changed"))
     }
 }

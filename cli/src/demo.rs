@@ -18,12 +18,14 @@ use nix::unistd::{Pid, getpid};
 use tokio::runtime::Runtime;
 
 use self::namespaces::{Namespaces, attach, enter};
-use self::plan::{Network, Plan};
-use self::running::Running;
+use self::plan::{AddressPlan, Network};
+use self::running::RunningDemo;
 
 mod bookstore;
+mod cli_runner;
 mod collector;
 mod command;
+mod config_files;
 mod federation;
 mod forward;
 mod grpc;
@@ -38,11 +40,9 @@ mod process;
 mod prometheus;
 mod resolve;
 mod running;
-mod settings;
+mod scenario;
 mod show;
-mod story;
 mod tour;
-mod verb;
 
 /// A child shares what is open until it executes its program: tests that start some and tests of
 /// locks are not run at the same time.
@@ -54,16 +54,16 @@ static FORKS: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 #[command(args_conflicts_with_subcommands = true)]
 pub(crate) struct Arguments {
     #[command(subcommand)]
-    command: Option<Command>,
+    command: Option<DemoCommand>,
     #[command(flatten)]
-    options: Options,
+    options: DemoOptions,
     /// Where the demo keeps its files while it runs
     #[arg(long, global = true, env = "RIALTO_DEMO_FOLDER", hide_env_values = true)]
     folder: Option<PathBuf>,
 }
 
 #[derive(Clone, Debug, clap::Args)]
-struct Options {
+struct DemoOptions {
     /// What separates the clusters; namespaces where they are to be had, if absent
     #[arg(long, value_enum)]
     network: Option<Network>,
@@ -114,33 +114,33 @@ impl Program {
 }
 
 #[derive(Debug, clap::Subcommand)]
-enum Command {
+enum DemoCommand {
     Exec(attach::Arguments),
     #[command(flatten)]
-    Process(command::Request),
+    Process(command::ProcessRequest),
     #[command(hide = true)]
-    Networks(Options),
+    Networks(DemoOptions),
     /// Show the links between the sites, or change one
-    Link(link::Command),
+    Link(link::LinkArgs),
     #[command(hide = true)]
     App(bookstore::Arguments),
     #[command(hide = true)]
     Load(load::Arguments),
     /// What runs in the namespaces and starts everything else
     #[command(hide = true)]
-    Inside(Inside),
+    Inside(InsideArgs),
     #[command(hide = true)]
-    Outside(collector::Outside),
+    Outside(collector::RelayArgs),
     #[command(hide = true)]
     Enter(enter::Arguments),
     #[command(hide = true)]
     Probe,
     #[command(hide = true)]
-    Switch(Switch),
+    Switch(SwitchArgs),
 }
 
 #[derive(Debug, clap::Args)]
-struct Inside {
+struct InsideArgs {
     #[arg(long, value_enum)]
     program: Program,
     #[arg(long)]
@@ -150,24 +150,24 @@ struct Inside {
 }
 
 #[derive(Debug, clap::Args)]
-struct Switch {
+struct SwitchArgs {
     #[arg(long)]
     seed: u64,
 }
 
 /// Must be called while the process has one thread.
 pub(crate) fn run(arguments: Arguments) -> ExitCode {
-    let folder = arguments.folder.unwrap_or_else(running::default_folder);
+    let dir = arguments.folder.unwrap_or_else(running::default_dir);
     let result = match arguments.command {
         None => {
             let program = match arguments.options {
-                Options { without_throughput: true, .. } => Program::ShortScript,
-                Options { script: true, .. } => Program::Script,
-                Options { .. } => Program::Show,
+                DemoOptions { without_throughput: true, .. } => Program::ShortScript,
+                DemoOptions { script: true, .. } => Program::Script,
+                DemoOptions { .. } => Program::Show,
             };
-            start(&folder, &arguments.options, program)
+            start(&dir, &arguments.options, program)
         }
-        Some(command) => run_command(&folder, command),
+        Some(command) => run_command(&dir, command),
     };
     result.unwrap_or_else(|error| {
         crate::print::note(&format!("rialto demo: {error:#}"));
@@ -175,24 +175,24 @@ pub(crate) fn run(arguments: Arguments) -> ExitCode {
     })
 }
 
-fn run_command(folder: &Path, command: Command) -> anyhow::Result<ExitCode> {
+fn run_command(dir: &Path, command: DemoCommand) -> anyhow::Result<ExitCode> {
     match command {
-        Command::Exec(arguments) => return Ok(ExitCode::from(attach::run(folder, &arguments)?)),
-        Command::Process(request) => {
-            let told = command::ask(folder, &request)?;
-            write!(std::io::stdout(), "{told}").context("could not print")?;
+        DemoCommand::Exec(arguments) => return Ok(ExitCode::from(attach::run(dir, &arguments)?)),
+        DemoCommand::Process(request) => {
+            let output = command::send(dir, &request)?;
+            write!(std::io::stdout(), "{output}").context("could not print")?;
         }
-        Command::Networks(options) => return start(folder, &options, Program::Nothing),
-        Command::Link(command) => {
-            write!(std::io::stdout(), "{}", command.run(folder)?).context("could not print")?;
+        DemoCommand::Networks(options) => return start(dir, &options, Program::Nothing),
+        DemoCommand::Link(command) => {
+            write!(std::io::stdout(), "{}", command.run(dir)?).context("could not print")?;
         }
-        Command::App(arguments) => runtime()?.block_on(bookstore::run(arguments))?,
-        Command::Load(arguments) => load::runtime()?.block_on(load::run(arguments))?,
-        Command::Inside(arguments) => return inside(folder, &arguments),
-        Command::Outside(arguments) => collector::carry(folder, &arguments)?,
-        Command::Enter(arguments) => match enter::run(&arguments)? {},
-        Command::Probe => namespaces::try_everything()?,
-        Command::Switch(Switch { seed }) => link::run(&link::command_socket(folder), seed)?,
+        DemoCommand::App(arguments) => runtime()?.block_on(bookstore::run(arguments))?,
+        DemoCommand::Load(arguments) => load::runtime()?.block_on(load::run(arguments))?,
+        DemoCommand::Inside(arguments) => return inside(dir, &arguments),
+        DemoCommand::Outside(arguments) => collector::run_relay(dir, &arguments)?,
+        DemoCommand::Enter(arguments) => match enter::run(&arguments)? {},
+        DemoCommand::Probe => namespaces::run_probe()?,
+        DemoCommand::Switch(SwitchArgs { seed }) => link::run(&link::command_socket(dir), seed)?,
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -202,47 +202,47 @@ fn runtime() -> anyhow::Result<Runtime> {
 }
 
 /// The outermost process: takes the folder, opens REST, and waits for the inner one.
-fn start(folder: &Path, options: &Options, program: Program) -> anyhow::Result<ExitCode> {
+fn start(dir: &Path, options: &DemoOptions, program: Program) -> anyhow::Result<ExitCode> {
     if options.prometheus {
         prometheus::ensure_installed()?;
     }
-    let held = running::take(folder)?;
+    let lock = running::lock_dir(dir)?;
     let rest = TcpListener::bind(options.rest).with_context(|| {
         format!("could not listen on {} for REST; choose another with `--rest`", options.rest)
     })?;
-    let file = own_file()?;
+    let file = current_exe()?;
     let network = choose_network(&file, options)?;
-    let endpoint = |address| collector::endpoint(address, network, folder);
-    let started = Started {
-        folder: folder.to_owned(),
+    let endpoint = |address| collector::endpoint(address, network, dir);
+    let started = DemoContext {
+        dir: dir.to_owned(),
         program,
         seed: options.seed,
         collector: options.traces.map(endpoint),
         has_prometheus: options.prometheus,
-        file,
+        exe: file,
     };
     let code = match (network, options.traces) {
         (Network::Namespaces, Some(address)) => {
-            let mut way = collector::stay_outside(&started.file, folder, address)?;
+            let mut relay = collector::spawn_relay(&started.exe, dir, address)?;
             let code = start_inside(&started, rest);
             // It has no more to carry.
-            drop(way.stdin.take());
-            let _ = way.wait();
+            drop(relay.stdin.take());
+            let _ = relay.wait();
             code
         }
         (Network::Namespaces, None) => start_inside(&started, rest),
         (Network::Loopback, _) => on_loopback(started, rest),
     };
-    remove(folder, held);
+    remove(dir, lock);
     code
 }
 
 /// What both the outer and the inner process know.
 #[derive(Clone, Debug)]
-pub(crate) struct Started {
+pub(crate) struct DemoContext {
     /// This program's own file.
-    file: PathBuf,
-    folder: PathBuf,
+    exe: PathBuf,
+    dir: PathBuf,
     program: Program,
     seed: u64,
     /// Where gateways send traces.
@@ -250,11 +250,11 @@ pub(crate) struct Started {
     has_prometheus: bool,
 }
 
-fn own_file() -> anyhow::Result<PathBuf> {
+fn current_exe() -> anyhow::Result<PathBuf> {
     std::env::current_exe().context("could not find this program's own file")
 }
 
-fn choose_network(file: &Path, options: &Options) -> anyhow::Result<Network> {
+fn choose_network(file: &Path, options: &DemoOptions) -> anyhow::Result<Network> {
     match options.network {
         Some(Network::Loopback) => Ok(Network::Loopback),
         Some(Network::Namespaces) => namespaces::probe(file).map(|()| Network::Namespaces),
@@ -262,14 +262,14 @@ fn choose_network(file: &Path, options: &Options) -> anyhow::Result<Network> {
         None => Ok(match namespaces::probe(file) {
             Ok(()) => Network::Namespaces,
             Err(reason) => {
-                show::say(&show::what_loopback_loses(&reason))?;
+                show::print_note(&show::loopback_notice(&reason))?;
                 Network::Loopback
             }
         }),
     }
 }
 
-fn start_inside(started: &Started, rest: TcpListener) -> anyhow::Result<ExitCode> {
+fn start_inside(started: &DemoContext, rest: TcpListener) -> anyhow::Result<ExitCode> {
     let user = attach::unprivileged_user();
     namespaces::leave_host()?;
     let mut signals = SigSet::empty();
@@ -277,9 +277,9 @@ fn start_inside(started: &Started, rest: TcpListener) -> anyhow::Result<ExitCode
         signals.add(signal);
     }
     signals.thread_block().context("could not hold back signals")?;
-    let mut inner = std::process::Command::new(&started.file)
+    let mut inner = std::process::Command::new(&started.exe)
         .args(["demo", "inside", "--folder"])
-        .arg(&started.folder)
+        .arg(&started.dir)
         .args(["--seed", &started.seed.to_string()])
         .args(["--program", started.program.name()])
         .args(started.collector.iter().flat_map(|collector| ["--collector", collector]))
@@ -288,7 +288,8 @@ fn start_inside(started: &Started, rest: TcpListener) -> anyhow::Result<ExitCode
         .process_group(0)
         .spawn()
         .context("could not start the demo's inner process")?;
-    Running { process: inner.id(), network: Network::Namespaces, user }.publish(&started.folder)?;
+    RunningDemo { process: inner.id(), network: Network::Namespaces, user }
+        .publish(&started.dir)?;
     let status = wait_for_inner(&mut inner, &signals)?;
     Ok(exit_code(status))
 }
@@ -296,7 +297,7 @@ fn start_inside(started: &Started, rest: TcpListener) -> anyhow::Result<ExitCode
 /// The first signal asks the inner process to end, the second makes it.
 fn wait_for_inner(inner: &mut Child, signals: &SigSet) -> anyhow::Result<ExitStatus> {
     let process = Pid::from_raw(inner.id().cast_signed());
-    let mut asked = false;
+    let mut signalled = false;
     loop {
         let signal = signals.wait().context("could not wait for a signal")?;
         if signal == Signal::SIGCHLD {
@@ -304,9 +305,9 @@ fn wait_for_inner(inner: &mut Child, signals: &SigSet) -> anyhow::Result<ExitSta
                 return Ok(status);
             }
         } else {
-            let passed_on = if asked { Signal::SIGKILL } else { Signal::SIGTERM };
+            let passed_on = if signalled { Signal::SIGKILL } else { Signal::SIGTERM };
             kill(process, passed_on).context("could not end the demo")?;
-            asked = true;
+            signalled = true;
         }
     }
 }
@@ -319,47 +320,47 @@ fn exit_code(status: ExitStatus) -> ExitCode {
 }
 
 /// The first process of the PID namespace.
-fn inside(folder: &Path, arguments: &Inside) -> anyhow::Result<ExitCode> {
-    take_signals()?;
+fn inside(dir: &Path, arguments: &InsideArgs) -> anyhow::Result<ExitCode> {
+    unblock_signals()?;
     let stdin = std::io::stdin().as_fd().try_clone_to_owned();
     let rest = TcpListener::from(stdin.context("REST was not handed down")?);
-    let plan = Plan { network: Network::Namespaces };
-    let namespaces = Namespaces::build(folder, plan)?;
-    let watched = folder.to_owned();
+    let plan = AddressPlan { network: Network::Namespaces };
+    let namespaces = Namespaces::build(dir, plan)?;
+    let watched = dir.to_owned();
     std::thread::Builder::new()
         .name("end-with-the-outer".to_owned())
-        .spawn(move || end_with_the_outer_process(&watched))
+        .spawn(move || exit_with_parent(&watched))
         .context("could not watch the outer process")?;
-    let Inside { program, seed, ref collector } = *arguments;
-    let (file, folder, collector) = (own_file()?, folder.to_owned(), collector.clone());
-    let started = Started { file, folder, program, seed, collector, has_prometheus: false };
+    let InsideArgs { program, seed, ref collector } = *arguments;
+    let (file, dir, collector) = (current_exe()?, dir.to_owned(), collector.clone());
+    let started = DemoContext { exe: file, dir, program, seed, collector, has_prometheus: false };
     runtime()?.block_on(show::run(started, plan, Some(namespaces), rest))
 }
 
 /// Takes back what the parent held back for itself: a signal mask outlives fork and exec.
-fn take_signals() -> anyhow::Result<()> {
+fn unblock_signals() -> anyhow::Result<()> {
     SigSet::all().thread_unblock().context("could not let signals in")
 }
 
 /// If the outer process was killed, nobody else is left to clean up.
-fn end_with_the_outer_process(folder: &Path) {
-    let Ok(held) = running::wait_for_end(folder) else { return };
+fn exit_with_parent(dir: &Path) {
+    let Ok(lock) = running::wait_for_end(dir) else { return };
     assert_eq!(getpid(), Pid::from_raw(1), "only in a PID namespace of its own may it kill all");
     let _ = kill(Pid::from_raw(-1), Signal::SIGKILL);
-    Namespaces::let_go(folder);
-    remove(folder, held);
+    Namespaces::unmount(dir);
+    remove(dir, lock);
     std::process::exit(1);
 }
 
-fn on_loopback(started: Started, rest: TcpListener) -> anyhow::Result<ExitCode> {
-    let plan = Plan { network: Network::Loopback };
-    Running { process: std::process::id(), network: Network::Loopback, user: None }
-        .publish(&started.folder)?;
+fn on_loopback(started: DemoContext, rest: TcpListener) -> anyhow::Result<ExitCode> {
+    let plan = AddressPlan { network: Network::Loopback };
+    RunningDemo { process: std::process::id(), network: Network::Loopback, user: None }
+        .publish(&started.dir)?;
     runtime()?.block_on(show::run(started, plan, None, rest))
 }
 
-fn remove(folder: &Path, held: File) {
+fn remove(dir: &Path, lock: File) {
     // Nothing can be done about what cannot be removed; the next demo tries again.
-    let _ = fs::remove_dir_all(folder);
-    drop(held);
+    let _ = fs::remove_dir_all(dir);
+    drop(lock);
 }

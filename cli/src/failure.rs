@@ -34,7 +34,7 @@ impl From<Exit> for ExitCode {
 
 /// Why a verb ended early.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Failure {
+pub(crate) struct CliError {
     pub(crate) exit: Exit,
     /// What happened; nothing where the reader of stdout left.
     pub(crate) text: String,
@@ -42,7 +42,7 @@ pub(crate) struct Failure {
     pub(crate) details: Vec<(&'static str, String)>,
 }
 
-impl Failure {
+impl CliError {
     pub(crate) fn new(exit: Exit, text: impl Into<String>) -> Self {
         Self { exit, text: text.into(), details: Vec::new() }
     }
@@ -55,7 +55,7 @@ impl Failure {
         Self::new(Exit::Usage, text)
     }
 
-    pub(crate) fn reader_left() -> Self {
+    pub(crate) fn broken_pipe() -> Self {
         Self::new(Exit::Done, "")
     }
 
@@ -74,15 +74,15 @@ impl Failure {
     }
 }
 
-impl From<Problem> for Failure {
+impl From<Problem> for CliError {
     fn from(problem: Problem) -> Self {
         let code = problem.code;
         let mut failure = Self::new(exit_of(code), format!("{code} {}", problem.detail));
         // Most details name their object already.
         let subject = problem.subject.filter(|subject| !problem.detail.contains(subject));
         // What the bridge tells every client does not say what to type here.
-        let is_known_here = [Code::Unauthenticated, Code::ClusterUnknown].contains(&code);
-        let hint = problem.hint.filter(|_| !is_known_here);
+        let has_cli_hint = [Code::Unauthenticated, Code::ClusterUnknown].contains(&code);
+        let hint = problem.hint.filter(|_| !has_cli_hint);
         let details = [
             ("object", subject),
             ("field", problem.field),
@@ -98,7 +98,7 @@ impl From<Problem> for Failure {
     }
 }
 
-impl From<Error> for Failure {
+impl From<Error> for CliError {
     fn from(error: Error) -> Self {
         match error {
             Error::Refused(problem) => Self::from(*problem),
@@ -110,14 +110,14 @@ impl From<Error> for Failure {
                 failure.details.push(("cause", Chain(source).to_string()));
                 failure
             }
-            Error::Timeout { .. } | Error::Foreign { .. } => {
+            Error::Timeout { .. } | Error::UnexpectedResponse { .. } => {
                 Self::new(Exit::Unreachable, Chain(&error).to_string())
             }
         }
     }
 }
 
-impl From<ConnectError> for Failure {
+impl From<ConnectError> for CliError {
     fn from(error: ConnectError) -> Self {
         Self::usage(Chain(&error).to_string())
     }
@@ -125,10 +125,10 @@ impl From<ConnectError> for Failure {
 
 fn is_usage(error: &ConnectError) -> bool {
     match error {
-        ConnectError::Address(_) | ConnectError::PlainToOther(_) => true,
+        ConnectError::Address(_) | ConnectError::PlainHttpNotLoopback(_) => true,
         ConnectError::Connect(_)
         | ConnectError::Tls(_)
-        | ConnectError::NotPlain
+        | ConnectError::TlsRequired
         | ConnectError::Exchange(_) => false,
     }
 }

@@ -7,12 +7,12 @@ use std::process::ExitCode;
 use clap::CommandFactory as _;
 
 use crate::{codes, limits};
-use rialto_agent::kubernetes::examine::names;
+use rialto_agent::kubernetes::diagnose::names;
 use rialto_types::error::Code;
 
-use crate::client::Output;
-use crate::failure::{Exit, Failure};
-use crate::print::{self, Format, Printer, Table};
+use crate::client::OutputOptions;
+use crate::failure::{CliError, Exit};
+use crate::print::{self, OutputFormat, Printer, TextTable};
 use crate::replay;
 
 mod bench;
@@ -25,7 +25,7 @@ pub(crate) enum Tool {
         /// The code, such as RIA6004; all of them if absent
         code: Option<String>,
         #[command(flatten)]
-        output: Output,
+        output: OutputOptions,
     },
     /// Print what lets a shell complete the command line
     ///
@@ -42,7 +42,7 @@ pub(crate) enum Tool {
     },
     /// Print what is derived from this program
     #[command(subcommand)]
-    Generate(Document),
+    Generate(GenerateCommand),
     /// Ask this machine's resolver for the federation's names: `install dns` does it in a pod
     #[command(hide = true)]
     ProbeNames,
@@ -52,12 +52,12 @@ pub(crate) enum Tool {
     /// Print the version, and the commit that it was built from
     Version {
         #[command(flatten)]
-        output: Output,
+        output: OutputOptions,
     },
 }
 
 #[derive(Debug, clap::Subcommand)]
-pub(crate) enum Document {
+pub(crate) enum GenerateCommand {
     /// The description of the REST API (OpenAPI 3.1, JSON)
     Openapi,
     /// The Helm charts `rialto` and `rialto-bridge`, as files
@@ -77,18 +77,18 @@ pub(crate) fn run(tool: &Tool) -> ExitCode {
     let outcome = match tool {
         Tool::ExplainCode { code, output } => explain_code(code.as_deref(), &output.printer()),
         Tool::Completion { shell } => completion(*shell),
-        Tool::Generate(Document::Charts { directory }) => charts::write(directory),
-        Tool::Generate(Document::Openapi) => {
-            Printer::new(Format::Json).data(&print::json(&rialto_wire::rest::openapi()))
+        Tool::Generate(GenerateCommand::Charts { directory }) => charts::write(directory),
+        Tool::Generate(GenerateCommand::Openapi) => {
+            Printer::new(OutputFormat::Json).data(&print::json(&rialto_wire::rest::openapi()))
         }
-        Tool::Generate(Document::BenchState(arguments)) => {
-            bench::run(arguments).map_err(|error| Failure::failed(format!("{error:#}")))
+        Tool::Generate(GenerateCommand::BenchState(arguments)) => {
+            bench::run(arguments).map_err(|error| CliError::failed(format!("{error:#}")))
         }
-        Tool::Generate(Document::BenchNames(arguments)) => {
-            bench::names::run(arguments).map_err(|error| Failure::failed(format!("{error:#}")))
+        Tool::Generate(GenerateCommand::BenchNames(arguments)) => {
+            bench::names::run(arguments).map_err(|error| CliError::failed(format!("{error:#}")))
         }
         Tool::ProbeNames => probe_names(),
-        Tool::Replay(arguments) => replay::run(arguments, &Printer::new(Format::Table)),
+        Tool::Replay(arguments) => replay::run(arguments, &Printer::new(OutputFormat::Table)),
         Tool::Version { output } => version(&output.printer()),
     };
     match outcome {
@@ -97,7 +97,7 @@ pub(crate) fn run(tool: &Tool) -> ExitCode {
     }
 }
 
-fn version(printer: &Printer) -> Result<(), Failure> {
+fn version(printer: &Printer) -> Result<(), CliError> {
     let mut value = serde_json::json!({ "version": env!("CARGO_PKG_VERSION") });
     let commit = env!("RIALTO_COMMIT");
     if !commit.is_empty() {
@@ -106,27 +106,27 @@ fn version(printer: &Printer) -> Result<(), Failure> {
     printer.value(&value, |_| format!("rialto {}\n", env!("RIALTO_RELEASE")))
 }
 
-fn completion(shell: clap_complete::Shell) -> Result<(), Failure> {
+fn completion(shell: clap_complete::Shell) -> Result<(), CliError> {
     let mut script = Vec::new();
     let mut command = crate::Arguments::command();
     clap_complete::generate(shell, &mut command, "rialto", &mut script);
-    Printer::new(Format::Table).data(&String::from_utf8_lossy(&script))
+    Printer::new(OutputFormat::Table).data(&String::from_utf8_lossy(&script))
 }
 
 /// Several times, each from a new port: a cluster's DNS has several servers, and all must know.
-fn probe_names() -> Result<(), Failure> {
-    let failed = |text: String| Failure::failed(text);
+fn probe_names() -> Result<(), CliError> {
+    let failed = |text: String| CliError::failed(text);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| failed(format!("cannot start the runtime: {error}")))?;
     for _ in 0..limits::PROBE_NAMES {
-        match runtime.block_on(names::ask(Path::new(names::RESOLVER_FILE))).map_err(failed)? {
-            names::Answer::Ours => {}
-            names::Answer::NoSuchName => {
+        match runtime.block_on(names::query(Path::new(names::RESOLVER_FILE))).map_err(failed)? {
+            names::ForwardingStatus::Forwarded => {}
+            names::ForwardingStatus::NxDomain => {
                 return Err(failed(
                     "this machine's resolver does not know clusterset.local".into(),
                 ));
             }
-            names::Answer::Refused(code) => {
+            names::ForwardingStatus::Refused(code) => {
                 return Err(failed(format!("this machine's resolver answered with code {code}")));
             }
         }
@@ -134,26 +134,28 @@ fn probe_names() -> Result<(), Failure> {
     Ok(())
 }
 
-fn explain_code(text: Option<&str>, printer: &Printer) -> Result<(), Failure> {
+fn explain_code(text: Option<&str>, printer: &Printer) -> Result<(), CliError> {
     let Some(text) = text else { return list(printer) };
     let number = text.to_ascii_uppercase();
     let number = number.strip_prefix("RIA").unwrap_or(&number);
     let code = Code::from_text(&format!("RIA{number}")).ok_or_else(|| {
-        Failure::new(Exit::NotFound, format!("`{text}` is not an error code"))
+        CliError::new(Exit::NotFound, format!("`{text}` is not an error code"))
             .with_hint("`rialto explain-code` lists them all")
     })?;
-    printer.value(&value(code), |_| page(code))
+    printer.value(&value(code), |_| explanation(code))
 }
 
-fn list(printer: &Printer) -> Result<(), Failure> {
+fn list(printer: &Printer) -> Result<(), CliError> {
     let values: Vec<_> = Code::ALL.iter().map(|code| value(*code)).collect();
-    let mut table = Table::new(&["CODE", "HTTP", "MEANING"]);
+    let mut table = TextTable::new(&["CODE", "HTTP", "MEANING"]);
     for code in Code::ALL {
         table.row(vec![code.to_string(), code.status().to_string(), code.title().to_string()]);
     }
     printer.value(&values, |_| match printer.format {
-        Format::Name => Code::ALL.iter().map(|code| format!("{code}\n")).collect(),
-        Format::Table | Format::Wide | Format::Json | Format::Yaml => table.render(),
+        OutputFormat::Name => Code::ALL.iter().map(|code| format!("{code}\n")).collect(),
+        OutputFormat::Table | OutputFormat::Wide | OutputFormat::Json | OutputFormat::Yaml => {
+            table.render()
+        }
     })
 }
 
@@ -167,7 +169,7 @@ fn value(code: Code) -> serde_json::Value {
     })
 }
 
-fn page(code: Code) -> String {
+fn explanation(code: Code) -> String {
     let again = match code.is_retryable() {
         true => "yes, without a change",
         false => "no: the same request fails again until something changes",

@@ -13,7 +13,7 @@ pub(crate) const YAML_DEPTH_MAX: usize = 64;
 pub(crate) const ALIAS_EVENTS_MAX: usize = 100_000;
 
 /// `install` and `uninstall` look this often whether what they wait for has come.
-pub(crate) const INSTALL_LOOK_AGAIN: Duration = Duration::from_secs(1);
+pub(crate) const INSTALL_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// A cluster's garbage collection is done within this time; it takes seconds.
 pub(crate) const UNINSTALL_CLEAN_MAX: Duration = Duration::from_secs(60);
 /// Questions that a cluster's DNS must answer in a row: with three servers of which one does not
@@ -24,8 +24,8 @@ pub(crate) const PROBE_NAMES: usize = 8;
 pub(crate) const ROLLOUT_STEP_DEFAULT: Duration = Duration::from_secs(300);
 /// Between two looks of `--wait`, a tenth of the time waited so far, within these bounds: most
 /// changes are live within milliseconds, and 200 ms are below what a person notices.
-pub(crate) const WAIT_LOOK_INTERVAL_MIN: Duration = Duration::from_millis(10);
-pub(crate) const WAIT_LOOK_INTERVAL_MAX: Duration = Duration::from_millis(200);
+pub(crate) const WAIT_POLL_INTERVAL_MIN: Duration = Duration::from_millis(10);
+pub(crate) const WAIT_POLL_INTERVAL_MAX: Duration = Duration::from_millis(200);
 /// `join machine` waits so long for its node, which takes a second where the bridge answers.
 pub(crate) const JOIN_WAIT_MAX: Duration = Duration::from_secs(30);
 /// `join kubernetes --install` waits so long for the cluster: its nodes may have to pull the image.
@@ -42,14 +42,14 @@ pub(crate) const STATUS_PAIRS_MAX: usize = 8;
 pub(crate) const DESCRIBE_CHANGES_MAX: usize = 5;
 pub(crate) const DESCRIBE_LOOK_BACK_MAX: usize = 200;
 /// How often `rotate` asks whether the next phase can begin.
-pub(crate) const ROTATION_LOOK: Duration = Duration::from_millis(500);
+pub(crate) const ROTATION_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 // support
 
 /// All that `support` waits for: a person sits in front of it.
 pub(crate) const SUPPORT_TIME_MAX: Duration = Duration::from_secs(60);
 /// One answer of them, so that a silent part does not take the time of the others.
-pub(crate) const SUPPORT_ANSWER_MAX: Duration = Duration::from_secs(10);
+pub(crate) const SUPPORT_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Bytes of one file before it is packed: the metrics of a large gateway.
 pub(crate) const SUPPORT_FILE_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// Bytes of all before they are packed; a tenth of it goes into a mail.

@@ -4,7 +4,6 @@ use std::process::ExitCode;
 
 use clap::Parser;
 
-mod anew;
 mod client;
 mod codes;
 mod confirm;
@@ -15,6 +14,7 @@ mod limits;
 mod machine;
 mod print;
 mod replay;
+mod restore;
 mod serve;
 
 /// Multi-cluster service federation: call any service in any cluster by its name.
@@ -29,17 +29,17 @@ mod serve;
 )]
 struct Arguments {
     #[command(subcommand)]
-    command: Command,
+    command: RootCommand,
 }
 
 #[derive(Debug, clap::Subcommand)]
-enum Command {
+enum RootCommand {
     #[command(flatten)]
-    Client(client::Verb),
+    Client(client::ClientCommand),
     #[command(flatten)]
-    Serve(serve::Server),
+    Serve(serve::ServerCommand),
     #[command(flatten)]
-    Anew(anew::Verb),
+    Anew(restore::RestoreCommand),
     Demo(demo::Arguments),
     #[command(flatten)]
     Tool(generate::Tool),
@@ -47,12 +47,12 @@ enum Command {
 
 /// Starts no runtime itself: the demo must leave the host's namespaces while it has one thread.
 fn main() -> ExitCode {
-    match Arguments::parse_from(client::behind_the_verb(std::env::args_os())).command {
-        Command::Client(verb) => client::run(verb),
-        Command::Serve(server) => serve::run(&server),
-        Command::Anew(verb) => anew::run(&verb),
-        Command::Demo(arguments) => demo::run(arguments),
-        Command::Tool(tool) => generate::run(&tool),
+    match Arguments::parse_from(client::reorder_common_options(std::env::args_os())).command {
+        RootCommand::Client(command) => client::run(command),
+        RootCommand::Serve(server) => serve::run(&server),
+        RootCommand::Anew(command) => restore::run(&command),
+        RootCommand::Demo(arguments) => demo::run(arguments),
+        RootCommand::Tool(tool) => generate::run(&tool),
     }
 }
 

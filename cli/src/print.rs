@@ -6,17 +6,17 @@ use std::io::{self, IsTerminal, Write};
 pub(crate) use rialto_core::check::text::{age, count};
 use serde::Serialize;
 
-use crate::failure::{Exit, Failure};
+use crate::failure::{CliError, Exit};
 
 mod escape;
 mod table;
 
 pub(crate) use escape::one_line;
-pub(crate) use table::Table;
+pub(crate) use table::TextTable;
 
 /// In which form data is wanted.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum Format {
+pub(crate) enum OutputFormat {
     /// For people; may change at any time
     #[default]
     Table,
@@ -60,37 +60,37 @@ impl Style {
 
 /// Whether a stream shows colour: a terminal, and nobody objects (<https://no-color.org>).
 fn style(is_terminal: bool) -> Style {
-    let objection = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
+    let no_colour = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
     let dumb = std::env::var_os("TERM").is_some_and(|value| value == "dumb");
-    Style { colour: is_terminal && !objection && !dumb }
+    Style { colour: is_terminal && !no_colour && !dumb }
 }
 
 /// Where a verb writes.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Printer {
-    pub(crate) format: Format,
+    pub(crate) format: OutputFormat,
     /// The style of stdout.
     pub(crate) style: Style,
     /// Whether stdout is a terminal.
-    pub(crate) is_read_by_a_person: bool,
+    pub(crate) stdout_is_terminal: bool,
     /// Whether a person watches stderr.
-    pub(crate) watched: bool,
+    pub(crate) stderr_is_terminal: bool,
 }
 
 impl Printer {
-    pub(crate) fn new(format: Format) -> Self {
-        let is_read_by_a_person = io::stdout().is_terminal();
-        let style = style(is_read_by_a_person);
-        Self { format, style, is_read_by_a_person, watched: io::stderr().is_terminal() }
+    pub(crate) fn new(format: OutputFormat) -> Self {
+        let stdout_is_terminal = io::stdout().is_terminal();
+        let style = style(stdout_is_terminal);
+        Self { format, style, stdout_is_terminal, stderr_is_terminal: io::stderr().is_terminal() }
     }
 
     /// Data, on stdout. A reader that has seen enough (`| head`) is no failure.
-    pub(crate) fn data(&self, text: &str) -> Result<(), Failure> {
+    pub(crate) fn data(&self, text: &str) -> Result<(), CliError> {
         let text = escape::for_terminal(text, self.format);
         let mut stdout = io::stdout().lock();
         match stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()) {
-            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Err(Failure::reader_left()),
-            Err(error) => Err(Failure::failed(format!("cannot write to stdout: {error}"))),
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Err(CliError::broken_pipe()),
+            Err(error) => Err(CliError::failed(format!("cannot write to stdout: {error}"))),
             Ok(()) => Ok(()),
         }
     }
@@ -100,18 +100,20 @@ impl Printer {
         &self,
         value: &impl Serialize,
         text: impl FnOnce(Style) -> String,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         match self.format {
-            Format::Json => self.data(&json(value)),
-            Format::Yaml => self.data(&yaml(value)?),
-            Format::Table | Format::Wide | Format::Name => self.data(&text(self.style)),
+            OutputFormat::Json => self.data(&json(value)),
+            OutputFormat::Yaml => self.data(&yaml(value)?),
+            OutputFormat::Table | OutputFormat::Wide | OutputFormat::Name => {
+                self.data(&text(self.style))
+            }
         }
     }
 }
 
 /// A word to the person, on stderr. Nothing can be said of a stderr that is gone.
 pub(crate) fn note(text: &str) {
-    let _ = writeln!(io::stderr().lock(), "{}", escape::for_terminal(text, Format::Table));
+    let _ = writeln!(io::stderr().lock(), "{}", escape::for_terminal(text, OutputFormat::Table));
 }
 
 pub(crate) fn warnings(warnings: &[String]) {
@@ -121,7 +123,7 @@ pub(crate) fn warnings(warnings: &[String]) {
 }
 
 /// What went wrong, with the exit code that says so. A reader who left is told nothing.
-pub(crate) fn failure(failure: &Failure) -> Exit {
+pub(crate) fn failure(failure: &CliError) -> Exit {
     if !failure.text.is_empty() {
         note(&format!("{} {}", label("error"), failure.render()));
     }
@@ -131,7 +133,7 @@ pub(crate) fn failure(failure: &Failure) -> Exit {
 /// A line that the next one replaces; only where a person watches.
 pub(crate) fn progress(text: &str) {
     let mut stderr = io::stderr().lock();
-    let _ = write!(stderr, "\r\x1b[K{}", escape::for_terminal(text, Format::Table));
+    let _ = write!(stderr, "\r\x1b[K{}", escape::for_terminal(text, OutputFormat::Table));
     let _ = stderr.flush();
 }
 
@@ -150,9 +152,9 @@ pub(crate) fn json(value: &impl Serialize) -> String {
     text
 }
 
-pub(crate) fn yaml(value: &impl Serialize) -> Result<String, Failure> {
+pub(crate) fn yaml(value: &impl Serialize) -> Result<String, CliError> {
     serde_saphyr::to_string(value)
-        .map_err(|error| Failure::failed(format!("cannot write YAML: {error}")))
+        .map_err(|error| CliError::failed(format!("cannot write YAML: {error}")))
 }
 
 #[cfg(test)]

@@ -2,12 +2,12 @@
 
 use std::path::PathBuf;
 
-use rialto_bridge::replay::{Replay, Step};
+use rialto_bridge::replay::{LogReplay, ReplayStep};
 use rialto_core::state::codec;
 use rialto_types::error::Chain;
 use rialto_wire::digest;
 
-use crate::failure::Failure;
+use crate::failure::CliError;
 use crate::print::Printer;
 
 #[derive(Debug, clap::Args)]
@@ -17,9 +17,9 @@ pub(crate) struct Arguments {
 }
 
 /// Ends with a digest of the state: members that are at the same index have the same.
-pub(crate) fn run(arguments: &Arguments, printer: &Printer) -> Result<(), Failure> {
-    let failed = |error: rialto_bridge::replay::Error| Failure::failed(Chain(&error).to_string());
-    let mut replay = Replay::open(&arguments.folder).map_err(failed)?;
+pub(crate) fn run(arguments: &Arguments, printer: &Printer) -> Result<(), CliError> {
+    let failed = |error: rialto_bridge::replay::Error| CliError::failed(Chain(&error).to_string());
+    let mut replay = LogReplay::open(&arguments.folder).map_err(failed)?;
     printer.data(&format!("the log continues revision {}\n", replay.state().revision()))?;
     while let Some(step) = replay.next().transpose().map_err(failed)? {
         printer.data(&text(&step))?;
@@ -29,8 +29,8 @@ pub(crate) fn run(arguments: &Arguments, printer: &Printer) -> Result<(), Failur
     printer.data(&format!("state at {}: SHA-256 {digest}\n", state.applied_index()))
 }
 
-fn text(step: &Step) -> String {
-    let Step { index, command, applied } = step;
+fn text(step: &ReplayStep) -> String {
+    let ReplayStep { index, command, applied } = step;
     let reason = command.reason.as_ref().map(|reason| format!(" ({reason})")).unwrap_or_default();
     let what = command.action.summary();
     let mut text = format!("{index} {} {}: {what}{reason}\n", command.now, command.actor);

@@ -17,25 +17,25 @@ use tracing_subscriber::EnvFilter;
 use crate::failure::Exit;
 use crate::print;
 
-mod first;
+mod bootstrap;
+pub(crate) mod config;
 pub(crate) mod open_files;
-pub(crate) mod settings;
 
-pub(crate) use settings::read;
-use settings::{Node, Settings};
+pub(crate) use config::read;
+use config::{ComponentConfig, NodeConfig};
 
 #[derive(Debug, clap::Subcommand)]
-pub(crate) enum Server {
+pub(crate) enum ServerCommand {
     /// Run a member of the control plane; three of them bear the loss of one
-    Bridge(Joining),
+    Bridge(JoiningArguments),
     /// Run a gateway: it carries calls from and to its cluster
-    Gateway(Named),
+    Gateway(InstanceArguments),
     /// Run an agent: it knows what its cluster has; one per cluster
-    Agent(Joining),
+    Agent(JoiningArguments),
     /// Run a DNS proxy: it answers federated names, and forwards the rest
-    Dns(Named),
+    Dns(InstanceArguments),
     /// Run agent, gateway and DNS proxy in one process: a virtual machine, a small cluster
-    Node(Whole),
+    Node(NodeArguments),
 }
 
 #[derive(Debug, clap::Args)]
@@ -44,11 +44,11 @@ pub(crate) struct Arguments {
     #[arg(short, long, value_name = "FILE")]
     config: PathBuf,
     #[command(flatten)]
-    start: Start,
+    start: StartOptions,
 }
 
 #[derive(Debug, clap::Args)]
-struct Start {
+struct StartOptions {
     /// Say whether the settings can be used, and the registry file that they name; start nothing
     #[arg(long)]
     check: bool,
@@ -65,7 +65,7 @@ struct Start {
 
 /// A part of which a cluster has several.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Named {
+pub(crate) struct InstanceArguments {
     #[command(flatten)]
     arguments: Arguments,
     /// The part's name, unique among its like in the cluster; instead of the setting
@@ -75,7 +75,7 @@ pub(crate) struct Named {
 
 /// A part that joins by a token.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Joining {
+pub(crate) struct JoiningArguments {
     #[command(flatten)]
     arguments: Arguments,
     /// A file with the join token, read at the first start only; instead of the setting
@@ -85,45 +85,45 @@ pub(crate) struct Joining {
 
 /// All parts of a machine.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Whole {
+pub(crate) struct NodeArguments {
     /// The settings, as YAML [default: `node.yaml` here, which is written at the first start]
     #[arg(short, long, value_name = "FILE")]
     config: Option<PathBuf>,
     #[command(flatten)]
-    start: Start,
+    start: StartOptions,
     /// A file with the join token, read at the first start only; instead of the setting
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
 }
 
-pub(crate) fn run(server: &Server) -> ExitCode {
+pub(crate) fn run(server: &ServerCommand) -> ExitCode {
     let outcome = match server {
-        Server::Bridge(joining) => {
+        ServerCommand::Bridge(joining) => {
             let adjust = |config: &mut rialto_bridge::Config| {
                 let token = joining.token_file.clone();
                 config.join_token_file = token.or(config.join_token_file.take());
             };
             serve(&joining.arguments, adjust, rialto_bridge::run)
         }
-        Server::Gateway(named) => {
+        ServerCommand::Gateway(named) => {
             let adjust = |config: &mut rialto_gateway::Config| {
                 config.id = named.id.clone().or(config.id.take());
             };
             serve(&named.arguments, adjust, rialto_gateway::run)
         }
-        Server::Agent(joining) => {
+        ServerCommand::Agent(joining) => {
             let adjust = |config: &mut rialto_agent::Config| {
                 config.token_file = joining.token_file.clone().or(config.token_file.take());
             };
             serve(&joining.arguments, adjust, rialto_agent::run)
         }
-        Server::Dns(named) => {
+        ServerCommand::Dns(named) => {
             let adjust = |config: &mut rialto_dns::Config| {
                 config.id = named.id.clone().or(config.id.take());
             };
             serve(&named.arguments, adjust, rialto_dns::run)
         }
-        Server::Node(whole) => serve_whole(whole),
+        ServerCommand::Node(arguments) => serve_node(arguments),
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
@@ -134,40 +134,40 @@ pub(crate) fn run(server: &Server) -> ExitCode {
     }
 }
 
-fn serve_whole(whole: &Whole) -> anyhow::Result<()> {
-    let Whole { config, start, token_file } = whole;
+fn serve_node(arguments: &NodeArguments) -> anyhow::Result<()> {
+    let NodeArguments { config, start, token_file } = arguments;
     let config = match config {
         Some(config) => config.clone(),
         // What is only checked is not written.
-        None => first::settings(token_file.as_deref().filter(|_| !start.check))?,
+        None => bootstrap::ensure_config(token_file.as_deref().filter(|_| !start.check))?,
     };
-    let adjust = |config: &mut Node| {
+    let adjust = |config: &mut NodeConfig| {
         let agent = &mut config.agent;
         agent.token_file = token_file.clone().or(agent.token_file.take());
     };
-    serve_by(&config, start, adjust, node)
+    serve_with(&config, start, adjust, node)
 }
 
-fn serve<C: Settings, F: Future<Output = anyhow::Result<()>>>(
+fn serve<C: ComponentConfig, F: Future<Output = anyhow::Result<()>>>(
     arguments: &Arguments,
     adjust: impl FnOnce(&mut C),
     run: impl FnOnce(C, CancellationToken) -> F,
 ) -> anyhow::Result<()> {
-    serve_by(&arguments.config, &arguments.start, adjust, run)
+    serve_with(&arguments.config, &arguments.start, adjust, run)
 }
 
-fn serve_by<C: Settings, F: Future<Output = anyhow::Result<()>>>(
+fn serve_with<C: ComponentConfig, F: Future<Output = anyhow::Result<()>>>(
     path: &Path,
-    start: &Start,
+    start: &StartOptions,
     adjust: impl FnOnce(&mut C),
     run: impl FnOnce(C, CancellationToken) -> F,
 ) -> anyhow::Result<()> {
     let mut config: C = read(path)?;
     adjust(&mut config);
-    config.check().with_context(|| settings::unusable(path))?;
+    config.check().with_context(|| config::invalid_message(path))?;
     let filter = filter(&start.log)?;
     if start.check {
-        return settings::tell(path, &config);
+        return config::print_check(path, &config);
     }
     start_logs(filter);
     open_files::raise_limit();
@@ -226,9 +226,9 @@ fn stop_on_signals(stop: CancellationToken) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn node(config: Node, stop: CancellationToken) -> anyhow::Result<()> {
-    let Node { agent, gateway, dns } = config;
-    end_in_order(
+async fn node(config: NodeConfig, stop: CancellationToken) -> anyhow::Result<()> {
+    let NodeConfig { agent, gateway, dns } = config;
+    run_and_stop_in_order(
         stop,
         [
             ("gateway", Box::new(|stop| rialto_gateway::run(gateway, stop).boxed_local())),
@@ -239,17 +239,18 @@ async fn node(config: Node, stop: CancellationToken) -> anyhow::Result<()> {
     .await
 }
 
-type Part<'a> = Box<dyn FnOnce(CancellationToken) -> LocalBoxFuture<'a, anyhow::Result<()>> + 'a>;
+type ComponentFn<'a> =
+    Box<dyn FnOnce(CancellationToken) -> LocalBoxFuture<'a, anyhow::Result<()>> + 'a>;
 
 /// Runs all parts at once and stops them one after another, each when the one before has ended:
 /// while the gateway drains, its flows still need names and endpoints. One that fails takes the
 /// others along, so that a supervisor sees it.
-async fn end_in_order<const N: usize>(
+async fn run_and_stop_in_order<const N: usize>(
     stop: CancellationToken,
-    parts: [(&'static str, Part<'_>); N],
+    components: [(&'static str, ComponentFn<'_>); N],
 ) -> anyhow::Result<()> {
     let mut before = stop.clone();
-    let running = parts.map(|(name, run)| {
+    let running = components.map(|(name, run)| {
         let (turn, ended) = (before.clone(), CancellationToken::new());
         before = ended.clone();
         let stop = &stop;

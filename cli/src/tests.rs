@@ -45,7 +45,7 @@ fn every_example_of_a_help_text_is_understood() {
             0 => part.split_whitespace().map(str::to_owned).collect(),
             _ => vec![part.to_owned()],
         });
-        let arguments = client::behind_the_verb(words.map(Into::into));
+        let arguments = client::reorder_common_options(words.map(Into::into));
         if let Err(error) = Arguments::try_parse_from(arguments) {
             panic!("{example}: {error}");
         }

@@ -16,102 +16,104 @@ use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant};
 
 use rialto_types::error::Code;
-use rialto_types::policy::{Adaptive, Class};
+use rialto_types::policy::{AdaptiveConcurrency, ImportanceClass};
 use rialto_types::route::HeaderMatch;
 use rialto_types::snapshot::TrafficEntry;
 use rialto_types::traffic::Histogram;
 
-use crate::authorize::{Call, comes_from, is_path_certainly_within, is_path_within};
-use crate::choose::Refusal;
+use crate::authorize::{Call, caller_matches, is_path_certainly_within, is_path_within};
+use crate::choose::CallError;
 use crate::limits;
-use crate::runtime::{AdaptiveLimit, AwaitedResponse, GatewayView, SampleWindow, Slowdown};
+use crate::runtime::{AdaptiveLimit, GatewayView, OutstandingRequest, SampleWindow, Slowdown};
 
 /// The place of a request among those that wait for their answers.
 #[derive(Debug, Default)]
-pub struct Awaited {
-    of_backend: RefCell<Option<(Adaptive, AwaitedResponse)>>,
-    of_service: RefCell<Option<(Adaptive, AwaitedResponse)>>,
+pub struct AdaptivePermit {
+    backend: RefCell<Option<(AdaptiveConcurrency, OutstandingRequest)>>,
+    service: RefCell<Option<(AdaptiveConcurrency, OutstandingRequest)>>,
     is_sent: Cell<bool>,
 }
 
 /// Counts a request in, if it can be answered in time.
-pub(crate) fn enter(
+pub(crate) fn acquire(
     view: GatewayView<'_>,
     call: &Call<'_>,
     now: Instant,
-) -> Result<Awaited, Refusal> {
-    let enter = |name| match view.policy(name) {
-        Some((entry, state)) => wait(entry, &state.adaptive, percent(entry, call), now),
+) -> Result<AdaptivePermit, CallError> {
+    let acquire_for = |name| match view.policy(name) {
+        Some((entry, state)) => {
+            acquire_one(entry, &state.adaptive, importance_percent(entry, call), now)
+        }
         None => Ok(None),
     };
     let operation = &call.operation;
-    let of_backend = RefCell::new(enter(operation.backend)?);
+    let backend = RefCell::new(acquire_for(operation.backend)?);
     let is_routed = operation.service != operation.backend;
-    let of_service = RefCell::new(if is_routed { enter(operation.service)? } else { None });
-    Ok(Awaited { of_backend, of_service, is_sent: Cell::default() })
+    let service = RefCell::new(if is_routed { acquire_for(operation.service)? } else { None });
+    Ok(AdaptivePermit { backend, service, is_sent: Cell::default() })
 }
 
 /// How much of a bound a request may fill: what matters less leaves room for what matters more.
-pub(crate) fn percent(entry: &TrafficEntry, call: &Call<'_>) -> u32 {
+pub(crate) fn importance_percent(entry: &TrafficEntry, call: &Call<'_>) -> u32 {
     let Call { caller, operation, headers } = call;
     let (Some(importance), Some(http)) = (&entry.importance, &operation.http) else { return 100 };
     let header = |name: &str| headers.and_then(|headers| headers.value(name));
     let has = |it: &HeaderMatch| header(&it.name) == Some(it.value.as_bytes());
-    let fits = importance.says.iter().find(|rule| {
-        comes_from(&rule.from, caller)
+    let matched = importance.says.iter().find(|rule| {
+        caller_matches(&rule.from, caller)
             && match rule.class {
-                Class::High => is_path_certainly_within(&rule.paths, http.path),
-                Class::Low => is_path_within(&rule.paths, http.path),
+                ImportanceClass::High => is_path_certainly_within(&rule.paths, http.path),
+                ImportanceClass::Low => is_path_within(&rule.paths, http.path),
             }
             && rule.headers.iter().all(has)
     });
-    match fits.map(|rule| rule.class) {
-        Some(Class::High) => 100,
-        None => limits::IMPORTANCE_USUAL_PERCENT,
-        Some(Class::Low) => limits::IMPORTANCE_LOW_PERCENT,
+    match matched.map(|rule| rule.class) {
+        Some(ImportanceClass::High) => 100,
+        None => limits::IMPORTANCE_DEFAULT_PERCENT,
+        Some(ImportanceClass::Low) => limits::IMPORTANCE_LOW_PERCENT,
     }
 }
 
-fn wait(
+fn acquire_one(
     entry: &TrafficEntry,
     limit: &AdaptiveLimit,
     percent: u32,
     now: Instant,
-) -> Result<Option<(Adaptive, AwaitedResponse)>, Refusal> {
+) -> Result<Option<(AdaptiveConcurrency, OutstandingRequest)>, CallError> {
     let Some(adaptive) = &entry.adaptive else { return Ok(None) };
     let bounds = adaptive.says;
-    let most = bound(limit, &bounds);
-    let waiting = limit.acquire((most.saturating_mul(percent) / 100).max(1), now);
+    let max = current_limit(limit, &bounds);
+    let waiting = limit.acquire((max.saturating_mul(percent) / 100).max(1), now);
     let waiting = waiting.ok_or_else(|| {
         let (service, policy) = (&entry.service, &adaptive.policy);
         let text = format!(
-            "`{service}` has as many requests as it can answer in time, {most} in this gateway \
+            "`{service}` has as many requests as it can answer in time, {max} in this gateway \
              (TrafficPolicy `{}/{policy}`); try again later",
             service.namespace
         );
-        Refusal::new(Code::Overloaded, text)
+        CallError::new(Code::Overloaded, text)
     })?;
     Ok(Some((bounds, waiting)))
 }
 
-fn bound(limit: &AdaptiveLimit, bounds: &Adaptive) -> u32 {
-    let (least, most) = (bounds.min_requests.get(), bounds.max_requests.get());
-    limit.max().unwrap_or(most).clamp(least, most)
+fn current_limit(limit: &AdaptiveLimit, bounds: &AdaptiveConcurrency) -> u32 {
+    let (min, max) = (bounds.min_requests.get(), bounds.max_requests.get());
+    limit.max().unwrap_or(max).clamp(min, max)
 }
 
-impl Awaited {
+impl AdaptivePermit {
     /// The endpoint has all of the request: a slow upload is not its doing.
     pub fn sent(&self, now: Instant) {
         self.is_sent.set(true);
-        for place in [&self.of_backend, &self.of_service] {
-            if let Some((_, waiting)) = &mut *place.borrow_mut() {
+        for slot in [&self.backend, &self.service] {
+            if let Some((_, waiting)) = &mut *slot.borrow_mut() {
                 waiting.since = now;
             }
         }
     }
 
     /// The answer begins. Later words count no more.
-    pub fn answered(&self, now: Instant) {
+    pub fn responded(&self, now: Instant) {
         self.end(now, |_, _| true);
     }
 
@@ -119,12 +121,14 @@ impl Awaited {
     /// any answer, and tells something only if it took longer.
     pub fn failed(&self, now: Instant) {
         let is_sent = self.is_sent.get();
-        self.end(now, |window, waited| is_sent && !window.usual.is_zero() && waited > window.usual);
+        self.end(now, |window, waited| {
+            is_sent && !window.baseline.is_zero() && waited > window.baseline
+        });
     }
 
     fn end(&self, now: Instant, counts: impl Fn(&SampleWindow, Duration) -> bool) {
-        for place in [&self.of_backend, &self.of_service] {
-            let Some((bounds, waiting)) = place.take() else { continue };
+        for slot in [&self.backend, &self.service] {
+            let Some((bounds, waiting)) = slot.take() else { continue };
             let limit = waiting.limit();
             let since = waiting.since;
             limit.measure(|window| {
@@ -140,39 +144,41 @@ impl Awaited {
 fn measure(
     window: &mut SampleWindow,
     limit: &AdaptiveLimit,
-    bounds: &Adaptive,
+    bounds: &AdaptiveConcurrency,
     (since, now): (Instant, Instant),
 ) {
-    if window.lowered.is_some_and(|lowered| since < lowered) {
+    if window.lowered_at.is_some_and(|lowered| since < lowered) {
         return;
     }
     let began = *window.began.get_or_insert(since);
-    window.answers += 1;
-    window.waited += now.saturating_duration_since(since);
+    window.samples += 1;
+    window.total_latency += now.saturating_duration_since(since);
     window.latencies.add(now.saturating_duration_since(since));
     window.peak = window.peak.max(limit.waiting());
-    let passed = now.saturating_duration_since(began);
-    if passed < limits::ADAPTIVE_LOOK || window.answers < limits::ADAPTIVE_ANSWERS_MIN {
+    let elapsed = now.saturating_duration_since(began);
+    if elapsed < limits::ADAPTIVE_WINDOW || window.samples < limits::ADAPTIVE_SAMPLES_MIN {
         return;
     }
-    let seen = Seen {
-        held: bound(limit, bounds),
-        took: window.waited / window.answers,
-        fast: Duration::from_secs_f64(window.latencies.quantile_ms(0.1).unwrap_or(0.0) / 1e3),
-        concurrency: window.waited.div_duration_f64(passed),
+    let stats = WindowStats {
+        limit: current_limit(limit, bounds),
+        latency: window.total_latency / window.samples,
+        latency_p10: Duration::from_secs_f64(
+            window.latencies.quantile_ms(0.1).unwrap_or(0.0) / 1e3,
+        ),
+        concurrency: window.total_latency.div_duration_f64(elapsed),
         peak: window.peak,
         has_refused: limit.take_refused() > 0,
     };
-    let next = next(window, &seen, bounds.min_requests.get(), now);
+    let next = next_limit(window, &stats, bounds.min_requests.get(), now);
     let next = next.clamp(bounds.min_requests.get(), bounds.max_requests.get());
-    if next < seen.held {
-        window.lowered = Some(now);
+    if next < stats.limit {
+        window.lowered_at = Some(now);
     }
     limit.set_max(next);
     *window = SampleWindow {
         began: Some(now),
-        answers: 0,
-        waited: Duration::ZERO,
+        samples: 0,
+        total_latency: Duration::ZERO,
         latencies: Histogram::default(),
         peak: 0,
         ..window.clone()
@@ -180,86 +186,88 @@ fn measure(
 }
 
 /// What was seen of a service since its bound was set.
-struct Seen {
-    held: u32,
+struct WindowStats {
+    limit: u32,
     /// What an answer took on average.
-    took: Duration,
+    latency: Duration,
     /// What the fastest tenth of the answers took at most.
-    fast: Duration,
+    latency_p10: Duration,
     /// How many of the answered requests waited at once, on average.
     concurrency: f64,
     peak: u32,
     has_refused: bool,
 }
 
-fn next(window: &mut SampleWindow, seen: &Seen, least: u32, now: Instant) -> u32 {
-    let Seen { held, took, fast, peak, has_refused, .. } = *seen;
-    window.usual_fast = window.usual_fast.min(fast);
-    if let Some(before) = window.trying {
-        if took < before * 4 / 5 && held > least {
-            (window.usual, window.trying) = (took, Some(took));
-            return held / 2;
+fn next_limit(window: &mut SampleWindow, stats: &WindowStats, min: u32, now: Instant) -> u32 {
+    let WindowStats { limit, latency, latency_p10, peak, has_refused, .. } = *stats;
+    window.baseline_p10 = window.baseline_p10.min(latency_p10);
+    if let Some(before) = window.pre_probe_latency {
+        if latency < before * 4 / 5 && limit > min {
+            (window.baseline, window.pre_probe_latency) = (latency, Some(latency));
+            return limit / 2;
         }
-        (window.usual, window.trying) = (took.min(before), None);
-        return held.saturating_mul(2);
+        (window.baseline, window.pre_probe_latency) = (latency.min(before), None);
+        return limit.saturating_mul(2);
     }
-    if window.usual.is_zero() {
-        window.usual = took;
-        window.usual_fast = fast;
+    if window.baseline.is_zero() {
+        window.baseline = latency;
+        window.baseline_p10 = latency_p10;
     }
-    let bearable = window.usual * 2;
-    if took < window.usual {
-        window.usual -= (window.usual - took) * 3 / 10;
-    } else if !has_refused && took <= bearable {
-        window.usual += (took - window.usual) / 10;
+    let tolerated = window.baseline * 2;
+    if latency < window.baseline {
+        window.baseline -= (window.baseline - latency) * 3 / 10;
+    } else if !has_refused && latency <= tolerated {
+        window.baseline += (latency - window.baseline) / 10;
     }
-    if !has_refused && took <= bearable {
-        window.usual_fast += (fast - window.usual_fast) / 10;
+    if !has_refused && latency <= tolerated {
+        window.baseline_p10 += (latency_p10 - window.baseline_p10) / 10;
     }
-    let is_due = |tried| now.saturating_duration_since(tried) >= limits::ADAPTIVE_TRY_EVERY;
-    window.refusing = if has_refused { window.refusing.saturating_add(1) } else { 0 };
-    if window.refusing >= limits::ADAPTIVE_TRY_AFTER && window.tried.is_none_or(is_due) {
-        (window.trying, window.tried) = (Some(took), Some(now));
-        return held.min(peak) / 2;
+    let is_due = |tried| now.saturating_duration_since(tried) >= limits::ADAPTIVE_PROBE_INTERVAL;
+    window.rejecting_windows =
+        if has_refused { window.rejecting_windows.saturating_add(1) } else { 0 };
+    if window.rejecting_windows >= limits::ADAPTIVE_PROBE_AFTER
+        && window.probed_at.is_none_or(is_due)
+    {
+        (window.pre_probe_latency, window.probed_at) = (Some(latency), Some(now));
+        return limit.min(peak) / 2;
     }
-    let bearable = window.usual * 2;
-    if took <= bearable {
+    let tolerated = window.baseline * 2;
+    if latency <= tolerated {
         window.slowdown = None;
-    } else if is_overloaded(window, seen, least, now) {
-        let waits = held.min(peak);
-        let share = bearable.as_nanos() * 1_000 / took.as_nanos();
+    } else if is_overloaded(window, stats, min, now) {
+        let outstanding = limit.min(peak);
+        let share = tolerated.as_nanos() * 1_000 / latency.as_nanos();
         let share = u32::try_from(share).unwrap_or(1_000).max(100);
-        return waits.saturating_mul(share) / 1_000 + waits.isqrt();
+        return outstanding.saturating_mul(share) / 1_000 + outstanding.isqrt();
     }
-    if has_refused { held + held.isqrt() } else { held }
+    if has_refused { limit + limit.isqrt() } else { limit }
 }
 
 /// Whether a high average latency comes from too many requests. If it stays high for another
 /// reason, it becomes the usual one.
-fn is_overloaded(window: &mut SampleWindow, seen: &Seen, least: u32, now: Instant) -> bool {
-    let delay = seen.took.saturating_sub(window.usual);
-    let is_queueing = seen.fast.saturating_sub(window.usual_fast) >= delay / 4;
-    let is_busy = seen.concurrency >= f64::from(least) / 2.0;
+fn is_overloaded(window: &mut SampleWindow, stats: &WindowStats, min: u32, now: Instant) -> bool {
+    let delay = stats.latency.saturating_sub(window.baseline);
+    let is_queueing = stats.latency_p10.saturating_sub(window.baseline_p10) >= delay / 4;
+    let is_busy = stats.concurrency >= f64::from(min) / 2.0;
     if is_busy && (is_queueing || window.backlog_until.is_some_and(|until| now < until)) {
         window.slowdown = None;
         return true;
     }
-    let slowdown = window.slowdown.get_or_insert(Slowdown { since: now, early_peak: seen.peak });
+    let slowdown = window.slowdown.get_or_insert(Slowdown { since: now, early_peak: stats.peak });
     let watched = now.saturating_duration_since(slowdown.since);
     if watched <= limits::ADAPTIVE_BACKLOG_WATCH {
-        slowdown.early_peak = slowdown.early_peak.max(seen.peak);
+        slowdown.early_peak = slowdown.early_peak.max(stats.peak);
     }
     if watched < 2 * limits::ADAPTIVE_BACKLOG_WATCH {
         return false;
     }
-    let is_piling_up =
-        seen.peak > (slowdown.early_peak.saturating_mul(3) / 2).saturating_add(least);
+    let is_piling_up = stats.peak > (slowdown.early_peak.saturating_mul(3) / 2).saturating_add(min);
     window.slowdown = None;
     if is_piling_up {
-        window.backlog_until = Some(now + limits::ADAPTIVE_TRY_EVERY);
+        window.backlog_until = Some(now + limits::ADAPTIVE_PROBE_INTERVAL);
     } else {
-        window.usual = seen.took;
-        window.usual_fast = seen.fast;
+        window.baseline = stats.latency;
+        window.baseline_p10 = stats.latency_p10;
     }
     is_piling_up
 }

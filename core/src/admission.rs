@@ -20,12 +20,12 @@ use rialto_types::error::Code;
 use rialto_types::service::Transport;
 use rialto_types::snapshot::Snapshot;
 
-use crate::adapt::{self, Awaited};
-use crate::authorize::{Call, Caller, authorize};
+use crate::adapt::{self, AdaptivePermit};
+use crate::authorize::{Call, CallerInfo, authorize};
 use crate::breaker::{self, Queued, Slots};
-use crate::capacity::{self, Reserved};
+use crate::capacity::{self, CapacityPermit};
 use crate::choose;
-use crate::rate::{self, Exceeded};
+use crate::rate::{self, RateLimited};
 use crate::refusal::{RefusalCode, Rejection};
 use crate::runtime::GatewayView;
 
@@ -33,7 +33,7 @@ use crate::runtime::GatewayView;
 #[derive(Debug)]
 pub enum Admission {
     Permit(Permit),
-    Wait(Box<Wait>),
+    Wait(Box<QueuedRequest>),
     Refused(Rejection),
 }
 
@@ -41,22 +41,22 @@ pub enum Admission {
 #[derive(Debug, Default)]
 pub struct Permit {
     _slots: Slots,
-    _capacity: Reserved,
-    awaited: Awaited,
-    idle_max: Option<Duration>,
+    _capacity: CapacityPermit,
+    adaptive: AdaptivePermit,
+    idle_timeout: Option<Duration>,
 }
 
 /// A request in the queue of a circuit breaker. It leaves the queue when this is dropped.
 #[derive(Debug)]
-pub struct Wait {
+pub struct QueuedRequest {
     slots: Slots,
     queued: Queued,
-    tokens: Tokens,
+    charge: RateLimitCharge,
 }
 
 /// Whether a call still has to pay its rate limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Tokens {
+pub enum RateLimitCharge {
     Due,
     /// An earlier attempt of the same call was admitted here.
     Paid,
@@ -67,7 +67,7 @@ pub fn admit(
     view: GatewayView<'_>,
     call: &Call<'_>,
     transport: Transport,
-    tokens: Tokens,
+    charge: RateLimitCharge,
     now: Instant,
 ) -> Admission {
     if let Err(rejection) = check_access(view.snapshot, call) {
@@ -78,8 +78,10 @@ pub fn admit(
     }
     let mut slots = Slots::default();
     let limited = match slots.acquire(view, call, Waker::noop()) {
-        Ok(Some(queued)) => return Admission::Wait(Box::new(Wait { slots, queued, tokens })),
-        Ok(None) => pass_limits(view, call, slots, tokens, now),
+        Ok(Some(queued)) => {
+            return Admission::Wait(Box::new(QueuedRequest { slots, queued, charge }));
+        }
+        Ok(None) => check_limits(view, call, slots, charge, now),
         Err(refusal) => Err(Rejection::of(refusal, "breaker")),
     };
     limited.map_or_else(Admission::Refused, Admission::Permit)
@@ -114,7 +116,7 @@ pub fn admit_fallback(
     now: Instant,
 ) -> Result<(), Rejection> {
     check_access(view.snapshot, call)?;
-    rate::take(view, call, now, || Ok(()))
+    rate::acquire(view, call, now, || Ok(()))
 }
 
 /// The first step of admission alone. It is for calls that a policy covers although they reach no
@@ -129,7 +131,7 @@ pub fn check_access(snapshot: &Snapshot, call: &Call<'_>) -> Result<(), Rejectio
 
 /// Adds the address of an unknown caller to a peer gateway's denial. Only the source gateway knows
 /// it, and an operator needs it to register the workload.
-pub fn name_caller(mut rejection: Rejection, caller: &Caller) -> Rejection {
+pub fn add_caller_address(mut rejection: Rejection, caller: &CallerInfo) -> Rejection {
     if let (Code::AccessDenied, None, Some(address)) =
         (rejection.code, &caller.identity, caller.address)
     {
@@ -138,7 +140,7 @@ pub fn name_caller(mut rejection: Rejection, caller: &Caller) -> Rejection {
     rejection
 }
 
-impl Wait {
+impl QueuedRequest {
     /// Asks again, by the policies of the moment. If the request still has to wait, the waker is
     /// woken when its turn may have come.
     pub fn poll(
@@ -153,12 +155,12 @@ impl Wait {
         if acquired.map_err(|refusal| Rejection::of(refusal, "breaker"))?.is_some() {
             return Poll::Pending;
         }
-        Poll::Ready(pass_limits(view, call, std::mem::take(&mut self.slots), self.tokens, now))
+        Poll::Ready(check_limits(view, call, std::mem::take(&mut self.slots), self.charge, now))
     }
 
     /// How long the request may wait.
-    pub fn time_max(&self) -> Duration {
-        self.queued.time_max
+    pub fn timeout(&self) -> Duration {
+        self.queued.timeout
     }
 
     /// What its caller gets after that time.
@@ -169,46 +171,47 @@ impl Wait {
 
 impl Permit {
     /// After how long without a byte the call's connection is closed.
-    pub fn idle_max(&self) -> Option<Duration> {
-        self.idle_max
+    pub fn idle_timeout(&self) -> Option<Duration> {
+        self.idle_timeout
     }
 
     /// Tells the adaptive limit how the request goes.
-    pub fn awaited(&self) -> &Awaited {
-        &self.awaited
+    pub fn adaptive(&self) -> &AdaptivePermit {
+        &self.adaptive
     }
 }
 
 /// The steps behind the circuit breaker.
-fn pass_limits(
+fn check_limits(
     view: GatewayView<'_>,
     call: &Call<'_>,
     slots: Slots,
-    tokens: Tokens,
+    charge: RateLimitCharge,
     now: Instant,
 ) -> Result<Permit, Rejection> {
     let operation = &call.operation;
     let is_request = operation.http.is_some();
-    let awaited = if is_request { adapt::enter(view, call, now) } else { Ok(Awaited::default()) };
-    let awaited = awaited.map_err(|refusal| Rejection::of(refusal, "adaptive"))?;
+    let adaptive =
+        if is_request { adapt::acquire(view, call, now) } else { Ok(AdaptivePermit::default()) };
+    let adaptive = adaptive.map_err(|refusal| Rejection::of(refusal, "adaptive"))?;
     let reserve = || {
         if !is_request {
-            return Ok(Reserved::default());
+            return Ok(CapacityPermit::default());
         }
         let services = (operation.service, operation.backend);
-        capacity::enter(view, services, &call.caller.cluster, now)
+        capacity::acquire(view, services, &call.caller.cluster, now)
             .map_err(|refusal| Rejection::of_code(RefusalCode::AtCapacity, refusal.text))
     };
-    let capacity = match tokens {
-        Tokens::Due => rate::take(view, call, now, reserve)?,
-        Tokens::Paid => reserve()?,
+    let capacity = match charge {
+        RateLimitCharge::Due => rate::acquire(view, call, now, reserve)?,
+        RateLimitCharge::Paid => reserve()?,
     };
-    let idle_max = breaker::idle_max(view, call);
-    Ok(Permit { _slots: slots, _capacity: capacity, awaited, idle_max })
+    let idle_timeout = breaker::idle_timeout(view, call);
+    Ok(Permit { _slots: slots, _capacity: capacity, adaptive, idle_timeout })
 }
 
-impl From<Exceeded> for Rejection {
-    fn from(exceeded: Exceeded) -> Self {
+impl From<RateLimited> for Rejection {
+    fn from(exceeded: RateLimited) -> Self {
         Self { retry_after: Some(exceeded.wait), ..Self::of(exceeded.refusal, "limit") }
     }
 }

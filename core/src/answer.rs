@@ -25,25 +25,25 @@ use rialto_types::local::LocalTable;
 use rialto_types::service::CLUSTERSET_DOMAIN;
 use rialto_types::snapshot::{ServiceEntry, Snapshot};
 
-pub use reverse::Owners;
+pub use reverse::ReverseIndex;
 
-use name::Name;
+use name::ZoneName;
 
 /// What answers are made from.
 #[derive(Debug, Clone, Copy)]
-pub struct Known<'a> {
+pub struct ZoneData<'a> {
     pub snapshot: &'a Snapshot,
     /// The own agent's, if it was heard.
     pub table: Option<&'a LocalTable>,
-    pub routed: Routed,
+    pub routed: RoutedFamilies,
     /// Of this snapshot.
-    pub owners: &'a Owners,
+    pub reverse_index: &'a ReverseIndex,
 }
 
 /// The families of virtual IPs that lead to a gateway, as far as the answering machine can tell. An
 /// address that leads nowhere costs each connection its timeout.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Routed {
+pub enum RoutedFamilies {
     #[default]
     Both,
     Ipv4Only,
@@ -51,15 +51,15 @@ pub enum Routed {
 
 /// What a client asks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Question<'a> {
+pub struct DnsQuestion<'a> {
     /// In presentation form, in any case, with or without the last dot.
     pub name: &'a str,
-    pub kind: Kind,
+    pub kind: DnsQueryType,
 }
 
 /// The types of records that there are; all others are `Other`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum DnsQueryType {
     A,
     Aaaa,
     Srv,
@@ -70,35 +70,35 @@ pub enum Kind {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Answer {
+pub enum DnsAnswer {
     /// Outside our zone: ask somebody else.
-    NotOurs,
+    OutOfZone,
     /// NOERROR with these records, which each client gets `in_turn`.
-    Records(Vec<Group>),
+    Records(Vec<RecordGroup>),
     /// NOERROR without an answer; the SOA belongs in the authority section.
-    NoData { soa: Record },
+    NoData { soa: DnsRecord },
     /// NXDOMAIN; the SOA belongs in the authority section.
-    NoSuchName { soa: Record },
+    NxDomain { soa: DnsRecord },
 }
 
 /// Records that are given together.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Group {
-    pub answers: Vec<Record>,
+pub struct RecordGroup {
+    pub answers: Vec<DnsRecord>,
     /// For the additional section.
-    pub extra: Vec<Record>,
+    pub additional: Vec<DnsRecord>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Record {
+pub struct DnsRecord {
     /// Fully qualified, with the last dot; as the client wrote it where it is the name asked for.
     pub name: Arc<str>,
     pub ttl_s: u32,
-    pub data: Data,
+    pub data: RecordData,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Data {
+pub enum RecordData {
     A(Ipv4Addr),
     Aaaa(Ipv6Addr),
     Srv { priority: u16, weight: u16, port: u16, target: Arc<str> },
@@ -120,7 +120,7 @@ pub struct Soa {
 }
 
 /// Whether a name is in our zone.
-pub fn is_ours(name: &str) -> bool {
+pub fn is_in_zone(name: &str) -> bool {
     let name = name.strip_suffix('.').unwrap_or(name);
     let Some(start) = name.len().checked_sub(CLUSTERSET_DOMAIN.len()) else { return false };
     let Some(end) = name.get(start..) else { return false };
@@ -128,48 +128,53 @@ pub fn is_ours(name: &str) -> bool {
 }
 
 /// Answers a question.
-pub fn answer(known: &Known<'_>, question: &Question<'_>) -> Answer {
-    let snapshot = known.snapshot;
+pub fn answer(zone: &ZoneData<'_>, question: &DnsQuestion<'_>) -> DnsAnswer {
+    let snapshot = zone.snapshot;
     let lower = question.name.to_ascii_lowercase();
     let owner: Arc<str> =
         format!("{}.", question.name.strip_suffix('.').unwrap_or(question.name)).into();
-    if !is_ours(question.name) {
-        let address = reverse::address(&lower).filter(|_| question.kind == Kind::Ptr);
-        let names = address.map(|address| reverse::names(known, address, &owner));
+    if !is_in_zone(question.name) {
+        let address = reverse::address(&lower).filter(|_| question.kind == DnsQueryType::Ptr);
+        let names = address.map(|address| reverse::names(zone, address, &owner));
         // The rest of these zones is others'.
         let names = names.filter(|names| !names.is_empty());
-        return names.map_or(Answer::NotOurs, Answer::Records);
+        return names.map_or(DnsAnswer::OutOfZone, DnsAnswer::Records);
     }
-    let Some(name) = name::find(known, &lower) else {
-        return Answer::NoSuchName { soa: soa_record(snapshot) };
+    let Some(name) = name::find(zone, &lower) else {
+        return DnsAnswer::NxDomain { soa: soa_record(snapshot) };
     };
-    let one = |data| vec![Group::one(records::record(&owner, data))];
+    let one = |data| vec![RecordGroup::one(records::record(&owner, data))];
     let groups = match (name, question.kind) {
-        (Name::Zone, Kind::Soa) => one(Data::Soa(soa(snapshot))),
-        (Name::Version, Kind::Txt) => one(Data::Txt("1.0.0".into())),
-        (Name::Service(service), kind) => records::of_service(&service, kind, &owner),
-        (Name::Port(service, port), Kind::Srv) => records::services(&service, &[port], &owner),
-        (Name::Zone | Name::Version | Name::Port(..) | Name::Between, _) => Vec::new(),
+        (ZoneName::Zone, DnsQueryType::Soa) => one(RecordData::Soa(soa(snapshot))),
+        (ZoneName::Version, DnsQueryType::Txt) => one(RecordData::Txt("1.0.0".into())),
+        (ZoneName::Service(service), kind) => records::for_service(&service, kind, &owner),
+        (ZoneName::Port(service, port), DnsQueryType::Srv) => {
+            records::srv_records(&service, &[port], &owner)
+        }
+        (
+            ZoneName::Zone | ZoneName::Version | ZoneName::Port(..) | ZoneName::EmptyNonTerminal,
+            _,
+        ) => Vec::new(),
     };
     if groups.is_empty() {
-        return Answer::NoData { soa: soa_record(snapshot) };
+        return DnsAnswer::NoData { soa: soa_record(snapshot) };
     }
-    Answer::Records(groups)
+    DnsAnswer::Records(groups)
 }
 
 /// Where callers of a headless service dial a port, its first one by default: its endpoints, each
 /// with its cluster. Callers of other services dial a gateway.
-pub(crate) fn dialled(
-    known: &Known<'_>,
+pub(crate) fn headless_targets(
+    zone: &ZoneData<'_>,
     service: &ServiceEntry,
     port: Option<u16>,
 ) -> Vec<(ClusterName, SocketAddr)> {
-    name::Service::new(service, known).dialled(port)
+    name::ZoneService::new(service, zone).headless_targets(port)
 }
 
 /// What one client gets of many groups: from a drawn one on, in a circle, as many as an answer
 /// holds. `records` says how many answers a group has.
-pub fn in_turn<T>(
+pub fn rotate<T>(
     groups: &[T],
     draw: u64,
     records: impl Fn(&T) -> usize,
@@ -177,16 +182,16 @@ pub fn in_turn<T>(
     let count = groups.len().max(1) as u64;
     let first = usize::try_from(draw % count).expect("less than a usize");
     let (left, right) = groups.split_at(first);
-    let mut given = 0;
+    let mut total = 0;
     right.iter().chain(left).take_while(move |group| {
-        let is_first = given == 0;
-        given += records(group);
-        is_first || given <= limits::DNS_RECORDS_MAX
+        let is_first = total == 0;
+        total += records(group);
+        is_first || total <= limits::DNS_RECORDS_MAX
     })
 }
 
-fn soa_record(snapshot: &Snapshot) -> Record {
-    let data = Data::Soa(soa(snapshot));
+fn soa_record(snapshot: &Snapshot) -> DnsRecord {
+    let data = RecordData::Soa(soa(snapshot));
     records::record(&format!("{CLUSTERSET_DOMAIN}.").into(), data)
 }
 

@@ -22,18 +22,18 @@ use std::net::IpAddr;
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, ResourceName, ServiceName, SpiffeId};
 use rialto_types::local::LocalTable;
-use rialto_types::policy::{AccessOperation, Action};
+use rialto_types::policy::{AccessAction, AccessOperation};
 use rialto_types::route::is_normal_path;
 use rialto_types::snapshot::{
     Access, AccessEntry, CompiledPolicy, CompiledRule, CompiledSource, Snapshot,
 };
 
-use crate::choose::{HttpRequest, Refusal};
+use crate::choose::{CallError, HttpRequest};
 use crate::normalize::{self, MethodOverride, decoded};
 
 /// Who calls.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Caller {
+pub struct CallerInfo {
     /// `None` for a workload that its agent does not know.
     pub identity: Option<SpiffeId>,
     pub cluster: ClusterName,
@@ -41,7 +41,7 @@ pub struct Caller {
     pub address: Option<IpAddr>,
 }
 
-impl fmt::Display for Caller {
+impl fmt::Display for CallerInfo {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.identity {
             Some(identity) => return write!(f, "the caller is `{identity}`"),
@@ -80,7 +80,7 @@ impl<'a> Operation<'a> {
 /// A call as policies see it.
 #[derive(Clone, Copy)]
 pub struct Call<'a> {
-    pub caller: &'a Caller,
+    pub caller: &'a CallerInfo,
     pub operation: Operation<'a>,
     /// `None` unless it is an HTTP request.
     pub headers: Option<&'a dyn Headers>,
@@ -99,9 +99,9 @@ impl fmt::Debug for Call<'_> {
 
 /// The judgement, with what decided.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Verdict<'a> {
+pub struct AuthzDecision<'a> {
     pub allowed: bool,
-    pub reason: Reason,
+    pub reason: AuthzReason,
     /// The service whose policies decided.
     pub service: &'a ServiceName,
     pub policy: Option<&'a ResourceName>,
@@ -110,13 +110,13 @@ pub struct Verdict<'a> {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reason {
+pub enum AuthzReason {
     /// No policy selects the service, or none that allows.
     Open,
     Allowed,
     Denied,
     /// ALLOW policies select the service and no rule fits.
-    NoRuleFits,
+    NoRuleMatches,
     Unreadable,
     NotExported,
     /// A rule looks at paths, and this one has more than one reading.
@@ -125,57 +125,59 @@ pub enum Reason {
     MethodAmbiguous,
 }
 
-impl Reason {
+impl AuthzReason {
     /// For counters and logs.
     pub fn label(self) -> &'static str {
         match self {
-            Reason::Open => "open",
-            Reason::Allowed => "allowed",
-            Reason::Denied => "denied",
-            Reason::NoRuleFits => "no_rule_fits",
-            Reason::Unreadable => "policy_unreadable",
-            Reason::NotExported => "not_exported",
-            Reason::PathAmbiguous => "path_ambiguous",
-            Reason::MethodAmbiguous => "method_ambiguous",
+            AuthzReason::Open => "open",
+            AuthzReason::Allowed => "allowed",
+            AuthzReason::Denied => "denied",
+            AuthzReason::NoRuleMatches => "no_rule_fits",
+            AuthzReason::Unreadable => "policy_unreadable",
+            AuthzReason::NotExported => "not_exported",
+            AuthzReason::PathAmbiguous => "path_ambiguous",
+            AuthzReason::MethodAmbiguous => "method_ambiguous",
         }
     }
 }
 
-impl Verdict<'_> {
+impl AuthzDecision<'_> {
     /// The code of a refusal.
     pub fn code(&self) -> Option<Code> {
         match self.reason {
-            Reason::Open | Reason::Allowed => None,
-            Reason::Denied | Reason::NoRuleFits => Some(Code::AccessDenied),
-            Reason::Unreadable => Some(Code::PolicyUnreadable),
-            Reason::NotExported => Some(Code::NotExported),
-            Reason::PathAmbiguous | Reason::MethodAmbiguous => Some(Code::RequestMalformed),
+            AuthzReason::Open | AuthzReason::Allowed => None,
+            AuthzReason::Denied | AuthzReason::NoRuleMatches => Some(Code::AccessDenied),
+            AuthzReason::Unreadable => Some(Code::PolicyUnreadable),
+            AuthzReason::NotExported => Some(Code::NotExported),
+            AuthzReason::PathAmbiguous | AuthzReason::MethodAmbiguous => {
+                Some(Code::RequestMalformed)
+            }
         }
     }
 
     /// As an error, for answers to the client; `None` if the call is allowed. Who is refused
     /// learns for whom it was taken.
-    pub fn refusal(&self, caller: &Caller) -> Option<Refusal> {
+    pub fn refusal(&self, caller: &CallerInfo) -> Option<CallError> {
         let text = match self.reason {
             // A rule could not name this caller.
-            Reason::NoRuleFits if caller.identity.is_none() => {
+            AuthzReason::NoRuleMatches if caller.identity.is_none() => {
                 format!("no ALLOW rule of `{}` lets strangers in, and {caller}", self.service)
             }
-            Reason::Denied | Reason::NoRuleFits => format!("{self}; {caller}"),
-            Reason::Open
-            | Reason::Allowed
-            | Reason::Unreadable
-            | Reason::NotExported
-            | Reason::PathAmbiguous
-            | Reason::MethodAmbiguous => self.to_string(),
+            AuthzReason::Denied | AuthzReason::NoRuleMatches => format!("{self}; {caller}"),
+            AuthzReason::Open
+            | AuthzReason::Allowed
+            | AuthzReason::Unreadable
+            | AuthzReason::NotExported
+            | AuthzReason::PathAmbiguous
+            | AuthzReason::MethodAmbiguous => self.to_string(),
         };
-        Some(Refusal::new(self.code()?, text))
+        Some(CallError::new(self.code()?, text))
     }
 }
 
-impl fmt::Display for Verdict<'_> {
+impl fmt::Display for AuthzDecision<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Verdict { service, policy, rule, .. } = self;
+        let AuthzDecision { service, policy, rule, .. } = self;
         let by = |f: &mut fmt::Formatter<'_>| match (policy, rule) {
             (Some(policy), Some(rule)) => {
                 write!(f, " by rule {rule} of AccessPolicy `{}/{policy}`", service.namespace)
@@ -184,16 +186,16 @@ impl fmt::Display for Verdict<'_> {
             (None, _) => Ok(()),
         };
         match self.reason {
-            Reason::Open => write!(f, "`{service}` is open: no policy restricts it"),
-            Reason::Allowed => {
+            AuthzReason::Open => write!(f, "`{service}` is open: no policy restricts it"),
+            AuthzReason::Allowed => {
                 write!(f, "`{service}` is allowed")?;
                 by(f)
             }
-            Reason::Denied => {
+            AuthzReason::Denied => {
                 write!(f, "`{service}` is denied")?;
                 by(f)
             }
-            Reason::NoRuleFits => {
+            AuthzReason::NoRuleMatches => {
                 write!(
                     f,
                     "no ALLOW rule of `{service}` fits this caller and request; add a rule to "
@@ -203,21 +205,21 @@ impl fmt::Display for Verdict<'_> {
                     None => write!(f, "one of its AccessPolicies"),
                 }
             }
-            Reason::Unreadable => write!(
+            AuthzReason::Unreadable => write!(
                 f,
                 "a policy of `{service}` could not be read by this gateway, so everything is \
                  denied; upgrade the gateway or change the policy"
             ),
-            Reason::NotExported => write!(
+            AuthzReason::NotExported => write!(
                 f,
                 "no cluster exports `{service}`; create a ServiceExport for it, or check the name"
             ),
-            Reason::PathAmbiguous => write!(
+            AuthzReason::PathAmbiguous => write!(
                 f,
                 "a policy of `{service}` looks at paths, and this one can be read in more than one \
                  way; send it without `//`, `.`, `..`, `;` and needless percent-encoding"
             ),
-            Reason::MethodAmbiguous => write!(
+            AuthzReason::MethodAmbiguous => write!(
                 f,
                 "a policy of `{service}` matches methods, and this request's method override is \
                  ambiguous; name one method in `X-HTTP-Method-Override` or `_method`, or none"
@@ -229,84 +231,85 @@ impl fmt::Display for Verdict<'_> {
 /// Judges a call. A gateway reaches this through [`crate::admission`] only.
 pub(crate) fn authorize<'a>(
     snapshot: &'a Snapshot,
-    caller: &Caller,
+    caller: &CallerInfo,
     operation: &Operation<'a>,
-) -> Verdict<'a> {
-    let of_backend = authorize_service(snapshot, operation.backend, caller, operation);
-    if !of_backend.allowed || operation.service == operation.backend {
-        return of_backend;
+) -> AuthzDecision<'a> {
+    let for_backend = authorize_service(snapshot, operation.backend, caller, operation);
+    if !for_backend.allowed || operation.service == operation.backend {
+        return for_backend;
     }
-    let of_service = authorize_service(snapshot, operation.service, caller, operation);
+    let for_service = authorize_service(snapshot, operation.service, caller, operation);
     // Of two that allow, the one that names a policy says more.
-    if of_service.allowed && of_service.policy.is_none() { of_backend } else { of_service }
+    if for_service.allowed && for_service.policy.is_none() { for_backend } else { for_service }
 }
 
 /// The identity that the own cluster's agent knows a source address by.
-pub fn local_caller(snapshot: &Snapshot, table: &LocalTable, source: IpAddr) -> Caller {
+pub fn local_caller(snapshot: &Snapshot, table: &LocalTable, source: IpAddr) -> CallerInfo {
     let cluster = table.cluster.clone();
     let known = table.callers.get(&source.to_canonical());
     let domain = snapshot.clusters.get(&cluster).map(|entry| &entry.trust_domain);
     let identity = known
         .zip(domain)
         .map(|(caller, domain)| SpiffeId::workload(domain, &caller.namespace, &caller.account));
-    Caller { identity, cluster, address: Some(source.to_canonical()) }
+    CallerInfo { identity, cluster, address: Some(source.to_canonical()) }
 }
 
 /// Believes a peer gateway's word about its caller only as far as its own cluster's trust reaches.
 pub fn check_caller(
     snapshot: &Snapshot,
     peer: &ClusterName,
-    stated: Option<SpiffeId>,
-) -> Result<Caller, Refusal> {
+    asserted: Option<SpiffeId>,
+) -> Result<CallerInfo, CallError> {
     let Some(entry) = snapshot.clusters.get(peer) else {
         let text = format!("cluster `{peer}` is not in this federation's snapshot");
-        return Err(Refusal::new(Code::IdentityRefused, text));
+        return Err(CallError::new(Code::IdentityRefused, text));
     };
-    if let Some(identity) = &stated {
+    if let Some(identity) = &asserted {
         if !identity.is_in(&entry.trust_domain) {
             let text = format!(
                 "cluster `{peer}` stated the caller `{identity}`, but speaks for trust domain `{}` \
                  only",
                 entry.trust_domain
             );
-            return Err(Refusal::new(Code::CallerForged, text));
+            return Err(CallError::new(Code::CallerForged, text));
         }
         if identity.is_reserved() {
             let text = format!(
                 "cluster `{peer}` stated the caller `{identity}`, which is reserved for Rialto's \
                  own parts"
             );
-            return Err(Refusal::new(Code::CallerForged, text));
+            return Err(CallError::new(Code::CallerForged, text));
         }
     }
-    Ok(Caller { identity: stated, cluster: peer.clone(), address: None })
+    Ok(CallerInfo { identity: asserted, cluster: peer.clone(), address: None })
 }
 
 fn authorize_service<'a>(
     snapshot: &'a Snapshot,
     service: &'a ServiceName,
-    caller: &Caller,
+    caller: &CallerInfo,
     operation: &Operation<'_>,
-) -> Verdict<'a> {
-    let verdict = |allowed, reason| Verdict { allowed, reason, service, policy: None, rule: None };
+) -> AuthzDecision<'a> {
+    let verdict =
+        |allowed, reason| AuthzDecision { allowed, reason, service, policy: None, rule: None };
     if !snapshot.services.contains_key(service) {
-        return verdict(false, Reason::NotExported);
+        return verdict(false, AuthzReason::NotExported);
     }
     let entry = match snapshot.access.get(service) {
-        None => return verdict(true, Reason::Open),
-        Some(Access::Unreadable) => return verdict(false, Reason::Unreadable),
+        None => return verdict(true, AuthzReason::Open),
+        Some(Access::Unreadable) => return verdict(false, AuthzReason::Unreadable),
         Some(Access::Policies(entry)) => entry,
     };
-    if operation.http.is_some_and(|http| !is_plain_path(http.path)) && looks_at_paths(entry) {
-        return verdict(false, Reason::PathAmbiguous);
+    if operation.http.is_some_and(|http| !is_unambiguous_path(http.path)) && has_path_rules(entry) {
+        return verdict(false, AuthzReason::PathAmbiguous);
     }
     let as_sent = apply_policies(entry, service, caller, operation);
-    let Some(http) = operation.http.filter(|_| as_sent.allowed && looks_at_methods(entry)) else {
+    let Some(http) = operation.http.filter(|_| as_sent.allowed && has_method_rules(entry)) else {
         return as_sent;
     };
     match http.overriding_method() {
         MethodOverride::None => as_sent,
-        MethodOverride::Ambiguous => verdict(false, Reason::MethodAmbiguous),
+        MethodOverride::Ambiguous => verdict(false, AuthzReason::MethodAmbiguous),
         MethodOverride::Method(method) => {
             let http = Some(HttpRequest { method: &normalize::upper_case(method), ..http });
             apply_policies(entry, service, caller, &Operation { http, ..*operation })
@@ -317,94 +320,99 @@ fn authorize_service<'a>(
 fn apply_policies<'a>(
     entry: &'a AccessEntry,
     service: &'a ServiceName,
-    caller: &Caller,
+    caller: &CallerInfo,
     operation: &Operation<'_>,
-) -> Verdict<'a> {
-    let verdict = |allowed, reason| Verdict { allowed, reason, service, policy: None, rule: None };
-    let fitting = |action| {
+) -> AuthzDecision<'a> {
+    let verdict =
+        |allowed, reason| AuthzDecision { allowed, reason, service, policy: None, rule: None };
+    let first_match = |action| {
         let policies = entry.policies.iter().filter(move |policy| policy.action == action);
         policies
-            .filter_map(|policy| Some((policy, fitting_rule(policy, caller, operation)?)))
+            .filter_map(|policy| Some((policy, matching_rule(policy, caller, operation)?)))
             .map(|(policy, rule)| (&policy.name, rule))
             .next()
     };
-    let decided = |allowed, reason, (policy, rule): (&'a ResourceName, usize)| Verdict {
+    let decided = |allowed, reason, (policy, rule): (&'a ResourceName, usize)| AuthzDecision {
         policy: Some(policy),
         rule: Some(rule),
         ..verdict(allowed, reason)
     };
-    if let Some(by) = fitting(Action::Deny) {
-        return decided(false, Reason::Denied, by);
+    if let Some(by) = first_match(AccessAction::Deny) {
+        return decided(false, AuthzReason::Denied, by);
     }
-    let Some(first) = entry.policies.iter().find(|policy| policy.action == Action::Allow) else {
-        return verdict(true, Reason::Open);
+    let Some(first) = entry.policies.iter().find(|policy| policy.action == AccessAction::Allow)
+    else {
+        return verdict(true, AuthzReason::Open);
     };
-    match fitting(Action::Allow) {
-        Some(by) => decided(true, Reason::Allowed, by),
+    match first_match(AccessAction::Allow) {
+        Some(by) => decided(true, AuthzReason::Allowed, by),
         // Several may select the service; the first is where a rule would be added.
-        None => Verdict { policy: Some(&first.name), ..verdict(false, Reason::NoRuleFits) },
+        None => AuthzDecision {
+            policy: Some(&first.name),
+            ..verdict(false, AuthzReason::NoRuleMatches)
+        },
     }
 }
 
 /// Whether a policy of the service names methods or paths.
-pub(crate) fn looks_at_requests(snapshot: &Snapshot, service: &ServiceName) -> bool {
+pub(crate) fn has_http_rules(snapshot: &Snapshot, service: &ServiceName) -> bool {
     let Some(Access::Policies(entry)) = snapshot.access.get(service) else { return false };
     entry.policies.iter().flat_map(|policy| &policy.rules).any(|rule| !rule.to.is_empty())
 }
 
-fn looks_at_paths(entry: &AccessEntry) -> bool {
+fn has_path_rules(entry: &AccessEntry) -> bool {
     let rules = entry.policies.iter().flat_map(|policy| &policy.rules);
     rules.flat_map(|rule| &rule.to).any(|operation| !operation.paths.is_empty())
 }
 
-fn looks_at_methods(entry: &AccessEntry) -> bool {
+fn has_method_rules(entry: &AccessEntry) -> bool {
     let rules = entry.policies.iter().flat_map(|policy| &policy.rules);
     rules.flat_map(|rule| &rule.to).any(|operation| !operation.methods.is_empty())
 }
 
-fn fitting_rule(
+fn matching_rule(
     policy: &CompiledPolicy,
-    caller: &Caller,
+    caller: &CallerInfo,
     operation: &Operation<'_>,
 ) -> Option<usize> {
-    policy.rules.iter().position(|rule| rule_fits(rule, policy.action, caller, operation))
+    policy.rules.iter().position(|rule| rule_matches(rule, policy.action, caller, operation))
 }
 
-fn rule_fits(
+fn rule_matches(
     rule: &CompiledRule,
-    action: Action,
-    caller: &Caller,
+    action: AccessAction,
+    caller: &CallerInfo,
     operation: &Operation<'_>,
 ) -> bool {
-    let comes_from = |source| source_fits(source, action, caller);
-    let from = rule.from.is_empty() || rule.from.iter().any(comes_from);
+    let is_match = |source| source_matches(source, action, caller);
+    let from = rule.from.is_empty() || rule.from.iter().any(is_match);
     let http = operation.http.as_ref();
-    from && (rule.to.is_empty() || rule.to.iter().any(|to| operation_fits(to, action, http)))
+    from && (rule.to.is_empty() || rule.to.iter().any(|to| operation_matches(to, action, http)))
 }
 
 /// Whether a caller is one of those whom a policy names; nobody knows that of strangers.
-pub(crate) fn comes_from(sources: &[CompiledSource], caller: &Caller) -> bool {
-    sources.is_empty() || sources.iter().any(|it| source_fits(it, Action::Allow, caller))
+pub(crate) fn caller_matches(sources: &[CompiledSource], caller: &CallerInfo) -> bool {
+    sources.is_empty() || sources.iter().any(|it| source_matches(it, AccessAction::Allow, caller))
 }
 
-fn source_fits(source: &CompiledSource, action: Action, caller: &Caller) -> bool {
+fn source_matches(source: &CompiledSource, action: AccessAction, caller: &CallerInfo) -> bool {
     let is_cluster = source.clusters.is_empty() || source.clusters.contains(&caller.cluster);
-    let asks_who = !source.identities.is_empty() || source.namespaces.is_some();
+    let needs_identity = !source.identities.is_empty() || source.namespaces.is_some();
     let is_caller = match &caller.identity {
-        Some(identity) => is_of(source, identity),
-        None => !asks_who || action == Action::Deny,
+        Some(identity) => identity_matches(source, identity),
+        None => !needs_identity || action == AccessAction::Deny,
     };
     is_cluster && is_caller
 }
 
-fn is_of(source: &CompiledSource, identity: &SpiffeId) -> bool {
-    let identity_fits = source.identities.is_empty()
-        || source.identities.iter().any(|wanted| wanted.fits(identity));
-    let namespaces_fit = source.namespaces.as_ref().is_none_or(|namespaces| {
+fn identity_matches(source: &CompiledSource, identity: &SpiffeId) -> bool {
+    let has_identity = source.identities.is_empty()
+        || source.identities.iter().any(|wanted| wanted.matches(identity));
+    let has_namespace = source.namespaces.as_ref().is_none_or(|namespaces| {
         let namespace = namespace_of(identity);
         namespace.is_some_and(|of| namespaces.iter().any(|wanted| wanted.as_str() == of))
     });
-    identity_fits && namespaces_fit
+    has_identity && has_namespace
 }
 
 /// The namespace of `ns/NAMESPACE/sa/ACCOUNT`, without a copy.
@@ -414,23 +422,23 @@ pub fn namespace_of(identity: &SpiffeId) -> Option<&str> {
     (!namespace.contains('/') && !account.contains('/')).then_some(namespace)
 }
 
-fn operation_fits(
+fn operation_matches(
     operation: &AccessOperation,
-    action: Action,
+    action: AccessAction,
     http: Option<&HttpRequest<'_>>,
 ) -> bool {
     let AccessOperation { methods, paths } = operation;
     if operation.is_any() {
         return true;
     }
-    let Some(http) = http else { return action == Action::Deny };
+    let Some(http) = http else { return action == AccessAction::Deny };
     let method_matches = |method: &String| match action {
-        Action::Allow => method == http.method,
-        Action::Deny => method.eq_ignore_ascii_case(http.method),
+        AccessAction::Allow => method == http.method,
+        AccessAction::Deny => method.eq_ignore_ascii_case(http.method),
     };
     let path_matches = |wanted: &String| match action {
-        Action::Allow => path_matches(wanted, http.path),
-        Action::Deny => path_may_match(wanted, http.path),
+        AccessAction::Allow => path_matches(wanted, http.path),
+        AccessAction::Deny => path_may_match(wanted, http.path),
     };
     (methods.is_empty() || methods.iter().any(method_matches))
         && (paths.is_empty() || paths.iter().any(path_matches))
@@ -438,12 +446,15 @@ fn operation_fits(
 
 /// Whether some server may read the path as one of these. For rules that restrict a request.
 pub(crate) fn is_path_within(wanted: &[String], path: &str) -> bool {
-    wanted.is_empty() || !is_plain_path(path) || wanted.iter().any(|it| path_may_match(it, path))
+    wanted.is_empty()
+        || !is_unambiguous_path(path)
+        || wanted.iter().any(|it| path_may_match(it, path))
 }
 
 /// Whether every server reads the path as one of these. For rules that favour a request.
 pub(crate) fn is_path_certainly_within(wanted: &[String], path: &str) -> bool {
-    wanted.is_empty() || (is_plain_path(path) && wanted.iter().any(|it| path_matches(it, path)))
+    wanted.is_empty()
+        || (is_unambiguous_path(path) && wanted.iter().any(|it| path_matches(it, path)))
 }
 
 fn path_matches(wanted: &str, path: &str) -> bool {
@@ -471,10 +482,10 @@ fn compare_paths(wanted: &str, path: &str, is_same: impl Fn(&u8, &u8) -> bool) -
 
 /// Whether every server reads the path alike: no empty or dot segment, no parameters of segments
 /// (which some servers cut off before they compare), only whole percent triplets.
-fn is_plain_path(path: &str) -> bool {
+fn is_unambiguous_path(path: &str) -> bool {
     let mut bytes = path.bytes();
     while let Some(byte) = bytes.next() {
-        let is_whole = match byte {
+        let is_valid = match byte {
             b'%' => {
                 let mut digit = || bytes.next().is_some_and(|digit| digit.is_ascii_hexdigit());
                 digit() && digit()
@@ -482,7 +493,7 @@ fn is_plain_path(path: &str) -> bool {
             b';' => false,
             byte => byte.is_ascii_graphic() || !byte.is_ascii(),
         };
-        if !is_whole {
+        if !is_valid {
             return false;
         }
     }

@@ -10,28 +10,28 @@ use std::time::Duration;
 
 use rialto_types::error::Code;
 use rialto_types::limits::PENDING_TIME_DEFAULT;
-use rialto_types::policy::Breaker;
-use rialto_types::snapshot::{Stated, TrafficEntry};
+use rialto_types::policy::CircuitBreakerSpec;
+use rialto_types::snapshot::{FromPolicy, TrafficEntry};
 
 use crate::adapt;
 use crate::authorize::Call;
-use crate::choose::Refusal;
-use crate::runtime::{GatewayView, QueueTicket, ServiceState, Slot};
+use crate::choose::CallError;
+use crate::runtime::{ConcurrencySlot, GatewayView, QueueTicket, ServiceState};
 
 /// The slots that a call holds, and its position in a queue while it lacks one.
 #[derive(Debug, Default)]
 pub(crate) struct Slots {
     /// At the backend, and at the service dialled.
-    held: [Option<Slot>; 2],
+    held: [Option<ConcurrencySlot>; 2],
     ticket: Option<QueueTicket>,
 }
 
 /// A request waits in a queue.
 #[derive(Debug)]
 pub(crate) struct Queued {
-    pub(crate) time_max: Duration,
+    pub(crate) timeout: Duration,
     /// What the caller gets when that time is over.
-    pub(crate) refusal: Refusal,
+    pub(crate) refusal: CallError,
 }
 
 impl Slots {
@@ -42,8 +42,8 @@ impl Slots {
         view: GatewayView<'_>,
         call: &Call<'_>,
         waker: &Waker,
-    ) -> Result<Option<Queued>, Refusal> {
-        let mut breakers = [0, 1].map(|index| Gate::of(view, call, index));
+    ) -> Result<Option<Queued>, CallError> {
+        let mut breakers = [0, 1].map(|index| CircuitBreaker::of(view, call, index));
         // A request that waits in a queue must not hold a slot of a breaker without one.
         breakers.sort_by_key(|gate| gate.and_then(|gate| gate.pending_max()).is_none());
         for gate in breakers.into_iter().flatten() {
@@ -63,8 +63,8 @@ impl Slots {
             *held = ticket.is_first(waker).then(|| gate.acquire()).flatten();
             if held.is_none() {
                 self.ticket = Some(ticket);
-                let time_max = gate.breaker.says.pending_timeout.unwrap_or(PENDING_TIME_DEFAULT);
-                return Ok(Some(Queued { time_max, refusal: gate.refusal() }));
+                let timeout = gate.breaker.says.pending_timeout.unwrap_or(PENDING_TIME_DEFAULT);
+                return Ok(Some(Queued { timeout, refusal: gate.refusal() }));
             }
         }
         self.ticket = None;
@@ -73,37 +73,37 @@ impl Slots {
 }
 
 /// After how long without a byte the call's connection is closed.
-pub(crate) fn idle_max(view: GatewayView<'_>, call: &Call<'_>) -> Option<Duration> {
+pub(crate) fn idle_timeout(view: GatewayView<'_>, call: &Call<'_>) -> Option<Duration> {
     let entries = call.operation.services().filter_map(|name| view.snapshot.traffic.get(name));
     entries.filter_map(|entry| entry.breaker.as_ref()?.says.idle_timeout).min()
 }
 
 /// A circuit breaker as one call meets it.
 #[derive(Debug, Clone, Copy)]
-struct Gate<'a> {
+struct CircuitBreaker<'a> {
     /// In [`Slots::held`].
     index: usize,
     entry: &'a TrafficEntry,
     state: &'a ServiceState,
-    breaker: &'a Stated<Breaker>,
+    breaker: &'a FromPolicy<CircuitBreakerSpec>,
     is_request: bool,
     max: NonZeroU32,
     /// How much of the slots and of the queue the call may fill, by its importance.
     percent: u32,
 }
 
-impl<'a> Gate<'a> {
+impl<'a> CircuitBreaker<'a> {
     fn of(view: GatewayView<'a>, call: &Call<'_>, index: usize) -> Option<Self> {
         let (entry, state) = view.policy(call.operation.services().nth(index)?)?;
         let breaker = entry.breaker.as_ref()?;
         let is_request = call.operation.http.is_some();
         let max = if is_request { breaker.says.max_requests } else { breaker.says.max_connections };
-        let percent = adapt::percent(entry, call);
+        let percent = adapt::importance_percent(entry, call);
         Some(Self { index, entry, state, breaker, is_request, max: max?, percent })
     }
 
-    fn acquire(&self) -> Option<Slot> {
-        let max = self.part_of(self.max);
+    fn acquire(&self) -> Option<ConcurrencySlot> {
+        let max = self.scaled(self.max);
         if self.is_request {
             self.state.requests.acquire(max, Some(&self.state.queue))
         } else {
@@ -116,18 +116,18 @@ impl<'a> Gate<'a> {
     }
 
     fn join_queue(&self) -> Option<QueueTicket> {
-        self.state.queue.join(self.percent, self.part_of(self.pending_max()?))
+        self.state.queue.join(self.percent, self.scaled(self.pending_max()?))
     }
 
     fn pending_max(&self) -> Option<NonZeroU32> {
         self.breaker.says.max_pending.filter(|_| self.is_request)
     }
 
-    fn part_of(&self, whole: NonZeroU32) -> u32 {
-        (whole.get().saturating_mul(self.percent) / 100).max(1)
+    fn scaled(&self, max: NonZeroU32) -> u32 {
+        (max.get().saturating_mul(self.percent) / 100).max(1)
     }
 
-    fn refusal(&self) -> Refusal {
+    fn refusal(&self) -> CallError {
         let service = &self.entry.service;
         let what = if self.is_request { "requests" } else { "connections" };
         let text = format!(
@@ -135,6 +135,6 @@ impl<'a> Gate<'a> {
              `{}/{}` allows; try again later",
             self.max, service.namespace, self.breaker.policy
         );
-        Refusal::new(Code::Overloaded, text)
+        CallError::new(Code::Overloaded, text)
     }
 }

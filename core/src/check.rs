@@ -3,53 +3,53 @@
 //! A control plane node runs these rules for `rialto check`, the web UI and its metrics. Against a
 //! node of an earlier release, the command line runs them on what the REST API shows.
 
-use rialto_types::api::Status;
-use rialto_types::check::{Check, CheckLevel as Level};
+use rialto_types::api::FederationStatus;
+use rialto_types::check::{CheckLevel as Level, CheckOutcome};
 use rialto_types::id::Timestamp;
 use rialto_types::object::{Document, Kind};
-use rialto_types::traffic::Traffic;
+use rialto_types::traffic::TrafficSummary;
 use rialto_types::upgrade::Upgrade;
 use rialto_types::view::services::ServiceRow;
 
 use crate::compile::problems;
-use crate::heard::Report;
+use crate::liveness::LivenessReport;
 use crate::state::State;
 use crate::status;
 
 mod clusters;
+mod components;
 mod internal;
-mod parts;
 mod rules;
 mod services;
 pub mod text;
 
-pub use internal::{CaFacts, Internal};
+pub use internal::{CaStatus, InternalStatus};
 
 /// All that is checked.
 #[derive(Debug, Clone)]
-pub struct Seen {
-    pub status: Status,
+pub struct CheckInput {
+    pub status: FederationStatus,
     /// `None` without a quorum, when nobody can say what is stored.
-    pub stored: Option<Stored>,
+    pub stored: Option<StoredObjects>,
     /// `None` from a node of the first release.
     pub upgrade: Option<Upgrade>,
     /// `None` where this node cannot tell.
-    pub traffic: Option<Traffic>,
+    pub traffic: Option<TrafficSummary>,
     /// The services whose requests fail, as the web UI judges them.
-    pub judged: Vec<ServiceRow>,
-    pub internal: Internal,
+    pub failing_services: Vec<ServiceRow>,
+    pub internal: InternalStatus,
 }
 
 /// The objects, each with its status.
 #[derive(Debug, Clone, Default)]
-pub struct Stored {
+pub struct StoredObjects {
     pub clusters: Vec<Document>,
     pub services: Vec<Document>,
     /// Routes, policies and exports.
     pub rules: Vec<Document>,
 }
 
-impl Stored {
+impl StoredObjects {
     /// The kinds in `rules`.
     pub fn rule_kinds() -> impl Iterator<Item = Kind> {
         let others =
@@ -57,44 +57,44 @@ impl Stored {
         Kind::ROUTES.into_iter().chain(others)
     }
 
-    pub fn of(state: &State, heard: &Report) -> Self {
+    pub fn from_state(state: &State, liveness: &LivenessReport) -> Self {
         let documents = |kind| {
             state.keys(kind, None).filter_map(|key| problems::document(state, &key)).collect()
         };
         let (mut clusters, mut services): (Vec<Document>, Vec<Document>) =
             (documents(Kind::Cluster), documents(Kind::Service));
         for (document, view) in clusters.iter_mut().zip(state.clusters()) {
-            let status = status::cluster(state, heard, view.name);
+            let status = status::cluster(state, liveness, view.name);
             document.status = status.and_then(|status| serde_json::to_value(status).ok());
         }
-        services.iter_mut().for_each(|document| status::add_health(document, heard));
+        services.iter_mut().for_each(|document| status::add_health(document, liveness));
         Self { clusters, services, rules: Self::rule_kinds().flat_map(documents).collect() }
     }
 }
 
-impl Seen {
+impl CheckInput {
     /// Only the status; the rest is filled in as far as it is known.
-    pub fn new(status: Status) -> Self {
-        let (judged, internal) = (Vec::new(), Internal::default());
-        Self { status, stored: None, upgrade: None, traffic: None, judged, internal }
+    pub fn new(status: FederationStatus) -> Self {
+        let (failing_services, internal) = (Vec::new(), InternalStatus::default());
+        Self { status, stored: None, upgrade: None, traffic: None, failing_services, internal }
     }
 
     /// `version` is the release of the program that checks.
-    pub fn check(&self, version: &str, now: Timestamp) -> Vec<Check> {
-        let mut checks = parts::control_plane(&self.status);
-        checks.extend(self.upgrade.as_ref().and_then(parts::unfinished));
+    pub fn check(&self, version: &str, now: Timestamp) -> Vec<CheckOutcome> {
+        let mut checks = components::control_plane(&self.status);
+        checks.extend(self.upgrade.as_ref().and_then(components::check_upgrade));
         checks.extend(self.internal.control_plane(&self.status, now));
         let Some(stored) = &self.stored else {
             let text = "clusters, services and rules cannot be looked at while no member leads";
-            checks.push(Check::new("everything else", Level::Skipped, text));
+            checks.push(CheckOutcome::new("everything else", Level::Skipped, text));
             return checks;
         };
-        checks.extend(parts::clusters(&self.status));
-        checks.extend(parts::data_planes(&self.status));
-        checks.extend(self.internal.without_agent(&self.status));
-        checks.extend(clusters::inside(&stored.clusters, version));
-        checks.extend(clusters::between(&stored.clusters, self.traffic.as_ref()));
-        checks.extend(services::services(&stored.services, &self.judged));
+        checks.extend(components::clusters(&self.status));
+        checks.extend(components::data_planes(&self.status));
+        checks.extend(self.internal.check_agent_connections(&self.status));
+        checks.extend(clusters::check_each(&stored.clusters, version));
+        checks.extend(clusters::check_connectivity(&stored.clusters, self.traffic.as_ref()));
+        checks.extend(services::services(&stored.services, &self.failing_services));
         checks.extend(rules::rules(&stored.rules, now));
         checks
     }

@@ -23,11 +23,11 @@
 
 pub mod affinity;
 mod balancing;
-mod changes;
 mod cluster;
 mod cors;
 mod endpoint;
 mod failback;
+mod filters;
 mod gateway;
 mod mirror;
 mod route;
@@ -40,33 +40,33 @@ use std::time::{Duration, Instant};
 
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, InstanceId, ServiceName};
-use rialto_types::local::{Endpoint, EndpointHealth, LocalTable};
+use rialto_types::local::{EndpointHealth, LocalEndpoint, LocalTable};
 use rialto_types::service::{AppProtocol, Transport};
 use rialto_types::snapshot::{NamesEntry, ServiceEntry, Snapshot};
 
 use crate::health::Health;
 use crate::normalize::MethodOverride;
-use balancing::Rules;
-use route::Pins;
+use balancing::BalancingPolicy;
+use route::PinMode;
 
-pub use balancing::{Serving, serve};
-pub use changes::{Changes, changes, preflight};
-pub use cluster::{Placed, order};
-pub use mirror::alone;
+pub use balancing::{LoadGuard, track_load};
+pub use cluster::{RankedCluster, order};
+pub use filters::{RouteFilters, preflight, route_filters};
+pub use mirror::mirror_snapshot;
 pub use route::pins_sessions;
-pub use session::{ServedBy, Session};
-pub use trace::{Off, Stage, Trace};
+pub use session::{ServedBy, StickySession};
+pub use trace::{DecisionTrace, NoTrace, Stage};
 
 /// The end of a refusal that callers get; `explain` itself leaves it out.
 pub(crate) const SEE_EXPLAIN: &str = "; `rialto explain` says why for each";
 
 /// A request or connection to place.
 #[derive(Debug, Clone, Copy)]
-pub struct Request<'a> {
+pub struct RouteRequest<'a> {
     /// The service and port that the client dialled.
     pub service: &'a ServiceName,
     pub port: u16,
-    pub flow: Flow<'a>,
+    pub flow: FlowKind<'a>,
     /// The caller's address, where it is known.
     pub caller: Option<IpAddr>,
     /// What was tried already.
@@ -75,7 +75,7 @@ pub struct Request<'a> {
 
 /// What is to be placed, with what routes look at.
 #[derive(Debug, Clone, Copy)]
-pub enum Flow<'a> {
+pub enum FlowKind<'a> {
     /// A connection. The name that its client asks for in TLS, where [`reads_server_name`].
     Tcp { server_name: Option<&'a str> },
     /// A request, on HTTP ports.
@@ -84,14 +84,14 @@ pub enum Flow<'a> {
     Udp,
 }
 
-impl Flow<'_> {
+impl FlowKind<'_> {
     /// A connection of which only the port counts.
-    pub const TCP: Self = Flow::Tcp { server_name: None };
+    pub const TCP: Self = FlowKind::Tcp { server_name: None };
 
     pub fn transport(&self) -> Transport {
         match self {
-            Flow::Tcp { .. } | Flow::Http(_) => Transport::Tcp,
-            Flow::Udp => Transport::Udp,
+            FlowKind::Tcp { .. } | FlowKind::Http(_) => Transport::Tcp,
+            FlowKind::Udp => Transport::Udp,
         }
     }
 }
@@ -106,7 +106,7 @@ pub struct EndpointRequest<'a> {
     pub transport: Transport,
     pub port: u16,
     /// The caller, as the peer sent it; counts where this cluster's own snapshot asks for affinity.
-    pub affinity: Option<affinity::Key>,
+    pub affinity: Option<affinity::AffinityKey>,
     pub excluded: &'a [Excluded<'a>],
 }
 
@@ -170,36 +170,36 @@ pub struct Choice<'a> {
     /// The service that serves it: the one dialled, or a backend of its route.
     pub backend: &'a ServiceName,
     pub port: u16,
-    pub target: Target<'a>,
+    pub target: RouteTarget<'a>,
     /// The rule that decided, as `HTTPRoute books/reviews rule 0`.
     pub route: Option<&'a str>,
     /// From the request's head to the end of the answer.
     pub timeout: Option<Duration>,
     /// By what the caller was placed, if it is to stay there.
-    pub affinity: Option<affinity::Key>,
+    pub affinity: Option<affinity::AffinityKey>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Target<'a> {
+pub enum RouteTarget<'a> {
     Local { endpoint: SocketAddr },
     Remote { cluster: &'a ClusterName, gateway: &'a InstanceId, address: SocketAddr },
 }
 
-impl<'a> Target<'a> {
+impl<'a> RouteTarget<'a> {
     /// The exclusion that makes a retry go elsewhere.
     pub fn as_excluded(self) -> Excluded<'a> {
         match self {
-            Target::Local { endpoint } => Excluded::Endpoint(endpoint),
-            Target::Remote { cluster, gateway, .. } => Excluded::Gateway { cluster, gateway },
+            RouteTarget::Local { endpoint } => Excluded::Endpoint(endpoint),
+            RouteTarget::Remote { cluster, gateway, .. } => Excluded::Gateway { cluster, gateway },
         }
     }
 }
 
-impl fmt::Display for Target<'_> {
+impl fmt::Display for RouteTarget<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Target::Local { endpoint } => write!(f, "local endpoint {endpoint}"),
-            Target::Remote { cluster, gateway, address } => {
+            RouteTarget::Local { endpoint } => write!(f, "local endpoint {endpoint}"),
+            RouteTarget::Remote { cluster, gateway, address } => {
                 write!(f, "cluster {cluster}, gateway {gateway} at {address}")
             }
         }
@@ -209,12 +209,12 @@ impl fmt::Display for Target<'_> {
 /// Why a request goes nowhere, and what to do about it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{text}")]
-pub struct Refusal {
+pub struct CallError {
     pub code: Code,
     pub text: String,
 }
 
-impl Refusal {
+impl CallError {
     pub fn new(code: Code, text: impl Into<String>) -> Self {
         Self { code, text: text.into() }
     }
@@ -225,41 +225,41 @@ pub fn choose<'a>(
     snapshot: &'a Snapshot,
     table: &'a LocalTable,
     health: &Health,
-    request: &Request<'_>,
+    request: &RouteRequest<'_>,
     now: Instant,
     draw: u64,
-) -> Result<Choice<'a>, Refusal> {
-    choose_traced(snapshot, table, health, request, now, draw, &mut Off)
+) -> Result<Choice<'a>, CallError> {
+    choose_traced(snapshot, table, health, request, now, draw, &mut NoTrace)
 }
 
 /// As [`choose`], telling `trace` each step.
-pub fn choose_traced<'a, T: Trace>(
+pub fn choose_traced<'a, T: DecisionTrace>(
     snapshot: &'a Snapshot,
     table: &'a LocalTable,
     health: &Health,
-    request: &Request<'_>,
+    request: &RouteRequest<'_>,
     now: Instant,
     draw: u64,
     trace: &mut T,
-) -> Result<Choice<'a>, Refusal> {
-    let known = Known { snapshot, table, health, now };
-    let (parent, routed) = route(snapshot, request, draw, Pins::Followed, trace)?;
-    let choice = choose_target(&known, parent, routed, request, draw, trace);
+) -> Result<Choice<'a>, CallError> {
+    let inputs = RoutingInputs { snapshot, table, health, now };
+    let (parent, routed) = route(snapshot, request, draw, PinMode::Followed, trace)?;
+    let choice = choose_target(&inputs, parent, routed, request, draw, trace);
     // What this request has tried does not count: all its attempts go to one backend.
-    let untried = Request { excluded: &[], ..*request };
+    let untried = RouteRequest { excluded: &[], ..*request };
     if routed.is_pinned
         && choice.is_err()
-        && choose_target(&known, parent, routed, &untried, draw, &mut Off).is_err()
+        && choose_target(&inputs, parent, routed, &untried, draw, &mut NoTrace).is_err()
     {
-        let (parent, routed) = route(snapshot, request, draw, Pins::Ignored, trace)?;
-        return choose_target(&known, parent, routed, request, draw, trace);
+        let (parent, routed) = route(snapshot, request, draw, PinMode::Ignored, trace)?;
+        return choose_target(&inputs, parent, routed, request, draw, trace);
     }
     choice
 }
 
 /// What a gateway knows when it chooses.
 #[derive(Clone, Copy)]
-struct Known<'a, 'h> {
+struct RoutingInputs<'a, 'h> {
     snapshot: &'a Snapshot,
     table: &'a LocalTable,
     health: &'h Health,
@@ -267,51 +267,51 @@ struct Known<'a, 'h> {
 }
 
 /// The cluster, and the endpoint or gateway, for the backend that the route chose.
-fn choose_target<'a, T: Trace>(
-    known: &Known<'a, '_>,
+fn choose_target<'a, T: DecisionTrace>(
+    inputs: &RoutingInputs<'a, '_>,
     parent: &'a ServiceEntry,
-    routed: route::Routed<'a>,
-    request: &Request<'_>,
+    routed: route::SelectedBackend<'a>,
+    request: &RouteRequest<'_>,
     draw: u64,
     trace: &mut T,
-) -> Result<Choice<'a>, Refusal> {
-    let Known { snapshot, table, health, now } = *known;
-    let key = || request.caller.map(|caller| affinity::Key::of(caller, &parent.name));
+) -> Result<Choice<'a>, CallError> {
+    let RoutingInputs { snapshot, table, health, now } = *inputs;
+    let key = || request.caller.map(|caller| affinity::AffinityKey::of(caller, &parent.name));
     // A backend that a route chose inherits affinity.
-    let is_asked = parent.client_affinity || routed.backend.client_affinity;
-    let affinity = if is_asked { key() } else { None };
-    let balancing = Rules::of(snapshot, &parent.name, &routed.backend.name);
+    let wants_affinity = parent.client_affinity || routed.backend.client_affinity;
+    let affinity = if wants_affinity { key() } else { None };
+    let balancing = BalancingPolicy::of(snapshot, &parent.name, &routed.backend.name);
     let hashed = balancing.and_then(|rules| rules.key(request));
     let affinity = routed.session.or(hashed).or(affinity);
     if routed.session.is_some() {
         trace.step(Stage::Cluster, format_args!("each session has its place"));
     } else if let Some(rules) = balancing.filter(|_| hashed.is_some()) {
-        trace.step(Stage::Cluster, format_args!("{}", rules.hashed()));
-    } else if is_asked {
+        trace.step(Stage::Cluster, format_args!("{}", rules.describe_hash()));
+    } else if wants_affinity {
         let who = if affinity.is_some() { "this" } else { "each" };
         trace.step(Stage::Cluster, format_args!("{who} caller's address has its place (ClientIP)"));
     }
-    let field = cluster::Field {
+    let ctx = cluster::PickContext {
         snapshot,
         table,
         health,
         endpoints: local_endpoints(table, &routed.backend.name),
         service: routed.backend,
         transport: request.flow.transport(),
-        is_request: matches!(request.flow, Flow::Http(_)),
+        is_request: matches!(request.flow, FlowKind::Http(_)),
         port: routed.port,
-        wanted: routed.cluster,
+        preferred: routed.cluster,
         affinity,
         balancing,
         excluded: request.excluded,
         now,
     };
-    let cluster = cluster::choose(&field, mix(draw, 1), trace)?;
+    let cluster = cluster::choose(&ctx, mix(draw, 1), trace)?;
     let target = if *cluster == table.cluster {
-        let endpoint = endpoint::choose(&field, mix(draw, 2), trace)?;
-        Target::Local { endpoint }
+        let endpoint = endpoint::choose(&ctx, mix(draw, 2), trace)?;
+        RouteTarget::Local { endpoint }
     } else {
-        gateway::choose(&field, cluster, mix(draw, 2), trace)?
+        gateway::choose(&ctx, cluster, mix(draw, 2), trace)?
     };
     Ok(Choice {
         backend: &routed.backend.name,
@@ -324,39 +324,39 @@ fn choose_target<'a, T: Trace>(
 }
 
 /// The near side as far as the snapshot alone decides: the service dialled and what its route says.
-fn route<'a, T: Trace>(
+fn route<'a, T: DecisionTrace>(
     snapshot: &'a Snapshot,
-    request: &Request<'_>,
+    request: &RouteRequest<'_>,
     draw: u64,
-    pins: Pins,
+    pins: PinMode,
     trace: &mut T,
-) -> Result<(&'a ServiceEntry, route::Routed<'a>), Refusal> {
+) -> Result<(&'a ServiceEntry, route::SelectedBackend<'a>), CallError> {
     let transport = request.flow.transport();
     let parent = find_service(snapshot, request.service, transport, request.port)?;
     let caller = request.caller.filter(|_| parent.client_affinity);
-    let of_caller = caller.map(|caller| affinity::Key::of(caller, &parent.name));
-    let routed = route::choose(snapshot, parent, request, (draw, of_caller), pins, trace)?;
+    let caller_key = caller.map(|caller| affinity::AffinityKey::of(caller, &parent.name));
+    let routed = route::choose(snapshot, parent, request, (draw, caller_key), pins, trace)?;
     Ok((parent, routed))
 }
 
 /// The backend and its port.
-pub(crate) fn choose_backend<'a, T: Trace>(
+pub(crate) fn choose_backend<'a, T: DecisionTrace>(
     snapshot: &'a Snapshot,
-    request: &Request<'_>,
+    request: &RouteRequest<'_>,
     draw: u64,
     trace: &mut T,
-) -> Result<(&'a ServiceName, u16), Refusal> {
-    let (_, routed) = route(snapshot, request, draw, Pins::Followed, trace)?;
+) -> Result<(&'a ServiceName, u16), CallError> {
+    let (_, routed) = route(snapshot, request, draw, PinMode::Followed, trace)?;
     Ok((&routed.backend.name, routed.port))
 }
 
 /// Who is to serve the request, whether or not anybody there can.
-pub fn wanted<'a>(
+pub fn routed_backend<'a>(
     snapshot: &'a Snapshot,
-    request: &Request<'_>,
+    request: &RouteRequest<'_>,
     draw: u64,
 ) -> Option<&'a ServiceName> {
-    choose_backend(snapshot, request, draw, &mut Off).ok().map(|(backend, _)| backend)
+    choose_backend(snapshot, request, draw, &mut NoTrace).ok().map(|(backend, _)| backend)
 }
 
 /// The far side: an endpoint of this cluster for what a peer's gateway chose to send here.
@@ -367,18 +367,19 @@ pub fn choose_endpoint(
     request: &EndpointRequest<'_>,
     now: Instant,
     draw: u64,
-) -> Result<SocketAddr, Refusal> {
+) -> Result<SocketAddr, CallError> {
     let EndpointRequest { dialled, service, transport, port, affinity, excluded } = *request;
     let entry = find_export(snapshot, &table.cluster, service, transport, port)?;
     let endpoints = local_endpoints(table, service);
-    let is_asked = |service| snapshot.services.get(service).is_some_and(|it| it.client_affinity);
-    let balancing = Rules::of(snapshot, dialled, service);
+    let wants_affinity =
+        |service| snapshot.services.get(service).is_some_and(|it| it.client_affinity);
+    let balancing = BalancingPolicy::of(snapshot, dialled, service);
     let affinity = affinity.filter(|_| {
-        let is_asked = entry.client_affinity || is_asked(dialled);
+        let wants_affinity = entry.client_affinity || wants_affinity(dialled);
         let is_hashed = || balancing.is_some_and(|rules| rules.is_hash());
-        is_asked || is_hashed() || route::has_sessions(snapshot, dialled)
+        wants_affinity || is_hashed() || route::has_sessions(snapshot, dialled)
     });
-    let field = cluster::Field {
+    let ctx = cluster::PickContext {
         snapshot,
         table,
         health,
@@ -387,13 +388,13 @@ pub fn choose_endpoint(
         transport,
         is_request: false,
         port,
-        wanted: None,
+        preferred: None,
         affinity,
         balancing,
         excluded,
         now,
     };
-    endpoint::choose(&field, mix(draw, 2), &mut Off)
+    endpoint::choose(&ctx, mix(draw, 2), &mut NoTrace)
 }
 
 /// The service, if the cluster exports this port of it.
@@ -403,11 +404,11 @@ pub(crate) fn find_export<'a>(
     service: &ServiceName,
     transport: Transport,
     port: u16,
-) -> Result<&'a ServiceEntry, Refusal> {
+) -> Result<&'a ServiceEntry, CallError> {
     let entry = find_service(snapshot, service, transport, port)?;
     if !is_exported_by(entry, cluster, transport, port) {
         let text = format!("cluster `{cluster}` does not export port {port} of `{service}`");
-        return Err(Refusal::new(Code::NotExported, text));
+        return Err(CallError::new(Code::NotExported, text));
     }
     Ok(entry)
 }
@@ -470,20 +471,20 @@ pub fn is_served(
 ) -> bool {
     let Some(entry) = snapshot.services.get(service) else { return false };
     let protocol = protocol_of(entry, port);
-    let is_http = protocol.is_none_or(AppProtocol::is_stated_http);
+    let is_http = protocol.is_none_or(AppProtocol::is_declared_http);
     let has_fallback = protocol.is_some_and(AppProtocol::is_http)
         && snapshot.traffic.get(service).is_some_and(|policies| policies.fallback.is_some());
     if is_http || has_fallback || snapshot.routes.contains_key(service) {
         return true;
     }
-    let is_able = |cluster: &ClusterName| {
+    let may_serve = |cluster: &ClusterName| {
         if *cluster != table.cluster {
             return !health.is_dead(cluster, service, port, now);
         }
         let mut endpoints = local_endpoints(table, service).iter();
-        !table.is_told() || endpoints.any(|it| it.health != EndpointHealth::Unhealthy)
+        !table.is_from_agent() || endpoints.any(|it| it.health != EndpointHealth::Unhealthy)
     };
-    entry.clusters.iter().any(|(cluster, ports)| ports.contains(&port) && is_able(cluster))
+    entry.clusters.iter().any(|(cluster, ports)| ports.contains(&port) && may_serve(cluster))
 }
 
 pub(crate) fn find_service<'a>(
@@ -491,9 +492,9 @@ pub(crate) fn find_service<'a>(
     service: &ServiceName,
     transport: Transport,
     port: u16,
-) -> Result<&'a ServiceEntry, Refusal> {
+) -> Result<&'a ServiceEntry, CallError> {
     let Some(entry) = snapshot.services.get(service) else {
-        return Err(Refusal::new(Code::NotExported, unknown(snapshot, service)));
+        return Err(CallError::new(Code::NotExported, unknown_service_message(snapshot, service)));
     };
     if !has_port(entry, transport, port) {
         let tcp = entry.ports.iter().map(|port| port.port.to_string());
@@ -502,7 +503,7 @@ pub(crate) fn find_service<'a>(
         let of = if transport == Transport::Udp { "/UDP" } else { "" };
         let text =
             format!("`{service}` has no port {port}{of}; it is exported with {}", ports.join(", "));
-        return Err(Refusal::new(Code::NotExported, text));
+        return Err(CallError::new(Code::NotExported, text));
     }
     Ok(entry)
 }
@@ -515,7 +516,7 @@ fn has_port(entry: &ServiceEntry, transport: Transport, port: u16) -> bool {
 }
 
 /// Why a snapshot has no such service. It has only those of the cluster's own namespaces.
-fn unknown(snapshot: &Snapshot, service: &ServiceName) -> String {
+fn unknown_service_message(snapshot: &Snapshot, service: &ServiceName) -> String {
     let namespace = &service.namespace;
     let lacks =
         |names: &&NamesEntry| names.namespaces.as_ref().is_some_and(|has| !has.contains(namespace));
@@ -531,7 +532,7 @@ fn unknown(snapshot: &Snapshot, service: &ServiceName) -> String {
 }
 
 /// The own cluster's endpoints of a service.
-fn local_endpoints<'a>(table: &'a LocalTable, service: &ServiceName) -> &'a [Endpoint] {
+fn local_endpoints<'a>(table: &'a LocalTable, service: &ServiceName) -> &'a [LocalEndpoint] {
     table.services.get(service).map_or(&[], |endpoints| &**endpoints)
 }
 
@@ -544,7 +545,7 @@ pub(crate) fn mix(draw: u64, step: u64) -> u64 {
 }
 
 /// The place that a draw falls on among `count` equals.
-fn place(draw: u64, count: usize) -> usize {
+fn pick_index(draw: u64, count: usize) -> usize {
     usize::try_from(draw % count.max(1) as u64).expect("less than a usize")
 }
 

@@ -14,10 +14,10 @@ use rialto_types::cluster::trust_domain;
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::object::{Kind, Resource, Spec};
-use rialto_types::snapshot::{ClusterEntry, Entry, FailoverEntry};
+use rialto_types::snapshot::{ClusterEntry, FailoverEntry, SnapshotEntry};
 
 use crate::state::merge::Definition;
-use crate::state::{ClusterView, State, Term};
+use crate::state::{ClusterView, Reference, State};
 
 mod access;
 pub mod problems;
@@ -25,13 +25,13 @@ mod routes;
 mod sources;
 mod traffic;
 
-pub use sources::{Addresses, Common, Service, Source};
+pub use sources::{Compilation, CompiledService, EntrySource, ServiceAddresses};
 
 /// What the cluster's gateways and DNS proxies need, in the order of the entries' names' kinds, and
 /// every problem that was found on the way. A cluster that does not exist gets nothing.
-pub fn compile(state: &State, cluster: &ClusterName) -> (Vec<Entry>, Vec<Problem>) {
+pub fn compile(state: &State, cluster: &ClusterName) -> (Vec<SnapshotEntry>, Vec<Problem>) {
     let mut problems = Vec::new();
-    let common = Common::at(state, &Common::default(), &mut problems);
+    let common = Compilation::with_problems(state, &Compilation::default(), &mut problems);
     let sources = common.sources(cluster);
     let entries = sources.iter().map(|(_, source)| source.entry());
     (entries.collect(), common.problems(cluster, problems))
@@ -112,16 +112,16 @@ fn check_objects(state: &State, problems: &mut Vec<Problem>) {
         [Kind::ServiceExport, Kind::FailoverPolicy, Kind::AccessPolicy, Kind::TrafficPolicy];
     let kinds = Kind::ROUTES.into_iter().chain(others);
     for resource in kinds.flat_map(|kind| state.resources(kind)) {
-        problems::references_of(state, resource, problems);
-        routes::weights_of(resource, problems);
-        access::operations_of(state, resource, problems);
-        traffic::uses_of(state, resource, problems);
+        problems::check_references(state, resource, problems);
+        routes::check_weights(resource, problems);
+        access::check_operations(state, resource, problems);
+        traffic::check_applicable(state, resource, problems);
     }
 }
 
 /// The objects of a kind that name a service, by age, then name: who comes first wins a conflict.
 fn oldest_first<'a>(state: &'a State, service: &ServiceName, kind: Kind) -> Vec<&'a Resource> {
-    let naming = state.naming(&Term::Service(service.clone()));
+    let naming = state.referrers(&Reference::Service(service.clone()));
     let mut resources: Vec<&Resource> = naming.filter(|it| it.spec.kind() == kind).collect();
     resources.sort_by_key(|resource| age(resource));
     resources

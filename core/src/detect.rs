@@ -10,10 +10,10 @@ use crate::{authorize, choose};
 
 /// Whether a route or policy needs to see the requests to a port. That includes the policies of
 /// the services to which a TCPRoute leads.
-pub fn looks_at_requests(snapshot: &Snapshot, service: &ServiceName, port: u16) -> bool {
+pub fn needs_http(snapshot: &Snapshot, service: &ServiceName, port: u16) -> bool {
     let has_policy = |service: &ServiceName| {
-        authorize::looks_at_requests(snapshot, service)
-            || snapshot.traffic.get(service).is_some_and(treats_requests)
+        authorize::has_http_rules(snapshot, service)
+            || snapshot.traffic.get(service).is_some_and(policy_needs_http)
     };
     let rules = snapshot.routes.get(service).into_iter().flat_map(|entry| &entry.rules);
     let mut rules = rules.filter(|rule| !rule.udp && rule.port.is_none_or(|of| of == port));
@@ -54,7 +54,7 @@ pub fn is_http(first: &[u8]) -> Option<bool> {
 
 /// How a client sent a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Sent {
+pub enum DownstreamProtocol {
     Http1,
     Http2,
     /// It asks for a WebSocket or another protocol, in either version.
@@ -63,13 +63,13 @@ pub enum Sent {
 
 /// The version of HTTP in which an endpoint gets a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Spoken {
+pub struct UpstreamProtocol {
     pub protocol: AppProtocol,
     /// Nobody said that the endpoint speaks it: if it does not, that is the client's mistake.
     pub is_guess: bool,
 }
 
-impl Spoken {
+impl UpstreamProtocol {
     /// What a gateway must read to ask the endpoint so; an earlier one would ask in HTTP/1.1.
     pub fn format(self) -> Format {
         match (self.protocol, self.is_guess) {
@@ -80,26 +80,32 @@ impl Spoken {
 }
 
 /// As the port says; where it does not, as the client would have without gateways.
-pub fn spoken(snapshot: &Snapshot, backend: &ServiceName, port: u16, sent: Sent) -> Spoken {
+pub fn upstream_protocol(
+    snapshot: &Snapshot,
+    backend: &ServiceName,
+    port: u16,
+    downstream: DownstreamProtocol,
+) -> UpstreamProtocol {
     use AppProtocol::{Auto, Detect, Http, Http2};
-    let (protocol, is_guess) = match (choose::protocol(snapshot, backend, port), sent) {
-        (Some(Http2), Sent::Upgrade) => (Http, true),
+    let (protocol, is_guess) = match (choose::protocol(snapshot, backend, port), downstream) {
+        (Some(Http2), DownstreamProtocol::Upgrade) => (Http, true),
         (Some(Http2), _) => (Http2, false),
-        (Some(Auto | Detect), Sent::Http2) => (Http2, true),
+        (Some(Auto | Detect), DownstreamProtocol::Http2) => (Http2, true),
         _ => (Http, false),
     };
-    Spoken { protocol, is_guess }
+    UpstreamProtocol { protocol, is_guess }
 }
 
-fn treats_requests(policies: &TrafficEntry) -> bool {
+fn policy_needs_http(policies: &TrafficEntry) -> bool {
     let TrafficEntry { breaker, limits, faults, fallback, balancing, .. } = policies;
-    let bounds_requests = breaker.as_ref().is_some_and(|stated| stated.says.max_requests.is_some());
-    let balances = balancing.as_ref().is_some_and(|stated| stated.says.looks_at_requests());
-    let limits = limits.iter().flat_map(|stated| &stated.says).any(LimitEntry::looks_at_requests);
-    let times = policies.ejection.as_ref().is_some_and(|stated| stated.says.latency.is_some());
-    let states_more = limits || times || faults.is_some() || fallback.is_some();
-    let bounds_load = policies.capacity.is_some() || policies.adaptive.is_some();
-    bounds_requests || bounds_load || states_more || balances
+    let limits_requests = breaker.as_ref().is_some_and(|stated| stated.says.max_requests.is_some());
+    let balances = balancing.as_ref().is_some_and(|stated| stated.says.needs_http());
+    let limits = limits.iter().flat_map(|stated| &stated.says).any(LimitEntry::needs_http);
+    let checks_latency =
+        policies.ejection.as_ref().is_some_and(|stated| stated.says.latency.is_some());
+    let has_other = limits || checks_latency || faults.is_some() || fallback.is_some();
+    let limits_load = policies.capacity.is_some() || policies.adaptive.is_some();
+    limits_requests || limits_load || has_other || balances
 }
 
 #[cfg(test)]

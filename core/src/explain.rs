@@ -9,17 +9,19 @@ use rialto_types::local::LocalTable;
 use rialto_types::service::{AppProtocol, Transport, dns_name};
 use rialto_types::snapshot::Snapshot;
 
-use crate::answer::{self, Known, Owners, Routed};
-use crate::authorize::{Caller, Operation, authorize, check_caller};
-use crate::choose::{self, Flow, HttpRequest, Refusal, Request, SEE_EXPLAIN, Stage, Trace};
+use crate::answer::{self, ReverseIndex, RoutedFamilies, ZoneData};
+use crate::authorize::{CallerInfo, Operation, authorize, check_caller};
+use crate::choose::{
+    self, CallError, DecisionTrace, FlowKind, HttpRequest, RouteRequest, SEE_EXPLAIN, Stage,
+};
 use crate::health::Health;
 
+mod policies;
 mod retries;
-mod treatment;
 
 /// What a gateway knows besides the snapshot; the bridge has neither.
 #[derive(Debug, Clone, Copy)]
-pub struct View<'a> {
+pub struct LocalView<'a> {
     pub table: &'a LocalTable,
     pub health: &'a Health,
 }
@@ -29,14 +31,14 @@ pub struct View<'a> {
 /// Without a view the answer ends at the backend: which cluster serves is for a gateway to say.
 pub fn explain(
     snapshot: &Snapshot,
-    view: Option<View<'_>>,
+    view: Option<LocalView<'_>>,
     request: &ExplainRequest,
     (now, time): (Instant, Timestamp),
     draw: u64,
 ) -> Explanation {
     let mut steps: Vec<ExplainStep> = Vec::new();
-    let placed = place(snapshot, view, request, (now, time), draw, &mut steps);
-    let (outcome, allowed) = match placed {
+    let result = trace_request(snapshot, view, request, (now, time), draw, &mut steps);
+    let (outcome, allowed) = match result {
         Ok((outcome, None)) => (outcome, true),
         Ok((outcome, Some(denied))) => {
             (format!("{}: {denied} (else {outcome})", denied.code), false)
@@ -50,23 +52,23 @@ pub fn explain(
 }
 
 /// Whether a refusal leaves open who may call.
-fn is_allowed(refusal: &Refusal) -> bool {
+fn is_allowed(refusal: &CallError) -> bool {
     refusal.code == Code::NoHealthyEndpoint
 }
 
 /// Where the request would go in one line, and why it may not.
-fn place(
+fn trace_request(
     snapshot: &Snapshot,
-    view: Option<View<'_>>,
+    view: Option<LocalView<'_>>,
     request: &ExplainRequest,
     (now, time): (Instant, Timestamp),
     draw: u64,
     steps: &mut Vec<ExplainStep>,
-) -> Result<(String, Option<Refusal>), Refusal> {
-    if let Some(outcome) = without_gateway(snapshot, view, request, steps)? {
+) -> Result<(String, Option<CallError>), CallError> {
+    if let Some(outcome) = explain_headless(snapshot, view, request, steps)? {
         return Ok((outcome, None));
     }
-    let (port, protocol) = name(snapshot, request, steps)?;
+    let (port, protocol) = explain_name(snapshot, request, steps)?;
     let headers = headers(request);
     let path = request.path.as_deref().unwrap_or("/");
     let (path, query) =
@@ -76,49 +78,51 @@ fn place(
     let http = protocol.is_http().then_some(head);
     let server_name = request.server_name.as_deref();
     let flow = flow(http, protocol, server_name);
-    let wish = Request { service: &request.service, port, flow, caller: None, excluded: &[] };
+    let call = RouteRequest { service: &request.service, port, flow, caller: None, excluded: &[] };
     let caller = check_caller(snapshot, &request.from_cluster, request.caller.clone());
-    let changes = http.and_then(|http| choose::changes(snapshot, &request.service, port, http));
+    let filters =
+        http.and_then(|http| choose::route_filters(snapshot, &request.service, port, http));
     // What is judged is what the service gets.
-    let rewritten = changes.and_then(|changes| changes.path(path));
-    let judged =
+    let rewritten = filters.and_then(|filters| filters.path(path));
+    let authz_http =
         http.map(|http| HttpRequest { path: rewritten.as_deref().unwrap_or(path), ..http });
-    let judge = |backend, steps: &mut Vec<ExplainStep>| {
-        let operation = Operation { service: &request.service, backend, http: judged };
-        let denied = judge(snapshot, caller.clone(), &operation);
+    let check_access = |backend, steps: &mut Vec<ExplainStep>| {
+        let operation = Operation { service: &request.service, backend, http: authz_http };
+        let denied = check_access(snapshot, caller.clone(), &operation);
         match &denied {
             Ok(text) => steps.step(Stage::Access, format_args!("{text}")),
             Err(refusal) => steps.step(Stage::Access, format_args!("{refusal}")),
         }
         denied.err()
     };
-    let disturb = |backend, steps: &mut Vec<ExplainStep>| {
-        let operation = Operation { service: &request.service, backend, http: judged };
-        treatment::faults(snapshot, &operation, caller.as_ref().ok()?, (protocol, time), steps)
+    let check_faults = |backend, steps: &mut Vec<ExplainStep>| {
+        let operation = Operation { service: &request.service, backend, http: authz_http };
+        policies::faults(snapshot, &operation, caller.as_ref().ok()?, (protocol, time), steps)
     };
     let host = format!("{}:{port}", dns_name(&request.service));
-    if let Some((status, location)) = changes.and_then(|it| it.redirect(&host, port, &head)) {
+    if let Some((status, location)) = filters.and_then(|it| it.redirect(&host, port, &head)) {
         steps.step(Stage::Route, format_args!("the gateway answers {status}: ask {location}"));
         return Ok((format!("back, to ask {location}"), None));
     }
-    let Some(View { table, health }) = view else {
-        let (backend, port) = choose::choose_backend(snapshot, &wish, draw, steps)?;
-        let denied = judge(backend, steps).or_else(|| disturb(backend, steps));
+    let Some(LocalView { table, health }) = view else {
+        let (backend, port) = choose::choose_backend(snapshot, &call, draw, steps)?;
+        let denied = check_access(backend, steps).or_else(|| check_faults(backend, steps));
         return Ok((without_view(&request.from_cluster, backend, port, steps), denied));
     };
-    let choice = match choose::choose_traced(snapshot, table, health, &wish, now, draw, steps) {
+    let choice = match choose::choose_traced(snapshot, table, health, &call, now, draw, steps) {
         Ok(choice) => choice,
         Err(refusal) => {
             let service = &request.service;
-            judge(service, steps).map_or(Ok(()), Err)?;
-            let operation = Operation { service, backend: service, http: judged };
-            return treatment::instead(snapshot, &operation, caller.ok(), refusal, steps);
+            check_access(service, steps).map_or(Ok(()), Err)?;
+            let operation = Operation { service, backend: service, http: authz_http };
+            return policies::explain_fallback(snapshot, &operation, caller.ok(), refusal, steps);
         }
     };
-    let denied = judge(choice.backend, steps).or_else(|| disturb(choice.backend, steps));
+    let denied =
+        check_access(choice.backend, steps).or_else(|| check_faults(choice.backend, steps));
     if denied.is_none() {
         let policy = snapshot.traffic.get(&request.service);
-        retries::explain(http, changes.and_then(|it| it.retry()), policy, now, steps);
+        retries::explain(http, filters.and_then(|it| it.retry()), policy, now, steps);
     }
     Ok((format!("to `{}` port {}: {}", choice.backend, choice.port, choice.target), denied))
 }
@@ -141,22 +145,22 @@ fn flow<'a>(
     http: Option<HttpRequest<'a>>,
     protocol: AppProtocol,
     server_name: Option<&'a str>,
-) -> Flow<'a> {
+) -> FlowKind<'a> {
     match (http, protocol) {
-        (Some(http), _) => Flow::Http(http),
-        (None, AppProtocol::Udp) => Flow::Udp,
-        (None, _) => Flow::Tcp { server_name },
+        (Some(http), _) => FlowKind::Http(http),
+        (None, AppProtocol::Udp) => FlowKind::Udp,
+        (None, _) => FlowKind::Tcp { server_name },
     }
 }
 
 /// Where a call to a headless service goes: its name is its endpoints' own addresses, so that no
 /// gateway chooses or judges. `None` for other services.
-fn without_gateway(
+fn explain_headless(
     snapshot: &Snapshot,
-    view: Option<View<'_>>,
+    view: Option<LocalView<'_>>,
     request: &ExplainRequest,
     steps: &mut Vec<ExplainStep>,
-) -> Result<Option<String>, Refusal> {
+) -> Result<Option<String>, CallError> {
     let service = &request.service;
     let entry = snapshot.services.get(service).filter(|entry| entry.headless.is_some());
     let Some(entry) = entry else { return Ok(None) };
@@ -164,12 +168,17 @@ fn without_gateway(
     if let Some(port) = request.port.filter(|port| !is_udp(port)) {
         choose::find_service(snapshot, service, Transport::Tcp, port)?;
     }
-    let (table, owners) = (view.map(|view| view.table), Owners::default());
-    let known = Known { snapshot, table, routed: Routed::default(), owners: &owners };
-    let endpoints = answer::dialled(&known, entry, request.port);
+    let (table, reverse_index) = (view.map(|view| view.table), ReverseIndex::default());
+    let zone = ZoneData {
+        snapshot,
+        table,
+        routed: RoutedFamilies::default(),
+        reverse_index: &reverse_index,
+    };
+    let endpoints = answer::headless_targets(&zone, entry, request.port);
     if endpoints.is_empty() {
         let text = format!("no endpoint of `{service}` is ready, so that its name does not exist");
-        return Err(Refusal::new(Code::NoHealthyEndpoint, text));
+        return Err(CallError::new(Code::NoHealthyEndpoint, text));
     }
     let dns = dns_name(service);
     steps.step(Stage::Name, format_args!("{dns} is headless: its endpoints' own addresses"));
@@ -185,15 +194,15 @@ fn without_gateway(
     Ok(Some(outcome))
 }
 
-fn name(
+fn explain_name(
     snapshot: &Snapshot,
     request: &ExplainRequest,
     steps: &mut Vec<ExplainStep>,
-) -> Result<(u16, AppProtocol), Refusal> {
+) -> Result<(u16, AppProtocol), CallError> {
     let service = &request.service;
-    let known = snapshot.services.get(service);
-    let udp = || known.into_iter().flat_map(|entry| &entry.udp_ports).map(|port| port.port.get());
-    let tcp = || known.into_iter().flat_map(|entry| &entry.ports).map(|port| port.port.get());
+    let zone = snapshot.services.get(service);
+    let udp = || zone.into_iter().flat_map(|entry| &entry.udp_ports).map(|port| port.port.get());
+    let tcp = || zone.into_iter().flat_map(|entry| &entry.ports).map(|port| port.port.get());
     let port = request.port.or_else(|| tcp().chain(udp()).next()).unwrap_or(0);
     let is_udp = request.udp || (!tcp().any(|it| it == port) && udp().any(|it| it == port));
     let transport = if is_udp { Transport::Udp } else { Transport::Tcp };
@@ -219,11 +228,11 @@ fn headers(request: &ExplainRequest) -> Vec<(&str, &[u8])> {
 }
 
 /// Why the call is allowed, or the refusal.
-fn judge(
+fn check_access(
     snapshot: &Snapshot,
-    caller: Result<Caller, Refusal>,
+    caller: Result<CallerInfo, CallError>,
     operation: &Operation<'_>,
-) -> Result<String, Refusal> {
+) -> Result<String, CallError> {
     let caller = caller?;
     let verdict = authorize(snapshot, &caller, operation);
     match verdict.refusal(&caller) {

@@ -7,21 +7,21 @@ use rialto_types::id::{ServiceName, Timestamp};
 use rialto_types::limits::FAULT_DELAY_MAX;
 use rialto_types::snapshot::{FaultEntry, Snapshot, TrafficEntry};
 
-use crate::authorize::{Caller, comes_from};
+use crate::authorize::{CallerInfo, caller_matches};
 use crate::choose::mix;
 
 /// What is wrong with one call.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Drawn {
+pub struct InjectedFault {
     pub delay: Duration,
-    pub end: Option<End>,
+    pub action: Option<FaultAction>,
 }
 
 /// How the call ends without having reached the service.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum End {
+pub enum FaultAction {
     /// An answer, with what the caller is told.
-    Answer {
+    Abort {
         status: u16,
         text: String,
     },
@@ -32,29 +32,29 @@ pub enum End {
 
 /// The first fault that meets a call of `service` that `backend` is to serve. Each draws for
 /// itself, and none does after its end.
-pub fn drawn(
+pub fn sample(
     snapshot: &Snapshot,
     service: &ServiceName,
     backend: &ServiceName,
-    caller: &Caller,
+    caller: &CallerInfo,
     now: Timestamp,
     draw: u64,
-) -> Option<Drawn> {
+) -> Option<InjectedFault> {
     if snapshot.traffic.is_empty() {
         return None;
     }
-    let (_, entry, fault) = that_meet(snapshot, service, backend, caller, now)
+    let (_, entry, fault) = matching(snapshot, service, backend, caller, now)
         .find(|(number, _, fault)| hits(fault, mix(draw, *number)))?;
     let delay = if fault.loss { FAULT_DELAY_MAX } else { fault.delay.unwrap_or_default() };
-    Some(Drawn { delay, end: end(entry, fault) })
+    Some(InjectedFault { delay, action: action(entry, fault) })
 }
 
 /// The faults that such calls of the caller may meet, each with the number by which it draws.
-pub fn that_meet<'a>(
+pub fn matching<'a>(
     snapshot: &'a Snapshot,
     service: &'a ServiceName,
     backend: &'a ServiceName,
-    caller: &'a Caller,
+    caller: &'a CallerInfo,
     now: Timestamp,
 ) -> impl Iterator<Item = (u64, &'a TrafficEntry, &'a FaultEntry)> {
     let is_routed = service != backend;
@@ -65,18 +65,18 @@ pub fn that_meet<'a>(
         faults.map(move |fault| (entry, fault))
     });
     let numbered = (1..).zip(faults).map(|(number, (entry, fault))| (number, entry, fault));
-    numbered.filter(move |(_, _, fault)| now < fault.until && comes_from(&fault.from, caller))
+    numbered.filter(move |(_, _, fault)| now < fault.until && caller_matches(&fault.from, caller))
 }
 
 /// Whether a caller's datagram is lost on demand. It meets no other fault.
-pub fn loses(
+pub fn drops_datagram(
     snapshot: &Snapshot,
     (service, backend): (&ServiceName, &ServiceName),
-    caller: &Caller,
+    caller: &CallerInfo,
     now: Timestamp,
     draw: u64,
 ) -> bool {
-    that_meet(snapshot, service, backend, caller, now)
+    matching(snapshot, service, backend, caller, now)
         .any(|(number, _, fault)| fault.loss && hits(fault, mix(draw, number)))
 }
 
@@ -84,12 +84,12 @@ fn hits(fault: &FaultEntry, draw: u64) -> bool {
     draw % 100 < u64::from(fault.percent)
 }
 
-fn end(entry: &TrafficEntry, fault: &FaultEntry) -> Option<End> {
+fn action(entry: &TrafficEntry, fault: &FaultEntry) -> Option<FaultAction> {
     if fault.loss {
-        return Some(End::Lost);
+        return Some(FaultAction::Lost);
     }
     if fault.reset {
-        return Some(End::Reset);
+        return Some(FaultAction::Reset);
     }
     let (service, until) = (&entry.service, fault.until);
     let text = || {
@@ -98,7 +98,7 @@ fn end(entry: &TrafficEntry, fault: &FaultEntry) -> Option<End> {
              {service} --stop` ends it"
         )
     };
-    fault.abort.map(|status| End::Answer { status, text: text() })
+    fault.abort.map(|status| FaultAction::Abort { status, text: text() })
 }
 
 #[cfg(test)]

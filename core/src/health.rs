@@ -17,13 +17,13 @@
 //! so that one fault which all share does not pile the load on a few. What an active check calls
 //! unhealthy is never used.
 
-mod arrivals;
 pub mod check;
 mod outlier;
 mod outliers;
 mod peer;
 mod responsiveness;
 mod sample;
+mod slow_start;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -33,60 +33,60 @@ use crate::limits;
 use crate::outcome::{self, Cause};
 use crate::runtime::Runtime;
 use rialto_types::id::{ClusterName, InstanceId, ServiceName};
-use rialto_types::local::{Endpoint, EndpointHealth, LocalTable};
-use rialto_types::policy::Ejection;
+use rialto_types::local::{EndpointHealth, LocalEndpoint, LocalTable};
+use rialto_types::policy::OutlierDetection;
 use rialto_types::report::{DeadPort, HealthSummary};
 use rialto_types::service::Transport;
 use rialto_types::snapshot::Snapshot;
 
-pub use check::Check;
+pub use check::ActiveHealthCheck;
 pub use outliers::Outliers;
 pub use peer::GatewayState;
 
-use arrivals::Arrivals;
-use outliers::Failed;
-use peer::Peer;
+use outliers::FailureEffect;
+use peer::PeerCluster;
 use responsiveness::Responsiveness;
-use sample::Sampled;
+use sample::OutlierSampler;
+use slow_start::SlowStartTracker;
 
 /// One gateway's view of endpoints and peers.
 #[derive(Debug, Clone, Default)]
 pub struct Health {
     tcp: Outliers,
     udp: Outliers,
-    peers: BTreeMap<ClusterName, Peer>,
-    arrivals: Arrivals,
+    peers: BTreeMap<ClusterName, PeerCluster>,
+    slow_start: SlowStartTracker,
     responsiveness: Responsiveness,
     /// When a cluster last came back that could not serve something: the common answer of none
     /// spares all look-ups.
-    came_back: Option<Instant>,
+    recovered_at: Option<Instant>,
     /// Of the endpoints of services whose policies say when to eject. One of several such services
     /// is judged as the first of them says.
-    ejections: BTreeMap<(Transport, SocketAddr), Sampled>,
+    samplers: BTreeMap<(Transport, SocketAddr), OutlierSampler>,
     /// The calls in flight and latencies that all workers count together.
     runtime: Runtime,
-    notices: VecDeque<Notice>,
+    notices: VecDeque<HealthNotice>,
     /// No later than the first moment at which `handle_timeout` has something to do.
     next: Option<Instant>,
 }
 
 /// Something that the gateway saw.
 #[derive(Debug, Clone, Copy)]
-pub enum Event<'a> {
+pub enum HealthEvent<'a> {
     /// How a request or connection to a local endpoint ended.
-    Endpoint { transport: Transport, address: SocketAddr, outcome: Outcome },
+    Endpoint { transport: Transport, address: SocketAddr, outcome: EndpointOutcome },
     /// How an attempt at a request ended at a local endpoint. Only what the endpoint caused counts.
     Call { address: SocketAddr, outcome: outcome::Outcome },
     /// A local endpoint began a response after so long; `now` is when it did.
     Responded { address: SocketAddr, took: Duration },
     /// How long a local endpoint let a request wait for its answer.
-    Answered { address: SocketAddr, took: Duration },
+    Latency { address: SocketAddr, took: Duration },
     /// Another worker of this gateway has ejected an endpoint for so long.
     EjectedElsewhere { transport: Transport, address: SocketAddr, duration: Duration },
     /// The first connection to a peer gateway stands, or a new one after it had announced its end.
-    PeerConnected { peer: PeerRef<'a>, path: Path },
+    PeerConnected { peer: PeerRef<'a>, path: PathStats },
     /// Any packet of a peer gateway; `now` may be a little ago, when it came.
-    PeerHeard { peer: PeerRef<'a>, path: Path },
+    PeerSeen { peer: PeerRef<'a>, path: PathStats },
     /// The last connection to a peer gateway is gone. The tunnel keeps dialling: nothing is offered
     /// to the gateway until `PeerConnected`.
     PeerLost { peer: PeerRef<'a> },
@@ -107,7 +107,7 @@ pub struct PeerRef<'a> {
 
 /// What the carrier measured of the way to a peer gateway.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Path {
+pub struct PathStats {
     pub rtt: Duration,
     /// The probe timeout (RFC 9002, section 6.2.1), or what comes near it on another carrier.
     pub pto: Duration,
@@ -115,7 +115,7 @@ pub struct Path {
 
 /// How a request or connection to an endpoint ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Outcome {
+pub enum EndpointOutcome {
     Success,
     /// An answer of status 5xx.
     ServerError,
@@ -125,7 +125,7 @@ pub enum Outcome {
     Reset,
 }
 
-impl Outcome {
+impl EndpointOutcome {
     /// What a call's outcome shows of its endpoint without further evidence.
     pub fn of(call: outcome::Outcome) -> Option<Self> {
         match call {
@@ -133,7 +133,7 @@ impl Outcome {
             outcome::Outcome::Failed(Cause::ErrorResponse) => Some(Self::ServerError),
             outcome::Outcome::Failed(Cause::ConnectFailure) => Some(Self::ConnectFailure),
             outcome::Outcome::Failed(Cause::BrokenResponse) => Some(Self::Reset),
-            outcome::Outcome::Failed(Cause::Unanswered { .. } | Cause::Gateway)
+            outcome::Outcome::Failed(Cause::NoResponse { .. } | Cause::Gateway)
             | outcome::Outcome::Refused(_) => None,
         }
     }
@@ -141,7 +141,7 @@ impl Outcome {
 
 /// A change that people want to read of; for logs and counters.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Notice {
+pub enum HealthNotice {
     EndpointEjected { transport: Transport, address: SocketAddr, duration: Duration },
     EndpointReturned { transport: Transport, address: SocketAddr },
     PeerUp { cluster: ClusterName, gateway: InstanceId },
@@ -151,7 +151,7 @@ pub enum Notice {
 
 /// How many endpoints of a service port can serve.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Counts {
+pub struct HealthCounts {
     /// Neither unhealthy nor ejected.
     pub usable: u32,
     pub total: u32,
@@ -159,47 +159,49 @@ pub struct Counts {
 
 impl Health {
     /// Takes in what was seen.
-    pub fn observe(&mut self, event: Event<'_>, now: Instant) {
+    pub fn observe(&mut self, event: HealthEvent<'_>, now: Instant) {
         match event {
-            Event::Endpoint { transport, address, outcome } => {
+            HealthEvent::Endpoint { transport, address, outcome } => {
                 self.observe_endpoint(transport, address, outcome, now);
             }
-            Event::Call { address, outcome } => self.observe_call(address, outcome, now),
-            Event::Responded { address, took } => self.responsiveness.responded(address, took, now),
-            Event::Answered { address, took } => {
+            HealthEvent::Call { address, outcome } => self.observe_call(address, outcome, now),
+            HealthEvent::Responded { address, took } => {
+                self.responsiveness.responded(address, took, now)
+            }
+            HealthEvent::Latency { address, took } => {
                 self.sample(Transport::Tcp, address, now, |sampled| sampled.is_slow(took));
             }
-            Event::EjectedElsewhere { transport, address, duration } => {
+            HealthEvent::EjectedElsewhere { transport, address, duration } => {
                 let endpoints = self.endpoints_mut(transport);
-                if let Some(next) = endpoints.take_ejection(address, duration, now) {
+                if let Some(next) = endpoints.apply_ejection(address, duration, now) {
                     self.wake_at(next);
                 }
             }
-            Event::PeerConnected { peer, path } => {
+            HealthEvent::PeerConnected { peer, path } => {
                 self.gateway_mut(peer).set_draining(false);
-                self.observe_heard(peer, path, now);
+                self.observe_seen(peer, path, now);
             }
-            Event::PeerHeard { peer, path } => self.observe_heard(peer, path, now),
-            Event::PeerLost { peer } => {
-                let is_news = self.gateway_mut(peer).lose();
+            HealthEvent::PeerSeen { peer, path } => self.observe_seen(peer, path, now),
+            HealthEvent::PeerLost { peer } => {
+                let changed = self.gateway_mut(peer).mark_lost();
                 self.peer_mut(peer.cluster).note_lost(now);
-                if is_news {
+                if changed {
                     let (cluster, gateway) = (peer.cluster.clone(), peer.gateway.clone());
-                    self.notify(Notice::PeerDown { cluster, gateway });
+                    self.notify(HealthNotice::PeerDown { cluster, gateway });
                 }
             }
-            Event::PeerDraining { peer } => {
+            HealthEvent::PeerDraining { peer } => {
                 if self.gateway_mut(peer).set_draining(true) {
                     let (cluster, gateway) = (peer.cluster.clone(), peer.gateway.clone());
-                    self.notify(Notice::PeerDraining { cluster, gateway });
+                    self.notify(HealthNotice::PeerDraining { cluster, gateway });
                 }
             }
-            Event::DeadPorts { cluster, ports } => {
-                self.peer_mut(cluster).take_dead(ports, now);
+            HealthEvent::DeadPorts { cluster, ports } => {
+                self.peer_mut(cluster).set_dead_ports(ports, now);
             }
-            Event::Summaries { cluster, summaries } => {
-                if self.peer_mut(cluster).take_summaries(summaries, now) {
-                    self.came_back = Some(now);
+            HealthEvent::Summaries { cluster, summaries } => {
+                if self.peer_mut(cluster).update_summaries(summaries, now) {
+                    self.recovered_at = Some(now);
                 }
                 self.wake_at(now + limits::SUMMARY_AGE_MAX);
             }
@@ -239,13 +241,16 @@ impl Health {
 
     /// Takes in what policies say of the own cluster's endpoints.
     pub fn handle_policies(&mut self, snapshot: &Snapshot, table: &LocalTable) {
-        let mut before = std::mem::take(&mut self.ejections);
+        let mut before = std::mem::take(&mut self.samplers);
         for (service, entry) in &snapshot.traffic {
             let Some(ejection) = &entry.ejection else { continue };
-            let endpoints = table.services.get(service).into_iter().flat_map(|held| &**held);
-            for target in endpoints.flat_map(Endpoint::targets) {
-                let kept = before.remove(&target).filter(|kept| kept.rules == ejection.says);
-                self.ejections.entry(target).or_insert(kept.unwrap_or(Sampled::new(ejection.says)));
+            let endpoints = table.services.get(service).into_iter().flat_map(|list| &**list);
+            for target in endpoints.flat_map(LocalEndpoint::targets) {
+                let existing =
+                    before.remove(&target).filter(|existing| existing.rules == ejection.says);
+                self.samplers
+                    .entry(target)
+                    .or_insert(existing.unwrap_or(OutlierSampler::new(ejection.says)));
             }
         }
     }
@@ -258,16 +263,16 @@ impl Health {
         now: Instant,
     ) {
         // At the start all are new, and none of them is.
-        if before.is_told() && self.arrivals.take(snapshot, (before, after), now) {
-            self.came_back = Some(now);
+        if before.is_from_agent() && self.slow_start.update(snapshot, (before, after), now) {
+            self.recovered_at = Some(now);
         }
     }
 
     /// This process did not run for `stood`: that is not its peers' silence. To be called before
     /// time passes again.
-    pub fn handle_standstill(&mut self, stood: Duration, now: Instant) {
+    pub fn handle_pause(&mut self, paused: Duration, now: Instant) {
         let gateways = self.peers.values_mut().flat_map(|peer| peer.gateways.values_mut());
-        gateways.for_each(|gateway| gateway.excuse(stood, now));
+        gateways.for_each(|gateway| gateway.discount_pause(paused, now));
     }
 
     /// When `handle_timeout` wants to be called.
@@ -282,25 +287,26 @@ impl Health {
         }
         let mut notices = Vec::new();
         for transport in [Transport::Tcp, Transport::Udp] {
-            self.endpoints_mut(transport).pass_time(now, |address| {
-                notices.push(Notice::EndpointReturned { transport, address });
+            self.endpoints_mut(transport).handle_timeout(now, |address| {
+                notices.push(HealthNotice::EndpointReturned { transport, address });
             });
         }
         for (cluster, peer) in &mut self.peers {
-            for gateway in peer.end_silent(now) {
-                notices.push(Notice::PeerDown { cluster: cluster.clone(), gateway });
+            for gateway in peer.expire_gateways(now) {
+                notices.push(HealthNotice::PeerDown { cluster: cluster.clone(), gateway });
             }
-            peer.forget_summaries(now);
+            peer.expire_summaries(now);
         }
         for notice in notices {
             self.notify(notice);
         }
-        let outliers = [&self.tcp, &self.udp].into_iter().filter_map(Outliers::next);
-        self.next = outliers.chain(self.peers.values().filter_map(Peer::next)).min();
+        let outliers = [&self.tcp, &self.udp].into_iter().filter_map(Outliers::next_deadline);
+        self.next =
+            outliers.chain(self.peers.values().filter_map(PeerCluster::next_deadline)).min();
     }
 
     /// The next change that people want to read of.
-    pub fn poll_notice(&mut self) -> Option<Notice> {
+    pub fn poll_notice(&mut self) -> Option<HealthNotice> {
         self.notices.pop_front()
     }
 
@@ -317,37 +323,41 @@ impl Health {
         service: &ServiceName,
         port: u16,
         now: Instant,
-    ) -> Option<(Counts, Duration)> {
+    ) -> Option<(HealthCounts, Duration)> {
         self.peers.get(cluster)?.summary(service, port, now)
     }
 
     /// How long ago a peer cluster came back that could not serve a port, if it is one of those.
-    pub(crate) fn came_back(
+    pub(crate) fn since_recovery(
         &self,
         cluster: &ClusterName,
         service: &ServiceName,
         port: u16,
         now: Instant,
     ) -> Option<Duration> {
-        self.came_back.filter(|at| now.saturating_duration_since(*at) < limits::RAMP_MAX)?;
-        self.peers.get(cluster)?.came_back(service, port, now)
+        self.recovered_at.filter(|at| now.saturating_duration_since(*at) < limits::RAMP_MAX)?;
+        self.peers.get(cluster)?.since_recovery(service, port, now)
     }
 
     /// The same of the own cluster.
-    pub(crate) fn own_came_back(&self, service: &ServiceName, now: Instant) -> Option<Duration> {
-        self.came_back?;
-        self.arrivals.service(service, now)
+    pub(crate) fn since_local_recovery(
+        &self,
+        service: &ServiceName,
+        now: Instant,
+    ) -> Option<Duration> {
+        self.recovered_at?;
+        self.slow_start.service(service, now)
     }
 
     /// The share of its calls that an endpoint of the own cluster gets while it is new, in percent.
-    pub(crate) fn share_of_new(
+    pub(crate) fn slow_start_percent(
         &self,
         service: &ServiceName,
         address: SocketAddr,
         ramp: Duration,
         now: Instant,
     ) -> u32 {
-        let since = self.arrivals.endpoint(service, address, now);
+        let since = self.slow_start.endpoint(service, address, now);
         since.map_or(100, |since| ramp_percent(since, ramp))
     }
 
@@ -369,17 +379,17 @@ impl Health {
     ) -> Vec<HealthSummary> {
         let mut summaries = Vec::new();
         // Before the agent's first word, services would seem to have no endpoints.
-        if !table.is_told() {
+        if !table.is_from_agent() {
             return summaries;
         }
         for (service, entry) in &snapshot.services {
             let tcp = entry.clusters.get(&table.cluster).into_iter().flatten().copied();
-            let is_lone = |port: &u16| !entry.ports.iter().any(|it| it.port.get() == *port);
+            let is_udp_only = |port: &u16| !entry.ports.iter().any(|it| it.port.get() == *port);
             let udp = entry.udp_ports.iter().filter(|it| it.clusters.contains(&table.cluster));
-            let udp = udp.map(|it| it.port.get()).filter(is_lone);
+            let udp = udp.map(|it| it.port.get()).filter(is_udp_only);
             let tcp = tcp.map(|port| (Transport::Tcp, port));
             for (transport, port) in tcp.chain(udp.map(|port| (Transport::Udp, port))) {
-                let endpoints = table.services.get(service).map_or(&[][..], |held| &**held);
+                let endpoints = table.services.get(service).map_or(&[][..], |list| &**list);
                 let counts = self.counts(endpoints, transport, port, |_| false, now);
                 summaries.push(HealthSummary {
                     service: service.clone(),
@@ -395,31 +405,31 @@ impl Health {
     /// How many of the own cluster's endpoints can serve a port, leaving out those to skip.
     pub(crate) fn counts(
         &self,
-        endpoints: &[Endpoint],
+        endpoints: &[LocalEndpoint],
         transport: Transport,
         port: u16,
         skip: impl Fn(SocketAddr) -> bool,
         now: Instant,
-    ) -> Counts {
-        let mut counts = Counts::default();
+    ) -> HealthCounts {
+        let mut counts = HealthCounts::default();
         for endpoint in endpoints {
             let Some(address) = endpoint.target(transport, port) else { continue };
             if skip(address) {
                 continue;
             }
             counts.total += 1;
-            let fit = endpoint.health != EndpointHealth::Unhealthy;
+            let is_eligible = endpoint.health != EndpointHealth::Unhealthy;
             let is_ejected = self.endpoints(transport).ejected_until(address, now).is_some();
-            counts.usable += u32::from(fit && !is_ejected);
+            counts.usable += u32::from(is_eligible && !is_ejected);
         }
         counts
     }
 
     fn observe_call(&mut self, address: SocketAddr, outcome: outcome::Outcome, now: Instant) {
-        let counted = if let outcome::Outcome::Failed(Cause::Unanswered { waited }) = outcome {
-            self.responsiveness.is_frozen(address, waited, now).then_some(Outcome::Reset)
+        let counted = if let outcome::Outcome::Failed(Cause::NoResponse { waited }) = outcome {
+            self.responsiveness.is_frozen(address, waited, now).then_some(EndpointOutcome::Reset)
         } else {
-            Outcome::of(outcome)
+            EndpointOutcome::of(outcome)
         };
         if let Some(counted) = counted {
             self.observe_endpoint(Transport::Tcp, address, counted, now);
@@ -430,13 +440,13 @@ impl Health {
         &mut self,
         transport: Transport,
         address: SocketAddr,
-        outcome: Outcome,
+        outcome: EndpointOutcome,
         now: Instant,
     ) {
-        let stated = self.ejections.get(&(transport, address));
-        let rules = stated.map_or(Ejection::DEFAULT, |stated| stated.rules);
+        let sampler = self.samplers.get(&(transport, address));
+        let rules = sampler.map_or(OutlierDetection::DEFAULT, |sampler| sampler.rules);
         if let Some(failed) = self.endpoints_mut(transport).observe(address, outcome, &rules, now) {
-            self.tell(transport, address, &failed);
+            self.handle_failure(transport, address, &failed);
         }
         self.sample(transport, address, now, |sampled| sampled.fails_often(outcome));
     }
@@ -446,29 +456,34 @@ impl Health {
         transport: Transport,
         address: SocketAddr,
         now: Instant,
-        is_bad: impl FnOnce(&mut Sampled) -> bool,
+        is_bad: impl FnOnce(&mut OutlierSampler) -> bool,
     ) {
         // What was sent before the ejection says nothing new.
-        let is_out = self.endpoints(transport).ejected_until(address, now).is_some();
-        let Some(sampled) = self.ejections.get_mut(&(transport, address)) else { return };
+        let is_ejected = self.endpoints(transport).ejected_until(address, now).is_some();
+        let Some(sampled) = self.samplers.get_mut(&(transport, address)) else { return };
         let rules = sampled.rules;
-        if !is_out
+        if !is_ejected
             && is_bad(sampled)
             && let Some(failed) = self.endpoints_mut(transport).eject(address, &rules, now)
         {
-            self.tell(transport, address, &failed);
+            self.handle_failure(transport, address, &failed);
         }
     }
 
-    fn tell(&mut self, transport: Transport, address: SocketAddr, failed: &Failed) {
-        if let Some(sampled) = self.ejections.get_mut(&(transport, address))
+    fn handle_failure(
+        &mut self,
+        transport: Transport,
+        address: SocketAddr,
+        failed: &FailureEffect,
+    ) {
+        if let Some(sampled) = self.samplers.get_mut(&(transport, address))
             && failed.ejected_for.is_some()
         {
-            *sampled = Sampled::new(sampled.rules);
+            *sampled = OutlierSampler::new(sampled.rules);
         }
         self.wake_at(failed.next);
         if let Some(duration) = failed.ejected_for {
-            self.notify(Notice::EndpointEjected { transport, address, duration });
+            self.notify(HealthNotice::EndpointEjected { transport, address, duration });
         }
     }
 
@@ -479,33 +494,33 @@ impl Health {
         }
     }
 
-    fn observe_heard(&mut self, peer: PeerRef<'_>, path: Path, now: Instant) {
+    fn observe_seen(&mut self, peer: PeerRef<'_>, path: PathStats, now: Instant) {
         let gateway = self.gateway_mut(peer);
-        let is_news = gateway.hear(path, now);
-        let next = gateway.next();
+        let changed = gateway.mark_seen(path, now);
+        let next = gateway.next_deadline();
         if let Some(next) = next {
             self.wake_at(next);
         }
-        if is_news {
-            if self.peer_mut(peer.cluster).note_heard(now) {
-                self.came_back = Some(now);
+        if changed {
+            if self.peer_mut(peer.cluster).note_up(now) {
+                self.recovered_at = Some(now);
             }
             let (cluster, gateway) = (peer.cluster.clone(), peer.gateway.clone());
-            self.notify(Notice::PeerUp { cluster, gateway });
+            self.notify(HealthNotice::PeerUp { cluster, gateway });
         }
     }
 
-    fn peer_mut(&mut self, cluster: &ClusterName) -> &mut Peer {
+    fn peer_mut(&mut self, cluster: &ClusterName) -> &mut PeerCluster {
         if !self.peers.contains_key(cluster) {
-            self.peers.insert(cluster.clone(), Peer::default());
+            self.peers.insert(cluster.clone(), PeerCluster::default());
         }
         self.peers.get_mut(cluster).expect("inserted above")
     }
 
-    fn gateway_mut(&mut self, peer: PeerRef<'_>) -> &mut peer::Gateway {
+    fn gateway_mut(&mut self, peer: PeerRef<'_>) -> &mut peer::PeerGatewayHealth {
         let gateways = &mut self.peer_mut(peer.cluster).gateways;
         if !gateways.contains_key(peer.gateway) {
-            gateways.insert(peer.gateway.clone(), peer::Gateway::default());
+            gateways.insert(peer.gateway.clone(), peer::PeerGatewayHealth::default());
         }
         gateways.get_mut(peer.gateway).expect("inserted above")
     }
@@ -514,7 +529,7 @@ impl Health {
         self.next = Some(self.next.map_or(at, |next| next.min(at)));
     }
 
-    fn notify(&mut self, notice: Notice) {
+    fn notify(&mut self, notice: HealthNotice) {
         if self.notices.len() >= limits::HEALTH_NOTICES_MAX {
             self.notices.pop_front();
         }

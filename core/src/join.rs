@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rialto_types::cluster::{Contact, ContactState};
+use rialto_types::cluster::{ComponentContact, ContactState};
 use rialto_types::error::{Code, Problem};
 use rialto_types::format::Format;
 use rialto_types::id::ClusterName;
@@ -23,7 +23,7 @@ pub enum Vacancy {
 /// `waited` is how long ago the join was asked for. An agent whose machine vanished stays connected
 /// until its lease ends, so only a sign of life after the request counts. While `is_unsettled`, a
 /// living agent may not have reconnected yet.
-pub fn vacancy(agent: &Contact, waited: Duration, is_unsettled: bool) -> Vacancy {
+pub fn vacancy(agent: &ComponentContact, waited: Duration, is_unsettled: bool) -> Vacancy {
     let is_alive = agent.age_ms.is_some_and(|age_ms| Duration::from_millis(age_ms) < waited);
     match agent.state {
         ContactState::Connected if is_alive => Vacancy::Occupied,
@@ -54,10 +54,10 @@ pub fn check_current(
 pub fn check_can_report(
     cluster: &ClusterName,
     epoch: u64,
-    held: u64,
+    stored_epoch: u64,
     format: Format,
 ) -> Result<(), Problem> {
-    if format >= Format::EIGHTH || epoch == 0 || epoch >= held {
+    if format >= Format::EIGHTH || epoch == 0 || epoch >= stored_epoch {
         return Ok(());
     }
     let text = format!("an agent that started later by its clock has reported for `{cluster}`");
@@ -66,7 +66,7 @@ pub fn check_can_report(
 }
 
 /// The refusal of a second process that has the identity of a cluster's running agent.
-pub fn copy_refused(cluster: &ClusterName) -> Problem {
+pub fn duplicate_agent_error(cluster: &ClusterName) -> Problem {
     Problem::new(Code::InUse, format!("another process is connected as the agent of `{cluster}`"))
         .with_hint("stop one of the two; was this data directory copied from another machine?")
 }

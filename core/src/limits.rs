@@ -70,32 +70,32 @@ pub(crate) const VIEW_LINK_AGE_MAX: Duration = Duration::from_secs(10);
 
 /// The bound is looked at this often, and after so many answers: fewer say more of chance than of
 /// the service.
-pub(crate) const ADAPTIVE_LOOK: Duration = Duration::from_millis(250);
-pub(crate) const ADAPTIVE_ANSWERS_MIN: u32 = 25;
+pub(crate) const ADAPTIVE_WINDOW: Duration = Duration::from_millis(250);
+pub(crate) const ADAPTIVE_SAMPLES_MIN: u32 = 25;
 /// Under a load that does not end, this often it is tried whether fewer requests at once are
 /// answered sooner: each time some are refused that need not be.
-pub(crate) const ADAPTIVE_TRY_EVERY: Duration = Duration::from_secs(30);
+pub(crate) const ADAPTIVE_PROBE_INTERVAL: Duration = Duration::from_secs(30);
 /// It is tried after so many looks in a row with refusals: a chance peak is no lasting load.
-pub(crate) const ADAPTIVE_TRY_AFTER: u32 = 4;
+pub(crate) const ADAPTIVE_PROBE_AFTER: u32 = 4;
 /// When only some requests have become slow, their number is compared after this time and after
 /// twice this time. Slow requests of up to this duration have stopped piling up by then.
 pub(crate) const ADAPTIVE_BACKLOG_WATCH: Duration = Duration::from_secs(5);
 /// A limit for busy endpoints holds for so long after they were busy last. It is learned some ten
 /// seconds late that they are busy again.
-pub(crate) const USAGE_HELD: Duration = Duration::from_secs(60);
+pub(crate) const USAGE_COOLDOWN: Duration = Duration::from_secs(60);
 /// The share of a bound that requests may fill of which no rule says how important they are, and
 /// those that matter least: the rest is for who matters more.
-pub(crate) const IMPORTANCE_USUAL_PERCENT: u32 = 80;
+pub(crate) const IMPORTANCE_DEFAULT_PERCENT: u32 = 80;
 pub(crate) const IMPORTANCE_LOW_PERCENT: u32 = 50;
 
 // limits of the whole federation
 
 /// A gateway that was not heard for so long gets nothing new, and nobody gets what it has: four of
 /// its reports are missing.
-pub(crate) const QUOTA_SILENCE: Duration = Duration::from_secs(2);
+pub(crate) const QUOTA_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time between giving back and taking on, when nobody divides: by then the leader has noticed
 /// the silence, and all who had more have given back.
-pub(crate) const QUOTA_SETTLES: Duration = Duration::from_secs(4);
+pub(crate) const QUOTA_SETTLE_TIME: Duration = Duration::from_secs(4);
 /// A gateway that is asked for nothing keeps the equal part divided by this: 2 % for all together.
 pub(crate) const QUOTA_RESERVE: u32 = 50;
 /// Divisions that may be on their way to a gateway: more than are made in a lease.
@@ -118,13 +118,13 @@ pub(crate) const QUOTA_AVERAGE_MIN: Duration = Duration::from_secs(1);
 /// gives way.
 pub(crate) const ROLLOUTS_MAX: usize = 1_024;
 /// The time after a step in which gateways learn of it and count what is still of the step before.
-pub(crate) const ROLLOUT_SETTLES: Duration = Duration::from_secs(4);
+pub(crate) const ROLLOUT_SETTLE_TIME: Duration = Duration::from_secs(4);
 /// How much longer than `every` a step may wait for its guards by default: enough for 100 requests
 /// at 1 % of five requests a second.
 pub(crate) const ROLLOUT_OVERTIME_DEFAULT: Duration = Duration::from_secs(3_600);
 /// A request without response headers for so long counts as failed for the guards. Few callers
 /// wait longer, and long polls are allowed for by comparing with the other backends.
-pub(crate) const ROLLOUT_UNANSWERED_FAILS: Duration = Duration::from_secs(30);
+pub(crate) const ROLLOUT_RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The standard errors by which a share must exceed that of the other backends to be no chance.
 /// The guards look every two seconds, so the usual two or three would roll healthy backends back.
 pub(crate) const ROLLOUT_SIGNIFICANCE: f64 = 3.5;
@@ -140,7 +140,7 @@ pub(crate) const SESSIONS_ENDED_MAX: usize = 1_024;
 // control streams
 
 /// A part that was silent for so long is not shown any more.
-pub(crate) const SILENT_FORGOTTEN: Duration = Duration::from_secs(600);
+pub(crate) const UNREACHABLE_RETENTION: Duration = Duration::from_secs(600);
 
 // agent in Kubernetes
 
@@ -155,24 +155,24 @@ pub(crate) const DNS_TTL_S: u32 = 5;
 // health and choice
 
 /// The time of a limit of bytes that one stream books at once: shorter turns cost more timers.
-pub(crate) const BYTES_TURN: Duration = Duration::from_millis(10);
+pub(crate) const BYTES_TIME_SLICE: Duration = Duration::from_millis(10);
 /// Answers of one flow that may overdraw a limit in a row, because their questions have passed.
-pub(crate) const BYTES_ANSWERS_OWED_MAX: u16 = 256;
+pub(crate) const BYTES_RESPONSES_OWED_MAX: u16 = 256;
 /// How far all of them together may: less than what has new calls refused.
-pub(crate) const BYTES_ANSWER_LEAD: Duration = Duration::from_secs(1);
+pub(crate) const BYTES_RESPONSE_OVERDRAFT: Duration = Duration::from_secs(1);
 /// While turns are booked further ahead, by some 200 streams, new calls are refused.
 pub(crate) const BYTES_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// An endpoint that comes back gets its full share after this time.
 pub(crate) const EJECTION_RETURN_RAMP: Duration = Duration::from_secs(10);
 /// An endpoint that served this long after its return has its record wiped.
-pub(crate) const EJECTION_FORGIVEN: Duration = Duration::from_secs(300);
+pub(crate) const EJECTION_RESET_TIME: Duration = Duration::from_secs(300);
 /// Requests that callers of other clusters may send at once however small a cluster's capacity is:
 /// as many as a page makes.
 pub(crate) const CAPACITY_BURST_MIN: u32 = 10;
 /// An endpoint's latency counts less and less after it was measured, by e in this time (Finagle's
 /// peak EWMA): who was slow gets another chance.
-pub(crate) const LATENCY_FADES: Duration = Duration::from_secs(10);
+pub(crate) const LATENCY_DECAY_TIME: Duration = Duration::from_secs(10);
 /// What an endpoint is taken to need that has not answered yet: more than nearly all do.
 pub(crate) const LATENCY_UNKNOWN: Duration = Duration::from_secs(1);
 /// Failing endpoints that one gateway remembers; beyond that it ejects no new ones.

@@ -11,13 +11,13 @@ use crate::state::trust::Member;
 
 /// Where a join token leads. A member that listens on every address and has no `advertise` is left
 /// out: nobody can connect to a wildcard.
-pub fn reached_at(members: &[Member]) -> Result<Vec<String>, Problem> {
-    let is_reached = |member: &&Member| check_address(&member.address).is_ok();
-    let reached = members.iter().filter(is_reached).map(|member| member.address.clone());
-    let reached: Vec<String> = reached.collect();
+pub fn advertised_addresses(members: &[Member]) -> Result<Vec<String>, Problem> {
+    let is_reachable = |member: &&Member| check_address(&member.address).is_ok();
+    let reachable = members.iter().filter(is_reachable).map(|member| member.address.clone());
+    let reachable: Vec<String> = reachable.collect();
     match members.first() {
-        Some(first) if reached.is_empty() => check_address(&first.address).map(|()| reached),
-        Some(_) | None => Ok(reached),
+        Some(first) if reachable.is_empty() => check_address(&first.address).map(|()| reachable),
+        Some(_) | None => Ok(reachable),
     }
 }
 
@@ -33,33 +33,33 @@ pub fn check_address(address: &str) -> Result<(), Problem> {
 
 /// Of the members that stay, a majority must answer: else nothing can be changed any more, the
 /// members included.
-pub fn check_removal(members: &[MemberStatus], gone: &InstanceId) -> Result<(), Problem> {
+pub fn check_removal(members: &[MemberStatus], removed: &InstanceId) -> Result<(), Problem> {
     let refuse = |code, text: String, hint: String| {
-        Err(Problem::new(code, text).with_subject(format!("member {gone}")).with_hint(hint))
+        Err(Problem::new(code, text).with_subject(format!("member {removed}")).with_hint(hint))
     };
-    if !members.iter().any(|member| member.id == *gone) {
-        let text = format!("the control plane has no member {gone}");
+    if !members.iter().any(|member| member.id == *removed) {
+        let text = format!("the control plane has no member {removed}");
         return refuse(Code::NotFound, text, "`rialto members` lists them".into());
     }
     let is_voter = |member: &&MemberStatus| member.role != MemberRole::Learner;
-    let stay: Vec<&MemberStatus> =
-        members.iter().filter(|member| member.id != *gone).filter(is_voter).collect();
-    if stay.is_empty() {
+    let remaining: Vec<&MemberStatus> =
+        members.iter().filter(|member| member.id != *removed).filter(is_voter).collect();
+    if remaining.is_empty() {
         let hint = "let another one join first: `rialto join token --member`";
-        return refuse(Code::InUse, format!("{gone} is the only member"), hint.into());
+        return refuse(Code::InUse, format!("{removed} is the only member"), hint.into());
     }
-    let silent: Vec<&InstanceId> = stay
+    let unreachable: Vec<&InstanceId> = remaining
         .iter()
         .filter(|member| member.state != ContactState::Connected)
         .map(|member| &member.id)
         .collect();
-    let (answering, majority) = (stay.len() - silent.len(), stay.len() / 2 + 1);
-    match silent.first() {
-        Some(lost) if answering < majority => refuse(
+    let (reachable, quorum) = (remaining.len() - unreachable.len(), remaining.len() / 2 + 1);
+    match unreachable.first() {
+        Some(lost) if reachable < quorum => refuse(
             Code::InUse,
             format!(
-                "without {gone}, {answering} of {} members would answer, and {majority} are needed",
-                stay.len()
+                "without {removed}, {reachable} of {} members would answer, and {quorum} are needed",
+                remaining.len()
             ),
             format!("start {lost} again, or remove it first: `rialto members remove {lost}`"),
         ),

@@ -17,11 +17,11 @@ mod window;
 
 pub use crate::limits::MEMORY_BUDGET_BYTES_MIN;
 pub use credit::SendCredit;
-pub use window::{Path, ReceiveWindow};
+pub use window::{PathRtt, ReceiveWindow};
 
 /// The budget and how much of it is in use, in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Usage {
+pub struct MemoryUsage {
     pub limit: usize,
     pub used: usize,
 }
@@ -38,7 +38,7 @@ pub enum Priority {
     Shared,
 }
 
-impl Usage {
+impl MemoryUsage {
     /// The size up to which one buffer may grow now.
     pub fn share(self, priority: Priority) -> usize {
         self.free(priority) / limits::MEMORY_SHARE_DIVISOR
@@ -56,8 +56,8 @@ impl Usage {
     }
 
     /// The next size of a window that a connection's flows share and that has `held` bytes now.
-    pub fn shared_window(self, held: usize, wanted: usize) -> usize {
-        wanted.min(held.saturating_add(self.share(Priority::Shared)))
+    pub fn shared_window(self, current: usize, wanted: usize) -> usize {
+        wanted.min(current.saturating_add(self.share(Priority::Shared)))
     }
 
     /// How many bytes to read from a socket at once. A flow holds them while its writer is blocked.

@@ -72,7 +72,7 @@ pub(crate) fn split_host(authority: &[u8]) -> (&[u8], Option<&[u8]>) {
 }
 
 /// Whether all servers read the path alike, apart from its case and a trailing slash.
-pub(crate) fn has_one_reading(path: &str) -> bool {
+pub(crate) fn is_canonical_path(path: &str) -> bool {
     path.bytes().all(|byte| byte.is_ascii() && !matches!(byte, b'%' | b';' | b'\\'))
         && !path.contains("//")
         && !path.contains("/.")
@@ -89,7 +89,7 @@ pub(crate) fn has_dot_segment(path: &str) -> bool {
 
 /// The path after each combination of the steps that servers take before they route a request:
 /// removing `;` parameters, decoding, and merging slashes. Dot segments stay.
-pub(crate) fn path_readings(path: &str) -> Vec<String> {
+pub(crate) fn path_variants(path: &str) -> Vec<String> {
     let steps = [strip_parameters, decode_separators, strip_parameters, merge_slashes];
     let mut readings = vec![path.to_owned()];
     for step in steps {

@@ -30,14 +30,14 @@ pub enum Cause {
     BrokenResponse,
     /// The caller gave up, or its own deadline passed, after waiting so long for the endpoint.
     /// Whether that is the endpoint's fault depends on how it treats other calls.
-    Unanswered { waited: Duration },
+    NoResponse { waited: Duration },
     /// A gateway or the network: no healthy endpoint, overload, a lost peer, an injected fault.
     Gateway,
 }
 
 impl Outcome {
     /// Of a response that reached the caller.
-    pub fn of_response(status: u16, grpc_status: Option<u16>) -> Self {
+    pub fn from_response(status: u16, grpc_status: Option<u16>) -> Self {
         if status >= 500 || grpc_status.is_some_and(is_grpc_failure) {
             Self::Failed(Cause::ErrorResponse)
         } else {
@@ -47,15 +47,15 @@ impl Outcome {
 
     /// Of an error that a gateway gave in the service's place. The line is that between the
     /// statuses 4xx and 5xx.
-    pub fn of_error(code: Code) -> Self {
+    pub fn from_error(code: Code) -> Self {
         if code.status() >= 500 { Self::Failed(Cause::Gateway) } else { Self::Refused(code) }
     }
 
     /// Of a request whose caller left after waiting so long for a response. A caller that leaves at
     /// once has changed its mind; one that waited has given up on the service.
-    pub fn of_abandoned(waited: Duration) -> Self {
+    pub fn from_abandoned(waited: Duration) -> Self {
         if waited >= limits::ABANDONED_WAIT_MIN {
-            Self::Failed(Cause::Unanswered { waited })
+            Self::Failed(Cause::NoResponse { waited })
         } else {
             Self::Refused(Code::RequestMalformed)
         }
@@ -63,11 +63,11 @@ impl Outcome {
 
     /// Of a response that its caller left. `stalled` is how long the service had owed the next
     /// bytes of a body whose length it had declared; a stream owes nothing.
-    pub fn of_abandoned_response(status: u16, stalled: Duration) -> Self {
+    pub fn from_abandoned_response(status: u16, stalled: Duration) -> Self {
         if stalled >= limits::STALLED_BODY_WAIT_MIN {
-            Self::Failed(Cause::Unanswered { waited: stalled })
+            Self::Failed(Cause::NoResponse { waited: stalled })
         } else {
-            Self::of_response(status, None)
+            Self::from_response(status, None)
         }
     }
 
@@ -77,9 +77,9 @@ impl Outcome {
     pub fn past_callers_deadline(self, waited: Duration) -> Self {
         match self {
             Self::Failed(Cause::ErrorResponse | Cause::BrokenResponse) => {
-                Self::Failed(Cause::Unanswered { waited })
+                Self::Failed(Cause::NoResponse { waited })
             }
-            Self::Failed(Cause::ConnectFailure | Cause::Unanswered { .. } | Cause::Gateway)
+            Self::Failed(Cause::ConnectFailure | Cause::NoResponse { .. } | Cause::Gateway)
             | Self::Served
             | Self::Refused(_) => self,
         }

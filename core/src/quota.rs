@@ -19,8 +19,8 @@
 //! A limit with a bucket for each cluster or caller is pooled (`pool`): each gateway may use what
 //! the others do not, so a caller on a single connection gets the whole limit.
 
-mod divide;
-mod hold;
+mod allocator;
+mod client;
 mod pool;
 
 use std::collections::BTreeSet;
@@ -32,8 +32,8 @@ use rialto_types::snapshot::{FallbackEntry, LimitEntry, LimitKey, Snapshot};
 
 use crate::state::State;
 
-pub use divide::{Divider, Told};
-pub use hold::Holder;
+pub use allocator::{DemandReport, QuotaAllocator};
+pub use client::QuotaClient;
 
 /// Whether any policy has a rate limit: otherwise nobody need speak of it.
 pub fn is_used(state: &State) -> bool {
@@ -49,19 +49,22 @@ pub(crate) fn is_leased(limit: &LimitEntry) -> bool {
 }
 
 /// What each of so many gateways has when nobody divides.
-fn equal_part(sharers: u32) -> u32 {
+fn equal_share(sharers: u32) -> u32 {
     WHOLE / sharers.max(1)
 }
 
 /// The clusters whose gateways may have to judge calls of a service: its own, and those of what
 /// stands behind its routes or in for it.
-fn clusters_of<'s>(snapshot: &'s Snapshot, service: &'s ServiceName) -> BTreeSet<&'s ClusterName> {
+fn enforcing_clusters<'s>(
+    snapshot: &'s Snapshot,
+    service: &'s ServiceName,
+) -> BTreeSet<&'s ClusterName> {
     let fallback = snapshot.traffic.get(service).and_then(|entry| entry.fallback.as_ref());
-    let stand_in = fallback.and_then(|fallback| match &fallback.says {
+    let fallback_service = fallback.and_then(|fallback| match &fallback.says {
         FallbackEntry::Service(service) => Some(service),
         FallbackEntry::Answer(_) => None,
     });
-    let dialled = [Some(service), stand_in].into_iter().flatten();
+    let dialled = [Some(service), fallback_service].into_iter().flatten();
     let served = dialled.flat_map(|name| {
         let rules = snapshot.routes.get(name).into_iter().flat_map(|routes| &routes.rules);
         let backends = rules.flat_map(|rule| &rule.backends).map(|backend| &backend.service);

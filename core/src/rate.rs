@@ -18,10 +18,10 @@ use rialto_types::local::{EndpointHealth, LocalTable};
 use rialto_types::policy::Unit;
 use rialto_types::quota::WHOLE;
 use rialto_types::snapshot::{LimitEntry, LimitKey, Snapshot, TrafficEntry};
-use rialto_types::usage::Usage;
+use rialto_types::usage::EndpointUsage;
 
-use crate::authorize::{Call, comes_from, is_path_within, namespace_of};
-use crate::choose::Refusal;
+use crate::authorize::{Call, caller_matches, is_path_within, namespace_of};
+use crate::choose::CallError;
 use crate::runtime::{GatewayView, RateLimiter, TokenBucket};
 use crate::{limits, quota};
 
@@ -29,51 +29,51 @@ pub mod bytes;
 
 /// Why a call is refused, and when it may come again.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Exceeded {
-    pub(crate) refusal: Refusal,
+pub(crate) struct RateLimited {
+    pub(crate) refusal: CallError,
     pub(crate) wait: Duration,
 }
 
 /// Lets a request or connection through, or says how long to wait. Nothing is spent if `enter`
 /// finds no room for it.
-pub(crate) fn take<R, E: From<Exceeded>>(
+pub(crate) fn acquire<R, E: From<RateLimited>>(
     view: GatewayView<'_>,
     call: &Call<'_>,
     now: Instant,
     enter: impl FnOnce() -> Result<R, E>,
 ) -> Result<R, E> {
-    bytes::has_room(view, call, now)?;
+    bytes::check_backlog(view, call, now)?;
     let unit = if call.operation.http.is_some() { Unit::Requests } else { Unit::Connections };
     let rates = || rates(view, call, unit, now);
     if let Some(rate) = rates().find(|rate| !rate.wait(1).is_zero()) {
-        rates().for_each(|rate| rate.ask(1));
+        rates().for_each(|rate| rate.record_demand(1));
         return Err(rate.exceeded(rate.wait(1)).into());
     }
     let entered = enter()?;
     for rate in rates() {
-        rate.ask(1);
+        rate.record_demand(1);
         rate.spend(1);
     }
     Ok(entered)
 }
 
 /// The limits of a unit that are about a call.
-fn fitting<'a>(
+fn matching_limits<'a>(
     view: GatewayView<'a>,
     call: &'a Call<'a>,
     unit: Unit,
 ) -> impl Iterator<Item = (&'a TrafficEntry, &'a LimitEntry, &'a RateLimiter)> {
     let caller = call.caller;
     let path = call.operation.http.map(|http| http.path);
-    let fits = move |limit: &LimitEntry| {
+    let is_match = move |limit: &LimitEntry| {
         limit.unit == unit
-            && comes_from(&limit.from, caller)
-            && path.map_or(!limit.looks_at_requests(), |path| is_path_within(&limit.paths, path))
+            && caller_matches(&limit.from, caller)
+            && path.map_or(!limit.needs_http(), |path| is_path_within(&limit.paths, path))
     };
     let policies = call.operation.services().filter_map(move |name| view.policy(name));
     policies.flat_map(move |(entry, state)| {
         let limits = entry.rate_limits().iter().zip(&state.limiters);
-        let limits = limits.filter(move |(limit, _)| fits(limit));
+        let limits = limits.filter(move |(limit, _)| is_match(limit));
         limits.map(move |(limit, limiter)| (entry, limit, &**limiter))
     })
 }
@@ -84,21 +84,21 @@ fn rates<'a>(
     call: &'a Call<'a>,
     unit: Unit,
     now: Instant,
-) -> impl Iterator<Item = Rate<'a>> {
+) -> impl Iterator<Item = EffectiveRate<'a>> {
     let GatewayView { snapshot, local, .. } = view;
-    let holding = fitting(view, call, unit).filter(move |(entry, limit, limiter)| {
-        holds(limit, limiter, local.usage.get(&entry.service), now)
+    let active = matching_limits(view, call, unit).filter(move |(entry, limit, limiter)| {
+        is_active(limit, limiter, local.usage.get(&entry.service), now)
     });
-    holding.map(move |(entry, limit, limiter)| {
+    active.map(move |(entry, limit, limiter)| {
         let gateways = snapshot.clusters.get(&local.cluster).map_or(1, |it| it.gateways.len());
         let bucket = limiter.bucket(limit, key(limit, call), now);
         let part = bucket.share().or_else(|| limiter.share());
         let equal = (1, gateways.max(1) as u128);
         let (mut parts, of) = part.map_or(equal, |part| (part.get().into(), WHOLE.into()));
         if limit.each == Some(LimitKey::Endpoint) {
-            parts *= u128::from(endpoints(local, &entry.service));
+            parts *= u128::from(endpoint_count(local, &entry.service));
         }
-        Rate {
+        EffectiveRate {
             entry,
             limit,
             limiter,
@@ -112,7 +112,7 @@ fn rates<'a>(
 }
 
 /// One gateway's part of a limit, with what a caller has spent of it.
-struct Rate<'a> {
+struct EffectiveRate<'a> {
     entry: &'a TrafficEntry,
     limit: &'a LimitEntry,
     limiter: &'a RateLimiter,
@@ -125,7 +125,7 @@ struct Rate<'a> {
     burst: u64,
 }
 
-impl Rate<'_> {
+impl EffectiveRate<'_> {
     fn time_ns(&self, amount: u64) -> u64 {
         capped(self.per_ns.saturating_mul(amount.into()) / self.amount)
     }
@@ -149,7 +149,7 @@ impl Rate<'_> {
     }
 
     /// Shares follow what is asked for.
-    fn ask(&self, amount: u64) {
+    fn record_demand(&self, amount: u64) {
         let Some(share) = self.share else { return };
         if quota::is_leased(self.limit) {
             self.limiter.add_demand(amount);
@@ -159,8 +159,8 @@ impl Rate<'_> {
         }
     }
 
-    fn exceeded(&self, wait: Duration) -> Exceeded {
-        Exceeded { refusal: refusal(self.entry, self.limit), wait }
+    fn exceeded(&self, wait: Duration) -> RateLimited {
+        RateLimited { refusal: refusal(self.entry, self.limit), wait }
     }
 }
 
@@ -170,21 +170,27 @@ fn capped(number: u128) -> u64 {
 
 /// Whether a limit for busy endpoints holds now. It goes on for a while after they were busy last,
 /// because it is what eases them.
-fn holds(limit: &LimitEntry, limiter: &RateLimiter, usage: Option<&Usage>, now: Instant) -> bool {
+fn is_active(
+    limit: &LimitEntry,
+    limiter: &RateLimiter,
+    usage: Option<&EndpointUsage>,
+    now: Instant,
+) -> bool {
     let Some(above) = &limit.above else { return true };
-    let exceeds = |bound: Option<u32>, used: Option<u32>| bound.is_some() && used > bound;
+    let exceeds =
+        |threshold: Option<u32>, used: Option<u32>| threshold.is_some() && used > threshold;
     let are_busy = usage.is_some_and(|usage| {
         exceeds(above.cpu_percent, usage.cpu_percent)
             || exceeds(above.memory_percent, usage.memory_percent)
     });
-    limiter.were_busy(are_busy, limits::USAGE_HELD, now)
+    limiter.were_busy(are_busy, limits::USAGE_COOLDOWN, now)
 }
 
 /// Those that may serve; without any, the limit is that of one.
-fn endpoints(local: &LocalTable, service: &ServiceName) -> u64 {
+fn endpoint_count(local: &LocalTable, service: &ServiceName) -> u64 {
     let known = local.services.get(service).into_iter().flat_map(|endpoints| &**endpoints);
-    let fit = known.filter(|endpoint| endpoint.health != EndpointHealth::Unhealthy);
-    u64::try_from(fit.count()).unwrap_or(u64::MAX).max(1)
+    let usable = known.filter(|endpoint| endpoint.health != EndpointHealth::Unhealthy);
+    u64::try_from(usable.count()).unwrap_or(u64::MAX).max(1)
 }
 
 /// Services that the own cluster has, with a limit for busy endpoints that cannot hold, because
@@ -228,7 +234,7 @@ fn key(limit: &LimitEntry, Call { caller, headers, .. }: &Call<'_>) -> u64 {
     hasher.finish()
 }
 
-fn refusal(entry: &TrafficEntry, limit: &LimitEntry) -> Refusal {
+fn refusal(entry: &TrafficEntry, limit: &LimitEntry) -> CallError {
     let (service, amount, per) = (&entry.service, limit.amount, duration::format(limit.per));
     let unit = limit.unit.as_str();
     let who = match &limit.each {
@@ -248,7 +254,7 @@ fn refusal(entry: &TrafficEntry, limit: &LimitEntry) -> Refusal {
         "`{service}` takes {amount} {unit} in {per} {who}{busy}{policy}; try again after the \
          time in `Retry-After`"
     );
-    Refusal::new(Code::LimitReached, text)
+    CallError::new(Code::LimitReached, text)
 }
 
 #[cfg(test)]

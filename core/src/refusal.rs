@@ -192,7 +192,7 @@ impl Rejection {
         Self { code, refusal: RefusalCode::of(code), reason, text: text.into(), retry_after: None }
     }
 
-    pub fn of(refusal: choose::Refusal, reason: &'static str) -> Self {
+    pub fn of(refusal: choose::CallError, reason: &'static str) -> Self {
         Self::new(refusal.code, reason, refusal.text)
     }
 

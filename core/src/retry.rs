@@ -29,7 +29,7 @@ use crate::refusal::{RefusalCode, RetryScope};
 
 /// What is being tried.
 #[derive(Debug, Clone, Copy)]
-pub enum Kind<'a> {
+pub enum RetryKind<'a> {
     /// A connection or a flow of datagrams, at its source gateway.
     Flow,
     /// An HTTP request, at its source gateway.
@@ -42,7 +42,7 @@ pub enum Kind<'a> {
 
 /// Why an attempt gave the caller nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Failure {
+pub enum AttemptFailure {
     /// A gateway refused the call before delivering it.
     Refused(RefusalCode),
     /// The endpoint or gateway could not be connected.
@@ -56,42 +56,42 @@ pub enum Failure {
     /// A response that [`Retries::retries_status`] chose to discard.
     Status,
     /// The target of a flow of datagrams is gone.
-    TargetGone { has_answered: bool },
+    TargetGone { has_responded: bool },
 }
 
 /// A failed attempt.
 #[derive(Debug, Clone)]
-pub struct Attempt<'a> {
-    pub target: Tried,
+pub struct FailedAttempt<'a> {
+    pub target: TriedTarget,
     /// The target's cluster.
     pub cluster: &'a ClusterName,
-    pub failure: Failure,
+    pub failure: AttemptFailure,
     /// Whether everything that the caller has sent is still at hand.
     pub can_replay: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Decision {
+pub enum RetryDecision {
     Retry { backoff: Duration },
-    GiveUp(Obstacle),
+    GiveUp(GiveUpReason),
 }
 
 /// Why a call is not tried again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Obstacle {
+pub enum GiveUpReason {
     RefusedEverywhere,
     NotIdempotent,
-    BodyNotKept,
+    BodyNotBuffered,
     NoRetryInRoute,
-    RetriesUsed,
-    BudgetSpent,
-    AttemptsUsed,
+    RetriesExhausted,
+    BudgetExhausted,
+    AttemptsExhausted,
     Deadline,
 }
 
 /// A target that later attempts leave out.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Tried {
+pub enum TriedTarget {
     Endpoint(SocketAddr),
     Gateway(PeerId),
     Cluster(ClusterName),
@@ -100,22 +100,22 @@ pub enum Tried {
 /// The attempts of one call.
 #[derive(Debug)]
 pub struct Retries<'a> {
-    kind: Kind<'a>,
+    kind: RetryKind<'a>,
     /// Spreads the backoff of calls that failed together.
     draw: u64,
     deadline: Option<Instant>,
     failed: u32,
     /// Attempts that were made although an earlier one may have been delivered.
     resent: u32,
-    excluded: Vec<Tried>,
+    excluded: Vec<TriedTarget>,
     /// Those of the excluded that may only be slow or reconnecting.
-    doubtful: Vec<Tried>,
-    readmitted: Vec<Tried>,
+    readmittable: Vec<TriedTarget>,
+    readmitted: Vec<TriedTarget>,
     met_overload: bool,
 }
 
 impl<'a> Retries<'a> {
-    pub fn new(kind: Kind<'a>, draw: u64) -> Self {
+    pub fn new(kind: RetryKind<'a>, draw: u64) -> Self {
         Self {
             kind,
             draw,
@@ -123,7 +123,7 @@ impl<'a> Retries<'a> {
             failed: 0,
             resent: 0,
             excluded: Vec::new(),
-            doubtful: Vec::new(),
+            readmittable: Vec::new(),
             readmitted: Vec::new(),
             met_overload: false,
         }
@@ -134,26 +134,26 @@ impl<'a> Retries<'a> {
         self.deadline = deadline;
     }
 
-    pub fn handle_failure(&mut self, attempt: Attempt<'_>, now: Instant) -> Decision {
-        if attempt.failure == (Failure::TargetGone { has_answered: true }) {
+    pub fn handle_failure(&mut self, attempt: FailedAttempt<'_>, now: Instant) -> RetryDecision {
+        if attempt.failure == (AttemptFailure::TargetGone { has_responded: true }) {
             // A flow may last for days: what failed before it was served has had its time.
             *self = Self::new(self.kind, self.draw);
         }
         self.failed += 1;
         let is_resend = self.may_be_delivered(attempt.failure);
         let backoff = if is_resend { self.backoff() } else { Duration::ZERO };
-        if let Err(obstacle) = self.check(&attempt, is_resend, now + backoff) {
-            return Decision::GiveUp(obstacle);
+        if let Err(reason) = self.check(&attempt, is_resend, now + backoff) {
+            return RetryDecision::GiveUp(reason);
         }
         self.resent += u32::from(is_resend);
-        self.leave_out(attempt, is_resend);
-        Decision::Retry { backoff }
+        self.exclude(attempt, is_resend);
+        RetryDecision::Retry { backoff }
     }
 
     /// Whether a response with this status is discarded for another attempt. If so, the retry is
     /// taken from the budget, and [`Failure::Status`] has to follow.
     pub fn retries_status(&self, status: u16, now: Instant) -> bool {
-        let Kind::Request { route: Some(route), budget, .. } = self.kind else { return false };
+        let RetryKind::Request { route: Some(route), budget, .. } = self.kind else { return false };
         route.codes.contains(&status)
             && self.has_retries_left()
             && self.failed + 1 < self.attempts_max()
@@ -162,31 +162,31 @@ impl<'a> Retries<'a> {
     }
 
     /// Whether a call whose gateway is silent may go elsewhere instead of waiting for it.
-    pub fn may_leave_silence(&self) -> bool {
+    pub fn may_abandon_gateway(&self) -> bool {
         match self.kind {
-            Kind::Request { is_idempotent, .. } => is_idempotent && self.has_retries_left(),
-            Kind::Flow => true,
-            Kind::Mirror | Kind::Inbound => false,
+            RetryKind::Request { is_idempotent, .. } => is_idempotent && self.has_retries_left(),
+            RetryKind::Flow => true,
+            RetryKind::Mirror | RetryKind::Inbound => false,
         }
     }
 
     /// Nobody else can serve: admits the doubtful targets again. Returns whether there were any.
     pub fn handle_no_target(&mut self) -> bool {
-        if self.doubtful.is_empty() {
+        if self.readmittable.is_empty() {
             return false;
         }
-        self.excluded.retain(|tried| !self.doubtful.contains(tried));
-        self.readmitted.append(&mut self.doubtful);
+        self.excluded.retain(|tried| !self.readmittable.contains(tried));
+        self.readmitted.append(&mut self.readmittable);
         true
     }
 
     /// What the next attempt leaves out.
-    pub fn excluded(&self) -> &[Tried] {
+    pub fn excluded(&self) -> &[TriedTarget] {
         &self.excluded
     }
 
     /// Every target that has failed, whether it is left out or not.
-    pub fn tried(&self) -> impl Iterator<Item = &Tried> {
+    pub fn tried(&self) -> impl Iterator<Item = &TriedTarget> {
         self.excluded.iter().chain(&self.readmitted)
     }
 
@@ -197,65 +197,78 @@ impl<'a> Retries<'a> {
 
     pub fn attempts_max(&self) -> u32 {
         match self.kind {
-            Kind::Request { .. } | Kind::Mirror => limits::REQUEST_ATTEMPTS_MAX,
-            Kind::Flow => limits::FLOW_ATTEMPTS_MAX,
-            Kind::Inbound => limits::ENDPOINT_ATTEMPTS_MAX,
+            RetryKind::Request { .. } | RetryKind::Mirror => limits::REQUEST_ATTEMPTS_MAX,
+            RetryKind::Flow => limits::FLOW_ATTEMPTS_MAX,
+            RetryKind::Inbound => limits::ENDPOINT_ATTEMPTS_MAX,
         }
     }
 
-    fn may_be_delivered(&self, failure: Failure) -> bool {
+    fn may_be_delivered(&self, failure: AttemptFailure) -> bool {
         match failure {
-            Failure::Refused(_) | Failure::NotConnected | Failure::TargetGone { .. } => false,
-            Failure::NotAccepted => !matches!(self.kind, Kind::Flow),
-            Failure::Reset | Failure::TimedOut | Failure::Status => true,
+            AttemptFailure::Refused(_)
+            | AttemptFailure::NotConnected
+            | AttemptFailure::TargetGone { .. } => false,
+            AttemptFailure::NotAccepted => !matches!(self.kind, RetryKind::Flow),
+            AttemptFailure::Reset | AttemptFailure::TimedOut | AttemptFailure::Status => true,
         }
     }
 
     /// The budget comes last, because asking it spends it.
-    fn check(&self, attempt: &Attempt<'_>, is_resend: bool, at: Instant) -> Result<(), Obstacle> {
-        let require = |holds: bool, obstacle| if holds { Ok(()) } else { Err(obstacle) };
+    fn check(
+        &self,
+        attempt: &FailedAttempt<'_>,
+        is_resend: bool,
+        at: Instant,
+    ) -> Result<(), GiveUpReason> {
+        let require = |holds: bool, reason| if holds { Ok(()) } else { Err(reason) };
         let failure = attempt.failure;
-        if let Failure::Refused(code) = failure {
-            require(code.retry() != RetryScope::Never, Obstacle::RefusedEverywhere)?;
+        if let AttemptFailure::Refused(code) = failure {
+            require(code.retry() != RetryScope::Never, GiveUpReason::RefusedEverywhere)?;
         }
-        require(attempt.can_replay, Obstacle::BodyNotKept)?;
-        require(self.failed < self.attempts_max(), Obstacle::AttemptsUsed)?;
-        require(self.deadline.is_none_or(|deadline| at < deadline), Obstacle::Deadline)?;
-        if !is_resend || failure == Failure::Status {
+        require(attempt.can_replay, GiveUpReason::BodyNotBuffered)?;
+        require(self.failed < self.attempts_max(), GiveUpReason::AttemptsExhausted)?;
+        require(self.deadline.is_none_or(|deadline| at < deadline), GiveUpReason::Deadline)?;
+        if !is_resend || failure == AttemptFailure::Status {
             return Ok(());
         }
-        let Kind::Request { is_idempotent, route, budget } = self.kind else {
-            return Err(Obstacle::NotIdempotent);
+        let RetryKind::Request { is_idempotent, route, budget } = self.kind else {
+            return Err(GiveUpReason::NotIdempotent);
         };
-        require(is_idempotent, Obstacle::NotIdempotent)?;
-        require(failure != Failure::TimedOut || route.is_some(), Obstacle::NoRetryInRoute)?;
-        require(self.has_retries_left(), Obstacle::RetriesUsed)?;
-        require(failure == Failure::NotAccepted || budget.withdraw(), Obstacle::BudgetSpent)
+        require(is_idempotent, GiveUpReason::NotIdempotent)?;
+        require(
+            failure != AttemptFailure::TimedOut || route.is_some(),
+            GiveUpReason::NoRetryInRoute,
+        )?;
+        require(self.has_retries_left(), GiveUpReason::RetriesExhausted)?;
+        require(
+            failure == AttemptFailure::NotAccepted || budget.withdraw(),
+            GiveUpReason::BudgetExhausted,
+        )
     }
 
-    fn leave_out(&mut self, attempt: Attempt<'_>, is_resend: bool) {
-        let Attempt { target, cluster, failure, .. } = attempt;
-        if let Failure::Refused(code) = failure {
+    fn exclude(&mut self, attempt: FailedAttempt<'_>, is_resend: bool) {
+        let FailedAttempt { target, cluster, failure, .. } = attempt;
+        if let AttemptFailure::Refused(code) = failure {
             self.met_overload |= matches!(code, RefusalCode::AtCapacity | RefusalCode::Overloaded);
             let is_whole_cluster = code.retry() == RetryScope::OtherCluster;
             self.excluded.push(if is_whole_cluster {
-                Tried::Cluster(cluster.clone())
+                TriedTarget::Cluster(cluster.clone())
             } else {
                 target
             });
             return;
         }
         // A gateway may answer later. An endpoint is asked twice only if a route's retry says so.
-        if matches!(target, Tried::Gateway(_)) || (is_resend && self.route().is_some()) {
-            self.doubtful.push(target.clone());
+        if matches!(target, TriedTarget::Gateway(_)) || (is_resend && self.route().is_some()) {
+            self.readmittable.push(target.clone());
         }
         self.excluded.push(target);
     }
 
     fn route(&self) -> Option<&'a HttpRetry> {
         match self.kind {
-            Kind::Request { route, .. } => route,
-            Kind::Flow | Kind::Mirror | Kind::Inbound => None,
+            RetryKind::Request { route, .. } => route,
+            RetryKind::Flow | RetryKind::Mirror | RetryKind::Inbound => None,
         }
     }
 
@@ -269,13 +282,13 @@ impl<'a> Retries<'a> {
     fn backoff(&self) -> Duration {
         let Some(route) = self.route() else { return Duration::ZERO };
         let first = route.backoff.unwrap_or(limits::ROUTE_BACKOFF_DEFAULT);
-        let least = first.saturating_mul(1 << self.resent.min(16)).min(limits::ROUTE_BACKOFF_MAX);
+        let base = first.saturating_mul(1 << self.resent.min(16)).min(limits::ROUTE_BACKOFF_MAX);
         let permille = mix(self.draw, u64::from(self.resent)) % 500;
-        least + least.mul_f64(permille as f64 / 1_000.0)
+        base + base.mul_f64(permille as f64 / 1_000.0)
     }
 }
 
-impl Tried {
+impl TriedTarget {
     pub fn as_excluded(&self) -> Excluded<'_> {
         match self {
             Self::Endpoint(address) => Excluded::Endpoint(*address),
@@ -285,16 +298,16 @@ impl Tried {
     }
 }
 
-impl fmt::Display for Obstacle {
+impl fmt::Display for GiveUpReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::RefusedEverywhere => "every gateway would refuse it",
             Self::NotIdempotent => "it may have been processed and is not idempotent",
-            Self::BodyNotKept => "its body is too large to be sent again",
+            Self::BodyNotBuffered => "its body is too large to be sent again",
             Self::NoRetryInRoute => "its route has no `retry`",
-            Self::RetriesUsed => "its route's `retry.attempts` allows no more",
-            Self::BudgetSpent => "the service's `retryBudget` is spent",
-            Self::AttemptsUsed => "it has had as many attempts as any call gets",
+            Self::RetriesExhausted => "its route's `retry.attempts` allows no more",
+            Self::BudgetExhausted => "the service's `retryBudget` is spent",
+            Self::AttemptsExhausted => "it has had as many attempts as any call gets",
             Self::Deadline => "its time is over",
         })
     }

@@ -9,93 +9,113 @@
 //! roll back, and so is a step that reaches its deadline.
 
 mod guard;
-mod watch;
+mod monitor;
 
 use std::time::Duration;
 
 use rialto_types::duration;
 use rialto_types::id::{ServiceName, Timestamp};
-use rialto_types::rollout::{self, Phase};
+use rialto_types::rollout::{self, RolloutPhase};
 
 use crate::state::State;
-use crate::state::rollout::{Order, Rollout};
+use crate::state::rollout::{RolloutRecord, RolloutTransition};
 
-pub use watch::{Seen, Watch};
+pub use monitor::{CanaryMetrics, RolloutMonitor};
 
 /// What is to be done.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Next {
+pub enum NextAction {
     /// Nothing yet, for this reason.
     Wait(String),
-    Order(Order),
+    Propose(RolloutTransition),
 }
 
 /// Decides about a rollout that has not ended. `by_hand` says who changed the weights, if somebody
 /// did.
-pub fn next(rollout: &Rollout, by_hand: Option<String>, seen: &Seen, now: Timestamp) -> Next {
-    if let Some(why) = by_hand {
-        return Next::Order(Order::GiveUp { why });
+pub fn next(
+    rollout: &RolloutRecord,
+    manual_change: Option<String>,
+    metrics: &CanaryMetrics,
+    now: Timestamp,
+) -> NextAction {
+    if let Some(why) = manual_change {
+        return NextAction::Propose(RolloutTransition::GiveUp { why });
     }
-    let is_settled = watch::watched(rollout, now).is_some();
+    let is_settled = monitor::observed_for(rollout, now).is_some();
     let plan = &rollout.plan;
-    if let Some(why) = guard::broken(plan, seen).filter(|_| is_settled) {
-        return Next::Order(Order::GoBack { why });
+    if let Some(why) = guard::violation(plan, metrics).filter(|_| is_settled) {
+        return NextAction::Propose(RolloutTransition::GoBack { why });
     }
-    if rollout.phase == Phase::Paused {
-        return Next::Wait("it is paused; the guards go on watching".into());
+    if rollout.phase == RolloutPhase::Paused {
+        return NextAction::Wait("it is paused; the guards go on watching".into());
     }
     if !plan.guards.is_empty()
-        && let Some(why) = unjudged(rollout, seen, is_settled)
+        && let Some(why) = inconclusive_reason(rollout, metrics, is_settled)
     {
         let is_over = |deadline: &Duration| rollout.running_since().age(now) >= *deadline;
-        let Some(deadline) = rollout.deadline().filter(is_over) else { return Next::Wait(why) };
+        let Some(deadline) = rollout.deadline().filter(is_over) else {
+            return NextAction::Wait(why);
+        };
         let (step, deadline) = (rollout.step, duration::format(deadline));
         let why = format!("step {step} reached its deadline of {deadline} (`--deadline`): {why}");
-        return Next::Order(Order::GoBack { why });
+        return NextAction::Propose(RolloutTransition::GoBack { why });
     }
     let left = plan.every.saturating_sub(rollout.since.age(now));
     if !left.is_zero() {
-        return Next::Wait(format!("this step lasts another {}", about(left)));
+        return NextAction::Wait(format!("this step lasts another {}", format_rounded(left)));
     }
-    Next::Order(if rollout.is_last_step() { Order::Finish } else { Order::Step(rollout.step + 1) })
+    NextAction::Propose(if rollout.is_last_step() {
+        RolloutTransition::Finish
+    } else {
+        RolloutTransition::Step(rollout.step + 1)
+    })
 }
 
 /// In whole seconds, of more than two minutes in whole minutes.
-fn about(left: Duration) -> String {
+fn format_rounded(left: Duration) -> String {
     let unit = if left > Duration::from_secs(120) { 60 } else { 1 };
     duration::format(Duration::from_secs(left.as_secs().max(1).next_multiple_of(unit)))
 }
 
 /// Why the guards cannot say that the backend is well.
-fn unjudged(rollout: &Rollout, seen: &Seen, is_settled: bool) -> Option<String> {
+fn inconclusive_reason(
+    rollout: &RolloutRecord,
+    metrics: &CanaryMetrics,
+    is_settled: bool,
+) -> Option<String> {
     if !is_settled {
         return Some("gateways learn of this step".into());
     }
-    if let Some(silent) = &seen.silent {
+    if let Some(silent) = &metrics.missing {
         return Some(format!("figures are missing: {silent}"));
     }
-    if seen.rates.is_none() {
+    if metrics.rates.is_none() {
         return Some("figures are missing: no gateway tells what it carries".into());
     }
-    guard::undecided(&rollout.plan, seen)
+    guard::undecided(&rollout.plan, metrics)
 }
 
 /// What people are told of a service's rollout.
-pub fn shown(
+pub fn status(
     state: &State,
     service: &ServiceName,
-    rollout: &Rollout,
-    seen: &Seen,
+    rollout: &RolloutRecord,
+    metrics: &CanaryMetrics,
     now: Timestamp,
 ) -> rollout::Rollout {
-    let why = match (&rollout.why, rollout.phase.is_open()) {
+    let why = match (&rollout.why, rollout.phase.is_active()) {
         (Some(why), false) => why.clone(),
         (None, _) | (Some(_), true) => {
-            match next(rollout, state.changed_by_hand(service), seen, now) {
-                Next::Wait(why) | Next::Order(Order::GoBack { why } | Order::GiveUp { why }) => why,
-                Next::Order(Order::Step(_) | Order::Finish | Order::Steer(_)) => {
-                    "the leader is about to go on".into()
-                }
+            match next(rollout, state.manual_change(service), metrics, now) {
+                NextAction::Wait(why)
+                | NextAction::Propose(
+                    RolloutTransition::GoBack { why } | RolloutTransition::GiveUp { why },
+                ) => why,
+                NextAction::Propose(
+                    RolloutTransition::Step(_)
+                    | RolloutTransition::Finish
+                    | RolloutTransition::Steer(_),
+                ) => "the leader is about to go on".into(),
             }
         }
     };
@@ -112,7 +132,7 @@ pub fn shown(
         since: rollout.since,
         before: rollout.weights_before(),
         why,
-        rates: seen.rates.clone(),
+        rates: metrics.rates.clone(),
     }
 }
 

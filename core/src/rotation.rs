@@ -9,14 +9,14 @@ use rialto_types::cluster::{ContactState, SubscriberStatus};
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, Revision, Role, Timestamp};
 
-use crate::heard::{MemberReport, Report};
 use crate::limits;
+use crate::liveness::{LivenessReport, MemberReport};
 use crate::state::{ClusterView, State};
 
 /// What is known of all components.
-pub struct Observed<'a> {
+pub struct RotationProgress<'a> {
     pub state: &'a State,
-    pub heard: &'a Report,
+    pub liveness: &'a LivenessReport,
     pub reports: &'a [MemberReport],
     /// The digest of CAs that components of a cluster, or control plane nodes, should report.
     pub expected: &'a dyn Fn(Option<&ClusterName>) -> String,
@@ -25,18 +25,18 @@ pub struct Observed<'a> {
     pub now: Timestamp,
 }
 
-impl std::fmt::Debug for Observed<'_> {
+impl std::fmt::Debug for RotationProgress<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Observed").finish_non_exhaustive()
     }
 }
 
 const UNREACHABLE: &str = "is unreachable";
-const EARLIER: &str = "runs an earlier release; upgrade it";
-const OTHER_CLOCK: &str = "has another time than the node that answers; synchronise the clocks";
+const OLD_RELEASE: &str = "runs an earlier release; upgrade it";
+const CLOCK_SKEWED: &str = "has another time than the node that answers; synchronise the clocks";
 const NOT_RENEWED: &str = "has not renewed its certificate yet";
 
-impl Observed<'_> {
+impl RotationProgress<'_> {
     /// The components that the phase which began at `since` waits for, each with the reason.
     pub fn waiting_for(&self, rotated: Option<&ClusterName>, since: Revision) -> Vec<String> {
         let mut waiting = self.nodes(since);
@@ -48,12 +48,13 @@ impl Observed<'_> {
         waiting
     }
 
-    fn is_wrong(&self, clock: Timestamp) -> bool {
+    fn is_skewed(&self, clock: Timestamp) -> bool {
         clock.age(self.now).max(self.now.age(clock)) > limits::CLOCK_SKEW_MAX
     }
 
-    fn has_other_clock(&self, cluster: &ClusterName) -> bool {
-        let skew = self.heard.examined(cluster).map_or(0, |it| it.clock_ahead_ms.unsigned_abs());
+    fn is_agent_skewed(&self, cluster: &ClusterName) -> bool {
+        let skew =
+            self.liveness.diagnosis(cluster).map_or(0, |it| it.clock_ahead_ms.unsigned_abs());
         Duration::from_millis(skew) > limits::CLOCK_SKEW_MAX
     }
 
@@ -63,7 +64,9 @@ impl Observed<'_> {
             let report = self.reports.iter().find(|report| report.raft_id == member.raft_id);
             let reason = match report {
                 None => UNREACHABLE,
-                Some(report) if report.own.clock.is_some_and(|it| self.is_wrong(it)) => OTHER_CLOCK,
+                Some(report) if report.own.clock.is_some_and(|it| self.is_skewed(it)) => {
+                    CLOCK_SKEWED
+                }
                 Some(report) if report.applied < since.index => "has not applied this phase yet",
                 Some(report) if report.own.trust != expected => NOT_RENEWED,
                 Some(_) => return None,
@@ -85,33 +88,35 @@ impl Observed<'_> {
         let mut waiting = Vec::new();
         // A cluster that never reported has no agent yet.
         if let Some(expected) = expected.filter(|_| cluster.position.is_some()) {
-            let reason = match self.heard.trust(name, Role::Agent, None) {
-                _ if self.heard.agent(name).state != ContactState::Connected => Some(UNREACHABLE),
-                _ if self.has_other_clock(name) => Some(OTHER_CLOCK),
+            let reason = match self.liveness.trust(name, Role::Agent, None) {
+                _ if self.liveness.agent(name).state != ContactState::Connected => {
+                    Some(UNREACHABLE)
+                }
+                _ if self.is_agent_skewed(name) => Some(CLOCK_SKEWED),
                 trust => mismatch(trust, expected),
             };
             waiting.extend(reason.map(|reason| format!("the agent of {name} {reason}")));
         }
-        let is_concerned = |part: &&SubscriberStatus| {
+        let is_affected = |part: &&SubscriberStatus| {
             part.role == Role::Gateway || (part.role == Role::Dns && expected.is_some())
         };
-        for part in self.heard.subscribers_of(name).filter(is_concerned) {
+        for part in self.liveness.subscribers_of(name).filter(is_affected) {
             let reason = match expected {
                 _ if part.contact.state != ContactState::Connected => Some(UNREACHABLE),
                 _ if part.format.is_none_or(|it| Format::from(it) < Format::EIGHTH) => {
-                    Some(EARLIER)
+                    Some(OLD_RELEASE)
                 }
                 _ if part.acked < Some(since) => Some("has not acknowledged this phase yet"),
                 Some(expected) => {
-                    mismatch(self.heard.trust(name, part.role, Some(&part.id)), expected)
+                    mismatch(self.liveness.trust(name, part.role, Some(&part.id)), expected)
                 }
                 None => None,
             };
             waiting
                 .extend(reason.map(|reason| format!("{} {name}/{} {reason}", part.role, part.id)));
         }
-        let heard = self.heard.subscribers_of(name).filter(|part| part.role == Role::Gateway);
-        if heard.count() < self.heard.gateways(name, cluster.gateways).total {
+        let seen = self.liveness.subscribers_of(name).filter(|part| part.role == Role::Gateway);
+        if seen.count() < self.liveness.gateways(name, cluster.gateways).total {
             waiting.push(format!("a gateway of {name} {UNREACHABLE}"));
         }
         waiting
@@ -120,7 +125,7 @@ impl Observed<'_> {
 
 fn mismatch(reported: Option<&str>, expected: &str) -> Option<&'static str> {
     match reported {
-        Some("") => Some(EARLIER),
+        Some("") => Some(OLD_RELEASE),
         reported => (reported != Some(expected)).then_some(NOT_RENEWED),
     }
 }

@@ -24,8 +24,8 @@ use rialto_types::local::LocalTable;
 use rialto_types::map::Map;
 use rialto_types::snapshot::{LimitEntry, Snapshot, TrafficEntry};
 
-pub(crate) use adaptive::{AdaptiveLimit, AwaitedResponse, SampleWindow, Slowdown};
-pub(crate) use concurrency::{ConcurrencyLimit, QueueTicket, Slot, WaitQueue};
+pub(crate) use adaptive::{AdaptiveLimit, OutstandingRequest, SampleWindow, Slowdown};
+pub(crate) use concurrency::{ConcurrencyLimit, ConcurrencySlot, QueueTicket, WaitQueue};
 pub(crate) use endpoints::{CountedCall, EndpointLoad, EndpointStats};
 pub use failures::RecentFailures;
 pub(crate) use rate::{RateGate, RateLimiter, TokenBucket};
@@ -110,14 +110,15 @@ fn carry_over(
     after: &[LimitEntry],
 ) -> Vec<Arc<RateLimiter>> {
     let mut unclaimed: Vec<_> = before.iter().zip(limiters).collect();
-    let mut kept = vec![None; after.len()];
+    let mut reused = vec![None; after.len()];
     for is_match in [LimitEntry::eq, LimitEntry::has_same_rate] {
-        for (limit, kept) in after.iter().zip(&mut kept).filter(|(_, kept)| kept.is_none()) {
+        for (limit, reused) in after.iter().zip(&mut reused).filter(|(_, reused)| reused.is_none())
+        {
             let found = unclaimed.iter().position(|(old, _)| is_match(old, limit));
-            *kept = found.map(|at| Arc::clone(unclaimed.remove(at).1));
+            *reused = found.map(|at| Arc::clone(unclaimed.remove(at).1));
         }
     }
-    kept.into_iter().map(Option::unwrap_or_default).collect()
+    reused.into_iter().map(Option::unwrap_or_default).collect()
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::limits;
-use rialto_types::api::{self, Change, HistoryEntry};
+use rialto_types::api::{self, HistoryEntry, ObjectChange};
 use rialto_types::cluster::JoinTokenSpec;
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, Namespace, ResourceName, Revision, ServiceName, Timestamp};
@@ -31,37 +31,37 @@ pub mod vip;
 
 mod by_header;
 mod cluster;
-mod difference;
+mod copy_on_write;
+mod diff;
+pub(crate) mod display;
+mod error;
 mod faults;
 mod history;
 pub(crate) mod merge;
 mod object;
 mod objects;
 mod policy;
-mod refused;
 mod report;
 mod restore;
 mod revert;
 pub mod rollout;
 pub(crate) mod service;
 mod sessions;
-mod shared;
 pub mod shift;
-pub(crate) mod told;
 mod upgrade;
 
 pub use cluster::ClusterView;
 pub use command::{Action, Command, Precondition};
-pub use refused::Refused;
+pub use error::ApplyError;
 pub use report::check_reported;
 
-use history::History;
+use copy_on_write::CowArc;
+use history::HistoryLog;
 use objects::Objects;
-pub(crate) use objects::Term;
-pub(crate) use policy::services_named;
-use sessions::Ended;
-use shared::Shared;
-use trust::{Federation, Member};
+pub(crate) use objects::Reference;
+pub(crate) use policy::service_refs;
+use sessions::RevokedSessions;
+use trust::{FederationRecord, Member};
 
 /// Everything that the members of the control plane agree on. A copy shares what neither writes.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -73,22 +73,22 @@ pub struct State {
     revision: Revision,
     /// The latest time that a command carried; it never goes back.
     clock: Timestamp,
-    federation: Option<Federation>,
+    federation: Option<FederationRecord>,
     members: BTreeMap<u64, Member>,
     /// The highest Raft id of a member that is gone: none is used twice.
     #[serde(default, skip_serializing_if = "is_zero")]
     last_gone: u64,
     objects: Objects,
-    clusters: Map<ClusterName, cluster::Record>,
-    vips: BTreeMap<ClusterName, Shared<vip::Table<ServiceName>>>,
+    clusters: Map<ClusterName, cluster::ClusterRecord>,
+    vips: BTreeMap<ClusterName, CowArc<vip::Allocator<ServiceName>>>,
     /// Of clusters that report virtual IPs of their own.
     #[serde(default)]
-    gateway_ports: BTreeMap<ClusterName, Shared<vip::Table<vip::PortKey>>>,
-    history: Shared<History>,
+    gateway_ports: BTreeMap<ClusterName, CowArc<vip::Allocator<vip::PortKey>>>,
+    history: CowArc<HistoryLog>,
     #[serde(default, skip_serializing_if = "Map::is_empty")]
-    rollouts: Map<ServiceName, rollout::Rollout>,
+    rollouts: Map<ServiceName, rollout::RolloutRecord>,
     #[serde(default, skip_serializing_if = "is_none_ended")]
-    ended: Shared<Ended>,
+    ended: CowArc<RevokedSessions>,
     /// The least that knows all kinds that were ever written: the history names them for long.
     #[serde(default, skip_serializing_if = "is_first")]
     kinds: Format,
@@ -108,10 +108,10 @@ pub struct State {
 
 /// What a command did.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Applied {
+pub struct ApplyResult {
     /// The revision of the change; of the state, if nothing changed.
     pub revision: Revision,
-    pub outcome: Result<Done, Refused>,
+    pub outcome: Result<Success, ApplyError>,
     /// The objects that changed, derived ones (kind Service) included.
     pub changed: Vec<Key>,
     /// What is odd but allowed.
@@ -120,42 +120,44 @@ pub struct Applied {
 
 /// What an accepted command did.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Done {
+pub enum Success {
     /// One object was written or deleted, or was so before.
-    Written(Box<Write>),
+    Written(Box<ObjectWrite>),
     /// The one redemption of this token.
     Redeemed(JoinTokenSpec),
     /// Objects were set back, these.
-    Reverted(Vec<Change>),
+    Reverted(Vec<ObjectChange>),
     /// There is no object to show: bootstrap, members, reports.
     Accepted,
 }
 
 /// A write of one object.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Write {
-    pub outcome: api::Outcome,
+pub struct ObjectWrite {
+    pub outcome: api::WriteOutcome,
     /// Absent if the object was created.
     pub before: Option<Document>,
     /// Absent if the object was deleted.
     pub after: Option<Document>,
 }
 
-impl Applied {
+impl ApplyResult {
     /// For those who wrote one object.
-    pub fn into_written(self) -> Result<api::Written, Refused> {
+    pub fn into_written(self) -> Result<api::WriteResponse, ApplyError> {
         let (outcome, before, after) = match self.outcome? {
-            Done::Written(write) => (write.outcome, write.before, write.after),
-            Done::Reverted(changes) if changes.is_empty() => (api::Outcome::Unchanged, None, None),
-            Done::Reverted(_) | Done::Redeemed(_) | Done::Accepted => {
-                (api::Outcome::Changed, None, None)
+            Success::Written(write) => (write.outcome, write.before, write.after),
+            Success::Reverted(changes) if changes.is_empty() => {
+                (api::WriteOutcome::Unchanged, None, None)
+            }
+            Success::Reverted(_) | Success::Redeemed(_) | Success::Accepted => {
+                (api::WriteOutcome::Changed, None, None)
             }
         };
         let shown = after.as_ref().or(before.as_ref()).and_then(Document::key);
         let is_other_route = |key: &Key| {
             Kind::ROUTES.contains(&key.kind) && shown.as_ref().is_some_and(|it| it != key)
         };
-        Ok(api::Written {
+        Ok(api::WriteResponse {
             other_routes: self.changed.into_iter().filter(is_other_route).collect(),
             outcome,
             revision: self.revision,
@@ -168,22 +170,22 @@ impl Applied {
 
 /// When a command is applied.
 #[derive(Debug, Clone, Copy)]
-struct At {
+struct ApplyContext {
     revision: Revision,
     /// The state's clock, which never goes back: for ages and rests.
     now: Timestamp,
     /// The proposer's clock: for what people and join tokens go by, so that one member with a
     /// clock in the far future spoils nothing for good.
-    stated: Timestamp,
+    proposed_at: Timestamp,
 }
 
 /// What a rule did to the state, for the record.
 #[derive(Debug)]
 struct Effect {
-    done: Done,
+    success: Success,
     /// In one line, for the history.
     summary: String,
-    changes: Vec<Change>,
+    changes: Vec<ObjectChange>,
     touched: BTreeSet<Key>,
     /// Services whose definition or export changed: their virtual IPs are looked at again.
     services: BTreeSet<ServiceName>,
@@ -193,9 +195,9 @@ struct Effect {
 }
 
 impl Effect {
-    fn new(done: Done, summary: String) -> Self {
+    fn new(success: Success, summary: String) -> Self {
         Self {
-            done,
+            success,
             summary,
             changes: Vec::new(),
             touched: BTreeSet::new(),
@@ -217,33 +219,34 @@ impl Effect {
 
 impl State {
     /// Applies the command at `revision_index` of the log; indices only grow.
-    pub fn apply(&mut self, revision_index: u64, command: Command) -> Applied {
+    pub fn apply(&mut self, revision_index: u64, command: Command) -> ApplyResult {
         assert!(revision_index > self.applied, "a command is applied once, in the log's order");
         self.applied = revision_index;
         self.advance_clock(command.now);
         let mut epoch = self.revision.epoch;
         match (&command.action, &self.federation) {
             (Action::Bootstrap(bootstrap), None) => epoch = bootstrap.epoch,
-            (Action::Refound(refound), Some(_)) => epoch = refound.epoch.max(epoch + 1),
+            (Action::Refound(restore), Some(_)) => epoch = restore.epoch.max(epoch + 1),
             _ => {}
         }
         let revision = Revision::new(epoch, revision_index);
-        let at = At { revision, now: self.clock, stated: command.now };
+        let at = ApplyContext { revision, now: self.clock, proposed_at: command.now };
         let attempt = command.action.summary();
         let entry = HistoryEntry {
             revision: at.revision,
-            time: at.stated,
+            time: at.proposed_at,
             actor: command.actor,
             reason: command.reason,
             summary: attempt,
             changes: Vec::new(),
             refused: None,
         };
-        match check_reason(entry.reason.as_deref()).and_then(|()| self.decide(command.action, at)) {
+        match check_reason(entry.reason.as_deref()).and_then(|()| self.dispatch(command.action, at))
+        {
             Ok(effect) if effect.is_change() => self.commit(effect, entry, at),
-            Ok(effect) => Applied {
+            Ok(effect) => ApplyResult {
                 revision: self.revision,
-                outcome: Ok(effect.done),
+                outcome: Ok(effect.success),
                 changed: Vec::new(),
                 warnings: effect.warnings,
             },
@@ -254,7 +257,7 @@ impl State {
                     let reason = entry.reason.filter(|reason| check_reason(Some(reason)).is_ok());
                     self.history.record_audit(HistoryEntry { refused, reason, ..entry });
                 }
-                Applied {
+                ApplyResult {
                     revision: self.revision,
                     outcome: Err(refused),
                     changed: Vec::new(),
@@ -274,13 +277,13 @@ impl State {
     }
 
     /// What the command would do, and the state after it.
-    pub fn preview(&self, command: Command) -> (Self, Applied) {
+    pub fn preview(&self, command: Command) -> (Self, ApplyResult) {
         let mut copy = self.clone();
         let applied = copy.apply(self.applied + 1, command);
         (copy, applied)
     }
 
-    fn decide(&mut self, action: Action, at: At) -> Result<Effect, Refused> {
+    fn dispatch(&mut self, action: Action, at: ApplyContext) -> Result<Effect, ApplyError> {
         match action {
             Action::Bootstrap(bootstrap) => self.bootstrap(bootstrap, at),
             Action::Put(put) => self.put(*put, at),
@@ -291,7 +294,7 @@ impl State {
             Action::PutMember(member) => self.put_member(member),
             Action::ReplaceToken { admin_token_hash } => Ok(self.replace_token(admin_token_hash)),
             Action::RemoveMember { name } => self.remove_member(name),
-            Action::Refound(refound) => Ok(self.refound(refound.member)),
+            Action::Refound(restore) => Ok(self.restore(restore.member)),
             Action::FinishUpgrade { format } => Ok(self.finish_upgrade(format)),
             Action::Revert { to } => self.revert(to, at),
             Action::Shift { parent, weights } => self.shift(&parent, &weights, at),
@@ -315,23 +318,23 @@ impl State {
         }
     }
 
-    fn commit(&mut self, mut effect: Effect, entry: HistoryEntry, at: At) -> Applied {
+    fn commit(&mut self, mut effect: Effect, entry: HistoryEntry, at: ApplyContext) -> ApplyResult {
         self.revision = at.revision;
         effect.touched.extend(self.reconcile_vips(&effect.services, at.now).map(service_key));
         let changed: Vec<Key> = effect.touched.into_iter().collect();
         self.kinds = changed.iter().map(|key| key.kind.format()).fold(self.kinds, Format::max);
         self.history.record_keys(at.revision, changed.clone());
         let is_revertible = effect.changes.iter().any(|change| revert::is_revertible(&change.key));
-        let is_told = effect.audited || !effect.changes.is_empty();
+        let is_audited = effect.audited || !effect.changes.is_empty();
         let entry = HistoryEntry { summary: effect.summary, changes: effect.changes, ..entry };
         if is_revertible {
             self.history.record_change(entry);
-        } else if is_told {
+        } else if is_audited {
             self.history.record_audit(entry);
         }
-        Applied {
+        ApplyResult {
             revision: at.revision,
-            outcome: Ok(effect.done),
+            outcome: Ok(effect.success),
             changed,
             warnings: effect.warnings,
         }
@@ -353,11 +356,11 @@ impl State {
     }
 
     /// The objects that name something, in the order of their keys.
-    pub(crate) fn naming<'a>(
+    pub(crate) fn referrers<'a>(
         &'a self,
-        term: &Term,
+        reference: &Reference,
     ) -> impl Iterator<Item = &'a Resource> + use<'a> {
-        self.objects.naming(term)
+        self.objects.referrers(reference)
     }
 
     /// One object, as it was written.
@@ -450,13 +453,17 @@ fn is_first(format: &Format) -> bool {
     *format == Format::FIRST
 }
 
-fn is_none_ended(ended: &Shared<Ended>) -> bool {
+fn is_none_ended(ended: &CowArc<RevokedSessions>) -> bool {
     ended.is_empty()
 }
 
-fn check_reason(reason: Option<&str>) -> Result<(), Refused> {
+fn check_reason(reason: Option<&str>) -> Result<(), ApplyError> {
     let count = reason.map_or(0, str::len);
-    if count <= limits::REASON_BYTES_MAX { Ok(()) } else { Err(Refused::ReasonTooLong { count }) }
+    if count <= limits::REASON_BYTES_MAX {
+        Ok(())
+    } else {
+        Err(ApplyError::ReasonTooLong { count })
+    }
 }
 
 fn service_key(service: ServiceName) -> Key {

@@ -11,51 +11,51 @@ use serde::{Deserialize, Serialize};
 /// Of the traces that begin here, how many are followed whatever becomes of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "f64", into = "f64")]
-pub struct Share {
+pub struct SampleRate {
     millionths: u32,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, thiserror::Error)]
 #[error("{0} is no share; write a number from 0 (none) to 1 (all), such as 0.01")]
-pub struct NoShare(f64);
+pub struct InvalidSampleRate(f64);
 
-impl Share {
+impl SampleRate {
     const WHOLE: u32 = 1_000_000;
 
     /// The same answer for one trace everywhere.
-    fn has(self, trace: u128) -> bool {
+    fn samples(self, trace: u128) -> bool {
         const MASK: u128 = u64::MAX as u128;
         let draw = (trace & MASK) * u128::from(Self::WHOLE) / (MASK + 1);
         draw < self.millionths.into()
     }
 }
 
-impl TryFrom<f64> for Share {
-    type Error = NoShare;
+impl TryFrom<f64> for SampleRate {
+    type Error = InvalidSampleRate;
 
-    fn try_from(share: f64) -> Result<Self, NoShare> {
-        if !(0.0..=1.0).contains(&share) {
-            return Err(NoShare(share));
+    fn try_from(rate: f64) -> Result<Self, InvalidSampleRate> {
+        if !(0.0..=1.0).contains(&rate) {
+            return Err(InvalidSampleRate(rate));
         }
-        Ok(Self { millionths: (share * f64::from(Self::WHOLE)).round() as u32 })
+        Ok(Self { millionths: (rate * f64::from(Self::WHOLE)).round() as u32 })
     }
 }
 
-impl From<Share> for f64 {
-    fn from(share: Share) -> Self {
-        f64::from(share.millionths) / f64::from(Share::WHOLE)
+impl From<SampleRate> for f64 {
+    fn from(rate: SampleRate) -> Self {
+        f64::from(rate.millionths) / f64::from(SampleRate::WHOLE)
     }
 }
 
 /// Where a request stands in its trace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Context {
+pub struct TraceContext {
     pub trace: u128,
     /// The span of whoever sent the request.
     pub parent: Option<u64>,
     /// Whether the trace is followed even where all goes well.
     pub is_sampled: bool,
-    forms: Forms,
+    formats: PropagationFormats,
     /// Whether the trace's id came as 64 bits.
     is_short: bool,
     /// B3's wish that every hop follows.
@@ -66,15 +66,15 @@ pub struct Context {
 
 /// In which a trace came.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct Forms {
+struct PropagationFormats {
     traceparent: bool,
     b3: bool,
-    b3_fields: bool,
+    b3_multi: bool,
 }
 
 /// Fields about traces, as they came.
 #[derive(Default)]
-struct Came<'a> {
+struct TraceHeaders<'a> {
     traceparent: Option<&'a str>,
     b3: Option<&'a str>,
     trace_id: Option<&'a str>,
@@ -85,7 +85,7 @@ struct Came<'a> {
 
 /// What one form says.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct Said {
+struct ParsedContext {
     /// Trace and span, and whether the former came as 64 bits.
     ids: Option<(u128, u64, bool)>,
     is_sampled: Option<bool>,
@@ -93,32 +93,32 @@ struct Said {
     is_random: bool,
 }
 
-impl Context {
+impl TraceContext {
     /// `fields` are names and values; `draw` is the id of a trace that begins here.
-    pub fn of<'a>(
-        fields: impl Iterator<Item = (&'a [u8], &'a [u8])>,
-        share: Share,
+    pub fn extract<'a>(
+        headers: impl Iterator<Item = (&'a [u8], &'a [u8])>,
+        rate: SampleRate,
         draw: u128,
     ) -> Self {
-        let came = Came::of(fields);
-        let traceparent = came.traceparent.and_then(read_traceparent).unwrap_or_default();
-        let b3 = came.b3.map(read_b3).unwrap_or_default();
-        let b3_fields = came.read_b3_fields();
-        let all = [traceparent, b3, b3_fields];
-        let (trace, parent, is_short) = match all.iter().find_map(|said| said.ids) {
+        let raw = TraceHeaders::of(headers);
+        let traceparent = raw.traceparent.and_then(read_traceparent).unwrap_or_default();
+        let b3 = raw.b3.map(read_b3).unwrap_or_default();
+        let b3_multi = raw.read_b3_multi();
+        let all = [traceparent, b3, b3_multi];
+        let (trace, parent, is_short) = match all.iter().find_map(|parsed| parsed.ids) {
             Some((trace, parent, is_short)) => (trace, Some(parent), is_short),
             None => (draw.max(1), None, false),
         };
-        let is_sampled = all.iter().find_map(|said| said.is_sampled);
-        let is_debug = all.iter().any(|said| said.is_debug);
+        let is_sampled = all.iter().find_map(|parsed| parsed.is_sampled);
+        let is_debug = all.iter().any(|parsed| parsed.is_debug);
         Self {
             trace,
             parent,
-            is_sampled: is_debug || is_sampled.unwrap_or_else(|| share.has(trace)),
-            forms: Forms {
+            is_sampled: is_debug || is_sampled.unwrap_or_else(|| rate.samples(trace)),
+            formats: PropagationFormats {
                 traceparent: traceparent.ids.is_some(),
                 b3: b3.ids.is_some(),
-                b3_fields: b3_fields.ids.is_some(),
+                b3_multi: b3_multi.ids.is_some(),
             },
             is_short,
             is_debug,
@@ -128,35 +128,35 @@ impl Context {
 
     /// Whether [`Self::write`] writes another one in place of the field, or it means nothing now.
     pub fn replaces(&self, name: &[u8]) -> bool {
-        const B3_FIELDS: [&[u8]; 4] =
+        const B3_HEADERS: [&[u8]; 4] =
             [b"x-b3-traceid", b"x-b3-spanid", b"x-b3-parentspanid", b"x-b3-sampled"];
         let is = |known: &[u8]| name.eq_ignore_ascii_case(known);
         is(b"traceparent")
             // It belongs to the former, and ends with it.
-            || is(b"tracestate") && !self.forms.traceparent
-            || is(b"b3") && self.forms.b3
-            || self.forms.b3_fields && B3_FIELDS.into_iter().any(is)
+            || is(b"tracestate") && !self.formats.traceparent
+            || is(b"b3") && self.formats.b3
+            || self.formats.b3_multi && B3_HEADERS.into_iter().any(is)
     }
 
     /// The fields, as lines of a head, for whoever gets the request from `span`, a child of
     /// `parent`.
     pub fn write(&self, span: u64, parent: Option<u64>, out: &mut String) {
-        let Self { trace, is_sampled, forms, is_debug, .. } = *self;
+        let Self { trace, is_sampled, formats, is_debug, .. } = *self;
         let digits = if self.is_short { 16 } else { 32 };
         let sampled = u8::from(is_sampled);
         let mut line = |line: Arguments<'_>| {
             out.write_fmt(line).expect("a String takes all");
             out.push_str("\r\n");
         };
-        if forms.traceparent || !(forms.b3 || forms.b3_fields) {
+        if formats.traceparent || !(formats.b3 || formats.b3_multi) {
             line(format_args!("traceparent: {}", self.traceparent(span)));
         }
         let parent = parent.unwrap_or(span);
-        if forms.b3 {
+        if formats.b3 {
             let state = if is_debug { "d" } else { ["0", "1"][usize::from(is_sampled)] };
             line(format_args!("b3: {trace:0digits$x}-{span:016x}-{state}-{parent:016x}"));
         }
-        if forms.b3_fields {
+        if formats.b3_multi {
             line(format_args!("x-b3-traceid: {trace:0digits$x}"));
             line(format_args!("x-b3-spanid: {span:016x}"));
             line(format_args!("x-b3-parentspanid: {parent:016x}"));
@@ -177,44 +177,44 @@ impl Context {
     }
 }
 
-impl<'a> Came<'a> {
-    fn of(fields: impl Iterator<Item = (&'a [u8], &'a [u8])>) -> Self {
-        let mut came = Self::default();
+impl<'a> TraceHeaders<'a> {
+    fn of(headers: impl Iterator<Item = (&'a [u8], &'a [u8])>) -> Self {
+        let mut raw = Self::default();
         let mut has_traceparent = false;
-        for (name, value) in fields {
+        for (name, value) in headers {
             // Most fields are none of these.
-            let place = match name.len() {
-                2 if name.eq_ignore_ascii_case(b"b3") => &mut came.b3,
+            let slot = match name.len() {
+                2 if name.eq_ignore_ascii_case(b"b3") => &mut raw.b3,
                 11 if name.eq_ignore_ascii_case(b"traceparent") => {
                     // W3C: one that is repeated counts as none.
                     if std::mem::replace(&mut has_traceparent, true) {
-                        came.traceparent = None;
+                        raw.traceparent = None;
                         continue;
                     }
-                    &mut came.traceparent
+                    &mut raw.traceparent
                 }
-                11 if name.eq_ignore_ascii_case(b"x-b3-spanid") => &mut came.span_id,
-                12 if name.eq_ignore_ascii_case(b"x-b3-traceid") => &mut came.trace_id,
-                12 if name.eq_ignore_ascii_case(b"x-b3-sampled") => &mut came.sampled,
-                10 if name.eq_ignore_ascii_case(b"x-b3-flags") => &mut came.flags,
+                11 if name.eq_ignore_ascii_case(b"x-b3-spanid") => &mut raw.span_id,
+                12 if name.eq_ignore_ascii_case(b"x-b3-traceid") => &mut raw.trace_id,
+                12 if name.eq_ignore_ascii_case(b"x-b3-sampled") => &mut raw.sampled,
+                10 if name.eq_ignore_ascii_case(b"x-b3-flags") => &mut raw.flags,
                 _ => continue,
             };
-            *place = std::str::from_utf8(value).ok();
+            *slot = std::str::from_utf8(value).ok();
         }
-        came
+        raw
     }
 
-    fn read_b3_fields(&self) -> Said {
+    fn read_b3_multi(&self) -> ParsedContext {
         let is_debug = self.flags == Some("1");
         let is_sampled = self.sampled.and_then(read_sampled);
         let ids = || Some((read_trace_id(self.trace_id?)?, read_id(self.span_id?)?));
         let ids = ids().map(|((trace, short), span)| (trace, span, short));
-        Said { ids, is_sampled, is_debug, is_random: false }
+        ParsedContext { ids, is_sampled, is_debug, is_random: false }
     }
 }
 
 /// `VERSION-TRACE-SPAN-FLAGS`; later versions may have more behind that.
-fn read_traceparent(text: &str) -> Option<Said> {
+fn read_traceparent(text: &str) -> Option<ParsedContext> {
     let mut parts = text.split('-');
     let (version, trace, span, flags) =
         (parts.next()?, parts.next()?, parts.next()?, parts.next()?);
@@ -230,21 +230,31 @@ fn read_traceparent(text: &str) -> Option<Said> {
     let trace = u128::from_str_radix(trace, 16).ok().filter(|id| *id != 0)?;
     let flags = u8::from_str_radix(flags, 16).ok()?;
     let ids = Some((trace, read_id(span)?, false));
-    Some(Said { ids, is_sampled: Some(flags & 1 == 1), is_debug: false, is_random: flags & 2 == 2 })
+    Some(ParsedContext {
+        ids,
+        is_sampled: Some(flags & 1 == 1),
+        is_debug: false,
+        is_random: flags & 2 == 2,
+    })
 }
 
 /// `TRACE-SPAN`, with `-STATE` and `-PARENT` behind it or not; or a state alone.
-fn read_b3(text: &str) -> Said {
+fn read_b3(text: &str) -> ParsedContext {
     let state = |text: &str| (read_sampled(text), text == "d");
     let Some((trace, rest)) = text.split_once('-') else {
         let (is_sampled, is_debug) = state(text);
-        return Said { is_sampled, is_debug, ..Said::default() };
+        return ParsedContext { is_sampled, is_debug, ..ParsedContext::default() };
     };
     let mut parts = rest.split('-');
     let span = parts.next().and_then(read_id);
     let (is_sampled, is_debug) = parts.next().map(state).unwrap_or_default();
     let ids = read_trace_id(trace).zip(span).map(|((trace, short), span)| (trace, span, short));
-    ids.map_or_else(Said::default, |_| Said { ids, is_sampled, is_debug, is_random: false })
+    ids.map_or_else(ParsedContext::default, |_| ParsedContext {
+        ids,
+        is_sampled,
+        is_debug,
+        is_random: false,
+    })
 }
 
 /// Older senders write words.

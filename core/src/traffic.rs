@@ -11,27 +11,27 @@
 //! carries the traffic reported has no value. Figures are kept in bounds: what does not fit makes
 //! the past shorter, never wrong.
 
-mod past;
+mod prometheus;
 mod ring;
 mod tally;
 mod window;
 
 use rialto_types::id::{ClusterName, InstanceId, ServiceName, SpiffeId};
 
-pub use past::{Point, Questions};
-pub use ring::{Page, Refused, Rings, Told};
-pub use window::{Cursor, Silent, Sources, Window};
+pub use prometheus::{Point, RangeQueries};
+pub use ring::{ForwardedReport, MetricsStore, ReportPage, ReportRejected};
+pub use window::{MetricsWindow, UnreachableNode, WindowCursor, WindowSources};
 
 /// Which gateway of the federation.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Gateway {
+pub struct GatewayKey {
     pub cluster: ClusterName,
     pub id: InstanceId,
 }
 
 /// What a query looks at: between whom some traffic went.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Flow<'a> {
+pub struct FlowSelector<'a> {
     /// The caller's cluster.
     pub from: &'a ClusterName,
     /// The gateway near the caller, which counted.

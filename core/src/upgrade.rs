@@ -7,15 +7,22 @@ use rialto_types::upgrade::{MemberFormat, Upgrade};
 use crate::state::{Action, State};
 
 /// Told by what finishes an upgrade besides its own purpose.
-pub const WAY_BACK_CLOSES: &str =
+pub const NO_DOWNGRADE_WARNING: &str =
     "this finishes the upgrade: the release before cannot be started again";
 
 /// Where things stand, while the members store up to `stored`.
-pub fn standing(state: &State, stored: Format, members: Vec<MemberFormat>) -> Upgrade {
-    let finished = state.agreed_format() == Format::OWN;
+pub fn status(state: &State, stored: Format, members: Vec<MemberFormat>) -> Upgrade {
+    let finished = state.agreed_format() == Format::CURRENT;
     let warnings =
-        members.iter().filter_map(if finished { left_behind } else { obstacle }).collect();
-    Upgrade { finished, stored, newest: Format::OWN, members, revision: state.revision(), warnings }
+        members.iter().filter_map(if finished { left_behind } else { blocker }).collect();
+    Upgrade {
+        finished,
+        stored,
+        newest: Format::CURRENT,
+        members,
+        revision: state.revision(),
+        warnings,
+    }
 }
 
 /// Whether the action may be proposed as it is.
@@ -37,11 +44,11 @@ pub fn check_write(action: &Action, stored: Format) -> Result<(), Problem> {
 pub fn check_finish<'a>(
     members: impl IntoIterator<Item = &'a MemberFormat>,
 ) -> Result<(), Problem> {
-    let obstacles: Vec<String> = members.into_iter().filter_map(obstacle).collect();
-    if obstacles.is_empty() {
+    let blockers: Vec<String> = members.into_iter().filter_map(blocker).collect();
+    if blockers.is_empty() {
         return Ok(());
     }
-    let text = format!("the upgrade cannot be finished: {}", obstacles.join(", "));
+    let text = format!("the upgrade cannot be finished: {}", blockers.join(", "));
     let hint = "run this release on every member; `rialto members remove NAME` takes out one that \
                 is lost";
     Err(Problem::new(Code::InUse, text).with_hint(hint))
@@ -59,35 +66,36 @@ pub struct Repair {
 pub fn repair(
     action: &Action,
     stored: Format,
-    staying: &[MemberFormat],
+    remaining: &[MemberFormat],
 ) -> Result<Repair, Problem> {
     if action.format() <= stored {
         return Ok(Repair::default());
     }
-    let (answering, silent): (Vec<_>, Vec<_>) = staying.iter().partition(|it| it.reads.is_some());
-    check_finish(answering).map_err(|problem| Problem {
+    let (reachable, unreachable): (Vec<_>, Vec<_>) =
+        remaining.iter().partition(|it| it.reads.is_some());
+    check_finish(reachable).map_err(|problem| Problem {
         detail: format!("the release before could not read this, and {}", problem.detail),
         ..problem
     })?;
-    let silent = silent.iter().map(|member| {
+    let unreachable = unreachable.iter().map(|member| {
         format!("{} does not answer: start it with this release only, or remove it", member.id)
     });
     Ok(Repair {
-        first: Some(Action::FinishUpgrade { format: Format::OWN }),
-        warnings: [WAY_BACK_CLOSES.into()].into_iter().chain(silent).collect(),
+        first: Some(Action::FinishUpgrade { format: Format::CURRENT }),
+        warnings: [NO_DOWNGRADE_WARNING.into()].into_iter().chain(unreachable).collect(),
     })
 }
 
 /// One that was silent during a repair, and has passed over it since.
 fn left_behind(member: &MemberFormat) -> Option<String> {
-    let what = member.reads.and(obstacle(member))?;
+    let what = member.reads.and(blocker(member))?;
     Some(format!("{what} and has missed changes: remove it, and let it join with an empty folder"))
 }
 
-fn obstacle(MemberFormat { id, reads }: &MemberFormat) -> Option<String> {
+fn blocker(MemberFormat { id, reads }: &MemberFormat) -> Option<String> {
     match reads {
         None => Some(format!("{id} does not answer")),
-        Some(reads) => (*reads < Format::OWN).then(|| format!("{id} runs an earlier release")),
+        Some(reads) => (*reads < Format::CURRENT).then(|| format!("{id} runs an earlier release")),
     }
 }
 

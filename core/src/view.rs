@@ -19,40 +19,40 @@ mod changes;
 mod cluster;
 mod failover;
 mod faults;
-pub(crate) mod figures;
+mod federation;
 mod findings;
 mod level;
+mod level_history;
 mod links;
 mod overview;
-mod picture;
 mod service;
 mod services;
-mod since;
+pub(crate) mod stats;
 mod text;
 mod topology;
 
 use rialto_types::api::MemberStatus;
 use rialto_types::cluster::SubscriberStatus;
-use rialto_types::traffic::Gap;
+use rialto_types::traffic::ReportingGap;
 
-use crate::heard::AgentReport;
+use crate::liveness::AgentReport;
 
 pub use catalog::Catalog;
 pub use changes::changes;
-pub use cluster::Cluster;
-pub use figures::Figures;
-pub use findings::clock;
-pub use picture::Picture;
-pub use since::Since;
+pub use cluster::ClusterPageQuery;
+pub use federation::FederationView;
+pub use findings::clock_skew;
+pub use level_history::LevelHistory;
+pub use stats::ViewMetrics;
 
 /// What all members together hear, with ages.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Heard {
+pub struct ViewLiveness {
     pub agents: Vec<AgentReport>,
     pub subscribers: Vec<SubscriberStatus>,
     pub members: Vec<MemberStatus>,
     /// Members that do not answer.
-    pub gaps: Vec<Gap>,
+    pub gaps: Vec<ReportingGap>,
 }
 
 #[cfg(test)]

@@ -8,75 +8,81 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use crate::limits;
-use rialto_core::answer::{self, Answer, Kind, Question};
+use rialto_core::answer::{self, DnsAnswer, DnsQueryType, DnsQuestion};
 
-use crate::convert::Query;
-use crate::encode::Encoded;
-use crate::names::{Held, Names};
+use crate::convert::DnsQuery;
+use crate::encode::EncodedAnswer;
 use crate::packet;
+use crate::zone::{DnsZone, ZoneState};
 
 #[derive(Debug, Default)]
-pub(crate) struct Answers {
+pub(crate) struct AnswerCache {
     /// What they were made from.
-    held: Arc<Held>,
-    places: HashMap<Vec<u8>, usize>,
-    answers: Vec<Encoded>,
+    state: Arc<ZoneState>,
+    index: HashMap<Vec<u8>, usize>,
+    answers: Vec<EncodedAnswer>,
     bytes: usize,
     /// The question looked for, in lower case.
     key: Vec<u8>,
     /// The last answer that was not kept.
-    passing: Encoded,
+    uncached: EncodedAnswer,
 }
 
 /// What is known of a question.
 #[derive(Debug)]
-pub(crate) enum Found<'a> {
-    Ours(&'a Encoded),
-    NotOurs,
+pub(crate) enum ZoneLookup<'a> {
+    InZone(&'a EncodedAnswer),
+    OutOfZone,
     /// A name of ours before the first snapshot came: "there is no such name" would be a lie that
     /// resolvers keep.
-    NotYet,
+    NotReady,
 }
 
-impl Answers {
-    pub(crate) fn find(&mut self, names: &Names, query: &Query) -> Found<'_> {
-        if !names.is_held(&self.held) {
-            self.held = names.held();
-            self.forget();
+impl AnswerCache {
+    pub(crate) fn find(&mut self, names: &DnsZone, query: &DnsQuery) -> ZoneLookup<'_> {
+        if !names.is_current(&self.state) {
+            self.state = names.current();
+            self.clear();
         }
-        query.put_lower_case(&mut self.key);
-        if let Some(place) = self.places.get(&self.key) {
-            return Found::Ours(&self.answers[*place]);
+        query.write_cache_key(&mut self.key);
+        if let Some(position) = self.index.get(&self.key) {
+            return ZoneLookup::InZone(&self.answers[*position]);
         }
         let name = packet::text(query.name());
-        let question = Question { name: &name, kind: query.kind() };
-        let Some(known) = self.held.known() else {
-            return if answer::is_ours(&name) { Found::NotYet } else { Found::NotOurs };
+        let question = DnsQuestion { name: &name, kind: query.kind() };
+        let Some(zone) = self.state.zone_data() else {
+            return if answer::is_in_zone(&name) {
+                ZoneLookup::NotReady
+            } else {
+                ZoneLookup::OutOfZone
+            };
         };
-        let answer = answer::answer(&known, &question);
-        let Some(encoded) = Encoded::new(&answer, query.name()) else { return Found::NotOurs };
+        let answer = answer::answer(&zone, &question);
+        let Some(encoded) = EncodedAnswer::new(&answer, query.name()) else {
+            return ZoneLookup::OutOfZone;
+        };
         // There is no end of names that do not exist, and of types that nothing has.
-        if matches!(answer, Answer::NoSuchName { .. }) || question.kind == Kind::Other {
-            self.passing = encoded;
-            return Found::Ours(&self.passing);
+        if matches!(answer, DnsAnswer::NxDomain { .. }) || question.kind == DnsQueryType::Other {
+            self.uncached = encoded;
+            return ZoneLookup::InZone(&self.uncached);
         }
-        Found::Ours(self.keep(encoded))
+        ZoneLookup::InZone(self.insert(encoded))
     }
 
-    fn keep(&mut self, encoded: Encoded) -> &Encoded {
+    fn insert(&mut self, encoded: EncodedAnswer) -> &EncodedAnswer {
         let size = encoded.size() + self.key.len();
         if self.bytes + size > limits::DNS_ANSWERS_BYTES_MAX {
-            self.forget();
+            self.clear();
         }
         self.bytes += size;
-        let place = self.answers.len();
-        self.places.insert(self.key.clone(), place);
+        let position = self.answers.len();
+        self.index.insert(self.key.clone(), position);
         self.answers.push(encoded);
-        &self.answers[place]
+        &self.answers[position]
     }
 
-    fn forget(&mut self) {
-        self.places.clear();
+    fn clear(&mut self) {
+        self.index.clear();
         self.answers.clear();
         self.bytes = 0;
     }

@@ -8,7 +8,7 @@ use crate::limits;
 use ipnet::IpNet;
 use rialto_types::duration;
 use rialto_types::id::InstanceId;
-use rialto_wire::enroll::{AgentService, Introducer, NoAgent};
+use rialto_wire::enroll::{AgentService, BootstrapSource, NoAgent};
 use serde::{Deserialize, Serialize};
 
 pub use crate::tls::CertificateFiles;
@@ -109,8 +109,8 @@ impl Config {
         self.id.as_ref().ok_or(Error::NoId)
     }
 
-    pub(crate) fn introducer(&self) -> Result<Introducer, NoAgent> {
-        Introducer::of(self.agent_socket.as_ref(), self.agent.as_ref())
+    pub(crate) fn introducer(&self) -> Result<BootstrapSource, NoAgent> {
+        BootstrapSource::from_config(self.agent_socket.as_ref(), self.agent.as_ref())
     }
 }
 

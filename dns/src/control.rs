@@ -19,10 +19,10 @@ use rialto_types::id::Role;
 use rialto_types::local::LocalTable;
 use rialto_types::snapshot::Snapshot;
 use rialto_wire::admin::{self, Admin};
-use rialto_wire::bridges::Bridges;
-use rialto_wire::enroll::{self, Folder};
+use rialto_wire::control_plane::ControlPlaneNodes;
+use rialto_wire::enroll::{self, IdentityDir};
 use rialto_wire::identity::Identity;
-use rialto_wire::subscribe::{self, Receiver};
+use rialto_wire::subscribe::{self, ConfigHandler};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -30,13 +30,13 @@ use tokio_util::sync::CancellationToken;
 
 use crate::config::{Config, Upstream};
 use crate::forward::Forwarder;
-use crate::listen::Listener;
-use crate::machine::Machine;
+use crate::listen::DnsListener;
+use crate::machine::HostMonitor;
 use crate::metrics::Metrics;
-use crate::names::Names;
-use crate::resolvers::{self, Places};
-use crate::server::Server;
-use crate::tls::Certificate;
+use crate::resolvers::{self, ResolverDiscovery};
+use crate::server::DnsServer;
+use crate::tls::DotCertificate;
+use crate::zone::DnsZone;
 
 /// Runs a DNS proxy until `stop`; queries under way may end.
 ///
@@ -45,14 +45,14 @@ use crate::tls::Certificate;
 pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> {
     config.check()?;
     let listeners = bind(&config.listen).await?;
-    let secure = bind_secure(&config).await?;
-    serve(config, listeners, secure, stop).await
+    let tls_listeners = bind_tls(&config).await?;
+    serve(config, listeners, tls_listeners, stop).await
 }
 
 async fn serve(
     config: Config,
-    listeners: Vec<Listener>,
-    secure: Vec<TcpListener>,
+    listeners: Vec<DnsListener>,
+    tls_listeners: Vec<TcpListener>,
     stopping: CancellationToken,
 ) -> anyhow::Result<()> {
     let admin = TcpListener::bind(config.admin)
@@ -62,59 +62,62 @@ async fn serve(
     let metrics = Arc::new(Metrics::default());
     let mut registry = Registry::default();
     metrics.register(&mut registry);
-    let names = Arc::new(Names::default());
+    let zone = Arc::new(DnsZone::default());
     let own: Vec<SocketAddr> = listeners.iter().map(|listener| listener.address).collect();
-    let places = config.upstreams.is_none().then(|| Places::new(&config.data_folder, own.clone()));
-    let forwarder = Forwarder::new(upstreams(&config, places.as_ref(), &own), metrics.clone());
-    let (upstreams, page) = (forwarder.upstreams(), admin.local_addr()?);
-    tracing::info!(listen = ?own, ?upstreams, admin = %page, "DNS proxy is up");
+    let discovery = config
+        .upstreams
+        .is_none()
+        .then(|| ResolverDiscovery::new(&config.data_folder, own.clone()));
+    let forwarder = Forwarder::new(upstreams(&config, discovery.as_ref(), &own), metrics.clone());
+    let (upstreams, admin_address) = (forwarder.upstreams(), admin.local_addr()?);
+    tracing::info!(listen = ?own, ?upstreams, admin = %admin_address, "DNS proxy is up");
     let clients = config.clients.clone();
-    let server = Arc::new(Server::new(names.clone(), forwarder, clients, metrics));
-    let control = Arc::new(Control {
+    let server = Arc::new(DnsServer::new(zone.clone(), forwarder, clients, metrics));
+    let control = Arc::new(DnsProxyState {
         identity: Arc::default(),
         bridges: OnceLock::new(),
-        names,
+        zone,
         registry,
         snapshot_state: watch::Sender::default(),
         agent_connected: watch::Sender::default(),
         findings: watch::Sender::default(),
         stopping: stopping.clone(),
     });
-    let machine = Machine {
+    let monitor = HostMonitor {
         id: config.id()?.clone(),
-        names: control.names.clone(),
+        zone: control.zone.clone(),
         server: server.clone(),
-        places,
-        has_all_parts: config.agent_socket.is_some(),
+        discovery,
+        is_colocated: config.agent_socket.is_some(),
         findings: control.findings.clone(),
     };
 
     let stop = CancellationToken::new();
     let mut serving = start_serving(&server, listeners, &stop);
     let certificate = certificate(&config, &control.identity);
-    start_serving_tls(&mut serving, &server, secure, certificate, &stop);
-    let mut tasks = start_tasks(admin, control.clone(), machine);
-    let followed = tokio::select! {
+    start_serving_tls(&mut serving, &server, tls_listeners, certificate, &stop);
+    let mut tasks = start_tasks(admin, control.clone(), monitor);
+    let result = tokio::select! {
         () = after(&stopping, config.shutdown_delay) => Ok(()),
-        followed = follow(&mut tasks, &control, &config) => followed,
+        result = run_subscriptions(&mut tasks, &control, &config) => result,
         Some(ended) = serving.join_next() => {
             Err(anyhow::anyhow!("a DNS listener ended: {ended:?}"))
         }
     };
     stop.cancel();
-    if followed.is_ok() {
+    if result.is_ok() {
         while serving.join_next().await.is_some() {}
     }
-    end(tasks, followed.is_ok().then_some(&control)).await;
+    shutdown(tasks, result.is_ok().then_some(&control)).await;
     tracing::info!("DNS proxy has stopped");
-    followed
+    result
 }
 
 /// Starts the background tasks. One that ends returns its name.
 fn start_tasks(
     admin: TcpListener,
-    control: Arc<Control>,
-    machine: Machine,
+    control: Arc<DnsProxyState>,
+    monitor: HostMonitor,
 ) -> JoinSet<&'static str> {
     let mut tasks = JoinSet::new();
     tasks.spawn(async move {
@@ -124,7 +127,7 @@ fn start_tasks(
         "the admin listener"
     });
     tasks.spawn(async move {
-        machine.watch().await;
+        monitor.watch().await;
         "the look at the machine"
     });
     tasks
@@ -136,28 +139,32 @@ async fn after(stopping: &CancellationToken, delay: Duration) {
 }
 
 /// Nobody is to miss a proxy that ends in order.
-async fn end(mut tasks: JoinSet<&'static str>, in_order: Option<&Arc<Control>>) {
+async fn shutdown(mut tasks: JoinSet<&'static str>, clean: Option<&Arc<DnsProxyState>>) {
     tasks.shutdown().await;
-    if let Some(bridges) = in_order.and_then(|control| control.bridges.get()) {
+    if let Some(bridges) = clean.and_then(|control| control.bridges.get()) {
         bridges.leave().await;
     }
 }
 
 /// What clients over TLS are shown.
-fn certificate(config: &Config, own: &Arc<OnceLock<Identity>>) -> Certificate {
+fn certificate(config: &Config, own: &Arc<OnceLock<Identity>>) -> DotCertificate {
     match &config.tls {
-        Some(files) => Certificate::Files(files.clone()),
-        None => Certificate::Own(own.clone()),
+        Some(files) => DotCertificate::Files(files.clone()),
+        None => DotCertificate::Own(own.clone()),
     }
 }
 
 /// Who is asked for other names: those of the settings, or of the machine.
-fn upstreams(config: &Config, places: Option<&Places>, own: &[SocketAddr]) -> Vec<Upstream> {
+fn upstreams(
+    config: &Config,
+    discovery: Option<&ResolverDiscovery>,
+    own: &[SocketAddr],
+) -> Vec<Upstream> {
     let is_other = |upstream: &&Upstream| !resolvers::is_own(upstream.address, own);
     match &config.upstreams {
         Some(upstreams) => upstreams.iter().filter(is_other).cloned().collect(),
         None => {
-            let found = places.map(Places::find).unwrap_or_default();
+            let found = discovery.map(ResolverDiscovery::find).unwrap_or_default();
             found.into_iter().map(Upstream::from).collect()
         }
     }
@@ -165,8 +172,8 @@ fn upstreams(config: &Config, places: Option<&Places>, own: &[SocketAddr]) -> Ve
 
 /// One task for each socket; all end by the same word.
 fn start_serving(
-    server: &Arc<Server>,
-    listeners: Vec<Listener>,
+    server: &Arc<DnsServer>,
+    listeners: Vec<DnsListener>,
     stop: &CancellationToken,
 ) -> JoinSet<std::io::Result<()>> {
     let mut serving = JoinSet::new();
@@ -181,9 +188,9 @@ fn start_serving(
 
 fn start_serving_tls(
     serving: &mut JoinSet<std::io::Result<()>>,
-    server: &Arc<Server>,
+    server: &Arc<DnsServer>,
     listeners: Vec<TcpListener>,
-    certificate: Certificate,
+    certificate: DotCertificate,
     stop: &CancellationToken,
 ) {
     let tls = certificate.acceptor();
@@ -193,43 +200,43 @@ fn start_serving_tls(
 }
 
 /// Gets the identity and follows both subscriptions; returns only with an error.
-async fn follow(
+async fn run_subscriptions(
     tasks: &mut JoinSet<&'static str>,
-    control: &Arc<Control>,
+    control: &Arc<DnsProxyState>,
     config: &Config,
 ) -> anyhow::Result<()> {
-    let folder = Folder::new(config.data_folder.join("identity"));
+    let dir = IdentityDir::new(config.data_folder.join("identity"));
     let (id, introducer) = (config.id()?, config.introducer()?);
     let grace = config.certificate_grace;
-    let enrolled = enroll::through_agent(&folder, &introducer, Role::Dns, id, grace).await;
+    let enrolled = enroll::load_or_bootstrap(&dir, &introducer, Role::Dns, id, grace).await;
     let enrolled = enrolled.context("no identity for this DNS proxy")?;
     let identity = Identity::new(enrolled.svid, enrolled.bundle).with_grace(grace);
     control.identity.get_or_init(|| identity.clone());
-    let part = subscribe::Part {
+    let component = subscribe::JoinedComponent {
         identity,
         contacts: enrolled.contacts,
-        folder,
-        introducer,
+        identity_dir: dir,
+        bootstrap: introducer,
         table: subscribe::restore_table(&config.data_folder, &**control).await,
-        data_folder: config.data_folder.clone(),
+        data_dir: config.data_folder.clone(),
         advertise: None,
         advertise_tcp: None,
         snapshot: control.snapshot_state.clone(),
         agent: control.agent_connected.clone(),
     };
-    let bridges = part.follow(control, tasks);
+    let bridges = component.start(control, tasks);
     control.bridges.get_or_init(|| bridges);
     match tasks.join_next().await {
-        Some(Ok(part)) => anyhow::bail!("{part} ended"),
+        Some(Ok(component)) => anyhow::bail!("{component} ended"),
         Some(Err(error)) => Err(error).context("a part of the DNS proxy panicked"),
         None => anyhow::bail!("nothing runs"),
     }
 }
 
-async fn bind(addresses: &[SocketAddr]) -> anyhow::Result<Vec<Listener>> {
+async fn bind(addresses: &[SocketAddr]) -> anyhow::Result<Vec<DnsListener>> {
     let mut listeners = Vec::with_capacity(addresses.len());
     for address in addresses {
-        let listener = Listener::bind(*address).await.with_context(|| {
+        let listener = DnsListener::bind(*address).await.with_context(|| {
             format!(
                 "cannot listen on `{address}`; is another resolver there, or does port 53 need \
                  CAP_NET_BIND_SERVICE?"
@@ -240,7 +247,7 @@ async fn bind(addresses: &[SocketAddr]) -> anyhow::Result<Vec<Listener>> {
     Ok(listeners)
 }
 
-async fn bind_secure(config: &Config) -> anyhow::Result<Vec<TcpListener>> {
+async fn bind_tls(config: &Config) -> anyhow::Result<Vec<TcpListener>> {
     if let Some(files) = &config.tls {
         files.read().context("`tls` names no certificate that can be used")?;
     }
@@ -253,25 +260,25 @@ async fn bind_secure(config: &Config) -> anyhow::Result<Vec<TcpListener>> {
 }
 
 /// What the subscriptions feed and the admin endpoints show.
-struct Control {
+struct DnsProxyState {
     identity: Arc<OnceLock<Identity>>,
-    bridges: OnceLock<Bridges>,
-    names: Arc<Names>,
+    bridges: OnceLock<ControlPlaneNodes>,
+    zone: Arc<DnsZone>,
     registry: Registry,
-    snapshot_state: watch::Sender<subscribe::State>,
+    snapshot_state: watch::Sender<subscribe::SubscriptionStatus>,
     agent_connected: watch::Sender<bool>,
     findings: watch::Sender<Vec<Finding>>,
     stopping: CancellationToken,
 }
 
-impl Receiver for Control {
+impl ConfigHandler for DnsProxyState {
     async fn apply(&self, snapshot: Arc<Snapshot>) -> Result<(), String> {
-        self.names.set_snapshot(snapshot);
+        self.zone.set_snapshot(snapshot);
         Ok(())
     }
 
     async fn apply_table(&self, table: Arc<LocalTable>) {
-        self.names.set_table(table);
+        self.zone.set_table(table);
     }
 
     async fn explain(&self, _: ExplainRequest) -> Result<Explanation, Problem> {
@@ -283,17 +290,17 @@ impl Receiver for Control {
     }
 }
 
-impl Admin for Control {
+impl Admin for DnsProxyState {
     fn pending(&self) -> Vec<String> {
         let mut pending = Vec::new();
         if self.identity.get().is_none() {
             pending.push("an identity from the agent".into());
         }
-        let held = self.names.held();
-        if held.snapshot.is_none() {
+        let current = self.zone.current();
+        if current.snapshot.is_none() {
             pending.push("a first snapshot from the bridge".into());
         }
-        if held.table.is_none() {
+        if current.table.is_none() {
             pending.push("a first local table from the agent".into());
         }
         if self.stopping.is_cancelled() {
@@ -312,9 +319,9 @@ impl Admin for Control {
 
     fn debug(&self) -> serde_json::Value {
         let state = self.snapshot_state.borrow();
-        let held = self.names.held();
-        let table = &held.table;
-        let services = held.snapshot.iter().flat_map(|snapshot| snapshot.services.values());
+        let current = self.zone.current();
+        let table = &current.table;
+        let services = current.snapshot.iter().flat_map(|snapshot| snapshot.services.values());
         serde_json::json!({
             "identity": self.identity.get().map(Identity::id),
             "certificateUntil": self.identity.get().map(|identity| identity.svid().not_after()),

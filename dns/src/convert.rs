@@ -2,16 +2,16 @@
 
 use crate::limits;
 use hickory_server::proto::op::Message;
-use rialto_core::answer::Kind;
+use rialto_core::answer::DnsQueryType;
 
-use crate::packet::{self, Edns, HEADER, Header, QUESTION_FIXED, code};
+use crate::packet::{self, DnsHeader, Edns, HEADER, QUESTION_FIXED, code};
 
 const CLASS_IN: u16 = 1;
 
 /// A query that may be answered: one question of class IN, for a type of data.
 #[derive(Debug, Clone)]
-pub(crate) struct Query {
-    pub(crate) header: Header,
+pub(crate) struct DnsQuery {
+    pub(crate) header: DnsHeader,
     /// The question in wire form, in the client's case.
     pub(crate) question: Vec<u8>,
     pub(crate) edns: Option<Edns>,
@@ -19,7 +19,7 @@ pub(crate) struct Query {
 
 /// Why a packet gets no real answer.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Refusal {
+pub(crate) struct InvalidQuery {
     /// For the counter: a fixed set of words.
     pub(crate) reason: &'static str,
     /// What the client is told; `None` is silence.
@@ -27,18 +27,18 @@ pub(crate) struct Refusal {
 }
 
 /// Reads a packet as far as needed to say what it is.
-pub(crate) fn read(bytes: &[u8]) -> Result<Query, Refusal> {
-    let silent = |reason| Refusal { reason, reply: None };
+pub(crate) fn read(bytes: &[u8]) -> Result<DnsQuery, InvalidQuery> {
+    let silent = |reason| InvalidQuery { reason, reply: None };
     let header = packet::header(bytes).ok_or(silent("short"))?;
     // Two servers that answer each other's answers would never end.
-    if header.is_answer {
+    if header.is_response {
         return Err(silent("answer"));
     }
     let bare = |reason, code| {
         let reply = Some(packet::bare_error(&header, code));
-        Refusal { reason, reply }
+        InvalidQuery { reason, reply }
     };
-    if header.operation != 0 {
+    if header.opcode != 0 {
         return Err(bare("operation", code::NOT_IMPLEMENTED));
     }
     if header.counts[0] != 1 {
@@ -56,10 +56,10 @@ pub(crate) fn read(bytes: &[u8]) -> Result<Query, Refusal> {
         _ => read_additionals(bytes).ok_or_else(malformed)?,
     };
 
-    let query = Query { header, question: bytes[HEADER..question.end].to_vec(), edns };
+    let query = DnsQuery { header, question: bytes[HEADER..question.end].to_vec(), edns };
     let refused = |reason, code| {
         let reply = Some(query.error(code));
-        Refusal { reason, reply }
+        InvalidQuery { reason, reply }
     };
     if edns.is_some_and(|edns| edns.version != 0) {
         return Err(refused("edns-version", code::BAD_VERSION));
@@ -88,28 +88,28 @@ fn read_additionals(bytes: &[u8]) -> Option<Option<Edns>> {
     }))
 }
 
-impl Query {
+impl DnsQuery {
     /// The name in wire form.
     pub(crate) fn name(&self) -> &[u8] {
         &self.question[..self.question.len() - QUESTION_FIXED]
     }
 
-    pub(crate) fn kind(&self) -> Kind {
+    pub(crate) fn kind(&self) -> DnsQueryType {
         match self.wire_question().kind {
-            1 => Kind::A,
-            6 => Kind::Soa,
-            12 => Kind::Ptr,
-            16 => Kind::Txt,
-            28 => Kind::Aaaa,
-            33 => Kind::Srv,
-            _ => Kind::Other,
+            1 => DnsQueryType::A,
+            6 => DnsQueryType::Soa,
+            12 => DnsQueryType::Ptr,
+            16 => DnsQueryType::Txt,
+            28 => DnsQueryType::Aaaa,
+            33 => DnsQueryType::Srv,
+            _ => DnsQueryType::Other,
         }
     }
 
     /// The question as the packet has it.
-    pub(crate) fn wire_question(&self) -> packet::Question<'_> {
+    pub(crate) fn wire_question(&self) -> packet::WireQuestion<'_> {
         let (name, fixed) = self.question.split_at(self.question.len() - QUESTION_FIXED);
-        packet::Question {
+        packet::WireQuestion {
             name,
             kind: u16::from_be_bytes([fixed[0], fixed[1]]),
             class: u16::from_be_bytes([fixed[2], fixed[3]]),
@@ -119,7 +119,7 @@ impl Query {
 
     /// Puts the question by which equal ones are known in `key`'s place. Only the name has a case:
     /// the type HTTPS is 65, which would else become 97.
-    pub(crate) fn put_lower_case(&self, key: &mut Vec<u8>) {
+    pub(crate) fn write_cache_key(&self, key: &mut Vec<u8>) {
         key.clear();
         key.extend(&self.question);
         key[..self.question.len() - QUESTION_FIXED].make_ascii_lowercase();
@@ -133,7 +133,7 @@ impl Query {
 
     /// An answer without records.
     pub(crate) fn error(&self, code: u16) -> Vec<u8> {
-        Reply::new(self, code, usize::MAX).finish()
+        DnsResponseBuilder::new(self, code, usize::MAX).finish()
     }
 
     /// SERVFAIL: something of ours or upstream of us is not there.
@@ -149,7 +149,7 @@ impl Query {
     /// Makes what an upstream said, to whoever asked, the answer to this query.
     pub(crate) fn forwarded(&self, upstream: &[u8], limit: usize) -> Vec<u8> {
         if upstream.len() > limit {
-            let mut reply = Reply::new(self, u16::from(upstream[3] & 0x0f), limit);
+            let mut reply = DnsResponseBuilder::new(self, u16::from(upstream[3] & 0x0f), limit);
             reply.set_truncated();
             return reply.finish();
         }
@@ -165,19 +165,19 @@ impl Query {
 
 /// The answer to a query, as it grows: the question is the client's, byte for byte.
 #[derive(Debug)]
-pub(crate) struct Reply<'a> {
-    query: &'a Query,
+pub(crate) struct DnsResponseBuilder<'a> {
+    query: &'a DnsQuery,
     code: u16,
     bytes: Vec<u8>,
     /// Answers, authorities, additionals.
     counts: [u16; 3],
     /// Bytes that records may fill it to.
-    room: usize,
+    max_len: usize,
 }
 
-impl<'a> Reply<'a> {
-    pub(crate) fn new(query: &'a Query, code: u16, limit: usize) -> Self {
-        let Header { id, recursion_desired, checking_disabled, .. } = query.header;
+impl<'a> DnsResponseBuilder<'a> {
+    pub(crate) fn new(query: &'a DnsQuery, code: u16, limit: usize) -> Self {
+        let DnsHeader { id, recursion_desired, checking_disabled, .. } = query.header;
         let mut bytes = Vec::with_capacity(limit.min(limits::DNS_UDP_BYTES_PLAIN.into()));
         bytes.extend(id.to_be_bytes());
         let low = u8::try_from(code & 0x0f).expect("four bits");
@@ -185,8 +185,8 @@ impl<'a> Reply<'a> {
         bytes.push(0x80 | u8::from(checking_disabled) << 4 | low);
         bytes.extend([0, 1, 0, 0, 0, 0, 0, 0]);
         bytes.extend(&query.question);
-        let room = limit - query.edns.map_or(0, |_| packet::OPT_BYTES);
-        Self { query, code, bytes, counts: [0; 3], room }
+        let max_len = limit - query.edns.map_or(0, |_| packet::OPT_BYTES);
+        Self { query, code, bytes, counts: [0; 3], max_len }
     }
 
     pub(crate) fn set_authoritative(&mut self) {
@@ -206,12 +206,12 @@ impl<'a> Reply<'a> {
         self.put(1, records, count)
     }
 
-    pub(crate) fn extra(&mut self, records: &[u8], count: u16) -> bool {
+    pub(crate) fn additional(&mut self, records: &[u8], count: u16) -> bool {
         self.put(2, records, count)
     }
 
     fn put(&mut self, section: usize, records: &[u8], count: u16) -> bool {
-        let fits = self.bytes.len() + records.len() <= self.room;
+        let fits = self.bytes.len() + records.len() <= self.max_len;
         if fits {
             self.bytes.extend(records);
             self.counts[section] += count;
@@ -243,7 +243,7 @@ fn put_opt(out: &mut Vec<u8>, code: u8, dnssec_ok: bool) {
 }
 
 /// A query of our own to an upstream: the client's question, and nothing else of the client's.
-pub(crate) fn upstream_query(id: u16, query: &Query) -> Vec<u8> {
+pub(crate) fn upstream_query(id: u16, query: &DnsQuery) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(HEADER + query.question.len() + packet::OPT_BYTES);
     bytes.extend(id.to_be_bytes());
     let checking_disabled = u8::from(query.header.checking_disabled) << 4;

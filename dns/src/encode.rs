@@ -4,9 +4,9 @@
 //! equal query. So records mean the same wherever they stand in an answer, and what one client gets
 //! is copied from them: some of many, from another one on each time.
 
-use rialto_core::answer::{self, Answer, Data, Group, Record, Soa};
+use rialto_core::answer::{self, DnsAnswer, DnsRecord, RecordData, RecordGroup, Soa};
 
-use crate::convert::{Query, Reply};
+use crate::convert::{DnsQuery, DnsResponseBuilder};
 use crate::packet::{self, code};
 
 const CLASS_IN: u16 = 1;
@@ -15,9 +15,9 @@ const POINTER: usize = 0xc000;
 
 /// An answer to one question, for all who ask it.
 #[derive(Debug, Default)]
-pub(crate) struct Encoded {
+pub(crate) struct EncodedAnswer {
     code: u8,
-    groups: Vec<Part>,
+    groups: Vec<EncodedGroup>,
     bytes: Vec<u8>,
     /// The SOA record of an answer without others.
     authority: Vec<u8>,
@@ -25,57 +25,63 @@ pub(crate) struct Encoded {
 
 /// What is given together: `bytes[start..middle]` answers, `bytes[middle..end]` belongs beside it.
 #[derive(Debug, Clone, Copy)]
-struct Part {
+struct EncodedGroup {
     start: usize,
     middle: usize,
     end: usize,
     answers: u16,
-    extra: u16,
+    additional: u16,
 }
 
-impl Encoded {
+impl EncodedAnswer {
     /// `question` is the name asked for in wire form; `None` for a name that is not ours.
-    pub(crate) fn new(answer: &Answer, question: &[u8]) -> Option<Self> {
+    pub(crate) fn new(answer: &DnsAnswer, question: &[u8]) -> Option<Self> {
         let mut encoded = Self::default();
         match answer {
-            Answer::NotOurs => return None,
-            Answer::Records(groups) => {
+            DnsAnswer::OutOfZone => return None,
+            DnsAnswer::Records(groups) => {
                 encoded.groups.reserve(groups.len());
                 for group in groups {
                     encoded.push(group, question);
                 }
             }
-            Answer::NoData { soa } => put_record(&mut encoded.authority, soa, question),
-            Answer::NoSuchName { soa } => {
-                encoded.code = code::NO_SUCH_NAME;
+            DnsAnswer::NoData { soa } => put_record(&mut encoded.authority, soa, question),
+            DnsAnswer::NxDomain { soa } => {
+                encoded.code = code::NXDOMAIN;
                 put_record(&mut encoded.authority, soa, question);
             }
         }
         Some(encoded)
     }
 
-    fn push(&mut self, group: &Group, question: &[u8]) {
+    fn push(&mut self, group: &RecordGroup, question: &[u8]) {
         let start = self.bytes.len();
         group.answers.iter().for_each(|record| put_record(&mut self.bytes, record, question));
         let middle = self.bytes.len();
-        group.extra.iter().for_each(|record| put_record(&mut self.bytes, record, question));
-        let count = |records: &[Record]| u16::try_from(records.len()).unwrap_or(u16::MAX);
-        let (answers, extra) = (count(&group.answers), count(&group.extra));
-        self.groups.push(Part { start, middle, end: self.bytes.len(), answers, extra });
+        group.additional.iter().for_each(|record| put_record(&mut self.bytes, record, question));
+        let count = |records: &[DnsRecord]| u16::try_from(records.len()).unwrap_or(u16::MAX);
+        let (answers, additional) = (count(&group.answers), count(&group.additional));
+        self.groups.push(EncodedGroup {
+            start,
+            middle,
+            end: self.bytes.len(),
+            answers,
+            additional,
+        });
     }
 
     /// Bytes of memory, nearly.
     pub(crate) fn size(&self) -> usize {
-        self.bytes.len() + self.authority.len() + self.groups.len() * size_of::<Part>()
+        self.bytes.len() + self.authority.len() + self.groups.len() * size_of::<EncodedGroup>()
     }
 
     /// The answer to a query, in at most `limit` bytes; of many records `draw` says which come
     /// first.
-    pub(crate) fn reply(&self, query: &Query, limit: usize, draw: u64) -> Vec<u8> {
-        let mut reply = Reply::new(query, self.code.into(), limit);
+    pub(crate) fn reply(&self, query: &DnsQuery, limit: usize, draw: u64) -> Vec<u8> {
+        let mut reply = DnsResponseBuilder::new(query, self.code.into(), limit);
         reply.set_authoritative();
-        let in_turn = || answer::in_turn(&self.groups, draw, |part| part.answers.into());
-        for part in in_turn() {
+        let rotated = || answer::rotate(&self.groups, draw, |part| part.answers.into());
+        for part in rotated() {
             if !reply.answer(&self.bytes[part.start..part.middle], part.answers) {
                 // Records that fit are of use to who cannot ask by TCP (RFC 2181, 9).
                 reply.set_truncated();
@@ -86,8 +92,8 @@ impl Encoded {
             reply.set_truncated();
         }
         // Addresses beside a SRV record are a courtesy (RFC 2782), and no reason to truncate.
-        for part in in_turn().filter(|part| part.extra > 0) {
-            if !reply.extra(&self.bytes[part.middle..part.end], part.extra) {
+        for part in rotated().filter(|part| part.additional > 0) {
+            if !reply.additional(&self.bytes[part.middle..part.end], part.additional) {
                 break;
             }
         }
@@ -95,15 +101,15 @@ impl Encoded {
     }
 }
 
-fn put_record(out: &mut Vec<u8>, record: &Record, question: &[u8]) {
+fn put_record(out: &mut Vec<u8>, record: &DnsRecord, question: &[u8]) {
     put_name(out, &record.name, question);
     let kind: u16 = match record.data {
-        Data::A(_) => 1,
-        Data::Soa(_) => 6,
-        Data::Ptr(_) => 12,
-        Data::Txt(_) => 16,
-        Data::Aaaa(_) => 28,
-        Data::Srv { .. } => 33,
+        RecordData::A(_) => 1,
+        RecordData::Soa(_) => 6,
+        RecordData::Ptr(_) => 12,
+        RecordData::Txt(_) => 16,
+        RecordData::Aaaa(_) => 28,
+        RecordData::Srv { .. } => 33,
     };
     out.extend(kind.to_be_bytes());
     out.extend(CLASS_IN.to_be_bytes());
@@ -115,23 +121,23 @@ fn put_record(out: &mut Vec<u8>, record: &Record, question: &[u8]) {
     out[length_at..length_at + 2].copy_from_slice(&length.to_be_bytes());
 }
 
-fn put_data(out: &mut Vec<u8>, data: &Data, question: &[u8]) {
+fn put_data(out: &mut Vec<u8>, data: &RecordData, question: &[u8]) {
     match data {
-        Data::A(address) => out.extend(address.octets()),
-        Data::Aaaa(address) => out.extend(address.octets()),
-        Data::Srv { priority, weight, port, target } => {
+        RecordData::A(address) => out.extend(address.octets()),
+        RecordData::Aaaa(address) => out.extend(address.octets()),
+        RecordData::Srv { priority, weight, port, target } => {
             [priority, weight, port].into_iter().for_each(|field| out.extend(field.to_be_bytes()));
             // Never compressed (RFC 2782).
             put_name(out, target, &[]);
         }
-        Data::Txt(text) => {
+        RecordData::Txt(text) => {
             for part in text.as_bytes().chunks(u8::MAX.into()) {
                 out.push(u8::try_from(part.len()).expect("at most 255"));
                 out.extend(part);
             }
         }
-        Data::Ptr(name) => put_name(out, name, question),
-        Data::Soa(soa) => put_soa(out, soa, question),
+        RecordData::Ptr(name) => put_name(out, name, question),
+        RecordData::Soa(soa) => put_soa(out, soa, question),
     }
 }
 
@@ -153,22 +159,22 @@ fn put_name(out: &mut Vec<u8>, text: &str, question: &[u8]) {
     }
     out.push(0);
     let name = &out[start..];
-    let shared = starts(name).find_map(|at| {
+    let shared = label_offsets(name).find_map(|at| {
         let rest = &name[at..];
-        let place = question.len().checked_sub(rest.len())?;
-        let is_same = question[place..].eq_ignore_ascii_case(rest)
-            && starts(question).any(|start| start == place);
-        is_same.then_some((at, place))
+        let offset = question.len().checked_sub(rest.len())?;
+        let is_same = question[offset..].eq_ignore_ascii_case(rest)
+            && label_offsets(question).any(|start| start == offset);
+        is_same.then_some((at, offset))
     });
-    if let Some((at, place)) = shared {
+    if let Some((at, offset)) = shared {
         out.truncate(start + at);
-        let pointer = u16::try_from(POINTER + packet::HEADER + place).expect("a name is short");
+        let pointer = u16::try_from(POINTER + packet::HEADER + offset).expect("a name is short");
         out.extend(pointer.to_be_bytes());
     }
 }
 
 /// Where the labels of a name begin, without the root's.
-fn starts(name: &[u8]) -> impl Iterator<Item = usize> {
+fn label_offsets(name: &[u8]) -> impl Iterator<Item = usize> {
     let next = move |at: &usize| Some(at + 1 + usize::from(*name.get(*at)?));
     std::iter::successors(Some(0), next)
         .take_while(move |at| name.get(*at).is_some_and(|len| *len > 0))

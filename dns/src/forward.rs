@@ -20,76 +20,76 @@ use rialto_types::error::Chain;
 use tokio::sync::{Semaphore, watch};
 
 use crate::config::Upstream;
-use crate::convert::Query;
+use crate::convert::DnsQuery;
 use crate::metrics::Metrics;
 use crate::packet::{self, code};
-use crate::sources::Sources;
+use crate::sources::SourceLimiter;
 
 mod cache;
-mod secure;
+mod tls;
 mod upstream;
 
 use cache::Cache;
-use secure::Secure;
+use tls::DotClient;
 
 /// An upstream's whole answer.
-pub(crate) type Bytes = Arc<Vec<u8>>;
+pub(crate) type ResponseBytes = Arc<Vec<u8>>;
 
 /// Asks upstream resolvers.
 #[derive(Debug)]
 pub(crate) struct Forwarder {
     upstreams: ArcSwap<Vec<Upstream>>,
-    secure: Secure,
+    tls: DotClient,
     /// The upstream that answered last: a dead one costs its timeout once, not for each query.
     preferred: AtomicUsize,
     /// Queries in a row that none of them answered.
     unanswered: AtomicUsize,
     cache: Mutex<Cache>,
-    under_way: Mutex<HashMap<Key, watch::Receiver<Option<Outcome>>>>,
-    places: Semaphore,
-    sources: Sources,
+    in_flight: Mutex<HashMap<QueryKey, watch::Receiver<Option<ForwardResult>>>>,
+    permits: Semaphore,
+    per_source: SourceLimiter,
     metrics: Arc<Metrics>,
 }
 
-type Outcome = Result<Bytes, Failure>;
+type ForwardResult = Result<ResponseBytes, ForwardError>;
 
 /// Why there is no answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Failure {
+pub(crate) enum ForwardError {
     #[error("no upstream resolver is configured")]
     NoUpstream,
     #[error("no upstream resolver answered")]
     Upstream,
     #[error("too many queries wait for upstream resolvers")]
-    Crowded,
+    Overloaded,
     #[error("too many queries of this client wait for upstream resolvers")]
-    CrowdedSource,
+    SourceOverloaded,
 }
 
-impl Failure {
+impl ForwardError {
     pub(crate) fn reason(self) -> &'static str {
         match self {
-            Failure::NoUpstream => "no-upstream",
-            Failure::Upstream => "upstream",
-            Failure::Crowded => "crowded",
-            Failure::CrowdedSource => "crowded-source",
+            ForwardError::NoUpstream => "no-upstream",
+            ForwardError::Upstream => "upstream",
+            ForwardError::Overloaded => "crowded",
+            ForwardError::SourceOverloaded => "crowded-source",
         }
     }
 }
 
 /// What makes two queries equal: the question in lower case, and what the answer depends on.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-struct Key {
+struct QueryKey {
     question: Vec<u8>,
     has_edns: bool,
     dnssec_ok: bool,
     checking_disabled: bool,
 }
 
-impl Key {
-    fn of(query: &Query) -> Self {
+impl QueryKey {
+    fn of(query: &DnsQuery) -> Self {
         let mut question = Vec::new();
-        query.put_lower_case(&mut question);
+        query.write_cache_key(&mut question);
         Self {
             question,
             has_edns: query.edns.is_some(),
@@ -103,13 +103,13 @@ impl Forwarder {
     pub(crate) fn new(upstreams: Vec<Upstream>, metrics: Arc<Metrics>) -> Self {
         Self {
             upstreams: ArcSwap::from_pointee(upstreams),
-            secure: Secure::default(),
+            tls: DotClient::default(),
             preferred: AtomicUsize::new(0),
             unanswered: AtomicUsize::new(0),
             cache: Mutex::default(),
-            under_way: Mutex::default(),
-            places: Semaphore::new(limits::DNS_FORWARDS_MAX),
-            sources: Sources::new(limits::DNS_FORWARDS_PER_SOURCE_MAX),
+            in_flight: Mutex::default(),
+            permits: Semaphore::new(limits::DNS_FORWARDS_MAX),
+            per_source: SourceLimiter::new(limits::DNS_FORWARDS_PER_SOURCE_MAX),
             metrics,
         }
     }
@@ -119,7 +119,7 @@ impl Forwarder {
     }
 
     /// Whether none of them answers, which one lost packet does not say.
-    pub(crate) fn is_silent(&self) -> bool {
+    pub(crate) fn is_unreachable(&self) -> bool {
         self.unanswered.load(Ordering::Relaxed) >= limits::DNS_UNANSWERED_MAX
     }
 
@@ -128,20 +128,20 @@ impl Forwarder {
     }
 
     /// An answer that is still good.
-    pub(crate) fn cached(&self, query: &Query) -> Option<Bytes> {
-        lock(&self.cache).get(&Key::of(query), Instant::now())
+    pub(crate) fn cached(&self, query: &DnsQuery) -> Option<ResponseBytes> {
+        lock(&self.cache).get(&QueryKey::of(query), Instant::now())
     }
 
     /// An upstream's answer to this query.
-    pub(crate) async fn resolve(&self, query: &Query, source: IpAddr) -> Outcome {
-        let _place = self.places.try_acquire().map_err(|_| Failure::Crowded)?;
-        let _source = self.sources.take(source).ok_or(Failure::CrowdedSource)?;
-        let key = Key::of(query);
+    pub(crate) async fn resolve(&self, query: &DnsQuery, source: IpAddr) -> ForwardResult {
+        let _permit = self.permits.try_acquire().map_err(|_| ForwardError::Overloaded)?;
+        let _source = self.per_source.try_acquire(source).ok_or(ForwardError::SourceOverloaded)?;
+        let key = QueryKey::of(query);
         loop {
             match self.join(&key) {
-                Part::Leads(announce) => {
-                    let leader = Leader { forwarder: self, key: &key };
-                    let outcome = self.ask(query).await;
+                InFlightRole::Leader(announce) => {
+                    let leader = InFlightGuard { forwarder: self, key: &key };
+                    let outcome = self.query_upstreams(query).await;
                     if let Ok(answer) = &outcome {
                         lock(&self.cache).insert(key.clone(), answer, Instant::now());
                     }
@@ -149,7 +149,7 @@ impl Forwarder {
                     announce.send_replace(Some(outcome.clone()));
                     return outcome;
                 }
-                Part::Follows(mut outcome) => {
+                InFlightRole::Follower(mut outcome) => {
                     // A leader whose client left says nothing; somebody else leads.
                     if let Ok(outcome) = outcome.wait_for(Option::is_some).await
                         && let Some(outcome) = outcome.clone()
@@ -161,28 +161,28 @@ impl Forwarder {
         }
     }
 
-    fn join(&self, key: &Key) -> Part {
-        let mut under_way = lock(&self.under_way);
-        if let Some(outcome) = under_way.get(key) {
-            return Part::Follows(outcome.clone());
+    fn join(&self, key: &QueryKey) -> InFlightRole {
+        let mut in_flight = lock(&self.in_flight);
+        if let Some(outcome) = in_flight.get(key) {
+            return InFlightRole::Follower(outcome.clone());
         }
         let (announce, outcome) = watch::channel(None);
-        under_way.insert(key.clone(), outcome);
-        Part::Leads(announce)
+        in_flight.insert(key.clone(), outcome);
+        InFlightRole::Leader(announce)
     }
 
-    async fn ask(&self, query: &Query) -> Outcome {
+    async fn query_upstreams(&self, query: &DnsQuery) -> ForwardResult {
         let upstreams = self.upstreams();
         let count = upstreams.len();
         if count == 0 {
-            return Err(Failure::NoUpstream);
+            return Err(ForwardError::NoUpstream);
         }
         let first = self.preferred.load(Ordering::Relaxed);
         let mut failed_answer = None;
         for offset in 0..count {
             let index = (first + offset) % count;
             let upstream = &upstreams[index];
-            match upstream::ask(upstream, &self.secure, query, &self.metrics).await {
+            match upstream::exchange(upstream, &self.tls, query, &self.metrics).await {
                 // A resolver that is up and cannot answer is worth a second opinion.
                 Ok(answer) if is_failure(&answer) => failed_answer = Some(Arc::new(answer)),
                 Ok(answer) => {
@@ -202,7 +202,7 @@ impl Forwarder {
         } else {
             self.unanswered.fetch_add(1, Ordering::Relaxed);
         }
-        failed_answer.ok_or(Failure::Upstream)
+        failed_answer.ok_or(ForwardError::Upstream)
     }
 }
 
@@ -211,20 +211,20 @@ fn is_failure(answer: &[u8]) -> bool {
     matches!(code, Some(code::SERVER_FAILURE | code::REFUSED | code::NOT_IMPLEMENTED))
 }
 
-enum Part {
-    Leads(watch::Sender<Option<Outcome>>),
-    Follows(watch::Receiver<Option<Outcome>>),
+enum InFlightRole {
+    Leader(watch::Sender<Option<ForwardResult>>),
+    Follower(watch::Receiver<Option<ForwardResult>>),
 }
 
 /// Takes its query out of those under way when it ends, however it ends.
-struct Leader<'a> {
+struct InFlightGuard<'a> {
     forwarder: &'a Forwarder,
-    key: &'a Key,
+    key: &'a QueryKey,
 }
 
-impl Drop for Leader<'_> {
+impl Drop for InFlightGuard<'_> {
     fn drop(&mut self) {
-        lock(&self.forwarder.under_way).remove(self.key);
+        lock(&self.forwarder.in_flight).remove(self.key);
     }
 }
 

@@ -6,19 +6,19 @@ use std::sync::{Arc, LazyLock};
 use crate::config::clients_default;
 use crate::forward::Forwarder;
 use crate::metrics::Metrics;
-use crate::names::Names;
 use crate::packet;
-use crate::server::{Reaction, Server, Transport};
+use crate::server::{DnsServer, DnsTransport, QueryAction};
+use crate::zone::DnsZone;
 
 /// An answer is the query's, and walks as it should.
 pub fn queries(bytes: &[u8]) {
-    static SERVER: LazyLock<Arc<Server>> = LazyLock::new(|| server_of(Arc::default(), &[]));
+    static SERVER: LazyLock<Arc<DnsServer>> = LazyLock::new(|| server_of(Arc::default(), &[]));
     let caller = IpAddr::V4(Ipv4Addr::LOCALHOST);
-    if let Reaction::Reply(answer) = SERVER.react(bytes, caller, Transport::Udp) {
+    if let QueryAction::Reply(answer) = SERVER.handle(bytes, caller, DnsTransport::Udp) {
         assert_eq!(answer[..2], bytes[..2]);
         // A question that cannot be read cannot be repeated.
-        let is_head = answer.len() == packet::HEADER;
-        assert!(is_head || packet::layout(&answer).is_some(), "{answer:?}");
+        let is_header_only = answer.len() == packet::HEADER;
+        assert!(is_header_only || packet::layout(&answer).is_some(), "{answer:?}");
     }
     for (at, _) in packet::layout(bytes).into_iter().flat_map(|layout| layout.ttls) {
         assert!(at + 4 <= bytes.len());
@@ -26,9 +26,9 @@ pub fn queries(bytes: &[u8]) {
 }
 
 /// With the usual settings.
-pub(crate) fn server_of(names: Arc<Names>, upstreams: &[SocketAddr]) -> Arc<Server> {
+pub(crate) fn server_of(names: Arc<DnsZone>, upstreams: &[SocketAddr]) -> Arc<DnsServer> {
     let metrics = Arc::new(Metrics::default());
     let forwarder =
         Forwarder::new(upstreams.iter().copied().map(Into::into).collect(), metrics.clone());
-    Arc::new(Server::new(names, forwarder, clients_default(), metrics))
+    Arc::new(DnsServer::new(names, forwarder, clients_default(), metrics))
 }

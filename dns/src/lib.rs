@@ -20,13 +20,13 @@ mod limits;
 mod listen;
 mod machine;
 mod metrics;
-mod names;
 mod packet;
+mod refusal_log;
 mod resolvers;
 mod server;
 mod sources;
-mod strangers;
 mod tls;
+mod zone;
 
 pub use config::Config;
 pub use control::run;

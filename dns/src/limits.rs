@@ -9,7 +9,7 @@ pub(crate) use rialto_types::limits::*;
 
 /// How long ago the machine's resolvers and routes were looked at, at most: a person who repairs
 /// them looks again within seconds.
-pub(crate) const MACHINE_LOOK: Duration = Duration::from_secs(1);
+pub(crate) const HOST_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 // DNS
 
@@ -27,7 +27,7 @@ pub(crate) const DNS_QUERY_BYTES_MAX: usize = 2_048;
 /// Bytes of ready answers that each thread keeps: some 15,000 questions of one address.
 pub(crate) const DNS_ANSWERS_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Refused clients are told of no more often than this.
-pub(crate) const STRANGERS_TOLD: Duration = Duration::from_secs(60);
+pub(crate) const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// Ports that the system may choose until one is free for both UDP and TCP: few are in use for one.
 pub(crate) const DNS_PORT_ATTEMPTS_MAX: usize = 100;
 /// Bytes of a UDP answer to a client without EDNS (RFC 1035, 2.3.4).
@@ -53,7 +53,7 @@ pub(crate) const DNS_UPSTREAMS_MAX: usize = 3;
 /// One upstream resolver has this long: three fit in the 5 s that clients wait.
 pub(crate) const DNS_FORWARD_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// A query over TLS that has no answer by then is also sent on a new connection.
-pub(crate) const DNS_TLS_SILENCE_MAX: Duration = Duration::from_millis(700);
+pub(crate) const DNS_TLS_HEDGE_DELAY: Duration = Duration::from_millis(700);
 /// Answers with a wrong id or question after which UDP is given up for TCP: somebody is guessing.
 pub(crate) const DNS_FORGERIES_MAX: usize = 3;
 /// Answers in the cache, and bytes of one: at most 32 MiB in all.

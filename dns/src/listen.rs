@@ -12,27 +12,27 @@ use tokio::net::TcpListener;
 
 mod datagrams;
 
-pub(crate) use datagrams::{Batch, Datagrams};
+pub(crate) use datagrams::{DnsUdpSocket, ReceiveBatch};
 
 /// All sockets of one address, with the same port also where the system chose it.
 #[derive(Debug)]
-pub(crate) struct Listener {
+pub(crate) struct DnsListener {
     pub(crate) address: SocketAddr,
     /// The kernel gives each client's queries to one of them.
-    pub(crate) udp: Vec<Arc<Datagrams>>,
+    pub(crate) udp: Vec<Arc<DnsUdpSocket>>,
     pub(crate) tcp: TcpListener,
 }
 
-impl Listener {
+impl DnsListener {
     pub(crate) async fn bind(address: SocketAddr) -> io::Result<Self> {
         let mut attempts = 1;
         loop {
             let bound = Self::bind_once(address).await;
             // A port that the system chose as free for UDP may be in use for TCP; the next one may
             // be free for both.
-            let is_chosen = address.port() == 0 && attempts < limits::DNS_PORT_ATTEMPTS_MAX;
+            let may_retry = address.port() == 0 && attempts < limits::DNS_PORT_ATTEMPTS_MAX;
             match bound {
-                Err(error) if is_chosen && error.kind() == io::ErrorKind::AddrInUse => {
+                Err(error) if may_retry && error.kind() == io::ErrorKind::AddrInUse => {
                     attempts += 1;
                 }
                 bound => return bound,
@@ -41,8 +41,8 @@ impl Listener {
     }
 
     async fn bind_once(address: SocketAddr) -> io::Result<Self> {
-        let udp = Datagrams::bind(address, sockets())?;
-        udp[0].tell_room()?;
+        let udp = DnsUdpSocket::bind(address, socket_count())?;
+        udp[0].check_receive_buffer()?;
         let address = udp[0].address()?;
         let tcp = TcpListener::bind(address).await?;
         Ok(Self { address, udp: udp.into_iter().map(Arc::new).collect(), tcp })
@@ -50,13 +50,13 @@ impl Listener {
 }
 
 /// One for each core, and two at least: a client that floods one leaves the others free.
-fn sockets() -> usize {
+fn socket_count() -> usize {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     cores.clamp(limits::DNS_SOCKETS_MIN, limits::DNS_SOCKETS_MAX)
 }
 
 /// Lets queries that come at once wait for their turn.
-pub(crate) fn make_room(socket: &impl AsFd) -> io::Result<()> {
+pub(crate) fn grow_receive_buffer(socket: &impl AsFd) -> io::Result<()> {
     let wanted = limits::DNS_SOCKET_BYTES;
     let options = SockRef::from(socket);
     // The forced form passes over the system's bound and needs CAP_NET_ADMIN.

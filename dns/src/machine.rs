@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use crate::limits;
 use ipnet::{Ipv4Net, Ipv6Net};
-use rialto_core::answer::Routed;
+use rialto_core::answer::RoutedFamilies;
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::InstanceId;
 use rialto_types::snapshot::Snapshot;
@@ -21,9 +21,9 @@ use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 
 use crate::config::Upstream;
-use crate::names::Names;
-use crate::resolvers::{self, Places};
-use crate::server::Server;
+use crate::resolvers::{self, ResolverDiscovery};
+use crate::server::DnsServer;
+use crate::zone::DnsZone;
 
 /// The kernel's IPv6 routes as text, those of addresses that are local included.
 const ROUTES: &str = "/proc/net/ipv6_route";
@@ -34,27 +34,27 @@ const RANGE_BITS: u8 = 64;
 const RANGE_BITS_V4: u8 = 16;
 
 #[derive(Debug)]
-pub(crate) struct Machine {
+pub(crate) struct HostMonitor {
     pub(crate) id: InstanceId,
-    pub(crate) names: Arc<Names>,
-    pub(crate) server: Arc<Server>,
+    pub(crate) zone: Arc<DnsZone>,
+    pub(crate) server: Arc<DnsServer>,
     /// `None` where the settings name the resolvers.
-    pub(crate) places: Option<Places>,
+    pub(crate) discovery: Option<ResolverDiscovery>,
     /// Whether it has the agent's socket: then the cluster's gateways are here, too.
-    pub(crate) has_all_parts: bool,
+    pub(crate) is_colocated: bool,
     pub(crate) findings: watch::Sender<Vec<Finding>>,
 }
 
 /// What one look showed.
 #[derive(Debug)]
-struct Seen {
+struct HostStatus {
     /// `None` where the settings name them.
     resolvers: Option<Vec<SocketAddr>>,
     unrouted: Option<Unrouted>,
     /// An IPv4 virtual IP that leads nowhere, although it should lead here.
-    unreached: Option<Ipv4Addr>,
+    unrouted_v4: Option<Ipv4Addr>,
     /// Resolvers of which none answers.
-    silent: Vec<Upstream>,
+    unreachable: Vec<Upstream>,
 }
 
 /// An IPv6 virtual IP that leads nowhere.
@@ -62,63 +62,67 @@ struct Seen {
 struct Unrouted {
     address: Ipv6Addr,
     /// Whether the machine has a network of IPv6, so that somebody may want it.
-    is_missed: bool,
+    host_has_ipv6: bool,
 }
 
-impl Machine {
+impl HostMonitor {
     /// Looks until dropped.
     pub(crate) async fn watch(self) {
-        let mut ticks = tokio::time::interval(limits::MACHINE_LOOK);
+        let mut ticks = tokio::time::interval(limits::HOST_POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            let (places, snapshot) = (self.places.clone(), self.names.held().snapshot.clone());
-            let has_all_parts = self.has_all_parts;
+            let (discovery, snapshot) =
+                (self.discovery.clone(), self.zone.current().snapshot.clone());
+            let is_colocated = self.is_colocated;
             let forwarder = &self.server.forwarder;
-            let silent =
-                if forwarder.is_silent() { forwarder.upstreams().to_vec() } else { Vec::new() };
-            let look = move || Seen {
-                resolvers: places.map(|places| places.find()),
-                unrouted: snapshot.as_ref().and_then(|it| unrouted(it, Path::new(ROUTES))),
-                unreached: snapshot.filter(|_| has_all_parts).and_then(|it| unreached(&it)),
-                silent,
+            let unreachable = if forwarder.is_unreachable() {
+                forwarder.upstreams().to_vec()
+            } else {
+                Vec::new()
             };
-            if let Ok(seen) = tokio::task::spawn_blocking(look).await {
-                self.take(seen);
+            let poll = move || HostStatus {
+                resolvers: discovery.map(|discovery| discovery.find()),
+                unrouted: snapshot.as_ref().and_then(|it| unrouted(it, Path::new(ROUTES))),
+                unrouted_v4: snapshot.filter(|_| is_colocated).and_then(|it| unrouted_v4(&it)),
+                unreachable,
+            };
+            if let Ok(status) = tokio::task::spawn_blocking(poll).await {
+                self.apply(status);
             }
         }
     }
 
-    fn take(&self, seen: Seen) {
-        let found = findings(&self.id, &seen);
-        if let Some(resolvers) = seen.resolvers {
+    fn apply(&self, status: HostStatus) {
+        let found = findings(&self.id, &status);
+        if let Some(resolvers) = status.resolvers {
             let upstreams: Vec<Upstream> = resolvers.into_iter().map(Upstream::from).collect();
             if *self.server.forwarder.upstreams() != upstreams {
                 tracing::info!(?upstreams, "the machine's resolvers changed");
                 self.server.forwarder.set_upstreams(upstreams);
             }
         }
-        self.names.set_routed(match seen.unrouted {
-            Some(_) => Routed::Ipv4Only,
-            None => Routed::Both,
+        self.zone.set_routed(match status.unrouted {
+            Some(_) => RoutedFamilies::Ipv4Only,
+            None => RoutedFamilies::Both,
         });
-        self.findings.send_if_modified(|held| {
-            let is_new = *held != found;
+        self.findings.send_if_modified(|current| {
+            let is_new = *current != found;
             if is_new {
                 for finding in &found {
                     let fix = finding.fix.as_deref().unwrap_or_default();
                     tracing::warn!(about = finding.about, fix, "{}", finding.text);
                 }
-                *held = found;
+                *current = found;
             }
             is_new
         });
     }
 }
 
-fn findings(id: &InstanceId, seen: &Seen) -> Vec<Finding> {
+fn findings(id: &InstanceId, status: &HostStatus) -> Vec<Finding> {
     let mut findings = Vec::new();
-    if seen.resolvers.as_ref().is_some_and(Vec::is_empty) {
+    if status.resolvers.as_ref().is_some_and(Vec::is_empty) {
         let text = format!(
             "DNS proxy {id} has no resolver for names that are not federated: `{}` names only \
              the proxy itself",
@@ -127,17 +131,17 @@ fn findings(id: &InstanceId, seen: &Seen) -> Vec<Finding> {
         let fix = "name the network's resolvers in the proxy's setting `upstreams`";
         findings.push(Finding::new("other names", FindingLevel::Failed, text).with_fix(fix));
     }
-    if !seen.silent.is_empty() {
-        let silent: Vec<String> = seen.silent.iter().map(Upstream::to_string).collect();
+    if !status.unreachable.is_empty() {
+        let unreachable: Vec<String> = status.unreachable.iter().map(Upstream::to_string).collect();
         let text = format!(
             "DNS proxy {id} gets no answer from {}: names that are not federated do not resolve",
-            silent.join(", ")
+            unreachable.join(", ")
         );
         let fix = "let the proxy reach them by UDP and TCP, or name others in its setting \
                    `upstreams`";
         findings.push(Finding::new("other names", FindingLevel::Failed, text).with_fix(fix));
     }
-    if let Some(address) = seen.unreached {
+    if let Some(address) = status.unrouted_v4 {
         let range = Ipv4Net::new(address, RANGE_BITS_V4).expect("fewer than 32 bits").trunc();
         let text = format!(
             "virtual IPs are not routed to this machine, that of DNS proxy {id}: no call from here \
@@ -146,7 +150,7 @@ fn findings(id: &InstanceId, seen: &Seen) -> Vec<Finding> {
         let fix = format!("`ip route replace local {range} dev lo`, with the `vipRange`");
         findings.push(Finding::new("IPv4 route", FindingLevel::Warning, text).with_fix(fix));
     }
-    if let Some(Unrouted { address, is_missed: true }) = seen.unrouted {
+    if let Some(Unrouted { address, host_has_ipv6: true }) = status.unrouted {
         let range = Ipv6Net::new(address, RANGE_BITS).expect("fewer than 128 bits").trunc();
         let text = format!(
             "virtual IPs of IPv6 are not routed to the gateway of DNS proxy {id}, which \
@@ -159,7 +163,7 @@ fn findings(id: &InstanceId, seen: &Seen) -> Vec<Finding> {
 }
 
 /// A virtual IP that is no address of this machine.
-fn unreached(snapshot: &Snapshot) -> Option<Ipv4Addr> {
+fn unrouted_v4(snapshot: &Snapshot) -> Option<Ipv4Addr> {
     let all = snapshot.services.values().flat_map(|service| &service.virtual_ips);
     let address = all.copied().find_map(|ip| match ip {
         IpAddr::V4(ip) => Some(ip),
@@ -183,22 +187,22 @@ fn unrouted(snapshot: &Snapshot, routes: &Path) -> Option<Unrouted> {
     let (v4, v6) = both.next()?;
     UdpSocket::bind((v4, 0)).ok()?;
     // A kernel without IPv6 has no such file.
-    let own = own_ranges(&std::fs::read_to_string(routes).unwrap_or_default());
-    judge(v6, &own)
+    let own = local_ranges(&std::fs::read_to_string(routes).unwrap_or_default());
+    check_route(v6, &own)
 }
 
-fn judge(address: Ipv6Addr, own: &[Ipv6Net]) -> Option<Unrouted> {
+fn check_route(address: Ipv6Addr, own: &[Ipv6Net]) -> Option<Unrouted> {
     let is_of_network = |range: &Ipv6Net| {
         let address = range.addr();
         range.prefix_len() == 128 && !address.is_loopback() && !address.is_unicast_link_local()
     };
     let is_routed = own.iter().any(|range| range.contains(&address));
-    (!is_routed).then(|| Unrouted { address, is_missed: own.iter().any(is_of_network) })
+    (!is_routed).then(|| Unrouted { address, host_has_ipv6: own.iter().any(is_of_network) })
 }
 
 /// The addresses that are the machine's own. A socket cannot tell: to bind to one that only a route
 /// makes local is refused for IPv6.
-fn own_ranges(routes: &str) -> Vec<Ipv6Net> {
+fn local_ranges(routes: &str) -> Vec<Ipv6Net> {
     let range = |line: &str| {
         let fields: Vec<&str> = line.split_ascii_whitespace().collect();
         let [destination, bits, _, _, _, _, _, _, flags, _] = fields[..] else { return None };

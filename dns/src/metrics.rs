@@ -6,45 +6,46 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Reason {
+struct DnsReasonLabel {
     reason: &'static str,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Transport {
+struct DnsTransportLabel {
     transport: &'static str,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Source {
+struct DnsSourceLabel {
     source: &'static str,
 }
 
 /// Counters of one proxy.
 #[derive(Debug)]
 pub(crate) struct Metrics {
-    queries: Family<Transport, Counter>,
-    answers: Family<Source, Counter>,
-    refused: Family<Reason, Counter>,
-    upstream_errors: Family<Reason, Counter>,
+    queries: Family<DnsTransportLabel, Counter>,
+    answers: Family<DnsSourceLabel, Counter>,
+    refused: Family<DnsReasonLabel, Counter>,
+    upstream_errors: Family<DnsReasonLabel, Counter>,
     pub(crate) forgeries: Counter,
     // Those that most queries count are not looked up for each.
     pub(crate) udp_queries: Counter,
     pub(crate) tcp_queries: Counter,
-    pub(crate) own_answers: Counter,
+    pub(crate) zone_answers: Counter,
     pub(crate) cached_answers: Counter,
 }
 
 impl Default for Metrics {
     fn default() -> Self {
-        let queries: Family<Transport, Counter> = Family::default();
-        let answers: Family<Source, Counter> = Family::default();
-        let of = |transport| Counter::clone(&queries.get_or_create(&Transport { transport }));
-        let from = |source| Counter::clone(&answers.get_or_create(&Source { source }));
+        let queries: Family<DnsTransportLabel, Counter> = Family::default();
+        let answers: Family<DnsSourceLabel, Counter> = Family::default();
+        let of =
+            |transport| Counter::clone(&queries.get_or_create(&DnsTransportLabel { transport }));
+        let from = |source| Counter::clone(&answers.get_or_create(&DnsSourceLabel { source }));
         Self {
             udp_queries: of("udp"),
             tcp_queries: of("tcp"),
-            own_answers: from("federation"),
+            zone_answers: from("federation"),
             cached_answers: from("cache"),
             queries,
             answers,
@@ -68,19 +69,19 @@ impl Metrics {
     }
 
     pub(crate) fn count_answer(&self, source: &'static str) {
-        self.answers.get_or_create(&Source { source }).inc();
+        self.answers.get_or_create(&DnsSourceLabel { source }).inc();
     }
 
     pub(crate) fn count_refused(&self, reason: &'static str) {
-        self.refused.get_or_create(&Reason { reason }).inc();
+        self.refused.get_or_create(&DnsReasonLabel { reason }).inc();
     }
 
     pub(crate) fn count_upstream_error(&self, reason: &'static str) {
-        self.upstream_errors.get_or_create(&Reason { reason }).inc();
+        self.upstream_errors.get_or_create(&DnsReasonLabel { reason }).inc();
     }
 
     #[cfg(test)]
     pub(crate) fn refused(&self, reason: &'static str) -> u64 {
-        self.refused.get_or_create(&Reason { reason }).get()
+        self.refused.get_or_create(&DnsReasonLabel { reason }).get()
     }
 }

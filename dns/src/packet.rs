@@ -11,7 +11,7 @@ pub(crate) mod code {
     pub(crate) const NO_ERROR: u8 = 0;
     pub(crate) const FORMAT_ERROR: u8 = 1;
     pub(crate) const SERVER_FAILURE: u8 = 2;
-    pub(crate) const NO_SUCH_NAME: u8 = 3;
+    pub(crate) const NXDOMAIN: u8 = 3;
     pub(crate) const NOT_IMPLEMENTED: u8 = 4;
     pub(crate) const REFUSED: u8 = 5;
     pub(crate) const BAD_VERSION: u16 = 16;
@@ -24,10 +24,10 @@ pub(crate) const OPT_BYTES: usize = 11;
 
 /// The fixed part of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Header {
+pub(crate) struct DnsHeader {
     pub(crate) id: u16,
-    pub(crate) is_answer: bool,
-    pub(crate) operation: u8,
+    pub(crate) is_response: bool,
+    pub(crate) opcode: u8,
     pub(crate) is_truncated: bool,
     pub(crate) recursion_desired: bool,
     pub(crate) checking_disabled: bool,
@@ -37,13 +37,13 @@ pub(crate) struct Header {
 }
 
 /// The header, unless the message is too short to have one.
-pub(crate) fn header(packet: &[u8]) -> Option<Header> {
+pub(crate) fn header(packet: &[u8]) -> Option<DnsHeader> {
     let fixed = packet.get(..HEADER)?;
     let number = |at: usize| u16::from_be_bytes([fixed[at], fixed[at + 1]]);
-    Some(Header {
+    Some(DnsHeader {
         id: number(0),
-        is_answer: fixed[2] & 0x80 != 0,
-        operation: fixed[2] >> 3 & 0x0f,
+        is_response: fixed[2] & 0x80 != 0,
+        opcode: fixed[2] >> 3 & 0x0f,
         is_truncated: fixed[2] & 0x02 != 0,
         recursion_desired: fixed[2] & 0x01 != 0,
         checking_disabled: fixed[3] & 0x10 != 0,
@@ -54,7 +54,7 @@ pub(crate) fn header(packet: &[u8]) -> Option<Header> {
 
 /// The first question.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Question<'a> {
+pub(crate) struct WireQuestion<'a> {
     /// In wire form, with the root label.
     pub(crate) name: &'a [u8],
     pub(crate) kind: u16,
@@ -63,9 +63,9 @@ pub(crate) struct Question<'a> {
     pub(crate) end: usize,
 }
 
-impl Question<'_> {
+impl WireQuestion<'_> {
     /// Names are equal in any case (RFC 1035, 2.3.3; RFC 4343).
-    pub(crate) fn is_same(&self, other: &Question<'_>) -> bool {
+    pub(crate) fn is_same(&self, other: &WireQuestion<'_>) -> bool {
         // Length bytes are below 64 and so not letters.
         self.name.eq_ignore_ascii_case(other.name)
             && (self.kind, self.class) == (other.kind, other.class)
@@ -73,7 +73,7 @@ impl Question<'_> {
 }
 
 /// Reads the first question. There is nothing before it that a pointer could lead to.
-pub(crate) fn question(packet: &[u8]) -> Option<Question<'_>> {
+pub(crate) fn question(packet: &[u8]) -> Option<WireQuestion<'_>> {
     let mut at = HEADER;
     loop {
         let length = usize::from(*packet.get(at)?);
@@ -92,7 +92,7 @@ pub(crate) fn question(packet: &[u8]) -> Option<Question<'_>> {
     }
     let end = at + QUESTION_FIXED;
     let fixed = packet.get(at..end)?;
-    Some(Question {
+    Some(WireQuestion {
         name: &packet[HEADER..at],
         kind: u16::from_be_bytes([fixed[0], fixed[1]]),
         class: u16::from_be_bytes([fixed[2], fixed[3]]),
@@ -223,9 +223,9 @@ fn skip_name(packet: &[u8], mut at: usize) -> Option<usize> {
 }
 
 /// A query without a message: header and nothing else, for what could not be read further.
-pub(crate) fn bare_error(query: &Header, code: u8) -> Vec<u8> {
+pub(crate) fn bare_error(query: &DnsHeader, code: u8) -> Vec<u8> {
     let [high, low] = query.id.to_be_bytes();
-    let flags = 0x80 | (query.operation & 0x0f) << 3 | u8::from(query.recursion_desired);
+    let flags = 0x80 | (query.opcode & 0x0f) << 3 | u8::from(query.recursion_desired);
     vec![high, low, flags, 0x80 | code & 0x0f, 0, 0, 0, 0, 0, 0, 0, 0]
 }
 

@@ -20,22 +20,22 @@ const PORT: u16 = 53;
 
 /// Where resolvers are looked for, best first.
 #[derive(Debug, Clone)]
-pub(crate) struct Places {
+pub(crate) struct ResolverDiscovery {
     files: Vec<PathBuf>,
     /// Where those that were found are kept, in the same form.
-    kept: PathBuf,
+    cache_file: PathBuf,
     /// The addresses that this proxy listens on.
     own: Vec<SocketAddr>,
 }
 
-impl Places {
-    pub(crate) fn new(data_folder: &Path, own: Vec<SocketAddr>) -> Self {
+impl ResolverDiscovery {
+    pub(crate) fn new(data_dir: &Path, own: Vec<SocketAddr>) -> Self {
         let files = [&[SYSTEM_FILE], PLATFORM_FILES].concat();
-        Self::of(files.into_iter().map(PathBuf::from).collect(), data_folder, own)
+        Self::with_files(files.into_iter().map(PathBuf::from).collect(), data_dir, own)
     }
 
-    pub(crate) fn of(files: Vec<PathBuf>, data_folder: &Path, own: Vec<SocketAddr>) -> Self {
-        Self { files, kept: data_folder.join("resolvers.conf"), own }
+    pub(crate) fn with_files(files: Vec<PathBuf>, data_dir: &Path, own: Vec<SocketAddr>) -> Self {
+        Self { files, cache_file: data_dir.join("resolvers.conf"), own }
     }
 
     /// The resolvers of the first file that names one which is not this proxy. They are kept for a
@@ -43,16 +43,16 @@ impl Places {
     pub(crate) fn find(&self) -> Vec<SocketAddr> {
         let read = |path: &PathBuf| read(&std::fs::read_to_string(path).unwrap_or_default());
         let others = |path: &PathBuf| others(read(path), &self.own);
-        let kept = others(&self.kept);
+        let cached = others(&self.cache_file);
         let Some(found) = self.files.iter().map(others).find(|found| !found.is_empty()) else {
             // The C library asks this machine where nobody is named.
             let local = SocketAddr::from((Ipv4Addr::LOCALHOST, PORT));
-            return if kept.is_empty() { self::others([local], &self.own) } else { kept };
+            return if cached.is_empty() { self::others([local], &self.own) } else { cached };
         };
-        if found != kept
-            && let Err(error) = std::fs::write(&self.kept, write(&found))
+        if found != cached
+            && let Err(error) = std::fs::write(&self.cache_file, write(&found))
         {
-            let path = self.kept.display();
+            let path = self.cache_file.display();
             tracing::debug!(%path, %error, "the machine's resolvers could not be kept");
         }
         found

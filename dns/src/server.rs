@@ -17,12 +17,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use ipnet::IpNet;
 
-use crate::answers::{Answers, Found};
-use crate::convert::{self, Query};
+use crate::answers::{AnswerCache, ZoneLookup};
+use crate::convert::{self, DnsQuery};
 use crate::forward::Forwarder;
 use crate::metrics::Metrics;
-use crate::names::Names;
-use crate::strangers::Strangers;
+use crate::refusal_log::RefusalLog;
+use crate::zone::DnsZone;
 
 mod tcp;
 mod udp;
@@ -31,119 +31,124 @@ mod udp;
 const TCP_BYTES_MAX: usize = u16::MAX as usize;
 
 #[derive(Debug)]
-pub(crate) struct Server {
-    names: Arc<Names>,
+pub(crate) struct DnsServer {
+    zone: Arc<DnsZone>,
     pub(crate) forwarder: Forwarder,
     /// Who is answered.
     clients: Vec<IpNet>,
-    strangers: Strangers,
+    refusal_log: RefusalLog,
     metrics: Arc<Metrics>,
     /// Those that connections share.
-    answers: Mutex<Answers>,
+    answers: Mutex<AnswerCache>,
 }
 
 /// What a packet gets.
 #[derive(Debug)]
-pub(crate) enum Reaction {
-    Silence,
+pub(crate) enum QueryAction {
+    Ignore,
     Reply(Vec<u8>),
-    Forward(Query),
+    Forward(DnsQuery),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Transport {
+pub(crate) enum DnsTransport {
     Udp,
     Tcp,
 }
 
-impl Transport {
-    fn limit(self, query: &Query) -> usize {
+impl DnsTransport {
+    fn limit(self, query: &DnsQuery) -> usize {
         match self {
-            Transport::Udp => query.udp_limit(),
-            Transport::Tcp => TCP_BYTES_MAX,
+            DnsTransport::Udp => query.udp_limit(),
+            DnsTransport::Tcp => TCP_BYTES_MAX,
         }
     }
 }
 
-impl Server {
+impl DnsServer {
     pub(crate) fn new(
-        names: Arc<Names>,
+        zone: Arc<DnsZone>,
         forwarder: Forwarder,
         clients: Vec<IpNet>,
         metrics: Arc<Metrics>,
     ) -> Self {
-        let (strangers, answers) = (Strangers::default(), Mutex::default());
-        Self { names, forwarder, clients, strangers, metrics, answers }
+        let (refusal_log, answers) = (RefusalLog::default(), Mutex::default());
+        Self { zone, forwarder, clients, refusal_log, metrics, answers }
     }
 
     /// As `react_with`, for who has no answers of its own.
-    pub(crate) fn react(&self, bytes: &[u8], source: IpAddr, transport: Transport) -> Reaction {
-        // A panic elsewhere leaves answers that are whole.
-        let mut answers = self.answers.lock().unwrap_or_else(PoisonError::into_inner);
-        self.react_with(&mut answers, bytes, source, transport)
-    }
-
-    fn react_with(
+    pub(crate) fn handle(
         &self,
-        answers: &mut Answers,
         bytes: &[u8],
         source: IpAddr,
-        transport: Transport,
-    ) -> Reaction {
+        transport: DnsTransport,
+    ) -> QueryAction {
+        // A panic elsewhere leaves answers that are whole.
+        let mut answers = self.answers.lock().unwrap_or_else(PoisonError::into_inner);
+        self.handle_with(&mut answers, bytes, source, transport)
+    }
+
+    fn handle_with(
+        &self,
+        answers: &mut AnswerCache,
+        bytes: &[u8],
+        source: IpAddr,
+        transport: DnsTransport,
+    ) -> QueryAction {
         match transport {
-            Transport::Udp => self.metrics.udp_queries.inc(),
-            Transport::Tcp => self.metrics.tcp_queries.inc(),
+            DnsTransport::Udp => self.metrics.udp_queries.inc(),
+            DnsTransport::Tcp => self.metrics.tcp_queries.inc(),
         };
         let read = convert::read(bytes);
-        if !self.admits(source) {
+        if !self.is_allowed(source) {
             return self.refuse(read, source);
         }
         let query = match read {
             Ok(query) => query,
             Err(refusal) => {
                 self.metrics.count_refused(refusal.reason);
-                return refusal.reply.map_or(Reaction::Silence, Reaction::Reply);
+                return refusal.reply.map_or(QueryAction::Ignore, QueryAction::Reply);
             }
         };
         let limit = transport.limit(&query);
-        match answers.find(&self.names, &query) {
-            Found::Ours(answer) => {
-                self.metrics.own_answers.inc();
-                return Reaction::Reply(answer.reply(&query, limit, rand::random()));
+        match answers.find(&self.zone, &query) {
+            ZoneLookup::InZone(answer) => {
+                self.metrics.zone_answers.inc();
+                return QueryAction::Reply(answer.reply(&query, limit, rand::random()));
             }
-            Found::NotYet => {
+            ZoneLookup::NotReady => {
                 self.metrics.count_refused("no-snapshot");
-                return Reaction::Reply(query.failure());
+                return QueryAction::Reply(query.failure());
             }
-            Found::NotOurs => {}
+            ZoneLookup::OutOfZone => {}
         }
         if !query.header.recursion_desired {
             self.metrics.count_refused("no-recursion");
-            return Reaction::Reply(query.refused());
+            return QueryAction::Reply(query.refused());
         }
         match self.forwarder.cached(&query) {
             Some(answer) => {
                 self.metrics.cached_answers.inc();
-                Reaction::Reply(query.forwarded(&answer, limit))
+                QueryAction::Reply(query.forwarded(&answer, limit))
             }
-            None => Reaction::Forward(query),
+            None => QueryAction::Forward(query),
         }
     }
 
     /// What a stranger gets: its own question, without which resolvers take the answer for a broken
     /// one.
-    fn refuse(&self, read: Result<Query, convert::Refusal>, source: IpAddr) -> Reaction {
+    fn refuse(&self, read: Result<DnsQuery, convert::InvalidQuery>, source: IpAddr) -> QueryAction {
         self.metrics.count_refused("client");
-        self.strangers.tell(source);
+        self.refusal_log.log(source);
         let reply = match read {
             Ok(query) => Some(query.refused()),
             // Answers with answers would loop, and go to whom somebody forged.
             Err(refusal) => refusal.reply,
         };
-        reply.map_or(Reaction::Silence, Reaction::Reply)
+        reply.map_or(QueryAction::Ignore, QueryAction::Reply)
     }
 
-    async fn forward(&self, query: &Query, source: IpAddr, limit: usize) -> Vec<u8> {
+    async fn forward(&self, query: &DnsQuery, source: IpAddr, limit: usize) -> Vec<u8> {
         match self.forwarder.resolve(query, source.to_canonical()).await {
             Ok(answer) => {
                 self.metrics.count_answer("upstream");
@@ -157,7 +162,7 @@ impl Server {
         }
     }
 
-    fn admits(&self, source: IpAddr) -> bool {
+    fn is_allowed(&self, source: IpAddr) -> bool {
         let source = source.to_canonical();
         self.clients.iter().any(|range| range.contains(&source))
     }

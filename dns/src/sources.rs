@@ -6,25 +6,25 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Places by source address, the same number for each. Clones share them.
 #[derive(Debug, Clone)]
-pub(crate) struct Sources {
+pub(crate) struct SourceLimiter {
     counts: Arc<Mutex<BTreeMap<IpAddr, usize>>>,
     limit: usize,
 }
 
 /// A place that is given back when dropped.
 #[derive(Debug)]
-pub(crate) struct Place {
-    sources: Sources,
+pub(crate) struct SourcePermit {
+    limiter: SourceLimiter,
     source: IpAddr,
 }
 
-impl Sources {
+impl SourceLimiter {
     pub(crate) fn new(limit: usize) -> Self {
         Self { counts: Arc::default(), limit }
     }
 
     /// A place for `source`, if it has one left.
-    pub(crate) fn take(&self, source: IpAddr) -> Option<Place> {
+    pub(crate) fn try_acquire(&self, source: IpAddr) -> Option<SourcePermit> {
         let mut counts = self.counts();
         let count = counts.entry(source).or_default();
         if *count >= self.limit {
@@ -32,7 +32,7 @@ impl Sources {
         }
         *count += 1;
         drop(counts);
-        Some(Place { sources: self.clone(), source })
+        Some(SourcePermit { limiter: self.clone(), source })
     }
 
     fn counts(&self) -> MutexGuard<'_, BTreeMap<IpAddr, usize>> {
@@ -40,9 +40,9 @@ impl Sources {
     }
 }
 
-impl Drop for Place {
+impl Drop for SourcePermit {
     fn drop(&mut self) {
-        let mut counts = self.sources.counts();
+        let mut counts = self.limiter.counts();
         if let Some(count) = counts.get_mut(&self.source) {
             *count -= 1;
             if *count == 0 {

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use rialto_types::id::Revision;
 use rialto_types::snapshot::{
-    Entry, FailoverEntry, HeadlessEndpoint, ServiceEntry, Snapshot, UdpPort,
+    FailoverEntry, HeadlessEndpoint, ServiceEntry, Snapshot, SnapshotEntry, UdpServicePort,
 };
 
 pub(crate) use crate::fuzz::server_of;
-use crate::names::Names;
-use crate::server::Server;
+use crate::server::DnsServer;
+use crate::zone::DnsZone;
 
 /// A query: RD set, one question of class IN.
 pub(crate) fn query(name: &str, kind: u16) -> Vec<u8> {
@@ -96,7 +96,7 @@ pub(crate) fn snapshot() -> Snapshot {
             overprovisioning_percent: 140,
         },
     };
-    let udp_port = UdpPort {
+    let udp_port = UdpServicePort {
         name: Some("dns".parse().expect("a port name")),
         port: 53.try_into().expect("not 0"),
         clusters: vec![east.clone()],
@@ -109,13 +109,14 @@ pub(crate) fn snapshot() -> Snapshot {
         service("db", 1, &[], 60),
     ];
     let names = rialto_types::snapshot::NamesEntry { cluster: east.clone(), namespaces: None };
-    let entries = services.into_iter().map(Entry::Service).chain([Entry::Names(names)]);
+    let entries =
+        services.into_iter().map(SnapshotEntry::Service).chain([SnapshotEntry::Names(names)]);
     Snapshot::from_entries(Revision::new(1, 7), entries)
 }
 
 /// A server with the services above, for the default clients.
-pub(crate) fn server(upstreams: &[SocketAddr]) -> Arc<Server> {
-    let names = Arc::new(Names::default());
+pub(crate) fn server(upstreams: &[SocketAddr]) -> Arc<DnsServer> {
+    let names = Arc::new(DnsZone::default());
     names.set_snapshot(Arc::new(snapshot()));
     server_of(names, upstreams)
 }

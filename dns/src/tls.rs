@@ -12,13 +12,13 @@ use tokio_rustls::TlsAcceptor;
 pub use rialto_wire::identity::CertificateFiles;
 
 #[derive(Debug)]
-pub(crate) enum Certificate {
+pub(crate) enum DotCertificate {
     /// The proxy's identity, once it has one: for clients that want secrecy and check no name.
     Own(Arc<OnceLock<Identity>>),
     Files(CertificateFiles),
 }
 
-impl Certificate {
+impl DotCertificate {
     pub(crate) fn acceptor(self) -> TlsAcceptor {
         let mut config = ServerConfig::builder_with_provider(crypto::provider().clone())
             .with_safe_default_protocol_versions()
@@ -30,7 +30,7 @@ impl Certificate {
     }
 }
 
-impl ResolvesServerCert for Certificate {
+impl ResolvesServerCert for DotCertificate {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         match self {
             Self::Own(identity) => identity.get()?.resolve(hello),

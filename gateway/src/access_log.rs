@@ -19,12 +19,12 @@ use rialto_types::error::{Chain, Code};
 use rialto_types::id::{ClusterName, InstanceId, ServiceName, SpiffeId, Timestamp};
 use rialto_types::service::Transport;
 
-pub(crate) mod collected;
 mod line;
+pub(crate) mod otlp_sink;
 
 /// What one request or flow was. Borrowed: a record is written at once and never kept.
 #[derive(Debug, Clone)]
-pub struct Record<'a> {
+pub struct AccessRecord<'a> {
     /// When it began.
     pub time: Timestamp,
     /// Which gateway of the flow says this.
@@ -77,7 +77,7 @@ pub struct HttpRecord<'a> {
 #[derive(Debug)]
 pub struct AccessLog {
     buffer: RefCell<Vec<u8>>,
-    clock: RefCell<line::Clock>,
+    timestamps: RefCell<line::TimestampCache>,
     writer: Option<SyncSender<Vec<u8>>>,
     dropped: Cell<u64>,
 }
@@ -93,25 +93,25 @@ impl AccessLog {
     }
 
     /// For another worker, into the same output: lines stay whole.
-    pub fn another(&self) -> Self {
+    pub fn for_worker(&self) -> Self {
         Self::new(self.writer.clone())
     }
 
     /// Takes records and writes none.
-    pub fn off() -> Self {
+    pub fn disabled() -> Self {
         Self::new(None)
     }
 
     fn new(writer: Option<SyncSender<Vec<u8>>>) -> Self {
         Self {
             buffer: RefCell::default(),
-            clock: RefCell::default(),
+            timestamps: RefCell::default(),
             writer,
             dropped: Cell::new(0),
         }
     }
 
-    pub fn write(&self, record: &Record<'_>) {
+    pub fn write(&self, record: &AccessRecord<'_>) {
         if self.writer.is_none() {
             return;
         }
@@ -119,7 +119,7 @@ impl AccessLog {
         if buffer.capacity() == 0 {
             buffer.reserve(limits::ACCESS_LOG_BUFFER_BYTES + limits::ACCESS_LOG_LINE_BYTES);
         }
-        line::write(record, &mut self.clock.borrow_mut(), &mut buffer);
+        line::write(record, &mut self.timestamps.borrow_mut(), &mut buffer);
         let is_full = buffer.len() >= limits::ACCESS_LOG_BUFFER_BYTES;
         drop(buffer);
         if is_full {
@@ -141,7 +141,7 @@ impl AccessLog {
     }
 
     /// Flushes every moment, for as long as it is polled.
-    pub async fn keep_flushed(&self) {
+    pub async fn flush_periodically(&self) {
         loop {
             tokio::time::sleep(limits::ACCESS_LOG_DELAY_MAX).await;
             self.flush();
@@ -176,9 +176,9 @@ fn write_lines(mut output: Box<dyn Write + Send>, lines: &Receiver<Vec<u8>>) {
 
 /// As it is written.
 #[cfg(test)]
-pub(crate) fn line_of(record: &Record<'_>) -> Vec<u8> {
+pub(crate) fn line_of(record: &AccessRecord<'_>) -> Vec<u8> {
     let mut line = Vec::new();
-    line::write(record, &mut line::Clock::default(), &mut line);
+    line::write(record, &mut line::TimestampCache::default(), &mut line);
     line
 }
 

@@ -21,12 +21,12 @@ use rialto_core::admission::Permit;
 use rialto_core::authorize::{Call, Headers, Operation};
 use rialto_core::choose::HttpRequest;
 use rialto_core::refusal::Rejection;
-use rialto_core::retry::Failure;
+use rialto_core::retry::AttemptFailure;
 use rialto_types::error::Code;
 
-use crate::observe::Flow;
+use crate::observe::FlowInfo;
 use crate::shared::Tables;
-use crate::tunnel::header::Refusal;
+use crate::tunnel::header::StreamRefusal;
 
 pub(crate) mod inbound;
 pub(crate) mod outbound;
@@ -34,35 +34,38 @@ pub(crate) mod peer;
 pub(crate) mod permit;
 
 /// What a protocol supplies to both loops.
-pub(crate) trait Protocol {
+pub(crate) trait CallProtocol {
     /// How a call ends that needs no further attempt, well or badly.
     type Done;
 
     /// Connects to the endpoint and carries the call to its end.
-    async fn to_endpoint(&mut self, attempt: &ToEndpoint<'_>) -> Result<Self::Done, Failed>;
+    async fn to_endpoint(
+        &mut self,
+        attempt: &EndpointAttempt<'_>,
+    ) -> Result<Self::Done, AttemptError>;
 
     /// Resolves if the call cannot be held any longer, usually because its caller has left.
-    async fn hold(&mut self, _why: Hold) -> Stopped {
+    async fn hold(&mut self, _reason: HoldReason) -> CallAbort {
         std::future::pending().await
     }
 }
 
 /// An admitted attempt at an endpoint of the own cluster.
-pub(crate) struct ToEndpoint<'a> {
+pub(crate) struct EndpointAttempt<'a> {
     pub(crate) address: SocketAddr,
     /// The backend's port, as it is exported.
     pub(crate) port: u16,
-    pub(crate) flow: &'a Flow,
+    pub(crate) flow: &'a FlowInfo,
     pub(crate) permit: &'a Permit,
     /// Those by which the endpoint was chosen.
     pub(crate) tables: &'a Tables,
     /// `None` at the destination gateway, which retries nothing that was delivered.
-    pub(crate) plan: Option<outbound::Plan<'a>>,
+    pub(crate) retry: Option<outbound::RetryContext<'a>>,
 }
 
 /// Why a call is held back before an attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Hold {
+pub(crate) enum HoldReason {
     /// It waits in the queue of a circuit breaker.
     Queue,
     /// An injected fault delays it.
@@ -73,8 +76,8 @@ pub(crate) enum Hold {
 
 /// An attempt that gave the caller nothing.
 #[derive(Debug)]
-pub(crate) struct Failed {
-    pub(crate) failure: Failure,
+pub(crate) struct AttemptError {
+    pub(crate) failure: AttemptFailure,
     /// The `reason` label of the retry, if there is one.
     pub(crate) reason: &'static str,
     /// What the caller gets if this attempt was the last; `None` if the loop knows better.
@@ -82,24 +85,24 @@ pub(crate) struct Failed {
     pub(crate) can_replay: bool,
 }
 
-impl Failed {
-    pub(crate) fn new(failure: Failure, reason: &'static str) -> Self {
+impl AttemptError {
+    pub(crate) fn new(failure: AttemptFailure, reason: &'static str) -> Self {
         Self { failure, reason, rejection: None, can_replay: true }
     }
 
-    pub(crate) fn with(failure: Failure, rejection: Rejection) -> Self {
+    pub(crate) fn with_rejection(failure: AttemptFailure, rejection: Rejection) -> Self {
         let failed = Self::new(failure, rejection.reason);
         Self { rejection: Some(rejection), ..failed }
     }
 
-    pub(crate) fn refused(refusal: Refusal) -> Self {
-        Self::with(Failure::Refused(refusal.code), refusal.into())
+    pub(crate) fn refused(refusal: StreamRefusal) -> Self {
+        Self::with_rejection(AttemptFailure::Refused(refusal.code), refusal.into())
     }
 }
 
 /// Why the gateway ends a call itself.
 #[derive(Debug)]
-pub(crate) enum Stopped {
+pub(crate) enum CallAbort {
     /// Nothing of a response has reached the caller.
     Rejected(Rejection),
     /// A new snapshot forbids the call, which may be in the middle of its response.
@@ -111,10 +114,10 @@ pub(crate) enum Stopped {
     },
     /// An injected fault resets the call.
     FaultReset,
-    CallerLeft,
+    CallerClosed,
 }
 
-impl Stopped {
+impl CallAbort {
     /// For protocols that have no responses of their own.
     pub(crate) fn into_rejection(self) -> Rejection {
         match self {
@@ -122,7 +125,7 @@ impl Stopped {
             Self::FaultResponse { .. } | Self::FaultReset => {
                 Rejection::new(Code::FaultOnDemand, "fault", "a fault was injected")
             }
-            Self::CallerLeft => {
+            Self::CallerClosed => {
                 Rejection::new(Code::RequestMalformed, "client_gone", "the caller has left")
             }
         }
@@ -137,7 +140,7 @@ pub(crate) struct RequestView<'a> {
 }
 
 /// A flow, and its request if it is one, as policies see them.
-pub(crate) fn as_call<'a>(flow: &'a Flow, request: Option<RequestView<'a>>) -> Call<'a> {
+pub(crate) fn as_call<'a>(flow: &'a FlowInfo, request: Option<RequestView<'a>>) -> Call<'a> {
     let call = flow.as_call();
     let Some(RequestView { http, headers }) = request else { return call };
     let operation = Operation { http: Some(http), ..call.operation };

@@ -7,21 +7,21 @@ use std::time::Duration;
 
 use crate::limits;
 use rialto_core::memory::MEMORY_BUDGET_BYTES_MIN;
-use rialto_core::trace::Share;
+use rialto_core::trace::SampleRate;
 use rialto_types::duration;
 use rialto_types::id::InstanceId;
-use rialto_wire::enroll::{AgentService, Introducer, NoAgent};
-use rialto_wire::otlp::Collector;
+use rialto_wire::enroll::{AgentService, BootstrapSource, NoAgent};
+use rialto_wire::otlp::OtlpCollector;
 use serde::{Deserialize, Serialize};
 
 use crate::memory::MemoryBudget;
 use crate::metrics::Metrics;
-use crate::tunnel::{Carriers, Settings, quic};
+use crate::tunnel::{TransportMode, TunnelOptions, quic};
 pub use crate::udp_flows::UdpLimits;
 
 mod http;
 
-pub use http::{Http, Http1, Http2, InvalidLimit};
+pub use http::{Http1Config, Http2Config, HttpConfig, InvalidLimit};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -37,7 +37,7 @@ pub struct Config {
     /// Instead: the agent by the network, in Kubernetes.
     #[serde(default)]
     pub agent: Option<AgentService>,
-    pub tunnel: Tunnel,
+    pub tunnel: TunnelConfig,
     /// Threads that carry traffic; as many as there are cores for this process by default.
     #[serde(default)]
     pub workers: Option<usize>,
@@ -46,12 +46,12 @@ pub struct Config {
     #[serde(default)]
     pub memory_budget_bytes: Option<usize>,
     #[serde(default)]
-    pub capture: Capture,
+    pub capture: CaptureMode,
     #[serde(default)]
     pub udp: UdpLimits,
     /// Limits for HTTP/1.1 and HTTP/2.
     #[serde(default)]
-    pub http: Http,
+    pub http: HttpConfig,
     /// Health and metrics; on loopback, because they are not protected.
     #[serde(default = "admin_default")]
     pub admin: SocketAddr,
@@ -59,11 +59,11 @@ pub struct Config {
     pub access_log: AccessLogTarget,
     /// Who collects traces, and the access log where that says so.
     #[serde(default)]
-    pub otlp: Option<Collector>,
+    pub otlp: Option<OtlpCollector>,
     /// Of the requests that come without a trace, how many begin one that is followed: from 0 to 1.
     /// Nothing is traced without it; what fails always is with it.
     #[serde(default)]
-    pub trace_share: Option<Share>,
+    pub trace_share: Option<SampleRate>,
     /// After a request to stop, the gateway fails its readiness check and keeps listening until
     /// Kubernetes sends it no more connections, for this long at most.
     #[serde(default, with = "duration")]
@@ -81,7 +81,7 @@ pub struct Config {
 /// The listener for other gateways.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Tunnel {
+pub struct TunnelConfig {
     /// Address to listen on, by UDP and by TCP.
     pub listen: SocketAddr,
     /// The same as other clusters see it; `listen` by default.
@@ -89,7 +89,7 @@ pub struct Tunnel {
     pub advertise: Option<SocketAddr>,
     /// What carries flows to other gateways: by default what serves better, and what gets through.
     #[serde(default)]
-    pub carriers: Carriers,
+    pub carriers: TransportMode,
     /// TCP address by which other clusters reach the tunnel where UDP is blocked; the same address
     /// and port number as over UDP by default.
     #[serde(default)]
@@ -103,7 +103,7 @@ pub struct Tunnel {
 /// How connections of local workloads reach the gateway.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Capture {
+pub enum CaptureMode {
     /// The gateway listens on every virtual IP itself; gateways on one host share them.
     #[default]
     Bind,
@@ -161,7 +161,7 @@ pub enum Error {
 
 impl Config {
     pub fn check(&self) -> Result<(), Error> {
-        let Tunnel { listen, mtu_max, send_window_bytes, .. } = self.tunnel;
+        let TunnelConfig { listen, mtu_max, send_window_bytes, .. } = self.tunnel;
         if !(1_200..=8_972).contains(&mtu_max) {
             return Err(Error::Mtu(mtu_max));
         }
@@ -183,8 +183,8 @@ impl Config {
         if self.agent.is_none() && advertised.ip().is_unspecified() {
             return Err(Error::Advertise(listen));
         }
-        let is_dialled = |tcp: &SocketAddr| !tcp.ip().is_unspecified() && tcp.port() > 0;
-        if let Some(tcp) = self.tunnel.advertise_tcp.filter(|tcp| !is_dialled(tcp)) {
+        let is_dialable = |tcp: &SocketAddr| !tcp.ip().is_unspecified() && tcp.port() > 0;
+        if let Some(tcp) = self.tunnel.advertise_tcp.filter(|tcp| !is_dialable(tcp)) {
             return Err(Error::AdvertiseTcp(tcp));
         }
         if self.otlp.is_none() && self.trace_share.is_some() {
@@ -209,8 +209,8 @@ impl Config {
         self.workers.unwrap_or_else(cores).min(limits::WORKERS_MAX)
     }
 
-    pub(crate) fn introducer(&self) -> Result<Introducer, NoAgent> {
-        Introducer::of(self.agent_socket.as_ref(), self.agent.as_ref())
+    pub(crate) fn introducer(&self) -> Result<BootstrapSource, NoAgent> {
+        BootstrapSource::from_config(self.agent_socket.as_ref(), self.agent.as_ref())
     }
 
     /// What the agent is told of the tunnel's address; `None` leaves it to the agent.
@@ -223,15 +223,15 @@ impl Config {
         self.memory_budget_bytes.map_or_else(MemoryBudget::of_container, MemoryBudget::new)
     }
 
-    pub(crate) fn carrier(&self, metrics: &Metrics) -> Settings {
-        let quic = quic::Settings {
-            strays: Arc::clone(&metrics.strays),
+    pub(crate) fn tunnel_options(&self, metrics: &Metrics) -> TunnelOptions {
+        let quic = quic::QuicOptions {
+            stray_datagrams: Arc::clone(&metrics.stray_datagrams),
             budget: metrics.memory.clone(),
             mtu_max: self.tunnel.mtu_max,
             send_window_bytes: self.tunnel.send_window_bytes,
-            ..quic::Settings::new(self.tunnel.listen)
+            ..quic::QuicOptions::new(self.tunnel.listen)
         };
-        Settings { carriers: self.tunnel.carriers, quic }
+        TunnelOptions { transports: self.tunnel.carriers, quic }
     }
 }
 

@@ -26,15 +26,15 @@ use rialto_types::error::{Chain, Code, Problem};
 use rialto_types::finding::Finding;
 use rialto_types::id::{ClusterName, Role, TrustDomain};
 use rialto_types::local::LocalTable;
-use rialto_types::quota::{Demands, Shares};
+use rialto_types::quota::{Demands, QuotaShares};
 use rialto_types::snapshot::Snapshot;
-use rialto_types::traffic::Report;
+use rialto_types::traffic::TrafficReport;
 use rialto_wire::admin::{self, Admin};
-use rialto_wire::bridges::Bridges;
-use rialto_wire::enroll::{self, Folder};
+use rialto_wire::control_plane::ControlPlaneNodes;
+use rialto_wire::enroll::{self, IdentityDir};
 use rialto_wire::grpc::Routing;
 use rialto_wire::identity::{Identity, TrustBundle};
-use rialto_wire::subscribe::{self, Receiver};
+use rialto_wire::subscribe::{self, ConfigHandler};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -43,15 +43,15 @@ use tokio_util::sync::CancellationToken;
 
 use crate::config::Config;
 use crate::metrics::Metrics;
-use crate::quota::Quotas;
+use crate::quota::LocalQuotas;
 use crate::traffic::Outbox;
 use crate::tunnel::quic;
-use crate::workers::{Setup, Threads, Workers};
+use crate::workers::{WorkerThreads, Workers, WorkersConfig};
 use crate::{handover, worker};
 
-mod told;
+mod telemetry;
 
-use told::Told;
+use telemetry::Telemetry;
 
 /// Runs a gateway until `stop`, then drains it.
 pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> {
@@ -67,13 +67,13 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
 pub struct Gateway {
     handover_time_max: Duration,
     drain_time_max: Duration,
-    control: Arc<Control>,
+    control: Arc<GatewayControl>,
     admin: SocketAddr,
     workers: Workers,
-    threads: Threads,
-    told: Told,
+    threads: WorkerThreads,
+    telemetry: Telemetry,
     tasks: JoinSet<&'static str>,
-    bridges: Bridges,
+    bridges: ControlPlaneNodes,
 }
 
 impl fmt::Debug for Gateway {
@@ -86,12 +86,13 @@ impl Gateway {
     /// Waits for the agent only if there is no identity yet.
     pub async fn start(config: Config) -> anyhow::Result<Self> {
         config.check()?;
-        let folder = Folder::new(config.data_folder.join("identity"));
+        let identity_dir = IdentityDir::new(config.data_folder.join("identity"));
         let (id, introducer) = (config.id()?.clone(), config.introducer()?);
         let grace = config.certificate_grace;
-        let enrolled = enroll::through_agent(&folder, &introducer, Role::Gateway, &id, grace)
-            .await
-            .context("no identity for this gateway")?;
+        let enrolled =
+            enroll::load_or_bootstrap(&identity_dir, &introducer, Role::Gateway, &id, grace)
+                .await
+                .context("no identity for this gateway")?;
         let contacts = enrolled.contacts;
         let cluster = contacts.cluster.clone().context("the identity is of no cluster")?;
         let identity = Identity::new(enrolled.svid, enrolled.bundle).with_grace(grace);
@@ -101,13 +102,13 @@ impl Gateway {
         let admin_address = admin.local_addr().context("the admin listener has no address")?;
 
         let metrics = Arc::new(Metrics { memory: config.memory_budget(), ..Metrics::default() });
-        let (access_log, tracer, told) = told::start(&config, (&id, &cluster), &metrics)?;
-        let mut carrier = config.carrier(&metrics);
-        carrier.quic.secret = quic::Secret::load(&config.data_folder);
-        let setup = Setup {
+        let (access_log, tracer, telemetry) = telemetry::start(&config, (&id, &cluster), &metrics)?;
+        let mut tunnel = config.tunnel_options(&metrics);
+        tunnel.quic.secret = quic::ResetSecret::load(&config.data_folder);
+        let setup = WorkersConfig {
             gateway: id.clone(),
             identity: identity.clone(),
-            carrier,
+            tunnel,
             capture: config.capture,
             http: config.http,
             cluster: cluster.clone(),
@@ -119,21 +120,22 @@ impl Gateway {
         let (workers, threads, address) = Workers::start(config.workers(), &setup).await?;
         tracing::info!(%address, admin = %admin_address, gateway = %id, %cluster, "gateway is up");
 
-        let control = Arc::new(Control::new(&cluster, identity.clone(), workers.clone(), metrics));
+        let control =
+            Arc::new(GatewayControl::new(&cluster, identity.clone(), workers.clone(), metrics));
         let mut tasks = JoinSet::new();
-        let part = subscribe::Part {
+        let component = subscribe::JoinedComponent {
             identity,
             contacts,
-            folder,
-            introducer,
+            identity_dir,
+            bootstrap: introducer,
             table: subscribe::restore_table(&config.data_folder, &*control).await,
-            data_folder: config.data_folder.clone(),
+            data_dir: config.data_folder.clone(),
             advertise: config.advertised(),
             advertise_tcp: config.tunnel.advertise_tcp,
             snapshot: control.snapshot_state.clone(),
             agent: control.agent_connected.clone(),
         };
-        let bridges = part.follow(&control, &mut tasks);
+        let bridges = component.start(&control, &mut tasks);
         control.start(&mut tasks, admin);
         let Config { handover_time_max, drain_time_max, .. } = config;
         let admin = admin_address;
@@ -144,7 +146,7 @@ impl Gateway {
             admin,
             workers,
             threads,
-            told,
+            telemetry,
             tasks,
             bridges,
         })
@@ -168,30 +170,30 @@ impl Gateway {
         tracing::info!("gateway is draining");
         let within = self.drain_time_max;
         self.workers.stop(within).await;
-        self.threads.ended().await;
+        self.threads.join().await;
         self.tasks.shutdown().await;
         if failed.is_none() {
             self.bridges.leave().await;
         }
-        self.told.finish().await;
+        self.telemetry.finish().await;
         tracing::info!("gateway has stopped");
         match failed {
             None => Ok(()),
-            Some(Ok(part)) => anyhow::bail!("{part} ended"),
+            Some(Ok(component)) => anyhow::bail!("{component} ended"),
             Some(Err(error)) => Err(error).context("a part of the gateway panicked"),
         }
     }
 }
 
 /// What the subscriptions feed and the admin endpoints show.
-struct Control {
+struct GatewayControl {
     /// The own cluster's trust domain.
-    own: TrustDomain,
+    local_domain: TrustDomain,
     identity: Identity,
     workers: Workers,
     metrics: Arc<Metrics>,
     registry: Registry,
-    snapshot_state: watch::Sender<subscribe::State>,
+    snapshot_state: watch::Sender<subscribe::SubscriptionStatus>,
     agent_connected: watch::Sender<bool>,
     has_table: watch::Sender<bool>,
     /// The anchors of other clusters, as the snapshot in service has them.
@@ -203,22 +205,22 @@ struct Control {
     is_stopping: watch::Sender<bool>,
     /// What the bridge is to be told of traffic.
     traffic: Outbox,
-    quotas: Quotas,
+    quotas: LocalQuotas,
     /// The counters of the snapshot in service; those of the next are derived from them.
     runtime: watch::Sender<Runtime>,
 }
 
-impl Receiver for Control {
+impl ConfigHandler for GatewayControl {
     async fn apply(&self, snapshot: Arc<Snapshot>) -> Result<(), String> {
-        let anchors = read_anchors(&snapshot, &self.own)?;
+        let anchors = read_anchors(&snapshot, &self.local_domain)?;
         let index = i64::try_from(snapshot.revision.index).unwrap_or(i64::MAX);
         self.anchors.send_replace(anchors);
         self.merge_anchors();
         let runtime = self.runtime.borrow().for_snapshot(&snapshot);
         self.runtime.send_replace(runtime.clone());
-        self.quotas.serve(&snapshot, &runtime);
+        self.quotas.apply_snapshot(&snapshot, &runtime);
         self.workers
-            .serve_snapshot(&snapshot, &runtime)
+            .apply_snapshot(&snapshot, &runtime)
             .await
             .map_err(|error| error.to_string())?;
         self.metrics.snapshot_index.set(index);
@@ -226,7 +228,7 @@ impl Receiver for Control {
     }
 
     async fn apply_table(&self, table: Arc<LocalTable>) {
-        if self.workers.serve_table(&table).await.is_ok() {
+        if self.workers.apply_table(&table).await.is_ok() {
             self.has_table.send_replace(true);
         }
     }
@@ -236,19 +238,19 @@ impl Receiver for Control {
         explained.map_err(|error| Problem::new(Code::Internal, error.to_string()))
     }
 
-    async fn next_traffic(&self) -> Report {
+    async fn next_traffic(&self) -> TrafficReport {
         self.traffic.take().await
     }
 
     async fn next_demands(&self) -> Demands {
-        self.quotas.next().await
+        self.quotas.next_demands().await
     }
 
-    fn take_shares(&self, shares: &Shares) {
-        self.quotas.take(shares);
+    fn apply_shares(&self, shares: &QuotaShares) {
+        self.quotas.apply_shares(shares);
     }
 
-    fn take_routing(&self, routing: Routing) {
+    fn apply_routing(&self, routing: Routing) {
         self.routing.send_replace(routing);
     }
 
@@ -257,7 +259,7 @@ impl Receiver for Control {
     }
 }
 
-impl Control {
+impl GatewayControl {
     fn new(
         cluster: &ClusterName,
         identity: Identity,
@@ -267,7 +269,7 @@ impl Control {
         let mut registry = Registry::default();
         metrics.register(&identity, &mut registry);
         Self {
-            own: trust_domain(cluster),
+            local_domain: trust_domain(cluster),
             identity,
             workers,
             metrics,
@@ -280,23 +282,23 @@ impl Control {
             routing: watch::Sender::default(),
             is_stopping: watch::Sender::default(),
             traffic: Outbox::default(),
-            quotas: Quotas::new(cluster.clone()),
+            quotas: LocalQuotas::new(cluster.clone()),
             runtime: watch::Sender::default(),
         }
     }
 
     /// What only gateways do; each task runs for ever.
     fn start(self: &Arc<Self>, tasks: &mut JoinSet<&'static str>, admin: TcpListener) {
-        let shown = Arc::clone(self);
+        let control = Arc::clone(self);
         tasks.spawn(async move {
-            if let Err(error) = admin::serve(admin, shown).await {
+            if let Err(error) = admin::serve(admin, control).await {
                 tracing::error!(%error, "the admin endpoints ended");
             }
             "the admin listener"
         });
         let watching = Arc::clone(self);
         tasks.spawn(async move {
-            watching.follow_identity().await;
+            watching.watch_identity().await;
             "the watch on the identity"
         });
         let counting = Arc::clone(self);
@@ -305,12 +307,12 @@ impl Control {
             "the report of traffic"
         });
         tasks.spawn(async move {
-            crate::memory::keep_trimming().await;
+            crate::memory::trim_periodically().await;
             "the task that returns free memory"
         });
         let sharing = Arc::clone(self);
         tasks.spawn(async move {
-            sharing.quotas.follow().await;
+            sharing.quotas.run().await;
             "the shares of the federation's limits"
         });
     }
@@ -330,10 +332,10 @@ impl Control {
     /// Believes the bridge and the own cluster by the identity's own word, every other cluster by
     /// the snapshot's. Returns whether anything changed.
     fn merge_anchors(&self) -> bool {
-        let present = self.identity.bundle();
+        let current = self.identity.bundle();
         let mut merged = TrustBundle::default();
-        for domain in [&bridge_trust_domain(), &self.own] {
-            for anchor in present.anchors(domain) {
+        for domain in [&bridge_trust_domain(), &self.local_domain] {
+            for anchor in current.anchors(domain) {
                 insert(&mut merged, domain, anchor.der());
             }
         }
@@ -341,7 +343,7 @@ impl Control {
             insert(&mut merged, domain, der);
         }
         self.rotated.send_modify(|rotated| *rotated = rotated.with_rotated(&merged));
-        let changed = fingerprints(&present) != fingerprints(&merged);
+        let changed = fingerprints(&current) != fingerprints(&merged);
         if changed {
             self.identity.set_bundle(merged);
         }
@@ -363,21 +365,21 @@ impl Control {
     }
 
     /// Passes changes of certificate and anchors on to the workers.
-    async fn follow_identity(&self) {
+    async fn watch_identity(&self) {
         let mut changes = self.identity.watch();
         let mut certificate = self.identity.svid();
         while changes.changed().await.is_ok() {
             // A renewal brings a bundle of its own, without the snapshot's anchors.
             self.merge_anchors();
             let renewed = self.identity.svid();
-            let told = if Arc::ptr_eq(&renewed, &certificate) {
+            let notified = if Arc::ptr_eq(&renewed, &certificate) {
                 let rotated = Arc::new(self.rotated.borrow().clone());
                 self.workers.recheck(&rotated).await
             } else {
                 self.workers.renew().await
             };
             certificate = renewed;
-            if told.is_err() {
+            if notified.is_err() {
                 std::future::pending::<()>().await;
             }
         }
@@ -400,10 +402,10 @@ fn fingerprints(bundle: &TrustBundle) -> BTreeSet<(TrustDomain, String)> {
 
 fn read_anchors(
     snapshot: &Snapshot,
-    own: &TrustDomain,
+    local_domain: &TrustDomain,
 ) -> Result<Vec<(TrustDomain, Vec<u8>)>, String> {
     let mut anchors = Vec::new();
-    for entry in snapshot.clusters.values().filter(|entry| entry.trust_domain != *own) {
+    for entry in snapshot.clusters.values().filter(|entry| entry.trust_domain != *local_domain) {
         for anchor in &entry.anchors {
             let der = base64::engine::general_purpose::STANDARD
                 .decode(anchor)
@@ -414,7 +416,7 @@ fn read_anchors(
     Ok(anchors)
 }
 
-impl Admin for Control {
+impl Admin for GatewayControl {
     fn pending(&self) -> Vec<String> {
         let mut pending = Vec::new();
         if self.snapshot_state.borrow().revision.is_none() {

@@ -20,36 +20,36 @@ const MESSAGES: usize = 8;
 const MESSAGE_BYTES: usize = 65_507;
 
 /// What the sockets of one worker share.
-pub(crate) struct Batches {
-    kernel: UdpSocketState,
-    received: RefCell<[Box<[u8]>; MESSAGES]>,
-    sent: RefCell<Vec<u8>>,
+pub(crate) struct UdpBatcher {
+    state: UdpSocketState,
+    recv_buffers: RefCell<[Box<[u8]>; MESSAGES]>,
+    send_buffer: RefCell<Vec<u8>>,
 }
 
 /// The other end of a datagram.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) struct Peer {
+pub(crate) struct UdpPeer {
     pub(crate) address: SocketAddr,
     /// By which of this machine's addresses they know each other.
-    pub(crate) own: Option<IpAddr>,
+    pub(crate) local_ip: Option<IpAddr>,
 }
 
-impl fmt::Debug for Batches {
+impl fmt::Debug for UdpBatcher {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Batches").finish_non_exhaustive()
     }
 }
 
-impl Batches {
+impl UdpBatcher {
     pub(crate) fn new() -> io::Result<Self> {
         // Making it forbids a socket to send what has to be divided, which workloads may do.
-        let model = open(Ipv4Addr::UNSPECIFIED.into())?;
+        let probe = open(Ipv4Addr::UNSPECIFIED.into())?;
         Ok(Self {
-            kernel: UdpSocketState::new(UdpSockRef::from(&model))?,
-            received: RefCell::new(std::array::from_fn(|_| {
+            state: UdpSocketState::new(UdpSockRef::from(&probe))?,
+            recv_buffers: RefCell::new(std::array::from_fn(|_| {
                 vec![0; limits::UDP_RECEIVE_BYTES].into()
             })),
-            sent: RefCell::default(),
+            send_buffer: RefCell::default(),
         })
     }
 
@@ -58,16 +58,16 @@ impl Batches {
         &self,
         socket: &UdpSocket,
         context: &mut Context<'_>,
-        mut take: impl FnMut(Peer, Bytes),
+        mut on_datagram: impl FnMut(UdpPeer, Bytes),
     ) -> Poll<io::Result<()>> {
         let mut meta = [RecvMeta::default(); MESSAGES];
-        let mut buffers = self.received.borrow_mut();
+        let mut buffers = self.recv_buffers.borrow_mut();
         let count = loop {
             ready!(socket.poll_recv_ready(context))?;
             let mut count = 0;
             let mut slices = buffers.each_mut().map(|bytes| IoSliceMut::new(bytes));
             let receive = || {
-                count = self.kernel.recv(UdpSockRef::from(socket), &mut slices, &mut meta)?;
+                count = self.state.recv(UdpSockRef::from(socket), &mut slices, &mut meta)?;
                 // Fewer than there was room for means that no more is there.
                 if count < MESSAGES { Err(io::ErrorKind::WouldBlock.into()) } else { Ok(()) }
             };
@@ -80,28 +80,28 @@ impl Batches {
             }
         };
         for (meta, buffer) in meta[..count].iter().zip(&*buffers) {
-            let peer = Peer { address: meta.addr, own: meta.dst_ip };
+            let peer = UdpPeer { address: meta.addr, local_ip: meta.dst_ip };
             let received = Bytes::copy_from_slice(&buffer[..meta.len]);
             // One without content has a length, too.
             for start in (0..meta.len.max(1)).step_by(meta.stride.max(1)) {
-                take(peer, received.slice(start..meta.len.min(start + meta.stride)));
+                on_datagram(peer, received.slice(start..meta.len.min(start + meta.stride)));
             }
         }
         Poll::Ready(Ok(()))
     }
 
     /// How many from the front may leave in one call: those of one length, and a shorter one.
-    fn joinable(&self, datagrams: &[Bytes]) -> usize {
+    fn gso_batch_len(&self, datagrams: &[Bytes]) -> usize {
         let length = datagrams.first().map_or(0, Bytes::len);
         let Some(fitting) = MESSAGE_BYTES.checked_div(length) else { return 1 };
         // The kernel divides a longer one that comes alone, and refuses several.
-        if length > limits::UDP_JOINED_BYTES_MAX {
+        if length > limits::UDP_GSO_BYTES_MAX {
             return 1;
         }
-        let most = self.kernel.max_gso_segments().min(fitting).max(1);
-        let alike = datagrams.iter().take(most).take_while(|it| it.len() == length).count();
+        let max = self.state.max_gso_segments().min(fitting).max(1);
+        let same_len = datagrams.iter().take(max).take_while(|it| it.len() == length).count();
         let is_last = |it: &Bytes| !it.is_empty() && it.len() < length;
-        alike + usize::from(alike < most && datagrams.get(alike).is_some_and(is_last))
+        same_len + usize::from(same_len < max && datagrams.get(same_len).is_some_and(is_last))
     }
 
     /// Sends to one peer; neighbours of one length leave in one call. What the kernel has no room
@@ -109,12 +109,12 @@ impl Batches {
     pub(crate) fn send(
         &self,
         socket: &UdpSocket,
-        peer: Peer,
+        peer: UdpPeer,
         mut datagrams: &[Bytes],
     ) -> io::Result<()> {
-        let mut joined = self.sent.borrow_mut();
+        let mut joined = self.send_buffer.borrow_mut();
         while let Some(first) = datagrams.first() {
-            let (batch, rest) = datagrams.split_at(self.joinable(datagrams));
+            let (batch, rest) = datagrams.split_at(self.gso_batch_len(datagrams));
             let count = batch.len();
             let contents = if count == 1 {
                 &first[..]
@@ -128,11 +128,11 @@ impl Batches {
                 ecn: None,
                 contents,
                 segment_size: (count > 1).then_some(first.len()),
-                src_ip: peer.own,
+                src_ip: peer.local_ip,
             };
             // Nobody waits for room, so that the runtime need not know of it.
-            match self.kernel.try_send(UdpSockRef::from(socket), &transmit) {
-                Err(error) if is_refusal(&error) => return Err(error),
+            match self.state.try_send(UdpSockRef::from(socket), &transmit) {
+                Err(error) if is_unreachable(&error) => return Err(error),
                 Ok(()) | Err(_) => datagrams = rest,
             }
         }
@@ -142,14 +142,14 @@ impl Batches {
 
 /// Whether the other end, or the way there, is gone. Other errors are about a datagram: one that is
 /// too long, for example.
-fn is_refusal(error: &io::Error) -> bool {
+fn is_unreachable(error: &io::Error) -> bool {
     use io::ErrorKind::{ConnectionRefused, HostUnreachable, NetworkUnreachable};
     matches!(error.kind(), ConnectionRefused | HostUnreachable | NetworkUnreachable)
 }
 
 /// A socket that gets datagrams joined, and says to which address each was sent.
-pub(crate) fn open(of_family: IpAddr) -> io::Result<Socket> {
-    let unspecified = match of_family {
+pub(crate) fn open(family: IpAddr) -> io::Result<Socket> {
+    let unspecified = match family {
         IpAddr::V4(_) => SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)),
         IpAddr::V6(_) => SocketAddr::from((Ipv6Addr::UNSPECIFIED, 0)),
     };
@@ -159,7 +159,7 @@ pub(crate) fn open(of_family: IpAddr) -> io::Result<Socket> {
     if let Err(error) = setsockopt(&socket, sockopt::UdpGroSegment, &true) {
         tracing::debug!(%error, "the kernel does not join datagrams");
     }
-    match of_family {
+    match family {
         IpAddr::V4(_) => setsockopt(&socket, sockopt::Ipv4PacketInfo, &true)?,
         IpAddr::V6(_) => {
             socket.set_only_v6(true)?;

@@ -13,10 +13,10 @@ use crate::limits;
 
 /// Set by every connection and UDP flow that a local caller opens.
 #[derive(Debug, Default)]
-pub(crate) struct Arrivals(AtomicBool);
+pub(crate) struct ArrivalFlag(AtomicBool);
 
-impl Arrivals {
-    pub(crate) fn note(&self) {
+impl ArrivalFlag {
+    pub(crate) fn set(&self) {
         // Reading first keeps workers from contending for the cache line.
         if !self.0.load(Ordering::Relaxed) {
             self.0.store(true, Ordering::Relaxed);
@@ -29,11 +29,11 @@ impl Arrivals {
 }
 
 /// Returns when the gateway may close its listeners.
-pub(crate) async fn wait(mut routing: watch::Receiver<Routing>, arrivals: &Arrivals) {
+pub(crate) async fn wait(mut routing: watch::Receiver<Routing>, arrivals: &ArrivalFlag) {
     loop {
-        let told = *routing.borrow_and_update();
-        let changed = routing.wait_for(|next| *next != told);
-        let has_changed = match told {
+        let current = *routing.borrow_and_update();
+        let changed = routing.wait_for(|next| *next != current);
+        let has_changed = match current {
             Routing::Alone => return,
             Routing::Moved => false,
             Routing::Moving => changed.await.is_ok(),

@@ -20,37 +20,37 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use crate::shared::Shared;
+use crate::shared::WorkerState;
 use crate::task_pool::TaskPool;
 use crate::{config, limits};
 use rialto_core::budget;
 use tokio::sync::Semaphore;
 
 mod alarm;
-mod answer;
 mod body;
 mod chunks;
 mod client;
 mod client_sink;
-mod collect;
-mod defect;
 mod endpoint;
+mod error;
 mod exchange;
-pub(crate) mod far;
 mod frames;
 pub(crate) mod fuzz;
 mod head;
+mod head_reader;
 mod hop;
 mod http2;
-mod kept;
-pub(crate) mod near;
-mod origin;
+pub(crate) mod inbound;
+mod local_response;
+pub(crate) mod outbound;
 mod policy;
+mod propagation;
 mod replay;
 mod session;
-mod side;
+mod stream_pool;
 mod target;
-mod traced;
+mod transport;
+mod upstream;
 
 /// As many as tell a request from other protocols.
 pub(crate) const FIRST_BYTES: usize = 32;
@@ -66,12 +66,12 @@ pub(crate) fn may_be_request(first: &[u8]) -> bool {
 
 /// How a request ended, as its record says it.
 #[derive(Debug, Clone, Copy, Default)]
-struct Status {
+struct ResponseStatus {
     http: Option<u16>,
     grpc: Option<u16>,
 }
 
-impl From<u16> for Status {
+impl From<u16> for ResponseStatus {
     fn from(http: u16) -> Self {
         Self { http: Some(http), grpc: None }
     }
@@ -79,32 +79,32 @@ impl From<u16> for Status {
 
 /// What all requests of one worker share.
 #[derive(Debug)]
-pub(crate) struct Http {
-    pub(crate) shared: Shared,
-    origins: origin::Origins,
-    pub(crate) streams: kept::Streams,
-    budget: budget::Common,
+pub(crate) struct HttpContext {
+    pub(crate) shared: WorkerState,
+    upstreams: upstream::UpstreamPool,
+    pub(crate) streams: stream_pool::StreamPools,
+    retry_budget: budget::DefaultRetryBudget,
     /// Copies of requests that are under way.
-    copies: Cell<usize>,
+    active_mirrors: Cell<usize>,
     /// Room for the unread content of peers' requests that wait in line.
     pending_bytes: Semaphore,
     /// Shorter in tests.
     limits: Cell<exchange::RequestLimits>,
     linger_time_max: Duration,
-    http2: config::Http2,
-    http2_requests: TaskPool<http2::near::Accepted>,
+    http2: config::Http2Config,
+    http2_requests: TaskPool<http2::server::AcceptedRequest>,
 }
 
-impl Http {
+impl HttpContext {
     /// For one of so many workers.
-    pub(crate) fn new(shared: Shared, config: &config::Http, workers: usize) -> Self {
-        let origins = origin::Origins::new(config, shared.metrics().memory.clone());
+    pub(crate) fn new(shared: WorkerState, config: &config::HttpConfig, workers: usize) -> Self {
+        let upstreams = upstream::UpstreamPool::new(config, shared.metrics().memory.clone());
         Self {
             shared,
-            origins,
-            streams: kept::Streams::default(),
-            budget: budget::Common::of_one_in(workers),
-            copies: Cell::default(),
+            upstreams,
+            streams: stream_pool::StreamPools::default(),
+            retry_budget: budget::DefaultRetryBudget::per_worker(workers),
+            active_mirrors: Cell::default(),
             pending_bytes: Semaphore::new(limits::HTTP_PENDING_UNREAD_BYTES_MAX),
             limits: Cell::new(config.into()),
             linger_time_max: config.http1.linger_time_max,
@@ -114,20 +114,20 @@ impl Http {
     }
 
     /// Ends what waits in vain for another request, for as long as it is polled.
-    pub(crate) async fn keep_fresh(&self) {
+    pub(crate) async fn reap_idle(&self) {
         tokio::select! {
             () = self.sweep() => {}
             () = self.shared.draining() => {}
         }
         // The connections to peers end with their streams.
-        self.streams.end_all();
+        self.streams.close_all();
     }
 
     async fn sweep(&self) {
         loop {
-            tokio::time::sleep(limits::HTTP_ORIGIN_IDLE / 4).await;
-            self.origins.close_expired();
-            self.streams.end_expired();
+            tokio::time::sleep(limits::HTTP_UPSTREAM_IDLE / 4).await;
+            self.upstreams.close_expired();
+            self.streams.close_expired();
         }
     }
 }

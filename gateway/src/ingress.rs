@@ -16,19 +16,19 @@ use rialto_types::id::ServiceName;
 use rialto_types::local::LocalTable;
 use rialto_types::service::Transport;
 use rialto_types::snapshot::Snapshot;
-use rialto_wire::listener::turn_away;
+use rialto_wire::listener::stop_accepting;
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::task::AbortHandle;
 
-use crate::config::Capture;
+use crate::config::CaptureMode;
 use crate::datagrams;
-use crate::shared::Shared;
+use crate::shared::WorkerState;
 use crate::socket::set_options;
 
 /// A local workload's connection, and what it dialled.
 #[derive(Debug)]
-pub(crate) struct Near {
+pub(crate) struct Downstream {
     pub(crate) stream: TcpStream,
     /// By which its workload is known as a caller.
     pub(crate) source: SocketAddr,
@@ -38,31 +38,31 @@ pub(crate) struct Near {
 
 /// The socket to which local workloads send datagrams for a service's port.
 #[derive(Debug)]
-pub(crate) struct UdpPort {
+pub(crate) struct UdpListener {
     pub(crate) socket: UdpSocket,
     pub(crate) service: ServiceName,
     pub(crate) port: u16,
-    pub(crate) callers: Callers,
+    pub(crate) host_address: HostAddress,
 }
 
 /// The worker's listeners.
-pub(crate) struct Listeners {
-    capture: Capture,
-    taker: Taker,
-    open: BTreeMap<Door, Listener>,
-    failed: BTreeMap<Door, String>,
+pub(crate) struct IngressListeners {
+    capture: CaptureMode,
+    handlers: ListenerHandlers,
+    open: BTreeMap<ListenAddress, IngressListener>,
+    failed: BTreeMap<ListenAddress, String>,
     /// What is not listened for because nobody can serve it.
-    unserved: Wanted,
+    unserved: ServicePorts,
 }
 
 /// Where a gateway listens; a number may be a port of both transports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Door {
+pub(crate) struct ListenAddress {
     transport: Transport,
     address: SocketAddr,
 }
 
-impl fmt::Display for Door {
+impl fmt::Display for ListenAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.transport {
             Transport::Tcp => write!(f, "{}", self.address),
@@ -72,22 +72,22 @@ impl fmt::Display for Door {
 }
 
 /// The service and its port behind each.
-type Wanted = BTreeMap<Door, (ServiceName, u16)>;
+type ServicePorts = BTreeMap<ListenAddress, (ServiceName, u16)>;
 
 /// Who takes what the listeners accept.
 #[derive(Clone)]
-struct Taker {
-    take: Rc<dyn Fn(Near)>,
+struct ListenerHandlers {
+    on_accept: Rc<dyn Fn(Downstream)>,
     /// Reads a port of datagrams until it is aborted.
-    read: Rc<dyn Fn(UdpPort) -> AbortHandle>,
-    callers: Callers,
+    spawn_udp: Rc<dyn Fn(UdpListener) -> AbortHandle>,
+    host_address: HostAddress,
 }
 
 /// By which of its addresses this machine's own programs are known as callers.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Callers(Rc<Cell<Option<IpAddr>>>);
+pub(crate) struct HostAddress(Rc<Cell<Option<IpAddr>>>);
 
-impl Callers {
+impl HostAddress {
     /// Who sent something to `dialled`. The kernel gives a machine's programs the virtual IP that
     /// they dial as their own, unless the route there names another one.
     pub(crate) fn source(&self, source: IpAddr, dialled: IpAddr) -> IpAddr {
@@ -95,15 +95,15 @@ impl Callers {
     }
 }
 
-impl fmt::Debug for Listeners {
+impl fmt::Debug for IngressListeners {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Listeners").field("open", &self.open).finish_non_exhaustive()
     }
 }
 
 #[derive(Debug)]
-struct Listener {
-    dialled: Dialled,
+struct IngressListener {
+    target: ListenerTarget,
     /// Absent for datagrams, which are read by their task alone.
     socket: Option<Rc<TcpListener>>,
     task: AbortHandle,
@@ -111,49 +111,51 @@ struct Listener {
 
 /// What every connection of a listener dialled.
 #[derive(Debug, Clone)]
-struct Dialled {
+struct ListenerTarget {
     address: IpAddr,
     service: ServiceName,
     port: u16,
 }
 
-impl Listeners {
+impl IngressListeners {
     /// `take` starts a flow for each connection, `read` those of a port of datagrams.
     pub(crate) fn new(
-        capture: Capture,
-        take: Rc<dyn Fn(Near)>,
-        read: Rc<dyn Fn(UdpPort) -> AbortHandle>,
+        capture: CaptureMode,
+        on_accept: Rc<dyn Fn(Downstream)>,
+        spawn_udp: Rc<dyn Fn(UdpListener) -> AbortHandle>,
     ) -> Self {
-        let taker = Taker { take, read, callers: Callers::default() };
+        let handlers =
+            ListenerHandlers { on_accept, spawn_udp, host_address: HostAddress::default() };
         let (open, failed, unserved) = Default::default();
-        Self { capture, taker, open, failed, unserved }
+        Self { capture, handlers, open, failed, unserved }
     }
 
-    pub(crate) fn addresses(&self) -> Vec<Door> {
+    pub(crate) fn addresses(&self) -> Vec<ListenAddress> {
         self.open.keys().copied().collect()
     }
 
-    pub(crate) fn failed(&self) -> &BTreeMap<Door, String> {
+    pub(crate) fn failed(&self) -> &BTreeMap<ListenAddress, String> {
         &self.failed
     }
 
     /// Opens what is missing and closes what is no longer a service. Flows go on.
-    pub(crate) fn reconcile(&mut self, shared: &Shared) {
-        if self.capture == Capture::Off || shared.is_draining() {
+    pub(crate) fn reconcile(&mut self, shared: &WorkerState) {
+        if self.capture == CaptureMode::Off || shared.is_draining() {
             return;
         }
         let tables = shared.tables();
-        self.taker.callers.0.set(own_address(&tables.local));
-        let wanted = wanted(&tables.snapshot, self.capture);
-        let (wanted, unserved): (Wanted, Wanted) =
-            wanted.into_iter().partition(|(door, leads)| is_served(shared, *door, leads));
+        self.handlers.host_address.0.set(host_address(&tables.local));
+        let wanted = desired_listeners(&tables.snapshot, self.capture);
+        let (wanted, unserved): (ServicePorts, ServicePorts) = wanted
+            .into_iter()
+            .partition(|(listen_address, target)| is_served(shared, *listen_address, target));
         self.unserved = unserved;
         self.open.retain(|address, listener| {
             let is_wanted = wanted.get(address).is_some_and(|(service, port)| {
-                *service == listener.dialled.service && *port == listener.dialled.port
+                *service == listener.target.service && *port == listener.target.port
             });
             if !is_wanted {
-                listener.close(&self.taker);
+                listener.close(&self.handlers);
             }
             is_wanted
         });
@@ -162,8 +164,8 @@ impl Listeners {
             if self.open.contains_key(&listening) {
                 continue;
             }
-            let dialled = Dialled { address: listening.address.ip(), service, port };
-            match Listener::start(listening, dialled, &self.taker) {
+            let target = ListenerTarget { address: listening.address.ip(), service, port };
+            match IngressListener::start(listening, target, &self.handlers) {
                 Ok(listener) => {
                     self.failed.remove(&listening);
                     self.open.insert(listening, listener);
@@ -172,8 +174,8 @@ impl Listeners {
                 Err(error) if error.raw_os_error() == Some(Errno::EAFNOSUPPORT as i32) => {}
                 Err(error) => {
                     shared.metrics().listener_failures.inc();
-                    let is_news = self.failed.insert(listening, error.to_string()).is_none();
-                    if is_news && shared.is_first() {
+                    let is_new = self.failed.insert(listening, error.to_string()).is_none();
+                    if is_new && shared.is_first() {
                         tracing::warn!(
                             address = %listening,
                             %error,
@@ -184,7 +186,7 @@ impl Listeners {
                 }
             }
         }
-        shared.share(|share| share.listeners = self.open.len());
+        shared.update_stats(|share| share.listeners = self.open.len());
     }
 
     /// What people have to put right so that services are reached from here.
@@ -193,74 +195,83 @@ impl Listeners {
     }
 
     /// Opens what somebody can serve again.
-    pub(crate) fn reopen(&mut self, shared: &Shared) {
-        if self.unserved.iter().any(|(door, leads)| is_served(shared, *door, leads)) {
+    pub(crate) fn reopen(&mut self, shared: &WorkerState) {
+        if self
+            .unserved
+            .iter()
+            .any(|(listen_address, target)| is_served(shared, *listen_address, target))
+        {
             self.reconcile(shared);
         }
     }
 
     /// Closes those for connections, after taking what the kernel has accepted already. Datagrams
     /// have nobody else to go to as long as this process is there.
-    pub(crate) fn close(&mut self) {
-        self.open.retain(|door, listener| {
-            let is_udp = door.transport == Transport::Udp;
+    pub(crate) fn close_tcp(&mut self) {
+        self.open.retain(|listen_address, listener| {
+            let is_udp = listen_address.transport == Transport::Udp;
             if !is_udp {
-                listener.close(&self.taker);
+                listener.close(&self.handlers);
             }
             is_udp
         });
     }
 
     /// Ends the flows of datagrams, too.
-    pub(crate) fn end(&mut self) {
+    pub(crate) fn close_all(&mut self) {
         for listener in std::mem::take(&mut self.open).into_values() {
-            listener.close(&self.taker);
+            listener.close(&self.handlers);
         }
     }
 }
 
-impl Listener {
-    fn start(door: Door, dialled: Dialled, taker: &Taker) -> io::Result<Self> {
-        match door.transport {
+impl IngressListener {
+    fn start(
+        listen_address: ListenAddress,
+        target: ListenerTarget,
+        handlers: &ListenerHandlers,
+    ) -> io::Result<Self> {
+        match listen_address.transport {
             Transport::Tcp => {
-                let socket = Rc::new(listen(door.address)?);
-                let accepting = accept(taker.clone(), Rc::clone(&socket), dialled.clone());
+                let socket = Rc::new(listen(listen_address.address)?);
+                let accepting = accept(handlers.clone(), Rc::clone(&socket), target.clone());
                 let task = tokio::task::spawn_local(accepting).abort_handle();
-                Ok(Self { dialled, socket: Some(socket), task })
+                Ok(Self { target, socket: Some(socket), task })
             }
             Transport::Udp => {
-                let socket = receive(door.address)?;
-                let Dialled { service, port, .. } = dialled.clone();
-                let callers = taker.callers.clone();
-                let task = (taker.read)(UdpPort { socket, service, port, callers });
-                Ok(Self { dialled, socket: None, task })
+                let socket = bind_udp(listen_address.address)?;
+                let ListenerTarget { service, port, .. } = target.clone();
+                let host_address = handlers.host_address.clone();
+                let task =
+                    (handlers.spawn_udp)(UdpListener { socket, service, port, host_address });
+                Ok(Self { target, socket: None, task })
             }
         }
     }
 
     /// Takes what waits, and nothing more.
-    fn close(&self, taker: &Taker) {
+    fn close(&self, handlers: &ListenerHandlers) {
         self.task.abort();
         let Some(socket) = &self.socket else { return };
-        turn_away(socket);
+        stop_accepting(socket);
         let mut context = Context::from_waker(Waker::noop());
         while let Poll::Ready(Ok((stream, source))) = socket.poll_accept(&mut context) {
-            taker.take(stream, source, &self.dialled);
+            handlers.accept(stream, source, &self.target);
         }
     }
 }
 
-impl Taker {
-    fn take(&self, stream: TcpStream, source: SocketAddr, dialled: &Dialled) {
-        let Dialled { address, service, port } = dialled.clone();
-        let source = SocketAddr::new(self.callers.source(source.ip(), address), source.port());
-        (self.take)(Near { stream, source, service, port });
+impl ListenerHandlers {
+    fn accept(&self, stream: TcpStream, source: SocketAddr, target: &ListenerTarget) {
+        let ListenerTarget { address, service, port } = target.clone();
+        let source = SocketAddr::new(self.host_address.source(source.ip(), address), source.port());
+        (self.on_accept)(Downstream { stream, source, service, port });
     }
 }
 
 /// The addresses to listen on. Two services on one address and port cannot be: virtual IPs are
 /// unique, and so are gateway ports.
-fn wanted(snapshot: &Snapshot, capture: Capture) -> Wanted {
+fn desired_listeners(snapshot: &Snapshot, capture: CaptureMode) -> ServicePorts {
     let mut wanted = BTreeMap::new();
     for (name, service) in &snapshot.services {
         let tcp = service.ports.iter().map(|port| (Transport::Tcp, port.port.get()));
@@ -268,31 +279,32 @@ fn wanted(snapshot: &Snapshot, capture: Capture) -> Wanted {
         let udp = service.udp_ports.iter().filter(|_| service.headless.is_none());
         let udp = udp.map(|port| (Transport::Udp, port.port.get()));
         for (transport, port) in tcp.chain(udp) {
-            let mut want = |ip, own| {
-                let door = Door { transport, address: SocketAddr::new(ip, own) };
-                wanted.insert(door, (name.clone(), port));
+            let mut want = |ip, listen_port| {
+                let listen_address =
+                    ListenAddress { transport, address: SocketAddr::new(ip, listen_port) };
+                wanted.insert(listen_address, (name.clone(), port));
             };
-            if capture != Capture::Ports {
+            if capture != CaptureMode::Ports {
                 service.virtual_ips.iter().for_each(|ip| want(*ip, port));
-            } else if let Some(own) = service.gateway_ports.get(&port) {
+            } else if let Some(listen_port) = service.gateway_ports.get(&port) {
                 // Pods have addresses of one family or of both.
-                want(Ipv4Addr::UNSPECIFIED.into(), *own);
-                want(Ipv6Addr::UNSPECIFIED.into(), *own);
+                want(Ipv4Addr::UNSPECIFIED.into(), *listen_port);
+                want(Ipv6Addr::UNSPECIFIED.into(), *listen_port);
             }
         }
     }
     wanted
 }
 
-fn findings(failed: &BTreeMap<Door, String>) -> Vec<Finding> {
-    let Some((door, error)) = failed.first_key_value() else { return Vec::new() };
-    let address = door.address;
+fn findings(failed: &BTreeMap<ListenAddress, String>) -> Vec<Finding> {
+    let Some((listen_address, error)) = failed.first_key_value() else { return Vec::new() };
+    let address = listen_address.address;
     let others = match failed.len() - 1 {
         0 => String::new(),
         count => format!(", nor {count} others"),
     };
     let text = format!(
-        "calls from here to {door} reach no service of another cluster{others}: the gateway \
+        "calls from here to {listen_address} reach no service of another cluster{others}: the gateway \
          cannot listen there: {error}"
     );
     let port = address.port();
@@ -300,7 +312,7 @@ fn findings(failed: &BTreeMap<Door, String>) -> Vec<Finding> {
     {
         "let the gateway take low ports: run it as root or with CAP_NET_BIND_SERVICE".to_owned()
     } else {
-        let of = if door.transport == Transport::Udp { 'u' } else { 't' };
+        let of = if listen_address.transport == Transport::Udp { 'u' } else { 't' };
         format!(
             "`ss -l{of}np 'sport = :{port}'` shows who has the port on every address; let it \
              listen on its own one"
@@ -309,8 +321,12 @@ fn findings(failed: &BTreeMap<Door, String>) -> Vec<Finding> {
     vec![Finding::new("listeners", FindingLevel::Failed, text).with_fix(fix)]
 }
 
-fn is_served(shared: &Shared, door: Door, (service, port): &(ServiceName, u16)) -> bool {
-    door.transport == Transport::Udp || shared.is_served(service, *port)
+fn is_served(
+    shared: &WorkerState,
+    listen_address: ListenAddress,
+    (service, port): &(ServiceName, u16),
+) -> bool {
+    listen_address.transport == Transport::Udp || shared.is_served(service, *port)
 }
 
 fn listen(address: SocketAddr) -> io::Result<TcpListener> {
@@ -323,7 +339,7 @@ fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     TcpListener::from_std(socket.into())
 }
 
-fn receive(address: SocketAddr) -> io::Result<UdpSocket> {
+fn bind_udp(address: SocketAddr) -> io::Result<UdpSocket> {
     let socket = datagrams::open(address.ip())?;
     bind(&socket, address)?;
     UdpSocket::from_std(socket.into())
@@ -343,10 +359,10 @@ fn bind(socket: &Socket, address: SocketAddr) -> io::Result<()> {
     socket.bind(&address.into())
 }
 
-async fn accept(taker: Taker, socket: Rc<TcpListener>, dialled: Dialled) {
+async fn accept(handlers: ListenerHandlers, socket: Rc<TcpListener>, target: ListenerTarget) {
     loop {
         match socket.accept().await {
-            Ok((stream, source)) => taker.take(stream, source, &dialled),
+            Ok((stream, source)) => handlers.accept(stream, source, &target),
             Err(error) => {
                 tracing::warn!(%error, "cannot accept a connection; are file descriptors left?");
                 // What is missing does not come back in the same instant.
@@ -357,7 +373,7 @@ async fn accept(taker: Taker, socket: Rc<TcpListener>, dialled: Dialled) {
 }
 
 /// By which of its addresses this machine is known.
-fn own_address(table: &LocalTable) -> Option<IpAddr> {
+fn host_address(table: &LocalTable) -> Option<IpAddr> {
     let interfaces = nix::ifaddrs::getifaddrs().ok()?;
     let addresses = interfaces.filter_map(|interface| {
         let address = interface.address?;

@@ -9,7 +9,7 @@ pub(crate) use rialto_types::limits::*;
 // health and choice
 
 /// A gateway tells its peers of its endpoints' health this often, and at once when it changes.
-pub(crate) const SUMMARY_BEAT: Duration = Duration::from_secs(1);
+pub(crate) const SUMMARY_INTERVAL: Duration = Duration::from_secs(1);
 
 // HTTP through the gateway
 
@@ -40,32 +40,32 @@ pub(crate) const HTTP_CLIENT_IDLE: Duration = Duration::from_secs(120);
 pub(crate) const HTTP_DRAIN_IDLE: Duration = Duration::from_secs(1);
 /// After a service was silent for this long, the gateway checks that the client is still there.
 /// Most disconnects are events; this finds the rest.
-pub(crate) const HTTP_CLIENT_CHECK_EVERY: Duration = Duration::from_secs(60);
+pub(crate) const HTTP_CLIENT_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// The same while a service does not read an upload, which hides a peer's reset behind it.
-pub(crate) const HTTP_BLOCKED_CHECK_EVERY: Duration = Duration::from_secs(1);
+pub(crate) const HTTP_BLOCKED_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// A WebSocket's client that was told to go has so long to take leave.
-pub(crate) const WEBSOCKET_FAREWELL_TIME_MAX: Duration = Duration::from_secs(5);
+pub(crate) const WEBSOCKET_CLOSE_TIME_MAX: Duration = Duration::from_secs(5);
 /// An endpoint whose host acknowledges nothing of what was sent to it for this long is gone: it may
 /// have lost power, and no route need bound the time of an answer.
-pub(crate) const ENDPOINT_UNHEARD_MAX: Duration = Duration::from_secs(60);
+pub(crate) const ENDPOINT_ACK_TIME_MAX: Duration = Duration::from_secs(60);
 /// The same on a connection of HTTP/2, which many requests share and none replaces by a new one.
-pub(crate) const HTTP2_UNHEARD_MAX: Duration = Duration::from_secs(5);
+pub(crate) const HTTP2_ACK_TIME_MAX: Duration = Duration::from_secs(5);
 /// The same for a request that can be retried, on a connection from the pool: a new connection
 /// would have shown at once that the endpoint is gone.
-pub(crate) const HTTP_POOLED_UNHEARD_MAX: Duration = HTTP2_UNHEARD_MAX;
+pub(crate) const HTTP_POOLED_ACK_TIME_MAX: Duration = HTTP2_ACK_TIME_MAX;
 /// Between two pings of HTTP/2: servers of gRPC end connections that ping more than every 5 min.
-pub(crate) const HTTP2_PING_EVERY: Duration = Duration::from_secs(310);
+pub(crate) const HTTP2_PING_INTERVAL: Duration = Duration::from_secs(310);
 /// For the answer to one, which may wait behind content.
 pub(crate) const HTTP2_PING_TIME_MAX: Duration = Duration::from_secs(60);
 /// Idle connections kept to one endpoint, and to all endpoints of a worker.
-pub(crate) const HTTP_ORIGIN_IDLE_PER_ENDPOINT_MAX: usize = 256;
-pub(crate) const HTTP_ORIGIN_IDLE_MAX: usize = 4_096;
+pub(crate) const HTTP_UPSTREAM_IDLE_PER_ENDPOINT_MAX: usize = 256;
+pub(crate) const HTTP_UPSTREAM_IDLE_MAX: usize = 4_096;
 /// Default for when an idle connection to an endpoint is closed: below the 5 s of Node.js, so that
 /// we close first.
-pub(crate) const HTTP_ORIGIN_IDLE: Duration = Duration::from_secs(4);
+pub(crate) const HTTP_UPSTREAM_IDLE: Duration = Duration::from_secs(4);
 /// The same for a request that cannot be repeated, should the endpoint close at the same moment:
 /// below the 2 s of gunicorn, the shortest keep-alive of common servers.
-pub(crate) const HTTP_ORIGIN_IDLE_ONCE: Duration = Duration::from_secs(1);
+pub(crate) const HTTP_UPSTREAM_IDLE_NO_RETRY: Duration = Duration::from_secs(1);
 /// A stream to a peer gateway takes no other request after this time, so that requests follow soon
 /// where new flows go, and none waits for one when so many do: a quarter of what one connection may
 /// have open.
@@ -73,9 +73,9 @@ pub(crate) const HTTP_STREAM_TIME_MAX: Duration = Duration::from_secs(10);
 pub(crate) const HTTP_STREAMS_IDLE_MAX: usize = 1_024;
 /// A far gateway holds its word that it has taken on a small request for so long, to send it with
 /// the response: a tenth of the silence after which the near one looks elsewhere.
-pub(crate) const HTTP_ACCEPTANCE_HELD_MAX: Duration = Duration::from_millis(20);
+pub(crate) const HTTP_ACCEPT_DELAY_MAX: Duration = Duration::from_millis(20);
 /// Bytes of content of such a request: less than the near gateway sends before it has that word.
-pub(crate) const HTTP_ACCEPTANCE_HELD_BYTES_MAX: u64 = 16 * 1024;
+pub(crate) const HTTP_ACCEPT_DELAY_BYTES_MAX: u64 = 16 * 1024;
 /// Content that is read of a peer's request while it waits in line: all of most.
 pub(crate) const HTTP_PENDING_READ_BYTES: usize = 64 * 1024;
 /// What one larger request may leave unread, and all of a worker: part of the window that the
@@ -113,11 +113,11 @@ pub(crate) const HTTP2_EMPTY_FRAMES_MAX: usize = 1_000;
 /// Streams on one connection to an endpoint (what RFC 9113 asks servers to allow), and cancelled
 /// ones after which it takes no new stream. The sum is below the 200 resets at which Netty, the
 /// strictest common server, closes a connection that all callers share.
-pub(crate) const HTTP2_ORIGIN_STREAMS_MAX: usize = 100;
-pub(crate) const HTTP2_ORIGIN_CANCELS_MAX: usize = 96;
+pub(crate) const HTTP2_UPSTREAM_STREAMS_MAX: usize = 100;
+pub(crate) const HTTP2_UPSTREAM_CANCELS_MAX: usize = 96;
 /// A connection of HTTP/2 to an endpoint is closed after this time without a request. Servers
 /// announce before they close one, so that it need not be short.
-pub(crate) const HTTP2_ORIGIN_IDLE: Duration = Duration::from_secs(60);
+pub(crate) const HTTP2_UPSTREAM_IDLE: Duration = Duration::from_secs(60);
 /// Bytes read from a socket at once.
 pub(crate) const HTTP_READ_BYTES_MAX: usize = 32 * 1024;
 /// Bytes of a request's content that are kept to send them again.
@@ -128,7 +128,7 @@ pub(crate) const REPLAY_UNPROCESSED_BYTES_MAX: usize = 1024 * 1024;
 /// How much earlier than the gateway an endpoint may see a caller's deadline pass, by rounding.
 pub(crate) const DEADLINE_SKEW: Duration = Duration::from_millis(5);
 /// How often it is looked whether the client of a request that is held back still waits.
-pub(crate) const HTTP_HELD_LOOK_EVERY: Duration = Duration::from_millis(250);
+pub(crate) const HTTP_DELAYED_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// Copies of requests for a mirror that one worker has under way: they share its time with the
 /// requests themselves. The content of one is what is kept to be sent again.
 pub(crate) const MIRRORED_REQUESTS_MAX: usize = 256;
@@ -136,10 +136,10 @@ pub(crate) const MIRRORED_REQUESTS_MAX: usize = 256;
 pub(crate) const MIRROR_TIME_MAX: Duration = Duration::from_secs(10);
 /// A far gateway that has neither accepted nor refused after the longer of this and
 /// `SILENCE_ROUND_TRIPS` is passed over.
-pub(crate) const SILENCE_MIN: Duration = Duration::from_millis(200);
-pub(crate) const SILENCE_ROUND_TRIPS: u32 = 3;
+pub(crate) const OPEN_RESPONSE_TIME_MIN: Duration = Duration::from_millis(200);
+pub(crate) const OPEN_RESPONSE_ROUND_TRIPS: u32 = 3;
 /// The same where the peer is heard and only its answer is late: it may still be connecting.
-pub(crate) const SLOW_ANSWER_TIME_MAX: Duration = Duration::from_millis(1_500);
+pub(crate) const SLOW_RESPONSE_TIME_MAX: Duration = Duration::from_millis(1_500);
 /// After a response that closes the connection, the rest of the request is read and dropped, since
 /// many clients read nothing before they have sent it all. The default for how long, and the
 /// longest pause in it, are those of nginx.
@@ -152,7 +152,7 @@ pub(crate) const HTTP1_LINGER_PAUSE_MAX: Duration = Duration::from_secs(5);
 pub(crate) const TUNNEL_MTU_MAX: u16 = 1_472;
 /// How often a connection is looked at for silence and its window set to the path: a tenth of the
 /// silence that ends it.
-pub(crate) const TUNNEL_WATCH_INTERVAL: Duration = Duration::from_millis(100);
+pub(crate) const TUNNEL_TICK: Duration = Duration::from_millis(100);
 /// A quarter of the silence bound, so that three probes are lost before a peer counts as dead.
 pub(crate) const TUNNEL_KEEP_ALIVE: Duration = Duration::from_millis(250);
 /// QUIC's own timer, in milliseconds, is only the net below the watch, which knows when this
@@ -167,9 +167,9 @@ pub(crate) const TUNNEL_SHORT_PATH: Duration = Duration::from_millis(3);
 pub(crate) const TUNNEL_FINE_TIMER: Duration = Duration::from_millis(4);
 /// Datagrams that come from long paths faster than this, in numbers a second, are left to gather
 /// for so long between two looks; the rate is taken over the window.
-pub(crate) const TUNNEL_GATHER_RATE: f64 = 3_000.0;
-pub(crate) const TUNNEL_GATHER_DELAY: Duration = Duration::from_micros(250);
-pub(crate) const TUNNEL_GATHER_WINDOW: Duration = Duration::from_millis(10);
+pub(crate) const TUNNEL_BATCH_RATE: f64 = 3_000.0;
+pub(crate) const TUNNEL_BATCH_DELAY: Duration = Duration::from_micros(250);
+pub(crate) const TUNNEL_BATCH_WINDOW: Duration = Duration::from_millis(10);
 /// Bytes of each buffer for received datagrams: the kernel joins up to so many.
 pub(crate) const TUNNEL_RECEIVE_BYTES: usize = 64 * 1024;
 /// Calls by which one connection sends before others may: some 256 datagrams.
@@ -178,11 +178,11 @@ pub(crate) const TUNNEL_SENDS_PER_TURN: usize = 6;
 pub(crate) const TUNNEL_RECEIVES_PER_TURN: usize = 16;
 /// Where a long path loses a larger share than this, small sends go out twice. Clean paths lose one
 /// packet in 10,000 by bursts alone.
-pub(crate) const TUNNEL_REPEAT_LOSS: f64 = 0.000_5;
+pub(crate) const TUNNEL_DUPLICATE_LOSS: f64 = 0.000_5;
 /// The second copy follows after this time, so that one full queue does not drop both.
-pub(crate) const TUNNEL_REPEAT_DELAY: Duration = Duration::from_millis(1);
+pub(crate) const TUNNEL_DUPLICATE_DELAY: Duration = Duration::from_millis(1);
 /// Datagrams that one connection repeats in `TUNNEL_WATCH_INTERVAL`: 2,000 small requests a second.
-pub(crate) const TUNNEL_REPEATS_MAX: usize = 200;
+pub(crate) const TUNNEL_DUPLICATES_MAX: usize = 200;
 /// UDP socket buffers: with the system's default a burst loses packets.
 pub(crate) const TUNNEL_SOCKET_BUFFER_BYTES: usize = 8 * 1024 * 1024;
 /// Bytes sent and not acknowledged, per connection, on a short path: more falls out of the cache.
@@ -223,21 +223,21 @@ pub(crate) const TUNNEL_PORT_ATTEMPTS_MAX: usize = 16;
 pub(crate) const BULK_BYTES: u32 = 256 * 1024;
 pub(crate) const BULK_TIME: Duration = Duration::from_millis(100);
 /// Flows that ask at once to go on elsewhere; more ask again after `BULK_TIME`.
-pub(crate) const MOVES_WAITING_MAX: usize = 64;
+pub(crate) const MIGRATIONS_PENDING_MAX: usize = 64;
 /// Flows that a peer may have open on one connection.
 pub(crate) const TUNNEL_STREAMS_MAX: u32 = 4_096;
 /// Entries that a connection's table of streams keeps allocated once its flows have left.
 pub(crate) const TUNNEL_STREAM_TABLE_ENTRIES: usize = 64;
 /// Handshakes under way at once, in all, and so many before addresses must be proved first.
 pub(crate) const TUNNEL_HANDSHAKES_MAX: usize = 256;
-pub(crate) const TUNNEL_HANDSHAKES_FREE: usize = 64;
+pub(crate) const TUNNEL_HANDSHAKES_UNVALIDATED: usize = 64;
 /// From the first packet to the peer's greeting; a lost packet costs up to a second.
 pub(crate) const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(5);
 /// Connections that a worker dials to each peer gateway, and that it accepts from one.
 pub(crate) const PEER_CONNECTIONS: usize = 2;
 /// The first for all workers of a gateway, but each has one: a peer gateway with one worker accepts
 /// 32, and at each new certificate those with long flows stay beside the new ones.
-pub(crate) const PEER_CONNECTIONS_OF_ALL: usize = 8;
+pub(crate) const PEER_CONNECTIONS_TOTAL: usize = 8;
 pub(crate) const PEER_CONNECTIONS_MAX: usize = 32;
 /// Messages that wait for one connection's control stream.
 pub(crate) const PEER_OUTBOX_MAX: usize = 16;
@@ -289,47 +289,47 @@ pub(crate) const TLS_UNSENT_BYTES_MAX: usize = 128 * 1024;
 /// The same inside the kernel.
 pub(crate) const TLS_KERNEL_UNSENT_BYTES_MAX: u32 = 128 * 1024;
 /// How long a closed connection waits for the peer to take note.
-pub(crate) const TLS_FAREWELL_TIME_MAX: Duration = Duration::from_secs(1);
+pub(crate) const TLS_CLOSE_TIME_MAX: Duration = Duration::from_secs(1);
 
 // the choice between QUIC and TCP
 
 /// TCP joins the race for a first connection so long after QUIC: an answer over most of the world
 /// takes less, and a caller notices little.
-pub(crate) const CARRIER_HEAD_START: Duration = Duration::from_millis(250);
+pub(crate) const TRANSPORT_HEAD_START: Duration = Duration::from_millis(250);
 /// How often it is judged by which carrier a peer gateway is best reached.
-pub(crate) const CARRIER_LOOK: Duration = Duration::from_secs(1);
+pub(crate) const TRANSPORT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Looks in a row that must agree before a choice once made is changed.
-pub(crate) const CARRIER_LOOKS: u32 = 3;
+pub(crate) const TRANSPORT_SWITCH_CHECKS: u32 = 3;
 /// TCP is taken up on paths shorter than this, and given up again past `TUNNEL_SHORT_PATH`.
-pub(crate) const CARRIER_SHORT_PATH: Duration = Duration::from_millis(2);
+pub(crate) const TRANSPORT_SHORT_PATH: Duration = Duration::from_millis(2);
 /// Packets lost of a thousand up to which TCP is taken up, and past which it is given up. A few
 /// lost packets show nothing.
-pub(crate) const CARRIER_CLEAN_PER_MILLE: u64 = 1;
-pub(crate) const CARRIER_LOSSY_PER_MILLE: u64 = 10;
-pub(crate) const CARRIER_LOST_MIN: u64 = 3;
+pub(crate) const TRANSPORT_CLEAN_PER_MILLE: u64 = 1;
+pub(crate) const TRANSPORT_LOSSY_PER_MILLE: u64 = 10;
+pub(crate) const TRANSPORT_LOST_MIN: u64 = 3;
 /// First and longest wait before a carrier that did not get through is tried again.
-pub(crate) const CARRIER_RETRY_MIN: Duration = Duration::from_secs(5);
-pub(crate) const CARRIER_RETRY_MAX: Duration = Duration::from_secs(60);
+pub(crate) const TRANSPORT_RETRY_MIN: Duration = Duration::from_secs(5);
+pub(crate) const TRANSPORT_RETRY_MAX: Duration = Duration::from_secs(60);
 
 // congestion control of the tunnel
 
 /// What a new path may have in flight: a burst of a hundred new flows.
-pub(crate) const CONGESTION_FIRST_WINDOW_PACKETS: u32 = 200;
+pub(crate) const CONGESTION_INITIAL_WINDOW_PACKETS: u32 = 200;
 /// The queue that a window leaves: shorter, and timers of a millisecond leave pauses.
-pub(crate) const CONGESTION_QUEUE_KEPT: Duration = Duration::from_micros(1_500);
+pub(crate) const CONGESTION_QUEUE_TARGET: Duration = Duration::from_micros(1_500);
 /// Delays below this are the hosts', not a queue's.
-pub(crate) const CONGESTION_QUEUE_SEEN: Duration = Duration::from_millis(2);
+pub(crate) const CONGESTION_QUEUE_THRESHOLD: Duration = Duration::from_millis(2);
 /// How often the path is looked at without a queue of ours, again after a suspicion, and while
 /// others keep one: each look costs two round trips at half the rate.
-pub(crate) const CONGESTION_LOOK_INTERVAL: Duration = Duration::from_secs(5);
-pub(crate) const CONGESTION_SECOND_LOOK: Duration = Duration::from_secs(1);
-pub(crate) const CONGESTION_CONTESTED_LOOK_INTERVAL: Duration = Duration::from_secs(10);
+pub(crate) const CONGESTION_PROBE_INTERVAL: Duration = Duration::from_secs(5);
+pub(crate) const CONGESTION_REPROBE_DELAY: Duration = Duration::from_secs(1);
+pub(crate) const CONGESTION_CONTESTED_PROBE_INTERVAL: Duration = Duration::from_secs(10);
 /// Losses within this time are one overflow.
 pub(crate) const CONGESTION_CUT_INTERVAL: Duration = Duration::from_secs(1);
 /// Without an overflow for so long, the window grows back faster than Cubic's.
 pub(crate) const CONGESTION_CALM: Duration = Duration::from_secs(4);
 /// Departures that wait for an acknowledgement: more than any window has packets.
-pub(crate) const CONGESTION_DEPARTURES_MAX: usize = 65_536;
+pub(crate) const CONGESTION_SEND_RECORDS_MAX: usize = 65_536;
 
 // traffic figures
 
@@ -356,7 +356,7 @@ pub(crate) const ACCESS_LOG_BUFFERS_MAX: usize = 256;
 
 /// Spans that a worker gathers before it hands them over: waking the exporter for each would cost
 /// as much as making it. A worker's tick hands over fewer.
-pub(crate) const SPANS_GATHERED_MAX: usize = 64;
+pub(crate) const SPAN_BATCH_MAX: usize = 64;
 
 // ports of which nobody has said what they speak
 
@@ -364,7 +364,7 @@ pub(crate) const SPANS_GATHERED_MAX: usize = 64;
 /// first. The wait only saves that connection; a request that comes later is still recognised.
 pub(crate) const DETECT_TIME_MAX: Duration = Duration::from_millis(50);
 /// How long a worker remembers that a port's server speaks first, and that it warned of the port.
-pub(crate) const DETECT_PORT_KEPT: Duration = Duration::from_secs(3_600);
+pub(crate) const DETECT_PORT_TTL: Duration = Duration::from_secs(3_600);
 /// A first line of text that is longer than this is treated as HTTP.
 pub(crate) const DETECT_BYTES_MAX: usize = 8 * 1024;
 /// Ports that are remembered so.
@@ -384,7 +384,7 @@ pub(crate) const SERVER_NAME_TIME_MAX: Duration = Duration::from_secs(1);
 /// Bytes of each buffer into which workloads' datagrams are read: the kernel joins up to so many.
 pub(crate) const UDP_RECEIVE_BYTES: usize = 64 * 1024;
 /// Bytes of a datagram that may leave joined with others: what every network takes whole.
-pub(crate) const UDP_JOINED_BYTES_MAX: usize = 1_232;
+pub(crate) const UDP_GSO_BYTES_MAX: usize = 1_232;
 /// Datagrams of one flow that wait for their turn: a burst of some 300 KB.
 pub(crate) const UDP_QUEUE_MAX: usize = 256;
 /// Bytes of datagrams that wait inside one connection to a peer gateway, in each direction: what
@@ -463,13 +463,13 @@ pub(crate) const WORKER_TICK: Duration = Duration::from_millis(100);
 pub(crate) const CALLER_WAIT_MAX: Duration = Duration::from_secs(1);
 /// Source addresses that were waited for in vain, and for how long they are not waited for again:
 /// clients on a node's network, a few per node.
-pub(crate) const STRANGERS_MAX: usize = 1_024;
-pub(crate) const STRANGER_FORGOTTEN: Duration = Duration::from_secs(10);
+pub(crate) const UNKNOWN_SOURCES_MAX: usize = 1_024;
+pub(crate) const UNKNOWN_SOURCE_TTL: Duration = Duration::from_secs(10);
 /// Listeners that could not be opened are tried again this often: a person has just routed the
 /// range and waits.
 pub(crate) const LISTEN_RETRY: Duration = Duration::from_secs(5);
 /// How often it is checked whether a peer's certificate has ended: as long as the shortest life.
-pub(crate) const CERTIFICATE_LOOK: Duration = CERTIFICATE_TTL_MIN;
+pub(crate) const CERTIFICATE_CHECK_INTERVAL: Duration = CERTIFICATE_TTL_MIN;
 /// The debug page waits for the worker this long: a person waits for it.
 pub(crate) const INSPECT_TIME_MAX: Duration = Duration::from_secs(1);
 /// Workers of one gateway: with more, the connections that they dial to one peer gateway would come

@@ -13,19 +13,19 @@ use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::gauge::ConstGauge;
-use rialto_core::memory::{Usage, default_budget};
+use rialto_core::memory::{MemoryUsage, default_budget};
 
 mod cgroup;
 mod trim;
 
-pub(crate) use trim::keep_trimming;
+pub(crate) use trim::trim_periodically;
 
 /// A handle on the budget; clones share it.
 #[derive(Debug, Clone)]
-pub struct MemoryBudget(Arc<Counter>);
+pub struct MemoryBudget(Arc<BudgetCounter>);
 
 #[derive(Debug)]
-struct Counter {
+struct BudgetCounter {
     limit: usize,
     used: AtomicUsize,
 }
@@ -38,7 +38,7 @@ impl Default for MemoryBudget {
 
 impl MemoryBudget {
     pub fn new(limit: usize) -> Self {
-        Self(Arc::new(Counter { limit, used: AtomicUsize::new(0) }))
+        Self(Arc::new(BudgetCounter { limit, used: AtomicUsize::new(0) }))
     }
 
     /// The default budget for the memory limit of this process's cgroup.
@@ -47,8 +47,8 @@ impl MemoryBudget {
     }
 
     /// The input for sizing a buffer, for example `usage().share(Priority::Normal)`.
-    pub fn usage(&self) -> Usage {
-        Usage { limit: self.0.limit, used: self.0.used.load(Ordering::Relaxed) }
+    pub fn usage(&self) -> MemoryUsage {
+        MemoryUsage { limit: self.0.limit, used: self.0.used.load(Ordering::Relaxed) }
     }
 
     /// Charges `bytes` until the reservation is resized or dropped.
@@ -60,13 +60,13 @@ impl MemoryBudget {
 
     /// Charges a buffer until its last slice is dropped, in whichever queue that is.
     pub fn track(&self, buffer: Vec<u8>) -> Bytes {
-        Bytes::from_owner(Tracked { _reservation: self.reserve(buffer.capacity()), buffer })
+        Bytes::from_owner(TrackedBuffer { _reservation: self.reserve(buffer.capacity()), buffer })
     }
 }
 
 impl Collector for MemoryBudget {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let Usage { limit, used } = self.usage();
+        let MemoryUsage { limit, used } = self.usage();
         let gauges = [
             ("memory_budget_bytes", "what the buffers of all flows may hold", limit),
             ("memory_budget_used_bytes", "buffered, or granted to senders as credit", used),
@@ -91,7 +91,7 @@ impl Reservation {
         self.bytes
     }
 
-    pub fn usage(&self) -> Usage {
+    pub fn usage(&self) -> MemoryUsage {
         self.budget.usage()
     }
 
@@ -113,12 +113,12 @@ impl Drop for Reservation {
     }
 }
 
-struct Tracked {
+struct TrackedBuffer {
     buffer: Vec<u8>,
     _reservation: Reservation,
 }
 
-impl AsRef<[u8]> for Tracked {
+impl AsRef<[u8]> for TrackedBuffer {
     fn as_ref(&self) -> &[u8] {
         &self.buffer
     }

@@ -1,7 +1,7 @@
 //! Every counter and gauge of the gateway, by name.
 
-mod pending;
-mod shares;
+mod local_counter;
+mod worker_stats;
 
 use prometheus_client::encoding::{EncodeLabelSet, EncodeLabelValue};
 use prometheus_client::metrics::counter::Counter;
@@ -9,18 +9,18 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use rialto_types::finding::Finding;
-use rialto_wire::admin::IdentityFigures;
+use rialto_wire::admin::IdentityMetrics;
 use rialto_wire::identity::Identity;
-use rialto_wire::otlp::Exported;
+use rialto_wire::otlp::ExportMetrics;
 use std::sync::Arc;
 use tokio::sync::watch;
 
 use crate::memory::MemoryBudget;
 use crate::traffic::Totals;
-use crate::tunnel::quic::Strays;
+use crate::tunnel::quic::StrayDatagrams;
 
-use pending::Pending;
-pub use shares::{PeerShare, Share, Shares};
+use local_counter::LocalCounter;
+pub use worker_stats::{PeerStats, WorkerStats, WorkerStatsMap};
 
 /// On which side of a flow this gateway is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, EncodeLabelValue)]
@@ -92,38 +92,38 @@ pub struct Metrics {
     pub panics: Counter,
     pub snapshot_index: Gauge,
     /// What each worker has at the moment.
-    pub shares: Arc<Shares>,
+    pub workers: Arc<WorkerStatsMap>,
     /// What people have to put right: words, which no metric has room for.
     pub findings: watch::Sender<Vec<Finding>>,
-    pub strays: Arc<Strays>,
-    pub(crate) arrivals: crate::handover::Arrivals,
+    pub stray_datagrams: Arc<StrayDatagrams>,
+    pub(crate) arrivals: crate::handover::ArrivalFlag,
     pub memory: MemoryBudget,
     /// Spans and log records for a collector.
-    pub exported: Exported,
+    pub exported: ExportMetrics,
     /// By service, as the workers report it every two seconds.
     pub traffic: Arc<Totals>,
 }
 
 /// What nearly every flow and request of one side counts, without a look-up for each.
 #[derive(Debug)]
-pub(crate) struct Common {
+pub(crate) struct SideCounters {
     pub(crate) open: Gauge,
-    pub(crate) tcp_served: Pending,
-    pub(crate) udp_served: Pending,
-    pub(crate) http_served: Pending,
-    pub(crate) bytes_to_service: Pending,
-    pub(crate) bytes_to_caller: Pending,
+    pub(crate) tcp_served: LocalCounter,
+    pub(crate) udp_served: LocalCounter,
+    pub(crate) http_served: LocalCounter,
+    pub(crate) bytes_to_service: LocalCounter,
+    pub(crate) bytes_to_caller: LocalCounter,
 }
 
-impl Common {
-    pub(crate) fn of(metrics: &Metrics, side: Side) -> Self {
+impl SideCounters {
+    pub(crate) fn new(metrics: &Metrics, side: Side) -> Self {
         let served = |protocol| {
             let labels = FlowLabels { side, protocol, code: "ok".into() };
-            Pending::new(metrics.flows.get_or_create(&labels).clone())
+            LocalCounter::new(metrics.flows.get_or_create(&labels).clone())
         };
         let bytes = |direction| {
             let labels = SideDirection { side, direction };
-            Pending::new(metrics.bytes.get_or_create(&labels).clone())
+            LocalCounter::new(metrics.bytes.get_or_create(&labels).clone())
         };
         Self {
             open: metrics.open_flows.get_or_create(&SideLabel { side }).clone(),
@@ -139,15 +139,15 @@ impl Common {
     pub(crate) fn flush(&self) {
         let served = [&self.tcp_served, &self.udp_served, &self.http_served];
         let bytes = [&self.bytes_to_service, &self.bytes_to_caller];
-        served.into_iter().chain(bytes).for_each(Pending::flush);
+        served.into_iter().chain(bytes).for_each(LocalCounter::flush);
     }
 }
 
 impl Metrics {
-    pub(crate) fn tell(&self, found: Vec<Finding>) {
-        self.findings.send_if_modified(|held| {
-            let is_new = *held != found;
-            *held = found;
+    pub(crate) fn set_findings(&self, findings: Vec<Finding>) {
+        self.findings.send_if_modified(|current| {
+            let is_new = *current != findings;
+            *current = findings;
             is_new
         });
     }
@@ -174,11 +174,11 @@ impl Metrics {
         let index = self.snapshot_index.clone();
         registry.register("snapshot_index", "index of the revision in service", index);
         self.exported.register(registry);
-        registry.register_collector(Box::new(IdentityFigures(identity.clone())));
+        registry.register_collector(Box::new(IdentityMetrics(identity.clone())));
         let events = self.peer_events.clone();
         registry.register("peer_events", "connections that came, went or failed", events);
-        registry.register_collector(Box::new(Arc::clone(&self.shares)));
-        registry.register_collector(Box::new(Arc::clone(&self.strays)));
+        registry.register_collector(Box::new(Arc::clone(&self.workers)));
+        registry.register_collector(Box::new(Arc::clone(&self.stray_datagrams)));
         registry.register_collector(Box::new(self.memory.clone()));
         registry.register_collector(Box::new(Arc::clone(&self.traffic)));
     }

@@ -4,9 +4,9 @@ use std::cell::{Cell, RefCell};
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 
-use rialto_core::adapt::Awaited;
-use rialto_core::authorize::{Call, Caller, Operation};
-use rialto_core::choose::{self, Serving, affinity};
+use rialto_core::adapt::AdaptivePermit;
+use rialto_core::authorize::{Call, CallerInfo, Operation};
+use rialto_core::choose::{self, LoadGuard, affinity};
 use rialto_core::health;
 use rialto_core::outcome::{self, Outcome};
 use rialto_types::error::Code;
@@ -15,24 +15,24 @@ use rialto_types::service::Transport;
 use rialto_wire::identity;
 use tokio::time::Instant;
 
-use crate::access_log::{HttpRecord, Record};
+use crate::access_log::{AccessRecord, HttpRecord};
 use crate::metrics::{FlowLabels, Side, SideReason};
-use crate::shared::{Chosen, Shared, Tables};
-use crate::trace::{self, Trace};
-use crate::traffic::{self, Counter, Traced, Traffic, Unanswered};
-use crate::tunnel::header::{Backend, Mode, Open};
+use crate::shared::{SelectedTarget, Tables, WorkerState};
+use crate::trace::{self, RequestTrace};
+use crate::traffic::{self, PendingRequestGuard, TraceExemplar, TrafficCounter, TrafficCounters};
+use crate::tunnel::header::{Backend, OpenHeader, StreamMode};
 use crate::tunnel::pool::PeerId;
 
 /// Payload bytes of a flow, by direction.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Bytes {
+pub(crate) struct ByteCounts {
     pub(crate) from_client: u64,
     pub(crate) to_client: u64,
 }
 
 /// When the current attempt's request was sent, and when its response began.
 #[derive(Debug, Default)]
-pub(crate) struct Timing {
+pub(crate) struct AttemptTiming {
     sent: Cell<Option<std::time::Instant>>,
     response: Cell<Option<(u16, std::time::Instant)>>,
     /// Since when more of a body of a declared length is awaited.
@@ -40,10 +40,10 @@ pub(crate) struct Timing {
     /// Bytes of the body so far, for a response that never ends.
     relayed: Cell<u64>,
     /// Counts the request as waiting until its response begins; only at the source gateway.
-    unanswered: RefCell<Option<Unanswered>>,
+    pending: RefCell<Option<PendingRequestGuard>>,
 }
 
-impl Timing {
+impl AttemptTiming {
     /// The status of the response, and when it began.
     pub(crate) fn response(&self) -> Option<(u16, std::time::Instant)> {
         self.response.get()
@@ -61,7 +61,7 @@ impl Timing {
     }
 
     /// The gateway has held the request back, so the caller has waited although nothing was sent.
-    pub(crate) fn held_since(&self, since: std::time::Instant) {
+    pub(crate) fn set_waiting_since(&self, since: std::time::Instant) {
         self.sent.set(Some(since));
     }
 }
@@ -69,67 +69,67 @@ impl Timing {
 /// Tells those who measure a request how its attempt goes.
 #[derive(Debug)]
 pub(crate) struct Observer<'a> {
-    awaited: Option<&'a Awaited>,
-    serving: Option<&'a Serving>,
-    timing: &'a Timing,
+    limit_sample: Option<&'a AdaptivePermit>,
+    endpoint_load: Option<&'a LoadGuard>,
+    timing: &'a AttemptTiming,
 }
 
 impl Observer<'_> {
     /// The endpoint has the whole request.
-    pub(crate) fn sent(&self) {
+    pub(crate) fn on_request_sent(&self) {
         let now = std::time::Instant::now();
         self.timing.sent.set(Some(now));
-        self.awaited.inspect(|awaited| awaited.sent(now));
-        self.serving.inspect(|serving| serving.sent(now));
+        self.limit_sample.inspect(|sample| sample.sent(now));
+        self.endpoint_load.inspect(|load| load.sent(now));
     }
 
-    pub(crate) fn answered(&self, status: u16) {
+    pub(crate) fn on_response(&self, status: u16) {
         let now = std::time::Instant::now();
         self.timing.response.set(Some((status, now)));
-        self.timing.unanswered.take();
-        self.serving.inspect(|serving| serving.answered(now));
-        match self.awaited {
-            Some(awaited) if status >= 500 => awaited.failed(now),
-            Some(awaited) => awaited.answered(now),
+        self.timing.pending.take();
+        self.endpoint_load.inspect(|load| load.responded(now));
+        match self.limit_sample {
+            Some(sample) if status >= 500 => sample.failed(now),
+            Some(sample) => sample.responded(now),
             None => {}
         }
     }
 
-    pub(crate) fn relayed(&self, total: u64) {
+    pub(crate) fn on_body_relayed(&self, total: u64) {
         self.timing.relayed.set(total);
     }
 
-    pub(crate) fn awaits_body(&self) {
+    pub(crate) fn on_body_wait(&self) {
         self.timing.stalled.set(Some(std::time::Instant::now()));
     }
 
-    pub(crate) fn body_arrived(&self) {
+    pub(crate) fn on_body_data(&self) {
         self.timing.stalled.set(None);
     }
 
     /// Nothing more comes; `None` if the attempt showed nothing of its endpoint.
-    pub(crate) fn ended(&self, outcome: Option<Outcome>, now: std::time::Instant) {
-        match (self.awaited, outcome) {
-            (Some(awaited), Some(Outcome::Served)) => awaited.answered(now),
-            (Some(awaited), _) => awaited.failed(now),
+    pub(crate) fn on_end(&self, outcome: Option<Outcome>, now: std::time::Instant) {
+        match (self.limit_sample, outcome) {
+            (Some(sample), Some(Outcome::Served)) => sample.responded(now),
+            (Some(sample), _) => sample.failed(now),
             (None, _) => {}
         }
-        if let (Some(serving), Some(outcome)) =
-            (self.serving, outcome.and_then(health::Outcome::of))
+        if let (Some(load), Some(outcome)) =
+            (self.endpoint_load, outcome.and_then(health::EndpointOutcome::of))
         {
-            serving.end(outcome, now);
+            load.end(outcome, now);
         }
     }
 }
 
 /// One flow or HTTP request, filled in as it goes.
 #[derive(Debug)]
-pub(crate) struct Flow {
+pub(crate) struct FlowInfo {
     side: Side,
     id: u128,
     time: Timestamp,
     started: Instant,
-    caller: Caller,
+    caller: CallerInfo,
     caller_address: Option<IpAddr>,
     service: ServiceName,
     /// The service that is called instead, if the one dialled has fallen back to it.
@@ -138,29 +138,29 @@ pub(crate) struct Flow {
     transport: Transport,
     pub(crate) route: Option<String>,
     pub(crate) backend: Option<ServiceName>,
-    place: Option<Place>,
+    target: Option<FlowTarget>,
     failure: Option<(Code, &'static str)>,
     /// Whether the caller left before the request had ended.
     is_abandoned: bool,
-    timing: Timing,
+    timing: AttemptTiming,
     pub(crate) attempts: u32,
-    pub(crate) bytes: Bytes,
+    pub(crate) bytes: ByteCounts,
     /// What it counts for while it goes on.
-    serving: Option<Serving>,
+    endpoint_load: Option<LoadGuard>,
     /// Only while the gateway traces.
-    trace: Option<Box<RefCell<Trace>>>,
+    trace: Option<Box<RefCell<RequestTrace>>>,
 }
 
 /// Where a flow was served, or last tried.
 #[derive(Debug)]
-enum Place {
+enum FlowTarget {
     Peer(PeerId),
     Endpoint(ClusterName, SocketAddr),
 }
 
-impl Flow {
-    pub(crate) fn near(
-        caller: Caller,
+impl FlowInfo {
+    pub(crate) fn outbound(
+        caller: CallerInfo,
         source: IpAddr,
         service: ServiceName,
         port: u16,
@@ -178,32 +178,32 @@ impl Flow {
             transport: Transport::Tcp,
             route: None,
             backend: None,
-            place: None,
+            target: None,
             fallback: None,
             failure: None,
             is_abandoned: false,
-            timing: Timing::default(),
+            timing: AttemptTiming::default(),
             attempts: 0,
-            bytes: Bytes::default(),
-            serving: None,
+            bytes: ByteCounts::default(),
+            endpoint_load: None,
             trace: None,
         }
     }
 
-    pub(crate) fn far(caller: Caller, open: &Open) -> Self {
+    pub(crate) fn inbound(caller: CallerInfo, open: &OpenHeader) -> Self {
         let unspecified = IpAddr::from([0; 4]);
         Self {
             side: Side::Far,
             caller_address: None,
             transport: open.mode.transport(),
             backend: open.backend.as_ref().map(|backend| backend.service.clone()),
-            ..Self::near(caller, unspecified, open.service.clone(), open.port, open.flow)
+            ..Self::outbound(caller, unspecified, open.service.clone(), open.port, open.flow)
         }
     }
 
     /// It is one of datagrams.
     #[must_use]
-    pub(crate) fn of_datagrams(self) -> Self {
+    pub(crate) fn with_udp(self) -> Self {
         Self { transport: Transport::Udp, ..self }
     }
 
@@ -215,12 +215,12 @@ impl Flow {
         self.started
     }
 
-    pub(crate) fn timing(&self) -> &Timing {
+    pub(crate) fn timing(&self) -> &AttemptTiming {
         &self.timing
     }
 
     /// From here on it is a call of that service. It is still counted for the one dialled.
-    pub(crate) fn falls_back_to(&mut self, service: ServiceName) {
+    pub(crate) fn set_fallback(&mut self, service: ServiceName) {
         self.fallback = Some(service);
         self.backend = None;
     }
@@ -230,39 +230,39 @@ impl Flow {
     }
 
     /// The service whose routes and policies apply.
-    fn called(&self) -> &ServiceName {
+    fn effective_service(&self) -> &ServiceName {
         self.fallback.as_ref().unwrap_or(&self.service)
     }
 
-    pub(crate) fn begin_trace(&mut self, trace: Trace) {
+    pub(crate) fn begin_trace(&mut self, trace: RequestTrace) {
         self.trace = Some(Box::new(RefCell::new(trace)));
     }
 
     /// Does nothing unless the gateway traces.
-    pub(crate) fn with_trace(&self, change: impl FnOnce(&mut Trace)) {
+    pub(crate) fn with_trace(&self, change: impl FnOnce(&mut RequestTrace)) {
         if let Some(trace) = &self.trace {
             change(&mut trace.borrow_mut());
         }
     }
 
-    pub(crate) fn caller(&self) -> &Caller {
+    pub(crate) fn caller(&self) -> &CallerInfo {
         &self.caller
     }
 
     /// As policies see it, if it is no request.
     pub(crate) fn as_call(&self) -> Call<'_> {
-        let service = self.called();
+        let service = self.effective_service();
         let backend = self.backend.as_ref().unwrap_or(service);
         let operation = Operation { service, backend, http: None };
         Call { caller: &self.caller, operation, headers: None }
     }
 
     /// What a peer gateway is told of the flow that it is to serve.
-    pub(crate) fn header(&self, mode: Mode, chosen: &Chosen) -> Open {
-        let is_routed = chosen.backend != *self.called() || chosen.port != self.port;
-        Open {
+    pub(crate) fn header(&self, mode: StreamMode, chosen: &SelectedTarget) -> OpenHeader {
+        let is_routed = chosen.backend != *self.effective_service() || chosen.port != self.port;
+        OpenHeader {
             mode,
-            service: self.called().clone(),
+            service: self.effective_service().clone(),
             port: self.port,
             backend: is_routed
                 .then(|| Backend { service: chosen.backend.clone(), port: chosen.port }),
@@ -272,40 +272,50 @@ impl Flow {
             offset: 0,
             trace: None,
             deadline_ms: None,
-            affinity: chosen.affinity.map(affinity::Key::number),
+            affinity: chosen.affinity.map(affinity::AffinityKey::number),
         }
     }
 
-    pub(crate) fn tries_peer(&mut self, peer: &PeerId) {
+    pub(crate) fn start_peer_attempt(&mut self, peer: &PeerId) {
         self.attempts += 1;
-        self.serving = None;
-        self.place = Some(Place::Peer(peer.clone()));
-        self.timing = Timing::default();
+        self.endpoint_load = None;
+        self.target = Some(FlowTarget::Peer(peer.clone()));
+        self.timing = AttemptTiming::default();
         self.with_trace(|trace| trace.begin_attempt(trace::of_peer(peer)));
     }
 
     /// `port` is the backend's.
-    pub(crate) fn tries_endpoint(&mut self, tables: &Tables, port: u16, endpoint: SocketAddr) {
+    pub(crate) fn start_endpoint_attempt(
+        &mut self,
+        tables: &Tables,
+        port: u16,
+        endpoint: SocketAddr,
+    ) {
         self.attempts += 1;
         let cluster = &tables.local.cluster;
-        self.place = Some(Place::Endpoint(cluster.clone(), endpoint));
+        self.target = Some(FlowTarget::Endpoint(cluster.clone(), endpoint));
         // To the far gateway that is what its request is about.
         if self.side == Side::Near {
             self.with_trace(|trace| trace.begin_attempt(trace::of_endpoint(cluster, endpoint)));
         }
-        self.timing = Timing::default();
+        self.timing = AttemptTiming::default();
         if self.transport == Transport::Tcp {
             let now = std::time::Instant::now();
             // The last endpoint is done with before the next one counts.
-            self.serving = None;
+            self.endpoint_load = None;
             let Operation { service, backend, .. } = self.as_call().operation;
-            self.serving = choose::serve(tables.view(), (service, backend), (port, endpoint), now);
+            self.endpoint_load =
+                choose::track_load(tables.view(), (service, backend), (port, endpoint), now);
         }
     }
 
     /// Measures the current attempt.
-    pub(crate) fn observer<'a>(&'a self, awaited: Option<&'a Awaited>) -> Observer<'a> {
-        Observer { awaited, serving: self.serving.as_ref(), timing: &self.timing }
+    pub(crate) fn observer<'a>(&'a self, sample: Option<&'a AdaptivePermit>) -> Observer<'a> {
+        Observer {
+            limit_sample: sample,
+            endpoint_load: self.endpoint_load.as_ref(),
+            timing: &self.timing,
+        }
     }
 
     /// The first failure stays: what follows are its consequences.
@@ -320,19 +330,19 @@ impl Flow {
     }
 
     /// The flow has ended.
-    pub(crate) fn end(self, shared: &Shared) {
-        self.end_as(None, shared);
+    pub(crate) fn end(self, shared: &WorkerState) {
+        self.record(None, shared);
     }
 
     /// The request has ended.
-    pub(crate) fn end_http(mut self, mut http: HttpRecord<'_>, shared: &Shared) {
+    pub(crate) fn end_http(mut self, mut http: HttpRecord<'_>, shared: &WorkerState) {
         // A response that broke off has still had a status and carried bytes.
         http.status = http.status.or(self.timing.response().map(|(status, _)| status));
         self.bytes.to_client = self.bytes.to_client.max(self.timing.relayed.get());
-        self.end_as(Some(http), shared);
+        self.record(Some(http), shared);
     }
 
-    fn end_as(mut self, http: Option<HttpRecord<'_>>, shared: &Shared) {
+    fn record(mut self, http: Option<HttpRecord<'_>>, shared: &WorkerState) {
         let trace = self.trace.take().map(|trace| trace.into_inner());
         let outcome = self.outcome(http.as_ref());
         if self.is_abandoned && matches!(outcome, Outcome::Failed(_)) {
@@ -341,7 +351,7 @@ impl Flow {
         let (side, metrics) = (self.side, shared.metrics());
         let counted =
             (side == Side::Near).then(|| self.count(outcome, http.as_ref(), shared.traffic()));
-        let common = shared.common(side);
+        let common = shared.counters(side);
         common.bytes_to_service.inc_by(self.bytes.from_client);
         common.bytes_to_caller.inc_by(self.bytes.to_client);
         // A caller that leaves a stream was served; only its log line says how it ended.
@@ -360,15 +370,17 @@ impl Flow {
                 metrics.refusals.get_or_create(&SideReason { side, reason }).inc();
             }
         }
-        let own = trace.as_ref().map(|trace| trace.traceparent());
-        let http = http
-            .map(|http| HttpRecord { traceparent: own.as_deref().or(http.traceparent), ..http });
-        let (cluster, gateway, endpoint) = match &self.place {
-            Some(Place::Peer(peer)) => (Some(&peer.cluster), Some(&peer.gateway), None),
-            Some(Place::Endpoint(cluster, endpoint)) => (Some(cluster), None, Some(*endpoint)),
+        let traceparent = trace.as_ref().map(|trace| trace.traceparent());
+        let http = http.map(|http| HttpRecord {
+            traceparent: traceparent.as_deref().or(http.traceparent),
+            ..http
+        });
+        let (cluster, gateway, endpoint) = match &self.target {
+            Some(FlowTarget::Peer(peer)) => (Some(&peer.cluster), Some(&peer.gateway), None),
+            Some(FlowTarget::Endpoint(cluster, endpoint)) => (Some(cluster), None, Some(*endpoint)),
             None => (None, None, None),
         };
-        let record = Record {
+        let record = AccessRecord {
             time: self.time,
             side,
             flow: self.id,
@@ -393,19 +405,19 @@ impl Flow {
         };
         shared.access_log().write(&record);
         let Some((tracer, trace)) = shared.tracer().zip(trace) else { return };
-        if let (Some(id), Some((counter, ended))) = (tracer.end(trace, &record), counted) {
-            counter.traced(ended, Traced { id, took: self.latency() });
+        if let (Some(id), Some((counter, result))) = (tracer.end(trace, &record), counted) {
+            counter.set_exemplar(result, TraceExemplar { id, latency: self.latency() });
         }
     }
 
     /// Where this flow is counted, by where it was placed.
-    pub(crate) fn counter(&self, traffic: &Traffic) -> Rc<Counter> {
-        let cluster = match &self.place {
-            Some(Place::Peer(peer)) => Some(&peer.cluster),
-            Some(Place::Endpoint(cluster, _)) => Some(cluster),
+    pub(crate) fn counter(&self, traffic: &TrafficCounters) -> Rc<TrafficCounter> {
+        let cluster = match &self.target {
+            Some(FlowTarget::Peer(peer)) => Some(&peer.cluster),
+            Some(FlowTarget::Endpoint(cluster, _)) => Some(cluster),
             None => None,
         };
-        traffic.counter(&traffic::Between {
+        traffic.counter(&traffic::TrafficKeyRef {
             service: &self.service,
             backend: self.backend.as_ref(),
             cluster,
@@ -414,8 +426,8 @@ impl Flow {
     }
 
     /// Reports the request as waiting where it is being tried, until a response begins.
-    pub(crate) fn await_response(&self, traffic: &Traffic) {
-        self.timing.unanswered.replace(Some(Unanswered::new(self.counter(traffic))));
+    pub(crate) fn await_response(&self, traffic: &TrafficCounters) {
+        self.timing.pending.replace(Some(PendingRequestGuard::new(self.counter(traffic))));
     }
 
     /// How the call ended for its caller.
@@ -429,14 +441,14 @@ impl Flow {
             return match self.timing.response() {
                 Some((status, _)) => {
                     let stalled = self.timing.stalled.get().map(|since| since.elapsed());
-                    Outcome::of_abandoned_response(status, stalled.unwrap_or_default())
+                    Outcome::from_abandoned_response(status, stalled.unwrap_or_default())
                 }
-                None => Outcome::of_abandoned(waited()),
+                None => Outcome::from_abandoned(waited()),
             };
         }
         match (self.failure, http.and_then(|http| Some((http.status?, http.grpc_status)))) {
-            (Some((code, _)), _) => Outcome::of_error(code),
-            (None, Some((status, grpc_status))) => Outcome::of_response(status, grpc_status),
+            (Some((code, _)), _) => Outcome::from_error(code),
+            (None, Some((status, grpc_status))) => Outcome::from_response(status, grpc_status),
             (None, None) => Outcome::Served,
         }
     }
@@ -446,22 +458,22 @@ impl Flow {
         &self,
         outcome: Outcome,
         http: Option<&HttpRecord<'_>>,
-        traffic: &Traffic,
-    ) -> (Rc<Counter>, traffic::Ended) {
-        let ended = traffic::Ended::of(outcome);
+        traffic: &TrafficCounters,
+    ) -> (Rc<TrafficCounter>, traffic::CallResult) {
+        let result = traffic::CallResult::from_outcome(outcome);
         let counter = self.counter(traffic);
         if let Some(http) = http {
             let is_rejected = |status| outcome::is_client_error(status, http.grpc_status);
             if outcome == Outcome::Served && http.status.is_some_and(is_rejected) {
                 counter.client_error();
             }
-            counter.request_ended(ended, self.latency());
-            counter.passed(self.bytes.from_client, self.bytes.to_client);
+            counter.record_request(result, self.latency());
+            counter.add_bytes(self.bytes.from_client, self.bytes.to_client);
         } else {
             // Its bytes were counted as they passed.
-            counter.flow_ended(ended);
+            counter.record_flow(result);
         }
-        (counter, ended)
+        (counter, result)
     }
 
     /// Until the response began: how long a stream then lasts says nothing of its service.

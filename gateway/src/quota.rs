@@ -3,10 +3,10 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use rialto_core::quota::Holder;
+use rialto_core::quota::QuotaClient;
 use rialto_core::runtime::Runtime;
 use rialto_types::id::ClusterName;
-use rialto_types::quota::{Demands, Shares};
+use rialto_types::quota::{Demands, QuotaShares};
 use rialto_types::snapshot::Snapshot;
 use tokio::sync::Notify;
 use tokio::time::{MissedTickBehavior, interval};
@@ -14,35 +14,35 @@ use tokio::time::{MissedTickBehavior, interval};
 use crate::limits;
 
 #[derive(Debug)]
-pub(crate) struct Quotas {
+pub(crate) struct LocalQuotas {
     cluster: ClusterName,
-    holder: Mutex<Holder>,
+    holder: Mutex<QuotaClient>,
     /// What the bridge is to be told; only the newest is of use.
     demands: Mutex<Option<Demands>>,
-    asked: Notify,
+    demands_ready: Notify,
 }
 
-impl Quotas {
+impl LocalQuotas {
     pub(crate) fn new(cluster: ClusterName) -> Self {
         Self {
             cluster,
-            holder: Mutex::new(Holder::new(Instant::now())),
+            holder: Mutex::new(QuotaClient::new(Instant::now())),
             demands: Mutex::default(),
-            asked: Notify::new(),
+            demands_ready: Notify::new(),
         }
     }
 
     /// Takes up the limits of a snapshot, before any worker serves it.
-    pub(crate) fn serve(&self, snapshot: &Snapshot, runtime: &Runtime) {
-        lock(&self.holder).serve(snapshot, runtime, &self.cluster, Instant::now());
+    pub(crate) fn apply_snapshot(&self, snapshot: &Snapshot, runtime: &Runtime) {
+        lock(&self.holder).handle_snapshot(snapshot, runtime, &self.cluster, Instant::now());
     }
 
-    pub(crate) fn take(&self, shares: &Shares) {
-        lock(&self.holder).take(shares, Instant::now());
+    pub(crate) fn apply_shares(&self, shares: &QuotaShares) {
+        lock(&self.holder).handle_shares(shares, Instant::now());
     }
 
     /// Looks every moment at what is asked, and at how long nobody has said anything.
-    pub(crate) async fn follow(&self) {
+    pub(crate) async fn run(&self) {
         let mut ticks = interval(limits::QUOTA_STEP);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -50,20 +50,20 @@ impl Quotas {
             let mut holder = lock(&self.holder);
             if !holder.is_idle() {
                 *lock(&self.demands) = Some(holder.tick(Instant::now()));
-                self.asked.notify_one();
+                self.demands_ready.notify_one();
             }
         }
     }
 
     /// The newest demands, once there are any. A future that is dropped takes none.
-    pub(crate) async fn next(&self) -> Demands {
+    pub(crate) async fn next_demands(&self) -> Demands {
         loop {
-            let asked = self.asked.notified();
+            let notified = self.demands_ready.notified();
             let newest = lock(&self.demands).take();
             if let Some(demands) = newest {
                 return demands;
             }
-            asked.await;
+            notified.await;
         }
     }
 

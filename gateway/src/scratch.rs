@@ -14,12 +14,12 @@ use tokio::io::AsyncRead;
 use tokio_util::io::poll_read_buf;
 
 #[derive(Debug, Default)]
-pub(crate) struct Scratch {
+pub(crate) struct ScratchBuffer {
     buffer: RefCell<Vec<u8>>,
     budget: MemoryBudget,
 }
 
-impl Scratch {
+impl ScratchBuffer {
     pub(crate) fn new(budget: MemoryBudget) -> Self {
         Self { buffer: RefCell::default(), budget }
     }

@@ -12,9 +12,9 @@ use std::sync::Arc;
 
 use crate::limits;
 use rialto_core::authorize;
-use rialto_core::choose::{self, EndpointRequest, Excluded, Refusal};
-use rialto_core::health::{self, Health, Notice, Outcome};
-use rialto_core::retry::Tried;
+use rialto_core::choose::{self, CallError, EndpointRequest, Excluded};
+use rialto_core::health::{self, EndpointOutcome, Health, HealthNotice};
+use rialto_core::retry::TriedTarget;
 use rialto_core::runtime::{GatewayView, Runtime};
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::local::LocalTable;
@@ -25,24 +25,24 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::access_log::AccessLog;
-use crate::datagrams::Batches;
-use crate::metrics::{Common, Metrics, ReasonLabel, Share, Side};
-use crate::scratch::Scratch;
+use crate::datagrams::UdpBatcher;
+use crate::metrics::{Metrics, ReasonLabel, Side, SideCounters, WorkerStats};
+use crate::scratch::ScratchBuffer;
 use crate::trace::Tracer;
-use crate::traffic::Traffic;
-use crate::tunnel::header::Open;
-use crate::tunnel::pool::{OpenError, Opened, PeerId, Pool};
+use crate::traffic::TrafficCounters;
+use crate::tunnel::header::OpenHeader;
+use crate::tunnel::pool::{OpenError, OpenedStream, PeerId, TunnelPool};
 use crate::tunnel::{ConnectionLost, StreamError};
 use crate::udp_flows::{UdpFlows, UdpLimits};
 
 mod choice;
 mod snapshot_watch;
-mod strangers;
+mod unknown_sources;
 
 use snapshot_watch::SnapshotCounter;
-use strangers::Strangers;
+use unknown_sources::UnknownSources;
 
-pub(crate) use choice::{Ask, Chosen, Target};
+pub(crate) use choice::{CallTarget, SelectedTarget, TargetQuery};
 
 /// What flows decide by: both documents as they were at one moment, and the gateway's counters.
 #[derive(Debug, Clone)]
@@ -79,49 +79,49 @@ impl Tables {
 
 /// Handle on what the flows of this thread share; clones are handles on the same.
 #[derive(Clone)]
-pub(crate) struct Shared {
-    inner: Rc<Inner>,
+pub(crate) struct WorkerState {
+    inner: Rc<WorkerStateInner>,
 }
 
-struct Inner {
+struct WorkerStateInner {
     /// The worker's number, from 0.
-    number: usize,
+    index: usize,
     tables: RefCell<Rc<Tables>>,
     tables_changed: Notify,
     /// Separate from `tables_changed`, because every open call waits for it.
     snapshots: SnapshotCounter,
     health: RefCell<Health>,
     /// Told what health has noticed.
-    notice: Box<dyn Fn(Notice)>,
-    pool: Pool,
+    notice: Box<dyn Fn(HealthNotice)>,
+    pool: TunnelPool,
     metrics: Arc<Metrics>,
     access_log: AccessLog,
     tracer: Option<Tracer>,
-    traffic: Traffic,
-    scratch: Scratch,
-    batches: Batches,
+    traffic: TrafficCounters,
+    scratch: ScratchBuffer,
+    batches: UdpBatcher,
     udp_flows: Rc<UdpFlows>,
-    strangers: RefCell<Strangers>,
+    unknown_sources: RefCell<UnknownSources>,
     draining: Cell<bool>,
-    near: FlowCount,
-    far: FlowCount,
+    outbound: FlowCount,
+    inbound: FlowCount,
     /// The gateway begins to stop, or a flow of one that does has ended.
     changed: Notify,
     tasks: RefCell<JoinSet<()>>,
     /// When time passed for health last.
-    ticked: Cell<std::time::Instant>,
+    last_tick: Cell<std::time::Instant>,
 }
 
 /// What [`Shared`] is made of.
-pub(crate) struct Parts {
-    pub(crate) number: usize,
+pub(crate) struct WorkerStateParts {
+    pub(crate) index: usize,
     pub(crate) tables: Tables,
-    pub(crate) notice: Box<dyn Fn(Notice)>,
-    pub(crate) pool: Pool,
+    pub(crate) notice: Box<dyn Fn(HealthNotice)>,
+    pub(crate) pool: TunnelPool,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) access_log: AccessLog,
     pub(crate) tracer: Option<Tracer>,
-    pub(crate) batches: Batches,
+    pub(crate) batches: UdpBatcher,
     pub(crate) udp: UdpLimits,
 }
 
@@ -129,18 +129,18 @@ pub(crate) struct Parts {
 #[derive(Debug)]
 struct FlowCount {
     open: Cell<usize>,
-    common: Common,
+    counters: SideCounters,
 }
 
 impl FlowCount {
     fn new(metrics: &Metrics, side: Side) -> Self {
-        Self { open: Cell::new(0), common: Common::of(metrics, side) }
+        Self { open: Cell::new(0), counters: SideCounters::new(metrics, side) }
     }
 }
 
 /// Counts a flow as open for as long as it lives.
 pub(crate) struct FlowGuard {
-    shared: Shared,
+    shared: WorkerState,
     side: Side,
 }
 
@@ -154,7 +154,7 @@ impl Drop for FlowGuard {
     fn drop(&mut self) {
         let count = self.shared.count(self.side);
         count.open.set(count.open.get() - 1);
-        count.common.open.dec();
+        count.counters.open.dec();
         // Who waits for flows to end does so after that; all idle clients wait for it.
         if self.shared.is_draining() {
             self.shared.inner.changed.notify_waiters();
@@ -162,38 +162,47 @@ impl Drop for FlowGuard {
     }
 }
 
-impl fmt::Debug for Shared {
+impl fmt::Debug for WorkerState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Shared").field("worker", &self.inner.number).finish_non_exhaustive()
+        f.debug_struct("Shared").field("worker", &self.inner.index).finish_non_exhaustive()
     }
 }
 
-impl Shared {
-    pub(crate) fn new(parts: Parts) -> Self {
-        let Parts { number, tables, notice, pool, metrics, access_log, tracer, batches, udp } =
-            parts;
-        let inner = Inner {
-            number,
+impl WorkerState {
+    pub(crate) fn new(parts: WorkerStateParts) -> Self {
+        let WorkerStateParts {
+            index,
+            tables,
+            notice,
+            pool,
+            metrics,
+            access_log,
+            tracer,
+            batches,
+            udp,
+        } = parts;
+        let inner = WorkerStateInner {
+            index,
             tables: RefCell::new(Rc::new(tables)),
             snapshots: SnapshotCounter::default(),
             tables_changed: Notify::new(),
             health: RefCell::default(),
             notice,
             pool,
-            scratch: Scratch::new(metrics.memory.clone()),
+            scratch: ScratchBuffer::new(metrics.memory.clone()),
             udp_flows: UdpFlows::new(udp, metrics.udp_evictions.clone()),
-            near: FlowCount::new(&metrics, Side::Near),
-            far: FlowCount::new(&metrics, Side::Far),
+            outbound: FlowCount::new(&metrics, Side::Near),
+            inbound: FlowCount::new(&metrics, Side::Far),
             metrics,
             access_log,
             tracer,
-            traffic: Traffic::new(),
+            traffic: TrafficCounters::new(),
             batches,
-            strangers: RefCell::default(),
+            unknown_sources: RefCell::default(),
             draining: Cell::new(false),
             changed: Notify::new(),
             tasks: RefCell::default(),
-            ticked: Cell::new(std::time::Instant::now()),
+            last_tick: Cell::new(std::time::Instant::now()),
         };
         Self { inner: Rc::new(inner) }
     }
@@ -203,13 +212,13 @@ impl Shared {
     }
 
     /// The same for a glance.
-    pub(crate) fn look<T>(&self, at: impl FnOnce(&Tables) -> T) -> T {
-        at(&self.inner.tables.borrow())
+    pub(crate) fn with_tables<T>(&self, read: impl FnOnce(&Tables) -> T) -> T {
+        read(&self.inner.tables.borrow())
     }
 
     /// Has every new flow decided by these; returns those before.
     pub(crate) fn replace_tables(&self, tables: Tables) -> Rc<Tables> {
-        let is_new = self.look(|before| !Arc::ptr_eq(&before.snapshot, &tables.snapshot));
+        let is_new = self.with_tables(|before| !Arc::ptr_eq(&before.snapshot, &tables.snapshot));
         if is_new {
             self.inner.health.borrow_mut().handle_runtime(tables.runtime.clone());
             self.inner.snapshots.increment();
@@ -224,16 +233,16 @@ impl Shared {
 
     /// Waits until the table says who this local source address is. A pod may call before the
     /// agent's watch has told of it; one that stays unknown goes on without an identity.
-    pub(crate) async fn caller_known(&self, source: IpAddr) {
+    pub(crate) async fn wait_for_caller(&self, source: IpAddr) {
         let is_known = || {
             let tables = self.inner.tables.borrow();
             authorize::local_caller(&tables.snapshot, &tables.local, source).identity.is_some()
         };
         let now = std::time::Instant::now();
-        if is_known() || self.inner.strangers.borrow().contains(source, now) {
+        if is_known() || self.inner.unknown_sources.borrow().contains(source, now) {
             return;
         }
-        let told = async {
+        let known = async {
             loop {
                 let changed = self.inner.tables_changed.notified();
                 if is_known() {
@@ -242,9 +251,9 @@ impl Shared {
                 changed.await;
             }
         };
-        if timeout(limits::CALLER_WAIT_MAX, told).await.is_err() {
+        if timeout(limits::CALLER_WAIT_MAX, known).await.is_err() {
             let now = std::time::Instant::now();
-            self.inner.strangers.borrow_mut().handle_in_vain(source, now);
+            self.inner.unknown_sources.borrow_mut().insert(source, now);
         }
     }
 
@@ -252,18 +261,18 @@ impl Shared {
         &self.inner.metrics
     }
 
-    pub(crate) fn common(&self, side: Side) -> &Common {
-        &self.count(side).common
+    pub(crate) fn counters(&self, side: Side) -> &SideCounters {
+        &self.count(side).counters
     }
 
     /// Says what this worker has at the moment.
-    pub(crate) fn share(&self, change: impl FnOnce(&mut Share)) {
-        self.inner.metrics.shares.update(self.inner.number, change);
+    pub(crate) fn update_stats(&self, change: impl FnOnce(&mut WorkerStats)) {
+        self.inner.metrics.workers.update(self.inner.index, change);
     }
 
     /// Whether this worker speaks for all where one line of log is enough.
     pub(crate) fn is_first(&self) -> bool {
-        self.inner.number == 0
+        self.inner.index == 0
     }
 
     pub(crate) fn access_log(&self) -> &AccessLog {
@@ -275,11 +284,11 @@ impl Shared {
         self.inner.tracer.as_ref()
     }
 
-    pub(crate) fn scratch(&self) -> &Scratch {
+    pub(crate) fn scratch(&self) -> &ScratchBuffer {
         &self.inner.scratch
     }
 
-    pub(crate) fn batches(&self) -> &Batches {
+    pub(crate) fn batches(&self) -> &UdpBatcher {
         &self.inner.batches
     }
 
@@ -287,11 +296,11 @@ impl Shared {
         &self.inner.udp_flows
     }
 
-    pub(crate) fn traffic(&self) -> &Traffic {
+    pub(crate) fn traffic(&self) -> &TrafficCounters {
         &self.inner.traffic
     }
 
-    pub(crate) fn pool(&self) -> &Pool {
+    pub(crate) fn pool(&self) -> &TunnelPool {
         &self.inner.pool
     }
 
@@ -303,18 +312,18 @@ impl Shared {
     pub(crate) fn choose_endpoint(
         &self,
         tables: &Tables,
-        open: &Open,
-        tried: &[Tried],
+        open: &OpenHeader,
+        tried: &[TriedTarget],
         draw: u64,
-    ) -> Result<SocketAddr, Refusal> {
-        let excluded: Vec<Excluded<'_>> = tried.iter().map(Tried::as_excluded).collect();
+    ) -> Result<SocketAddr, CallError> {
+        let excluded: Vec<Excluded<'_>> = tried.iter().map(TriedTarget::as_excluded).collect();
         let (service, port) = open.target();
         let request = EndpointRequest {
             dialled: &open.service,
             service,
             transport: open.mode.transport(),
             port,
-            affinity: open.affinity.map(choose::affinity::Key::from_number),
+            affinity: open.affinity.map(choose::affinity::AffinityKey::from_number),
             excluded: &excluded,
         };
         let health = self.inner.health.borrow();
@@ -334,17 +343,17 @@ impl Shared {
         &self,
         transport: Transport,
         address: SocketAddr,
-        outcome: Outcome,
+        outcome: EndpointOutcome,
     ) {
-        self.observe(health::Event::Endpoint { transport, address, outcome });
-        self.tell_notices();
+        self.observe(health::HealthEvent::Endpoint { transport, address, outcome });
+        self.dispatch_notices();
     }
 
-    pub(crate) fn observe(&self, event: health::Event<'_>) {
+    pub(crate) fn observe(&self, event: health::HealthEvent<'_>) {
         self.inner.health.borrow_mut().observe(event, std::time::Instant::now());
     }
 
-    pub(crate) fn tell_notices(&self) {
+    pub(crate) fn dispatch_notices(&self) {
         loop {
             let Some(notice) = self.inner.health.borrow_mut().poll_notice() else { return };
             (self.inner.notice)(notice);
@@ -353,14 +362,18 @@ impl Shared {
 
     /// Time has passed for health; the moment before.
     pub(crate) fn tick(&self, now: std::time::Instant) -> std::time::Instant {
-        self.inner.ticked.replace(now)
+        self.inner.last_tick.replace(now)
     }
 
     /// Opens a stream and writes the header. The answer is for the caller to read, within
     /// `opened.connection.answer_time_max()`; report silence with `suspect`.
-    pub(crate) async fn open(&self, peer: &PeerId, header: &Open) -> Result<Opened, OpenError> {
+    pub(crate) async fn open(
+        &self,
+        peer: &PeerId,
+        header: &OpenHeader,
+    ) -> Result<OpenedStream, OpenError> {
         let lost = |source| OpenError::Lost { peer: peer.clone(), source };
-        let mut opened = timeout(limits::SILENCE_MIN, self.inner.pool.open(peer))
+        let mut opened = timeout(limits::OPEN_RESPONSE_TIME_MIN, self.inner.pool.open(peer))
             .await
             .unwrap_or_else(|_| Err(OpenError::NotConnected(peer.clone())))?;
         match opened.send.write_chunk(header.encode()).await {
@@ -368,7 +381,7 @@ impl Shared {
             Err(error) => Err(lost(match error {
                 StreamError::ConnectionLost(source) => source,
                 StreamError::Reset(_) | StreamError::Stopped(_) | StreamError::Closed => {
-                    ConnectionLost::Carrier("the stream was stopped before its header".into())
+                    ConnectionLost::Transport("the stream was stopped before its header".into())
                 }
             })),
         }
@@ -422,21 +435,21 @@ impl Shared {
     }
 
     /// Cuts whatever is left.
-    pub(crate) async fn end_tasks(&self) {
+    pub(crate) async fn abort_tasks(&self) {
         let mut tasks = self.inner.tasks.take();
         tasks.shutdown().await;
     }
 
     /// Counts a flow in, or `None` if there are too many.
-    pub(crate) fn enter(&self, side: Side) -> Option<FlowGuard> {
-        if self.common(Side::Near).open.get() + self.common(Side::Far).open.get()
+    pub(crate) fn track_flow(&self, side: Side) -> Option<FlowGuard> {
+        if self.counters(Side::Near).open.get() + self.counters(Side::Far).open.get()
             >= limits::FLOWS_MAX
         {
             return None;
         }
         let count = self.count(side);
         count.open.set(count.open.get() + 1);
-        count.common.open.inc();
+        count.counters.open.inc();
         Some(FlowGuard { shared: self.clone(), side })
     }
 
@@ -457,8 +470,8 @@ impl Shared {
 
     fn count(&self, side: Side) -> &FlowCount {
         match side {
-            Side::Near => &self.inner.near,
-            Side::Far => &self.inner.far,
+            Side::Near => &self.inner.outbound,
+            Side::Far => &self.inner.inbound,
         }
     }
 }

@@ -8,11 +8,11 @@ use socket2::{SockRef, Socket, TcpKeepalive};
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
-mod facts;
 mod send;
+mod stats;
 
-pub(crate) use facts::{Facts, Silence};
 pub(crate) use send::{poll_send, poll_send_slices};
+pub(crate) use stats::{AckTimer, TcpStats};
 
 /// Small writes leave at once, the kernel queues little, and a peer that vanished is noticed.
 pub(crate) fn prepare(stream: &TcpStream) {
@@ -43,14 +43,14 @@ pub(crate) fn reset(stream: &TcpStream) {
 pub(crate) async fn peek_until<T>(
     stream: &TcpStream,
     bytes_max: usize,
-    judge: impl Fn(&[u8]) -> Option<T>,
+    classify: impl Fn(&[u8]) -> Option<T>,
 ) -> io::Result<Option<T>> {
     let mut first = vec![0; bytes_max];
     loop {
         let ready = stream.ready(Interest::READABLE).await?;
         let count = stream.peek(&mut first).await?;
-        if let Some(judged) = judge(&first[..count]) {
-            return Ok(Some(judged));
+        if let Some(result) = classify(&first[..count]) {
+            return Ok(Some(result));
         }
         if ready.is_read_closed() || count == first.len() {
             return Ok(None);

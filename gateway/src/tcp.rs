@@ -7,55 +7,57 @@
 use std::net::SocketAddr;
 
 use crate::limits;
-use rialto_core::health::Outcome;
-use rialto_core::retry::Failure;
+use rialto_core::health::EndpointOutcome;
+use rialto_core::retry::AttemptFailure;
 use rialto_types::error::{Chain, Code};
 use rialto_types::service::Transport;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::call::Failed;
+use crate::call::AttemptError;
 use crate::call::outbound::revoked_by_peer;
-use crate::observe::Flow;
-use crate::shared::Shared;
+use crate::observe::FlowInfo;
+use crate::shared::WorkerState;
 use crate::socket::prepare;
 
 mod copy;
 pub(crate) mod detection;
-pub(crate) mod far;
-pub(crate) mod near;
+pub(crate) mod inbound;
+pub(crate) mod outbound;
 mod server_name;
 
 /// How a connection ended that an endpoint had accepted.
-type Relayed = Result<(), copy::Broken>;
+type RelayResult = Result<(), copy::TcpRelayError>;
 
-fn record(flow: &mut Flow, relayed: Relayed) {
+fn record(flow: &mut FlowInfo, relayed: RelayResult) {
     let Err(broken) = relayed else { return };
     tracing::debug!(error = %Chain(&broken), "flow broke off");
     match &broken {
-        copy::Broken::Tunnel(error) if error.is_revocation() => {
+        copy::TcpRelayError::Tunnel(error) if error.is_revocation() => {
             let rejection = revoked_by_peer();
             flow.fail(rejection.code, rejection.reason);
         }
-        copy::Broken::Client(_) => flow.abandon(),
-        copy::Broken::Endpoint(_) | copy::Broken::Tunnel(_) | copy::Broken::Idle => {
+        copy::TcpRelayError::Client(_) => flow.abandon(),
+        copy::TcpRelayError::Endpoint(_)
+        | copy::TcpRelayError::Tunnel(_)
+        | copy::TcpRelayError::Idle => {
             flow.fail(Code::UpstreamFailed, broken.label());
         }
     }
 }
 
 /// Connects to an endpoint and tells health how it went.
-async fn connect(shared: &Shared, endpoint: SocketAddr) -> Result<TcpStream, Failed> {
+async fn connect(shared: &WorkerState, endpoint: SocketAddr) -> Result<TcpStream, AttemptError> {
     let connecting = TcpStream::connect(endpoint);
     match timeout(limits::ENDPOINT_CONNECT_TIME_MAX, connecting).await {
         Ok(Ok(stream)) => {
             prepare(&stream);
-            shared.observe_endpoint(Transport::Tcp, endpoint, Outcome::Success);
+            shared.observe_endpoint(Transport::Tcp, endpoint, EndpointOutcome::Success);
             Ok(stream)
         }
         Ok(Err(_)) | Err(_) => {
-            shared.observe_endpoint(Transport::Tcp, endpoint, Outcome::ConnectFailure);
-            Err(Failed::new(Failure::NotConnected, "connect_failed"))
+            shared.observe_endpoint(Transport::Tcp, endpoint, EndpointOutcome::ConnectFailure);
+            Err(AttemptError::new(AttemptFailure::NotConnected, "connect_failed"))
         }
     }
 }

@@ -11,11 +11,11 @@ use std::cell::RefCell;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use rialto_core::trace::{Context, Share};
-use rialto_wire::otlp::{Attributes, Kind, Records, Sender, Span};
+use rialto_core::trace::{SampleRate, TraceContext};
+use rialto_wire::otlp::{Attributes, OtlpSender, OtlpSpan, OtlpSpanKind, Records};
 use tokio::time::Instant;
 
-use crate::access_log::Record;
+use crate::access_log::AccessRecord;
 use crate::limits;
 
 mod attributes;
@@ -25,19 +25,19 @@ pub(crate) use attributes::{of_endpoint, of_peer};
 /// The traces of one worker.
 #[derive(Debug)]
 pub struct Tracer {
-    share: Share,
-    sender: Sender,
-    spans: RefCell<Vec<Span>>,
+    sampling: SampleRate,
+    sender: OtlpSender,
+    spans: RefCell<Vec<OtlpSpan>>,
 }
 
 impl Tracer {
-    pub fn new(share: Share, sender: Sender) -> Self {
-        Self { share, sender, spans: RefCell::default() }
+    pub fn new(sampling: SampleRate, sender: OtlpSender) -> Self {
+        Self { sampling, sender, spans: RefCell::default() }
     }
 
     /// For another worker.
-    pub(crate) fn another(&self) -> Self {
-        Self::new(self.share, self.sender.clone())
+    pub(crate) fn for_worker(&self) -> Self {
+        Self::new(self.sampling, self.sender.clone())
     }
 
     /// Hands over what was gathered.
@@ -46,17 +46,17 @@ impl Tracer {
     }
 
     /// The request has ended. The trace's id, if people find the request in it.
-    pub(crate) fn end(&self, trace: Trace, record: &Record<'_>) -> Option<u128> {
+    pub(crate) fn end(&self, trace: RequestTrace, record: &AccessRecord<'_>) -> Option<u128> {
         let mut spans = self.spans.borrow_mut();
         let (id, before) = (trace.context.trace, spans.len());
         trace.end(record, &mut spans);
-        let is_seen = spans.len() > before;
-        let is_full = spans.len() >= limits::SPANS_GATHERED_MAX;
+        let is_exported = spans.len() > before;
+        let is_full = spans.len() >= limits::SPAN_BATCH_MAX;
         drop(spans);
         if is_full {
             self.flush();
         }
-        is_seen.then_some(id)
+        is_exported.then_some(id)
     }
 }
 
@@ -68,24 +68,24 @@ impl Drop for Tracer {
 
 /// What is known of a request's part in its trace.
 #[derive(Debug)]
-pub(crate) struct Trace {
-    context: Context,
+pub(crate) struct RequestTrace {
+    context: TraceContext,
     /// The caller's `tracestate`, which the request also takes along unchanged.
     state: String,
     span: u64,
     began: Instant,
     began_unix_ns: u64,
     /// For gRPC its method, else none.
-    call: Option<String>,
+    rpc_method: Option<String>,
     host: Option<String>,
     /// As it is sent, without what it says of traces, and without its last, empty line.
     head: Vec<u8>,
-    attempts: Vec<Attempt>,
+    attempts: Vec<AttemptSpan>,
 }
 
 /// One attempt of a near gateway to have a request served.
 #[derive(Debug)]
-struct Attempt {
+struct AttemptSpan {
     span: u64,
     began: Instant,
     ended: Option<Instant>,
@@ -95,19 +95,19 @@ struct Attempt {
     failure: Option<&'static str>,
 }
 
-impl Trace {
+impl RequestTrace {
     /// `draw` is the trace's id if it begins here.
     pub(crate) fn begin<'a>(
         tracer: &Tracer,
-        fields: impl Iterator<Item = (&'a [u8], &'a [u8])>,
-        draw: u128,
+        headers: impl Iterator<Item = (&'a [u8], &'a [u8])>,
+        new_trace_id: u128,
     ) -> Self {
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let mut states = Vec::new();
-        let fields = fields.inspect(|(name, value)| {
+        let headers = headers.inspect(|(name, value)| {
             states.extend(name.eq_ignore_ascii_case(b"tracestate").then_some(*value));
         });
-        let context = Context::of(fields, tracer.share, draw);
+        let context = TraceContext::extract(headers, tracer.sampling, new_trace_id);
         let state = String::from_utf8(states.join(&b',')).ok().filter(|_| context.parent.is_some());
         Self {
             context,
@@ -115,7 +115,7 @@ impl Trace {
             span: new_id(),
             began: Instant::now(),
             began_unix_ns: u64::try_from(since.as_nanos()).unwrap_or(u64::MAX),
-            call: None,
+            rpc_method: None,
             host: None,
             head: Vec::new(),
             attempts: Vec::new(),
@@ -123,13 +123,13 @@ impl Trace {
     }
 
     /// What the request asks, for those who read the trace.
-    pub(crate) fn describe(&mut self, host: Option<&[u8]>, call: Option<&str>) {
+    pub(crate) fn describe(&mut self, host: Option<&[u8]>, rpc: Option<&str>) {
         self.host = host.map(|host| String::from_utf8_lossy(host).into_owned());
-        self.call = call.map(str::to_owned);
+        self.rpc_method = rpc.map(str::to_owned);
     }
 
     /// The head as it is to be sent but for traces.
-    pub(crate) fn carry(&mut self, head: &[u8]) {
+    pub(crate) fn set_head(&mut self, head: &[u8]) {
         self.head.clear();
         for line in head.split_inclusive(|byte| *byte == b'\n') {
             let name = line.split(|byte| *byte == b':').next().unwrap_or_default();
@@ -145,9 +145,9 @@ impl Trace {
             Some(attempt) => (attempt.span, Some(self.span)),
             None => (self.span, self.context.parent),
         };
-        let mut fields = String::new();
-        self.context.write(span, parent, &mut fields);
-        [&self.head[..], fields.as_bytes(), b"\r\n"].concat().into()
+        let mut headers = String::new();
+        self.context.write(span, parent, &mut headers);
+        [&self.head[..], headers.as_bytes(), b"\r\n"].concat().into()
     }
 
     /// Whether it is followed whatever becomes of it, so that its reasons are worth their price.
@@ -164,7 +164,7 @@ impl Trace {
     pub(crate) fn begin_attempt(&mut self, attributes: Attributes) {
         let (span, began) = (new_id(), Instant::now());
         let (ended, status, failure) = (None, None, None);
-        self.attempts.push(Attempt { span, began, ended, attributes, status, failure });
+        self.attempts.push(AttemptSpan { span, began, ended, attributes, status, failure });
     }
 
     /// Why the last attempt asks whom it does.
@@ -183,10 +183,10 @@ impl Trace {
     }
 
     /// Adds its spans, if anybody is to see them.
-    fn end(mut self, record: &Record<'_>, spans: &mut Vec<Span>) {
-        let own = attributes::failure(record);
+    fn end(mut self, record: &AccessRecord<'_>, spans: &mut Vec<OtlpSpan>) {
+        let error = attributes::failure(record);
         let is_wanted = self.context.is_sampled
-            || own.is_some()
+            || error.is_some()
             || record.code.is_some()
             || self.attempts.iter().any(|attempt| attempt.failure.is_some());
         if !is_wanted {
@@ -196,34 +196,38 @@ impl Trace {
         let mut reason = None;
         for (index, attempt) in attempts.into_iter().enumerate() {
             let failure = attempt.failure;
-            spans.push(self.span_of(attempt, (index, reason), record));
+            spans.push(self.attempt_span(attempt, (index, reason), record));
             reason = failure;
         }
-        spans.push(Span {
+        spans.push(OtlpSpan {
             trace: self.context.trace,
             id: self.span,
             parent: self.context.parent,
             flags: self.context.flags(),
             state: self.state.clone(),
-            name: attributes::name(record, self.call.as_deref()),
-            kind: Kind::Server,
-            began_unix_ns: self.began_unix_ns,
-            ended_unix_ns: self.unix_ns(Instant::now()),
-            attributes: attributes::of_request(record, self.host.as_deref(), self.call.as_deref()),
-            failure: own,
+            name: attributes::name(record, self.rpc_method.as_deref()),
+            kind: OtlpSpanKind::Server,
+            start_unix_ns: self.began_unix_ns,
+            end_unix_ns: self.unix_ns(Instant::now()),
+            attributes: attributes::of_request(
+                record,
+                self.host.as_deref(),
+                self.rpc_method.as_deref(),
+            ),
+            failure: error,
         });
     }
 
     /// `reason` is how the attempt before it failed.
-    fn span_of(
+    fn attempt_span(
         &self,
-        attempt: Attempt,
+        attempt: AttemptSpan,
         (index, reason): (usize, Option<&'static str>),
-        record: &Record<'_>,
-    ) -> Span {
-        let Attempt { span, began, ended, mut attributes, status, failure } = attempt;
-        let (host, call) = (self.host.as_deref(), self.call.as_deref());
-        attributes.extend(attributes::of_attempt(record, (host, call), status));
+        record: &AccessRecord<'_>,
+    ) -> OtlpSpan {
+        let AttemptSpan { span, began, ended, mut attributes, status, failure } = attempt;
+        let (host, rpc) = (self.host.as_deref(), self.rpc_method.as_deref());
+        attributes.extend(attributes::of_attempt(record, (host, rpc), status));
         if index > 0 {
             let count = u32::try_from(index).unwrap_or(u32::MAX);
             attributes.push(("http.request.resend_count", count.into()));
@@ -238,16 +242,16 @@ impl Trace {
         if let Some(failure) = &failure {
             attributes.push(("error.type", failure.as_str().into()));
         }
-        Span {
+        OtlpSpan {
             trace: self.context.trace,
             id: span,
             parent: Some(self.span),
             flags: self.context.flags(),
             state: self.state.clone(),
-            name: attributes::name(record, call),
-            kind: Kind::Client,
-            began_unix_ns: self.unix_ns(began),
-            ended_unix_ns: self.unix_ns(ended.unwrap_or_else(Instant::now)),
+            name: attributes::name(record, rpc),
+            kind: OtlpSpanKind::Client,
+            start_unix_ns: self.unix_ns(began),
+            end_unix_ns: self.unix_ns(ended.unwrap_or_else(Instant::now)),
             attributes,
             failure,
         }

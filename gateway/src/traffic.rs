@@ -11,8 +11,8 @@
 
 mod merge;
 mod outbox;
+mod pending;
 mod totals;
-mod unanswered;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashMap};
@@ -24,27 +24,29 @@ use crate::limits;
 use rialto_core::outcome::Outcome;
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, ServiceName, SpiffeId};
-use rialto_types::traffic::{BUCKETS, Counts, Entry, Histogram, Key, Link, Report};
+use rialto_types::traffic::{
+    BUCKETS, Histogram, LinkReport, TrafficCounts, TrafficKey, TrafficRecord, TrafficReport,
+};
 use rialto_wire::identity;
 
 use crate::tunnel::ConnectionId;
-use crate::tunnel::pool::{MemberReport, PeerId};
+use crate::tunnel::pool::{ConnectionReport, PeerId};
 
 pub(crate) use merge::merge;
 pub(crate) use outbox::Outbox;
+pub(crate) use pending::PendingRequestGuard;
 pub(crate) use totals::Totals;
-pub(crate) use unanswered::Unanswered;
 
 /// The counters of one worker.
 #[derive(Debug)]
-pub(crate) struct Traffic {
+pub(crate) struct TrafficCounters {
     hasher: RandomState,
     /// By the hash of their key; two keys may share one.
-    counters: RefCell<HashMap<u64, Vec<Rc<Counter>>>>,
+    counters: RefCell<HashMap<u64, Vec<Rc<TrafficCounter>>>>,
     /// Most requests are of the same traffic as the one before.
-    latest: RefCell<Option<Rc<Counter>>>,
+    latest: RefCell<Option<Rc<TrafficCounter>>>,
     count: Cell<usize>,
-    other: Rc<Counter>,
+    other: Rc<TrafficCounter>,
     /// When the numbering began: by the wall clock for a name, and by the one that never jumps.
     epoch: u64,
     began: Instant,
@@ -55,7 +57,7 @@ pub(crate) struct Traffic {
 
 /// Between whom a flow went, as it knows it.
 #[derive(Debug, Clone, Copy, Hash)]
-pub(crate) struct Between<'a> {
+pub(crate) struct TrafficKeyRef<'a> {
     pub(crate) service: &'a ServiceName,
     pub(crate) backend: Option<&'a ServiceName>,
     pub(crate) cluster: Option<&'a ClusterName>,
@@ -64,7 +66,7 @@ pub(crate) struct Between<'a> {
 
 /// How a request or flow ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Ended {
+pub(crate) enum CallResult {
     Served,
     /// The service or the way to it failed.
     Failed,
@@ -72,8 +74,8 @@ pub(crate) enum Ended {
     Refused(Code),
 }
 
-impl Ended {
-    pub(crate) fn of(outcome: Outcome) -> Self {
+impl CallResult {
+    pub(crate) fn from_outcome(outcome: Outcome) -> Self {
         match outcome {
             Outcome::Served => Self::Served,
             Outcome::Failed(_) => Self::Failed,
@@ -82,7 +84,7 @@ impl Ended {
     }
 }
 
-impl Ended {
+impl CallResult {
     pub(super) const COUNT: usize = 3;
 
     /// The place of its results among those of all kinds.
@@ -97,38 +99,38 @@ impl Ended {
 
 /// A request that can be looked up in its trace.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Traced {
+pub(crate) struct TraceExemplar {
     pub(crate) id: u128,
-    pub(crate) took: Duration,
+    pub(crate) latency: Duration,
 }
 
 /// What a counter had since it was asked last.
 #[derive(Debug)]
-struct Taken {
-    counts: Counts,
+struct CounterDelta {
+    counts: TrafficCounts,
     latency_sum: Duration,
     /// The last of each result.
-    traced: [Option<Traced>; Ended::COUNT],
+    exemplars: [Option<TraceExemplar>; CallResult::COUNT],
 }
 
 /// Cells that a flow adds to.
 #[derive(Debug)]
-pub(crate) struct Counter {
-    key: Option<Key>,
+pub(crate) struct TrafficCounter {
+    key: Option<TrafficKey>,
     requests: Cell<u64>,
     errors: Cell<u64>,
     refused: Cell<u64>,
     refused_by: RefCell<BTreeMap<Code, u64>>,
     client_errors: Cell<u64>,
-    unanswered: unanswered::Gauge,
+    pending: pending::PendingGauge,
     bytes_from_client: Cell<u64>,
     bytes_to_client: Cell<u64>,
     latency: [Cell<u64>; BUCKETS],
     latency_sum: Cell<Duration>,
-    traced: [Cell<Option<Traced>>; Ended::COUNT],
+    exemplars: [Cell<Option<TraceExemplar>>; CallResult::COUNT],
 }
 
-impl Traffic {
+impl TrafficCounters {
     pub(crate) fn new() -> Self {
         let began = Instant::now();
         Self {
@@ -136,7 +138,7 @@ impl Traffic {
             counters: RefCell::default(),
             latest: RefCell::default(),
             count: Cell::new(0),
-            other: Rc::new(Counter::new(None)),
+            other: Rc::new(TrafficCounter::new(None)),
             epoch: identity::now().unix_ms,
             began,
             reported: Cell::new(began),
@@ -145,29 +147,29 @@ impl Traffic {
     }
 
     /// The counter of this traffic.
-    pub(crate) fn counter(&self, between: &Between<'_>) -> Rc<Counter> {
+    pub(crate) fn counter(&self, lookup: &TrafficKeyRef<'_>) -> Rc<TrafficCounter> {
         if let Some(latest) = &*self.latest.borrow()
-            && latest.is_of(between)
+            && latest.matches(lookup)
         {
             return Rc::clone(latest);
         }
-        let counter = self.find(between);
+        let counter = self.find(lookup);
         self.latest.replace(Some(Rc::clone(&counter)));
         counter
     }
 
-    fn find(&self, between: &Between<'_>) -> Rc<Counter> {
-        let hash = self.hasher.hash_one(between);
+    fn find(&self, lookup: &TrafficKeyRef<'_>) -> Rc<TrafficCounter> {
+        let hash = self.hasher.hash_one(lookup);
         let mut counters = self.counters.borrow_mut();
         let same_hash = counters.get(&hash).map(Vec::as_slice).unwrap_or_default();
-        if let Some(counter) = same_hash.iter().find(|counter| counter.is_of(between)) {
+        if let Some(counter) = same_hash.iter().find(|counter| counter.matches(lookup)) {
             return Rc::clone(counter);
         }
         if self.count.get() >= limits::TRAFFIC_ENTRIES_MAX {
             return Rc::clone(&self.other);
         }
         self.count.set(self.count.get() + 1);
-        let counter = Rc::new(Counter::new(Some(between.to_key())));
+        let counter = Rc::new(TrafficCounter::new(Some(lookup.to_key())));
         counters.entry(hash).or_default().push(Rc::clone(&counter));
         counter
     }
@@ -175,21 +177,21 @@ impl Traffic {
     /// What was counted since the last report, which `totals` get, too.
     pub(crate) fn report(
         &self,
-        connections: &[MemberReport],
+        connections: &[ConnectionReport],
         totals: &Totals,
         now: Instant,
-    ) -> Report {
+    ) -> TrafficReport {
         let since = |from: Instant| millis(now.saturating_duration_since(from));
         // From end to end, so that rounding opens no gap between two reports.
         let end_ms = since(self.began);
         let span_ms = end_ms.saturating_sub(millis(self.reported.get() - self.began)).max(1);
         self.reported.set(now);
-        let mut report = Report {
+        let mut report = TrafficReport {
             epoch: self.epoch,
             end_ms,
             span_ms,
             links: self.links(connections),
-            ..Report::default()
+            ..TrafficReport::default()
         };
         totals.set_links(&report.links);
         // What nobody used is dropped, unless somebody holds it.
@@ -197,30 +199,30 @@ impl Traffic {
         let mut counters = self.counters.borrow_mut();
         counters.retain(|_, same_hash| {
             same_hash.retain(|counter| {
-                let taken = counter.take(now);
-                let Some(key) = counter.key.as_ref().filter(|_| !taken.counts.is_empty()) else {
+                let delta = counter.take(now);
+                let Some(key) = counter.key.as_ref().filter(|_| !delta.counts.is_empty()) else {
                     // Nobody used it for a whole interval, and no flow holds it.
                     return Rc::strong_count(counter) > 1;
                 };
-                totals.add(Some(key), &taken);
-                report.entries.push(Entry { key: key.clone(), counts: taken.counts });
+                totals.add(Some(key), &delta);
+                report.entries.push(TrafficRecord { key: key.clone(), counts: delta.counts });
                 true
             });
             !same_hash.is_empty()
         });
         self.count.set(counters.values().map(Vec::len).sum());
-        let taken = self.other.take(now);
-        totals.add(None, &taken);
-        report.other = taken.counts;
+        let delta = self.other.take(now);
+        totals.add(None, &delta);
+        report.other = delta.counts;
         report
     }
 
-    fn links(&self, connections: &[MemberReport]) -> Vec<Link> {
-        let mut links: BTreeMap<&PeerId, Link> = BTreeMap::new();
+    fn links(&self, connections: &[ConnectionReport]) -> Vec<LinkReport> {
+        let mut links: BTreeMap<&PeerId, LinkReport> = BTreeMap::new();
         let mut packets = BTreeMap::new();
         let mut before = self.packets.borrow_mut();
-        for MemberReport { peer, connection, stats, preferred, .. } in connections {
-            let link = links.entry(peer).or_insert_with(|| Link {
+        for ConnectionReport { peer, connection, stats, preferred, .. } in connections {
+            let link = links.entry(peer).or_insert_with(|| LinkReport {
                 cluster: peer.cluster.clone(),
                 gateway: peer.gateway.clone(),
                 connections: 0,
@@ -242,9 +244,9 @@ impl Traffic {
     }
 }
 
-impl Between<'_> {
-    fn to_key(self) -> Key {
-        Key {
+impl TrafficKeyRef<'_> {
+    fn to_key(self) -> TrafficKey {
+        TrafficKey {
             service: self.service.clone(),
             backend: self.backend.cloned(),
             cluster: self.cluster.cloned(),
@@ -253,8 +255,8 @@ impl Between<'_> {
     }
 }
 
-impl Counter {
-    fn new(key: Option<Key>) -> Self {
+impl TrafficCounter {
+    fn new(key: Option<TrafficKey>) -> Self {
         Self {
             key,
             requests: Cell::default(),
@@ -262,27 +264,27 @@ impl Counter {
             refused: Cell::default(),
             refused_by: RefCell::default(),
             client_errors: Cell::default(),
-            unanswered: unanswered::Gauge::default(),
+            pending: pending::PendingGauge::default(),
             bytes_from_client: Cell::default(),
             bytes_to_client: Cell::default(),
             latency: [const { Cell::new(0) }; BUCKETS],
             latency_sum: Cell::default(),
-            traced: Default::default(),
+            exemplars: Default::default(),
         }
     }
 
-    fn is_of(&self, between: &Between<'_>) -> bool {
+    fn matches(&self, lookup: &TrafficKeyRef<'_>) -> bool {
         self.key.as_ref().is_some_and(|key| {
-            key.service == *between.service
-                && key.backend.as_ref() == between.backend
-                && key.cluster.as_ref() == between.cluster
-                && key.caller.as_ref() == between.caller
+            key.service == *lookup.service
+                && key.backend.as_ref() == lookup.backend
+                && key.cluster.as_ref() == lookup.cluster
+                && key.caller.as_ref() == lookup.caller
         })
     }
 
     /// Counts a request, with what its caller waited.
-    pub(crate) fn request_ended(&self, ended: Ended, latency: Duration) {
-        self.flow_ended(ended);
+    pub(crate) fn record_request(&self, result: CallResult, latency: Duration) {
+        self.record_flow(result);
         add(&self.latency[Histogram::bucket_of(latency)], 1);
         self.latency_sum.set(self.latency_sum.get().saturating_add(latency));
     }
@@ -293,12 +295,12 @@ impl Counter {
     }
 
     /// Counts a TCP flow: how long it lived says nothing of its service.
-    pub(crate) fn flow_ended(&self, ended: Ended) {
+    pub(crate) fn record_flow(&self, result: CallResult) {
         add(&self.requests, 1);
-        match ended {
-            Ended::Served => {}
-            Ended::Failed => add(&self.errors, 1),
-            Ended::Refused(code) => {
+        match result {
+            CallResult::Served => {}
+            CallResult::Failed => add(&self.errors, 1),
+            CallResult::Refused(code) => {
                 add(&self.refused, 1);
                 *self.refused_by.borrow_mut().entry(code).or_default() += 1;
             }
@@ -306,8 +308,8 @@ impl Counter {
     }
 
     /// The request is an example of those that end so.
-    pub(crate) fn traced(&self, ended: Ended, traced: Traced) {
-        self.traced[ended.index()].set(Some(traced));
+    pub(crate) fn set_exemplar(&self, result: CallResult, exemplar: TraceExemplar) {
+        self.exemplars[result.index()].set(Some(exemplar));
     }
 
     /// Where a flow counts its bytes as they pass: those from the client, and those to it.
@@ -315,14 +317,14 @@ impl Counter {
         (&self.bytes_from_client, &self.bytes_to_client)
     }
 
-    pub(crate) fn passed(&self, bytes_from_client: u64, bytes_to_client: u64) {
+    pub(crate) fn add_bytes(&self, bytes_from_client: u64, bytes_to_client: u64) {
         add(&self.bytes_from_client, bytes_from_client);
         add(&self.bytes_to_client, bytes_to_client);
     }
 
     /// What was counted, from zero again.
-    fn take(&self, now: Instant) -> Taken {
-        let counts = Counts {
+    fn take(&self, now: Instant) -> CounterDelta {
+        let counts = TrafficCounts {
             requests: self.requests.take(),
             errors: self.errors.take(),
             refused: self.refused.take(),
@@ -331,10 +333,10 @@ impl Counter {
             bytes_to_client: self.bytes_to_client.take(),
             latency: Histogram::from_counts(self.latency.each_ref().map(Cell::take)),
             client_errors: self.client_errors.take(),
-            unanswered: self.unanswered.ages(now),
+            unanswered: self.pending.ages(now),
         };
-        let traced = self.traced.each_ref().map(Cell::take);
-        Taken { counts, latency_sum: self.latency_sum.take(), traced }
+        let exemplars = self.exemplars.each_ref().map(Cell::take);
+        CounterDelta { counts, latency_sum: self.latency_sum.take(), exemplars }
     }
 }
 

@@ -9,7 +9,7 @@
 //! is dispatched without a pointer, and the compiler lists each place that a new carrier has to
 //! fill. Another QUIC driver replaces the inside of `quic` and nothing else.
 
-mod burst;
+mod bulk;
 mod congestion;
 mod credit;
 pub(crate) mod datagrams;
@@ -19,7 +19,7 @@ pub(crate) mod fuzz;
 pub mod header;
 mod load;
 pub mod message;
-mod moves;
+mod migration;
 pub mod pool;
 pub mod quic;
 mod stream;
@@ -35,34 +35,36 @@ use std::time::Duration;
 use crate::limits;
 use tokio::time::{Instant, sleep};
 
-pub use credit::Version;
-pub use endpoint::{Carriers, Endpoint, Incoming, Settings, bind_seats};
+pub use credit::TunnelVersion;
+pub use endpoint::{
+    TransportMode, TunnelEndpoint, TunnelIncoming, TunnelOptions, bind_worker_sockets,
+};
 pub use error::{ConnectionLost, ResetCode, StreamError};
-pub use load::Load;
-pub use stream::{CHUNKS_PER_READ, RecvStream, SendStream, Written};
+pub use load::ConnectionLoad;
+pub use stream::{CHUNKS_PER_READ, ChunksWritten, RecvStream, SendStream};
 
 /// One connection to a peer gateway. Clones are handles on the same connection.
 #[derive(Debug, Clone)]
-pub struct Connection {
-    carrier: Carrier,
+pub struct TunnelConnection {
+    inner: TransportConnection,
 }
 
 #[derive(Debug, Clone)]
-enum Carrier {
-    Quic(Arc<quic::Connection>),
-    Tls(Arc<tls::Connection>),
+enum TransportConnection {
+    Quic(Arc<quic::QuicConnection>),
+    Tls(Arc<tls::TlsConnection>),
 }
 
 /// What carries a connection, as people know it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum CarrierKind {
+pub enum TransportKind {
     /// QUIC, over UDP.
     Quic,
     /// Frames in TLS, over TCP.
     Tcp,
 }
 
-impl CarrierKind {
+impl TransportKind {
     fn other(self) -> Self {
         match self {
             Self::Quic => Self::Tcp,
@@ -71,7 +73,7 @@ impl CarrierKind {
     }
 }
 
-impl fmt::Display for CarrierKind {
+impl fmt::Display for TransportKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Quic => "quic",
@@ -114,164 +116,164 @@ pub struct ConnectionStats {
     pub mtu: u16,
 }
 
-impl Connection {
-    fn quic(connection: Arc<quic::Connection>) -> Self {
-        Self { carrier: Carrier::Quic(connection) }
+impl TunnelConnection {
+    fn quic(connection: Arc<quic::QuicConnection>) -> Self {
+        Self { inner: TransportConnection::Quic(connection) }
     }
 
-    fn tls(connection: Arc<tls::Connection>) -> Self {
-        Self { carrier: Carrier::Tls(connection) }
+    fn tls(connection: Arc<tls::TlsConnection>) -> Self {
+        Self { inner: TransportConnection::Tls(connection) }
     }
 
-    pub fn carrier(&self) -> CarrierKind {
-        match &self.carrier {
-            Carrier::Quic(_) => CarrierKind::Quic,
-            Carrier::Tls(_) => CarrierKind::Tcp,
+    pub fn transport(&self) -> TransportKind {
+        match &self.inner {
+            TransportConnection::Quic(_) => TransportKind::Quic,
+            TransportConnection::Tls(_) => TransportKind::Tcp,
         }
     }
 
     pub fn id(&self) -> ConnectionId {
-        match &self.carrier {
-            Carrier::Quic(connection) => connection.id(),
-            Carrier::Tls(connection) => connection.id(),
+        match &self.inner {
+            TransportConnection::Quic(connection) => connection.id(),
+            TransportConnection::Tls(connection) => connection.id(),
         }
     }
 
     /// The certificates that the peer proved at the handshake, its own first.
     pub fn peer_certificates(&self) -> &[rustls::pki_types::CertificateDer<'static>] {
-        match &self.carrier {
-            Carrier::Quic(connection) => connection.peer_certificates(),
-            Carrier::Tls(connection) => connection.peer_certificates(),
+        match &self.inner {
+            TransportConnection::Quic(connection) => connection.peer_certificates(),
+            TransportConnection::Tls(connection) => connection.peer_certificates(),
         }
     }
 
     pub fn remote_address(&self) -> SocketAddr {
-        match &self.carrier {
-            Carrier::Quic(connection) => connection.remote_address(),
-            Carrier::Tls(connection) => connection.remote_address(),
+        match &self.inner {
+            TransportConnection::Quic(connection) => connection.remote_address(),
+            TransportConnection::Tls(connection) => connection.remote_address(),
         }
     }
 
     /// Opens a stream. The peer learns of it with the first bytes, so write the header at once:
     /// a stream opened and not written would be accepted out of turn.
     pub async fn open(&self) -> Result<(SendStream, RecvStream), ConnectionLost> {
-        match &self.carrier {
-            Carrier::Quic(connection) => connection.open().await,
-            Carrier::Tls(connection) => connection.open().await,
+        match &self.inner {
+            TransportConnection::Quic(connection) => connection.open().await,
+            TransportConnection::Tls(connection) => connection.open().await,
         }
     }
 
     /// The next stream that the peer opened.
     pub async fn accept(&self) -> Result<(SendStream, RecvStream), ConnectionLost> {
-        match &self.carrier {
-            Carrier::Quic(connection) => connection.accept().await,
-            Carrier::Tls(connection) => connection.accept().await,
+        match &self.inner {
+            TransportConnection::Quic(connection) => connection.accept().await,
+            TransportConnection::Tls(connection) => connection.accept().await,
         }
     }
 
     /// Opens the one stream for messages about the connection itself.
     pub async fn open_control(&self) -> Result<SendStream, ConnectionLost> {
-        match &self.carrier {
-            Carrier::Quic(connection) => connection.open_control().await,
-            Carrier::Tls(connection) => Ok(connection.open_control()),
+        match &self.inner {
+            TransportConnection::Quic(connection) => connection.open_control().await,
+            TransportConnection::Tls(connection) => Ok(connection.open_control()),
         }
     }
 
     pub async fn accept_control(&self) -> Result<RecvStream, ConnectionLost> {
-        match &self.carrier {
-            Carrier::Quic(connection) => connection.accept_control().await,
-            Carrier::Tls(connection) => Ok(connection.accept_control()),
+        match &self.inner {
+            TransportConnection::Quic(connection) => connection.accept_control().await,
+            TransportConnection::Tls(connection) => Ok(connection.accept_control()),
         }
     }
 
     /// Cuts the connection and all its streams at once.
     pub fn close(&self, reason: &str) {
-        match &self.carrier {
-            Carrier::Quic(connection) => connection.close(reason),
-            Carrier::Tls(connection) => connection.close(reason),
+        match &self.inner {
+            TransportConnection::Quic(connection) => connection.close(reason),
+            TransportConnection::Tls(connection) => connection.close(reason),
         }
     }
 
     /// Resolves when the connection has ended, whoever ended it.
     pub async fn closed(&self) -> ConnectionLost {
-        match &self.carrier {
-            Carrier::Quic(connection) => connection.closed().await,
-            Carrier::Tls(connection) => connection.closed().await,
+        match &self.inner {
+            TransportConnection::Quic(connection) => connection.closed().await,
+            TransportConnection::Tls(connection) => connection.closed().await,
         }
     }
 
     pub fn is_closed(&self) -> bool {
-        match &self.carrier {
-            Carrier::Quic(connection) => connection.is_closed(),
-            Carrier::Tls(connection) => connection.is_closed(),
+        match &self.inner {
+            TransportConnection::Quic(connection) => connection.is_closed(),
+            TransportConnection::Tls(connection) => connection.is_closed(),
         }
     }
 
     pub fn stats(&self) -> ConnectionStats {
-        match &self.carrier {
-            Carrier::Quic(connection) => connection.stats(),
-            Carrier::Tls(connection) => connection.stats(),
+        match &self.inner {
+            TransportConnection::Quic(connection) => connection.stats(),
+            TransportConnection::Tls(connection) => connection.stats(),
         }
     }
 
     fn round_trip(&self) -> Duration {
-        match &self.carrier {
-            Carrier::Quic(connection) => connection.round_trip(),
-            Carrier::Tls(connection) => connection.round_trip(),
+        match &self.inner {
+            TransportConnection::Quic(connection) => connection.round_trip(),
+            TransportConnection::Tls(connection) => connection.round_trip(),
         }
     }
 
     /// How long an answer may take before another gateway is tried.
-    pub fn answer_time_max(&self) -> Duration {
-        limits::SILENCE_MIN.max(limits::SILENCE_ROUND_TRIPS * self.round_trip())
+    pub fn response_timeout(&self) -> Duration {
+        limits::OPEN_RESPONSE_TIME_MIN.max(limits::OPEN_RESPONSE_ROUND_TRIPS * self.round_trip())
     }
 
     /// Resolves when it is time to look elsewhere for an answer: after `answer_time_max` if the
     /// peer was not heard at all in its second half. A peer that is heard is only busy and gets
     /// longer, or a burst of flows would be tried everywhere at once.
-    pub async fn unanswered(&self) {
-        let half = self.answer_time_max() / 2;
-        let latest = Instant::now() + limits::SLOW_ANSWER_TIME_MAX;
+    pub async fn response_overdue(&self) {
+        let half = self.response_timeout() / 2;
+        let deadline = Instant::now() + limits::SLOW_RESPONSE_TIME_MAX;
         loop {
             sleep(half).await;
-            let heard = self.stats().bytes_received;
-            self.ask_for_answer();
+            let received = self.stats().bytes_received;
+            self.ping();
             sleep(half).await;
-            if self.stats().bytes_received == heard || Instant::now() >= latest {
+            if self.stats().bytes_received == received || Instant::now() >= deadline {
                 return;
             }
         }
     }
 
     /// Makes a peer that lives be heard. QUIC's acknowledges what it gets by itself.
-    fn ask_for_answer(&self) {
-        match &self.carrier {
-            Carrier::Quic(_) => {}
-            Carrier::Tls(connection) => connection.ask_for_answer(),
+    fn ping(&self) {
+        match &self.inner {
+            TransportConnection::Quic(_) => {}
+            TransportConnection::Tls(connection) => connection.ping(),
         }
     }
 
     /// How long nothing has been received, in steps of the watch.
-    pub fn silence(&self) -> Duration {
-        match &self.carrier {
-            Carrier::Quic(connection) => connection.silence(),
-            Carrier::Tls(connection) => connection.silence(),
+    pub fn idle_time(&self) -> Duration {
+        match &self.inner {
+            TransportConnection::Quic(connection) => connection.idle_time(),
+            TransportConnection::Tls(connection) => connection.idle_time(),
         }
     }
 
-    pub fn load(&self) -> &Load {
-        match &self.carrier {
-            Carrier::Quic(connection) => connection.load(),
-            Carrier::Tls(connection) => connection.load(),
+    pub fn load(&self) -> &ConnectionLoad {
+        match &self.inner {
+            TransportConnection::Quic(connection) => connection.load(),
+            TransportConnection::Tls(connection) => connection.load(),
         }
     }
 
     /// Resolves when every stream has ended and its last byte was acknowledged by the peer.
     /// Call it after `Load::retire`.
     pub async fn drained(&self) {
-        match &self.carrier {
-            Carrier::Quic(connection) => connection.drained().await,
-            Carrier::Tls(connection) => connection.drained().await,
+        match &self.inner {
+            TransportConnection::Quic(connection) => connection.drained().await,
+            TransportConnection::Tls(connection) => connection.drained().await,
         }
     }
 }

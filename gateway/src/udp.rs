@@ -8,32 +8,32 @@
 //! ```
 
 use rialto_core::choose;
-use rialto_core::retry::Failure;
+use rialto_core::retry::AttemptFailure;
 use rialto_types::error::Chain;
 use rialto_types::service::Transport;
 
-use crate::call::{Failed, ToEndpoint};
-use crate::shared::Shared;
+use crate::call::{AttemptError, EndpointAttempt};
+use crate::shared::WorkerState;
 
-pub(crate) mod far;
-pub(crate) mod near;
+pub(crate) mod inbound;
+pub(crate) mod outbound;
 
 mod client;
 mod endpoint;
-mod life;
+mod filter;
 mod relay;
-mod sieve;
+mod state;
 mod stream;
 
-pub(crate) use client::Port;
-use life::Life;
-use relay::Ended;
+pub(crate) use client::UdpDispatcher;
+use relay::RelayEnd;
+use state::UdpFlowState;
 
 /// Whether the attempt's endpoint still belongs to the service: a flow may go on for days.
-fn is_current(shared: &Shared, attempt: &ToEndpoint<'_>) -> bool {
+fn is_current(shared: &WorkerState, attempt: &EndpointAttempt<'_>) -> bool {
     let backend = attempt.flow.as_call().operation.backend;
     let port = (Transport::Udp, attempt.port);
-    shared.look(|tables| {
+    shared.with_tables(|tables| {
         tables.is_same(attempt.tables)
             || choose::is_endpoint(&tables.local, backend, port, attempt.address)
     })
@@ -41,14 +41,14 @@ fn is_current(shared: &Shared, attempt: &ToEndpoint<'_>) -> bool {
 
 /// A flow moves if its target is gone while datagrams are unanswered. A client that has had its
 /// answers begins a new flow with its next datagram.
-fn conclude(ended: Ended, life: &mut Life) -> Result<(), Failed> {
-    let Ended::Service(broken) = ended else { return Ok(()) };
+fn finish_attempt(ended: RelayEnd, state: &mut UdpFlowState) -> Result<(), AttemptError> {
+    let RelayEnd::Service(broken) = ended else { return Ok(()) };
     if let Some(broken) = broken {
         tracing::debug!(error = %Chain(&broken), "datagrams go elsewhere");
     }
-    if life.unheard.is_empty() {
+    if state.replay.is_empty() {
         return Ok(());
     }
-    let has_answered = std::mem::take(&mut life.is_answered);
-    Err(Failed::new(Failure::TargetGone { has_answered }, "datagrams_moved"))
+    let has_responded = std::mem::take(&mut state.has_responded);
+    Err(AttemptError::new(AttemptFailure::TargetGone { has_responded }, "datagrams_moved"))
 }

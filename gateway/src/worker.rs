@@ -19,26 +19,26 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::limits;
-use rialto_core::health::{self, Notice, Path, PeerRef};
+use rialto_core::health::{self, HealthNotice, PathStats, PeerRef};
 use rialto_types::error::Chain;
 use rialto_types::id::InstanceId;
-use rialto_wire::identity::{self, Expected, Identity};
+use rialto_wire::identity::{self, ExpectedPeer, Identity};
 use rustls::pki_types::CertificateDer;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
 use crate::access_log::AccessLog;
-use crate::config::Capture;
-use crate::datagrams::Batches;
-use crate::http::Http;
-use crate::ingress::Listeners;
+use crate::config::CaptureMode;
+use crate::datagrams::UdpBatcher;
+use crate::http::HttpContext;
+use crate::ingress::IngressListeners;
 use crate::metrics::{Metrics, PeerEvent};
-use crate::shared::{self, Shared};
+use crate::shared::{self, WorkerState};
 use crate::task_pool::TaskPool;
 use crate::trace::Tracer;
-use crate::tunnel::pool::{Event, PeerId, Pool};
-use crate::tunnel::quic::{BindError, Tls};
-use crate::tunnel::{Endpoint, Settings};
+use crate::tunnel::pool::{PeerId, PoolEvent, TunnelPool};
+use crate::tunnel::quic::{BindError, TunnelTls};
+use crate::tunnel::{TunnelEndpoint, TunnelOptions};
 
 mod command;
 mod detect;
@@ -46,28 +46,30 @@ mod flows;
 mod inspect;
 mod run;
 
-use flows::Stream;
+use flows::InboundStream;
 
 pub use crate::shared::Tables;
-pub use command::{Command, Place, Start, StartError, Thread, start};
-pub use inspect::{Inspection, to_json};
+pub use command::{
+    WorkerCommand, WorkerGroup, WorkerOptions, WorkerStartError, WorkerThread, start,
+};
+pub use inspect::{WorkerDump, to_json};
 
 /// Handle on the worker of this thread; clones are handles on the same one.
 #[derive(Clone)]
 pub struct Worker {
-    inner: Rc<Inner>,
+    inner: Rc<WorkerInner>,
 }
 
-struct Inner {
-    shared: Shared,
-    http: Rc<Http>,
-    place: Place,
+struct WorkerInner {
+    shared: WorkerState,
+    http: Rc<HttpContext>,
+    group: WorkerGroup,
     gateway: InstanceId,
     identity: Identity,
-    capture: Capture,
-    listeners: RefCell<Listeners>,
-    streams: TaskPool<Stream>,
-    detector: Rc<detect::Detector>,
+    capture: CaptureMode,
+    listeners: RefCell<IngressListeners>,
+    streams: TaskPool<InboundStream>,
+    detector: Rc<detect::ProtocolDetector>,
     /// Asks `run` to tell the peers at once of a change in health.
     summary_due: Notify,
     /// When the current interval began, and the refused connections in it.
@@ -81,13 +83,13 @@ impl fmt::Debug for Worker {
 }
 
 /// What a worker is made of.
-struct Parts {
-    place: Place,
+struct WorkerParts {
+    group: WorkerGroup,
     gateway: InstanceId,
     identity: Identity,
-    carrier: Settings,
-    capture: Capture,
-    http: crate::config::Http,
+    tunnel: TunnelOptions,
+    capture: CaptureMode,
+    http: crate::config::HttpConfig,
     tables: Tables,
     metrics: Arc<Metrics>,
     access_log: AccessLog,
@@ -97,30 +99,32 @@ struct Parts {
 
 impl Worker {
     /// Must be called inside the `LocalSet` of the worker's runtime.
-    fn new(parts: Parts) -> Result<Self, BindError> {
-        let Parts { place, gateway, identity, carrier, capture, tables, metrics, .. } = parts;
+    fn new(parts: WorkerParts) -> Result<Self, BindError> {
+        let WorkerParts { group, gateway, identity, tunnel, capture, tables, metrics, .. } = parts;
         let (access_log, tracer) = (parts.access_log, parts.tracer);
-        let tls = Tls {
-            client: Arc::new(identity.client_config(Expected::Role(GATEWAY), &[])),
-            server: Arc::new(
-                identity.server_config(identity::Clients::Required(Expected::Role(GATEWAY)), &[]),
-            ),
-        };
-        let endpoint = Endpoint::bind(&carrier, &tls)?;
-        let no_socket = |source| BindError::Socket { address: carrier.quic.listen, source };
-        let batches = Batches::new().map_err(no_socket)?;
-        let workers = place.others.len() + 1;
-        let inner = Rc::new_cyclic(|inner: &Weak<Inner>| {
+        let tls =
+            TunnelTls {
+                client: Arc::new(identity.client_config(ExpectedPeer::Role(GATEWAY), &[])),
+                server: Arc::new(identity.server_config(
+                    identity::ClientAuth::Required(ExpectedPeer::Role(GATEWAY)),
+                    &[],
+                )),
+            };
+        let endpoint = TunnelEndpoint::bind(&tunnel, &tls)?;
+        let no_socket = |source| BindError::Socket { address: tunnel.quic.listen, source };
+        let batches = UdpBatcher::new().map_err(no_socket)?;
+        let workers = group.others.len() + 1;
+        let inner = Rc::new_cyclic(|inner: &Weak<WorkerInner>| {
             let pool = start_pool(inner, endpoint, gateway.clone());
-            let (noticing, taking) = (inner.clone(), inner.clone());
+            let (for_notices, for_accepts) = (inner.clone(), inner.clone());
             let notice = move |notice| {
-                if let Some(inner) = noticing.upgrade() {
+                if let Some(inner) = for_notices.upgrade() {
                     Worker { inner }.handle_notice(notice);
                 }
             };
-            let take = move |near| {
-                if let Some(inner) = taking.upgrade() {
-                    Worker { inner }.take(near);
+            let on_accept = move |client| {
+                if let Some(inner) = for_accepts.upgrade() {
+                    Worker { inner }.serve_client(client);
                 }
             };
             let reading = inner.clone();
@@ -128,14 +132,14 @@ impl Worker {
                 let reading = reading.clone();
                 let task = async move {
                     let Some(inner) = reading.upgrade() else { return };
-                    let read = Worker { inner }.read(port);
+                    let read = Worker { inner }.serve_udp(port);
                     read.await;
                 };
                 tokio::task::spawn_local(task).abort_handle()
             };
-            let (number, notice) = (place.number, Box::new(notice));
-            let shared = Shared::new(shared::Parts {
-                number,
+            let (index, notice) = (group.index, Box::new(notice));
+            let shared = WorkerState::new(shared::WorkerStateParts {
+                index,
                 tables,
                 notice,
                 pool,
@@ -145,14 +149,18 @@ impl Worker {
                 batches,
                 udp: parts.udp,
             });
-            Inner {
-                http: Rc::new(Http::new(shared.clone(), &parts.http, workers)),
+            WorkerInner {
+                http: Rc::new(HttpContext::new(shared.clone(), &parts.http, workers)),
                 shared,
-                place,
+                group,
                 gateway,
                 identity,
                 capture,
-                listeners: RefCell::new(Listeners::new(capture, Rc::new(take), Rc::new(read))),
+                listeners: RefCell::new(IngressListeners::new(
+                    capture,
+                    Rc::new(on_accept),
+                    Rc::new(read),
+                )),
                 streams: TaskPool::default(),
                 detector: Rc::default(),
                 summary_due: Notify::new(),
@@ -162,67 +170,73 @@ impl Worker {
         Ok(Self { inner })
     }
 
-    pub(crate) fn shared(&self) -> &Shared {
+    pub(crate) fn shared(&self) -> &WorkerState {
         &self.inner.shared
     }
 
     #[cfg(test)]
-    pub(crate) fn http(&self) -> &Http {
+    pub(crate) fn http(&self) -> &HttpContext {
         &self.inner.http
     }
 
-    fn handle_notice(&self, notice: Notice) {
+    fn handle_notice(&self, notice: HealthNotice) {
         match notice {
-            Notice::EndpointEjected { transport, address, duration } => {
+            HealthNotice::EndpointEjected { transport, address, duration } => {
                 self.shared().metrics().ejections.inc();
                 self.inner.summary_due.notify_one();
-                self.inner.place.tell_others(|| Command::Ejected { transport, address, duration });
+                self.inner.group.broadcast(|| WorkerCommand::Ejected {
+                    transport,
+                    address,
+                    duration,
+                });
                 tracing::debug!(%address, ?transport, ?duration, "endpoint ejected");
             }
-            Notice::EndpointReturned { address, .. } => {
+            HealthNotice::EndpointReturned { address, .. } => {
                 self.inner.summary_due.notify_one();
                 tracing::debug!(%address, "endpoint may serve again");
             }
             // Each worker has connections of its own to the peer, and sees the same.
-            Notice::PeerUp { .. } | Notice::PeerDown { .. } | Notice::PeerDraining { .. }
+            HealthNotice::PeerUp { .. }
+            | HealthNotice::PeerDown { .. }
+            | HealthNotice::PeerDraining { .. }
                 if !self.shared().is_first() => {}
-            Notice::PeerUp { cluster, gateway } => {
+            HealthNotice::PeerUp { cluster, gateway } => {
                 tracing::info!(%cluster, %gateway, "peer gateway is up");
             }
-            Notice::PeerDown { cluster, gateway } => {
+            HealthNotice::PeerDown { cluster, gateway } => {
                 tracing::warn!(%cluster, %gateway, "peer gateway is down");
             }
-            Notice::PeerDraining { cluster, gateway } => {
+            HealthNotice::PeerDraining { cluster, gateway } => {
                 tracing::info!(%cluster, %gateway, "peer gateway is draining");
             }
         }
     }
 
-    fn handle_pool(&self, event: Event) {
+    fn handle_pool(&self, event: PoolEvent) {
         let shared = self.shared();
         let count = |event, reason| {
             shared.metrics().peer_events.get_or_create(&PeerEvent { event, reason }).inc();
         };
         match event {
-            Event::Up { peer, connection, dialled, format } => {
+            PoolEvent::Up { peer, connection, dialled, format } => {
                 count("up", if dialled { "dialled" } else { "accepted" });
                 let reads = format.number();
                 tracing::debug!(%peer, %connection, dialled, reads, "a peer's connection is up");
                 let path = self.path(&peer);
-                shared.observe(health::Event::PeerConnected { peer: as_ref(&peer), path });
+                shared.observe(health::HealthEvent::PeerConnected { peer: as_ref(&peer), path });
             }
-            Event::Down { peer, connection, reason } => {
+            PoolEvent::Down { peer, connection, reason } => {
                 count("down", reason.label());
                 tracing::debug!(%peer, %connection, %reason, "connection to peer gateway ended");
                 if !shared.pool().is_connected(&peer) {
-                    shared.observe(health::Event::PeerLost { peer: as_ref(&peer) });
+                    shared.observe(health::HealthEvent::PeerLost { peer: as_ref(&peer) });
                 }
             }
-            Event::DialFailed { peer, reason } => {
+            PoolEvent::DialFailed { peer, reason } => {
                 count("dial_failed", reason.label());
                 tracing::debug!(%peer, error = %Chain(&reason), "peer gateway cannot be dialled");
             }
-            Event::Refused { address, reason } => {
+            PoolEvent::Refused { address, reason } => {
                 count("refused", reason.label());
                 let error = Chain(&reason);
                 if self.may_warn_of_refusal() {
@@ -231,20 +245,22 @@ impl Worker {
                     tracing::debug!(%address, %error, "connection to the tunnel refused");
                 }
             }
-            Event::Stream { peer, send, recv } => self.serve(Stream { peer, send, recv }),
-            Event::Summary { peer, services } => {
+            PoolEvent::Stream { peer, send, recv } => {
+                self.serve_inbound(InboundStream { peer, send, recv })
+            }
+            PoolEvent::Summary { peer, services } => {
                 let (cluster, summaries) = (&peer.cluster, &services[..]);
-                shared.observe(health::Event::Summaries { cluster, summaries });
+                shared.observe(health::HealthEvent::Summaries { cluster, summaries });
             }
-            Event::Dead { peer, ports } => {
+            PoolEvent::DeadPorts { peer, ports } => {
                 let (cluster, ports) = (&peer.cluster, &ports[..]);
-                shared.observe(health::Event::DeadPorts { cluster, ports });
+                shared.observe(health::HealthEvent::DeadPorts { cluster, ports });
             }
-            Event::Draining { peer } => {
-                shared.observe(health::Event::PeerDraining { peer: as_ref(&peer) });
+            PoolEvent::Draining { peer } => {
+                shared.observe(health::HealthEvent::PeerDraining { peer: as_ref(&peer) });
             }
         }
-        shared.tell_notices();
+        shared.dispatch_notices();
     }
 
     fn may_warn_of_refusal(&self) -> bool {
@@ -258,12 +274,12 @@ impl Worker {
         count < limits::REFUSAL_WARNINGS_MAX
     }
 
-    fn path(&self, peer: &PeerId) -> Path {
-        let members = self.shared().pool().members();
-        let of_peer = members.iter().filter(|member| member.peer == *peer);
-        of_peer.min_by_key(|member| member.silence).map_or(
-            Path { rtt: Duration::ZERO, pto: Duration::ZERO },
-            |member| Path { rtt: member.stats.round_trip, pto: member.stats.probe_timeout },
+    fn path(&self, peer: &PeerId) -> PathStats {
+        let connections = self.shared().pool().connections();
+        let of_peer = connections.iter().filter(|report| report.peer == *peer);
+        of_peer.min_by_key(|report| report.idle_time).map_or(
+            PathStats { rtt: Duration::ZERO, pto: Duration::ZERO },
+            |report| PathStats { rtt: report.stats.round_trip, pto: report.stats.probe_timeout },
         )
     }
 }
@@ -275,33 +291,38 @@ fn as_ref(peer: &PeerId) -> PeerRef<'_> {
 const GATEWAY: rialto_types::id::Role = rialto_types::id::Role::Gateway;
 
 /// Its callbacks say nothing before the worker is whole, and nothing after its end.
-fn start_pool(inner: &Weak<Inner>, endpoint: Endpoint, gateway: InstanceId) -> Pool {
-    let (asked, told) = (inner.clone(), inner.clone());
-    Pool::start(
+fn start_pool(
+    inner: &Weak<WorkerInner>,
+    endpoint: TunnelEndpoint,
+    gateway: InstanceId,
+) -> TunnelPool {
+    let (for_auth, for_events) = (inner.clone(), inner.clone());
+    TunnelPool::start(
         endpoint,
         gateway,
-        Box::new(move |certificates| match asked.upgrade() {
+        Box::new(move |certificates| match for_auth.upgrade() {
             Some(inner) => inner.identify(certificates),
             None => Err("the gateway is starting or stopping".into()),
         }),
         Box::new(move |event| {
-            if let Some(inner) = told.upgrade() {
+            if let Some(inner) = for_events.upgrade() {
                 Worker { inner }.handle_pool(event);
             }
         }),
     )
 }
 
-impl Inner {
+impl WorkerInner {
     /// The gateway of another cluster that these certificates prove.
     fn identify(&self, certificates: &[CertificateDer<'static>]) -> Result<PeerId, String> {
         let now = identity::now();
-        let id =
-            self.identity.verify(certificates, &Expected::Role(GATEWAY), now).map_err(|error| {
+        let id = self.identity.verify(certificates, &ExpectedPeer::Role(GATEWAY), now).map_err(
+            |error| {
                 self.identity.count_refusal(error.reason());
                 error.to_string()
-            })?;
-        let Some((_, gateway)) = id.as_part() else {
+            },
+        )?;
+        let Some((_, gateway)) = id.as_component() else {
             return Err(format!("`{id}` is not a gateway"));
         };
         let tables = self.shared.tables();

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use http::uri::PathAndQuery;
-use rialto_types::usage::Usage;
+use rialto_types::usage::EndpointUsage;
 use tonic::Code;
 use tonic::client::Grpc;
 use tonic::transport::Endpoint;
@@ -29,7 +29,7 @@ struct HealthCheckResponse {
 }
 
 /// How busy the endpoint says it is, or why it is not healthy. The caller limits the time.
-pub(super) async fn check(address: SocketAddr, service: &str) -> Result<Usage, String> {
+pub(super) async fn check(address: SocketAddr, service: &str) -> Result<EndpointUsage, String> {
     let failed = |what: String| format!("the gRPC health check at {address} {what}");
     let not_connected = |error: tonic::transport::Error| {
         format!("connecting to {address}: {}", anyhow::Error::new(error).root_cause())
@@ -37,7 +37,7 @@ pub(super) async fn check(address: SocketAddr, service: &str) -> Result<Usage, S
     let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(not_connected)?;
     let endpoint = endpoint.user_agent("rialto-check").map_err(not_connected)?;
     let channel = endpoint.connect().await.map_err(not_connected)?;
-    let mut client = Grpc::new(channel).max_decoding_message_size(limits::CHECK_HEAD_BYTES_MAX);
+    let mut client = Grpc::new(channel).max_decoding_message_size(limits::CHECK_HEADER_BYTES_MAX);
     client.ready().await.map_err(not_connected)?;
 
     let request = tonic::Request::new(HealthCheckRequest { service: service.into() });
@@ -55,8 +55,8 @@ pub(super) async fn check(address: SocketAddr, service: &str) -> Result<Usage, S
     })?;
     match response.get_ref().status {
         SERVING => {
-            let said = response.metadata().get(load::HEADER);
-            Ok(said.map(|said| load::usage(said.as_encoded_bytes())).unwrap_or_default())
+            let header = response.metadata().get(load::HEADER);
+            Ok(header.map(|header| load::usage(header.as_encoded_bytes())).unwrap_or_default())
         }
         2 => Err(failed("says NOT_SERVING".into())),
         3 => Err(failed("says SERVICE_UNKNOWN".into())),

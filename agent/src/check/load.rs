@@ -1,7 +1,7 @@
 //! How busy an endpoint says that it is, in the answer to its check: Open Request Cost Aggregation,
 //! which gRPC and Envoy read, too. Pure.
 
-use rialto_types::usage::Usage;
+use rialto_types::usage::EndpointUsage;
 use serde::Deserialize;
 
 /// `TEXT cpu_utilization=0.3,mem_utilization=0.8` or `JSON {"cpu_utilization":0.3}`.
@@ -10,37 +10,37 @@ pub(super) const HEADER: &str = "endpoint-load-metrics";
 /// Shares of 1.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-struct Shares {
+struct OrcaLoadReport {
     cpu_utilization: Option<f64>,
     mem_utilization: Option<f64>,
 }
 
 /// What of the header's value is understood; what is not says nothing.
-pub(super) fn usage(value: &[u8]) -> Usage {
-    let Ok(text) = std::str::from_utf8(value) else { return Usage::default() };
-    let (form, said) = text.trim().split_once(' ').unwrap_or_default();
-    let shares = match form {
-        "TEXT" => shares_of(said),
-        "JSON" => serde_json::from_str(said).unwrap_or_default(),
-        _ => Shares::default(),
+pub(super) fn usage(value: &[u8]) -> EndpointUsage {
+    let Ok(text) = std::str::from_utf8(value) else { return EndpointUsage::default() };
+    let (form, payload) = text.trim().split_once(' ').unwrap_or_default();
+    let load = match form {
+        "TEXT" => parse_text(payload),
+        "JSON" => serde_json::from_str(payload).unwrap_or_default(),
+        _ => OrcaLoadReport::default(),
     };
-    Usage {
-        cpu_percent: shares.cpu_utilization.and_then(percent),
-        memory_percent: shares.mem_utilization.and_then(percent),
+    EndpointUsage {
+        cpu_percent: load.cpu_utilization.and_then(percent),
+        memory_percent: load.mem_utilization.and_then(percent),
     }
 }
 
-fn shares_of(text: &str) -> Shares {
-    let mut shares = Shares::default();
+fn parse_text(text: &str) -> OrcaLoadReport {
+    let mut load = OrcaLoadReport::default();
     for (name, value) in text.split(',').filter_map(|part| part.split_once('=')) {
         let value = value.trim().parse().ok();
         match name.trim() {
-            "cpu_utilization" => shares.cpu_utilization = value,
-            "mem_utilization" => shares.mem_utilization = value,
+            "cpu_utilization" => load.cpu_utilization = value,
+            "mem_utilization" => load.mem_utilization = value,
             _ => {}
         }
     }
-    shares
+    load
 }
 
 /// `None` for what is no share of anything.

@@ -7,23 +7,23 @@ use std::time::Duration;
 use socket2::SockRef;
 use tokio::net::{TcpSocket, TcpStream};
 
-use rialto_types::usage::Usage;
+use rialto_types::usage::EndpointUsage;
 
 use super::{grpc, load};
 use crate::limits;
-use crate::provider::Probe;
+use crate::provider::ProbeKind;
 
 /// How busy the endpoint says it is; or what was asked and what came, where that is not as it
 /// should be.
-pub(super) async fn look(probe: &Probe, address: SocketAddr) -> Result<Usage, String> {
+pub(super) async fn run(probe: &ProbeKind, address: SocketAddr) -> Result<EndpointUsage, String> {
     let not_connected = |error: io::Error| format!("connecting to {address}: {error}");
     match probe {
-        Probe::Tcp => {
+        ProbeKind::Tcp => {
             is_open(address).await.map_err(not_connected)?;
-            Ok(Usage::default())
+            Ok(EndpointUsage::default())
         }
-        Probe::Grpc { service } => grpc::check(address, service).await,
-        Probe::Http { path } => {
+        ProbeKind::Grpc { service } => grpc::check(address, service).await,
+        ProbeKind::Http { path } => {
             let stream = TcpStream::connect(address).await.map_err(not_connected)?;
             match get(stream, address, path).await {
                 Some((200..400, usage)) => Ok(usage),
@@ -48,7 +48,7 @@ async fn is_open(address: SocketAddr) -> io::Result<()> {
 
 /// The status of `GET path`, and how busy the endpoint says it is. The body is not read: the
 /// connection is dropped.
-async fn get(stream: TcpStream, address: SocketAddr, path: &str) -> Option<(u16, Usage)> {
+async fn get(stream: TcpStream, address: SocketAddr, path: &str) -> Option<(u16, EndpointUsage)> {
     let request = http::Request::get(path)
         .header(http::header::HOST, address.to_string())
         .header(http::header::USER_AGENT, "rialto-check")
@@ -56,18 +56,21 @@ async fn get(stream: TcpStream, address: SocketAddr, path: &str) -> Option<(u16,
         .body(http_body_util::Empty::<bytes::Bytes>::new())
         .ok()?;
     let (mut sender, connection) = hyper::client::conn::http1::Builder::new()
-        .max_buf_size(limits::CHECK_HEAD_BYTES_MAX)
+        .max_buf_size(limits::CHECK_HEADER_BYTES_MAX)
         .handshake(hyper_util::rt::TokioIo::new(stream))
         .await
         .ok()?;
-    let answer = sender.send_request(request);
-    tokio::pin!(answer, connection);
+    let response = sender.send_request(request);
+    tokio::pin!(response, connection);
     // A connection that ended may have brought the answer first.
-    let answer = tokio::select! {
-        answer = &mut answer => answer,
-        _ = &mut connection => answer.await,
+    let response = tokio::select! {
+        response = &mut response => response,
+        _ = &mut connection => response.await,
     };
-    let answer = answer.ok()?;
-    let said = answer.headers().get(load::HEADER);
-    Some((answer.status().as_u16(), said.map(|it| load::usage(it.as_bytes())).unwrap_or_default()))
+    let response = response.ok()?;
+    let orca = response.headers().get(load::HEADER);
+    Some((
+        response.status().as_u16(),
+        orca.map(|it| load::usage(it.as_bytes())).unwrap_or_default(),
+    ))
 }

@@ -4,20 +4,20 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
-use crate::provider::Probe;
+use crate::provider::ProbeKind;
 
-fn target(address: SocketAddr) -> Target {
-    Target { service: "books/details".parse().expect("a service name"), address }
+fn target(address: SocketAddr) -> CheckTarget {
+    CheckTarget { service: "books/details".parse().expect("a service name"), address }
 }
 
-fn spec(probe: Probe, interval: Duration) -> CheckSpec {
-    CheckSpec {
+fn spec(probe: ProbeKind, interval: Duration) -> HealthCheckSpec {
+    HealthCheckSpec {
         probe,
         interval,
         timeout: interval,
         unhealthy_after: 2,
         healthy_after: 1,
-        ..CheckSpec::tcp(80)
+        ..HealthCheckSpec::tcp(80)
     }
 }
 
@@ -36,8 +36,8 @@ async fn server(answer: &'static str) -> SocketAddr {
     address
 }
 
-async fn next(results: &mut mpsc::Receiver<Checked>) -> (EndpointHealth, String) {
-    let Checked { health, why, .. } = results.recv().await.expect("the checks run");
+async fn next(results: &mut mpsc::Receiver<CheckResult>) -> (EndpointHealth, String) {
+    let CheckResult { health, why, .. } = results.recv().await.expect("the checks run");
     (health, why.unwrap_or_default())
 }
 
@@ -46,7 +46,7 @@ async fn a_look_at_a_port_does_not_reach_the_application() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a listener");
     let address = listener.local_addr().expect("an address");
     for _ in 0..3 {
-        assert_eq!(probe::look(&Probe::Tcp, address).await, Ok(Usage::default()));
+        assert_eq!(probe::run(&ProbeKind::Tcp, address).await, Ok(EndpointUsage::default()));
     }
     let caller = TcpStream::connect(address).await.expect("the listener is there");
     let (_, accepted) = listener.accept().await.expect("a connection");
@@ -65,8 +65,8 @@ async fn status_decides() {
         ("", false),
     ] {
         let address = server(answer).await;
-        let probe = Probe::Http { path: "/healthz".into() };
-        assert_eq!(probe::look(&probe, address).await.is_ok(), passed, "{answer:?}");
+        let probe = ProbeKind::Http { path: "/healthz".into() };
+        assert_eq!(probe::run(&probe, address).await.is_ok(), passed, "{answer:?}");
     }
 }
 
@@ -75,13 +75,13 @@ async fn an_endpoint_says_how_busy_it_is_and_only_news_are_told() {
     let said = "HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\
                 endpoint-load-metrics: TEXT cpu_utilization=0.9\r\n\r\n";
     let address = server(said).await;
-    let probe = Probe::Http { path: "/healthz".into() };
+    let probe = ProbeKind::Http { path: "/healthz".into() };
     let spec = spec(probe, Duration::from_millis(20));
     let (want, wanted) = watch::channel(Arc::new(BTreeMap::from([(target(address), spec)])));
     let (send, mut results) = mpsc::channel(8);
     let checks = tokio::spawn(run(wanted, send));
     let first = results.recv().await.expect("the checks run");
-    let usage = Usage { cpu_percent: Some(90), memory_percent: None };
+    let usage = EndpointUsage { cpu_percent: Some(90), memory_percent: None };
     assert_eq!((first.health, first.usage), (EndpointHealth::Healthy, usage));
     want.send_replace(Arc::default());
     drop(want);
@@ -98,7 +98,7 @@ async fn an_endless_head_fails() {
         let _ = stream.write_all(b"HTTP/1.1 200 OK\r\n").await;
         while stream.write_all(b"x: yyyyyyyyyyyyyyyyyyyyyyyyyyyyyyy\r\n").await.is_ok() {}
     });
-    assert!(probe::look(&Probe::Http { path: "/".into() }, address).await.is_err());
+    assert!(probe::run(&ProbeKind::Http { path: "/".into() }, address).await.is_err());
 }
 
 #[tokio::test]
@@ -106,7 +106,7 @@ async fn an_endpoint_comes_and_goes() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a listener");
     let address = listener.local_addr().expect("an address");
     let wanted =
-        Arc::new(BTreeMap::from([(target(address), spec(Probe::Tcp, Duration::from_secs(1)))]));
+        Arc::new(BTreeMap::from([(target(address), spec(ProbeKind::Tcp, Duration::from_secs(1)))]));
     let (want, wanted) = watch::channel(wanted);
     let (send, mut results) = mpsc::channel(8);
     let checks = tokio::spawn(run(wanted, send));
@@ -125,7 +125,7 @@ async fn an_endpoint_comes_and_goes() {
 async fn one_that_never_answers_fails_in_time() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a listener");
     let address = listener.local_addr().expect("an address");
-    let (probe, short) = (Probe::Http { path: "/".into() }, Duration::from_millis(20));
+    let (probe, short) = (ProbeKind::Http { path: "/".into() }, Duration::from_millis(20));
     let (_want, wanted) =
         watch::channel(Arc::new(BTreeMap::from([(target(address), spec(probe, short))])));
     let (send, mut results) = mpsc::channel(8);
@@ -141,11 +141,11 @@ async fn more_targets_than_places_are_all_checked() {
     let port = listener.local_addr().expect("an address").port();
     let count = limits::CHECKS_CONCURRENT_MAX * 2;
     // Each service checks the same listener; whole loopback addresses would need more of them.
-    let targets: BTreeMap<Target, CheckSpec> = (0..count)
+    let targets: BTreeMap<CheckTarget, HealthCheckSpec> = (0..count)
         .map(|number| {
             let service = format!("books/s{number}").parse().expect("a service name");
             let address = SocketAddr::from(([127, 0, 0, 1], port));
-            (Target { service, address }, spec(Probe::Tcp, Duration::from_secs(5)))
+            (CheckTarget { service, address }, spec(ProbeKind::Tcp, Duration::from_secs(5)))
         })
         .collect();
     let (_want, wanted) = watch::channel(Arc::new(targets));
@@ -159,7 +159,7 @@ async fn more_targets_than_places_are_all_checked() {
     });
     let mut healthy = BTreeSet::new();
     while healthy.len() < count {
-        let Checked { target, health, .. } = results.recv().await.expect("the checks run");
+        let CheckResult { target, health, .. } = results.recv().await.expect("the checks run");
         assert_eq!(health, EndpointHealth::Healthy);
         healthy.insert(target);
     }

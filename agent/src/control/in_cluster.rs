@@ -8,73 +8,77 @@ use futures::FutureExt;
 use rialto_types::finding::Finding;
 use rialto_types::id::{InstanceId, ServiceName};
 use rialto_types::report::VirtualIps;
-use rialto_types::usage::Usage;
-use rialto_wire::bridges::Bridges;
-use rialto_wire::enroll::{Enrolled, Folder};
+use rialto_types::usage::EndpointUsage;
+use rialto_wire::control_plane::ControlPlaneNodes;
+use rialto_wire::enroll::{Enrolled, IdentityDir};
 use rialto_wire::identity::Identity;
 use rialto_wire::subscribe;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::join::join;
-use crate::config::{self, Config, Mode};
-use crate::kubernetes::api::Api;
-use crate::kubernetes::examine::Examiner;
-use crate::kubernetes::identity::Keeper;
-use crate::kubernetes::import::{Imports, Writer};
+use crate::config::{self, AgentMode, Config};
+use crate::kubernetes::api::KubeClient;
+use crate::kubernetes::diagnose::ClusterDiagnostics;
+use crate::kubernetes::identity::IdentitySecret;
+use crate::kubernetes::import::{ServiceController, SnapshotForwarder};
 use crate::kubernetes::lease::Election;
 use crate::kubernetes::mcs::{self, Exports};
-use crate::kubernetes::review::Reviewer;
+use crate::kubernetes::review::TokenReviewer;
 use crate::kubernetes::tunnel_ports;
-use crate::kubernetes::usage::Meter;
+use crate::kubernetes::usage::MetricsPoller;
 use crate::limits;
-use crate::provider::kubernetes::Home;
+use crate::provider::kubernetes::AgentContext;
 
 /// What an agent has that runs in a Kubernetes cluster.
 pub(super) struct InCluster {
-    pub(super) api: Api,
+    pub(super) api: KubeClient,
     pub(super) namespace: String,
-    pub(super) mode: Mode,
+    pub(super) mode: AgentMode,
     selector: BTreeMap<String, String>,
     holder: String,
     lease: String,
     secret: String,
     probe: Option<String>,
-    keeper: Keeper,
+    identity_secret: IdentitySecret,
     cluster_role: Option<String>,
     /// The cluster's ServiceExports, as the provider sees them.
     pub(super) exports: watch::Sender<Arc<Exports>>,
-    standing: watch::Sender<mcs::Standing>,
-    pub(super) reviewer: Reviewer,
+    import_status: watch::Sender<mcs::ImportHealth>,
+    pub(super) reviewer: TokenReviewer,
 }
 
 impl InCluster {
-    pub(super) fn new(settings: &config::Kubernetes) -> anyhow::Result<Self> {
-        let api = Api::new(&settings.server).context("the cluster's API cannot be used")?;
-        let namespace = settings.namespace.clone();
+    pub(super) fn new(config: &config::KubernetesConfig) -> anyhow::Result<Self> {
+        let api = KubeClient::new(&config.server).context("the cluster's API cannot be used")?;
+        let namespace = config.namespace.clone();
         Ok(Self {
-            mode: settings.mode,
-            selector: settings.gateway_selector.clone(),
-            holder: settings.holder()?,
-            lease: settings.lease.clone(),
-            secret: settings.identity_secret.clone(),
-            probe: settings.gateway_probe.clone(),
-            cluster_role: settings.cluster_role.clone(),
+            mode: config.mode,
+            selector: config.gateway_selector.clone(),
+            holder: config.holder()?,
+            lease: config.lease.clone(),
+            secret: config.identity_secret.clone(),
+            probe: config.gateway_probe.clone(),
+            cluster_role: config.cluster_role.clone(),
             exports: watch::Sender::default(),
-            standing: watch::Sender::default(),
-            keeper: Keeper::new(api.clone(), &namespace, &settings.identity_secret),
-            reviewer: Reviewer {
+            import_status: watch::Sender::default(),
+            identity_secret: IdentitySecret::new(api.clone(), &namespace, &config.identity_secret),
+            reviewer: TokenReviewer {
                 api: api.clone(),
                 namespace: namespace.clone(),
-                accounts: settings.accounts.clone(),
+                accounts: config.accounts.clone(),
             },
             api,
             namespace,
         })
     }
 
-    pub(super) fn home(&self) -> Home {
-        Home { namespace: self.namespace.clone(), pod: self.holder.clone(), mode: self.mode }
+    pub(super) fn home(&self) -> AgentContext {
+        AgentContext {
+            namespace: self.namespace.clone(),
+            pod: self.holder.clone(),
+            mode: self.mode,
+        }
     }
 
     /// Each task runs for ever; one that ends ends the agent.
@@ -82,7 +86,7 @@ impl InCluster {
         &self,
         tasks: &mut JoinSet<&'static str>,
         election: Election,
-        folder: &Folder,
+        dir: &IdentityDir,
         identity: &Identity,
     ) {
         tasks.spawn(async move {
@@ -90,16 +94,16 @@ impl InCluster {
             tracing::error!(why, "this agent may not go on");
             "the Lease"
         });
-        let keeping = self.keeper.clone().keep(folder.clone(), identity.clone());
+        let keeping = self.identity_secret.clone().sync(dir.clone(), identity.clone());
         tasks.spawn(keeping.map(|()| "the keeper of the identity"));
     }
 
     /// Leaves the identity and the Lease to the next agent.
     pub(super) async fn leave(&self, config: &Config) {
-        let folder = Folder::new(config.data_folder.join("identity"));
+        let dir = IdentityDir::new(config.data_folder.join("identity"));
         let leaving = async {
             // An upgrade may just have replaced the Secret with an empty one.
-            self.keeper.store_if_missing(&folder).await?;
+            self.identity_secret.store_if_missing(&dir).await?;
             anyhow::Ok(self.election().release().await?)
         };
         match tokio::time::timeout(limits::KUBERNETES_LEAVE_TIME_MAX, leaving).await {
@@ -115,13 +119,13 @@ impl InCluster {
     }
 
     /// Looks at the cluster for what people have to put right.
-    pub(super) fn start_examiner(
+    pub(super) fn start_diagnostics(
         &self,
         tasks: &mut JoinSet<&'static str>,
         unaddressed: watch::Receiver<Vec<InstanceId>>,
         findings: watch::Sender<Vec<Finding>>,
     ) {
-        let examiner = Examiner {
+        let diagnostics = ClusterDiagnostics {
             api: self.api.clone(),
             namespace: self.namespace.clone(),
             mode: self.mode,
@@ -129,12 +133,12 @@ impl InCluster {
             secret: self.secret.clone(),
             lease: self.lease.clone(),
             unaddressed,
-            imports: self.standing.subscribe(),
+            imports: self.import_status.subscribe(),
             findings,
         };
-        let ports = tunnel_ports::keep(self.api.clone(), self.namespace.clone());
+        let ports = tunnel_ports::run(self.api.clone(), self.namespace.clone());
         tasks.spawn(ports.map(|()| "the keeper of the gateways' TCP ports"));
-        tasks.spawn(examiner.run().map(|()| "the examination of the cluster"));
+        tasks.spawn(diagnostics.run().map(|()| "the examination of the cluster"));
     }
 
     /// In mode Control: follows what other clusters export, and writes it into this one; and
@@ -142,59 +146,60 @@ impl InCluster {
     pub(super) fn start_imports(
         &self,
         tasks: &mut JoinSet<&'static str>,
-        bridges: &Bridges,
+        bridges: &ControlPlaneNodes,
         config: &Config,
         virtual_ips: watch::Receiver<Option<VirtualIps>>,
-        measures: watch::Sender<BTreeMap<ServiceName, Usage>>,
+        measures: watch::Sender<BTreeMap<ServiceName, EndpointUsage>>,
     ) {
-        if self.mode == Mode::Observe {
+        if self.mode == AgentMode::Observe {
             return;
         }
-        let (snapshot, followed) = watch::channel(None);
-        let writer = Writer {
+        let (snapshot, updates) = watch::channel(None);
+        let writer = ServiceController {
             api: self.api.clone(),
             namespace: self.namespace.clone(),
             selector: self.selector.clone(),
             cluster_role: self.cluster_role.clone(),
             lease: self.lease.clone(),
-            snapshot: followed.clone(),
+            snapshot: updates.clone(),
             virtual_ips: virtual_ips.clone(),
         };
         tasks.spawn(writer.run().map(|()| "the writer of derived Services"));
-        let meter = Meter { api: self.api.clone(), snapshot: followed.clone(), usage: measures };
+        let meter =
+            MetricsPoller { api: self.api.clone(), snapshot: updates.clone(), usage: measures };
         tasks.spawn(meter.run().map(|()| "the look at how busy pods are"));
-        let writer = mcs::Writer {
+        let writer = mcs::McsController {
             api: self.api.clone(),
             owner: self.cluster_role.clone(),
-            snapshot: followed,
+            snapshot: updates,
             virtual_ips,
             exports: self.exports.subscribe(),
-            standing: self.standing.clone(),
+            health: self.import_status.clone(),
         };
         tasks.spawn(writer.run().map(|()| "the writer of ServiceImports"));
-        let folder = config.data_folder.join("snapshot");
+        let dir = config.data_folder.join("snapshot");
         let subscription =
-            subscribe::Config { bridges: bridges.clone(), folder, agent: Default::default() };
-        let imports = Arc::new(Imports { snapshot });
+            subscribe::Config { bridges: bridges.clone(), dir, agent: Default::default() };
+        let imports = Arc::new(SnapshotForwarder { snapshot });
         tasks.spawn(async move {
-            subscribe::follow_snapshot(subscription, imports, watch::Sender::default()).await;
+            subscribe::watch_snapshot(subscription, imports, watch::Sender::default()).await;
             "the snapshot's subscription"
         });
     }
 }
 
 /// The identity; in Kubernetes after the Lease was won, and kept before anything is done with it.
-pub(super) async fn enter(
+pub(super) async fn acquire_identity(
     config: &Config,
-    folder: &Folder,
-    parts: Option<&InCluster>,
+    dir: &IdentityDir,
+    kube: Option<&InCluster>,
     standby: impl Fn(),
 ) -> anyhow::Result<(Enrolled, Option<Election>)> {
-    let Some(parts) = parts else { return Ok((join(config, folder).await?, None)) };
-    let (keeper, mut election) = (&parts.keeper, parts.election());
-    election.win(standby).await?;
-    keeper.restore(folder).await?;
-    let enrolled = join(config, folder).await?;
-    keeper.store(folder).await.context("the identity could not be kept in its Secret")?;
+    let Some(kube) = kube else { return Ok((join(config, dir).await?, None)) };
+    let (secret, mut election) = (&kube.identity_secret, kube.election());
+    election.acquire(standby).await?;
+    secret.restore(dir).await?;
+    let enrolled = join(config, dir).await?;
+    secret.store(dir).await.context("the identity could not be kept in its Secret")?;
     Ok((enrolled, Some(election)))
 }

@@ -3,14 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use rialto_types::cluster::{Joiner, bridge_trust_domain, trust_domain};
+use rialto_types::cluster::{JoinRole, bridge_trust_domain, trust_domain};
 use rialto_types::error::Chain;
 use rialto_types::id::Role;
 use rialto_types::text;
 use rialto_types::token::JoinToken;
-use rialto_wire::bridges::Bridges;
-use rialto_wire::enroll::{self, Enrolled, Folder};
-use rialto_wire::identity::{self, Expected, Identity, peer, token};
+use rialto_wire::control_plane::ControlPlaneNodes;
+use rialto_wire::enroll::{self, Enrolled, IdentityDir};
+use rialto_wire::identity::{self, ExpectedPeer, Identity, peer, token};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
@@ -18,16 +18,20 @@ use crate::config::Config;
 use crate::{limits, link};
 
 /// The identity kept from before, or the one that the join token brings.
-pub(super) async fn join(config: &Config, folder: &Folder) -> anyhow::Result<Enrolled> {
-    let kept = folder.load().context("the identity cannot be loaded")?;
-    let is_ours = |kept: &Enrolled| {
-        kept.svid.id().as_part().is_some_and(|(role, id)| role == Role::Agent && id == config.id)
+pub(super) async fn join(config: &Config, dir: &IdentityDir) -> anyhow::Result<Enrolled> {
+    let stored = dir.load().context("the identity cannot be loaded")?;
+    let is_ours = |stored: &Enrolled| {
+        stored
+            .svid
+            .id()
+            .as_component()
+            .is_some_and(|(role, id)| role == Role::Agent && id == config.id)
     };
-    let is_believed =
-        |kept: &Enrolled| !kept.svid.is_useless(identity::now(), config.certificate_grace);
-    let expired = match kept {
-        Some(kept) if is_ours(&kept) && is_believed(&kept) => return Ok(kept),
-        Some(kept) => format!(" (the one of `{}` cannot be used any more)", kept.svid.id()),
+    let is_usable =
+        |stored: &Enrolled| !stored.svid.is_past_grace(identity::now(), config.certificate_grace);
+    let expired = match stored {
+        Some(stored) if is_ours(&stored) && is_usable(&stored) => return Ok(stored),
+        Some(stored) => format!(" (the one of `{}` cannot be used any more)", stored.svid.id()),
         None => String::new(),
     };
     let Some(path) = &config.token_file else {
@@ -38,14 +42,14 @@ pub(super) async fn join(config: &Config, folder: &Folder) -> anyhow::Result<Enr
     };
     let token = read_token(path)?;
     anyhow::ensure!(
-        token.role == Joiner::Agent,
+        token.role == JoinRole::Agent,
         "the join token is for a {}, not for an agent; make one with \
          `rialto join token --cluster NAME`",
         token.role
     );
     let redeemed = enroll::redeem(&token, &config.id, "").await;
     let (enrolled, _) = redeemed.context("the join token was not redeemed")?;
-    folder.store_joined(&enrolled, &token).context("the new identity cannot be kept")?;
+    dir.store_joined(&enrolled, &token).context("the new identity cannot be kept")?;
     tracing::info!(id = %enrolled.svid.id(), "joined the federation");
     Ok(enrolled)
 }
@@ -62,9 +66,9 @@ fn read_token(path: &Path) -> anyhow::Result<JoinToken> {
 pub(super) struct Rejoin {
     pub(super) token_file: Option<PathBuf>,
     pub(super) identity: Identity,
-    pub(super) folder: Folder,
-    pub(super) bridges: Bridges,
-    pub(super) link: watch::Receiver<link::State>,
+    pub(super) dir: IdentityDir,
+    pub(super) bridges: ControlPlaneNodes,
+    pub(super) link: watch::Receiver<link::LinkStatus>,
 }
 
 impl Rejoin {
@@ -73,14 +77,14 @@ impl Rejoin {
         let Some(path) = self.token_file.clone() else { return std::future::pending().await };
         let mut tried = None;
         loop {
-            sleep(limits::TOKEN_FILE_LOOK).await;
+            sleep(limits::TOKEN_FILE_POLL).await;
             let state = self.link.borrow().clone();
             // An agent that has not tried to connect yet has no problem.
             if state.connected || state.problem.is_none() {
                 continue;
             }
             let Ok(token) = read_token(&path) else { continue };
-            if tried.as_ref() == Some(&token) || token.name.as_str() == self.folder.joined_by() {
+            if tried.as_ref() == Some(&token) || token.name.as_str() == self.dir.joined_by() {
                 continue;
             }
             match self.redeem(&token).await {
@@ -104,7 +108,7 @@ impl Rejoin {
              the data directories of this cluster's components to move there"
         );
         anyhow::ensure!(is_ours, "{elsewhere}");
-        let (_, instance) = id.as_part().context("the identity is not an agent's")?;
+        let (_, instance) = id.as_component().context("the identity is not an agent's")?;
         let redeemed = timeout(limits::REJOIN_TIME_MAX, enroll::redeem(token, &instance, ""));
         // Not given up when the link comes back: the control plane may have admitted this token.
         let Ok(redeemed) = redeemed.await else { return Ok(false) };
@@ -115,15 +119,15 @@ impl Rejoin {
         let chain = enrolled.svid.chain();
         anyhow::ensure!(
             known.iter().any(|known| known.to_string() == token.fingerprint)
-                || peer::verify(chain, &trusted, &Expected::Anyone, identity::now()).is_ok(),
+                || peer::verify(chain, &trusted, &ExpectedPeer::Anyone, identity::now()).is_ok(),
             "{elsewhere}; this token is used up"
         );
-        if let Err(error) = self.folder.store_joined(&enrolled, token) {
+        if let Err(error) = self.dir.store_joined(&enrolled, token) {
             tracing::error!(error = %Chain(&error), "the new identity cannot be kept");
         }
         let addresses = enrolled.contacts.bridges.clone();
-        enroll::put_in_service(&self.identity, enrolled);
-        self.bridges.learn(&addresses);
+        enroll::install(&self.identity, enrolled);
+        self.bridges.set_addresses(&addresses);
         Ok(true)
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use rialto_types::api::{ExplainRequest, Explanation};
-use rialto_types::cluster::Joiner;
+use rialto_types::cluster::JoinRole;
 use rialto_types::error::{Code, Problem};
 use rialto_types::format::Format;
 use rialto_types::id::{InstanceId, Role, SpiffeId};
@@ -23,7 +23,7 @@ use rialto_wire::grpc::{
     ReportPosition, SubscriberMessage, problem_status,
 };
 use rialto_wire::identity::{Issuer, KeyRequest, TrustBundle, token};
-use rialto_wire::subscribe::{self, Receiver, TableConfig};
+use rialto_wire::subscribe::{self, ConfigHandler, TableConfig};
 use rialto_wire::transport::PeerIdentity;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::service::Routes;
@@ -73,7 +73,7 @@ impl Bridge {
 
     fn id(role: Role, id: &str) -> SpiffeId {
         let domain = "east.rialto".parse().expect("a domain");
-        SpiffeId::part(&domain, role, &id.parse().expect("an id"))
+        SpiffeId::component(&domain, role, &id.parse().expect("an id"))
     }
 }
 
@@ -112,7 +112,7 @@ impl control_server::Control for Bridge {
             while let Ok(Some(message)) = incoming.message().await {
                 let reply = match message.message {
                     Some(FromAgent::Hello(_)) => ToAgent::Position(ReportPosition {
-                        format: Format::OWN.into(),
+                        format: Format::CURRENT.into(),
                         ..ReportPosition::default()
                     }),
                     Some(FromAgent::Report(bytes)) => {
@@ -165,7 +165,7 @@ struct Sink {
     table: watch::Sender<Option<Arc<LocalTable>>>,
 }
 
-impl Receiver for Sink {
+impl ConfigHandler for Sink {
     async fn apply(&self, _: Arc<Snapshot>) -> Result<(), String> {
         Ok(())
     }
@@ -205,14 +205,14 @@ async fn start_bridge(stop: &CancellationToken) -> (Bridge, String) {
     let token = JoinToken {
         name: "token".parse().expect("a name"),
         secret: hex(&[7; 32]),
-        role: Joiner::Agent,
+        role: JoinRole::Agent,
         cluster: Some("east".parse().expect("a cluster")),
         bridges: vec![listener.local_addr().expect("an address").to_string()],
         fingerprint: hex(&sha256(root.certificate())),
     };
     let routes = Routes::new(JoinServer::new(bridge.clone()))
         .add_service(ControlServer::new(bridge.clone()));
-    let clients = Clients::Optional(Expected::Anyone);
+    let clients = ClientAuth::Optional(ExpectedPeer::Anyone);
     let identity = Identity::new(svid, bundle);
     tokio::spawn(transport::serve(listener, identity, clients, routes, stop.clone()));
     (bridge, token::encode(&token))
@@ -261,15 +261,15 @@ async fn a_fleet_joins_reports_and_feeds_its_gateways() {
 
     // A gateway of this machine: certificate, table, and its address goes up.
     let id: InstanceId = "one".parse().expect("an id");
-    let identity_folder = Folder::new(folder.join("gateway"));
+    let identity_folder = IdentityDir::new(folder.join("gateway"));
     let socket = folder.join("agent.sock");
-    let introducer = enroll::Introducer::Socket(socket);
+    let introducer = enroll::BootstrapSource::Socket(socket);
     let (role, grace) = (Role::Gateway, Duration::ZERO);
-    let enrolled = enroll::through_agent(&identity_folder, &introducer, role, &id, grace);
+    let enrolled = enroll::load_or_bootstrap(&identity_folder, &introducer, role, &id, grace);
     let enrolled = enrolled.await.expect("a certificate");
     let agent_address = enrolled.contacts.agent.clone().expect("an address");
     let domain = "east.rialto".parse().expect("a domain");
-    let expected = Expected::Part { domain, role: Role::Agent };
+    let expected = ExpectedPeer::Component { domain, role: Role::Agent };
     let identity = Identity::new(enrolled.svid, enrolled.bundle);
     let channel = transport::connect(vec![agent_address], &identity, expected);
     let renewed =
@@ -283,12 +283,12 @@ async fn a_fleet_joins_reports_and_feeds_its_gateways() {
             Box::pin(async move { Ok(channel) })
         }),
         identity,
-        folder: folder.join("gateway"),
+        dir: folder.join("gateway"),
         advertise: Some("192.0.2.1:7000".parse().expect("an address")),
         advertise_tcp: Some("192.0.2.1:443".parse().expect("an address")),
     };
     let connected = watch::Sender::default();
-    let gateway = tokio::spawn(subscribe::follow_table(table, None, sink.clone(), connected));
+    let gateway = tokio::spawn(subscribe::watch_table(table, None, sink.clone(), connected));
     let mut tables = sink.table.subscribe();
     let table = tables.wait_for(Option::is_some).await.expect("a table").clone();
     let table = table.expect("some");
@@ -296,7 +296,7 @@ async fn a_fleet_joins_reports_and_feeds_its_gateways() {
     assert_eq!(table.callers.len(), 1);
     let with_gateway = report(&bridge, |report| !report.gateways.is_empty()).await;
     assert_eq!(with_gateway.gateways[0].address.port(), 7_000);
-    assert_eq!(with_gateway.gateways[0].over_tcp().port(), 443);
+    assert_eq!(with_gateway.gateways[0].tcp_address().port(), 443);
 
     // A bad file changes nothing; a good one is live everywhere.
     std::fs::write(folder.join("fleet.yaml"), "services: [{nme: x}]").expect("a file");

@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
 use rialto_types::cluster::trust_domain;
-use rialto_types::local::{Endpoint, EndpointHealth};
+use rialto_types::local::{EndpointHealth, LocalEndpoint};
 use rialto_wire::grpc::status_problem;
 use rialto_wire::transport;
 
@@ -10,7 +10,7 @@ use super::*;
 const USER: u32 = 1_234;
 
 /// A feed whose bridge is not there.
-fn feed() -> (Feed, mpsc::Receiver<Event>) {
+fn feed() -> (Feed, mpsc::Receiver<FeedEvent>) {
     let (events, received) = mpsc::channel(8);
     let cluster: ClusterName = "east".parse().expect("a cluster name");
     let feed = Feed {
@@ -80,7 +80,7 @@ async fn renewals_are_for_parts_of_this_cluster() {
 }
 
 fn table(revision: u64, endpoints: u8) -> Arc<LocalTable> {
-    let endpoint = |last| Endpoint {
+    let endpoint = |last| LocalEndpoint {
         address: [192, 0, 2, last].into(),
         ports: BTreeMap::from([(80, 8_080)]),
         health: EndpointHealth::Unknown,
@@ -100,9 +100,9 @@ fn table(revision: u64, endpoints: u8) -> Arc<LocalTable> {
 
 #[test]
 fn a_part_is_told_the_whole_table_once_and_changes_then() {
-    let mut told = Told { takes_changes: true, ..Told::default() };
+    let mut told = SentState { accepts_deltas: true, ..SentState::default() };
     let Some(ToPart::Table(whole)) = told.next(table(1, 1)) else { panic!("no whole table") };
-    let held = whole.open().expect("as written");
+    let held = whole.to_table().expect("as written");
     let Some(ToPart::Change(change)) = told.next(table(4, 2)) else { panic!("no change") };
     assert_eq!(change.apply(&held).expect("of this table"), *table(4, 2));
     // One that fell on the way must not be guessed.
@@ -113,11 +113,11 @@ fn a_part_is_told_the_whole_table_once_and_changes_then() {
 
 #[test]
 fn a_part_of_an_earlier_release_is_told_whole_tables() {
-    let mut told = Told::default();
+    let mut told = SentState::default();
     for revision in 1..3 {
         let Some(ToPart::Table(whole)) = told.next(table(revision, 1)) else {
             panic!("no whole table")
         };
-        assert_eq!(whole.open().expect("as written"), *table(revision, 1));
+        assert_eq!(whole.to_table().expect("as written"), *table(revision, 1));
     }
 }

@@ -34,7 +34,7 @@ use tower::{BoxError, ServiceBuilder};
 /// every pod.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Server {
+pub struct ApiServerConfig {
     /// `HOST:PORT`; by default what Kubernetes says in the environment of a pod.
     #[serde(default)]
     pub address: Option<String>,
@@ -45,20 +45,20 @@ pub struct Server {
     pub token_file: PathBuf,
 }
 
-impl Default for Server {
+impl Default for ApiServerConfig {
     fn default() -> Self {
         Self { address: None, ca_file: ca_default(), token_file: token_default() }
     }
 }
 
-const ACCOUNT_FOLDER: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+const SERVICE_ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 fn ca_default() -> PathBuf {
-    format!("{ACCOUNT_FOLDER}/ca.crt").into()
+    format!("{SERVICE_ACCOUNT_DIR}/ca.crt").into()
 }
 
 fn token_default() -> PathBuf {
-    format!("{ACCOUNT_FOLDER}/token").into()
+    format!("{SERVICE_ACCOUNT_DIR}/token").into()
 }
 
 /// Why the API server did not do what it was asked.
@@ -72,11 +72,11 @@ pub enum Error {
     #[error("`{path}` cannot be used")]
     File { path: PathBuf, source: io::Error },
     #[error("`{path}` holds no certificate that can be read")]
-    Anchors { path: PathBuf },
+    InvalidCa { path: PathBuf },
     #[error("the API server at {address} cannot be reached: {what}")]
     Unreachable { address: String, what: String },
     #[error("the API server did not answer {path} in {within:?}")]
-    Late { path: String, within: Duration },
+    Timeout { path: String, within: Duration },
     #[error("the API server refused {path}: {status} {message}")]
     Refused { path: String, status: u16, message: String, retry_after: Option<Duration> },
     #[error("the API server's answer to {path} broke off: {what}")]
@@ -95,7 +95,7 @@ impl Error {
     }
 
     /// Nothing of this name, or no such kind.
-    pub fn is_absent(&self) -> bool {
+    pub fn is_not_found(&self) -> bool {
         self.status() == Some(StatusCode::NOT_FOUND.as_u16())
     }
 
@@ -128,12 +128,12 @@ impl Error {
     }
 
     /// Whether it is about the one object that was asked for, so that others may fare better.
-    pub fn is_about_object(&self) -> bool {
-        self.is_absent() || self.is_conflict() || self.is_invalid() || self.is_forbidden()
+    pub fn is_object_error(&self) -> bool {
+        self.is_not_found() || self.is_conflict() || self.is_invalid() || self.is_forbidden()
     }
 
     /// Trying again will not help before somebody changes something.
-    pub fn is_refused_for_good(&self) -> bool {
+    pub fn is_permanent(&self) -> bool {
         self.is_undeclared() || self.is_invalid() || self.is_forbidden()
     }
 
@@ -145,7 +145,7 @@ impl Error {
 
 /// How a body that is sent is meant.
 #[derive(Debug, Clone, Copy)]
-pub enum Body {
+pub enum BodyKind {
     /// A whole object.
     Object,
     /// RFC 7396.
@@ -157,20 +157,20 @@ pub enum Body {
 /// The API server, by `kube`'s client: all requests of all clones go over one HTTP/2 connection,
 /// which is probed while it is idle and made anew when it breaks.
 #[derive(Clone)]
-pub struct Api {
+pub struct KubeClient {
     client: Client,
     address: Arc<str>,
     token_file: Arc<Path>,
 }
 
-impl fmt::Debug for Api {
+impl fmt::Debug for KubeClient {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Api").field("address", &self.address).finish_non_exhaustive()
     }
 }
 
-impl Api {
-    pub fn new(server: &Server) -> Result<Self, Error> {
+impl KubeClient {
+    pub fn new(server: &ApiServerConfig) -> Result<Self, Error> {
         let address = match &server.address {
             Some(address) => address.clone(),
             None => address_of_pod().ok_or(Error::NoAddress)?,
@@ -179,7 +179,7 @@ impl Api {
         let config = Config::new(url);
         let service = ServiceBuilder::new()
             .layer(config.base_uri_layer())
-            .layer(RetryLayer::new(patience()))
+            .layer(RetryLayer::new(retry_policy()))
             .map_err(BoxError::from)
             .service(connection(tls_config(&server.ca_file)?));
         let client = Client::new(service, config.default_namespace);
@@ -187,18 +187,18 @@ impl Api {
     }
 
     pub async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Error> {
-        self.answer(Method::GET, path, None).await
+        self.fetch(Method::GET, path, None).await
     }
 
     pub async fn send<T: DeserializeOwned>(
         &self,
         method: Method,
         path: &str,
-        kind: Body,
-        content: &impl Serialize,
+        kind: BodyKind,
+        object: &impl Serialize,
     ) -> Result<T, Error> {
-        let bytes = serde_json::to_vec(content).expect("objects have text keys");
-        self.answer(method, path, Some((kind, bytes))).await
+        let bytes = serde_json::to_vec(object).expect("objects have text keys");
+        self.fetch(method, path, Some((kind, bytes))).await
     }
 
     /// One page of the list at `query`, which ends in `?` or `&`. Lowers `limit` until the page
@@ -225,42 +225,46 @@ impl Api {
     pub async fn watch<T: DeserializeOwned + Clone + Send + 'static>(
         &self,
         path: &str,
-    ) -> Result<BoxStream<'static, Result<Change<T>, Error>>, Error> {
+    ) -> Result<BoxStream<'static, Result<ObjectEvent<T>, Error>>, Error> {
         let within = limits::KUBERNETES_REQUEST_TIMEOUT;
         let request = self.request(Method::GET, path, None).await?;
         let events = self.client.request_events::<T>(request);
-        let late = |_| Error::Late { path: path.to_owned(), within };
-        let events = timeout(within, events).await.map_err(late)?;
+        let timed_out = |_| Error::Timeout { path: path.to_owned(), within };
+        let events = timeout(within, events).await.map_err(timed_out)?;
         let path = path.split('?').next().unwrap_or_default().to_owned();
         let events = events.map_err(|error| self.error(&path, error))?;
         let api = self.clone();
         let change = move |event: kube::Result<WatchEvent<T>>| match event {
-            Ok(WatchEvent::Added(object) | WatchEvent::Modified(object)) => Ok(Change::Put(object)),
-            Ok(WatchEvent::Deleted(object)) => Ok(Change::Deleted(object)),
-            Ok(WatchEvent::Bookmark(mark)) => Ok(Change::Bookmark(mark.metadata.resource_version)),
+            Ok(WatchEvent::Added(object) | WatchEvent::Modified(object)) => {
+                Ok(ObjectEvent::Put(object))
+            }
+            Ok(WatchEvent::Deleted(object)) => Ok(ObjectEvent::Deleted(object)),
+            Ok(WatchEvent::Bookmark(mark)) => {
+                Ok(ObjectEvent::Bookmark(mark.metadata.resource_version))
+            }
             Ok(WatchEvent::Error(status)) => Err(api.error(&path, kube::Error::Api(status))),
             Err(error) => Err(api.error(&path, error)),
         };
         Ok(events.map(change).boxed())
     }
 
-    async fn answer<T: DeserializeOwned>(
+    async fn fetch<T: DeserializeOwned>(
         &self,
         method: Method,
         path: &str,
-        content: Option<(Body, Vec<u8>)>,
+        payload: Option<(BodyKind, Vec<u8>)>,
     ) -> Result<T, Error> {
         let within = limits::KUBERNETES_REQUEST_TIMEOUT;
         let whole = async {
-            let request = self.request(method, path, content).await?.map(kube::client::Body::from);
+            let request = self.request(method, path, payload).await?.map(kube::client::Body::from);
             let response = self.client.send(request).await.map_err(|it| self.error(path, it))?;
             if !response.status().is_success() {
-                return Err(refusal(response, path).await);
+                return Err(status_error(response, path).await);
             }
             read(response, path).await
         };
-        let late = || Error::Late { path: path.to_owned(), within };
-        let bytes = timeout(within, whole).await.unwrap_or_else(|_| Err(late()))?;
+        let timed_out = || Error::Timeout { path: path.to_owned(), within };
+        let bytes = timeout(within, whole).await.unwrap_or_else(|_| Err(timed_out()))?;
         serde_json::from_slice(&bytes)
             .map_err(|source| Error::Unreadable { path: path.to_owned(), source })
     }
@@ -269,7 +273,7 @@ impl Api {
         &self,
         method: Method,
         path: &str,
-        content: Option<(Body, Vec<u8>)>,
+        payload: Option<(BodyKind, Vec<u8>)>,
     ) -> Result<Request<Vec<u8>>, Error> {
         let unreadable = |source| Error::File { path: self.token_file.to_path_buf(), source };
         let token = tokio::fs::read_to_string(&*self.token_file).await.map_err(unreadable)?;
@@ -283,12 +287,12 @@ impl Api {
             .header(header::ACCEPT, "application/json")
             .header(header::USER_AGENT, concat!("rialto-agent/", env!("CARGO_PKG_VERSION")));
         let mut body = Vec::new();
-        if let Some((kind, bytes)) = content {
+        if let Some((kind, bytes)) = payload {
             let kind = match kind {
-                Body::Object => "application/json",
-                Body::MergePatch => "application/merge-patch+json",
+                BodyKind::Object => "application/json",
+                BodyKind::MergePatch => "application/merge-patch+json",
                 // JSON is YAML.
-                Body::Apply => "application/apply-patch+yaml",
+                BodyKind::Apply => "application/apply-patch+yaml",
             };
             request = request.header(header::CONTENT_TYPE, kind);
             body = bytes;
@@ -331,7 +335,7 @@ fn address_of_pod() -> Option<String> {
 }
 
 /// What the server is too busy for is asked again when it says so.
-fn patience() -> RetryPolicy {
+fn retry_policy() -> RetryPolicy {
     let (least, most) = (limits::KUBERNETES_RETRY_MIN, limits::KUBERNETES_RETRY_MAX);
     let policy = RetryPolicy::new(least, most, limits::KUBERNETES_RETRIES_MAX, true);
     policy.expect("the least is less than the most")
@@ -360,11 +364,11 @@ fn tls_config(path: &PathBuf) -> Result<ClientConfig, Error> {
     let pem = std::fs::read(path).map_err(|source| Error::File { path: path.clone(), source })?;
     let mut roots = RootCertStore::empty();
     for certificate in CertificateDer::pem_slice_iter(&pem) {
-        let certificate = certificate.map_err(|_| Error::Anchors { path: path.clone() })?;
-        roots.add(certificate).map_err(|_| Error::Anchors { path: path.clone() })?;
+        let certificate = certificate.map_err(|_| Error::InvalidCa { path: path.clone() })?;
+        roots.add(certificate).map_err(|_| Error::InvalidCa { path: path.clone() })?;
     }
     if roots.is_empty() {
-        return Err(Error::Anchors { path: path.clone() });
+        return Err(Error::InvalidCa { path: path.clone() });
     }
     Ok(ClientConfig::builder_with_provider(crypto::provider().clone())
         .with_safe_default_protocol_versions()
@@ -375,15 +379,15 @@ fn tls_config(path: &PathBuf) -> Result<ClientConfig, Error> {
 
 /// Takes several of these steps at once, in any order, so that what an answer takes is not waited
 /// for once for each object.
-pub fn at_once<I>(steps: I) -> BufferUnordered<stream::Iter<I::IntoIter>>
+pub fn concurrently<I>(steps: I) -> BufferUnordered<stream::Iter<I::IntoIter>>
 where
     I: IntoIterator<Item: Future>,
 {
-    stream::iter(steps).buffer_unordered(limits::KUBERNETES_STEPS_AT_ONCE)
+    stream::iter(steps).buffer_unordered(limits::KUBERNETES_CONCURRENCY)
 }
 
 async fn read(response: Response<kube::client::Body>, path: &str) -> Result<Bytes, Error> {
-    let limited = Limited::new(response.into_body(), limits::KUBERNETES_ANSWER_BYTES_MAX);
+    let limited = Limited::new(response.into_body(), limits::KUBERNETES_RESPONSE_BYTES_MAX);
     let collected = limited.collect().await;
     let failed = |error: BoxError| match error.is::<LengthLimitError>() {
         true => Error::TooLarge { path: path.to_owned() },
@@ -392,14 +396,14 @@ async fn read(response: Response<kube::client::Body>, path: &str) -> Result<Byte
     Ok(collected.map_err(failed)?.to_bytes())
 }
 
-async fn refusal(response: Response<kube::client::Body>, path: &str) -> Error {
+async fn status_error(response: Response<kube::client::Body>, path: &str) -> Error {
     let status = response.status().as_u16();
     let retry_after = response.headers().get(header::RETRY_AFTER);
     let retry_after = retry_after.and_then(|value| value.to_str().ok()?.parse().ok());
     let bytes = read(response, path).await.unwrap_or_default();
-    let said = serde_json::from_slice::<Status>(&bytes).ok().map(|status| status.message);
+    let parsed = serde_json::from_slice::<ErrorStatus>(&bytes).ok().map(|status| status.message);
     let text = || String::from_utf8_lossy(&bytes).trim().to_owned();
-    let message = said.filter(|message| !message.is_empty()).unwrap_or_else(text);
+    let message = parsed.filter(|message| !message.is_empty()).unwrap_or_else(text);
     let path = path.split('?').next().unwrap_or_default().to_owned();
     let message = shortened(&message);
     Error::Refused { path, status, message, retry_after: retry_after.map(Duration::from_secs) }
@@ -412,13 +416,13 @@ fn shortened(message: &str) -> String {
 /// What the API server says when it refuses.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-struct Status {
+struct ErrorStatus {
     message: String,
 }
 
 /// One change of one object.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Change<T> {
+pub enum ObjectEvent<T> {
     Put(T),
     Deleted(T),
     /// Nothing changed up to this position.

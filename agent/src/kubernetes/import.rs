@@ -20,50 +20,53 @@ use http::Method;
 use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::error::{Chain, Code, Problem};
 use rialto_types::id::{PortName, ServiceName};
-use rialto_types::import::Protocol;
+use rialto_types::import::PortProtocol;
 use rialto_types::local::LocalTable;
 use rialto_types::report::VirtualIps;
 use rialto_types::snapshot::{ServiceEntry, Snapshot};
 use rialto_wire::digest::{hex, sha256};
-use rialto_wire::subscribe::{Backoff, Receiver};
+use rialto_wire::subscribe::{Backoff, ConfigHandler};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-use super::api::{Api, Body, Error, at_once};
+use super::api::{BodyKind, Error, KubeClient, concurrently};
 use super::mcs::MANAGER;
-use super::owner::Owner;
+use super::owner::OwnerRef;
 
 /// The label of the Services that are ours to make and to delete.
 pub const IMPORT: &str = "rialto.dev/import";
 
 /// A Service of ours: as it shall be, or as it is.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Derived {
+struct DerivedService {
     service: ServiceName,
     selector: BTreeMap<String, String>,
     /// By protocol and number: name and target.
-    ports: BTreeMap<(Protocol, u16), (Option<String>, u16)>,
+    ports: BTreeMap<(PortProtocol, u16), (Option<String>, u16)>,
 }
 
 /// One thing to do.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Step {
-    Apply { name: String, derived: Derived, addresses: Vec<IpAddr> },
+enum ServiceWrite {
+    Apply { name: String, derived: DerivedService, addresses: Vec<IpAddr> },
     Delete { name: String },
 }
 
 /// What the snapshot asks for, by the names of the Services.
-fn wanted(snapshot: &Snapshot, selector: &BTreeMap<String, String>) -> BTreeMap<String, Derived> {
+fn desired_services(
+    snapshot: &Snapshot,
+    selector: &BTreeMap<String, String>,
+) -> BTreeMap<String, DerivedService> {
     let derive = |entry: &ServiceEntry| {
         let count = entry.ports.len() + entry.udp_ports.len();
-        let port = |(protocol, number, name): (Protocol, NonZeroU16, &Option<PortName>)| {
+        let port = |(protocol, number, name): (PortProtocol, NonZeroU16, &Option<PortName>)| {
             let number = number.get();
             let target = *entry.gateway_ports.get(&number)?;
             // Two clusters may each have one port without a name; a Service names all of several.
             let made_up = || match protocol {
-                Protocol::Tcp => format!("port-{number}"),
-                Protocol::Udp | Protocol::Sctp => {
+                PortProtocol::Tcp => format!("port-{number}"),
+                PortProtocol::Udp | PortProtocol::Sctp => {
                     format!("port-{number}-{}", protocol.as_str().to_ascii_lowercase())
                 }
             };
@@ -71,10 +74,11 @@ fn wanted(snapshot: &Snapshot, selector: &BTreeMap<String, String>) -> BTreeMap<
             let name = name.as_ref().map(ToString::to_string).or_else(made_up);
             Some(((protocol, number), (name, target)))
         };
-        let tcp = entry.ports.iter().map(|it| (Protocol::Tcp, it.port, &it.name));
-        let udp = entry.udp_ports.iter().map(|it| (Protocol::Udp, it.port, &it.name));
+        let tcp = entry.ports.iter().map(|it| (PortProtocol::Tcp, it.port, &it.name));
+        let udp = entry.udp_ports.iter().map(|it| (PortProtocol::Udp, it.port, &it.name));
         let ports: BTreeMap<_, _> = tcp.chain(udp).filter_map(port).collect();
-        let derived = Derived { service: entry.name.clone(), selector: selector.clone(), ports };
+        let derived =
+            DerivedService { service: entry.name.clone(), selector: selector.clone(), ports };
         (!derived.ports.is_empty()).then(|| (object_name(&entry.name), derived))
     };
     let named = snapshot.services.values().filter(|entry| entry.headless.is_none());
@@ -92,26 +96,26 @@ fn object_name(service: &ServiceName) -> String {
 /// steps of a group may be taken at once: first what frees addresses, then what needs a certain
 /// one, then what takes any.
 fn plan(
-    wanted: &BTreeMap<String, Derived>,
-    held: &BTreeMap<String, Option<Derived>>,
+    desired: &BTreeMap<String, DerivedService>,
+    current: &BTreeMap<String, Option<DerivedService>>,
     known: &VirtualIps,
-) -> [Vec<Step>; 3] {
-    let unwanted = held.keys().filter(|name| !wanted.contains_key(*name));
-    let deletes = unwanted.map(|name| Step::Delete { name: name.clone() });
-    let applies = wanted.iter().filter_map(|(name, derived)| {
-        let held = held.get(name);
-        if held.and_then(Option::as_ref) == Some(derived) {
+) -> [Vec<ServiceWrite>; 3] {
+    let unwanted = current.keys().filter(|name| !desired.contains_key(*name));
+    let deletes = unwanted.map(|name| ServiceWrite::Delete { name: name.clone() });
+    let applies = desired.iter().filter_map(|(name, derived)| {
+        let current = current.get(name);
+        if current.and_then(Option::as_ref) == Some(derived) {
             return None;
         }
-        let addresses = match held {
+        let addresses = match current {
             Some(_) => Vec::new(),
             None => known.get(&derived.service).cloned().unwrap_or_default(),
         };
-        Some(Step::Apply { name: name.clone(), derived: derived.clone(), addresses })
+        Some(ServiceWrite::Apply { name: name.clone(), derived: derived.clone(), addresses })
     });
-    let takes_any = |step: &Step| {
-        matches!(step, Step::Apply { name, addresses, .. }
-            if addresses.is_empty() && !held.contains_key(name))
+    let takes_any = |step: &ServiceWrite| {
+        matches!(step, ServiceWrite::Apply { name, addresses, .. }
+            if addresses.is_empty() && !current.contains_key(name))
     };
     let (any, own) = applies.partition(takes_any);
     [deletes.collect(), own, any]
@@ -120,9 +124,9 @@ fn plan(
 fn manifest(
     name: &str,
     namespace: &str,
-    derived: &Derived,
+    derived: &DerivedService,
     addresses: &[IpAddr],
-    owner: &Owner,
+    owner: &OwnerRef,
 ) -> Value {
     let ports = derived.ports.iter().map(|((protocol, number), (name, target))| {
         let mut port = json!({"port": number, "targetPort": target, "protocol": protocol});
@@ -155,19 +159,19 @@ fn manifest(
 }
 
 #[derive(Deserialize)]
-struct HeldList {
-    items: Vec<HeldObject>,
+struct LiveServiceList {
+    items: Vec<LiveService>,
 }
 
 #[derive(Deserialize)]
-struct HeldObject {
-    metadata: HeldMetadata,
-    spec: HeldSpec,
+struct LiveService {
+    metadata: LiveServiceMeta,
+    spec: LiveServiceSpec,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct HeldMetadata {
+struct LiveServiceMeta {
     name: String,
     #[serde(default)]
     annotations: BTreeMap<String, String>,
@@ -177,48 +181,48 @@ struct HeldMetadata {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct HeldSpec {
+struct LiveServiceSpec {
     #[serde(default)]
     selector: BTreeMap<String, String>,
     #[serde(default)]
-    ports: Vec<HeldPort>,
+    ports: Vec<LiveServicePort>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct HeldPort {
+struct LiveServicePort {
     #[serde(default)]
     name: Option<String>,
-    protocol: Protocol,
+    protocol: PortProtocol,
     port: u16,
     /// A number in what we write.
     #[serde(default)]
     target_port: Value,
 }
 
-impl HeldObject {
+impl LiveService {
     /// `None` where it is not as we write, and has to be written again.
-    fn derived(&self, owner: &Owner) -> Option<Derived> {
+    fn derived(&self, owner: &OwnerRef) -> Option<DerivedService> {
         if self.metadata.owner_references[0]["uid"] != owner.uid.as_str() {
             return None;
         }
         let service = self.metadata.annotations.get("rialto.dev/service")?.parse().ok()?;
-        let port = |port: &HeldPort| {
+        let port = |port: &LiveServicePort| {
             let target = port.target_port.as_u64().and_then(|target| target.try_into().ok())?;
             Some(((port.protocol, port.port), (port.name.clone(), target)))
         };
         let ports: Option<BTreeMap<_, _>> = self.spec.ports.iter().map(port).collect();
-        Some(Derived { service, selector: self.spec.selector.clone(), ports: ports? })
+        Some(DerivedService { service, selector: self.spec.selector.clone(), ports: ports? })
     }
 }
 
 /// Hands on what the bridge says that other clusters export.
 #[derive(Debug)]
-pub struct Imports {
+pub struct SnapshotForwarder {
     pub snapshot: watch::Sender<Option<Arc<Snapshot>>>,
 }
 
-impl Receiver for Imports {
+impl ConfigHandler for SnapshotForwarder {
     async fn apply(&self, snapshot: Arc<Snapshot>) -> Result<(), String> {
         self.snapshot.send_replace(Some(snapshot));
         Ok(())
@@ -233,8 +237,8 @@ impl Receiver for Imports {
 
 /// Writes the Services.
 #[derive(Debug)]
-pub struct Writer {
-    pub api: Api,
+pub struct ServiceController {
+    pub api: KubeClient,
     pub namespace: String,
     pub selector: BTreeMap<String, String>,
     /// The ClusterRole that owns what is written; the Lease, if there is none.
@@ -245,7 +249,7 @@ pub struct Writer {
     pub virtual_ips: watch::Receiver<Option<VirtualIps>>,
 }
 
-impl Writer {
+impl ServiceController {
     /// Writes until dropped.
     pub async fn run(mut self) {
         let mut backoff = Backoff::default();
@@ -261,19 +265,20 @@ impl Writer {
                 }
                 continue;
             };
-            let wanted = wanted(&snapshot, &self.selector);
-            let services: BTreeSet<&ServiceName> = wanted.values().map(|it| &it.service).collect();
+            let retry_after = desired_services(&snapshot, &self.selector);
+            let services: BTreeSet<&ServiceName> =
+                retry_after.values().map(|it| &it.service).collect();
             known.retain(|service, _| services.contains(service));
-            let wait = match self.write(&wanted, &known).await {
+            let wait = match self.reconcile(&retry_after, &known).await {
                 Ok(()) => {
                     backoff.reset();
-                    limits::KUBERNETES_REWRITE
+                    limits::KUBERNETES_RESYNC
                 }
                 Err(error) => {
                     let text = Chain(&error).to_string();
                     tracing::warn!(error = text, "imports are not written yet; trying again");
-                    let wanted = error.retry_after().unwrap_or_default();
-                    backoff.next(rand::random()).max(wanted).min(limits::KUBERNETES_WAIT_MAX)
+                    let retry_after = error.retry_after().unwrap_or_default();
+                    backoff.next(rand::random()).max(retry_after).min(limits::KUBERNETES_WAIT_MAX)
                 }
             };
             tokio::select! {
@@ -284,25 +289,25 @@ impl Writer {
         }
     }
 
-    async fn write(
+    async fn reconcile(
         &self,
-        wanted: &BTreeMap<String, Derived>,
+        desired: &BTreeMap<String, DerivedService>,
         known: &VirtualIps,
     ) -> Result<(), Error> {
         let owner = self.owner().await?;
         let base = format!("/api/v1/namespaces/{}/services", self.namespace);
-        let list: HeldList = self.api.get(&format!("{base}?labelSelector={IMPORT}")).await?;
-        let held = list.items.iter().map(|it| (it.metadata.name.clone(), it.derived(&owner)));
+        let list: LiveServiceList = self.api.get(&format!("{base}?labelSelector={IMPORT}")).await?;
+        let current = list.items.iter().map(|it| (it.metadata.name.clone(), it.derived(&owner)));
         // One that cannot be written keeps no other from it.
         let mut failed = None;
         let mut again = Vec::new();
-        for mut steps in plan(wanted, &held.collect(), known) {
+        for mut steps in plan(desired, &current.collect(), known) {
             steps.append(&mut again);
-            let steps = steps.into_iter().map(|step| self.take(&base, step, &owner));
-            let mut steps = at_once(steps);
+            let steps = steps.into_iter().map(|step| self.execute(&base, step, &owner));
+            let mut steps = concurrently(steps);
             while let Some(done) = steps.next().await {
                 match done {
-                    Err(error) if error.is_about_object() => {
+                    Err(error) if error.is_object_error() => {
                         failed.get_or_insert(error);
                     }
                     done => again.extend(done?),
@@ -313,23 +318,32 @@ impl Writer {
     }
 
     /// Gives what is to be done yet.
-    async fn take(&self, base: &str, step: Step, owner: &Owner) -> Result<Option<Step>, Error> {
+    async fn execute(
+        &self,
+        base: &str,
+        step: ServiceWrite,
+        owner: &OwnerRef,
+    ) -> Result<Option<ServiceWrite>, Error> {
         match step {
-            Step::Delete { name } => {
+            ServiceWrite::Delete { name } => {
                 let path = format!("{base}/{name}");
                 let options = json!({});
                 let deleted: Result<Value, Error> =
-                    self.api.send(Method::DELETE, &path, Body::Object, &options).await;
+                    self.api.send(Method::DELETE, &path, BodyKind::Object, &options).await;
                 match deleted {
-                    Err(error) if !error.is_absent() => return Err(error),
+                    Err(error) if !error.is_not_found() => return Err(error),
                     Ok(_) | Err(_) => tracing::info!(name, "derived Service removed"),
                 }
             }
-            Step::Apply { name, derived, addresses } => {
+            ServiceWrite::Apply { name, derived, addresses } => {
                 match self.apply(&name, &derived, &addresses, owner).await {
                     Err(error) if error.is_invalid() && !addresses.is_empty() => {
                         tracing::warn!(%error, name, "its old address is taken; taking another");
-                        return Ok(Some(Step::Apply { name, derived, addresses: Vec::new() }));
+                        return Ok(Some(ServiceWrite::Apply {
+                            name,
+                            derived,
+                            addresses: Vec::new(),
+                        }));
                     }
                     applied => applied?,
                 }
@@ -343,9 +357,9 @@ impl Writer {
     async fn apply(
         &self,
         name: &str,
-        derived: &Derived,
+        derived: &DerivedService,
         addresses: &[IpAddr],
-        owner: &Owner,
+        owner: &OwnerRef,
     ) -> Result<(), Error> {
         let path = format!(
             "/api/v1/namespaces/{}/services/{name}?fieldManager={MANAGER}&force=true",
@@ -355,7 +369,7 @@ impl Writer {
         let mut left = if addresses.is_empty() { 1 } else { limits::KUBERNETES_ADDRESS_TRIES };
         loop {
             left -= 1;
-            match self.api.send::<Value>(Method::PATCH, &path, Body::Apply, &object).await {
+            match self.api.send::<Value>(Method::PATCH, &path, BodyKind::Apply, &object).await {
                 Err(error) if error.is_invalid() && left > 0 => {
                     tracing::debug!(%error, name, "its old address is not free yet");
                     tokio::time::sleep(limits::KUBERNETES_ADDRESS_PAUSE).await;
@@ -366,10 +380,10 @@ impl Writer {
     }
 
     /// A role of the release, which nobody deletes by habit as they do a Lease.
-    async fn owner(&self) -> Result<Owner, Error> {
+    async fn owner(&self) -> Result<OwnerRef, Error> {
         match &self.cluster_role {
-            Some(name) => Owner::cluster_role(&self.api, name).await,
-            None => Owner::lease(&self.api, &self.namespace, &self.lease).await,
+            Some(name) => OwnerRef::cluster_role(&self.api, name).await,
+            None => OwnerRef::lease(&self.api, &self.namespace, &self.lease).await,
         }
     }
 }

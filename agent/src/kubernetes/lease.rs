@@ -13,7 +13,7 @@ use rialto_wire::identity::now;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::api::{Api, Body, Error};
+use super::api::{BodyKind, Error, KubeClient};
 
 /// The part of `coordination.k8s.io/v1` Lease that decides; the rest belongs to others.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,21 +43,21 @@ struct LeaseSpec {
 
 /// What to do about a Lease as it was just read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Step {
+enum LeaseAction {
     Take,
     Wait,
 }
 
 /// What was seen of a Lease. Pure.
 #[derive(Debug)]
-struct Watch {
+struct LeaseObserver {
     holder: String,
     /// The version seen last, and since when.
     seen: Option<(String, Instant)>,
 }
 
-impl Watch {
-    fn handle_read(&mut self, lease: &Lease, now: Instant) -> Step {
+impl LeaseObserver {
+    fn handle_read(&mut self, lease: &Lease, now: Instant) -> LeaseAction {
         let version = &lease.metadata.resource_version;
         let since = match &self.seen {
             Some((seen, since)) if seen == version => *since,
@@ -65,12 +65,16 @@ impl Watch {
         };
         self.seen = Some((version.clone(), since));
         match &lease.spec.holder_identity {
-            None => Step::Take,
-            Some(holder) if holder.is_empty() || *holder == self.holder => Step::Take,
+            None => LeaseAction::Take,
+            Some(holder) if holder.is_empty() || *holder == self.holder => LeaseAction::Take,
             Some(_) => {
                 let stated = lease.spec.lease_duration_seconds.map(Duration::from_secs);
                 let duration = stated.unwrap_or(limits::KUBERNETES_LEASE);
-                if now.duration_since(since) > duration { Step::Take } else { Step::Wait }
+                if now.duration_since(since) > duration {
+                    LeaseAction::Take
+                } else {
+                    LeaseAction::Wait
+                }
             }
         }
     }
@@ -79,42 +83,42 @@ impl Watch {
 /// The Lease of this cluster's agent.
 #[derive(Debug)]
 pub struct Election {
-    api: Api,
+    api: KubeClient,
     /// Of the namespace's Leases, and of ours.
-    all: String,
+    list_path: String,
     path: String,
     name: String,
-    watch: Watch,
+    watch: LeaseObserver,
 }
 
 impl Election {
     /// `holder` must be another one for each process: the pod's name.
-    pub fn new(api: Api, namespace: &str, name: &str, holder: String) -> Self {
+    pub fn new(api: KubeClient, namespace: &str, name: &str, holder: String) -> Self {
         let all = format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases");
         let (path, name) = (format!("{all}/{name}"), name.to_owned());
-        Self { api, all, path, name, watch: Watch { holder, seen: None } }
+        Self { api, list_path: all, path, name, watch: LeaseObserver { holder, seen: None } }
     }
 
     /// Waits until the Lease is ours. Calls `standby` if another agent holds it.
-    pub async fn win(&mut self, standby: impl Fn()) -> anyhow::Result<()> {
-        let mut is_told = false;
+    pub async fn acquire(&mut self, standby: impl Fn()) -> anyhow::Result<()> {
+        let mut is_logged = false;
         loop {
-            let mut pause = limits::KUBERNETES_LEASE_LOOK;
+            let mut pause = limits::KUBERNETES_LEASE_POLL;
             match self.attempt().await {
                 Ok(true) => return Ok(()),
                 Ok(false) => {
-                    if !std::mem::replace(&mut is_told, true) {
+                    if !std::mem::replace(&mut is_logged, true) {
                         tracing::info!(lease = self.path, "another agent is at work; waiting");
                         standby();
                     }
                 }
-                Err(error) if error.is_forbidden() || error.is_absent() => {
+                Err(error) if error.is_forbidden() || error.is_not_found() => {
                     return Err(error).context("the Lease of the agent cannot be used");
                 }
                 Err(error) if error.is_conflict() => {}
                 Err(error) => {
                     tracing::warn!(%error, "the Lease cannot be had yet");
-                    pause = limits::KUBERNETES_LEASE_BEAT;
+                    pause = limits::KUBERNETES_LEASE_RENEW;
                 }
             }
             tokio::time::sleep(pause).await;
@@ -128,13 +132,16 @@ impl Election {
             return Ok(());
         }
         lease.spec.holder_identity = Some(String::new());
-        self.api.send::<Lease>(Method::PATCH, &self.path, Body::MergePatch, &lease).await.map(drop)
+        self.api
+            .send::<Lease>(Method::PATCH, &self.path, BodyKind::MergePatch, &lease)
+            .await
+            .map(drop)
     }
 
     /// Renews until the Lease is lost; then nobody may go on as if it were ours.
     pub async fn hold(mut self) -> String {
         loop {
-            tokio::time::sleep(limits::KUBERNETES_LEASE_BEAT).await;
+            tokio::time::sleep(limits::KUBERNETES_LEASE_RENEW).await;
             match self.attempt().await {
                 Ok(true) => {}
                 Ok(false) => return "another agent took the Lease".into(),
@@ -148,12 +155,12 @@ impl Election {
     async fn attempt(&mut self) -> Result<bool, Error> {
         let lease: Lease = match self.api.get(&self.path).await {
             // People delete Leases to have a new leader.
-            Err(error) if error.is_absent() => self.create().await?,
+            Err(error) if error.is_not_found() => self.create().await?,
             lease => lease?,
         };
         match self.watch.handle_read(&lease, Instant::now()) {
-            Step::Wait => Ok(false),
-            Step::Take => self.take(lease).await,
+            LeaseAction::Wait => Ok(false),
+            LeaseAction::Take => self.take(lease).await,
         }
     }
 
@@ -164,7 +171,7 @@ impl Election {
             "metadata": {"name": self.name},
         });
         tracing::info!(lease = self.path, "the Lease is gone; making another one");
-        self.api.send(Method::POST, &self.all, Body::Object, &lease).await
+        self.api.send(Method::POST, &self.list_path, BodyKind::Object, &lease).await
     }
 
     async fn take(&self, mut lease: Lease) -> Result<bool, Error> {
@@ -172,7 +179,7 @@ impl Election {
         lease.spec.lease_duration_seconds = Some(limits::KUBERNETES_LEASE.as_secs());
         lease.spec.renew_time = Some(micro_time(now()));
         // A conflict does not say who holds it: somebody may only have changed a label.
-        let sent = self.api.send::<Lease>(Method::PATCH, &self.path, Body::MergePatch, &lease);
+        let sent = self.api.send::<Lease>(Method::PATCH, &self.path, BodyKind::MergePatch, &lease);
         sent.await.map(|_| true)
     }
 }

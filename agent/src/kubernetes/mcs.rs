@@ -23,17 +23,17 @@ use rialto_wire::subscribe::Backoff;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::api::Api;
+use super::api::KubeClient;
 use super::object::Condition;
 
 mod condition;
 mod desired;
-mod held;
-mod pass;
+mod live;
+mod reconcile;
 mod slice;
 
 use desired::Desired;
-use pass::{Foreign, Kind, Outcome, Pass};
+use reconcile::{DetectedCrd, ForeignImport, ReconcileOutcome, Reconciler};
 
 /// Our name as a field manager, and as whom EndpointSlices name for their controller.
 pub(super) const MANAGER: &str = "rialto-agent";
@@ -43,7 +43,7 @@ pub type Exports = BTreeMap<ServiceName, ExportState>;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ExportState {
-    pub validity: Validity,
+    pub validity: ExportValidity,
     pub generation: i64,
     /// As they stand.
     pub conditions: Vec<Condition>,
@@ -51,7 +51,7 @@ pub struct ExportState {
 
 /// Whether the Service of an export's name can be exported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Validity {
+pub enum ExportValidity {
     Valid,
     NoService,
     InvalidServiceType,
@@ -59,61 +59,62 @@ pub enum Validity {
 
 /// What a person may have to know of the imports.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Standing {
+pub struct ImportHealth {
     /// Why none is written, if none is.
     pub stopped: Option<String>,
     /// What the API server said of one that it did not take.
     pub refused: Option<String>,
     /// Services with ports that lead nowhere, and which.
-    pub left_off: Vec<String>,
+    pub unsupported: Vec<String>,
     /// Of each other cluster with pods that are dialled themselves, one of them.
     pub pods: BTreeMap<ClusterName, SocketAddr>,
 }
 
 /// Writes what the API demands.
 #[derive(Debug)]
-pub struct Writer {
-    pub api: Api,
+pub struct McsController {
+    pub api: KubeClient,
     /// The ClusterRole that owns what is written: it is in no namespace, so that it can.
     pub owner: Option<String>,
     pub snapshot: watch::Receiver<Option<Arc<Snapshot>>>,
     /// Of the Services as the cluster has them; `None` until they were read.
     pub virtual_ips: watch::Receiver<Option<VirtualIps>>,
     pub exports: watch::Receiver<Arc<Exports>>,
-    pub standing: watch::Sender<Standing>,
+    pub health: watch::Sender<ImportHealth>,
 }
 
-impl Writer {
+impl McsController {
     /// Writes until dropped.
     pub async fn run(mut self) {
         let mut backoff = Backoff::default();
         let mut written: Option<(Desired, Instant)> = None;
-        let (mut told, kind) = (None, Kind::default());
+        let (mut reported, kind) = (None, DetectedCrd::default());
         loop {
-            let Some((snapshot, virtual_ips)) = self.known().await else { return };
+            let Some((snapshot, virtual_ips)) = self.wait_for_inputs().await else { return };
             let exports = self.exports.borrow_and_update().clone();
-            let wanted = desired::of(&snapshot, &virtual_ips, &exports);
+            let wanted = desired::build(&snapshot, &virtual_ips, &exports);
             let is_due = |(last, at): &(Desired, Instant)| {
-                *last != wanted || at.elapsed() >= limits::KUBERNETES_REWRITE
+                *last != wanted || at.elapsed() >= limits::KUBERNETES_RESYNC
             };
-            let mut wait = limits::KUBERNETES_REWRITE;
+            let mut wait = limits::KUBERNETES_RESYNC;
             if written.as_ref().is_none_or(is_due) {
-                let pass = Pass::new(&self.api, self.owner.as_deref(), &wanted, &exports, &kind);
+                let pass =
+                    Reconciler::new(&self.api, self.owner.as_deref(), &wanted, &exports, &kind);
                 match pass.run().await {
                     Ok(outcome) => {
-                        tell(&self.api, &outcome, &mut told).await;
-                        self.stand(&wanted, outcome.stopped());
+                        report_outcome(&self.api, &outcome, &mut reported).await;
+                        self.publish_health(&wanted, outcome.stopped());
                         backoff.reset();
                         written = Some((wanted, Instant::now()));
                     }
                     Err(error) => {
                         let text = Chain(&error).to_string();
                         tracing::warn!(error = text, "imports are not all written; trying again");
-                        if error.is_refused_for_good() {
-                            self.standing.send_modify(|standing| standing.refused = Some(text));
+                        if error.is_permanent() {
+                            self.health.send_modify(|standing| standing.refused = Some(text));
                         }
-                        let asked = error.retry_after().unwrap_or_default();
-                        let pause = backoff.next(rand::random()).max(asked);
+                        let retry_after = error.retry_after().unwrap_or_default();
+                        let pause = backoff.next(rand::random()).max(retry_after);
                         wait = pause.min(limits::KUBERNETES_WAIT_MAX);
                         written = None;
                     }
@@ -129,33 +130,33 @@ impl Writer {
     }
 }
 
-impl Writer {
+impl McsController {
     /// Waits for both: with one alone every import would lose its address and slices whenever an
     /// agent starts. `None` when who tells of them has ended.
-    async fn known(&mut self) -> Option<(Arc<Snapshot>, VirtualIps)> {
+    async fn wait_for_inputs(&mut self) -> Option<(Arc<Snapshot>, VirtualIps)> {
         let snapshot = self.snapshot.wait_for(Option::is_some).await.ok()?.clone()?;
         let virtual_ips = self.virtual_ips.wait_for(Option::is_some).await.ok()?.clone()?;
         Some((snapshot, virtual_ips))
     }
 
-    fn stand(&self, desired: &Desired, stopped: Option<String>) {
-        let (left_off, pods) = (desired.left_off.clone(), desired.pods.clone());
-        let standing = Standing { stopped, refused: None, left_off, pods };
-        self.standing.send_if_modified(|held| {
-            let differs = *held != standing;
-            *held = standing;
+    fn publish_health(&self, desired: &Desired, stopped: Option<String>) {
+        let (unsupported, pods) = (desired.unsupported.clone(), desired.pods.clone());
+        let health = ImportHealth { stopped, refused: None, unsupported, pods };
+        self.health.send_if_modified(|current| {
+            let differs = *current != health;
+            *current = health;
             differs
         });
     }
 }
 
-impl Outcome {
+impl ReconcileOutcome {
     /// Why nothing was written.
     fn stopped(&self) -> Option<String> {
         match self {
-            Outcome::Written => None,
-            Outcome::NoKind => Some("the cluster has no kind ServiceImport".to_owned()),
-            Outcome::Foreign(Foreign { manager, namespace, name, .. }) => {
+            ReconcileOutcome::Written => None,
+            ReconcileOutcome::NoCrd => Some("the cluster has no kind ServiceImport".to_owned()),
+            ReconcileOutcome::Foreign(ForeignImport { manager, namespace, name, .. }) => {
                 Some(format!("`{manager}` makes ServiceImports here, such as {namespace}/{name}"))
             }
         }
@@ -163,29 +164,35 @@ impl Outcome {
 }
 
 /// Says once who else makes ServiceImports, and that nobody does any more.
-async fn tell(api: &Api, outcome: &Outcome, told: &mut Option<Outcome>) {
-    if told.as_ref() == Some(outcome) {
+async fn report_outcome(
+    api: &KubeClient,
+    outcome: &ReconcileOutcome,
+    reported: &mut Option<ReconcileOutcome>,
+) {
+    if reported.as_ref() == Some(outcome) {
         return;
     }
     match outcome {
-        Outcome::Foreign(foreign) => {
-            let Foreign { manager, namespace, name, .. } = foreign;
+        ReconcileOutcome::Foreign(foreign) => {
+            let ForeignImport { manager, namespace, name, .. } = foreign;
             let message = format!(
                 "`{manager}` makes ServiceImports here, such as {namespace}/{name}, so that rialto \
                  writes none of its own; remove that controller and its ServiceImports, or install \
                  rialto with `mode: Observe`"
             );
             tracing::error!("{message}");
-            if let Err(error) = pass::tell(api, foreign, &message).await {
+            if let Err(error) = reconcile::emit_event(api, foreign, &message).await {
                 let text = Chain(&error).to_string();
                 tracing::warn!(error = text, "no Event tells of the other controller");
             }
         }
-        Outcome::NoKind => tracing::warn!(
+        ReconcileOutcome::NoCrd => tracing::warn!(
             "the cluster has no ServiceImport, so that none is written; apply the chart's crds/"
         ),
-        Outcome::Written if told.is_some() => tracing::info!("ServiceImports are written again"),
-        Outcome::Written => {}
+        ReconcileOutcome::Written if reported.is_some() => {
+            tracing::info!("ServiceImports are written again")
+        }
+        ReconcileOutcome::Written => {}
     }
-    *told = Some(outcome.clone());
+    *reported = Some(outcome.clone());
 }

@@ -68,7 +68,7 @@ pub struct Unused {}
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct Metadata<L = Unused, A = Unused> {
+pub struct ObjectMeta<L = Unused, A = Unused> {
     pub name: Box<str>,
     pub namespace: Box<str>,
     pub resource_version: Box<str>,
@@ -85,13 +85,13 @@ fn is_present<'de, D: Deserializer<'de>>(value: D) -> Result<bool, D::Error> {
 
 /// What can be read of any object.
 #[derive(Debug, Default, Deserialize)]
-pub struct Named {
-    pub metadata: Metadata,
+pub struct PartialObject {
+    pub metadata: ObjectMeta,
 }
 
 /// A page of a list.
 #[derive(Debug, Deserialize)]
-pub struct List<T> {
+pub struct ObjectList<T> {
     pub metadata: ListMetadata,
     /// `null` where there are none.
     pub items: Option<Vec<T>>,
@@ -107,7 +107,7 @@ pub struct ListMetadata {
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct Namespace {
-    pub metadata: Metadata,
+    pub metadata: ObjectMeta,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -163,7 +163,7 @@ pub struct Condition {
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct Service {
-    pub metadata: Metadata<BTreeMap<String, String>, ServiceAnnotations>,
+    pub metadata: ObjectMeta<BTreeMap<String, String>, ServiceAnnotations>,
     #[serde(default)]
     pub spec: ServiceSpec,
     #[serde(default)]
@@ -243,7 +243,7 @@ pub struct Ingress {
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct EndpointSlice {
-    pub metadata: Metadata<SliceLabels>,
+    pub metadata: ObjectMeta<SliceLabels>,
     #[serde(default)]
     pub endpoints: Option<Vec<SliceEndpoint>>,
     #[serde(default)]
@@ -284,7 +284,7 @@ pub struct SlicePort {
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct Pod {
-    pub metadata: Metadata,
+    pub metadata: ObjectMeta,
     #[serde(default)]
     pub spec: PodSpec,
     #[serde(default)]

@@ -3,10 +3,10 @@
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::api::{Api, Error};
+use super::api::{Error, KubeClient};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Owner {
+pub(super) struct OwnerRef {
     pub(super) api_version: String,
     pub(super) kind: &'static str,
     pub(super) name: String,
@@ -14,39 +14,43 @@ pub(super) struct Owner {
 }
 
 #[derive(Deserialize)]
-struct Held {
-    metadata: HeldMetadata,
+struct OwnerObject {
+    metadata: OwnerMetadata,
 }
 
 #[derive(Deserialize)]
-struct HeldMetadata {
+struct OwnerMetadata {
     uid: String,
 }
 
-impl Owner {
+impl OwnerRef {
     /// Of the whole cluster, so that it owns objects of every namespace.
-    pub(super) async fn cluster_role(api: &Api, name: &str) -> Result<Self, Error> {
+    pub(super) async fn cluster_role(api: &KubeClient, name: &str) -> Result<Self, Error> {
         let version = "rbac.authorization.k8s.io/v1";
         let path = format!("/apis/{version}/clusterroles/{name}");
-        Self::held(api, version, "ClusterRole", name, &path).await
+        Self::fetch(api, version, "ClusterRole", name, &path).await
     }
 
-    pub(super) async fn lease(api: &Api, namespace: &str, name: &str) -> Result<Self, Error> {
+    pub(super) async fn lease(
+        api: &KubeClient,
+        namespace: &str,
+        name: &str,
+    ) -> Result<Self, Error> {
         let version = "coordination.k8s.io/v1";
         let path = format!("/apis/{version}/namespaces/{namespace}/leases/{name}");
-        Self::held(api, version, "Lease", name, &path).await
+        Self::fetch(api, version, "Lease", name, &path).await
     }
 
-    async fn held(
-        api: &Api,
+    async fn fetch(
+        api: &KubeClient,
         version: &str,
         kind: &'static str,
         name: &str,
         path: &str,
     ) -> Result<Self, Error> {
-        let held: Held = api.get(path).await?;
+        let object: OwnerObject = api.get(path).await?;
         let (api_version, name) = (version.to_owned(), name.to_owned());
-        Ok(Self { api_version, kind, name, uid: held.metadata.uid })
+        Ok(Self { api_version, kind, name, uid: object.metadata.uid })
     }
 
     /// As the only one in an object's `ownerReferences`.

@@ -7,7 +7,7 @@ use rialto_types::id::{InstanceId, Role};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::api::{Api, Body};
+use super::api::{BodyKind, KubeClient};
 
 /// The audience that the token must be for: one that leaks is of no use with the API server.
 pub const AUDIENCE: &str = "rialto";
@@ -18,12 +18,12 @@ const POD_NAME: &str = "authentication.kubernetes.io/pod-name";
 /// The service accounts of our own parts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-pub struct Accounts {
+pub struct ServiceAccounts {
     pub gateway: String,
     pub dns: String,
 }
 
-impl Default for Accounts {
+impl Default for ServiceAccounts {
     fn default() -> Self {
         Self { gateway: "rialto-gateway".into(), dns: "rialto-dns".into() }
     }
@@ -31,11 +31,11 @@ impl Default for Accounts {
 
 /// Asks the API server about tokens.
 #[derive(Debug, Clone)]
-pub struct Reviewer {
-    pub api: Api,
+pub struct TokenReviewer {
+    pub api: KubeClient,
     /// Where our parts run.
     pub namespace: String,
-    pub accounts: Accounts,
+    pub accounts: ServiceAccounts,
 }
 
 #[derive(Debug, Deserialize)]
@@ -49,22 +49,22 @@ struct TokenReview {
 #[serde(default)]
 struct TokenStatus {
     authenticated: bool,
-    user: User,
+    user: UserInfo,
     audiences: Vec<String>,
     error: String,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
-struct User {
+struct UserInfo {
     username: String,
     extra: std::collections::BTreeMap<String, Vec<String>>,
 }
 
-impl Reviewer {
+impl TokenReviewer {
     /// Whether `token` proves that the pod `id` of our own asks for `role`.
     pub async fn review(&self, token: &str, role: Role, id: &InstanceId) -> Result<(), Problem> {
-        let late = |error: super::api::Error| {
+        let unavailable = |error: super::api::Error| {
             Problem::new(Code::AgentSilent, format!("the token could not be reviewed: {error}"))
         };
         let request = json!({
@@ -72,15 +72,15 @@ impl Reviewer {
             "kind": "TokenReview",
             "spec": {"token": token, "audiences": [AUDIENCE]},
         });
-        let reviewed = self.api.send(Method::POST, PATH, Body::Object, &request).await;
-        let TokenReview { status } = reviewed.map_err(late)?;
-        let judged = self.accounts.judge(&self.namespace, &status, role, id);
-        judged.map_err(|why| Problem::new(Code::IdentityRefused, why))
+        let reviewed = self.api.send(Method::POST, PATH, BodyKind::Object, &request).await;
+        let TokenReview { status } = reviewed.map_err(unavailable)?;
+        let result = self.accounts.authorize(&self.namespace, &status, role, id);
+        result.map_err(|why| Problem::new(Code::IdentityRefused, why))
     }
 }
 
-impl Accounts {
-    fn judge(
+impl ServiceAccounts {
+    fn authorize(
         &self,
         namespace: &str,
         status: &TokenStatus,
@@ -99,7 +99,7 @@ impl Accounts {
             Role::Agent | Role::Member => return Err(format!("a pod does not become an {role}")),
         };
         let expected = format!("system:serviceaccount:{namespace}:{account}");
-        let User { username, extra } = &status.user;
+        let UserInfo { username, extra } = &status.user;
         if *username != expected {
             return Err(format!("`{username}` may not become a {role}; expected `{expected}`"));
         }

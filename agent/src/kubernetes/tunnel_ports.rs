@@ -8,32 +8,32 @@ use rialto_types::error::Chain;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
-use super::api::{Api, Body, Error};
-use super::object::List;
+use super::api::{BodyKind, Error, KubeClient};
+use super::object::ObjectList;
 use crate::limits;
 
 /// The chart marks these Services with this label.
 const WANTS_TCP: &str = "rialto.dev/tunnel-tcp";
 
 /// Runs until dropped.
-pub(crate) async fn keep(api: Api, namespace: String) {
+pub(crate) async fn run(api: KubeClient, namespace: String) {
     loop {
         if let Err(error) = add(&api, &namespace).await {
             tracing::warn!(error = %Chain(&error), "a gateway's Service may lack its TCP port");
         }
-        tokio::time::sleep(limits::EXAMINE_INTERVAL).await;
+        tokio::time::sleep(limits::DIAGNOSE_INTERVAL).await;
     }
 }
 
-async fn add(api: &Api, namespace: &str) -> Result<(), Error> {
+async fn add(api: &KubeClient, namespace: &str) -> Result<(), Error> {
     let base = format!("/api/v1/namespaces/{namespace}/services");
-    let list: List<Value> = api.get(&format!("{base}?labelSelector={WANTS_TCP}")).await?;
+    let list: ObjectList<Value> = api.get(&format!("{base}?labelSelector={WANTS_TCP}")).await?;
     for service in list.items.unwrap_or_default() {
         let Some((name, patch)) = service["metadata"]["name"].as_str().zip(patch(&service)) else {
             continue;
         };
         let path = format!("{base}/{name}");
-        api.send::<IgnoredAny>(Method::PATCH, &path, Body::MergePatch, &patch).await?;
+        api.send::<IgnoredAny>(Method::PATCH, &path, BodyKind::MergePatch, &patch).await?;
         tracing::info!(name, "added the TCP port to a gateway's Service");
     }
     Ok(())

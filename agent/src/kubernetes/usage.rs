@@ -10,12 +10,12 @@ use futures::StreamExt as _;
 use rialto_types::error::Chain;
 use rialto_types::id::ServiceName;
 use rialto_types::snapshot::Snapshot;
-use rialto_types::usage::Usage;
+use rialto_types::usage::EndpointUsage;
 use serde::Deserialize;
 use tokio::sync::watch;
 
-use super::api::{Api, Error, at_once};
-use super::object::List;
+use super::api::{Error, KubeClient, concurrently};
+use super::object::ObjectList;
 use crate::limits;
 
 mod quantity;
@@ -23,34 +23,34 @@ mod quantity;
 use quantity::Quantity;
 
 /// Looks every few seconds, for as long as the agent runs.
-pub(crate) struct Meter {
-    pub(crate) api: Api,
+pub(crate) struct MetricsPoller {
+    pub(crate) api: KubeClient,
     pub(crate) snapshot: watch::Receiver<Option<Arc<Snapshot>>>,
-    pub(crate) usage: watch::Sender<BTreeMap<ServiceName, Usage>>,
+    pub(crate) usage: watch::Sender<BTreeMap<ServiceName, EndpointUsage>>,
 }
 
 #[derive(Debug, Deserialize)]
-struct Service {
+struct SelectorService {
     #[serde(default)]
-    spec: ServiceSpec,
+    spec: SelectorSpec,
 }
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-struct ServiceSpec {
+struct SelectorSpec {
     selector: BTreeMap<String, String>,
 }
 
 /// A pod, as far as it says what it may use.
 #[derive(Debug, Deserialize)]
-struct Pod {
-    metadata: Named,
-    spec: PodSpec,
+struct PodResources {
+    metadata: NameOnly,
+    spec: PodContainers,
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct PodSpec {
+struct PodContainers {
     containers: Vec<Container>,
     /// Native sidecars are among them. The others have ended, and are not measured.
     #[serde(default)]
@@ -67,71 +67,72 @@ struct Container {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct Resources {
-    limits: Amounts,
-    requests: Amounts,
+    limits: CpuAndMemory,
+    requests: CpuAndMemory,
 }
 
 /// What `metrics.k8s.io` says of a pod.
 #[derive(Debug, Deserialize)]
-struct Measured {
-    metadata: Named,
-    containers: Vec<MeasuredContainer>,
+struct PodMetrics {
+    metadata: NameOnly,
+    containers: Vec<ContainerMetrics>,
 }
 
 #[derive(Debug, Deserialize)]
-struct MeasuredContainer {
+struct ContainerMetrics {
     name: Box<str>,
-    usage: Amounts,
+    usage: CpuAndMemory,
 }
 
 #[derive(Debug, Deserialize)]
-struct Named {
+struct NameOnly {
     name: Box<str>,
 }
 
 #[derive(Debug, Clone, Copy, Default, Deserialize)]
 #[serde(default)]
-struct Amounts {
+struct CpuAndMemory {
     cpu: Option<Quantity>,
     memory: Option<Quantity>,
 }
 
-impl Meter {
+impl MetricsPoller {
     pub(crate) async fn run(self) {
-        let mut trouble = None;
+        let mut last_error = None;
         loop {
-            let wanted = self.snapshot.borrow().as_deref().map(wanted).unwrap_or_default();
-            let looks = wanted.into_iter().map(|service| async {
-                let usage = self.look(&service).await;
+            let wanted =
+                self.snapshot.borrow().as_deref().map(services_to_poll).unwrap_or_default();
+            let polls = wanted.into_iter().map(|service| async {
+                let usage = self.poll(&service).await;
                 (service, usage)
             });
-            let looks: Vec<_> = at_once(looks).collect().await;
-            let failed = looks.iter().find_map(|(_, usage)| usage.as_ref().err());
+            let polls: Vec<_> = concurrently(polls).collect().await;
+            let failed = polls.iter().find_map(|(_, usage)| usage.as_ref().err());
             let failed = failed.map(|error| Chain(error).to_string());
-            if let Some(error) = failed.as_ref().filter(|_| trouble != failed) {
+            if let Some(error) = failed.as_ref().filter(|_| last_error != failed) {
                 tracing::warn!(
                     error,
                     "how busy pods are cannot be known; is metrics-server there?"
                 );
             }
-            trouble = failed;
+            last_error = failed;
             let known =
-                looks.into_iter().filter_map(|(service, usage)| Some((service, usage.ok()??)));
+                polls.into_iter().filter_map(|(service, usage)| Some((service, usage.ok()??)));
             let known = known.collect();
-            self.usage.send_if_modified(|held| {
-                let differs = *held != known;
-                *held = known;
+            self.usage.send_if_modified(|current| {
+                let differs = *current != known;
+                *current = known;
                 differs
             });
-            tokio::time::sleep(limits::USAGE_LOOK).await;
+            tokio::time::sleep(limits::USAGE_POLL).await;
         }
     }
 
-    async fn look(&self, service: &ServiceName) -> Result<Option<Usage>, Error> {
+    async fn poll(&self, service: &ServiceName) -> Result<Option<EndpointUsage>, Error> {
         let (namespace, name) = (&service.namespace, &service.name);
         let path =
             format!("/api/v1/namespaces/{namespace}/services?fieldSelector=metadata.name={name}");
-        let found: List<Service> = self.api.get(&path).await?;
+        let found: ObjectList<SelectorService> = self.api.get(&path).await?;
         let found = found.items.unwrap_or_default();
         let Some(selector) = found.first().map(|service| &service.spec.selector) else {
             return Ok(None);
@@ -142,14 +143,14 @@ impl Meter {
         let labels: Vec<_> = selector.iter().map(|(key, value)| format!("{key}={value}")).collect();
         let query = format!("namespaces/{namespace}/pods?labelSelector={}", labels.join(","));
         let path = format!("/apis/metrics.k8s.io/v1beta1/{query}");
-        let measured: List<Measured> = self.api.get(&path).await?;
-        let pods: List<Pod> = self.api.get(&format!("/api/v1/{query}")).await?;
+        let measured: ObjectList<PodMetrics> = self.api.get(&path).await?;
+        let pods: ObjectList<PodResources> = self.api.get(&format!("/api/v1/{query}")).await?;
         Ok(usage(&pods.items.unwrap_or_default(), &measured.items.unwrap_or_default()))
     }
 }
 
 /// Services with a limit for busy endpoints, as many as are looked at.
-fn wanted(snapshot: &Snapshot) -> Vec<ServiceName> {
+fn services_to_poll(snapshot: &Snapshot) -> Vec<ServiceName> {
     let limited = snapshot.traffic.values().filter(|entry| {
         let mut limits = entry.limits.iter().flat_map(|limits| &limits.says);
         limits.any(|limit| limit.above.is_some())
@@ -158,18 +159,19 @@ fn wanted(snapshot: &Snapshot) -> Vec<ServiceName> {
 }
 
 /// What pods use on average, of those that were measured.
-fn usage(pods: &[Pod], measured: &[Measured]) -> Option<Usage> {
-    let by_name: BTreeMap<&str, &Pod> = pods.iter().map(|pod| (&*pod.metadata.name, pod)).collect();
-    let each: Vec<Usage> = measured
+fn usage(pods: &[PodResources], measured: &[PodMetrics]) -> Option<EndpointUsage> {
+    let by_name: BTreeMap<&str, &PodResources> =
+        pods.iter().map(|pod| (&*pod.metadata.name, pod)).collect();
+    let each: Vec<EndpointUsage> = measured
         .iter()
         .filter_map(|measured| Some(usage_of(by_name.get(&*measured.metadata.name)?, measured)))
         .collect();
-    Usage::mean(&each)
+    EndpointUsage::mean(&each)
 }
 
 /// Of the containers that say what they may use: their limits, or else their requests.
-fn usage_of(pod: &Pod, measured: &Measured) -> Usage {
-    let percent = |part: fn(&Amounts) -> Option<Quantity>| {
+fn usage_of(pod: &PodResources, measured: &PodMetrics) -> EndpointUsage {
+    let percent = |part: fn(&CpuAndMemory) -> Option<Quantity>| {
         let (mut used, mut allowed) = (0.0, 0.0);
         for container in pod.spec.containers.iter().chain(&pod.spec.init_containers) {
             let Resources { limits, requests } = &container.resources;
@@ -182,7 +184,7 @@ fn usage_of(pod: &Pod, measured: &Measured) -> Usage {
         }
         quantity::percent(used, allowed)
     };
-    Usage { cpu_percent: percent(|it| it.cpu), memory_percent: percent(|it| it.memory) }
+    EndpointUsage { cpu_percent: percent(|it| it.cpu), memory_percent: percent(|it| it.memory) }
 }
 
 #[cfg(test)]

@@ -20,53 +20,53 @@ use tokio::sync::watch::{Sender, channel as watch_channel};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
-use crate::kubernetes::api::Api;
+use crate::kubernetes::api::KubeClient;
 use crate::kubernetes::mcs::Exports;
-use crate::provider::{Event, Provider};
+use crate::provider::{Provider, RegistryEvent};
 
 mod callers;
 mod hosts;
-mod lost;
+mod node_grace;
 mod registry;
 mod routing;
 mod store;
 mod watch;
 
-pub use registry::Home;
-use store::{Outcome, Store, Update};
+pub use registry::AgentContext;
+use store::{CacheEffect, CacheUpdate, ObjectCache};
 
 /// A cluster, and what was last seen of it.
 #[derive(Debug)]
-pub struct Kubernetes {
-    home: Home,
-    store: Store,
+pub struct KubernetesProvider {
+    home: AgentContext,
+    store: ObjectCache,
     /// Where the cluster's exports are told, for their status.
     exports: Sender<Arc<Exports>>,
-    updates: mpsc::Receiver<Update>,
+    updates: mpsc::Receiver<CacheUpdate>,
     /// The host names that are to be looked up.
     hosts: Sender<BTreeSet<Box<str>>>,
     /// When what changed is told.
     due: Option<Instant>,
     /// A registry was told while some kind cannot be read: the faults are told again.
-    owes_faults: bool,
+    errors_pending: bool,
     /// Owns the tasks that watch.
-    _following: JoinSet<()>,
+    _watchers: JoinSet<()>,
 }
 
-impl Kubernetes {
+impl KubernetesProvider {
     /// Starts to watch.
-    pub fn new(api: &Api, home: Home, exports: Sender<Arc<Exports>>) -> Self {
+    pub fn new(api: &KubeClient, home: AgentContext, exports: Sender<Arc<Exports>>) -> Self {
         let (sender, updates) = mpsc::channel(limits::KUBERNETES_UPDATES_MAX);
-        let mut following = JoinSet::new();
-        let mut start = |task| following.spawn(task);
-        start(boxed(watch::follow(api.clone(), sender.clone(), Update::Namespaces)));
-        start(boxed(watch::follow(api.clone(), sender.clone(), Update::Services)));
-        start(boxed(watch::follow(api.clone(), sender.clone(), Update::Slices)));
-        start(boxed(watch::follow(api.clone(), sender.clone(), Update::Pods)));
-        start(boxed(watch::follow(api.clone(), sender.clone(), Update::Exports)));
+        let mut watchers = JoinSet::new();
+        let mut start = |task| watchers.spawn(task);
+        start(boxed(watch::run(api.clone(), sender.clone(), CacheUpdate::Namespaces)));
+        start(boxed(watch::run(api.clone(), sender.clone(), CacheUpdate::Services)));
+        start(boxed(watch::run(api.clone(), sender.clone(), CacheUpdate::Slices)));
+        start(boxed(watch::run(api.clone(), sender.clone(), CacheUpdate::Pods)));
+        start(boxed(watch::run(api.clone(), sender.clone(), CacheUpdate::Exports)));
         let (hosts, wanted) = watch_channel(BTreeSet::new());
         start(boxed(hosts::resolve(wanted, sender)));
-        let store = Store::default();
+        let store = ObjectCache::default();
         Self {
             home,
             store,
@@ -74,26 +74,26 @@ impl Kubernetes {
             updates,
             hosts,
             due: None,
-            owes_faults: false,
-            _following: following,
+            errors_pending: false,
+            _watchers: watchers,
         }
     }
 
-    fn tell_hosts(&mut self) {
-        let Some(wanted) = self.store.hosts_wanted(&self.home.namespace) else { return };
-        self.hosts.send_if_modified(|held| {
-            let differs = *held != wanted;
-            *held = wanted;
+    fn publish_hosts(&mut self) {
+        let Some(wanted) = self.store.hosts_to_resolve(&self.home.namespace) else { return };
+        self.hosts.send_if_modified(|current| {
+            let differs = *current != wanted;
+            *current = wanted;
             differs
         });
     }
 
-    fn tell_exports(&mut self) {
+    fn publish_exports(&mut self) {
         let Some(exports) = self.store.exports() else { return };
-        self.exports.send_if_modified(|held| {
-            let differs = **held != exports;
+        self.exports.send_if_modified(|current| {
+            let differs = **current != exports;
             if differs {
-                *held = Arc::new(exports);
+                *current = Arc::new(exports);
             }
             differs
         });
@@ -106,39 +106,39 @@ fn boxed(
     Box::pin(task)
 }
 
-impl Provider for Kubernetes {
-    async fn next(&mut self) -> Event {
+impl Provider for KubernetesProvider {
+    async fn next(&mut self) -> RegistryEvent {
         loop {
-            if std::mem::take(&mut self.owes_faults) {
-                return Event::Failed(self.store.faults());
+            if std::mem::take(&mut self.errors_pending) {
+                return RegistryEvent::Failed(self.store.errors());
             }
             tokio::select! {
                 update = self.updates.recv() => {
                     let update = update.expect("the tasks that watch never end");
                     match self.store.handle(update) {
-                        Outcome::Nothing => {}
-                        Outcome::Faults => return Event::Failed(self.store.faults()),
-                        Outcome::Registry => {
+                        CacheEffect::Nothing => {}
+                        CacheEffect::Errors => return RegistryEvent::Failed(self.store.errors()),
+                        CacheEffect::Registry => {
                             // The first change sets the time, so that a steady stream is told too.
-                            let at = Instant::now() + limits::KUBERNETES_SETTLE;
+                            let at = Instant::now() + limits::KUBERNETES_DEBOUNCE;
                             self.due = Some(self.due.map_or(at, |due| due.min(at)));
                         }
                     }
                 }
                 () = sleep_until(self.due.unwrap_or_else(Instant::now)), if self.due.is_some() => {
                     self.due = None;
-                    self.tell_exports();
-                    self.tell_hosts();
+                    self.publish_exports();
+                    self.publish_hosts();
                     let registry = self.store.registry(&self.home, Instant::now());
                     self.due = self.store.due();
                     match registry {
                         // Not every kind was listed yet.
                         None => {}
                         Some(Ok(registry)) => {
-                            self.owes_faults = self.store.is_troubled();
-                            return Event::Replaced(registry);
+                            self.errors_pending = self.store.has_errors();
+                            return RegistryEvent::Replaced(registry);
                         }
-                        Some(Err(faults)) => return Event::Failed(faults),
+                        Some(Err(faults)) => return RegistryEvent::Failed(faults),
                     }
                 }
             }

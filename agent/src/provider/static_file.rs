@@ -12,7 +12,7 @@ use rialto_types::text;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until};
 
-use crate::provider::{Event, Fault, Provider};
+use crate::provider::{Provider, RegistryError, RegistryEvent};
 
 pub mod document;
 
@@ -20,23 +20,23 @@ pub mod document;
 #[derive(Debug)]
 pub struct StaticFile {
     path: PathBuf,
-    next_look: Option<Instant>,
-    seen: Seen,
+    next_poll: Option<Instant>,
+    state: FileState,
     /// The look under way; kept here so that a dropped `next` does not lose it.
-    looking: Option<JoinHandle<(Seen, Option<Event>)>>,
+    polling: Option<JoinHandle<(FileState, Option<RegistryEvent>)>>,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Seen {
-    stamp: Option<Stamp>,
+struct FileState {
+    stamp: Option<FileStamp>,
     /// Whether the stamp was too young at the last look to prove that nothing changed.
-    young: bool,
-    outcome: Option<Event>,
+    is_recent: bool,
+    outcome: Option<RegistryEvent>,
 }
 
 /// What differs when a file was changed or replaced.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Stamp {
+struct FileStamp {
     modified: Option<SystemTime>,
     bytes: u64,
     inode: u64,
@@ -44,47 +44,49 @@ struct Stamp {
 
 impl StaticFile {
     pub fn new(path: impl Into<PathBuf>) -> Self {
-        Self { path: path.into(), next_look: None, seen: Seen::default(), looking: None }
+        Self { path: path.into(), next_poll: None, state: FileState::default(), polling: None }
     }
 
     /// Reads the file if it changed, and tells what differs from the last time.
-    fn look(path: &Path, mut seen: Seen) -> (Seen, Option<Event>) {
+    fn poll(path: &Path, mut state: FileState) -> (FileState, Option<RegistryEvent>) {
         let event = match stamp(path) {
             Err(error) => {
-                seen.stamp = None;
-                Event::Failed(vec![unreadable(path, &error)])
+                state.stamp = None;
+                RegistryEvent::Failed(vec![unreadable(path, &error)])
             }
-            Ok(stamp) if seen.stamp.as_ref() == Some(&stamp) && !seen.young => return (seen, None),
+            Ok(stamp) if state.stamp.as_ref() == Some(&stamp) && !state.is_recent => {
+                return (state, None);
+            }
             Ok(stamp) => {
                 let age = stamp.modified.and_then(|at| at.elapsed().ok());
-                seen.young = age.is_none_or(|age| age < limits::STATIC_FILE_TIME_STAMP_GRAIN);
-                seen.stamp = Some(stamp);
+                state.is_recent = age.is_none_or(|age| age < limits::STATIC_FILE_MTIME_RESOLUTION);
+                state.stamp = Some(stamp);
                 read(path)
             }
         };
-        if seen.outcome.as_ref() == Some(&event) {
-            return (seen, None);
+        if state.outcome.as_ref() == Some(&event) {
+            return (state, None);
         }
-        seen.outcome = Some(event.clone());
-        (seen, Some(event))
+        state.outcome = Some(event.clone());
+        (state, Some(event))
     }
 }
 
 impl Provider for StaticFile {
-    async fn next(&mut self) -> Event {
+    async fn next(&mut self) -> RegistryEvent {
         loop {
-            if let Some(at) = self.next_look {
+            if let Some(at) = self.next_poll {
                 sleep_until(at).await;
             }
-            let looking = self.looking.get_or_insert_with(|| {
-                let (path, seen) = (self.path.clone(), std::mem::take(&mut self.seen));
-                tokio::task::spawn_blocking(move || Self::look(&path, seen))
+            let polling = self.polling.get_or_insert_with(|| {
+                let (path, state) = (self.path.clone(), std::mem::take(&mut self.state));
+                tokio::task::spawn_blocking(move || Self::poll(&path, state))
             });
-            let looked = looking.await;
-            self.looking = None;
-            self.next_look = Some(Instant::now() + limits::STATIC_FILE_POLL);
-            let (seen, event) = looked.expect("reading the registry file does not panic");
-            self.seen = seen;
+            let polled = polling.await;
+            self.polling = None;
+            self.next_poll = Some(Instant::now() + limits::STATIC_FILE_POLL);
+            let (state, event) = polled.expect("reading the registry file does not panic");
+            self.state = state;
             if let Some(event) = event {
                 return event;
             }
@@ -93,12 +95,12 @@ impl Provider for StaticFile {
 }
 
 /// What the file says now.
-pub fn read(path: &Path) -> Event {
+pub fn read(path: &Path) -> RegistryEvent {
     match read_bounded(path) {
-        Err(error) => Event::Failed(vec![unreadable(path, &error)]),
+        Err(error) => RegistryEvent::Failed(vec![unreadable(path, &error)]),
         Ok(text) => match document::parse(&path.display().to_string(), &text) {
-            Ok(registry) => Event::Replaced(registry),
-            Err(faults) => Event::Failed(faults),
+            Ok(registry) => RegistryEvent::Replaced(registry),
+            Err(errors) => RegistryEvent::Failed(errors),
         },
     }
 }
@@ -110,10 +112,10 @@ fn read_bounded(path: &Path) -> io::Result<String> {
     if read as u64 > limits::STATIC_FILE_BYTES_MAX {
         return Err(too_large());
     }
-    text::decode(bytes).map_err(|told| io::Error::new(io::ErrorKind::InvalidData, told))
+    text::decode(bytes).map_err(|message| io::Error::new(io::ErrorKind::InvalidData, message))
 }
 
-fn stamp(path: &Path) -> io::Result<Stamp> {
+fn stamp(path: &Path) -> io::Result<FileStamp> {
     use std::os::unix::fs::MetadataExt;
     let metadata = std::fs::metadata(path)?;
     // Opening a named pipe would block for as long as nobody writes to it.
@@ -124,7 +126,7 @@ fn stamp(path: &Path) -> io::Result<Stamp> {
         return Err(too_large());
     }
     let modified = metadata.modified().ok();
-    Ok(Stamp { modified, bytes: metadata.len(), inode: metadata.ino() })
+    Ok(FileStamp { modified, bytes: metadata.len(), inode: metadata.ino() })
 }
 
 fn too_large() -> io::Error {
@@ -132,7 +134,7 @@ fn too_large() -> io::Error {
     io::Error::new(io::ErrorKind::FileTooLarge, format!("it is larger than {limit} bytes"))
 }
 
-fn unreadable(path: &Path, error: &io::Error) -> Fault {
+fn unreadable(path: &Path, error: &io::Error) -> RegistryError {
     let known = [
         (io::ErrorKind::NotFound, "the file does not exist; create it, or correct the path"),
         (
@@ -145,7 +147,12 @@ fn unreadable(path: &Path, error: &io::Error) -> Fault {
         Some((_, message)) => (*message).to_owned(),
         None => format!("the file cannot be read: {error}"),
     };
-    Fault { place: path.display().to_string(), position: None, field: String::new(), message }
+    RegistryError {
+        place: path.display().to_string(),
+        position: None,
+        field: String::new(),
+        message,
+    }
 }
 
 #[cfg(test)]

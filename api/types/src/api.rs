@@ -11,7 +11,8 @@ use crate::object::{Document, Key};
 /// A page of resources, all read at one revision.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct List {
+#[schemars(rename = "List")]
+pub struct DocumentList {
     pub items: Vec<Document>,
     pub revision: Revision,
     /// Hand this back as `continue` for the next page.
@@ -27,8 +28,9 @@ pub struct List {
 /// What a write did, or would do.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct Written {
-    pub outcome: Outcome,
+#[schemars(rename = "Written")]
+pub struct WriteResponse {
+    pub outcome: WriteOutcome,
     /// The revision of the change; of the state read for a dry run or when nothing changed.
     pub revision: Revision,
     /// The object before; absent if it was created.
@@ -47,7 +49,8 @@ pub struct Written {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub enum Outcome {
+#[schemars(rename = "Outcome")]
+pub enum WriteOutcome {
     Created,
     Changed,
     Unchanged,
@@ -80,7 +83,7 @@ pub struct HistoryEntry {
     /// What, in one line.
     pub summary: String,
     /// The objects that changed, before and after.
-    pub changes: Vec<Change>,
+    pub changes: Vec<ObjectChange>,
     /// Set if the write was refused: audited, nothing changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refused: Option<String>,
@@ -88,14 +91,15 @@ pub struct HistoryEntry {
 
 impl HistoryEntry {
     /// Whether somebody meant it: agents report on their own.
-    pub fn is_by_people(&self) -> bool {
+    pub fn is_user_initiated(&self) -> bool {
         !self.actor.starts_with("agent:") && !self.actor.starts_with("member:")
     }
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct Change {
+#[schemars(rename = "Change")]
+pub struct ObjectChange {
     pub key: Key,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub before: Option<Document>,
@@ -139,7 +143,8 @@ impl Convergence {
 /// The state of the whole federation.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct Status {
+#[schemars(rename = "Status")]
+pub struct FederationStatus {
     pub revision: Revision,
     pub members: Vec<MemberStatus>,
     pub clusters: Vec<ClusterSummary>,
@@ -220,7 +225,7 @@ pub enum MemberRole {
 pub struct ClusterSummary {
     pub name: ClusterName,
     pub drained: bool,
-    pub agent: crate::cluster::Contact,
+    pub agent: crate::cluster::ComponentContact,
     /// Those that the agent knows, and those that died in the last minutes.
     pub gateways: u32,
     pub gateways_live: u32,
@@ -305,9 +310,10 @@ pub struct DrainResult {
 /// What a shift did, or would do.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct Shifted {
+#[schemars(rename = "Shifted")]
+pub struct ShiftResult {
     #[serde(flatten)]
-    pub written: Written,
+    pub written: WriteResponse,
     /// What changes, as a unified diff of YAML.
     #[serde(default)]
     pub diff: String,
@@ -318,7 +324,8 @@ pub struct Shifted {
 /// What a revert did, or would do.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct Reverted {
+#[schemars(rename = "Reverted")]
+pub struct RevertResult {
     #[serde(flatten)]
     pub entry: HistoryEntry,
     /// What changes, as a unified diff of YAML.

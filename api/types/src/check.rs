@@ -8,14 +8,16 @@ use crate::error::Code;
 /// Everything that was checked, in groups.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct Checks {
-    pub items: Vec<Check>,
+#[schemars(rename = "Checks")]
+pub struct CheckReport {
+    pub items: Vec<CheckOutcome>,
 }
 
 /// One thing that was checked.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct Check {
+#[schemars(rename = "Check")]
+pub struct CheckOutcome {
     /// The heading under which it is shown, such as `control plane`.
     pub group: String,
     pub level: CheckLevel,
@@ -40,21 +42,21 @@ pub enum CheckLevel {
     Skipped,
 }
 
-impl Checks {
+impl CheckReport {
     /// The failures, then the warnings.
-    pub fn problems(&self) -> impl Iterator<Item = &Check> {
+    pub fn problems(&self) -> impl Iterator<Item = &CheckOutcome> {
         let of = |level| self.items.iter().filter(move |check| check.level == level);
         of(CheckLevel::Failed).chain(of(CheckLevel::Warning))
     }
 }
 
-impl Check {
+impl CheckOutcome {
     pub fn new(group: &str, level: CheckLevel, text: impl Into<String>) -> Self {
         let (group, text) = (group.to_owned(), text.into());
         Self { group, level, text, subject: None, code: None, fix: None }
     }
 
-    pub fn about(self, subject: impl Into<String>) -> Self {
+    pub fn with_subject(self, subject: impl Into<String>) -> Self {
         Self { subject: Some(subject.into()), ..self }
     }
 

@@ -9,7 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::duration;
-use crate::finding::Examined;
+use crate::finding::AgentDiagnostics;
 use crate::format::Format;
 use crate::id::{ClusterName, InstanceId, Revision, Role, Timestamp, TrustDomain};
 use crate::limits;
@@ -100,7 +100,7 @@ pub struct GatewayAddress {
 
 impl GatewayAddress {
     /// Where its tunnel is reached over TCP.
-    pub fn over_tcp(&self) -> SocketAddr {
+    pub fn tcp_address(&self) -> SocketAddr {
         self.tcp.unwrap_or(self.address)
     }
 
@@ -124,7 +124,7 @@ pub struct ClusterStatus {
     /// SHA-256 of the issuer certificate (the trust anchor), in hex.
     pub anchor_fingerprint: Option<String>,
     /// Whether the agent holds a live lease, and since when it was last heard.
-    pub agent: Contact,
+    pub agent: ComponentContact,
     pub gateways: Vec<GatewayAddress>,
     /// Gateways and DNS proxies that subscribe to the snapshot.
     pub subscribers: Vec<SubscriberStatus>,
@@ -132,13 +132,14 @@ pub struct ClusterStatus {
     pub exports: u32,
     /// What the agent says of itself and its cluster; absent if it never did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub examined: Option<Examined>,
+    pub examined: Option<AgentDiagnostics>,
 }
 
 /// Whether a part is heard from. Never "connected" by default.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct Contact {
+#[schemars(rename = "Contact")]
+pub struct ComponentContact {
     pub state: ContactState,
     /// Time since the part was last heard, in milliseconds; absent if it never was.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -161,7 +162,7 @@ pub struct SubscriberStatus {
     pub cluster: ClusterName,
     pub role: Role,
     pub id: InstanceId,
-    pub contact: Contact,
+    pub contact: ComponentContact,
     /// The newest revision that it acknowledged.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub acked: Option<Revision>,
@@ -179,13 +180,14 @@ pub struct SubscriberStatus {
 /// What joins by a token. Gateways and DNS proxies get their certificates through their agent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
-pub enum Joiner {
+#[schemars(rename = "Joiner")]
+pub enum JoinRole {
     Agent,
     /// A member of the control plane.
     Member,
 }
 
-impl Joiner {
+impl JoinRole {
     pub fn role(self) -> Role {
         match self {
             Self::Agent => Role::Agent,
@@ -194,7 +196,7 @@ impl Joiner {
     }
 }
 
-impl fmt::Display for Joiner {
+impl fmt::Display for JoinRole {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.role().fmt(f)
     }
@@ -205,7 +207,7 @@ impl fmt::Display for Joiner {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct JoinTokenSpec {
     /// What joins: an agent of `cluster`, or a member of the control plane.
-    pub role: Joiner,
+    pub role: JoinRole,
     /// Required unless `role` is `member`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<ClusterName>,
@@ -221,7 +223,7 @@ pub struct JoinTokenSpec {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct JoinTokenRequest {
-    pub role: Joiner,
+    pub role: JoinRole,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<ClusterName>,
     /// How long the token can be redeemed; 15 minutes by default, at most 90 days.

@@ -20,7 +20,7 @@ pub fn shift(
         weights.iter().map(|(name, weight)| format!(" {name}={weight}")).collect();
     let header = header.map(|it| quoted(&format!("{}: {}", it.name, it.value)));
     let header = header.map(|header| format!(" --header {header}")).unwrap_or_default();
-    format!("rialto shift {parent}{weights}{header}{}", because(reason))
+    format!("rialto shift {parent}{weights}{header}{}", reason_flag(reason))
 }
 
 pub fn start_fault(service: &ServiceName, request: &FaultRequest, reason: Option<&str>) -> String {
@@ -34,24 +34,27 @@ pub fn start_fault(service: &ServiceName, request: &FaultRequest, reason: Option
     let from = from.iter().map(|caller| format!(" --from {}", quoted(caller.as_str())));
     let options: String = what.into_iter().flatten().chain(from).collect();
     let time = duration::format(*time);
-    format!("rialto fault {service}{options} --percent {percent} --for {time}{}", because(reason))
+    format!(
+        "rialto fault {service}{options} --percent {percent} --for {time}{}",
+        reason_flag(reason)
+    )
 }
 
 pub fn stop_faults(service: &ServiceName, reason: Option<&str>) -> String {
-    format!("rialto fault {service} --stop{}", because(reason))
+    format!("rialto fault {service} --stop{}", reason_flag(reason))
 }
 
 pub fn drain(cluster: &ClusterName, drained: bool, reason: Option<&str>) -> String {
     let verb = if drained { "drain" } else { "undrain" };
-    format!("rialto {verb} {cluster}{}", because(reason))
+    format!("rialto {verb} {cluster}{}", reason_flag(reason))
 }
 
 pub fn revert(to: Revision, reason: Option<&str>) -> String {
-    format!("rialto revert {to}{}", because(reason))
+    format!("rialto revert {to}{}", reason_flag(reason))
 }
 
 pub fn undo(revision: Revision, reason: Option<&str>) -> String {
-    format!("rialto revert --only {revision}{}", because(reason))
+    format!("rialto revert --only {revision}{}", reason_flag(reason))
 }
 
 pub fn describe(key: &Key) -> String {
@@ -65,7 +68,7 @@ pub fn describe(key: &Key) -> String {
 /// What to look at first where no single object is at fault.
 pub const CHECK: &str = "rialto check";
 
-fn because(reason: Option<&str>) -> String {
+fn reason_flag(reason: Option<&str>) -> String {
     reason.map(|reason| format!(" --reason {}", quoted(reason))).unwrap_or_default()
 }
 

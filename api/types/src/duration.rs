@@ -13,7 +13,7 @@ pub struct Text(pub String);
 /// The same for the window of traffic figures, 2s to 5m, in its usual spellings.
 #[derive(Debug, JsonSchema)]
 #[schemars(inline, extend("pattern" = WINDOW))]
-pub struct Window(pub String);
+pub struct ShortWindow(pub String);
 
 const WINDOW: &str = "^(([2-9]|[1-9][0-9]|[12][0-9]{2}|300)s|[1-5]m|[1-4]m[0-5]?[0-9]s\
                       |([2-9]|[1-9][0-9]|[12][0-9]{2})[0-9]{3}ms|300000ms)$";
@@ -28,15 +28,15 @@ const LONG_WINDOW: &str = "^(([3-9][0-9]{2}|[1-9][0-9]{3,5})s|([5-9]|[1-9][0-9]{
 
 /// Parses whole numbers, each with one of the units `ms`, `s`, `m`, `h`, such as `1m30s`.
 pub fn parse(text: &str) -> Result<Duration, String> {
-    let fault = || format!("`{text}` is not a duration: expected numbers with ms, s, m or h");
+    let invalid = || format!("`{text}` is not a duration: expected numbers with ms, s, m or h");
     let (mut rest, mut whole_ms) = (text, 0_u64);
     while let Some((part_ms, after)) = part(rest) {
         // What is longer could not be read again as it is written.
-        whole_ms = whole_ms.checked_add(part_ms).ok_or_else(fault)?;
+        whole_ms = whole_ms.checked_add(part_ms).ok_or_else(invalid)?;
         rest = after;
     }
     let is_whole = rest.is_empty() && !text.is_empty();
-    if is_whole { Ok(Duration::from_millis(whole_ms)) } else { Err(fault()) }
+    if is_whole { Ok(Duration::from_millis(whole_ms)) } else { Err(invalid()) }
 }
 
 /// One number with its unit, in milliseconds, and what follows.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::api::Written;
+use crate::api::WriteResponse;
 use crate::duration;
 use crate::id::Revision;
 use crate::policy::IdentityPattern;
@@ -43,7 +43,7 @@ pub struct FaultRequest {
 #[serde(rename_all = "camelCase")]
 pub struct FaultsChanged {
     /// One for each policy; none if there was nothing to stop.
-    pub written: Vec<Written>,
+    pub written: Vec<WriteResponse>,
     /// Of the last write; of the state read for a dry run or when nothing changed.
     pub revision: Revision,
     /// Those of all writes.

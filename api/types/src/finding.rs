@@ -35,7 +35,7 @@ impl Finding {
     }
 
     /// The same with texts that a person reads at once.
-    pub fn clipped(self) -> Self {
+    pub fn truncated(self) -> Self {
         let clip = |text: String| text.chars().take(limits::FINDING_TEXT_CHARS_MAX).collect();
         let Self { about, level, text, fix } = self;
         Self { about: clip(about), level, text: clip(text), fix: fix.map(clip) }
@@ -50,7 +50,7 @@ impl Finding {
 /// What an agent tells its bridge of itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Examination {
+pub struct DiagnosticsReport {
     /// The agent's release.
     pub version: String,
     /// The agent's clock when it told this.
@@ -64,7 +64,8 @@ pub struct Examination {
 /// The same as the bridge shows it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct Examined {
+#[schemars(rename = "Examined")]
+pub struct AgentDiagnostics {
     /// The agent's release.
     pub version: String,
     /// How far the agent's clock is ahead of the bridge's; negative if it is behind.

@@ -38,11 +38,11 @@ impl Format {
     /// that last longer than a day; virtual IPs that survive a restore.
     pub const EIGHTH: Self = Self(8);
     /// What this release reads and writes.
-    pub const OWN: Self = Self::EIGHTH;
+    pub const CURRENT: Self = Self::EIGHTH;
 
     /// The format in which something is stored; `None` if a newer release wrote it.
-    pub fn of_stored(number: u8) -> Option<Self> {
-        (Self::FIRST.0..=Self::OWN.0).contains(&number).then_some(Self(number))
+    pub fn from_stored(number: u8) -> Option<Self> {
+        (Self::FIRST.0..=Self::CURRENT.0).contains(&number).then_some(Self(number))
     }
 
     /// All formats before this one.
@@ -63,8 +63,8 @@ impl Default for Format {
 
 /// What another part said. Of a newer one it is enough to know that it reads all that we write.
 impl From<u32> for Format {
-    fn from(said: u32) -> Self {
-        Self(u8::try_from(said).unwrap_or(u8::MAX)).clamp(Self::FIRST, Self::OWN)
+    fn from(announced: u32) -> Self {
+        Self(u8::try_from(announced).unwrap_or(u8::MAX)).clamp(Self::FIRST, Self::CURRENT)
     }
 }
 

@@ -169,7 +169,7 @@ impl SpiffeId {
     }
 
     /// The identity of one of our own parts: `spiffe://TRUST-DOMAIN/rialto/ROLE/ID`.
-    pub fn part(domain: &TrustDomain, role: Role, id: &InstanceId) -> Self {
+    pub fn component(domain: &TrustDomain, role: Role, id: &InstanceId) -> Self {
         Self(format!("spiffe://{domain}/rialto/{role}/{id}").into())
     }
 
@@ -193,7 +193,7 @@ impl SpiffeId {
     }
 
     /// Our own part's role and id, or `None` for the identity of a workload.
-    pub fn as_part(&self) -> Option<(Role, InstanceId)> {
+    pub fn as_component(&self) -> Option<(Role, InstanceId)> {
         let rest = self.path().strip_prefix("rialto/")?;
         let (role, id) = rest.split_once('/')?;
         Some((role.parse().ok()?, id.parse().ok()?))

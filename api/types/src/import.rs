@@ -14,9 +14,9 @@ use crate::service::{AppProtocol, ServicePort, Transport};
 /// What an import takes over from the exporting Service and its export.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-pub struct Traits {
+pub struct ImportProperties {
     /// All ports, also those that no gateway carries.
-    pub ports: Vec<Port>,
+    pub ports: Vec<ImportPort>,
     /// In the Service's order.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub ip_families: Vec<IpFamily>,
@@ -38,10 +38,10 @@ pub struct Traits {
 /// One port, as Kubernetes has it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Port {
+pub struct ImportPort {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<PortName>,
-    pub protocol: Protocol,
+    pub protocol: PortProtocol,
     pub port: NonZeroU16,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub app_protocol: Option<String>,
@@ -51,7 +51,8 @@ pub struct Port {
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
-pub enum Protocol {
+#[schemars(rename = "Protocol")]
+pub enum PortProtocol {
     #[serde(rename = "TCP")]
     Tcp,
     #[serde(rename = "UDP")]
@@ -72,14 +73,14 @@ pub enum IpFamily {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Conflict {
-    pub reason: Reason,
+    pub reason: ConflictReason,
     /// Which cluster says what against whom, and what follows.
     pub message: String,
 }
 
 /// The reasons of the condition `Conflict`, in the words of the API.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Reason {
+pub enum ConflictReason {
     PortConflict,
     TypeConflict,
     SessionAffinityConflict,
@@ -92,19 +93,19 @@ pub enum Reason {
     IpFamilyConflict,
 }
 
-impl Port {
+impl ImportPort {
     /// Whether gateways carry it between clusters.
-    pub fn is_carried(&self) -> bool {
-        self.why_not_carried().is_none()
+    pub fn is_supported(&self) -> bool {
+        self.unsupported_reason().is_none()
     }
 
     /// For people; `None` if gateways carry it.
-    pub fn why_not_carried(&self) -> Option<&'static str> {
-        (self.protocol == Protocol::Sctp).then_some("gateways carry TCP and UDP only")
+    pub fn unsupported_reason(&self) -> Option<&'static str> {
+        (self.protocol == PortProtocol::Sctp).then_some("gateways carry TCP and UDP only")
     }
 }
 
-impl fmt::Display for Port {
+impl fmt::Display for ImportPort {
     /// `dns 53/UDP`, without the name where there is none.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(name) = &self.name {
@@ -114,7 +115,7 @@ impl fmt::Display for Port {
     }
 }
 
-impl From<&ServicePort> for Port {
+impl From<&ServicePort> for ImportPort {
     fn from(port: &ServicePort) -> Self {
         let app_protocol = match port.app_protocol {
             AppProtocol::Tcp | AppProtocol::Auto | AppProtocol::Detect | AppProtocol::Udp => None,
@@ -126,21 +127,21 @@ impl From<&ServicePort> for Port {
     }
 }
 
-impl From<Transport> for Protocol {
+impl From<Transport> for PortProtocol {
     fn from(transport: Transport) -> Self {
         match transport {
-            Transport::Tcp => Protocol::Tcp,
-            Transport::Udp => Protocol::Udp,
+            Transport::Tcp => PortProtocol::Tcp,
+            Transport::Udp => PortProtocol::Udp,
         }
     }
 }
 
-impl Protocol {
+impl PortProtocol {
     pub fn as_str(self) -> &'static str {
         match self {
-            Protocol::Tcp => "TCP",
-            Protocol::Udp => "UDP",
-            Protocol::Sctp => "SCTP",
+            PortProtocol::Tcp => "TCP",
+            PortProtocol::Udp => "UDP",
+            PortProtocol::Sctp => "SCTP",
         }
     }
 }
@@ -158,18 +159,18 @@ impl IpFamily {
     }
 }
 
-impl Reason {
+impl ConflictReason {
     pub fn as_str(self) -> &'static str {
         match self {
-            Reason::PortConflict => "PortConflict",
-            Reason::TypeConflict => "TypeConflict",
-            Reason::SessionAffinityConflict => "SessionAffinityConflict",
-            Reason::SessionAffinityConfigConflict => "SessionAffinityConfigConflict",
-            Reason::LabelsConflict => "LabelsConflict",
-            Reason::AnnotationsConflict => "AnnotationsConflict",
-            Reason::InternalTrafficPolicyConflict => "InternalTrafficPolicyConflict",
-            Reason::TrafficDistributionConflict => "TrafficDistributionConflict",
-            Reason::IpFamilyConflict => "IPFamilyConflict",
+            ConflictReason::PortConflict => "PortConflict",
+            ConflictReason::TypeConflict => "TypeConflict",
+            ConflictReason::SessionAffinityConflict => "SessionAffinityConflict",
+            ConflictReason::SessionAffinityConfigConflict => "SessionAffinityConfigConflict",
+            ConflictReason::LabelsConflict => "LabelsConflict",
+            ConflictReason::AnnotationsConflict => "AnnotationsConflict",
+            ConflictReason::InternalTrafficPolicyConflict => "InternalTrafficPolicyConflict",
+            ConflictReason::TrafficDistributionConflict => "TrafficDistributionConflict",
+            ConflictReason::IpFamilyConflict => "IPFamilyConflict",
         }
     }
 }

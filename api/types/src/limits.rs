@@ -72,7 +72,7 @@ pub const OVERPROVISIONING_PERCENT_DEFAULT: u32 = 140;
 pub const OUTLIER_ERRORS_DEFAULT: u32 = 5;
 /// Refused, broken or timed-out connections in a row after which it is: fewer, because a process
 /// that is gone shows itself at once.
-pub const OUTLIER_BREAKS_DEFAULT: u32 = 2;
+pub const OUTLIER_CONNECTION_FAILURES_DEFAULT: u32 = 2;
 /// The most failures in a row that a policy may wait for: more never come in a row by chance.
 pub const OUTLIER_FAILURES_MAX: u32 = 1_000;
 /// The longest idle time of connections that a policy states: who keeps them for longer keeps them.
@@ -110,9 +110,9 @@ pub const RATE_LIMITS_MAX: usize = 16;
 pub const RATE_TIME_MAX: Duration = Duration::from_secs(3600);
 /// Requests that may wait for a service in one gateway however slow it gets: fewer would refuse the
 /// chance peaks of a service that is well.
-pub const ADAPTIVE_LEAST_DEFAULT: NonZeroU32 = NonZeroU32::new(8).expect("not 0");
+pub const ADAPTIVE_MIN_DEFAULT: NonZeroU32 = NonZeroU32::new(8).expect("not 0");
 /// And however fast it is: the flows of a gateway.
-pub const ADAPTIVE_MOST_DEFAULT: NonZeroU32 = NonZeroU32::new(10_000).expect("not 0");
+pub const ADAPTIVE_MAX_DEFAULT: NonZeroU32 = NonZeroU32::new(10_000).expect("not 0");
 /// Faults on demand of one policy: each call draws for all.
 pub const FAULTS_MAX: usize = 16;
 /// The longest time that a fault on demand lasts: who forgets it finds it gone.
@@ -181,10 +181,10 @@ pub const SUBSCRIBER_QUEUE: usize = 64;
 /// A part that was not heard for this long is Silent.
 pub const LEASE: Duration = Duration::from_secs(6);
 /// Parts say that they live this often: three may be lost within one lease.
-pub const LEASE_BEAT: Duration = Duration::from_secs(2);
+pub const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
 /// A stream on which the other side was silent for so long is ended: a lease, and a second for a
 /// sign of life on its way.
-pub const STREAM_SILENCE_MAX: Duration = Duration::from_secs(7);
+pub const STREAM_IDLE_TIMEOUT: Duration = Duration::from_secs(7);
 /// First and longest wait between two attempts to connect; jittered.
 pub const RECONNECT_BACKOFF_MIN: Duration = Duration::from_millis(100);
 pub const RECONNECT_BACKOFF_MAX: Duration = Duration::from_secs(5);
@@ -235,9 +235,9 @@ pub const HTTP_HEAD_TIMEOUT: Duration = Duration::from_secs(15);
 pub const TRAFFIC_STEP: Duration = Duration::from_secs(2);
 /// The time that rates are of unless said otherwise: long enough for a 95th percentile of a slow
 /// service, short enough to be called now.
-pub const TRAFFIC_RATES_OVER: Duration = Duration::from_secs(30);
+pub const TRAFFIC_WINDOW_DEFAULT: Duration = Duration::from_secs(30);
 /// The longest time that rates can be of: all that is kept.
-pub const TRAFFIC_OVER_MAX: Duration = Duration::from_secs(300);
+pub const TRAFFIC_WINDOW_MAX: Duration = Duration::from_secs(300);
 /// How far back a Prometheus is asked: a month.
 pub const TRAFFIC_PAST_MAX: Duration = Duration::from_secs(31 * 24 * 3600);
 /// A gateway that has not reported for so long is silent: a lease, as for every other part.

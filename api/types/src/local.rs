@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::format::Format;
 use crate::id::{AccountName, ClusterName, Namespace, ResourceName, ServiceName};
 use crate::service::Transport;
-use crate::usage::Usage;
+use crate::usage::EndpointUsage;
 
 /// Everything that decisions need to know of the own cluster. A table shares with the one before
 /// what did not change.
@@ -22,12 +22,12 @@ pub struct LocalTable {
     pub epoch: u64,
     /// Counts changes inside an epoch.
     pub revision: u64,
-    pub services: BTreeMap<ServiceName, Arc<[Endpoint]>>,
+    pub services: BTreeMap<ServiceName, Arc<[LocalEndpoint]>>,
     /// By the source address that a connection shows.
-    pub callers: Arc<BTreeMap<IpAddr, Caller>>,
+    pub callers: Arc<BTreeMap<IpAddr, LocalCaller>>,
     /// How busy the endpoints of a service are on average, where somebody says so.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub usage: BTreeMap<ServiceName, Usage>,
+    pub usage: BTreeMap<ServiceName, EndpointUsage>,
 }
 
 /// What makes a table of another one of the same epoch.
@@ -35,23 +35,23 @@ pub struct LocalTable {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct LocalChange {
     /// What is new or differs; `None` is gone.
-    pub services: BTreeMap<ServiceName, Option<Arc<[Endpoint]>>>,
+    pub services: BTreeMap<ServiceName, Option<Arc<[LocalEndpoint]>>>,
     /// The same of callers.
-    pub callers: BTreeMap<IpAddr, Option<Caller>>,
+    pub callers: BTreeMap<IpAddr, Option<LocalCaller>>,
     /// The same of how busy endpoints are.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub usage: BTreeMap<ServiceName, Option<Usage>>,
+    pub usage: BTreeMap<ServiceName, Option<EndpointUsage>>,
 }
 
 impl LocalTable {
     /// Whether an agent made it, and not a gateway that waits for its first one.
-    pub fn is_told(&self) -> bool {
+    pub fn is_from_agent(&self) -> bool {
         self.epoch > 0
     }
 
     /// Without what is true of a moment alone, which tells nobody anything who starts later.
     #[must_use]
-    pub fn to_keep(&self) -> Self {
+    pub fn without_usage(&self) -> Self {
         Self { usage: BTreeMap::new(), ..self.clone() }
     }
 
@@ -59,9 +59,9 @@ impl LocalTable {
     #[must_use]
     pub fn for_reader(self: Arc<Self>, reader: Format) -> Arc<Self> {
         if reader < Format::SEVENTH && !self.usage.is_empty() {
-            return Arc::new(self.to_keep()).for_reader(reader);
+            return Arc::new(self.without_usage()).for_reader(reader);
         }
-        if reader == Format::OWN || self.callers.values().all(|it| it.format() <= reader) {
+        if reader == Format::CURRENT || self.callers.values().all(|it| it.format() <= reader) {
             return self;
         }
         let readable = self.callers.iter().filter(|(_, caller)| caller.format() <= reader);
@@ -70,7 +70,7 @@ impl LocalTable {
     }
 }
 
-impl Caller {
+impl LocalCaller {
     fn format(&self) -> Format {
         let account = self.account.as_str();
         let is_label = account.len() <= 63 && !account.contains('.');
@@ -113,8 +113,8 @@ fn differences<K: Ord + Clone, V: PartialEq + Clone>(
         while let Some((gone, _)) = old.next_if(|(other, _)| *other < key) {
             differences.insert(gone.clone(), None);
         }
-        let held = old.next_if(|(other, _)| *other == key);
-        if held.is_none_or(|(_, held)| held != value) {
+        let existing = old.next_if(|(other, _)| *other == key);
+        if existing.is_none_or(|(_, existing)| existing != value) {
             differences.insert(key.clone(), Some(value.clone()));
         }
     }
@@ -122,11 +122,11 @@ fn differences<K: Ord + Clone, V: PartialEq + Clone>(
     differences
 }
 
-fn merge<K: Ord, V>(held: &mut BTreeMap<K, V>, change: BTreeMap<K, Option<V>>) {
+fn merge<K: Ord, V>(map: &mut BTreeMap<K, V>, change: BTreeMap<K, Option<V>>) {
     for (key, value) in change {
         match value {
-            Some(value) => held.insert(key, value),
-            None => held.remove(&key),
+            Some(value) => map.insert(key, value),
+            None => map.remove(&key),
         };
     }
 }
@@ -134,7 +134,7 @@ fn merge<K: Ord, V>(held: &mut BTreeMap<K, V>, change: BTreeMap<K, Option<V>>) {
 /// One endpoint of a service.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Endpoint {
+pub struct LocalEndpoint {
     pub address: IpAddr,
     /// The service's port number to the endpoint's own.
     pub ports: BTreeMap<u16, u16>,
@@ -146,7 +146,7 @@ pub struct Endpoint {
     pub hostname: Option<ResourceName>,
 }
 
-impl Endpoint {
+impl LocalEndpoint {
     /// Where a service port is reached on this endpoint.
     pub fn target(&self, transport: Transport, port: u16) -> Option<SocketAddr> {
         let ports = match transport {
@@ -180,7 +180,7 @@ pub enum EndpointHealth {
 /// Who a local source address is.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Caller {
+pub struct LocalCaller {
     pub namespace: Namespace,
     pub account: AccountName,
 }

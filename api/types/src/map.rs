@@ -49,7 +49,7 @@ impl<K, V> Map<K, V> {
     }
 
     pub fn iter<'a>(&'a self) -> Iter<'a, K, V> {
-        let items: Opened<'a, K, V> = |leaf| leaf.iter();
+        let items: LeafIterFn<'a, K, V> = |leaf| leaf.iter();
         Iter(self.leaves.iter().flat_map(items))
     }
 
@@ -109,7 +109,7 @@ impl<K: Ord, V> Map<K, V> {
         if Arc::ptr_eq(&self.leaves, &before.leaves) {
             return found;
         }
-        let (mut new, mut old) = (Walk::new(&self.leaves), Walk::new(&before.leaves));
+        let (mut new, mut old) = (MapCursor::new(&self.leaves), MapCursor::new(&before.leaves));
         loop {
             if new.is_at_leaf_of(&old) {
                 new.skip_leaf();
@@ -148,8 +148,8 @@ impl<K: Ord, V> Map<K, V> {
         K: Borrow<Q>,
     {
         let order = |item: &Item<K, V>| {
-            let held: &Q = item.0.borrow();
-            held.cmp(key)
+            let existing: &Q = item.0.borrow();
+            existing.cmp(key)
         };
         let is_before = |leaf: &Leaf<K, V>| leaf.last().is_some_and(|last| order(last).is_lt());
         let at = self.leaves.partition_point(is_before);
@@ -235,12 +235,12 @@ fn push<K, V>(leaves: &mut Vec<Leaf<K, V>>, item: Item<K, V>) {
 }
 
 /// A place between the items of a map.
-struct Walk<'a, K, V> {
+struct MapCursor<'a, K, V> {
     leaves: &'a [Leaf<K, V>],
     place: usize,
 }
 
-impl<'a, K, V> Walk<'a, K, V> {
+impl<'a, K, V> MapCursor<'a, K, V> {
     fn new(leaves: &'a [Leaf<K, V>]) -> Self {
         Self { leaves, place: 0 }
     }
@@ -273,10 +273,10 @@ impl<'a, K, V> Walk<'a, K, V> {
 
 type Leaves<'a, K, V> = slice::Iter<'a, Leaf<K, V>>;
 type Items<'a, K, V> = slice::Iter<'a, Item<K, V>>;
-type Opened<'a, K, V> = fn(&'a Leaf<K, V>) -> Items<'a, K, V>;
+type LeafIterFn<'a, K, V> = fn(&'a Leaf<K, V>) -> Items<'a, K, V>;
 
 /// The items of a map, in order.
-pub struct Iter<'a, K, V>(FlatMap<Leaves<'a, K, V>, Items<'a, K, V>, Opened<'a, K, V>>);
+pub struct Iter<'a, K, V>(FlatMap<Leaves<'a, K, V>, Items<'a, K, V>, LeafIterFn<'a, K, V>>);
 
 impl<'a, K, V> Iterator for Iter<'a, K, V> {
     type Item = (&'a K, &'a V);
@@ -324,7 +324,7 @@ impl<K: PartialEq, V: PartialEq> PartialEq for Map<K, V> {
         if self.count != other.count {
             return false;
         }
-        let (mut one, mut two) = (Walk::new(&self.leaves), Walk::new(&other.leaves));
+        let (mut one, mut two) = (MapCursor::new(&self.leaves), MapCursor::new(&other.leaves));
         loop {
             if one.is_at_leaf_of(&two) {
                 one.skip_leaf();
@@ -378,13 +378,13 @@ where
     V: Deserialize<'de>,
 {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_map(Reader(std::marker::PhantomData))
+        deserializer.deserialize_map(MapVisitor(std::marker::PhantomData))
     }
 }
 
-struct Reader<K, V>(std::marker::PhantomData<(K, V)>);
+struct MapVisitor<K, V>(std::marker::PhantomData<(K, V)>);
 
-impl<'de, K, V> Visitor<'de> for Reader<K, V>
+impl<'de, K, V> Visitor<'de> for MapVisitor<K, V>
 where
     K: Ord + Deserialize<'de>,
     V: Deserialize<'de>,

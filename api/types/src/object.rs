@@ -426,7 +426,7 @@ fn field_error(
     // The field says where; a position may be one in JSON that nobody wrote.
     let message = error.inner().to_string();
     let message = message.rsplit_once(" at line ").map_or(&*message, |(message, _)| message);
-    Error::Field { subject: subject.into(), field, reason: text::in_our_words(message) }
+    Error::Field { subject: subject.into(), field, reason: text::humanize_error(message) }
 }
 
 #[cfg(test)]

@@ -17,12 +17,12 @@ mod fault;
 mod limit;
 mod traffic;
 
-pub use adaptive::{Adaptive, Class, Importance};
-pub use balancing::{Algorithm, Balancing, Capacity};
-pub use breaker::{Breaker, Ejection, RetryBudget};
-pub use fallback::{Fallback, StatedAnswer};
-pub use fault::FaultOnDemand;
-pub use limit::{Each, RateLimit, Scope, Unit};
+pub use adaptive::{AdaptiveConcurrency, Importance, ImportanceClass};
+pub use balancing::{Algorithm, Capacity, LoadBalancing};
+pub use breaker::{CircuitBreakerSpec, OutlierDetection, RetryBudget};
+pub use fallback::{Fallback, FixedResponse};
+pub use fault::FaultInjection;
+pub use limit::{LimitBy, LimitScope, RateLimit, Unit};
 pub use traffic::TrafficPolicySpec;
 
 /// A team's part of the federation: the namespaces that it owns.
@@ -71,7 +71,7 @@ fn overprovisioning_default() -> u32 {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct AccessPolicySpec {
     pub target_refs: Vec<TargetRef>,
-    pub action: Action,
+    pub action: AccessAction,
     /// One rule that fits is enough. An ALLOW policy without rules allows nobody.
     #[serde(default)]
     pub rules: Vec<AccessRule>,
@@ -79,7 +79,8 @@ pub struct AccessPolicySpec {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "UPPERCASE")]
-pub enum Action {
+#[schemars(rename = "Action")]
+pub enum AccessAction {
     Allow,
     Deny,
 }
@@ -133,7 +134,7 @@ impl IdentityPattern {
     }
 
     /// Whether an identity fits.
-    pub fn fits(&self, identity: &SpiffeId) -> bool {
+    pub fn matches(&self, identity: &SpiffeId) -> bool {
         let (domain, path) = self.split();
         let text = identity.as_str();
         let Some((of_domain, of_path)) =
@@ -141,11 +142,11 @@ impl IdentityPattern {
         else {
             return false;
         };
-        let path_fits = match path.strip_suffix("/*") {
+        let path_matches = match path.strip_suffix("/*") {
             Some(prefix) => of_path.strip_prefix(prefix).is_some_and(|rest| rest.starts_with('/')),
             None => path == of_path || path == "*",
         };
-        (domain == "*" || domain == of_domain) && path_fits
+        (domain == "*" || domain == of_domain) && path_matches
     }
 
     fn split(&self) -> (&str, &str) {
@@ -156,19 +157,19 @@ impl IdentityPattern {
 impl TryFrom<String> for IdentityPattern {
     type Error = String;
     fn try_from(text: String) -> Result<Self, String> {
-        let fault = || {
+        let invalid = || {
             format!(
                 "`{text}` is not an identity: expected `spiffe://TRUST-DOMAIN/PATH`, where the \
                  trust domain may be `*` and the path may end with `/*`"
             )
         };
-        let rest = text.strip_prefix("spiffe://").ok_or_else(fault)?;
-        let (domain, path) = rest.split_once('/').ok_or_else(fault)?;
+        let rest = text.strip_prefix("spiffe://").ok_or_else(invalid)?;
+        let (domain, path) = rest.split_once('/').ok_or_else(invalid)?;
         let domain = if domain == "*" { "any" } else { domain };
         let path = path.strip_suffix("/*").unwrap_or(path);
         let path = if path == "*" { "any" } else { path };
         let plain: Result<SpiffeId, _> = format!("spiffe://{domain}/{path}").parse();
-        plain.map_err(|_| fault())?;
+        plain.map_err(|_| invalid())?;
         Ok(Self(text))
     }
 }
@@ -185,16 +186,16 @@ impl fmt::Debug for IdentityPattern {
     }
 }
 
-type Fault = (String, String);
+type SpecError = (String, String);
 
 impl WorkspaceSpec {
-    pub(crate) fn check(&self) -> Result<(), Fault> {
+    pub(crate) fn check(&self) -> Result<(), SpecError> {
         check_count("spec.namespaces", self.namespaces.len(), 0, limits::WORKSPACE_NAMESPACES_MAX)
     }
 }
 
 impl FailoverPolicySpec {
-    pub(crate) fn check(&self) -> Result<(), Fault> {
+    pub(crate) fn check(&self) -> Result<(), SpecError> {
         check_count("spec.targetRefs", self.target_refs.len(), 1, limits::POLICY_TARGETS_MAX)?;
         check_count("spec.order", self.order.len(), 0, limits::CLUSTERS_MAX)?;
         for (at, cluster) in self.order.iter().enumerate() {
@@ -211,10 +212,10 @@ impl FailoverPolicySpec {
 }
 
 impl AccessPolicySpec {
-    pub(crate) fn check(&self) -> Result<(), Fault> {
+    pub(crate) fn check(&self) -> Result<(), SpecError> {
         check_count("spec.targetRefs", self.target_refs.len(), 1, limits::POLICY_TARGETS_MAX)?;
         check_count("spec.rules", self.rules.len(), 0, limits::POLICY_RULES_MAX)?;
-        if self.action == Action::Deny && self.rules.is_empty() {
+        if self.action == AccessAction::Deny && self.rules.is_empty() {
             let reason = "a DENY policy without rules denies nobody; add a rule (`{}` fits all)";
             return Err(("spec.rules".into(), reason.into()));
         }
@@ -237,7 +238,7 @@ impl AccessOperation {
         self.methods.is_empty() && self.paths.is_empty()
     }
 
-    fn check(&self, field: &str) -> Result<(), Fault> {
+    fn check(&self, field: &str) -> Result<(), SpecError> {
         for (at, method) in self.methods.iter().enumerate() {
             check_method(method).map_err(|reason| (format!("{field}.methods[{at}]"), reason))?;
         }

@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::id::ServiceName;
-use crate::policy::Scope;
+use crate::policy::LimitScope;
 
 /// The parts of a whole limit.
 pub const WHOLE: u32 = 1_000_000;
@@ -23,7 +23,7 @@ pub struct Quota {
 /// A division of all quotas; the newer one counts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Round {
+pub struct QuotaRound {
     /// Of the leader that divided.
     pub term: u64,
     pub number: u64,
@@ -34,7 +34,7 @@ pub struct Round {
 #[serde(rename_all = "camelCase")]
 pub struct Demands {
     /// The newest division that it has.
-    pub seen: Round,
+    pub seen: QuotaRound,
     pub demands: Vec<Demand>,
     /// Releases before format 8 ignore these, and the gateway then keeps an equal share.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -47,7 +47,7 @@ pub struct Demands {
 pub struct PoolDemand {
     #[serde(flatten)]
     pub quota: Quota,
-    pub scope: Scope,
+    pub scope: LimitScope,
     /// Gateways that share the limit, this one too, as its snapshot has them.
     pub sharers: u32,
     /// The busiest buckets: the hash of the caller, and the demand in parts of [`WHOLE`].
@@ -85,16 +85,16 @@ pub struct Demand {
 /// What a gateway is given, for a lease.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Shares {
-    pub round: Round,
-    pub shares: Vec<Share>,
+pub struct QuotaShares {
+    pub round: QuotaRound,
+    pub shares: Vec<QuotaShare>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pooled: Vec<PoolShare>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Share {
+pub struct QuotaShare {
     #[serde(flatten)]
     pub quota: Quota,
     pub part: u32,

@@ -10,14 +10,14 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::GatewayAddress;
 use crate::format::Format;
 use crate::id::{ClusterName, Namespace, ServiceName, Timestamp};
-use crate::import::Traits;
+use crate::import::ImportProperties;
 use crate::service::{self, ServicePort};
 use crate::snapshot::HeadlessEndpoint;
 
 /// All that a cluster's registry states, as far as other clusters may know it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Report {
+pub struct ClusterReport {
     pub cluster: ClusterName,
     /// `None` means that every namespace exists there.
     pub namespaces: Option<Vec<Namespace>>,
@@ -33,7 +33,7 @@ pub struct Report {
 /// By service, the addresses by which a cluster's own workloads reach it, IPv4 first.
 pub type VirtualIps = BTreeMap<ServiceName, Vec<IpAddr>>;
 
-impl Report {
+impl ClusterReport {
     pub fn empty(cluster: ClusterName) -> Self {
         Self {
             cluster,
@@ -91,7 +91,7 @@ impl ReportedService {
 pub struct ReportedExport {
     /// When it was made: the oldest export of a service wins.
     pub since: Timestamp,
-    pub traits: Traits,
+    pub traits: ImportProperties,
 }
 
 /// How many endpoints of a service port are fit to serve, in one cluster.

@@ -21,7 +21,8 @@ use crate::traffic::Rates;
 /// How traffic moves to another backend.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Plan {
+#[schemars(rename = "Plan")]
+pub struct RolloutPlan {
     /// Percent of the traffic, growing, such as `[1, 10, 50, 100]`.
     pub steps: Vec<u8>,
     /// The least time that each step lasts.
@@ -42,9 +43,9 @@ fn requests_default() -> u64 {
     limits::ROLLOUT_REQUESTS_DEFAULT
 }
 
-impl Plan {
+impl RolloutPlan {
     /// What is wrong with it: the field, and why.
-    pub fn fault(&self) -> Option<(&'static str, String)> {
+    pub fn validation_error(&self) -> Option<(&'static str, String)> {
         let is_percent = |percent: &u8| (1..=100).contains(percent);
         let grows = self.steps.windows(2).all(|pair| pair[0] < pair[1]);
         if self.steps.is_empty() || !grows || !self.steps.iter().all(is_percent) {
@@ -53,9 +54,9 @@ impl Plan {
         }
         let bounds = limits::ROLLOUT_STEP_MIN..=limits::ROLLOUT_STEP_MAX;
         if !bounds.contains(&self.every) {
-            let (least, most) = (bounds.start(), bounds.end());
-            let (least, most) = (duration::format(*least), duration::format(*most));
-            return Some(("every", format!("expected {least} to {most}")));
+            let (min, max) = (bounds.start(), bounds.end());
+            let (min, max) = (duration::format(*min), duration::format(*max));
+            return Some(("every", format!("expected {min} to {max}")));
         }
         if self.guards.len() > limits::ROLLOUT_GUARDS_MAX {
             return Some(("guards", format!("expected at most {}", limits::ROLLOUT_GUARDS_MAX)));
@@ -111,21 +112,21 @@ impl FromStr for Guard {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let fault = || {
+        let invalid = || {
             format!(
                 "`{text}` is not a guard: expected such as `errors<1%`, `p95<50ms`, `p99<200ms`"
             )
         };
-        let (figure, bound) = text.split_once('<').ok_or_else(fault)?;
-        let (figure, bound) = (figure.trim(), bound.trim());
-        if figure == "errors" {
-            let below_ppm = bound.strip_suffix('%').and_then(ppm).ok_or_else(fault)?;
+        let (metric, limit) = text.split_once('<').ok_or_else(invalid)?;
+        let (metric, limit) = (metric.trim(), limit.trim());
+        if metric == "errors" {
+            let below_ppm = limit.strip_suffix('%').and_then(ppm).ok_or_else(invalid)?;
             return Ok(Self::Errors { below_ppm });
         }
-        let quantile = Quantile::ALL.into_iter().find(|it| it.as_str() == figure);
-        let quantile = quantile.ok_or_else(fault)?;
-        let below = duration::parse(bound).ok().filter(|below| !below.is_zero());
-        Ok(Self::Latency { quantile, below: below.ok_or_else(fault)? })
+        let quantile = Quantile::ALL.into_iter().find(|it| it.as_str() == metric);
+        let quantile = quantile.ok_or_else(invalid)?;
+        let below = duration::parse(limit).ok().filter(|below| !below.is_zero());
+        Ok(Self::Latency { quantile, below: below.ok_or_else(invalid)? })
     }
 }
 
@@ -177,7 +178,7 @@ pub struct RolloutRequest {
     /// Who is to get the traffic: a service of the same namespace, or a cluster that has the
     /// service.
     pub to: ResourceName,
-    pub plan: Plan,
+    pub plan: RolloutPlan,
     /// The longest that a step may last. If the guards cannot judge the backend by then, the
     /// rollout rolls back. One hour more than `plan.every` by default.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "duration::option")]
@@ -193,7 +194,7 @@ pub struct RolloutRequest {
 /// What a person does with a rollout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub enum Steer {
+pub enum RolloutControl {
     /// No further step; the guards go on watching.
     Pause,
     Resume,
@@ -203,7 +204,7 @@ pub enum Steer {
     Keep,
 }
 
-impl Steer {
+impl RolloutControl {
     pub const ALL: [Self; 4] = [Self::Pause, Self::Resume, Self::Stop, Self::Keep];
 
     /// As it stands in the path of an action.
@@ -220,7 +221,8 @@ impl Steer {
 /// Where a rollout stands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub enum Phase {
+#[schemars(rename = "Phase")]
+pub enum RolloutPhase {
     Running,
     Paused,
     /// The last step held.
@@ -233,7 +235,7 @@ pub enum Phase {
     GivenUp,
 }
 
-impl Phase {
+impl RolloutPhase {
     pub const ALL: [Self; 6] =
         [Self::Running, Self::Paused, Self::Done, Self::WentBack, Self::Stopped, Self::GivenUp];
 
@@ -248,7 +250,7 @@ impl Phase {
         }
     }
 
-    pub fn is_open(self) -> bool {
+    pub fn is_active(self) -> bool {
         match self {
             Self::Running | Self::Paused => true,
             Self::Done | Self::WentBack | Self::Stopped | Self::GivenUp => false,
@@ -264,13 +266,13 @@ pub struct Rollout {
     pub service: ServiceName,
     /// Who is to get its traffic.
     pub to: ResourceName,
-    pub plan: Plan,
+    pub plan: RolloutPlan,
     /// The longest that a step may last; absent if the rollout began before the upgrade to
     /// format 8 was finished.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "duration::option")]
     #[schemars(with = "Option<duration::Text>")]
     pub deadline: Option<Duration>,
-    pub phase: Phase,
+    pub phase: RolloutPhase,
     /// The present step, the first being 1.
     pub step: u32,
     /// The share of `to` at this step.

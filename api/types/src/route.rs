@@ -17,8 +17,8 @@ mod pattern;
 mod retry;
 mod session;
 
-pub use cors::{Cors, Origin};
-pub(crate) use filter::for_fourth;
+pub use cors::{Cors, CorsOrigin};
+pub(crate) use filter::for_format_4;
 pub use filter::{
     HeaderField, HeaderModifier, HttpFilter, HttpFilterKind, PathModifier, Redirect, Rewrite,
     Scheme,
@@ -243,7 +243,7 @@ impl BackendRef {
     }
 }
 
-type Fault = (String, String);
+type FieldError = (String, String);
 
 /// A list has at least and at most so many items.
 pub(crate) fn check_count(
@@ -251,14 +251,14 @@ pub(crate) fn check_count(
     count: usize,
     at_least: usize,
     at_most: usize,
-) -> Result<(), Fault> {
+) -> Result<(), FieldError> {
     if (at_least..=at_most).contains(&count) {
         return Ok(());
     }
     Err((field.into(), format!("has {count} items, expected {at_least} to {at_most}")))
 }
 
-fn check_backends(field: &str, backends: &[BackendRef], at_least: usize) -> Result<(), Fault> {
+fn check_backends(field: &str, backends: &[BackendRef], at_least: usize) -> Result<(), FieldError> {
     check_count(field, backends.len(), at_least, limits::ROUTE_BACKENDS_MAX)?;
     for (at, backend) in backends.iter().enumerate() {
         if backend.weight > limits::ROUTE_WEIGHT_MAX {
@@ -319,7 +319,7 @@ impl HttpRouteSpec {
         self.rules.iter().map(HttpRule::format).max().unwrap_or_default()
     }
 
-    pub(crate) fn check(&self) -> Result<(), Fault> {
+    pub(crate) fn check(&self) -> Result<(), FieldError> {
         check_count("spec.parentRefs", self.parent_refs.len(), 1, limits::ROUTE_PARENTS_MAX)?;
         check_count("spec.rules", self.rules.len(), 1, limits::ROUTE_RULES_MAX)?;
         pattern::check_count(&self.rules)?;
@@ -355,7 +355,7 @@ impl HttpMatch {
         Self { path: self.path.clone().filter(|path| !is_default(path)), ..self.clone() }
     }
 
-    fn check(&self, field: &str) -> Result<(), Fault> {
+    fn check(&self, field: &str) -> Result<(), FieldError> {
         if let Some(path) = &self.path {
             path.check(&format!("{field}.path.value"))?;
         }
@@ -376,7 +376,7 @@ impl HttpMatch {
 }
 
 impl PathMatch {
-    fn check(&self, field: &str) -> Result<(), Fault> {
+    fn check(&self, field: &str) -> Result<(), FieldError> {
         let reason = match self.kind {
             PathMatchKind::RegularExpression => return pattern::check(field, &self.value),
             PathMatchKind::Exact | PathMatchKind::PathPrefix if !self.value.starts_with('/') => {
@@ -422,7 +422,7 @@ impl TcpRouteSpec {
         if is_new { Format::FOURTH } else { Format::FIRST }
     }
 
-    pub(crate) fn check(&self) -> Result<(), Fault> {
+    pub(crate) fn check(&self) -> Result<(), FieldError> {
         check_count("spec.parentRefs", self.parent_refs.len(), 1, limits::ROUTE_PARENTS_MAX)?;
         check_count("spec.rules", self.rules.len(), 1, 1)?;
         check_backends("spec.rules[0].backendRefs", &self.rules[0].backend_refs, 1)
@@ -430,7 +430,7 @@ impl TcpRouteSpec {
 }
 
 impl TlsRouteSpec {
-    pub(crate) fn check(&self) -> Result<(), Fault> {
+    pub(crate) fn check(&self) -> Result<(), FieldError> {
         check_count("spec.parentRefs", self.parent_refs.len(), 1, limits::ROUTE_PARENTS_MAX)?;
         check_count("spec.hostnames", self.hostnames.len(), 1, limits::ROUTE_HOSTNAMES_MAX)?;
         for (at, hostname) in self.hostnames.iter().enumerate() {

@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::format::Format;
 use crate::id::{ClusterName, PortName, ServiceName};
-use crate::import::{Port, Protocol};
+use crate::import::{ImportPort, PortProtocol};
 use crate::owner::Owner;
-use crate::snapshot::UdpPort;
+use crate::snapshot::UdpServicePort;
 
 /// How a port's traffic is treated.
 #[derive(
@@ -68,7 +68,7 @@ impl AppProtocol {
     }
 
     /// What `appProtocol` says in Kubernetes; what is not known is passed as bytes.
-    pub fn stated(app_protocol: &str) -> Self {
+    pub fn from_kubernetes(app_protocol: &str) -> Self {
         match app_protocol {
             "http" => AppProtocol::Http,
             "kubernetes.io/h2c" | "grpc" | "h2c" | "http2" => AppProtocol::Http2,
@@ -78,7 +78,7 @@ impl AppProtocol {
 
     /// What a port's name says where nothing is stated: `http`, `http-api`, `grpc`, `tcp-redis`. A
     /// name is no promise, so that clients may still send what they like.
-    pub fn of_name(port: &str) -> Self {
+    pub fn from_port_name(port: &str) -> Self {
         match port.split('-').next() {
             Some("grpc") if port.starts_with("grpc-web") => AppProtocol::Auto,
             Some("http") => AppProtocol::Auto,
@@ -94,7 +94,7 @@ impl AppProtocol {
     }
 
     /// Whether somebody has said so.
-    pub fn is_stated_http(self) -> bool {
+    pub fn is_declared_http(self) -> bool {
         self.is_http() && self != AppProtocol::Detect
     }
 
@@ -166,7 +166,7 @@ pub struct ServiceStatus {
     pub ports: Vec<ServicePort>,
     /// Ports that it is exported with and that lead nowhere from other clusters.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub not_carried: Vec<PortNotCarried>,
+    pub not_carried: Vec<UnsupportedPort>,
     pub headless: bool,
     /// Whether one caller's address stays with one endpoint (`sessionAffinity: ClientIP`).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -180,8 +180,8 @@ pub struct ServiceStatus {
     pub conflicts: Vec<String>,
 }
 
-impl From<&UdpPort> for ServicePort {
-    fn from(port: &UdpPort) -> Self {
+impl From<&UdpServicePort> for ServicePort {
+    fn from(port: &UdpServicePort) -> Self {
         Self { name: port.name.clone(), port: port.port, app_protocol: AppProtocol::Udp }
     }
 }
@@ -189,25 +189,26 @@ impl From<&UdpPort> for ServicePort {
 /// A port that gateways do not carry between clusters.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct PortNotCarried {
+#[schemars(rename = "PortNotCarried")]
+pub struct UnsupportedPort {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<PortName>,
     /// The number that clients dial, 1 to 65535.
     #[schemars(with = "u16")]
     pub port: std::num::NonZeroU16,
-    pub protocol: Protocol,
+    pub protocol: PortProtocol,
     /// Why, for people.
     pub reason: String,
 }
 
-impl PortNotCarried {
-    pub fn new(port: &Port, reason: &str) -> Self {
-        let Port { name, port, protocol, .. } = port.clone();
+impl UnsupportedPort {
+    pub fn new(port: &ImportPort, reason: &str) -> Self {
+        let ImportPort { name, port, protocol, .. } = port.clone();
         Self { name, port, protocol, reason: reason.into() }
     }
 }
 
-impl fmt::Display for PortNotCarried {
+impl fmt::Display for UnsupportedPort {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { name, port, protocol, reason } = self;
         let name = name.as_ref().map(|name| format!("{name} ")).unwrap_or_default();

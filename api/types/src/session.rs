@@ -28,7 +28,8 @@ impl fmt::Debug for SignIn {
 /// Who is signed in. The session itself is a cookie that scripts cannot read.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct Session {
+#[schemars(rename = "Session")]
+pub struct BrowserSession {
     /// `token:NAME`, as the audit shows it.
     pub actor: String,
     pub expires_at: Timestamp,
@@ -40,7 +41,7 @@ pub struct Session {
     pub version: String,
 }
 
-impl fmt::Debug for Session {
+impl fmt::Debug for BrowserSession {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { actor, expires_at, .. } = self;
         let mut shown = f.debug_struct("Session");

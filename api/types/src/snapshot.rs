@@ -17,10 +17,10 @@ use crate::format::Format;
 use crate::id::{
     ClusterName, Namespace, PortName, ResourceName, Revision, ServiceName, TrustDomain,
 };
-use crate::import::{Conflict, Port, Protocol, Traits};
-use crate::local::Endpoint;
+use crate::import::{Conflict, ImportPort, ImportProperties, PortProtocol};
+use crate::local::LocalEndpoint;
 use crate::map::Map;
-use crate::policy::{AccessOperation, Action, IdentityPattern};
+use crate::policy::{AccessAction, AccessOperation, IdentityPattern};
 use crate::route::{self, HttpFilter, HttpMatch, HttpRetry, Patterns, SessionPersistence};
 use crate::service::{self, ServicePort};
 
@@ -28,14 +28,14 @@ mod addresses;
 mod limit;
 mod traffic;
 
-pub use addresses::{HeldAddress, HeldAddresses};
+pub use addresses::{AssignedAddress, AssignedAddresses};
 pub use limit::{LimitEntry, LimitKey};
-pub use traffic::{FallbackEntry, FaultEntry, ImportanceEntry, Stated, TrafficEntry};
+pub use traffic::{FallbackEntry, FaultEntry, FromPolicy, ImportanceEntry, TrafficEntry};
 
 /// One entry, by what it is about. The name is the entry's identity in deltas.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub enum Entry {
+pub enum SnapshotEntry {
     /// `cluster/CLUSTER`
     Cluster(ClusterEntry),
     /// `names`
@@ -104,7 +104,7 @@ pub struct ServiceEntry {
     pub headless: Option<Vec<HeadlessEndpoint>>,
     /// The UDP ports.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub udp_ports: Vec<UdpPort>,
+    pub udp_ports: Vec<UdpServicePort>,
     /// Whether a caller stays with the endpoint that served it (`sessionAffinity: ClientIP`).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub client_affinity: bool,
@@ -114,11 +114,11 @@ pub struct ServiceEntry {
 impl ServiceEntry {
     /// Whether gateways carry a port that an export states. Agents of earlier releases tell of
     /// ports of UDP by their exports alone.
-    pub fn carries(&self, port: &Port) -> bool {
+    pub fn proxies(&self, port: &ImportPort) -> bool {
         match port.protocol {
-            Protocol::Tcp => true,
-            Protocol::Udp => self.udp_ports.iter().any(|carried| carried.port == port.port),
-            Protocol::Sctp => false,
+            PortProtocol::Tcp => true,
+            PortProtocol::Udp => self.udp_ports.iter().any(|carried| carried.port == port.port),
+            PortProtocol::Sctp => false,
         }
     }
 }
@@ -130,9 +130,9 @@ pub struct ImportEntry {
     pub service: ServiceName,
     pub headless: bool,
     /// As all exports together say.
-    pub traits: Traits,
+    pub traits: ImportProperties,
     /// The clusters that export it, each with the ports that it serves.
-    pub clusters: BTreeMap<ClusterName, Vec<Port>>,
+    pub clusters: BTreeMap<ClusterName, Vec<ImportPort>>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conflicts: Vec<Conflict>,
 }
@@ -140,7 +140,7 @@ pub struct ImportEntry {
 /// A UDP port of a service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct UdpPort {
+pub struct UdpServicePort {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<PortName>,
     pub port: NonZeroU16,
@@ -166,7 +166,7 @@ pub struct HeadlessEndpoint {
 
 impl HeadlessEndpoint {
     /// As its own cluster's agent knows it.
-    pub fn new(cluster: &ClusterName, endpoint: &Endpoint) -> Self {
+    pub fn new(cluster: &ClusterName, endpoint: &LocalEndpoint) -> Self {
         let moved = |ports: &BTreeMap<u16, u16>| {
             let moved = ports.iter().filter(|(port, target)| port != target);
             moved.map(|(port, target)| (*port, *target)).collect()
@@ -236,7 +236,7 @@ pub struct RouteRule {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub filters: Vec<HttpFilter>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub mirrors: Vec<Mirror>,
+    pub mirrors: Vec<MirrorEntry>,
     #[serde(with = "duration::option", default)]
     pub timeout: Option<Duration>,
     /// The same of each attempt at a backend.
@@ -292,14 +292,14 @@ impl RouteRule {
         }
         if reader < Format::FIFTH {
             if self.has_pattern() {
-                self = self.refusing();
+                self = self.into_rejecting();
             }
             // Who cannot bound an attempt bounds all of them by its time.
             self.timeout = self.timeout.into_iter().chain(self.attempt_timeout.take()).min();
             self.retry = None;
             self.session = None;
             self.mirrors.clear();
-            self.filters = route::for_fourth(self.filters);
+            self.filters = route::for_format_4(self.filters);
         }
         if reader < Format::FOURTH {
             self.filters.clear();
@@ -310,7 +310,7 @@ impl RouteRule {
 
     /// Who cannot compare refuses all that might fit: a later rule, to which it would leave it,
     /// could lead to what this one keeps requests from.
-    fn refusing(self) -> Self {
+    fn into_rejecting(self) -> Self {
         Self {
             source: format!("{} (a newer gateway is needed for it)", self.source),
             condition: self.condition.map(|condition| condition.without_patterns()),
@@ -336,7 +336,7 @@ pub struct WeightedBackend {
 /// A service that gets a copy of so many requests of so many.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Mirror {
+pub struct MirrorEntry {
     pub service: ServiceName,
     /// `None` means the port that the client dialled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -355,10 +355,10 @@ pub struct AccessEntry {
 
 impl AccessEntry {
     /// Denies the service to everybody. The policy's name is what refused callers are told.
-    pub fn closed(service: ServiceName) -> Self {
+    pub fn deny_all(service: ServiceName) -> Self {
         let name = "needs-a-newer-gateway".parse().expect("a valid name");
         let everybody = CompiledRule { from: Vec::new(), to: Vec::new() };
-        let policy = CompiledPolicy { name, action: Action::Deny, rules: vec![everybody] };
+        let policy = CompiledPolicy { name, action: AccessAction::Deny, rules: vec![everybody] };
         Self { service, policies: vec![policy] }
     }
 }
@@ -367,7 +367,7 @@ impl AccessEntry {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct CompiledPolicy {
     pub name: ResourceName,
-    pub action: Action,
+    pub action: AccessAction,
     pub rules: Vec<CompiledRule>,
 }
 
@@ -388,34 +388,36 @@ pub struct CompiledSource {
     pub namespaces: Option<Vec<Namespace>>,
 }
 
-impl Entry {
+impl SnapshotEntry {
     /// The entry's name: its identity across revisions.
     pub fn name(&self) -> String {
         match self {
-            Entry::Cluster(entry) => format!("cluster/{}", entry.name),
-            Entry::Names(_) => "names".into(),
-            Entry::Service(entry) => Self::name_of(&entry.name),
-            Entry::Route(entry) => format!("route/{}", entry.service),
-            Entry::Access(entry) => format!("access/{}", entry.service),
-            Entry::Import(entry) => format!("import/{}", entry.service),
-            Entry::Traffic(entry) => format!("traffic/{}", entry.service),
-            Entry::Owners(_) => "owners".into(),
+            SnapshotEntry::Cluster(entry) => format!("cluster/{}", entry.name),
+            SnapshotEntry::Names(_) => "names".into(),
+            SnapshotEntry::Service(entry) => Self::name_of(&entry.name),
+            SnapshotEntry::Route(entry) => format!("route/{}", entry.service),
+            SnapshotEntry::Access(entry) => format!("access/{}", entry.service),
+            SnapshotEntry::Import(entry) => format!("import/{}", entry.service),
+            SnapshotEntry::Traffic(entry) => format!("traffic/{}", entry.service),
+            SnapshotEntry::Owners(_) => "owners".into(),
         }
     }
 
     /// The least format that reads it.
     pub fn format(&self) -> Format {
         match self {
-            Entry::Cluster(entry) => {
+            SnapshotEntry::Cluster(entry) => {
                 entry.gateways.iter().map(GatewayAddress::format).max().unwrap_or_default()
             }
-            Entry::Service(entry) => service::format_of(&entry.ports),
-            Entry::Route(entry) => {
+            SnapshotEntry::Service(entry) => service::format_of(&entry.ports),
+            SnapshotEntry::Route(entry) => {
                 entry.rules.iter().map(RouteRule::format).max().unwrap_or_default()
             }
-            Entry::Traffic(entry) => entry.format(),
-            Entry::Owners(_) => Format::SEVENTH,
-            Entry::Names(_) | Entry::Access(_) | Entry::Import(_) => Format::FIRST,
+            SnapshotEntry::Traffic(entry) => entry.format(),
+            SnapshotEntry::Owners(_) => Format::SEVENTH,
+            SnapshotEntry::Names(_) | SnapshotEntry::Access(_) | SnapshotEntry::Import(_) => {
+                Format::FIRST
+            }
         }
     }
 
@@ -425,41 +427,46 @@ impl Entry {
             return Some(self.clone());
         }
         match self {
-            Entry::Cluster(entry) => {
+            SnapshotEntry::Cluster(entry) => {
                 let gateways = entry.gateways.iter().cloned();
                 let gateways = gateways.map(|gateway| gateway.for_reader(reader)).collect();
-                Some(Entry::Cluster(ClusterEntry { gateways, ..entry.clone() }))
+                Some(SnapshotEntry::Cluster(ClusterEntry { gateways, ..entry.clone() }))
             }
-            Entry::Service(entry) => {
+            SnapshotEntry::Service(entry) => {
                 let ports = entry.ports.iter().cloned();
                 let ports = ports.filter_map(|port| port.for_reader(reader)).collect();
-                Some(Entry::Service(ServiceEntry { ports, ..entry.clone() }))
+                Some(SnapshotEntry::Service(ServiceEntry { ports, ..entry.clone() }))
             }
             // Requests still go to its backends, as they came; redirects are refused there.
-            Entry::Route(entry) => {
+            SnapshotEntry::Route(entry) => {
                 let rules = entry.rules.iter().cloned();
                 let rules = rules.filter_map(|rule| rule.for_reader(reader)).collect();
-                Some(Entry::Route(RouteEntry { rules, ..entry.clone() }))
+                Some(SnapshotEntry::Route(RouteEntry { rules, ..entry.clone() }))
             }
-            Entry::Traffic(entry) => entry.for_reader(reader).map(Box::new).map(Entry::Traffic),
-            Entry::Names(_) | Entry::Access(_) | Entry::Import(_) | Entry::Owners(_) => {
-                self.without_form()
+            SnapshotEntry::Traffic(entry) => {
+                entry.for_reader(reader).map(Box::new).map(SnapshotEntry::Traffic)
             }
+            SnapshotEntry::Names(_)
+            | SnapshotEntry::Access(_)
+            | SnapshotEntry::Import(_)
+            | SnapshotEntry::Owners(_) => self.substitute(),
         }
     }
 
     /// What stands for an entry that the reader's format has no form for. Who may call a service is
     /// never left open: it is denied to everybody. Everything else is left out.
-    pub(crate) fn without_form(&self) -> Option<Self> {
+    pub(crate) fn substitute(&self) -> Option<Self> {
         match self {
-            Entry::Access(entry) => Some(Entry::Access(AccessEntry::closed(entry.service.clone()))),
-            Entry::Cluster(_)
-            | Entry::Names(_)
-            | Entry::Service(_)
-            | Entry::Route(_)
-            | Entry::Import(_)
-            | Entry::Traffic(_)
-            | Entry::Owners(_) => None,
+            SnapshotEntry::Access(entry) => {
+                Some(SnapshotEntry::Access(AccessEntry::deny_all(entry.service.clone())))
+            }
+            SnapshotEntry::Cluster(_)
+            | SnapshotEntry::Names(_)
+            | SnapshotEntry::Service(_)
+            | SnapshotEntry::Route(_)
+            | SnapshotEntry::Import(_)
+            | SnapshotEntry::Traffic(_)
+            | SnapshotEntry::Owners(_) => None,
         }
     }
 
@@ -493,7 +500,10 @@ pub enum Access {
 
 impl Snapshot {
     /// Builds the index; later entries of one name replace earlier ones.
-    pub fn from_entries(revision: Revision, entries: impl IntoIterator<Item = Entry>) -> Self {
+    pub fn from_entries(
+        revision: Revision,
+        entries: impl IntoIterator<Item = SnapshotEntry>,
+    ) -> Self {
         let mut snapshot = Self { revision, ..Self::default() };
         for entry in entries {
             snapshot.insert(entry);
@@ -501,31 +511,31 @@ impl Snapshot {
         snapshot
     }
 
-    pub fn insert(&mut self, entry: Entry) {
+    pub fn insert(&mut self, entry: SnapshotEntry) {
         match entry {
-            Entry::Cluster(entry) => {
+            SnapshotEntry::Cluster(entry) => {
                 self.clusters.insert(entry.name.clone(), entry);
             }
-            Entry::Names(entry) => self.names = Some(entry),
-            Entry::Service(entry) => {
+            SnapshotEntry::Names(entry) => self.names = Some(entry),
+            SnapshotEntry::Service(entry) => {
                 self.services.insert(entry.name.clone(), entry);
             }
-            Entry::Route(mut entry) => {
+            SnapshotEntry::Route(mut entry) => {
                 for rule in &mut entry.rules {
                     rule.patterns = rule.condition.as_ref().map(Patterns::of).unwrap_or_default();
                 }
                 self.routes.insert(entry.service.clone(), entry);
             }
-            Entry::Access(entry) => {
+            SnapshotEntry::Access(entry) => {
                 self.access.insert(entry.service.clone(), Access::Policies(entry));
             }
-            Entry::Import(entry) => {
+            SnapshotEntry::Import(entry) => {
                 self.imports.insert(entry.service.clone(), entry);
             }
-            Entry::Traffic(entry) => {
+            SnapshotEntry::Traffic(entry) => {
                 self.traffic.insert(entry.service.clone(), *entry);
             }
-            Entry::Owners(entry) => self.owners = Some(entry),
+            SnapshotEntry::Owners(entry) => self.owners = Some(entry),
         }
     }
 
@@ -551,19 +561,19 @@ impl Snapshot {
     }
 
     /// The entries again, in the order of their names' kinds.
-    pub fn entries(&self) -> Vec<Entry> {
-        let clusters = self.clusters.values().cloned().map(Entry::Cluster);
-        let names = self.names.iter().cloned().map(Entry::Names);
-        let services = self.services.values().cloned().map(Entry::Service);
-        let routes = self.routes.values().cloned().map(Entry::Route);
+    pub fn entries(&self) -> Vec<SnapshotEntry> {
+        let clusters = self.clusters.values().cloned().map(SnapshotEntry::Cluster);
+        let names = self.names.iter().cloned().map(SnapshotEntry::Names);
+        let services = self.services.values().cloned().map(SnapshotEntry::Service);
+        let routes = self.routes.values().cloned().map(SnapshotEntry::Route);
         let access = self.access.values().filter_map(|access| match access {
-            Access::Policies(entry) => Some(Entry::Access(entry.clone())),
+            Access::Policies(entry) => Some(SnapshotEntry::Access(entry.clone())),
             Access::Unreadable => None,
         });
-        let imports = self.imports.values().cloned().map(Entry::Import);
-        let traffic = self.traffic.values().cloned().map(Box::new).map(Entry::Traffic);
+        let imports = self.imports.values().cloned().map(SnapshotEntry::Import);
+        let traffic = self.traffic.values().cloned().map(Box::new).map(SnapshotEntry::Traffic);
         let entries = clusters.chain(names).chain(services).chain(routes).chain(access);
-        let owners = self.owners.iter().cloned().map(Entry::Owners);
+        let owners = self.owners.iter().cloned().map(SnapshotEntry::Owners);
         entries.chain(imports).chain(traffic).chain(owners).collect()
     }
 }

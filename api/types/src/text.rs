@@ -1,8 +1,8 @@
 //! Text files as people save them. Windows' programs write UTF-16, or UTF-8 with a mark before it.
 
-mod words;
+mod parse_errors;
 
-pub use words::in_our_words;
+pub use parse_errors::humanize_error;
 
 /// The text, or which line cannot be read and what to do.
 pub fn decode(bytes: Vec<u8>) -> Result<String, String> {
@@ -30,7 +30,7 @@ fn decode_utf8(bytes: Vec<u8>) -> Result<String, String> {
 
 /// The first line that a no-break space indents, as a copy from a web page has it: YAML takes it
 /// for content, and complains of something else.
-pub fn odd_indent(text: &str) -> Option<usize> {
+pub fn find_nbsp_indent(text: &str) -> Option<usize> {
     let is_odd = |line: &str| {
         let indent = line.chars().take_while(|letter| letter.is_whitespace());
         indent.into_iter().any(|letter| letter == '\u{a0}')

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::Joiner;
+use crate::cluster::JoinRole;
 use crate::id::{ClusterName, ResourceName};
 
 /// What a join token carries. Its text is `rialto1.` and the JSON of this in base64url.
@@ -13,7 +13,7 @@ pub struct JoinToken {
     pub name: ResourceName,
     /// 32 random bytes in hex; the bridge stores only their SHA-256.
     pub secret: String,
-    pub role: Joiner,
+    pub role: JoinRole,
     pub cluster: Option<ClusterName>,
     /// `HOST:PORT` of the bridge members' gRPC listeners.
     pub bridges: Vec<String>,

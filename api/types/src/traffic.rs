@@ -19,13 +19,13 @@ use crate::format::Format;
 use crate::id::{ClusterName, InstanceId, ServiceName, SpiffeId};
 use crate::limits;
 
-mod carrier;
 mod histogram;
-mod past;
+mod history;
+mod transport;
 
-pub use carrier::{Carried, Carrier, CarrierReason};
 pub use histogram::{BUCKETS, Histogram, quantile_ms};
-pub use past::{Past, PastQuery};
+pub use history::{TrafficHistory, TrafficHistoryQuery};
+pub use transport::{TransportChoice, TransportReason, TunnelTransport};
 
 /// What one gateway counted between two moments, near its callers.
 ///
@@ -33,7 +33,7 @@ pub use past::{Past, PastQuery};
 /// move them; what is missing between two reports is a gap.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Report {
+pub struct TrafficReport {
     /// When the gateway began to count (Unix milliseconds); another number means a restart.
     pub epoch: u64,
     /// Milliseconds from then to the end of the interval.
@@ -41,28 +41,28 @@ pub struct Report {
     /// The interval's length.
     pub span_ms: u64,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub entries: Vec<Entry>,
+    pub entries: Vec<TrafficRecord>,
     /// The sum of what found no place among the entries.
-    #[serde(default, skip_serializing_if = "Counts::is_empty")]
-    pub other: Counts,
+    #[serde(default, skip_serializing_if = "TrafficCounts::is_empty")]
+    pub other: TrafficCounts,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub links: Vec<Link>,
+    pub links: Vec<LinkReport>,
 }
 
 /// What was counted for one caller, service, backend and destination.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Entry {
+pub struct TrafficRecord {
     #[serde(flatten)]
-    pub key: Key,
+    pub key: TrafficKey,
     #[serde(flatten)]
-    pub counts: Counts,
+    pub counts: TrafficCounts,
 }
 
 /// Between whom traffic went, as the gateway near the caller knows it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Key {
+pub struct TrafficKey {
     /// What the caller dialled.
     pub service: ServiceName,
     /// What the route chose; absent if no choice was possible.
@@ -79,7 +79,7 @@ pub struct Key {
 /// HTTP requests and TCP flows, counted when they end; bytes of a TCP flow as they pass.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct Counts {
+pub struct TrafficCounts {
     #[serde(skip_serializing_if = "is_zero")]
     pub requests: u64,
     /// Answers of status 5xx, and what failed on its way.
@@ -109,7 +109,7 @@ pub struct Counts {
     pub unanswered: Histogram,
 }
 
-impl Counts {
+impl TrafficCounts {
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
@@ -133,7 +133,7 @@ impl Counts {
 /// What the carrier measured towards one gateway of another cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Link {
+pub struct LinkReport {
     pub cluster: ClusterName,
     pub gateway: InstanceId,
     pub connections: u32,
@@ -144,7 +144,7 @@ pub struct Link {
     pub packets_lost: u64,
     /// Absent from gateways that have only QUIC.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub carried: Option<Carried>,
+    pub carried: Option<TransportChoice>,
 }
 
 /// Why a report is not taken.
@@ -164,7 +164,7 @@ fn span_max_ms() -> u64 {
     u64::try_from(limits::TRAFFIC_SPAN_MAX.as_millis()).unwrap_or(u64::MAX)
 }
 
-impl Report {
+impl TrafficReport {
     /// Reads a report from its JSON, and believes nothing that cannot be.
     pub fn parse(document: &[u8]) -> Result<Self, Error> {
         let report: Self = serde_json::from_slice(document).map_err(Error::Unreadable)?;
@@ -180,9 +180,10 @@ impl Report {
         if !(1..=span_max_ms()).contains(&report.span_ms) {
             return Err(Error::Span { span_ms: report.span_ms });
         }
-        let inconsistent = |counts: &Counts| {
-            let told = counts.refused_by.values().fold(0, |sum: u64, n| sum.saturating_add(*n));
-            counts.errors.saturating_add(counts.refused) > counts.requests || told > counts.refused
+        let inconsistent = |counts: &TrafficCounts| {
+            let by_code = counts.refused_by.values().fold(0, |sum: u64, n| sum.saturating_add(*n));
+            counts.errors.saturating_add(counts.refused) > counts.requests
+                || by_code > counts.refused
         };
         if let Some(entry) = report.entries.iter().find(|entry| inconsistent(&entry.counts)) {
             return Err(Error::Inconsistent { what: entry.key.service.to_string() });
@@ -213,8 +214,8 @@ impl Report {
 
 /// Without those of newer gateways.
 fn known_codes<'de, D: Deserializer<'de>>(from: D) -> Result<BTreeMap<Code, u64>, D::Error> {
-    let told = BTreeMap::<String, u64>::deserialize(from)?;
-    Ok(told.iter().filter_map(|(code, count)| Some((Code::from_text(code)?, *count))).collect())
+    let by_code = BTreeMap::<String, u64>::deserialize(from)?;
+    Ok(by_code.iter().filter_map(|(code, count)| Some((Code::from_text(code)?, *count))).collect())
 }
 
 /// What gateways that report at present counted lately.
@@ -273,7 +274,8 @@ impl Series {
 /// Somebody who did not tell what it knows: what is shown lacks it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct Gap {
+#[schemars(rename = "Gap")]
+pub struct ReportingGap {
     /// A member of the control plane that does not answer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<InstanceId>,
@@ -291,7 +293,7 @@ pub struct Gap {
 /// Which traffic, and of what time; absent fields choose all.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-pub struct Query {
+pub struct TrafficQuery {
     /// Only what was dialled by this name, `NAMESPACE/NAME`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub service: Option<ServiceName>,
@@ -303,28 +305,28 @@ pub struct Query {
     pub to: Option<ClusterName>,
     /// The time that rates are of, 2s to 5m; 30s by default.
     #[serde(skip_serializing_if = "Option::is_none", with = "duration::option")]
-    #[schemars(with = "Option<duration::Window>")]
+    #[schemars(with = "Option<duration::ShortWindow>")]
     pub over: Option<Duration>,
 }
 
-impl Query {
+impl TrafficQuery {
     /// The time that rates are of.
     pub fn over(&self) -> Result<Duration, Problem> {
-        check_over(self.over.unwrap_or(limits::TRAFFIC_RATES_OVER))
+        check_window(self.over.unwrap_or(limits::TRAFFIC_WINDOW_DEFAULT))
     }
 }
 
 /// What is asked for, if figures go back as far.
-pub fn check_over(over: Duration) -> Result<Duration, Problem> {
-    let bounds = limits::TRAFFIC_STEP..=limits::TRAFFIC_OVER_MAX;
+pub fn check_window(over: Duration) -> Result<Duration, Problem> {
+    let bounds = limits::TRAFFIC_STEP..=limits::TRAFFIC_WINDOW_MAX;
     if bounds.contains(&over) {
         return Ok(over);
     }
     let text = format!("`over` is {}", duration::format(over));
-    let (least, most) = (duration::format(*bounds.start()), duration::format(*bounds.end()));
+    let (min, max) = (duration::format(*bounds.start()), duration::format(*bounds.end()));
     Err(Problem::new(Code::BadQuery, text)
         .with_field("over")
-        .with_expected(format!("{least} to {most}")))
+        .with_expected(format!("{min} to {max}")))
 }
 
 /// What went from one cluster, to one service, in one cluster.
@@ -362,7 +364,7 @@ pub struct LinkRates {
     pub packets_per_second: f64,
     /// By what new flows are carried, and why; absent if the gateway does not tell.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub carried: Option<Carried>,
+    pub carried: Option<TransportChoice>,
     /// How long ago it was measured.
     pub age_ms: u64,
 }
@@ -370,7 +372,8 @@ pub struct LinkRates {
 /// What the gateways of all clusters carry.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct Traffic {
+#[schemars(rename = "Traffic")]
+pub struct TrafficSummary {
     /// The time that `total` and `flows` are of.
     pub over_ms: u64,
     /// Absent if nobody who carries this reported.
@@ -383,7 +386,7 @@ pub struct Traffic {
     pub series: Series,
     pub links: Vec<LinkRates>,
     /// Who did not answer or report: what is shown lacks what only they know.
-    pub gaps: Vec<Gap>,
+    pub gaps: Vec<ReportingGap>,
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde hands the field as a reference")]

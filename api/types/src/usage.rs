@@ -7,20 +7,21 @@ use serde::{Deserialize, Serialize};
 /// leave.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-pub struct Usage {
+#[schemars(rename = "Usage")]
+pub struct EndpointUsage {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cpu_percent: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory_percent: Option<u32>,
 }
 
-impl Usage {
+impl EndpointUsage {
     /// What several endpoints use on average, of those that say so; `None` if none does.
     pub fn mean(endpoints: &[Self]) -> Option<Self> {
         let mean = |part: fn(&Self) -> Option<u32>| {
-            let said = endpoints.iter().filter_map(part);
-            let (count, sum) =
-                said.fold((0, 0), |(count, sum), percent| (count + 1, sum + u64::from(percent)));
+            let reported = endpoints.iter().filter_map(part);
+            let (count, sum) = reported
+                .fold((0, 0), |(count, sum), percent| (count + 1, sum + u64::from(percent)));
             let mean = u64::checked_div(sum, count)?;
             Some(u32::try_from(mean).unwrap_or(u32::MAX))
         };

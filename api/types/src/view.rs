@@ -54,7 +54,8 @@ impl Level {
 /// How many of some things are at which level.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct Proportions {
+#[schemars(rename = "Proportions")]
+pub struct LevelCounts {
     pub healthy: u32,
     pub degraded: u32,
     pub failing: u32,
@@ -63,7 +64,7 @@ pub struct Proportions {
     pub draining: u32,
 }
 
-impl Proportions {
+impl LevelCounts {
     pub fn of(levels: impl IntoIterator<Item = Level>) -> Self {
         let mut proportions = Self::default();
         for level in levels {
@@ -116,7 +117,7 @@ impl Ref {
         Self { kind, namespace: None, name, cluster: None }
     }
 
-    pub fn part(kind: &str, name: &str, cluster: Option<&ClusterName>) -> Self {
+    pub fn component(kind: &str, name: &str, cluster: Option<&ClusterName>) -> Self {
         let cluster = cluster.cloned();
         Self { kind: kind.into(), namespace: None, name: name.into(), cluster }
     }
@@ -131,27 +132,27 @@ impl From<&Key> for Ref {
 
 /// Which view is asked for.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Query {
-    Overview(overview::Query),
-    Services(services::Query),
-    Service(ServiceName, service::Query),
-    Clusters(clusters::Query),
-    Cluster(ClusterName, clusters::Query),
-    Topology(topology::Query),
-    Changes(changes::Query),
+pub enum ViewQuery {
+    Overview(overview::OverviewQuery),
+    Services(services::ServicesQuery),
+    Service(ServiceName, service::ServicePageQuery),
+    Clusters(clusters::ClustersQuery),
+    Cluster(ClusterName, clusters::ClustersQuery),
+    Topology(topology::TopologyQuery),
+    Changes(changes::ChangesQuery),
 }
 
 /// A view, as its query asks.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(untagged)]
-pub enum Answer {
+pub enum ViewResponse {
     Overview(Box<overview::Overview>),
-    Services(Box<services::Services>),
+    Services(Box<services::ServicesView>),
     Service(Box<service::ServicePage>),
     Clusters(Box<clusters::Clusters>),
     Cluster(Box<clusters::ClusterPage>),
     Topology(Box<topology::Topology>),
-    Changes(Box<changes::Changes>),
+    Changes(Box<changes::ChangesView>),
 }
 
 /// The workspace that a filter names: `-` stands for services of no workspace.
@@ -166,7 +167,7 @@ pub enum WorkspaceFilter {
 }
 
 impl WorkspaceFilter {
-    pub fn fits(&self, workspace: Option<&ResourceName>) -> bool {
+    pub fn matches(&self, workspace: Option<&ResourceName>) -> bool {
         match self {
             WorkspaceFilter::None => workspace.is_none(),
             WorkspaceFilter::Named(name) => workspace == Some(name),

@@ -21,7 +21,7 @@ use serde_json::Value;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
-use crate::identity::proof::{self, Proof};
+use crate::identity::proof::{self, AnchorProof};
 use crate::identity::{self, Identity};
 
 /// What a part tells of itself.
@@ -31,12 +31,12 @@ pub trait Admin: Send + Sync + 'static {
 
     /// The same for `/readyz?peers=optional`, without what only other instances of this component
     /// can bring about. An orchestrator that starts them one after another waits for this.
-    fn pending_alone(&self) -> Vec<String> {
+    fn pending_without_peers(&self) -> Vec<String> {
         self.pending()
     }
 
     /// Only control plane nodes that serve the REST API over TLS have one.
-    fn proof(&self, _nonce: &str) -> Option<Proof> {
+    fn proof(&self, _nonce: &str) -> Option<AnchorProof> {
         None
     }
 
@@ -53,20 +53,20 @@ pub trait Admin: Send + Sync + 'static {
 /// Answers for a component that is still waiting for something, and for the component itself once
 /// it runs.
 #[derive(Debug)]
-pub struct Starting<A> {
+pub struct StartupAdmin<A> {
     running: OnceLock<Arc<A>>,
     /// What it waits for, and whether that is another instance of itself.
     waiting: watch::Sender<(String, bool)>,
 }
 
-impl<A> Starting<A> {
+impl<A> StartupAdmin<A> {
     pub fn new(waits_for: &str) -> Self {
         Self { running: OnceLock::new(), waiting: watch::Sender::new((waits_for.into(), false)) }
     }
 
     /// `is_alone` if it has done all that it can do without another instance of itself.
-    pub fn wait_for_peer(&self, what: &str, is_alone: bool) {
-        self.waiting.send_replace((what.into(), is_alone));
+    pub fn wait_for_peer(&self, what: &str, only_peers: bool) {
+        self.waiting.send_replace((what.into(), only_peers));
     }
 
     pub fn run(&self, admin: Arc<A>) {
@@ -74,20 +74,20 @@ impl<A> Starting<A> {
     }
 }
 
-impl<A: Admin> Admin for Starting<A> {
+impl<A: Admin> Admin for StartupAdmin<A> {
     fn pending(&self) -> Vec<String> {
         self.running.get().map_or_else(|| vec![self.waiting.borrow().0.clone()], |it| it.pending())
     }
 
-    fn pending_alone(&self) -> Vec<String> {
+    fn pending_without_peers(&self) -> Vec<String> {
         match self.running.get() {
-            Some(running) => running.pending_alone(),
+            Some(running) => running.pending_without_peers(),
             None if self.waiting.borrow().1 => Vec::new(),
             None => self.pending(),
         }
     }
 
-    fn proof(&self, nonce: &str) -> Option<Proof> {
+    fn proof(&self, nonce: &str) -> Option<AnchorProof> {
         self.running.get()?.proof(nonce)
     }
 
@@ -116,9 +116,9 @@ pub fn encode_metrics(registry: &prometheus_client::registry::Registry) -> Strin
 /// Peers that an identity refused since the start, by reason, as a counter `peers_refused`, and
 /// what is left of its own certificate's life.
 #[derive(Debug)]
-pub struct IdentityFigures(pub Identity);
+pub struct IdentityMetrics(pub Identity);
 
-impl Collector for IdentityFigures {
+impl Collector for IdentityMetrics {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), std::fmt::Error> {
         let help = "Peers refused by what their connection proved, by reason";
         let mut metric =
@@ -157,17 +157,17 @@ async fn source(ConnectInfo(caller): ConnectInfo<SocketAddr>) -> String {
 async fn anchors<A: Admin>(
     State(admin): State<Arc<A>>,
     RawQuery(query): RawQuery,
-) -> Result<Json<Proof>, StatusCode> {
+) -> Result<Json<AnchorProof>, StatusCode> {
     let nonce = query.as_deref().and_then(|query| query.strip_prefix("nonce="));
     admin.proof(nonce.unwrap_or_default()).map(Json).ok_or(StatusCode::NOT_FOUND)
 }
 
 async fn ready<A: Admin>(State(admin): State<Arc<A>>, RawQuery(query): RawQuery) -> Response {
-    let is_alone = query.as_deref() == Some("peers=optional");
-    let pending = if is_alone { admin.pending_alone() } else { admin.pending() };
+    let ignores_peers = query.as_deref() == Some("peers=optional");
+    let pending = if ignores_peers { admin.pending_without_peers() } else { admin.pending() };
     let warning = admin.identity().and_then(|identity| identity.warning(identity::now()));
     if pending.is_empty() {
-        let warning = warning.map(|told| format!("warning: {}: {}\n", told.about, told.text));
+        let warning = warning.map(|it| format!("warning: {}: {}\n", it.about, it.text));
         return format!("ok\n{}", warning.unwrap_or_default()).into_response();
     }
     let mut text = String::from("not ready; waiting for:\n");
@@ -183,7 +183,7 @@ async fn metrics<A: Admin>(State(admin): State<Arc<A>>, headers: HeaderMap) -> R
         accepted.into_iter().any(|value| value.contains(kind))
     };
     let (kind, text) = if accepts("text/plain") && !accepts("application/openmetrics-text") {
-        ("text/plain; version=0.0.4; charset=utf-8", as_plain(&admin.metrics()))
+        ("text/plain; version=0.0.4; charset=utf-8", to_prometheus_text(&admin.metrics()))
     } else {
         ("application/openmetrics-text; version=1.0.0; charset=utf-8", admin.metrics())
     };
@@ -192,7 +192,7 @@ async fn metrics<A: Admin>(State(admin): State<Arc<A>>, headers: HeaderMap) -> R
 
 /// OpenMetrics in the form before it, which names a counter as its samples, and has neither
 /// exemplars nor a last line.
-fn as_plain(text: &str) -> String {
+fn to_prometheus_text(text: &str) -> String {
     let counter = |line: &str| {
         line.strip_prefix("# TYPE ").and_then(|it| it.strip_suffix(" counter")).map(str::to_owned)
     };

@@ -9,29 +9,30 @@ use crate::identity::TrustBundle;
 use crate::limits;
 use http::{Method, Request, StatusCode};
 use rialto_types::api::{
-    Convergence, DrainResult, ExplainRequest, Explanation, History, HistoryEntry, List,
-    MemberRemoved, Precondition, ShiftRequest, Status, TokenReplaced, TokenReplacement, Written,
+    Convergence, DocumentList, DrainResult, ExplainRequest, Explanation, FederationStatus, History,
+    HistoryEntry, MemberRemoved, Precondition, ShiftRequest, TokenReplaced, TokenReplacement,
+    WriteResponse,
 };
 use rialto_types::backup::Backup;
-use rialto_types::check::Checks;
+use rialto_types::check::CheckReport;
 use rialto_types::cluster::{JoinTokenIssued, JoinTokenRequest};
 use rialto_types::duration;
 use rialto_types::error::Problem;
 use rialto_types::fault::{FaultRequest, FaultsChanged};
 use rialto_types::id::{ClusterName, InstanceId, Namespace, Revision, ServiceName};
 use rialto_types::object::{Document, Key, Kind, Resource};
-use rialto_types::rollout::{RolloutRequest, Rollouts, Steer};
+use rialto_types::rollout::{RolloutControl, RolloutRequest, Rollouts};
 use rialto_types::rotation::{RotationRequest, RotationStatus, SealKeyReplaced};
 use rialto_types::session::SignInCode;
-use rialto_types::traffic::{self, Traffic};
+use rialto_types::traffic::{self, TrafficSummary};
 use rialto_types::upgrade::Upgrade;
-use rialto_types::view::services::Services;
+use rialto_types::view::services::ServicesView;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 pub(crate) use connection::exchange;
-pub use connection::{Error as ConnectError, Server, tls_config};
-pub use events::Events;
+pub use connection::{Error as ConnectError, RestEndpoint, tls_config};
+pub use events::WatchEvents;
 
 /// Why a request has no answer to use.
 #[derive(Debug, thiserror::Error)]
@@ -44,7 +45,7 @@ pub enum Error {
     #[error("the bridge at `{server}` did not answer within {} s", .after.as_secs())]
     Timeout { server: String, after: Duration },
     #[error("`{server}` answered {status} with something that is not Rialto's API")]
-    Foreign { server: String, status: StatusCode },
+    UnexpectedResponse { server: String, status: StatusCode },
 }
 
 /// How a write is to happen.
@@ -57,35 +58,39 @@ pub struct WriteOptions {
 
 /// One server, one token.
 #[derive(Debug, Clone)]
-pub struct Client {
-    server: Server,
+pub struct RestClient {
+    server: RestEndpoint,
     token: String,
     timeout: Duration,
 }
 
-type Answer<T> = Result<T, Error>;
+type ClientResult<T> = Result<T, Error>;
 
-impl Client {
-    pub fn new(server: Server, token: String, timeout: Duration) -> Self {
+impl RestClient {
+    pub fn new(server: RestEndpoint, token: String, timeout: Duration) -> Self {
         Self { server, token, timeout }
     }
 
-    pub async fn get(&self, key: &Key) -> Answer<Document> {
+    pub async fn get(&self, key: &Key) -> ClientResult<Document> {
         self.call(Method::GET, &path(key), None::<&()>, &[]).await
     }
 
     /// Every page of a list, as one.
-    pub async fn list(&self, kind: Kind, namespace: Option<&Namespace>) -> Answer<List> {
+    pub async fn list(
+        &self,
+        kind: Kind,
+        namespace: Option<&Namespace>,
+    ) -> ClientResult<DocumentList> {
         let base = match namespace {
             Some(namespace) => format!("/api/v1/namespaces/{namespace}/{}", kind.plural()),
             None => format!("/api/v1/{}", kind.plural()),
         };
-        let mut whole: Option<List> = None;
+        let mut whole: Option<DocumentList> = None;
         let mut next = None;
         loop {
             let mut query = vec![("limit", limits::REST_PAGE_MAX.to_string())];
             query.extend(next.take().map(|token| ("continue", token)));
-            let page: List =
+            let page: DocumentList =
                 self.call(Method::GET, &with_query(&base, &query), None::<&()>, &[]).await?;
             let token = page.continue_token.clone();
             match &mut whole {
@@ -107,7 +112,11 @@ impl Client {
         }
     }
 
-    pub async fn put(&self, resource: &Resource, options: &WriteOptions) -> Answer<Written> {
+    pub async fn put(
+        &self,
+        resource: &Resource,
+        options: &WriteOptions,
+    ) -> ClientResult<WriteResponse> {
         self.put_document(&resource.key(), &resource.to_document(None), options).await
     }
 
@@ -117,12 +126,12 @@ impl Client {
         key: &Key,
         document: &Document,
         options: &WriteOptions,
-    ) -> Answer<Written> {
+    ) -> ClientResult<WriteResponse> {
         let path = with_query(&path(key), &options.query());
         self.call(Method::PUT, &path, Some(document), &options.headers()).await
     }
 
-    pub async fn delete(&self, key: &Key, options: &WriteOptions) -> Answer<Written> {
+    pub async fn delete(&self, key: &Key, options: &WriteOptions) -> ClientResult<WriteResponse> {
         let path = with_query(&path(key), &options.query());
         self.call(Method::DELETE, &path, None::<&()>, &options.headers()).await
     }
@@ -133,7 +142,7 @@ impl Client {
         kind: Kind,
         namespace: Option<&Namespace>,
         since: Option<Revision>,
-    ) -> Answer<Events> {
+    ) -> ClientResult<WatchEvents> {
         let base = match namespace {
             Some(namespace) => format!("/api/v1/namespaces/{namespace}/{}", kind.plural()),
             None => format!("/api/v1/{}", kind.plural()),
@@ -143,16 +152,16 @@ impl Client {
         let request = self.request(Method::GET, &with_query(&base, &query), None::<&()>, &[]);
         let response = self.send(request).await?;
         if response.status().is_success() {
-            return Ok(Events::new(response.into_body()));
+            return Ok(WatchEvents::new(response.into_body()));
         }
-        Err(self.refusal(response).await)
+        Err(self.error_from(response).await)
     }
 
     pub async fn create_token(
         &self,
         request: &JoinTokenRequest,
         reason: Option<String>,
-    ) -> Answer<JoinTokenIssued> {
+    ) -> ClientResult<JoinTokenIssued> {
         let options = WriteOptions { reason, ..WriteOptions::default() };
         let path = with_query("/api/v1/jointokens", &options.query());
         self.call(Method::POST, &path, Some(request), &[]).await
@@ -163,7 +172,7 @@ impl Client {
         cluster: &ClusterName,
         drained: bool,
         options: &WriteOptions,
-    ) -> Answer<DrainResult> {
+    ) -> ClientResult<DrainResult> {
         let verb = if drained { "drain" } else { "undrain" };
         let path = with_query(&format!("/api/v1/clusters/{cluster}:{verb}"), &options.query());
         self.call(Method::POST, &path, None::<&()>, &[]).await
@@ -174,7 +183,7 @@ impl Client {
         parent: &ServiceName,
         request: &ShiftRequest,
         options: &WriteOptions,
-    ) -> Answer<Written> {
+    ) -> ClientResult<WriteResponse> {
         let base =
             format!("/api/v1/namespaces/{}/services/{}:shift", parent.namespace, parent.name);
         self.call(Method::POST, &with_query(&base, &options.query()), Some(request), &[]).await
@@ -186,23 +195,23 @@ impl Client {
         parent: &ServiceName,
         request: &RolloutRequest,
         options: &WriteOptions,
-    ) -> Answer<Written> {
+    ) -> ClientResult<WriteResponse> {
         let base = format!("/api/v1/namespaces/{}/rollouts/{}", parent.namespace, parent.name);
         self.call(Method::PUT, &with_query(&base, &options.query()), Some(request), &[]).await
     }
 
-    pub async fn steer_rollout(
+    pub async fn control_rollout(
         &self,
         parent: &ServiceName,
-        steer: Steer,
+        steer: RolloutControl,
         options: &WriteOptions,
-    ) -> Answer<Written> {
+    ) -> ClientResult<WriteResponse> {
         let ServiceName { namespace, name } = parent;
         let base = format!("/api/v1/namespaces/{namespace}/rollouts/{name}:{}", steer.as_str());
         self.call(Method::POST, &with_query(&base, &options.query()), None::<&()>, &[]).await
     }
 
-    pub async fn rollouts(&self) -> Answer<Rollouts> {
+    pub async fn rollouts(&self) -> ClientResult<Rollouts> {
         self.call(Method::GET, "/api/v1/rollouts", None::<&()>, &[]).await
     }
 
@@ -212,24 +221,28 @@ impl Client {
         service: &ServiceName,
         request: Option<&FaultRequest>,
         options: &WriteOptions,
-    ) -> Answer<FaultsChanged> {
+    ) -> ClientResult<FaultsChanged> {
         let base = format!("/api/v1/namespaces/{}/faults/{}", service.namespace, service.name);
         let method = if request.is_some() { Method::PUT } else { Method::DELETE };
         self.call(method, &with_query(&base, &options.query()), request, &[]).await
     }
 
-    pub async fn revert(&self, to: Revision, options: &WriteOptions) -> Answer<HistoryEntry> {
+    pub async fn revert(&self, to: Revision, options: &WriteOptions) -> ClientResult<HistoryEntry> {
         let path = with_query(&format!("/api/v1/revisions/{to}:revert"), &options.query());
         self.call(Method::POST, &path, None::<&()>, &[]).await
     }
 
     /// Takes back what one revision changed, and nothing else.
-    pub async fn undo(&self, revision: Revision, options: &WriteOptions) -> Answer<HistoryEntry> {
+    pub async fn undo(
+        &self,
+        revision: Revision,
+        options: &WriteOptions,
+    ) -> ClientResult<HistoryEntry> {
         let path = with_query(&format!("/api/v1/revisions/{revision}:undo"), &options.query());
         self.call(Method::POST, &path, None::<&()>, &[]).await
     }
 
-    pub async fn history(&self, count: usize) -> Answer<History> {
+    pub async fn history(&self, count: usize) -> ClientResult<History> {
         let path = with_query("/api/v1/history", &[("limit", count.to_string())]);
         self.call(Method::GET, &path, None::<&()>, &[]).await
     }
@@ -238,7 +251,7 @@ impl Client {
         &self,
         name: &InstanceId,
         options: &WriteOptions,
-    ) -> Answer<MemberRemoved> {
+    ) -> ClientResult<MemberRemoved> {
         let path = with_query(&format!("/api/v1/members/{name}"), &options.query());
         self.call(Method::DELETE, &path, None::<&()>, &[]).await
     }
@@ -248,28 +261,28 @@ impl Client {
         &self,
         replacement: &TokenReplacement,
         options: &WriteOptions,
-    ) -> Answer<TokenReplaced> {
+    ) -> ClientResult<TokenReplaced> {
         let path = with_query("/api/v1/administrator/token", &options.query());
         self.call(Method::POST, &path, Some(replacement), &[]).await
     }
 
     /// Whether the release before can still be started, and what each member reads.
-    pub async fn upgrade(&self) -> Answer<Upgrade> {
+    pub async fn upgrade(&self) -> ClientResult<Upgrade> {
         self.call(Method::GET, "/api/v1/upgrade", None::<&()>, &[]).await
     }
 
     /// The release before does not start from then on.
-    pub async fn finish_upgrade(&self, options: &WriteOptions) -> Answer<Upgrade> {
+    pub async fn finish_upgrade(&self, options: &WriteOptions) -> ClientResult<Upgrade> {
         let path = with_query("/api/v1/upgrade/finish", &options.query());
         self.call(Method::POST, &path, None::<&()>, &[]).await
     }
 
     /// Everything that the control plane holds, keys included.
-    pub async fn backup(&self) -> Answer<Backup> {
+    pub async fn backup(&self) -> ClientResult<Backup> {
         self.call(Method::POST, "/api/v1/backup", None::<&()>, &[]).await
     }
 
-    pub async fn check(&self) -> Answer<Checks> {
+    pub async fn check(&self) -> ClientResult<CheckReport> {
         self.call(Method::GET, "/api/v1/check", None::<&()>, &[]).await
     }
 
@@ -277,12 +290,12 @@ impl Client {
         &self,
         request: &RotationRequest,
         options: &WriteOptions,
-    ) -> Answer<RotationStatus> {
+    ) -> ClientResult<RotationStatus> {
         let path = with_query("/api/v1/rotations", &options.query());
         self.call(Method::POST, &path, Some(request), &[]).await
     }
 
-    pub async fn replace_seal_key(&self, options: &WriteOptions) -> Answer<SealKeyReplaced> {
+    pub async fn replace_seal_key(&self, options: &WriteOptions) -> ClientResult<SealKeyReplaced> {
         let path = with_query("/api/v1/sealing-key", &options.query());
         self.call(Method::POST, &path, None::<&()>, &[]).await
     }
@@ -292,22 +305,22 @@ impl Client {
         self.server.trust(bundle);
     }
 
-    pub async fn status(&self) -> Answer<Status> {
+    pub async fn status(&self) -> ClientResult<FederationStatus> {
         self.call(Method::GET, "/api/v1/status", None::<&()>, &[]).await
     }
 
-    pub async fn convergence(&self, revision: Option<Revision>) -> Answer<Convergence> {
+    pub async fn convergence(&self, revision: Option<Revision>) -> ClientResult<Convergence> {
         let query: Vec<_> =
             revision.into_iter().map(|revision| ("revision", revision.to_string())).collect();
         let path = with_query("/api/v1/convergence", &query);
         self.call(Method::GET, &path, None::<&()>, &[]).await
     }
 
-    pub async fn explain(&self, request: &ExplainRequest) -> Answer<Explanation> {
+    pub async fn explain(&self, request: &ExplainRequest) -> ClientResult<Explanation> {
         self.call(Method::POST, "/api/v1/explain", Some(request), &[]).await
     }
 
-    pub async fn traffic(&self, query: &traffic::Query) -> Answer<Traffic> {
+    pub async fn traffic(&self, query: &traffic::TrafficQuery) -> ClientResult<TrafficSummary> {
         let pairs = [
             ("service", query.service.as_ref().map(ToString::to_string)),
             ("from", query.from.as_ref().map(ToString::to_string)),
@@ -320,7 +333,7 @@ impl Client {
     }
 
     /// One page of the services whose name contains `search`, those with most errors first.
-    pub async fn services_by_errors(&self, search: &str) -> Answer<Services> {
+    pub async fn services_by_errors(&self, search: &str) -> ClientResult<ServicesView> {
         let limit = limits::REST_PAGE_MAX.to_string();
         let query = [("search", search.into()), ("sort", "errors".into()), ("limit", limit)];
         let path = with_query("/api/v1/views/services", &query);
@@ -328,11 +341,11 @@ impl Client {
     }
 
     /// A one-use code to sign a browser in with.
-    pub async fn create_sign_in_code(&self) -> Answer<SignInCode> {
+    pub async fn create_sign_in_code(&self) -> ClientResult<SignInCode> {
         self.call(Method::POST, "/api/v1/session/codes", None::<&()>, &[]).await
     }
 
-    pub fn server(&self) -> &Server {
+    pub fn server(&self) -> &RestEndpoint {
         &self.server
     }
 
@@ -342,15 +355,15 @@ impl Client {
         path: &str,
         body: Option<&impl Serialize>,
         headers: &[(&'static str, String)],
-    ) -> Answer<T> {
+    ) -> ClientResult<T> {
         let response = self.send(self.request(method, path, body, headers)).await?;
         let status = response.status();
         if !status.is_success() {
-            return Err(self.refusal(response).await);
+            return Err(self.error_from(response).await);
         }
         let bytes = self.body(response).await?;
         serde_json::from_slice(&bytes)
-            .map_err(|_| Error::Foreign { server: self.server.to_string(), status })
+            .map_err(|_| Error::UnexpectedResponse { server: self.server.to_string(), status })
     }
 
     fn request(
@@ -381,7 +394,7 @@ impl Client {
     async fn send(
         &self,
         request: Request<String>,
-    ) -> Answer<http::Response<hyper::body::Incoming>> {
+    ) -> ClientResult<http::Response<hyper::body::Incoming>> {
         let server = || self.server.to_string();
         match tokio::time::timeout(self.timeout, self.server.send(request)).await {
             Ok(sent) => sent.map_err(|source| Error::Unreachable { server: server(), source }),
@@ -389,22 +402,24 @@ impl Client {
         }
     }
 
-    async fn body(&self, response: http::Response<hyper::body::Incoming>) -> Answer<Vec<u8>> {
+    async fn body(&self, response: http::Response<hyper::body::Incoming>) -> ClientResult<Vec<u8>> {
         let status = response.status();
         let collecting = http_body_util::BodyExt::collect(response.into_body());
         match tokio::time::timeout(self.timeout, collecting).await {
             Ok(Ok(collected)) => Ok(collected.to_bytes().to_vec()),
-            Ok(Err(_)) => Err(Error::Foreign { server: self.server.to_string(), status }),
+            Ok(Err(_)) => {
+                Err(Error::UnexpectedResponse { server: self.server.to_string(), status })
+            }
             Err(_) => Err(Error::Timeout { server: self.server.to_string(), after: self.timeout }),
         }
     }
 
-    async fn refusal(&self, response: http::Response<hyper::body::Incoming>) -> Error {
+    async fn error_from(&self, response: http::Response<hyper::body::Incoming>) -> Error {
         let status = response.status();
         match self.body(response).await {
             Ok(bytes) => match serde_json::from_slice::<Problem>(&bytes) {
                 Ok(problem) => Error::Refused(Box::new(problem)),
-                Err(_) => Error::Foreign { server: self.server.to_string(), status },
+                Err(_) => Error::UnexpectedResponse { server: self.server.to_string(), status },
             },
             Err(error) => error,
         }

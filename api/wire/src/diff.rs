@@ -17,7 +17,7 @@ pub fn unified(
     after: Option<&Document>,
 ) -> Result<String, Error> {
     let text = |document: Option<&Document>| match document {
-        Some(document) => serde_saphyr::to_string(&intent(document))
+        Some(document) => serde_saphyr::to_string(&desired_state(document))
             .map_err(|source| Error { name: name.to_string(), source }),
         None => Ok(String::new()),
     };
@@ -38,12 +38,12 @@ pub fn unified(
 }
 
 /// The same as text to show; what cannot be written says so in its place.
-pub fn shown(name: &str, before: Option<&Document>, after: Option<&Document>) -> String {
+pub fn unified_or_error(name: &str, before: Option<&Document>, after: Option<&Document>) -> String {
     unified(name, before, after).unwrap_or_else(|error| format!("{error}\n"))
 }
 
 /// The document without what only the server sets: it would differ each time.
-fn intent(document: &Document) -> Document {
+fn desired_state(document: &Document) -> Document {
     let metadata = &document.metadata;
     Document {
         metadata: Metadata {

@@ -31,14 +31,14 @@ use crate::grpc::{
     status_problem,
 };
 use crate::identity::{
-    self, Expected, Fingerprint, KeyRequest, Svid, TrustBundle, bundle, file, key, svid,
+    self, ExpectedPeer, Fingerprint, KeyRequest, Svid, TrustBundle, bundle, file, key, svid,
 };
 use crate::subscribe::Backoff;
 use crate::transport;
 
 mod renewal;
 
-pub use renewal::{keep_renewed, put_in_service};
+pub use renewal::{install, keep_renewed};
 
 /// Why an identity could not be had or kept.
 #[derive(Debug, thiserror::Error)]
@@ -52,9 +52,9 @@ pub enum Error {
     #[error("an anchor that came is not valid")]
     Anchor(#[source] bundle::Error),
     #[error("`{0}` is not an identity that we may have")]
-    Foreign(String),
+    WrongIdentity(String),
     #[error("the folder of the identity cannot be used; is it ours, and the disk not full?")]
-    Folder(#[source] file::Error),
+    Dir(#[source] file::Error),
     #[error("`{0}` is damaged; remove the folder and join again")]
     Damaged(PathBuf),
     #[error("the agent's `anchor` is {0:?}; expected the 64 hex digits of its cluster's anchor")]
@@ -96,14 +96,17 @@ pub struct AgentService {
 
 /// Where a part that has no certificate asks for its first one.
 #[derive(Debug, Clone)]
-pub enum Introducer {
+pub enum BootstrapSource {
     Socket(PathBuf),
     Service(AgentService),
 }
 
-impl Introducer {
+impl BootstrapSource {
     /// From the settings of a part, of which exactly one is set.
-    pub fn of(socket: Option<&PathBuf>, service: Option<&AgentService>) -> Result<Self, NoAgent> {
+    pub fn from_config(
+        socket: Option<&PathBuf>,
+        service: Option<&AgentService>,
+    ) -> Result<Self, NoAgent> {
         match (socket, service) {
             (Some(path), None) => Ok(Self::Socket(path.clone())),
             (None, Some(service)) => Ok(Self::Service(service.clone())),
@@ -126,7 +129,7 @@ impl Introducer {
                         service.anchor.parse().map_err(|_| Error::Pin(service.anchor.clone()))?,
                     );
                 }
-                let agent = Expected::Part { domain, role: Role::Agent };
+                let agent = ExpectedPeer::Component { domain, role: Role::Agent };
                 Ok(transport::connect_pinned(vec![service.address.clone()], pins, agent))
             }
         }
@@ -146,7 +149,7 @@ impl Introducer {
 /// Where a part's counterparts are.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Contacts {
+pub struct PeerAddresses {
     /// `None` for members of the control plane.
     pub cluster: Option<ClusterName>,
     /// `HOST:PORT` of the bridge's gRPC listeners.
@@ -160,16 +163,16 @@ pub struct Contacts {
 pub struct Enrolled {
     pub svid: Svid,
     pub bundle: TrustBundle,
-    pub contacts: Contacts,
+    pub contacts: PeerAddresses,
 }
 
 /// The folder in which a part keeps its identity: `identity.pem`, `anchors.pem`, `contacts.json`.
 #[derive(Debug, Clone)]
-pub struct Folder {
+pub struct IdentityDir {
     path: PathBuf,
 }
 
-impl Folder {
+impl IdentityDir {
     pub fn new(path: impl Into<PathBuf>) -> Self {
         Self { path: path.into() }
     }
@@ -177,13 +180,13 @@ impl Folder {
     /// What was kept; `None` before the part has joined.
     pub fn load(&self) -> Result<Option<Enrolled>, Error> {
         let svid = match Svid::load(&self.file("identity.pem")) {
-            Err(error) if error.is_absent() => return Ok(None),
+            Err(error) if error.is_not_found() => return Ok(None),
             svid => svid.map_err(Error::Svid)?,
         };
         let bundle = TrustBundle::load(&self.file("anchors.pem")).map_err(Error::Anchor)?;
         let path = self.file("contacts.json");
         let bytes = file::read_private(&path, limits::CONTACTS_FILE_BYTES_MAX);
-        let contacts = serde_json::from_slice(&bytes.map_err(Error::Folder)?);
+        let contacts = serde_json::from_slice(&bytes.map_err(Error::Dir)?);
         let contacts = contacts.map_err(|_| Error::Damaged(path))?;
         Ok(Some(Enrolled { svid, bundle, contacts }))
     }
@@ -191,7 +194,7 @@ impl Folder {
     /// Keeps an identity; the certificate comes last, because its presence says that all is there.
     pub fn store(&self, enrolled: &Enrolled) -> Result<(), Error> {
         let make = |source| file::Error::Write { path: self.path.clone(), source };
-        std::fs::create_dir_all(&self.path).map_err(make).map_err(Error::Folder)?;
+        std::fs::create_dir_all(&self.path).map_err(make).map_err(Error::Dir)?;
         self.store_contacts(&enrolled.contacts)?;
         self.store_keys(&enrolled.svid, &enrolled.bundle)
     }
@@ -202,9 +205,9 @@ impl Folder {
     }
 
     /// Keeps where the counterparts are.
-    pub fn store_contacts(&self, contacts: &Contacts) -> Result<(), Error> {
+    pub fn store_contacts(&self, contacts: &PeerAddresses) -> Result<(), Error> {
         let contacts = serde_json::to_vec(contacts).expect("text keys only");
-        file::write_private(&self.file("contacts.json"), &contacts).map_err(Error::Folder)
+        file::write_private(&self.file("contacts.json"), &contacts).map_err(Error::Dir)
     }
 
     /// The name of the join token that brought this identity; empty if it is not known.
@@ -217,7 +220,7 @@ impl Folder {
     pub fn store_joined(&self, enrolled: &Enrolled, token: &JoinToken) -> Result<(), Error> {
         self.store(enrolled)?;
         let name = token.name.as_str().as_bytes();
-        file::write_private(&self.file(JOINED_BY), name).map_err(Error::Folder)
+        file::write_private(&self.file(JOINED_BY), name).map_err(Error::Dir)
     }
 
     /// The identity as named contents, to keep it elsewhere as well; `None` before there is one.
@@ -226,8 +229,8 @@ impl Folder {
         for name in FILES {
             match file::read_private(&self.file(name), limits::REST_BODY_BYTES_MAX as u64) {
                 Ok(bytes) => contents.insert(name.to_owned(), bytes),
-                Err(error) if error.is_absent() => return Ok(None),
-                Err(error) => return Err(Error::Folder(error)),
+                Err(error) if error.is_not_found() => return Ok(None),
+                Err(error) => return Err(Error::Dir(error)),
             };
         }
         let joined_by = Some(self.joined_by()).filter(|name| !name.is_empty());
@@ -241,10 +244,10 @@ impl Folder {
             return Ok(false);
         }
         let make = |source| file::Error::Write { path: self.path.clone(), source };
-        std::fs::create_dir_all(&self.path).map_err(make).map_err(Error::Folder)?;
+        std::fs::create_dir_all(&self.path).map_err(make).map_err(Error::Dir)?;
         for name in [JOINED_BY].into_iter().chain(FILES) {
             let Some(bytes) = contents.get(name) else { continue };
-            file::write_private(&self.file(name), bytes).map_err(Error::Folder)?;
+            file::write_private(&self.file(name), bytes).map_err(Error::Dir)?;
         }
         Ok(true)
     }
@@ -269,7 +272,7 @@ pub async fn redeem(
         Error::Refused(Box::new(Problem::new(Code::TokenMalformed, "its fingerprint is not one")))
     };
     let fingerprint: Fingerprint = token.fingerprint.parse().map_err(|_| malformed())?;
-    let member = Expected::Part { domain: bridge_trust_domain(), role: Role::Member };
+    let member = ExpectedPeer::Component { domain: bridge_trust_domain(), role: Role::Member };
     let request = KeyRequest::new().map_err(Error::Key)?;
     let channel = transport::connect_pinned(token.bridges.clone(), vec![fingerprint], member);
     let client = JoinClient::new(channel);
@@ -279,85 +282,88 @@ pub async fn redeem(
         certificate_request: request.csr().to_vec().into(),
         id: id.to_string(),
         address: address.to_owned(),
-        format: Format::OWN.into(),
+        format: Format::CURRENT.into(),
     };
-    let mut credentials = persist(|| {
+    let mut credentials = retry(|| {
         let (mut client, message) = (client.clone(), message.clone());
         async move { client.redeem(message).await }
     })
     .await?;
     let member = credentials.member.take();
     let domain = token.cluster.as_ref().map_or_else(bridge_trust_domain, trust_domain);
-    let contacts =
-        Contacts { cluster: token.cluster.clone(), bridges: token.bridges.clone(), agent: None };
+    let contacts = PeerAddresses {
+        cluster: token.cluster.clone(),
+        bridges: token.bridges.clone(),
+        agent: None,
+    };
     let enrolled = enroll(request, credentials, contacts)?;
     let is_ours = enrolled.svid.id().trust_domain() == domain
-        && enrolled.svid.id().as_part().is_some_and(|(role, _)| role == token.role.role());
+        && enrolled.svid.id().as_component().is_some_and(|(role, _)| role == token.role.role());
     if !is_ours {
-        return Err(Error::Foreign(enrolled.svid.id().to_string()));
+        return Err(Error::WrongIdentity(enrolled.svid.id().to_string()));
     }
     Ok((enrolled, member))
 }
 
 /// A gateway's or DNS proxy's first certificate, from its agent. Waits while the agent does not
 /// answer.
-pub async fn first(
-    introducer: &Introducer,
+pub async fn bootstrap(
+    source: &BootstrapSource,
     role: Role,
     id: &InstanceId,
 ) -> Result<Enrolled, Error> {
     let request = KeyRequest::new().map_err(Error::Key)?;
-    introducer.channel()?;
+    source.channel()?;
     let message = FirstRequest {
         role: role.to_string(),
         id: id.to_string(),
         certificate_request: request.csr().to_vec().into(),
         service_account_token: String::new(),
     };
-    let local = persist(|| {
+    let local = retry(|| {
         let mut message = message.clone();
         async move {
             // A new channel for each attempt, because the file with the anchors may have changed.
-            let channel = introducer.channel().map_err(|it| Status::internal(it.to_string()))?;
+            let channel = source.channel().map_err(|it| Status::internal(it.to_string()))?;
             let mut client = LocalJoinClient::new(channel);
             message.service_account_token =
-                introducer.token().map_err(|problem| problem_status(&problem))?;
+                source.token().map_err(|problem| problem_status(&problem))?;
             client.first(message).await
         }
     })
     .await?;
-    let foreign = || Error::Foreign(local.cluster.clone());
+    let foreign = || Error::WrongIdentity(local.cluster.clone());
     let cluster: ClusterName = local.cluster.parse().map_err(|_| foreign())?;
-    let expected = SpiffeId::part(&trust_domain(&cluster), role, id);
-    let contacts = Contacts {
+    let expected = SpiffeId::component(&trust_domain(&cluster), role, id);
+    let contacts = PeerAddresses {
         cluster: Some(cluster),
         bridges: Vec::new(),
         agent: Some(local.agent.clone()).filter(|agent| !agent.is_empty()),
     };
     let enrolled = enroll(request, local.credentials.unwrap_or_default(), contacts)?;
     if *enrolled.svid.id() != expected {
-        return Err(Error::Foreign(enrolled.svid.id().to_string()));
+        return Err(Error::WrongIdentity(enrolled.svid.id().to_string()));
     }
     Ok(enrolled)
 }
 
 /// The identity kept in `folder`, or the first one from the agent; one that nobody believes any
 /// more, `grace` after its end, is replaced there too.
-pub async fn through_agent(
-    folder: &Folder,
-    introducer: &Introducer,
+pub async fn load_or_bootstrap(
+    dir: &IdentityDir,
+    source: &BootstrapSource,
     role: Role,
     id: &InstanceId,
     grace: Duration,
 ) -> Result<Enrolled, Error> {
-    if let Some(kept) = folder.load()? {
-        let is_same = kept.svid.id().as_part() == Some((role, id.clone()));
-        if is_same && !kept.svid.is_useless(identity::now(), grace) {
-            return Ok(kept);
+    if let Some(stored) = dir.load()? {
+        let is_same = stored.svid.id().as_component() == Some((role, id.clone()));
+        if is_same && !stored.svid.is_past_grace(identity::now(), grace) {
+            return Ok(stored);
         }
     }
-    let enrolled = first(introducer, role, id).await?;
-    folder.store(&enrolled)?;
+    let enrolled = bootstrap(source, role, id).await?;
+    dir.store(&enrolled)?;
     Ok(enrolled)
 }
 
@@ -372,14 +378,14 @@ pub async fn renew_at_agent(channel: Channel, csr: Vec<u8>) -> Result<Credential
 fn enroll(
     request: KeyRequest,
     credentials: Credentials,
-    mut contacts: Contacts,
+    mut contacts: PeerAddresses,
 ) -> Result<Enrolled, Error> {
     let chain = credentials.chain.iter().map(|der| der.to_vec()).collect();
     let svid = request.into_svid(chain).map_err(Error::Svid)?;
     let mut bundle = TrustBundle::default();
     for anchor in &credentials.anchors {
         let domain = anchor.trust_domain.parse();
-        let domain = domain.map_err(|_| Error::Foreign(anchor.trust_domain.clone()))?;
+        let domain = domain.map_err(|_| Error::WrongIdentity(anchor.trust_domain.clone()))?;
         bundle.insert(&domain, &anchor.certificate).map_err(Error::Anchor)?;
     }
     if !credentials.bridges.is_empty() {
@@ -389,12 +395,12 @@ fn enroll(
 }
 
 /// Calls until there is an answer that more calls would not change.
-async fn persist<T, F>(mut call: impl FnMut() -> F) -> Result<T, Error>
+async fn retry<T, F>(mut call: impl FnMut() -> F) -> Result<T, Error>
 where
     F: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
 {
     let mut backoff = Backoff::default();
-    let mut is_told = false;
+    let mut is_logged = false;
     loop {
         let problem = match call().await {
             Ok(response) => return Ok(response.into_inner()),
@@ -403,7 +409,7 @@ where
         if !problem.code.is_retryable() {
             return Err(Error::Refused(Box::new(problem)));
         }
-        if !std::mem::replace(&mut is_told, true) {
+        if !std::mem::replace(&mut is_logged, true) {
             tracing::warn!(%problem, "no certificate yet; trying until there is one");
         }
         tokio::time::sleep(backoff.next(rand::random())).await;

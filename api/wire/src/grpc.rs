@@ -10,7 +10,7 @@
 
 mod convert;
 
-pub use convert::{Fault, delta_entry, problem_status, status_problem};
+pub use convert::{MessageError, delta_entry, problem_status, status_problem};
 
 tonic::include_proto!("rialto.v1");
 

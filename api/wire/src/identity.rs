@@ -24,18 +24,18 @@
 
 pub mod bundle;
 pub mod crypto;
+mod disk_errors;
 pub mod file;
 pub mod fingerprint;
+pub mod host_cert;
 pub mod issuer;
 pub mod key;
-pub mod named;
 pub mod peer;
 mod pem;
 pub mod proof;
 pub mod svid;
 pub mod tls;
 pub mod token;
-mod unkept;
 mod x509;
 
 use std::collections::BTreeMap;
@@ -54,13 +54,13 @@ use rustls::pki_types::CertificateDer;
 use tokio::sync::watch;
 
 pub use bundle::TrustBundle;
+pub use disk_errors::DiskErrors;
 pub use fingerprint::Fingerprint;
+pub use host_cert::CertificateFiles;
 pub use issuer::Issuer;
 pub use key::KeyRequest;
-pub use named::CertificateFiles;
 pub use svid::Svid;
-pub use tls::Clients;
-pub use unkept::Unkept;
+pub use tls::ClientAuth;
 
 /// The wall clock, which decides whether a certificate is valid.
 pub fn now() -> Timestamp {
@@ -70,35 +70,35 @@ pub fn now() -> Timestamp {
 
 /// Which peer is wanted: the identity must be proved and also be this.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Expected {
+pub enum ExpectedPeer {
     /// Whoever an anchor of its trust domain vouches for.
     Anyone,
     /// A part with this role, of any trust domain in the bundle.
     Role(Role),
     /// A part with this role in this trust domain: the gateways of one cluster, for example.
-    Part { domain: TrustDomain, role: Role },
+    Component { domain: TrustDomain, role: Role },
     /// This identity alone.
     Exactly(SpiffeId),
 }
 
-impl Expected {
-    pub fn admits(&self, id: &SpiffeId) -> bool {
-        let role_is = |role: Role| id.as_part().is_some_and(|(found, _)| found == role);
+impl ExpectedPeer {
+    pub fn matches(&self, id: &SpiffeId) -> bool {
+        let role_is = |role: Role| id.as_component().is_some_and(|(found, _)| found == role);
         match self {
             Self::Anyone => true,
             Self::Role(role) => role_is(*role),
-            Self::Part { domain, role } => role_is(*role) && id.trust_domain() == *domain,
+            Self::Component { domain, role } => role_is(*role) && id.trust_domain() == *domain,
             Self::Exactly(expected) => id == expected,
         }
     }
 }
 
-impl fmt::Display for Expected {
+impl fmt::Display for ExpectedPeer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Anyone => f.write_str("any identity"),
             Self::Role(role) => write!(f, "a {role}"),
-            Self::Part { domain, role } => write!(f, "a {role} of `{domain}`"),
+            Self::Component { domain, role } => write!(f, "a {role} of `{domain}`"),
             Self::Exactly(id) => write!(f, "`{id}`"),
         }
     }
@@ -110,17 +110,17 @@ impl fmt::Display for Expected {
 /// certificate and the current bundle.
 #[derive(Clone)]
 pub struct Identity {
-    shared: Arc<Shared>,
+    shared: Arc<IdentityInner>,
 }
 
-struct Shared {
+struct IdentityInner {
     svid: ArcSwap<Svid>,
     bundle: ArcSwap<TrustBundle>,
     /// In milliseconds.
     grace: AtomicU64,
     changes: watch::Sender<()>,
     refusals: Mutex<BTreeMap<&'static str, u64>>,
-    unkept: Unkept,
+    disk_errors: DiskErrors,
     /// The [`trust_digest`] that the control plane last asked for; empty if it asked for none.
     expected_trust: watch::Sender<String>,
     /// Why the last certificate that was offered was not used.
@@ -139,13 +139,13 @@ pub fn trust_digest(signer: &[u8], domain: &TrustDomain, bundle: &TrustBundle) -
 
 impl Identity {
     pub fn new(svid: Svid, bundle: TrustBundle) -> Self {
-        let shared = Shared {
+        let shared = IdentityInner {
             svid: ArcSwap::from_pointee(svid),
             bundle: ArcSwap::from_pointee(bundle),
             grace: AtomicU64::new(0),
             changes: watch::Sender::new(()),
             refusals: Mutex::default(),
-            unkept: Unkept::default(),
+            disk_errors: DiskErrors::default(),
             expected_trust: watch::Sender::default(),
             rejected: Mutex::default(),
         };
@@ -168,7 +168,7 @@ impl Identity {
     pub fn verify(
         &self,
         chain: &[CertificateDer<'_>],
-        expected: &Expected,
+        expected: &ExpectedPeer,
         now: Timestamp,
     ) -> Result<SpiffeId, peer::Error> {
         let at = peer::validity(chain).map_or(now, |it| it.verified_at(now, self.grace()));
@@ -184,7 +184,8 @@ impl Identity {
 
     /// Starts a renewal if the control plane has other CAs than this identity.
     pub fn expect_trust(&self, digest: &str) {
-        let replace = |held: &mut String| std::mem::replace(held, digest.to_owned()) != digest;
+        let replace =
+            |current: &mut String| std::mem::replace(current, digest.to_owned()) != digest;
         self.shared.expected_trust.send_if_modified(replace);
     }
 
@@ -198,7 +199,7 @@ impl Identity {
 
     /// What is wrong with this component's certificate or disk.
     pub fn findings(&self, now: Timestamp) -> Vec<Finding> {
-        self.warning(now).into_iter().chain(self.unkept().finding()).collect()
+        self.warning(now).into_iter().chain(self.disk_errors().finding()).collect()
     }
 
     /// From two thirds of the certificate's life on: that nothing renewed it at half of it.
@@ -226,8 +227,8 @@ impl Identity {
     }
 
     /// What the part with this identity could not write.
-    pub fn unkept(&self) -> &Unkept {
-        &self.shared.unkept
+    pub fn disk_errors(&self) -> &DiskErrors {
+        &self.shared.disk_errors
     }
 
     pub fn id(&self) -> SpiffeId {

@@ -16,13 +16,13 @@
 //! - [`diff`]: what a change changes, as text
 
 pub mod admin;
-pub mod beat;
-pub mod bridges;
 pub mod client;
+pub mod control_plane;
 pub mod diff;
 pub mod digest;
 pub mod enroll;
 pub mod grpc;
+pub mod heartbeat;
 pub mod identity;
 mod limits;
 pub mod listener;

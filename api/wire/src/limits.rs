@@ -76,7 +76,7 @@ pub(crate) const GRPC_CONNECTIONS_MAX: usize = 4 * 1024;
 /// Streams that one gRPC connection has open at once; parts need a handful.
 pub(crate) const GRPC_STREAMS_MAX: u32 = 256;
 /// A part looks this often whether its certificate has lived half of its life.
-pub(crate) const RENEWAL_LOOK: Duration = Duration::from_secs(5);
+pub(crate) const RENEWAL_POLL: Duration = Duration::from_secs(5);
 /// A gateway or DNS proxy that has had no connection to its agent for so long reports that, and
 /// asks for a new certificate. Longer than the longest backoff between two attempts.
 pub(crate) const AGENT_LOST_AFTER: Duration = Duration::from_secs(8);
@@ -99,7 +99,7 @@ pub(crate) const RENEWAL_PAUSE: Duration = Duration::from_secs(1);
 
 /// The local table is kept on disk at most this often: what is newer than the kept one is told
 /// again by the agent.
-pub(crate) const LOCAL_TABLE_KEEP: Duration = Duration::from_secs(1);
+pub(crate) const LOCAL_TABLE_PERSIST_INTERVAL: Duration = Duration::from_secs(1);
 
 // traces and logs for a collector
 
@@ -113,18 +113,18 @@ pub(crate) const OTLP_DELAY_MAX: Duration = Duration::from_secs(1);
 /// Bytes of one text in a record, such as a path.
 pub(crate) const OTLP_TEXT_BYTES_MAX: usize = 1024;
 /// A collector has so long to answer; its own clients wait 10 s by default.
-pub(crate) const OTLP_ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
+pub(crate) const OTLP_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// A batch that no collector takes is dropped after this time, which a restart of one needs.
-pub(crate) const OTLP_PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const OTLP_RETRY_TIME_MAX: Duration = Duration::from_secs(30);
 /// The first pause before a collector is asked again; each is twice the one before.
-pub(crate) const OTLP_PAUSE_MIN: Duration = Duration::from_millis(250);
+pub(crate) const OTLP_BACKOFF_MIN: Duration = Duration::from_millis(250);
 /// What is left at the end of a process is sent within this time, of the 5 s that are left of
 /// Kubernetes' 30 s after the longest drain.
-pub(crate) const OTLP_END_TIME_MAX: Duration = Duration::from_secs(2);
+pub(crate) const OTLP_FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
 // servers outside the federation
 
 /// Somebody waits for what is asked there.
-pub(crate) const WEB_ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
+pub(crate) const WEB_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Of a Prometheus' answer to our questions, which has some KiB.
-pub(crate) const WEB_ANSWER_BYTES_MAX: usize = 1024 * 1024;
+pub(crate) const WEB_RESPONSE_BYTES_MAX: usize = 1024 * 1024;

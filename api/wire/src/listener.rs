@@ -7,15 +7,15 @@ use tokio::net::TcpListener;
 
 /// The kernel accepts no new connections from now on; those that it has accepted can be taken. Who
 /// comes before the listener is closed tries again by itself, and is refused or finds another one.
-pub fn turn_away(listener: &TcpListener) {
-    if let Err(error) = drop_opening_segments(listener) {
+pub fn stop_accepting(listener: &TcpListener) {
+    if let Err(error) = drop_syn_segments(listener) {
         tracing::debug!(%error, "a connection that comes in this instant may be reset");
     }
 }
 
 /// A socket's filter sees segments from their TCP header on: it passes all that do not open a
 /// connection.
-fn drop_opening_segments(listener: &TcpListener) -> io::Result<()> {
+fn drop_syn_segments(listener: &TcpListener) -> io::Result<()> {
     const LOAD_BYTE: u16 = 0x30;
     const JUMP_IF_SET: u16 = 0x45;
     const RETURN: u16 = 0x06;

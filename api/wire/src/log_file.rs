@@ -11,14 +11,14 @@ pub struct LogFile {
     path: PathBuf,
     file: File,
     /// Whether its last line may be torn: by a full disk, or by the end of who wrote it.
-    is_unsure: bool,
+    may_be_torn: bool,
 }
 
 impl LogFile {
     /// Appends to what is there.
     pub fn open(path: PathBuf) -> io::Result<Self> {
         let file = append(&path)?;
-        Ok(Self { path, file, is_unsure: true })
+        Ok(Self { path, file, may_be_torn: true })
     }
 
     /// Whether the open file is still the one at its place.
@@ -53,13 +53,13 @@ impl Write for LogFile {
         if !self.is_in_place()
             && let Ok(file) = append(&self.path)
         {
-            (self.file, self.is_unsure) = (file, true);
+            (self.file, self.may_be_torn) = (file, true);
         }
-        if self.is_unsure && is_torn(&self.path) {
+        if self.may_be_torn && is_torn(&self.path) {
             self.file.write_all(b"\n")?;
         }
         let written = self.file.write_all(lines);
-        self.is_unsure = written.is_err();
+        self.may_be_torn = written.is_err();
         written
     }
 

@@ -26,47 +26,47 @@ impl Method {
     }
 }
 
-type SchemaOf = fn(&mut Document) -> Value;
+type SchemaOf = fn(&mut OpenApiBuilder) -> Value;
 
 /// What a request carries.
-pub(crate) enum Body {
+pub(crate) enum BodySchema {
     Schema(Value),
     Type(SchemaOf),
 }
 
-impl Body {
+impl BodySchema {
     pub(crate) fn of<T: JsonSchema>() -> Self {
-        Body::Type(|document| document.schema::<T>())
+        BodySchema::Type(|document| document.schema::<T>())
     }
 }
 
 /// What an answer carries.
-pub(crate) enum Content {
-    Json(Body),
+pub(crate) enum ResponseContent {
+    Json(BodySchema),
     Text(&'static str),
-    Nothing,
+    Empty,
 }
 
 /// What the document says of one route.
-pub(crate) struct Description {
+pub(crate) struct ApiOperation {
     method: Method,
     pub(crate) path: String,
     id: String,
     summary: String,
     query: Option<SchemaOf>,
-    body: Option<Body>,
-    answers: Vec<(u16, Content)>,
+    body: Option<BodySchema>,
+    responses: Vec<(u16, ResponseContent)>,
     /// What the answer is if the caller asks for a stream.
     events: Option<&'static str>,
-    is_open: bool,
+    is_public: bool,
 }
 
-impl Description {
+impl ApiOperation {
     pub(crate) fn new(method: Method, path: &str, id: String, summary: String) -> Self {
         let path = path.to_string();
-        let answers = Vec::new();
+        let responses = Vec::new();
         let (query, body, events) = (None, None, None);
-        Self { method, path, id, summary, query, body, answers, events, is_open: false }
+        Self { method, path, id, summary, query, body, responses, events, is_public: false }
     }
 
     /// The query parameters are the type's fields.
@@ -75,25 +75,25 @@ impl Description {
         self
     }
 
-    pub(crate) fn body(mut self, body: Body) -> Self {
+    pub(crate) fn body(mut self, body: BodySchema) -> Self {
         self.body = Some(body);
         self
     }
 
-    pub(crate) fn answer<T: JsonSchema>(mut self, status: u16) -> Self {
-        self.answers.push((status, Content::Json(Body::of::<T>())));
+    pub(crate) fn response<T: JsonSchema>(mut self, status: u16) -> Self {
+        self.responses.push((status, ResponseContent::Json(BodySchema::of::<T>())));
         self
     }
 
     /// An answer without a body.
-    pub(crate) fn answer_nothing(mut self, status: u16) -> Self {
-        self.answers.push((status, Content::Nothing));
+    pub(crate) fn empty_response(mut self, status: u16) -> Self {
+        self.responses.push((status, ResponseContent::Empty));
         self
     }
 
     /// An answer that is text of a media type.
-    pub(crate) fn answer_text(mut self, status: u16, media_type: &'static str) -> Self {
-        self.answers.push((status, Content::Text(media_type)));
+    pub(crate) fn text_response(mut self, status: u16, media_type: &'static str) -> Self {
+        self.responses.push((status, ResponseContent::Text(media_type)));
         self
     }
 
@@ -104,25 +104,25 @@ impl Description {
     }
 
     /// Asked without a token or a session.
-    pub(crate) fn open(mut self) -> Self {
-        self.is_open = true;
+    pub(crate) fn public(mut self) -> Self {
+        self.is_public = true;
         self
     }
 
-    pub(crate) fn answer_schema(mut self, status: u16, schema: Value) -> Self {
-        self.answers.push((status, Content::Json(Body::Schema(schema))));
+    pub(crate) fn schema_response(mut self, status: u16, schema: Value) -> Self {
+        self.responses.push((status, ResponseContent::Json(BodySchema::Schema(schema))));
         self
     }
 }
 
 /// The document under construction.
-pub(crate) struct Document {
+pub(crate) struct OpenApiBuilder {
     generator: SchemaGenerator,
     paths: Map<String, Value>,
     objects: Map<String, Value>,
 }
 
-impl Document {
+impl OpenApiBuilder {
     pub(crate) fn new() -> Self {
         let mut settings = SchemaSettings::draft2020_12();
         settings.definitions_path = "/components/schemas".into();
@@ -173,7 +173,7 @@ impl Document {
         json!({ "$ref": format!("#/components/schemas/{}", kind.as_str()) })
     }
 
-    pub(crate) fn add(&mut self, description: Description) {
+    pub(crate) fn add(&mut self, description: ApiOperation) {
         let mut operation = Map::new();
         operation.insert("operationId".into(), json!(description.id));
         operation.insert("summary".into(), json!(description.summary));
@@ -184,18 +184,18 @@ impl Document {
             operation.insert("requestBody".into(), json!({ "required": true, "content": content }));
         }
         let mut responses = Map::new();
-        for (status, content) in description.answers {
+        for (status, content) in description.responses {
             let mut response = json!({ "description": "Done." });
             match content {
-                Content::Json(body) => {
+                ResponseContent::Json(body) => {
                     let schema = self.resolve(body);
                     response["content"] = json!({ "application/json": { "schema": schema } });
                 }
-                Content::Text(media_type) => {
+                ResponseContent::Text(media_type) => {
                     let schema = json!({ "schema": { "type": "string" } });
                     response["content"] = json!({ (media_type): schema });
                 }
-                Content::Nothing => {}
+                ResponseContent::Empty => {}
             }
             if let Some(events) = description.events {
                 let schema = json!({ "type": "string", "description": events });
@@ -203,7 +203,7 @@ impl Document {
             }
             responses.insert(status.to_string(), response);
         }
-        if description.is_open {
+        if description.is_public {
             operation.insert("security".into(), json!([]));
         }
         let problem = self.schema::<Problem>();
@@ -215,14 +215,14 @@ impl Document {
         path[description.method.as_str()] = Value::Object(operation);
     }
 
-    fn resolve(&mut self, body: Body) -> Value {
+    fn resolve(&mut self, body: BodySchema) -> Value {
         match body {
-            Body::Schema(schema) => schema,
-            Body::Type(schema_of) => schema_of(self),
+            BodySchema::Schema(schema) => schema,
+            BodySchema::Type(schema_of) => schema_of(self),
         }
     }
 
-    fn parameters(&mut self, description: &Description) -> Value {
+    fn parameters(&mut self, description: &ApiOperation) -> Value {
         let mut parameters = Vec::new();
         for segment in description.path.split('/') {
             let name = segment.strip_prefix('{').and_then(|name| name.strip_suffix('}'));
@@ -253,7 +253,7 @@ impl Document {
     pub(crate) fn into_value(mut self) -> Value {
         let mut schemas = self.generator.take_definitions(true);
         schemas.extend(self.objects);
-        schemas.values_mut().for_each(name_any_property);
+        schemas.values_mut().for_each(simplify_maps);
         json!({
             "openapi": "3.1.0",
             "info": {
@@ -276,7 +276,7 @@ impl Document {
 }
 
 /// Generators of clients know maps by `additionalProperties`, and not by a pattern of their keys.
-fn name_any_property(schema: &mut Value) {
+fn simplify_maps(schema: &mut Value) {
     match schema {
         Value::Object(fields) => {
             let patterns = fields.remove("patternProperties");
@@ -285,9 +285,9 @@ fn name_any_property(schema: &mut Value) {
             if let Some(value) = of_map {
                 fields.insert("additionalProperties".into(), value.clone());
             }
-            fields.values_mut().for_each(name_any_property);
+            fields.values_mut().for_each(simplify_maps);
         }
-        Value::Array(items) => items.iter_mut().for_each(name_any_property),
+        Value::Array(items) => items.iter_mut().for_each(simplify_maps),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }
 }

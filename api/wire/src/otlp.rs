@@ -42,22 +42,26 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{limits, web};
 
-pub use collector::{Address, Collector, Compression, NoAddress, Protocol};
-pub use record::{Attributes, Kind, Log, Records, Severity, Source, Span, Value, cut};
+pub use collector::{
+    CollectorAddress, Compression, InvalidCollectorAddress, OtlpCollector, OtlpProtocol,
+};
+pub use record::{
+    Attributes, OtlpLog, OtlpResource, OtlpSpan, OtlpSpanKind, Records, Severity, Value, truncate,
+};
 
 /// What became of records, by `signal` and `result`.
 #[derive(Debug, Clone, Default)]
-pub struct Exported(Arc<Family<Labels, Counter>>);
+pub struct ExportMetrics(Arc<Family<ExportLabels, Counter>>);
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Labels {
+struct ExportLabels {
     /// `traces` or `logs`.
     signal: &'static str,
     /// `sent`, or why not.
     result: &'static str,
 }
 
-impl Exported {
+impl ExportMetrics {
     pub fn register(&self, registry: &mut Registry) {
         let help = "spans and log records for the collector, by what became of them";
         registry.register("exported", help, Family::clone(&self.0));
@@ -65,12 +69,12 @@ impl Exported {
 
     /// Records of one signal that ended so.
     pub fn count(&self, signal: &'static str, result: &'static str) -> u64 {
-        self.0.get_or_create(&Labels { signal, result }).get()
+        self.0.get_or_create(&ExportLabels { signal, result }).get()
     }
 
     fn add(&self, signal: &'static str, result: &'static str, count: usize) {
         if count > 0 {
-            self.0.get_or_create(&Labels { signal, result }).inc_by(count as u64);
+            self.0.get_or_create(&ExportLabels { signal, result }).inc_by(count as u64);
         }
     }
 }
@@ -78,7 +82,7 @@ impl Exported {
 /// Sends records to one collector, in a task of the runtime where it was started.
 #[derive(Debug)]
 pub struct Exporter {
-    sender: Sender,
+    sender: OtlpSender,
     end: CancellationToken,
     task: JoinHandle<()>,
 }
@@ -87,19 +91,19 @@ impl Exporter {
     /// `source` is who says all this. Fails only for files that cannot be used: the collector may
     /// come later.
     pub fn start(
-        collector: &Collector,
-        source: &Source,
-        exported: Exported,
+        collector: &OtlpCollector,
+        source: &OtlpResource,
+        exported: ExportMetrics,
     ) -> Result<Self, web::Error> {
-        let transport = send::Transport::new(collector)?;
+        let transport = send::OtlpTransport::new(collector)?;
         let (queue, received) = mpsc::channel(limits::OTLP_QUEUE_MAX);
-        let delivery = deliver::Delivery::new(collector, transport, source, exported.clone());
+        let delivery = deliver::ExportTask::new(collector, transport, source, exported.clone());
         let end = CancellationToken::new();
         let task = tokio::spawn(delivery.run(received, end.clone()));
-        Ok(Self { sender: Sender { queue, exported }, end, task })
+        Ok(Self { sender: OtlpSender { queue, exported }, end, task })
     }
 
-    pub fn sender(&self) -> Sender {
+    pub fn sender(&self) -> OtlpSender {
         self.sender.clone()
     }
 
@@ -107,7 +111,7 @@ impl Exporter {
     pub async fn finish(self) {
         let Self { end, mut task, .. } = self;
         end.cancel();
-        if timeout(limits::OTLP_END_TIME_MAX, &mut task).await.is_err() {
+        if timeout(limits::OTLP_FLUSH_TIMEOUT, &mut task).await.is_err() {
             tracing::warn!("the collector is away or slow; the last traces and logs are lost");
             task.abort();
         }
@@ -116,12 +120,12 @@ impl Exporter {
 
 /// Takes records from any thread, and never waits.
 #[derive(Debug, Clone)]
-pub struct Sender {
+pub struct OtlpSender {
     queue: mpsc::Sender<Records>,
-    exported: Exported,
+    exported: ExportMetrics,
 }
 
-impl Sender {
+impl OtlpSender {
     pub fn send(&self, records: Records) {
         if records.is_empty() {
             return;

@@ -9,14 +9,13 @@
 //! the document cannot differ.
 
 mod actions;
-mod answer;
 mod faults;
 mod live;
 mod members;
 mod objects;
-mod page;
 mod query;
 mod receive;
+mod response;
 mod rollouts;
 mod routes;
 mod serve;
@@ -24,6 +23,7 @@ mod session;
 mod trust;
 mod views;
 mod watch;
+mod web_ui;
 
 use std::future::Future;
 use std::net::IpAddr;
@@ -38,36 +38,36 @@ use axum::response::{IntoResponse, Response};
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use rialto_types::api::{
-    Convergence, DrainResult, ExplainRequest, Explanation, History, HistoryEntry, List,
-    MemberRemoved, Precondition, ShiftRequest, Status, TokenReplaced, TokenReplacement, WatchEvent,
-    Written,
+    Convergence, DocumentList, DrainResult, ExplainRequest, Explanation, FederationStatus, History,
+    HistoryEntry, MemberRemoved, Precondition, ShiftRequest, TokenReplaced, TokenReplacement,
+    WatchEvent, WriteResponse,
 };
 use rialto_types::backup::Backup;
-use rialto_types::check::Checks;
+use rialto_types::check::CheckReport;
 use rialto_types::cluster::{JoinTokenIssued, JoinTokenRequest};
 use rialto_types::error::{Code, Problem};
 use rialto_types::fault::FaultRequest;
 use rialto_types::id::{ClusterName, InstanceId, Namespace, Revision, ServiceName};
 use rialto_types::object::{Document, Key, Kind, Resource};
-use rialto_types::rollout::{RolloutRequest, Rollouts, Steer};
+use rialto_types::rollout::{RolloutControl, RolloutRequest, Rollouts};
 use rialto_types::rotation::{RotationRequest, RotationStatus, SealKeyReplaced};
-use rialto_types::session::{Session, SignIn, SignInCode};
-use rialto_types::traffic::{self, Past, PastQuery, Traffic};
+use rialto_types::session::{BrowserSession, SignIn, SignInCode};
+use rialto_types::traffic::{self, TrafficHistory, TrafficHistoryQuery, TrafficSummary};
 use rialto_types::upgrade::Upgrade;
 use rialto_types::view;
 
-use answer::{Caller, Proof};
+use response::{AuthMethod, Principal};
 
 pub use live::{LiveEvent, Topic};
-pub use page::{PageError, WebPage};
 pub use routes::openapi;
 pub use serve::serve;
-pub use session::{Opened, Peer};
-pub use views::Rendered;
+pub use session::{NewSession, RestPeer};
+pub use views::RenderedView;
+pub use web_ui::{UnpackError, WebUi};
 
 /// Who asks, and how.
 #[derive(Debug, Clone, Default)]
-pub struct Context {
+pub struct WriteContext {
     /// `token:NAME`, as the audit shows it.
     pub actor: String,
     /// Why, in the asker's words.
@@ -78,13 +78,13 @@ pub struct Context {
 
 /// Which part of a list.
 #[derive(Debug, Clone)]
-pub struct Page {
+pub struct PageRequest {
     pub limit: usize,
     /// What the page before handed out.
     pub continue_token: Option<String>,
 }
 
-type Answer<T> = Result<T, Problem>;
+type ApiResult<T> = Result<T, Problem>;
 
 /// What the API needs of a bridge member.
 pub trait ControlPlane: Send + Sync + 'static {
@@ -95,41 +95,41 @@ pub trait ControlPlane: Send + Sync + 'static {
     fn has_state(&self) -> bool;
 
     /// The session that a cookie's value is, if it is still good.
-    fn session(&self, sealed: &str) -> Option<Session>;
+    fn session(&self, sealed: &str) -> Option<BrowserSession>;
 
-    fn sign_in(&self, proof: &SignIn, from: IpAddr) -> Answer<Opened>;
+    fn sign_in(&self, proof: &SignIn, from: IpAddr) -> ApiResult<NewSession>;
 
     /// Ends the session at every member.
-    fn sign_out(&self, session: &Session) -> impl Future<Output = Answer<()>> + Send;
+    fn sign_out(&self, session: &BrowserSession) -> impl Future<Output = ApiResult<()>> + Send;
 
     /// Resolves when the session was ended by signing out.
-    fn signed_out(&self, session: Session) -> BoxFuture<'static, ()>;
+    fn signed_out(&self, session: BrowserSession) -> BoxFuture<'static, ()>;
 
     /// A one-use code that signs in as the actor.
-    fn create_code(&self, actor: String) -> Answer<SignInCode>;
+    fn create_code(&self, actor: String) -> ApiResult<SignInCode>;
 
-    fn get(&self, key: Key) -> impl Future<Output = Answer<Document>> + Send;
+    fn get(&self, key: Key) -> impl Future<Output = ApiResult<Document>> + Send;
 
     fn list(
         &self,
         kind: Kind,
         namespace: Option<Namespace>,
-        page: Page,
-    ) -> impl Future<Output = Answer<List>> + Send;
+        page: PageRequest,
+    ) -> impl Future<Output = ApiResult<DocumentList>> + Send;
 
     fn put(
         &self,
         resource: Resource,
         precondition: Precondition,
-        context: Context,
-    ) -> impl Future<Output = Answer<Written>> + Send;
+        context: WriteContext,
+    ) -> impl Future<Output = ApiResult<WriteResponse>> + Send;
 
     fn delete(
         &self,
         key: Key,
         precondition: Precondition,
-        context: Context,
-    ) -> impl Future<Output = Answer<Written>> + Send;
+        context: WriteContext,
+    ) -> impl Future<Output = ApiResult<WriteResponse>> + Send;
 
     /// What changed after `since` and what changes from then on; the whole list first if `since`
     /// is absent.
@@ -138,59 +138,59 @@ pub trait ControlPlane: Send + Sync + 'static {
         kind: Kind,
         namespace: Option<Namespace>,
         since: Option<Revision>,
-    ) -> impl Future<Output = Answer<BoxStream<'static, WatchEvent>>> + Send;
+    ) -> impl Future<Output = ApiResult<BoxStream<'static, WatchEvent>>> + Send;
 
-    fn history(&self, count: usize) -> impl Future<Output = Answer<History>> + Send;
+    fn history(&self, count: usize) -> impl Future<Output = ApiResult<History>> + Send;
 
     fn revert(
         &self,
         to: Revision,
-        context: Context,
-    ) -> impl Future<Output = Answer<HistoryEntry>> + Send;
+        context: WriteContext,
+    ) -> impl Future<Output = ApiResult<HistoryEntry>> + Send;
 
     /// Takes back what one revision changed, and nothing else.
     fn undo(
         &self,
         revision: Revision,
-        context: Context,
-    ) -> impl Future<Output = Answer<HistoryEntry>> + Send;
+        context: WriteContext,
+    ) -> impl Future<Output = ApiResult<HistoryEntry>> + Send;
 
     fn create_token(
         &self,
         request: JoinTokenRequest,
-        context: Context,
-    ) -> impl Future<Output = Answer<JoinTokenIssued>> + Send;
+        context: WriteContext,
+    ) -> impl Future<Output = ApiResult<JoinTokenIssued>> + Send;
 
     fn drain(
         &self,
         cluster: ClusterName,
         drained: bool,
-        context: Context,
-    ) -> impl Future<Output = Answer<DrainResult>> + Send;
+        context: WriteContext,
+    ) -> impl Future<Output = ApiResult<DrainResult>> + Send;
 
     fn shift(
         &self,
         parent: ServiceName,
         request: ShiftRequest,
-        context: Context,
-    ) -> impl Future<Output = Answer<Written>> + Send;
+        context: WriteContext,
+    ) -> impl Future<Output = ApiResult<WriteResponse>> + Send;
 
     /// Moves a service's traffic to a backend step by step.
     fn begin_rollout(
         &self,
         parent: ServiceName,
         request: RolloutRequest,
-        context: Context,
-    ) -> impl Future<Output = Answer<Written>> + Send;
+        context: WriteContext,
+    ) -> impl Future<Output = ApiResult<WriteResponse>> + Send;
 
     fn steer_rollout(
         &self,
         parent: ServiceName,
-        steer: Steer,
-        context: Context,
-    ) -> impl Future<Output = Answer<Written>> + Send;
+        steer: RolloutControl,
+        context: WriteContext,
+    ) -> impl Future<Output = ApiResult<WriteResponse>> + Send;
 
-    fn rollouts(&self) -> impl Future<Output = Answer<Rollouts>> + Send;
+    fn rollouts(&self) -> impl Future<Output = ApiResult<Rollouts>> + Send;
 
     /// Makes this the service's one fault on demand, or ends them all: the writes, and the revision
     /// that has them.
@@ -198,93 +198,108 @@ pub trait ControlPlane: Send + Sync + 'static {
         &self,
         service: ServiceName,
         request: Option<FaultRequest>,
-        context: Context,
-    ) -> impl Future<Output = Answer<(Vec<Written>, Revision)>> + Send;
+        context: WriteContext,
+    ) -> impl Future<Output = ApiResult<(Vec<WriteResponse>, Revision)>> + Send;
 
     /// Takes a member of the control plane out for good.
     fn remove_member(
         &self,
         name: InstanceId,
-        context: Context,
-    ) -> impl Future<Output = Answer<MemberRemoved>> + Send;
+        context: WriteContext,
+    ) -> impl Future<Output = ApiResult<MemberRemoved>> + Send;
 
     /// Puts another administrator's token in place of the present one.
     fn replace_token(
         &self,
         replacement: TokenReplacement,
-        context: Context,
-    ) -> impl Future<Output = Answer<TokenReplaced>> + Send;
+        context: WriteContext,
+    ) -> impl Future<Output = ApiResult<TokenReplaced>> + Send;
 
     /// Whether the release before can still be started, and what each member reads.
-    fn upgrade(&self) -> impl Future<Output = Answer<Upgrade>> + Send;
+    fn upgrade(&self) -> impl Future<Output = ApiResult<Upgrade>> + Send;
 
     /// Lets the members store all that this release can.
-    fn finish_upgrade(&self, context: Context) -> impl Future<Output = Answer<Upgrade>> + Send;
+    fn finish_upgrade(
+        &self,
+        context: WriteContext,
+    ) -> impl Future<Output = ApiResult<Upgrade>> + Send;
 
     /// Everything that the members hold, keys included.
-    fn backup(&self, actor: String) -> impl Future<Output = Answer<Backup>> + Send;
+    fn backup(&self, actor: String) -> impl Future<Output = ApiResult<Backup>> + Send;
 
-    fn status(&self) -> impl Future<Output = Answer<Status>> + Send;
+    fn status(&self) -> impl Future<Output = ApiResult<FederationStatus>> + Send;
 
     /// Checks the whole federation now.
-    fn check(&self) -> impl Future<Output = Answer<Checks>> + Send;
+    fn check(&self) -> impl Future<Output = ApiResult<CheckReport>> + Send;
 
     /// Takes one step in the rotation of a CA.
     fn rotate(
         &self,
         request: RotationRequest,
-        context: Context,
-    ) -> impl Future<Output = Answer<RotationStatus>> + Send;
+        context: WriteContext,
+    ) -> impl Future<Output = ApiResult<RotationStatus>> + Send;
 
     fn replace_seal_key(
         &self,
-        context: Context,
-    ) -> impl Future<Output = Answer<SealKeyReplaced>> + Send;
+        context: WriteContext,
+    ) -> impl Future<Output = ApiResult<SealKeyReplaced>> + Send;
 
     /// Who serves the revision; the current one if absent.
     fn convergence(
         &self,
         revision: Option<Revision>,
-    ) -> impl Future<Output = Answer<Convergence>> + Send;
+    ) -> impl Future<Output = ApiResult<Convergence>> + Send;
 
-    fn view(&self, query: view::Query) -> impl Future<Output = Answer<Arc<Rendered>>> + Send;
+    fn view(
+        &self,
+        query: view::ViewQuery,
+    ) -> impl Future<Output = ApiResult<Arc<RenderedView>>> + Send;
 
     /// What the views say, at once and whenever they change.
-    fn live(&self, topics: Vec<Topic>) -> Answer<BoxStream<'static, LiveEvent>>;
+    fn live(&self, topics: Vec<Topic>) -> ApiResult<BoxStream<'static, LiveEvent>>;
 
-    fn explain(&self, request: ExplainRequest) -> impl Future<Output = Answer<Explanation>> + Send;
+    fn explain(
+        &self,
+        request: ExplainRequest,
+    ) -> impl Future<Output = ApiResult<Explanation>> + Send;
 
     /// What the gateways carry.
-    fn traffic(&self, query: traffic::Query) -> impl Future<Output = Answer<Traffic>> + Send;
+    fn traffic(
+        &self,
+        query: traffic::TrafficQuery,
+    ) -> impl Future<Output = ApiResult<TrafficSummary>> + Send;
 
     /// What they carried, further back than members remember.
-    fn past(&self, query: PastQuery) -> impl Future<Output = Answer<Past>> + Send;
+    fn past(
+        &self,
+        query: TrafficHistoryQuery,
+    ) -> impl Future<Output = ApiResult<TrafficHistory>> + Send;
 }
 
 /// The whole API as a router, and the page where the API has no path.
-pub fn router<C: ControlPlane>(control_plane: Arc<C>, page: WebPage) -> Router {
-    let whole_body = || axum::middleware::from_fn(receive::whole_body);
+pub fn router<C: ControlPlane>(control_plane: Arc<C>, ui: WebUi) -> Router {
+    let whole_body = || axum::middleware::from_fn(receive::buffer_body);
     let authenticate =
         axum::middleware::from_fn_with_state(control_plane.clone(), authenticate::<C>);
     let routes = routes::routes::<C>().into_routers();
-    let api = routes.closed.route_layer(whole_body()).route_layer(authenticate);
-    let api = api.merge(routes.open.route_layer(whole_body()));
-    let page = Arc::new(page);
+    let api = routes.protected.route_layer(whole_body()).route_layer(authenticate);
+    let api = api.merge(routes.public.route_layer(whole_body()));
+    let ui = Arc::new(ui);
     Router::new()
         .merge(api)
         .route("/api/openapi.json", axum::routing::get(async || axum::Json(openapi())))
         .fallback(move |request: Request| {
-            let page = page.clone();
-            async move { page.answer(&request) }
+            let ui = ui.clone();
+            async move { ui.serve(&request) }
         })
         .method_not_allowed_fallback(unknown_method)
-        .layer(axum::middleware::map_response(careful))
+        .layer(axum::middleware::map_response(security_headers))
         .with_state(control_plane)
 }
 
 /// What a browser must not do with any answer: guess its type, tell others where it came from, or
 /// keep what was asked with a token.
-async fn careful(mut response: Response) -> Response {
+async fn security_headers(mut response: Response) -> Response {
     let headers = response.headers_mut();
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     headers.insert(REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
@@ -294,7 +309,7 @@ async fn careful(mut response: Response) -> Response {
 
 async fn unknown_method(request: Request) -> Response {
     let detail = format!("{} is not possible on `{}`", request.method(), request.uri().path());
-    answer::Refused(Problem::new(Code::ReadOnly, detail)).into_response()
+    response::ApiError(Problem::new(Code::ReadOnly, detail)).into_response()
 }
 
 /// Lets a request through with its caller, or says why not: the one place that looks at tokens,
@@ -314,27 +329,27 @@ async fn authenticate<C: ControlPlane>(
         }
         Err(_) if !control_plane.has_state() => {
             let problem = Problem::new(Code::NoLeader, "this node is still joining");
-            answer::Refused(problem.with_hint("try again, or ask another node")).into_response()
+            response::ApiError(problem.with_hint("try again, or ask another node")).into_response()
         }
-        Err(problem) => answer::Refused(problem).into_response(),
+        Err(problem) => response::ApiError(problem).into_response(),
     }
 }
 
 /// A token, if one is shown, else a session.
-fn caller<C: ControlPlane>(control_plane: &C, request: &Request) -> Result<Caller, Problem> {
+fn caller<C: ControlPlane>(control_plane: &C, request: &Request) -> Result<Principal, Problem> {
     let headers = request.headers();
     if let Some(header) = headers.get(AUTHORIZATION) {
         let token = header.to_str().ok().and_then(|header| header.strip_prefix("Bearer "));
         let actor = token.and_then(|token| control_plane.authenticate(token.trim()));
         let actor = actor.ok_or_else(unauthenticated)?;
-        return Ok(Caller { actor, proof: Proof::Token });
+        return Ok(Principal { actor, auth: AuthMethod::Token });
     }
     let session = session::cookie(headers).and_then(|sealed| control_plane.session(sealed));
     let session = session.ok_or_else(unauthenticated)?;
     if !request.method().is_safe() {
         session::check_origin(&session, headers, request.uri())?;
     }
-    Ok(Caller { actor: session.actor.clone(), proof: Proof::Session(session) })
+    Ok(Principal { actor: session.actor.clone(), auth: AuthMethod::Session(session) })
 }
 
 fn unauthenticated() -> Problem {

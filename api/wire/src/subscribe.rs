@@ -10,9 +10,9 @@
 
 mod assembly;
 mod backoff;
+mod component;
 mod disk;
 mod journal;
-mod part;
 mod snapshot;
 mod table;
 
@@ -29,15 +29,15 @@ use tokio::sync::watch;
 
 use crate::grpc::Routing;
 
-pub use assembly::{Assembled, Assembly, Refusal, Whole};
+pub use assembly::{AssembledSnapshot, Assembler, DeltaError, EncodedSnapshot};
 pub use backoff::Backoff;
-pub use disk::{Disk, Error as DiskError};
-pub use part::Part;
-pub use snapshot::{Config, Dial, State, follow_snapshot};
-pub use table::{AgentLink, TableConfig, follow_table, restore_table};
+pub use component::JoinedComponent;
+pub use disk::{DiskCache, Error as DiskError};
+pub use snapshot::{Config, Dial, SubscriptionStatus, watch_snapshot};
+pub use table::{AgentLink, TableConfig, restore_table, watch_table};
 
 /// What a gateway or DNS proxy does with what it receives.
-pub trait Receiver: Send + Sync + 'static {
+pub trait ConfigHandler: Send + Sync + 'static {
     /// Puts the snapshot into service; returns when every worker serves it. An error is sent to
     /// the bridge as a refusal, and the one before stays in service.
     fn apply(&self, snapshot: Arc<Snapshot>) -> impl Future<Output = Result<(), String>> + Send;
@@ -53,7 +53,7 @@ pub trait Receiver: Send + Sync + 'static {
 
     /// What to tell the bridge of traffic next, once there is something. A future that is dropped
     /// takes nothing with it. A part that carries no traffic has nothing to tell.
-    fn next_traffic(&self) -> impl Future<Output = traffic::Report> + Send {
+    fn next_traffic(&self) -> impl Future<Output = traffic::TrafficReport> + Send {
         std::future::pending()
     }
 
@@ -63,7 +63,7 @@ pub trait Receiver: Send + Sync + 'static {
     }
 
     /// Takes its shares of them.
-    fn take_shares(&self, _shares: &quota::Shares) {}
+    fn apply_shares(&self, _shares: &quota::QuotaShares) {}
 
     /// What people have to put right on this part's machine; `rialto check` gets it by way of the
     /// agent.
@@ -72,5 +72,5 @@ pub trait Receiver: Send + Sync + 'static {
     }
 
     /// Takes the agent's answer to whether the platform still sends connections here.
-    fn take_routing(&self, _routing: Routing) {}
+    fn apply_routing(&self, _routing: Routing) {}
 }

@@ -34,11 +34,11 @@ pub enum Error {
     )]
     NoAnchors,
     #[error(transparent)]
-    Url(#[from] NoBase),
+    Url(#[from] InvalidBaseUrl),
 }
 
 /// TLS towards a host, whose certificate the machine's roots or those of a file vouch for.
-pub(crate) fn secure(
+pub(crate) fn tls_connector(
     host: &str,
     ca_file: Option<&Path>,
     protocol: &[u8],
@@ -90,9 +90,9 @@ pub(crate) fn headers(text: &str) -> HeaderMap {
 /// A server that answers by HTTP, as settings name it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Site {
+pub struct ExternalServer {
     /// `http://HOST:PORT`, `https` for TLS, and the path before its own ones, if it has one.
-    pub url: Base,
+    pub url: BaseUrl,
     /// A file with what the server asks to be sent, a token for example, as lines of
     /// `NAME: VALUE`. Read anew for each request.
     #[serde(default)]
@@ -105,7 +105,7 @@ pub struct Site {
 /// The beginning of all URLs of a server, without a `/` at its end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub struct Base {
+pub struct BaseUrl {
     is_secure: bool,
     authority: String,
     path: String,
@@ -113,12 +113,12 @@ pub struct Base {
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{0}` is no URL of a server; write `http://HOST:PORT`, or `https` for TLS")]
-pub struct NoBase(String);
+pub struct InvalidBaseUrl(String);
 
-impl TryFrom<String> for Base {
-    type Error = NoBase;
+impl TryFrom<String> for BaseUrl {
+    type Error = InvalidBaseUrl;
 
-    fn try_from(text: String) -> Result<Self, NoBase> {
+    fn try_from(text: String) -> Result<Self, InvalidBaseUrl> {
         let read = || {
             let uri: Uri = text.parse().ok()?;
             let is_secure = match uri.scheme_str()? {
@@ -133,26 +133,26 @@ impl TryFrom<String> for Base {
             let path = uri.path().trim_end_matches('/').to_owned();
             is_base.then(|| Self { is_secure, authority: authority.to_owned(), path })
         };
-        read().ok_or_else(|| NoBase(text.clone()))
+        read().ok_or_else(|| InvalidBaseUrl(text.clone()))
     }
 }
 
-impl fmt::Display for Base {
+impl fmt::Display for BaseUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let scheme = if self.is_secure { "https" } else { "http" };
         write!(f, "{scheme}://{}{}", self.authority, self.path)
     }
 }
 
-impl From<Base> for String {
-    fn from(base: Base) -> Self {
+impl From<BaseUrl> for String {
+    fn from(base: BaseUrl) -> Self {
         base.to_string()
     }
 }
 
 /// Why there is no answer to use.
 #[derive(Debug, thiserror::Error)]
-pub enum Failure {
+pub enum FetchError {
     #[error("it cannot be asked")]
     Unusable(#[from] Error),
     #[error("`{}`, the `headersFile`, cannot be read", .0.display())]
@@ -161,53 +161,53 @@ pub enum Failure {
     Unreachable(#[source] std::io::Error),
     #[error("the exchange broke off")]
     Exchange(#[source] hyper::Error),
-    #[error("it did not answer within {} s", limits::WEB_ANSWER_TIME_MAX.as_secs())]
-    Late,
+    #[error("it did not answer within {} s", limits::WEB_REQUEST_TIMEOUT.as_secs())]
+    Timeout,
     #[error("it answered {0}")]
     Status(StatusCode),
     #[error("its answer is too long or broke off")]
     Body(#[source] Box<dyn std::error::Error + Send + Sync>),
 }
 
-impl Site {
+impl ExternalServer {
     /// What stands at a path, which begins with `/`.
-    pub async fn get(&self, path: &str, query: &[(&str, String)]) -> Result<Bytes, Failure> {
-        let asked = self.ask(Method::GET, with_query(path, query), &[], Bytes::new());
-        let asked = timeout(limits::WEB_ANSWER_TIME_MAX, asked);
-        let answer = asked.await.unwrap_or(Err(Failure::Late))?;
-        if !answer.status().is_success() {
-            return Err(Failure::Status(answer.status()));
+    pub async fn get(&self, path: &str, query: &[(&str, String)]) -> Result<Bytes, FetchError> {
+        let request = self.send(Method::GET, with_query(path, query), &[], Bytes::new());
+        let request = timeout(limits::WEB_REQUEST_TIMEOUT, request);
+        let response = request.await.unwrap_or(Err(FetchError::Timeout))?;
+        if !response.status().is_success() {
+            return Err(FetchError::Status(response.status()));
         }
-        Ok(answer.into_body())
+        Ok(response.into_body())
     }
 
     /// The response, whatever its status. The caller bounds the time.
     pub(crate) async fn post(
         &self,
         path: &str,
-        fields: &[(&'static str, &'static str)],
+        extra_headers: &[(&'static str, &'static str)],
         body: Bytes,
-    ) -> Result<Response<Bytes>, Failure> {
-        self.ask(Method::POST, path.to_owned(), fields, body).await
+    ) -> Result<Response<Bytes>, FetchError> {
+        self.send(Method::POST, path.to_owned(), extra_headers, body).await
     }
 
-    async fn ask(
+    async fn send(
         &self,
         method: Method,
         path: String,
-        fields: &[(&'static str, &'static str)],
+        extra_headers: &[(&'static str, &'static str)],
         body: Bytes,
-    ) -> Result<Response<Bytes>, Failure> {
-        let Base { is_secure, authority, path: before } = &self.url;
+    ) -> Result<Response<Bytes>, FetchError> {
+        let BaseUrl { is_secure, authority, path: before } = &self.url;
         let uri: Uri = format!("{before}{path}").parse().expect("two parts of a URL's path");
         let request = Request::builder().method(method).uri(uri).body(Full::new(body));
         let mut request = request.expect("a method and a path");
         if let Some(file) = &self.headers_file {
             let text = tokio::fs::read_to_string(file).await;
-            let text = text.map_err(|error| Failure::Headers(file.clone(), error))?;
+            let text = text.map_err(|error| FetchError::Headers(file.clone(), error))?;
             *request.headers_mut() = headers(&text);
         }
-        for (name, value) in fields {
+        for (name, value) in extra_headers {
             request.headers_mut().insert(*name, HeaderValue::from_static(value));
         }
         let host = HeaderValue::from_str(authority).expect("part of a URL");
@@ -215,20 +215,21 @@ impl Site {
         let authority: http::uri::Authority = authority.parse().expect("read from a URL");
         let port = authority.port_u16().unwrap_or(if *is_secure { 443 } else { 80 });
         let address = format!("{}:{port}", authority.host());
-        let stream = TcpStream::connect(address).await.map_err(Failure::Unreachable)?;
-        let answer = if *is_secure {
+        let stream = TcpStream::connect(address).await.map_err(FetchError::Unreachable)?;
+        let response = if *is_secure {
             let (host, ca_file) = (authority.host().to_owned(), self.ca_file.clone());
             // The machine's roots are some hundred files.
-            let made = spawn_blocking(move || secure(&host, ca_file.as_deref(), b"http/1.1"));
+            let made =
+                spawn_blocking(move || tls_connector(&host, ca_file.as_deref(), b"http/1.1"));
             let (tls, name) = made.await.expect("it does not panic")?;
-            let stream = tls.connect(name, stream).await.map_err(Failure::Unreachable)?;
+            let stream = tls.connect(name, stream).await.map_err(FetchError::Unreachable)?;
             exchange(stream, request).await
         } else {
             exchange(stream, request).await
         };
-        let (head, body) = answer.map_err(Failure::Exchange)?.into_parts();
-        let body = Limited::new(body, limits::WEB_ANSWER_BYTES_MAX).collect();
-        Ok(Response::from_parts(head, body.await.map_err(Failure::Body)?.to_bytes()))
+        let (head, body) = response.map_err(FetchError::Exchange)?.into_parts();
+        let body = Limited::new(body, limits::WEB_RESPONSE_BYTES_MAX).collect();
+        Ok(Response::from_parts(head, body.await.map_err(FetchError::Body)?.to_bytes()))
     }
 }
 

@@ -1,13 +1,13 @@
 use rialto_core::state::command::{Action, Command};
 use rialto_core::state::trust::Member;
-use rialto_wire::otlp::receiver::Receiver;
+use rialto_wire::otlp::receiver::TestCollector;
 use serde_json::{Value, json};
 
 use super::*;
 use crate::raft::StateMachine as _;
-use crate::store::Machine;
+use crate::store::StoreWriter;
 
-fn change(machine: &mut Machine, index: u64, reason: &str) {
+fn change(machine: &mut StoreWriter, index: u64, reason: &str) {
     let name = format!("bridge-{index}").parse().expect("a name");
     let member = Member { raft_id: index, name, address: "10.0.0.1:7600".into() };
     let command = Command {
@@ -21,7 +21,7 @@ fn change(machine: &mut Machine, index: u64, reason: &str) {
 
 fn config(settings: Value) -> Config {
     let config: Config = serde_json::from_value(settings).expect("settings");
-    config.check().expect("usable");
+    config.validate().expect("usable");
     config
 }
 
@@ -31,7 +31,7 @@ async fn every_change_is_one_line_also_across_a_restart() {
     let path = folder.path().join("audit.log");
     let config = config(json!({ "data": folder.path(), "auditLog": { "file": path } }));
     let (store, mut machine) = Store::new();
-    let start = || Audit::start(&config, &Exported::default()).expect("starts");
+    let start = || AuditLog::start(&config, &ExportMetrics::default()).expect("starts");
     let mut audit = start();
     change(&mut machine, 1, "a third for the quorum");
     audit.catch_up(&store).await;
@@ -56,7 +56,7 @@ async fn what_a_full_disk_refused_is_written_when_there_is_room() {
     std::os::unix::fs::symlink("/dev/full", &path).expect("linked");
     let config = config(json!({ "data": folder.path(), "auditLog": { "file": path } }));
     let (store, mut machine) = Store::new();
-    let mut audit = Audit::start(&config, &Exported::default()).expect("starts");
+    let mut audit = AuditLog::start(&config, &ExportMetrics::default()).expect("starts");
     change(&mut machine, 1, "a third for the quorum");
     audit.catch_up(&store).await;
     std::fs::remove_file(&path).expect("removed");
@@ -68,16 +68,16 @@ async fn what_a_full_disk_refused_is_written_when_there_is_room() {
 
 #[tokio::test]
 async fn a_collector_gets_the_same_as_log_records() {
-    let receiver = Receiver::start().await.expect("listens");
+    let receiver = TestCollector::start().await.expect("listens");
     let folder = tempfile::tempdir().expect("a folder");
     let collector = json!({ "endpoint": format!("http://{}", receiver.address) });
     let settings = json!({ "data": folder.path(), "auditLog": "otlp", "otlp": collector });
     let (store, mut machine) = Store::new();
-    let mut audit = Audit::start(&config(settings), &Exported::default()).expect("starts");
+    let mut audit = AuditLog::start(&config(settings), &ExportMetrics::default()).expect("starts");
     change(&mut machine, 1, "a third for the quorum");
     audit.catch_up(&store).await;
     audit.finish().await;
-    let told = receiver.told(1).await;
+    let told = receiver.records(1).await;
     assert_eq!(told[0].kind, "rialto.change");
     assert_eq!(told[0].get("user.id"), Some("token:anna"));
     assert_eq!(told[0].get("service.name"), Some("rialto-bridge"));

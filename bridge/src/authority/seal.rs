@@ -50,7 +50,7 @@ impl SealKey {
     /// Writes the key to a file that only its owner can read; never over another key.
     pub fn store(&self, path: &Path) -> Result<(), Error> {
         match Self::load(path) {
-            Ok(Some(held)) if held.0 == self.0 => Ok(()),
+            Ok(Some(stored)) if stored.0 == self.0 => Ok(()),
             Ok(None) => file::write_private(path, &self.0).map_err(Error::File),
             Ok(Some(_)) | Err(Error::Length { .. }) => Err(Error::Exists { path: path.to_owned() }),
             Err(error) => Err(error),
@@ -61,7 +61,7 @@ impl SealKey {
     pub fn load(path: &Path) -> Result<Option<Self>, Error> {
         let bytes = match file::read_private(path, 2 * KEY_BYTES as u64) {
             Ok(bytes) => bytes,
-            Err(error) if error.is_absent() => return Ok(None),
+            Err(error) if error.is_not_found() => return Ok(None),
             Err(error) => return Err(Error::File(error)),
         };
         let key = bytes.as_slice().try_into();

@@ -13,16 +13,16 @@ use crate::limits;
 const ADMIN_PREFIX: &str = "rialto-admin.";
 
 /// A secret that was just made. Its text is shown once; the state keeps [`Secret::hash`].
-pub struct Secret(String);
+pub struct TokenSecret(String);
 
-impl Secret {
+impl TokenSecret {
     /// The secret of a join token, from random bytes.
-    pub fn of_join_token(random: [u8; 32]) -> Self {
+    pub fn join_token(random: [u8; 32]) -> Self {
         Self(hex(&random))
     }
 
     /// The administrator's token, from random bytes.
-    pub fn of_administrator(random: [u8; 32]) -> Self {
+    pub fn admin_token(random: [u8; 32]) -> Self {
         Self(format!("{ADMIN_PREFIX}{}", hex(&random)))
     }
 
@@ -51,18 +51,18 @@ impl Secret {
 
     /// SHA-256 in hex, as the state keeps it. Not salted and not slow: what is hashed has 256 bits
     /// of chance, which no dictionary holds.
-    pub fn hash_of(shown: &str) -> String {
-        hex(&sha256(shown.as_bytes()))
+    pub fn hash_of(token: &str) -> String {
+        hex(&sha256(token.as_bytes()))
     }
 
     /// Whether `shown` is the secret with this hash, in a time that does not depend on where they
     /// differ.
-    pub fn is(shown: &str, known_hash: &str) -> bool {
-        verify_slices_are_equal(Self::hash_of(shown).as_bytes(), known_hash.as_bytes()).is_ok()
+    pub fn verify(token: &str, known_hash: &str) -> bool {
+        verify_slices_are_equal(Self::hash_of(token).as_bytes(), known_hash.as_bytes()).is_ok()
     }
 }
 
-impl std::fmt::Debug for Secret {
+impl std::fmt::Debug for TokenSecret {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Secret").finish_non_exhaustive()
     }

@@ -1,12 +1,12 @@
 use crate::limits;
-use rialto_wire::identity::{Expected, Fingerprint, TrustBundle, file, peer, token};
+use rialto_wire::identity::{ExpectedPeer, Fingerprint, TrustBundle, file, peer, token};
 
 use super::*;
 
 const AGENT: &str = "spiffe://east.rialto/rialto/agent/a1";
 
-fn authority() -> Authority {
-    Authority::new(SealKey::from_bytes([7; 32]), limits::CERTIFICATE_TTL)
+fn authority() -> CertAuthority {
+    CertAuthority::new(SealKey::from_bytes([7; 32]), limits::CERTIFICATE_TTL)
 }
 
 fn east() -> TrustDomain {
@@ -33,7 +33,7 @@ fn a_certificate_is_believed_by_who_holds_its_anchor_for_its_life() {
     let mut bundle = TrustBundle::default();
     let anchor = STANDARD.decode(&issuer.certificate).expect("base64");
     bundle.insert(&east(), &anchor).expect("an anchor");
-    let believed = |now| peer::verify(svid.chain(), &bundle, &Expected::Exactly(agent()), now);
+    let believed = |now| peer::verify(svid.chain(), &bundle, &ExpectedPeer::Exactly(agent()), now);
     assert_eq!(believed(noon()), Ok(agent()));
     assert_eq!(believed(noon().plus(limits::CERTIFICATE_TTL)), Ok(agent()));
     let late = noon().plus(limits::CERTIFICATE_TTL + Duration::from_secs(1));
@@ -73,7 +73,7 @@ fn an_issuer_never_signs_for_another_domain() {
     let error = authority.certify(request.csr(), &agent(), &of_west, noon()).expect_err("west's");
     assert!(matches!(error, Error::Open { source: seal::Error::Sealed, .. }), "{error:?}");
 
-    let opened = authority.open_issuer(&west(), &of_west).expect("opened");
+    let opened = authority.unseal_issuer(&west(), &of_west).expect("opened");
     let signed = opened.sign(request.csr(), &agent(), [1; 16], limits::CERTIFICATE_TTL, noon());
     assert!(matches!(signed, Err(issuer::Error::OtherDomain { .. })));
 }
@@ -108,12 +108,12 @@ fn a_damaged_issuer_in_the_state_is_refused() {
     let authority = authority();
     let issuer = authority.create_issuer(&east(), None, noon()).expect("an issuer");
     let sealed_key = format!("?{}", issuer.sealed_key);
-    let damaged = trust::Issuer { sealed_key, ..issuer.clone() };
-    assert!(matches!(authority.open_issuer(&east(), &damaged), Err(Error::Encoding { .. })));
+    let damaged = trust::SealedCa { sealed_key, ..issuer.clone() };
+    assert!(matches!(authority.unseal_issuer(&east(), &damaged), Err(Error::Encoding { .. })));
     let other = authority.create_issuer(&east(), None, noon()).expect("an issuer");
-    let mixed = trust::Issuer { certificate: other.certificate, ..issuer };
-    let error = authority.open_issuer(&east(), &mixed).expect_err("another key");
-    assert!(matches!(error, Error::Issuer { source: issuer::Error::OtherKey, .. }));
+    let mixed = trust::SealedCa { certificate: other.certificate, ..issuer };
+    let error = authority.unseal_issuer(&east(), &mixed).expect_err("another key");
+    assert!(matches!(error, Error::Issuer { source: issuer::Error::KeyMismatch, .. }));
 }
 
 #[test]
@@ -122,7 +122,7 @@ fn a_seal_key_is_kept_private_and_never_replaced() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("seal.key");
     assert!(SealKey::load(&path).expect("no file is no error").is_none());
-    let key = SealKey::from_bytes(draw().expect("random"));
+    let key = SealKey::from_bytes(random_bytes().expect("random"));
     key.store(&path).expect("stored");
     key.store(&path).expect("the same key again");
     let held = SealKey::load(&path).expect("read").expect("there");
@@ -132,7 +132,7 @@ fn a_seal_key_is_kept_private_and_never_replaced() {
 
     std::fs::set_permissions(&path, PermissionsExt::from_mode(0o644)).expect("set");
     let error = SealKey::load(&path).expect_err("open to others");
-    assert!(matches!(error, seal::Error::File(file::Error::Open { mode: 0o644, .. })));
+    assert!(matches!(error, seal::Error::File(file::Error::Permissions { mode: 0o644, .. })));
     file::write_private(&path, b"short").expect("stored");
     assert!(matches!(SealKey::load(&path), Err(seal::Error::Length { found: 5, .. })));
     assert!(matches!(key.store(&path), Err(seal::Error::Exists { .. })));
@@ -140,13 +140,13 @@ fn a_seal_key_is_kept_private_and_never_replaced() {
 
 #[test]
 fn a_secret_is_known_by_its_hash_alone() {
-    let secret = Secret::of_administrator([3; 32]);
+    let secret = TokenSecret::admin_token([3; 32]);
     assert!(secret.reveal().starts_with("rialto-admin."));
-    assert!(Secret::is(secret.reveal(), &secret.hash()));
-    assert!(!Secret::is("", &secret.hash()));
-    assert!(!Secret::is(&secret.reveal()[..40], &secret.hash()));
-    assert!(!Secret::is(secret.reveal(), ""));
-    assert!(!Secret::is(&secret.hash(), &secret.hash()));
+    assert!(TokenSecret::verify(secret.reveal(), &secret.hash()));
+    assert!(!TokenSecret::verify("", &secret.hash()));
+    assert!(!TokenSecret::verify(&secret.reveal()[..40], &secret.hash()));
+    assert!(!TokenSecret::verify(secret.reveal(), ""));
+    assert!(!TokenSecret::verify(&secret.hash(), &secret.hash()));
     assert!(!format!("{secret:?}").contains("0303"));
 }
 
@@ -154,17 +154,17 @@ fn a_secret_is_known_by_its_hash_alone() {
 fn a_join_token_with_a_drawn_secret_can_be_pasted() {
     let authority = authority();
     let issuer = authority.create_issuer(&east(), None, noon()).expect("an issuer");
-    let secret = Secret::of_join_token(draw().expect("random"));
+    let secret = TokenSecret::join_token(random_bytes().expect("random"));
     let anchor = STANDARD.decode(&issuer.certificate).expect("base64");
     let made = rialto_types::token::JoinToken {
         name: "east-1".parse().expect("a name"),
         secret: secret.reveal().into(),
-        role: rialto_types::cluster::Joiner::Agent,
+        role: rialto_types::cluster::JoinRole::Agent,
         cluster: Some("east".parse().expect("a name")),
         bridges: vec!["127.0.0.1:7443".into()],
         fingerprint: Fingerprint::of(&anchor).to_string(),
     };
     let pasted = token::decode(&token::encode(&made)).expect("a token");
-    assert!(Secret::is(&pasted.secret, &secret.hash()));
-    assert_eq!(Secret::hash_of(&pasted.secret), secret.hash());
+    assert!(TokenSecret::verify(&pasted.secret, &secret.hash()));
+    assert_eq!(TokenSecret::hash_of(&pasted.secret), secret.hash());
 }

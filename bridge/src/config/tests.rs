@@ -9,7 +9,7 @@ fn a_life_of_certificates_is_neither_too_short_nor_too_long() {
     {
         let text = format!("{{\"certificateLifetime\": \"{lifetime}\"}}");
         let config: Config = serde_json::from_str(&text).expect("a duration");
-        let checked = config.check();
+        let checked = config.validate();
         assert_eq!(checked.is_ok(), is_good, "{lifetime}: {checked:?}");
     }
     let short = Error::CertificateLifetime(Duration::from_secs(1));

@@ -8,111 +8,115 @@ use rialto_types::format::Format;
 use rialto_types::id::Revision;
 use rialto_wire::grpc::{Delta, Entry, EntryName};
 
-use super::{Entries, Forms, Published};
+use super::{EncodedEntry, Entries, PublishedSnapshot};
 use crate::limits;
 
 /// What one subscriber holds, as far as it is known.
 #[derive(Debug, Default)]
-pub struct Cursor {
+pub struct DeltaCursor {
     reader: Format,
     revision: Revision,
-    held: Held,
+    baseline: DeltaBaseline,
     /// Names that were removed at revisions of which the subscriber has not said that it took them.
     removed: VecDeque<(Revision, Vec<String>)>,
     sent_revision: Option<Revision>,
 }
 
 #[derive(Debug)]
-enum Held {
+enum DeltaBaseline {
     /// What the subscriber said, by hash. An empty hash stands for an entry that was sent, but
     /// perhaps not taken.
-    Said(BTreeMap<String, Bytes>),
+    Reported(BTreeMap<String, Bytes>),
     Sent(Entries),
 }
 
-impl Default for Held {
+impl Default for DeltaBaseline {
     fn default() -> Self {
-        Self::Said(BTreeMap::new())
+        Self::Reported(BTreeMap::new())
     }
 }
 
-impl Cursor {
+impl DeltaCursor {
     /// From what the subscriber says it has.
     pub fn new(reader: Format, revision: Revision, have: Vec<EntryName>) -> Self {
-        let held = have.into_iter().map(|entry| (entry.name, entry.hash)).collect();
-        Self { reader, revision, held: Held::Said(held), ..Self::default() }
+        let hashes = have.into_iter().map(|entry| (entry.name, entry.hash)).collect();
+        Self { reader, revision, baseline: DeltaBaseline::Reported(hashes), ..Self::default() }
     }
 
     /// The parts of the delta that takes the subscriber to `published`; none if it is there.
-    pub fn advance(&mut self, published: &Published) -> Vec<Delta> {
+    pub fn advance(&mut self, published: &PublishedSnapshot) -> Vec<Delta> {
         let revision = published.revision;
         if self.sent_revision == Some(revision) || revision < self.revision {
             return Vec::new();
         }
-        let (lacking, removed) = self.held.lacks(&published.entries, self.reader);
-        self.held = Held::Sent(published.entries.clone());
+        let (missing, removed) = self.baseline.diff(&published.entries, self.reader);
+        self.baseline = DeltaBaseline::Sent(published.entries.clone());
         self.sent_revision = Some(revision);
         self.revision = revision;
         if !removed.is_empty() {
             self.removed.push_back((revision, removed.clone()));
-            if self.removed.len() > limits::DELTAS_UNANSWERED_MAX {
+            if self.removed.len() > limits::DELTAS_UNACKED_MAX {
                 self.removed.pop_front();
             }
         }
-        parts(revision, lacking, removed)
+        split_delta(revision, missing, removed)
     }
 
     /// The subscriber has everything up to `revision`.
-    pub fn taken(&mut self, revision: Revision) {
+    pub fn ack(&mut self, revision: Revision) {
         self.removed.retain(|(removed, _)| *removed > revision);
     }
 
     /// The subscriber did not take what was sent last: send all of it again next time, and take
     /// nothing for removed.
-    pub fn refused(&mut self) {
-        let mut held: BTreeMap<String, Bytes> = match std::mem::take(&mut self.held) {
-            Held::Said(held) => held.into_keys().map(|name| (name, Bytes::new())).collect(),
-            Held::Sent(sent) => sent.keys().map(|name| (name.to_string(), Bytes::new())).collect(),
+    pub fn nack(&mut self) {
+        let mut hashes: BTreeMap<String, Bytes> = match std::mem::take(&mut self.baseline) {
+            DeltaBaseline::Reported(hashes) => {
+                hashes.into_keys().map(|name| (name, Bytes::new())).collect()
+            }
+            DeltaBaseline::Sent(sent) => {
+                sent.keys().map(|name| (name.to_string(), Bytes::new())).collect()
+            }
         };
         let removed = std::mem::take(&mut self.removed).into_iter().flat_map(|(_, names)| names);
-        held.extend(removed.map(|name| (name, Bytes::new())));
-        self.held = Held::Said(held);
+        hashes.extend(removed.map(|name| (name, Bytes::new())));
+        self.baseline = DeltaBaseline::Reported(hashes);
     }
 }
 
-impl Held {
+impl DeltaBaseline {
     /// What is to be sent to a reader of this format, and the names of what is to go.
-    fn lacks(&self, published: &Entries, reader: Format) -> (Vec<Entry>, Vec<String>) {
+    fn diff(&self, published: &Entries, reader: Format) -> (Vec<Entry>, Vec<String>) {
         match self {
-            Self::Said(held) => {
+            Self::Reported(hashes) => {
                 let readable = published.values().filter_map(|forms| forms.for_reader(reader));
-                let is_held = |entry: &&Entry| held.get(&entry.name) == Some(&entry.hash);
-                let lacking = readable.filter(|entry| !is_held(entry)).cloned().collect();
+                let is_current = |entry: &&Entry| hashes.get(&entry.name) == Some(&entry.hash);
+                let missing = readable.filter(|entry| !is_current(entry)).cloned().collect();
                 let is_there = |name: &str| {
                     published.get(name).is_some_and(|forms| forms.for_reader(reader).is_some())
                 };
-                let gone = held.keys().filter(|name| !is_there(name)).cloned().collect();
-                (lacking, gone)
+                let gone = hashes.keys().filter(|name| !is_there(name)).cloned().collect();
+                (missing, gone)
             }
             Self::Sent(sent) => {
-                let (mut lacking, mut gone) = (Vec::new(), Vec::new());
+                let (mut missing, mut gone) = (Vec::new(), Vec::new());
                 for difference in published.since(sent) {
-                    let read = |forms: &'_ Arc<Forms>| forms.for_reader(reader).cloned();
+                    let read = |forms: &'_ Arc<EncodedEntry>| forms.for_reader(reader).cloned();
                     match (difference.before.and_then(read), difference.after.and_then(read)) {
                         (Some(before), Some(after)) if before.hash == after.hash => {}
-                        (_, Some(after)) => lacking.push(after),
+                        (_, Some(after)) => missing.push(after),
                         (Some(before), None) => gone.push(before.name),
                         (None, None) => {}
                     }
                 }
-                (lacking, gone)
+                (missing, gone)
             }
         }
     }
 }
 
 /// Cuts a delta into messages of a bounded size.
-fn parts(revision: Revision, entries: Vec<Entry>, removed: Vec<String>) -> Vec<Delta> {
+fn split_delta(revision: Revision, entries: Vec<Entry>, removed: Vec<String>) -> Vec<Delta> {
     let part = || Delta { revision: Some(revision.into()), ..Delta::default() };
     let mut parts = vec![Delta { removed, ..part() }];
     let mut size = 0;

@@ -1,12 +1,12 @@
 use rialto_types::cluster::GatewayAddress;
 use rialto_types::snapshot::ClusterEntry;
 use rialto_wire::grpc::Delta;
-use rialto_wire::subscribe::Assembly;
+use rialto_wire::subscribe::Assembler;
 
 use super::*;
 
-fn cluster(name: &str, region: &str) -> snapshot::Entry {
-    snapshot::Entry::Cluster(ClusterEntry {
+fn cluster(name: &str, region: &str) -> snapshot::SnapshotEntry {
+    snapshot::SnapshotEntry::Cluster(ClusterEntry {
         name: name.parse().expect("valid"),
         trust_domain: format!("{name}.rialto").parse().expect("valid"),
         anchors: Vec::new(),
@@ -16,9 +16,10 @@ fn cluster(name: &str, region: &str) -> snapshot::Entry {
     })
 }
 
-fn published(index: u64, entries: Vec<snapshot::Entry>) -> Published {
-    let named = |entry: snapshot::Entry| (entry.name().into(), Arc::new(Forms::new(&entry)));
-    Published {
+fn published(index: u64, entries: Vec<snapshot::SnapshotEntry>) -> PublishedSnapshot {
+    let named =
+        |entry: snapshot::SnapshotEntry| (entry.name().into(), Arc::new(EncodedEntry::new(&entry)));
+    PublishedSnapshot {
         revision: Revision::new(1, index),
         common: Arc::default(),
         entries: entries.into_iter().map(named).collect(),
@@ -26,7 +27,7 @@ fn published(index: u64, entries: Vec<snapshot::Entry>) -> Published {
 }
 
 /// What a subscriber holds after all parts.
-fn receive(assembly: &mut Assembly, parts: Vec<Delta>) -> Vec<String> {
+fn receive(assembly: &mut Assembler, parts: Vec<Delta>) -> Vec<String> {
     let mut names = Vec::new();
     for part in parts {
         if let Some(whole) = assembly.receive(part).expect("taken") {
@@ -38,7 +39,7 @@ fn receive(assembly: &mut Assembly, parts: Vec<Delta>) -> Vec<String> {
 
 #[test]
 fn only_what_differs_is_sent() {
-    let (mut cursor, mut assembly) = (Cursor::default(), Assembly::default());
+    let (mut cursor, mut assembly) = (DeltaCursor::default(), Assembler::default());
     let first = published(1, vec![cluster("east", "a"), cluster("west", "a")]);
     assert_eq!(receive(&mut assembly, cursor.advance(&first)), ["east", "west"]);
     let second = published(2, vec![cluster("east", "b"), cluster("vms", "a")]);
@@ -51,7 +52,7 @@ fn only_what_differs_is_sent() {
 
 #[test]
 fn an_unchanged_snapshot_advances_by_an_empty_delta_once() {
-    let (mut cursor, mut assembly) = (Cursor::default(), Assembly::default());
+    let (mut cursor, mut assembly) = (DeltaCursor::default(), Assembler::default());
     receive(&mut assembly, cursor.advance(&published(1, vec![cluster("east", "a")])));
     let parts = cursor.advance(&published(2, vec![cluster("east", "a")]));
     assert!(parts[0].entries.is_empty() && parts[0].last);
@@ -61,10 +62,11 @@ fn an_unchanged_snapshot_advances_by_an_empty_delta_once() {
 
 #[test]
 fn a_subscriber_that_returns_gets_only_the_rest() {
-    let mut assembly = Assembly::default();
+    let mut assembly = Assembler::default();
     let first = published(1, vec![cluster("east", "a"), cluster("west", "a")]);
-    receive(&mut assembly, Cursor::default().advance(&first));
-    let mut cursor = Cursor::new(Format::OWN, assembly.revision(), assembly.have());
+    receive(&mut assembly, DeltaCursor::default().advance(&first));
+    let mut cursor =
+        DeltaCursor::new(Format::CURRENT, assembly.revision(), assembly.entry_hashes());
     let parts = cursor.advance(&published(3, vec![cluster("west", "a")]));
     assert!(parts[0].entries.is_empty());
     assert_eq!(receive(&mut assembly, parts), ["west"]);
@@ -72,23 +74,23 @@ fn a_subscriber_that_returns_gets_only_the_rest() {
 
 #[test]
 fn after_a_refusal_everything_is_sent_again() {
-    let mut cursor = Cursor::default();
+    let mut cursor = DeltaCursor::default();
     let both = vec![cluster("east", "a"), cluster("west", "a")];
     cursor.advance(&published(1, both.clone()));
-    cursor.refused();
+    cursor.nack();
     assert_eq!(cursor.advance(&published(2, both))[0].entries.len(), 2);
-    cursor.refused();
+    cursor.nack();
     assert_eq!(cursor.advance(&published(3, vec![]))[0].removed.len(), 2);
 }
 
 #[test]
 fn what_was_removed_by_a_refused_delta_is_removed_again() {
-    let (mut cursor, mut assembly) = (Cursor::default(), Assembly::default());
+    let (mut cursor, mut assembly) = (DeltaCursor::default(), Assembler::default());
     let both = vec![cluster("east", "a"), cluster("west", "a")];
     receive(&mut assembly, cursor.advance(&published(1, both)));
-    cursor.taken(Revision::new(1, 1));
+    cursor.ack(Revision::new(1, 1));
     cursor.advance(&published(2, vec![cluster("east", "a")]));
-    cursor.refused();
+    cursor.nack();
     let parts = cursor.advance(&published(3, vec![cluster("east", "a")]));
     assert_eq!(receive(&mut assembly, parts), ["east"]);
 }
@@ -97,7 +99,7 @@ fn what_was_removed_by_a_refused_delta_is_removed_again() {
 fn large_deltas_are_cut_into_parts_and_an_older_snapshot_is_not_sent() {
     let region = "x".repeat(limits::DELTA_PART_BYTES / 2);
     let large = published(5, (0..5).map(|n| cluster(&format!("c{n}"), &region)).collect());
-    let (mut cursor, mut assembly) = (Cursor::default(), Assembly::default());
+    let (mut cursor, mut assembly) = (DeltaCursor::default(), Assembler::default());
     let parts = cursor.advance(&large);
     assert_eq!(parts.len(), 5);
     assert_eq!(receive(&mut assembly, parts).len(), 5);
@@ -106,19 +108,21 @@ fn large_deltas_are_cut_into_parts_and_an_older_snapshot_is_not_sent() {
 
 #[test]
 fn an_older_subscriber_gets_what_it_reads_and_the_rest_is_encoded_once() {
-    let snapshot::Entry::Cluster(east) = cluster("east", "a") else { panic!("it is a cluster") };
+    let snapshot::SnapshotEntry::Cluster(east) = cluster("east", "a") else {
+        panic!("it is a cluster")
+    };
     let (id, address) = ("g1".parse().expect("valid"), ([192, 0, 2, 1], 9443).into());
     let tcp = Some(([192, 0, 2, 1], 443).into());
     let gateways = vec![GatewayAddress { id, address, tcp }];
-    let east = snapshot::Entry::Cluster(ClusterEntry { gateways, ..east });
+    let east = snapshot::SnapshotEntry::Cluster(ClusterEntry { gateways, ..east });
     let published = published(1, vec![east, cluster("west", "a")]);
     let sent = |reader| {
-        let mut cursor = Cursor::new(reader, Revision::default(), Vec::new());
+        let mut cursor = DeltaCursor::new(reader, Revision::default(), Vec::new());
         cursor.advance(&published).remove(0).entries
     };
-    let (newest, older) = (sent(Format::OWN), sent(Format::FIRST));
-    assert!(newest[0].open().expect("valid").format() == Format::GATEWAY_TCP);
-    assert!(older[0].open().expect("valid").format() == Format::FIRST);
+    let (newest, older) = (sent(Format::CURRENT), sent(Format::FIRST));
+    assert!(newest[0].to_entry().expect("valid").format() == Format::GATEWAY_TCP);
+    assert!(older[0].to_entry().expect("valid").format() == Format::FIRST);
     older[0].verify().expect("a hash of its own");
     assert_eq!(newest[1].bytes.as_ptr(), older[1].bytes.as_ptr());
 }
@@ -126,16 +130,18 @@ fn an_older_subscriber_gets_what_it_reads_and_the_rest_is_encoded_once() {
 #[test]
 fn an_older_subscriber_is_spared_what_changed_only_for_newer_ones() {
     let with_tcp = |port| {
-        let snapshot::Entry::Cluster(east) = cluster("east", "a") else { panic!("a cluster") };
+        let snapshot::SnapshotEntry::Cluster(east) = cluster("east", "a") else {
+            panic!("a cluster")
+        };
         let (id, address) = ("g1".parse().expect("valid"), ([192, 0, 2, 1], 9443).into());
         let tcp = Some(([192, 0, 2, 1], port).into());
         let gateways = vec![GatewayAddress { id, address, tcp }];
-        vec![snapshot::Entry::Cluster(ClusterEntry { gateways, ..east })]
+        vec![snapshot::SnapshotEntry::Cluster(ClusterEntry { gateways, ..east })]
     };
     let sent = |reader| {
-        let mut cursor = Cursor::new(reader, Revision::default(), Vec::new());
+        let mut cursor = DeltaCursor::new(reader, Revision::default(), Vec::new());
         cursor.advance(&published(1, with_tcp(443)));
         cursor.advance(&published(2, with_tcp(8443))).remove(0).entries.len()
     };
-    assert_eq!((sent(Format::OWN), sent(Format::FIRST)), (1, 0));
+    assert_eq!((sent(Format::CURRENT), sent(Format::FIRST)), (1, 0));
 }

@@ -37,7 +37,7 @@ pub trait Disk: Send {
 
 /// A folder of the real file system, held by one process at a time.
 #[derive(Debug)]
-pub struct Folder {
+pub struct RaftDir {
     path: PathBuf,
     /// The segment being written; opened once, not per commit.
     open: Option<(String, File)>,
@@ -45,7 +45,7 @@ pub struct Folder {
 }
 
 #[derive(Debug, thiserror::Error)]
-pub enum OpenFolderError {
+pub enum OpenDirError {
     #[error("cannot prepare the data folder `{path}`; check that it is writable by this user")]
     Prepare { path: PathBuf, source: io::Error },
     #[error("the data folder `{path}` is in use by another process; stop that one first")]
@@ -53,12 +53,12 @@ pub enum OpenFolderError {
 }
 
 const LOCK_NAME: &str = "lock";
-const ASIDE_SUFFIX: &str = ".aside";
+const TEMP_SUFFIX: &str = ".aside";
 static ZEROS: [u8; 64 * 1024] = [0; 64 * 1024];
 
-impl Folder {
-    pub fn open(path: &Path) -> Result<Folder, OpenFolderError> {
-        let prepare = |source| OpenFolderError::Prepare { path: path.to_owned(), source };
+impl RaftDir {
+    pub fn open(path: &Path) -> Result<RaftDir, OpenDirError> {
+        let prepare = |source| OpenDirError::Prepare { path: path.to_owned(), source };
         fs::create_dir_all(path).map_err(prepare)?;
         let lock = OpenOptions::new()
             .create(true)
@@ -69,20 +69,20 @@ impl Folder {
         match lock.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => {
-                return Err(OpenFolderError::InUse { path: path.to_owned() });
+                return Err(OpenDirError::InUse { path: path.to_owned() });
             }
             Err(TryLockError::Error(source)) => return Err(prepare(source)),
         }
         // What a crash left half made was never acknowledged.
         for name in names(path).map_err(prepare)? {
-            if name.ends_with(ASIDE_SUFFIX) {
+            if name.ends_with(TEMP_SUFFIX) {
                 fs::remove_file(path.join(name)).map_err(prepare)?;
             }
         }
-        Ok(Folder { path: path.to_owned(), open: None, _lock: lock })
+        Ok(RaftDir { path: path.to_owned(), open: None, _lock: lock })
     }
 
-    fn sync_folder(&self) -> io::Result<()> {
+    fn sync_dir(&self) -> io::Result<()> {
         File::open(&self.path)?.sync_all()
     }
 
@@ -98,7 +98,7 @@ impl Folder {
     }
 }
 
-impl Disk for Folder {
+impl Disk for RaftDir {
     fn list(&self) -> io::Result<Vec<String>> {
         Ok(names(&self.path)?.into_iter().filter(|name| name != LOCK_NAME).collect())
     }
@@ -108,8 +108,8 @@ impl Disk for Folder {
     }
 
     fn create(&mut self, name: &str, content: &[u8], size: u64) -> io::Result<()> {
-        let aside = self.path.join(format!("{name}{ASIDE_SUFFIX}"));
-        let mut file = File::create(&aside)?;
+        let temp = self.path.join(format!("{name}{TEMP_SUFFIX}"));
+        let mut file = File::create(&temp)?;
         file.write_all(content)?;
         let mut missing = size.saturating_sub(content.len() as u64);
         while missing > 0 {
@@ -118,8 +118,8 @@ impl Disk for Folder {
             missing -= step;
         }
         file.sync_all()?;
-        fs::rename(&aside, self.path.join(name))?;
-        self.sync_folder()
+        fs::rename(&temp, self.path.join(name))?;
+        self.sync_dir()
     }
 
     fn write(&mut self, name: &str, offset: u64, bytes: &[u8]) -> io::Result<()> {
@@ -135,7 +135,7 @@ impl Disk for Folder {
             self.open = None;
         }
         fs::remove_file(self.path.join(name))?;
-        self.sync_folder()
+        self.sync_dir()
     }
 
     fn path(&self, name: &str) -> PathBuf {

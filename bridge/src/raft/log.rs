@@ -12,8 +12,8 @@ use raft::eraftpb::{Entry, HardState};
 
 use super::disk::Disk;
 use frame::SECTOR;
-use record::Record;
-pub(super) use record::{Membership, Owner, Position, SnapshotMark};
+use record::WalRecord;
+pub(super) use record::{LogOwner, LogPosition, Membership, SnapshotMark};
 
 mod frame;
 pub mod fuzz;
@@ -24,7 +24,7 @@ mod tests;
 
 /// Everything that one flush makes durable.
 #[derive(Debug, Default)]
-pub(super) struct Batch {
+pub(super) struct LogBatch {
     pub(super) snapshot_mark: Option<SnapshotMark>,
     pub(super) membership: Option<Membership>,
     pub(super) entries: Vec<Entry>,
@@ -33,7 +33,7 @@ pub(super) struct Batch {
 
 /// What a log starts from; one frame, so that a crash leaves all of it or an empty segment.
 #[derive(Debug, Default)]
-pub(super) struct Beginning {
+pub(super) struct InitialState {
     pub(super) snapshot_mark: SnapshotMark,
     pub(super) membership: Membership,
     pub(super) hard_state: HardState,
@@ -42,7 +42,7 @@ pub(super) struct Beginning {
 /// What the log says after a restart.
 #[derive(Debug, Default, PartialEq, Clone)]
 pub(super) struct Recovered {
-    pub(super) owner: Owner,
+    pub(super) owner: LogOwner,
     pub(super) snapshot_mark: SnapshotMark,
     pub(super) membership: Membership,
     pub(super) hard_state: HardState,
@@ -100,7 +100,7 @@ pub enum Error {
 
 /// The open log; the folder is passed to each call because the snapshots share it.
 #[derive(Debug)]
-pub(super) struct Log {
+pub(super) struct Wal {
     sizes: Sizes,
     segments: Vec<segment::Segment>,
     /// Where the next frame goes in the last segment.
@@ -112,7 +112,7 @@ pub(super) struct Log {
 
 #[derive(Debug, Clone, Default)]
 struct Checkpoint {
-    owner: Owner,
+    owner: LogOwner,
     snapshot_mark: SnapshotMark,
     membership: Membership,
     hard_state: HardState,
@@ -123,15 +123,15 @@ pub(super) fn recover(disk: &mut dyn Disk) -> Result<Option<Recovered>, Error> {
     Ok(segment::scan(disk)?.map(|scan| scan.recovered))
 }
 
-impl Log {
+impl Wal {
     /// Reads and checks everything. `None` when the folder holds no log.
     pub(super) fn open(
         disk: &mut dyn Disk,
         sizes: Sizes,
-    ) -> Result<Option<(Log, Recovered)>, Error> {
+    ) -> Result<Option<(Wal, Recovered)>, Error> {
         let Some(scan) = segment::scan(disk)? else { return Ok(None) };
         let mut recovered = scan.recovered;
-        let mut log = Log {
+        let mut log = Wal {
             sizes,
             segments: scan.segments,
             position: scan.position,
@@ -143,7 +143,7 @@ impl Log {
                 hard_state: recovered.hard_state.clone(),
             },
         };
-        log.flush_again(disk)?;
+        log.rewrite_tail(disk)?;
         log.checkpoint.owner.boot += 1;
         recovered.owner = log.checkpoint.owner;
         // A start that cannot write should fail here and not at the first vote.
@@ -153,7 +153,7 @@ impl Log {
 
     /// After a flush that failed, the kernel may show bytes that are not on the disk and will never
     /// write them: what counts from now on is written once more. Older segments were flushed.
-    fn flush_again(&self, disk: &mut dyn Disk) -> Result<(), Error> {
+    fn rewrite_tail(&self, disk: &mut dyn Disk) -> Result<(), Error> {
         let Some(name) = self.segments.last().map(segment::Segment::name) else { return Ok(()) };
         let bytes = disk.read(&name).map_err(|source| io_error(disk, "read", &name, source))?;
         disk.write(&name, 0, &bytes[..self.position])
@@ -166,41 +166,41 @@ impl Log {
         disk: &mut dyn Disk,
         sizes: Sizes,
         member: u64,
-        beginning: Beginning,
-    ) -> Result<Log, Error> {
-        let mut log = Log {
+        initial: InitialState,
+    ) -> Result<Wal, Error> {
+        let mut log = Wal {
             sizes,
             segments: Vec::new(),
             position: 0,
             sequence: 1,
-            checkpoint: Checkpoint { owner: Owner { member, boot: 1 }, ..Checkpoint::default() },
+            checkpoint: Checkpoint { owner: LogOwner { member, boot: 1 }, ..Checkpoint::default() },
         };
-        log.checkpoint.snapshot_mark = beginning.snapshot_mark;
-        log.checkpoint.membership = beginning.membership;
-        log.checkpoint.hard_state = beginning.hard_state;
+        log.checkpoint.snapshot_mark = initial.snapshot_mark;
+        log.checkpoint.membership = initial.membership;
+        log.checkpoint.hard_state = initial.hard_state;
         log.start_segment(disk, 1)?;
         Ok(log)
     }
 
     /// Durable on return.
-    pub(super) fn append(&mut self, disk: &mut dyn Disk, batch: Batch) -> Result<(), Error> {
+    pub(super) fn append(&mut self, disk: &mut dyn Disk, batch: LogBatch) -> Result<(), Error> {
         let commit_before = self.checkpoint.hard_state.commit;
         let mark_index = batch.snapshot_mark.map_or(0, |mark| mark.snapshot.index);
         let mut records = Vec::new();
-        records.extend(batch.snapshot_mark.map(Record::SnapshotMark));
-        records.extend(batch.membership.map(Record::Membership));
+        records.extend(batch.snapshot_mark.map(WalRecord::SnapshotMark));
+        records.extend(batch.membership.map(WalRecord::Membership));
         // A batch may take several frames, and a crash may keep only the first: term and vote go
         // before the entries, the commit index that may count them goes after.
         if let Some(hard_state) = &batch.hard_state {
             let mut early = hard_state.clone();
             early.commit = early.commit.min(commit_before.max(mark_index));
-            records.push(Record::HardState(early));
+            records.push(WalRecord::HardState(early));
         }
-        records.extend(batch.entries.into_iter().map(Record::Entry));
+        records.extend(batch.entries.into_iter().map(WalRecord::Entry));
         if let Some(hard_state) = batch.hard_state
             && hard_state.commit > commit_before.max(mark_index)
         {
-            records.push(Record::HardState(hard_state));
+            records.push(WalRecord::HardState(hard_state));
         }
         self.write(disk, records)
     }
@@ -221,7 +221,7 @@ impl Log {
         self.checkpoint.hard_state.commit
     }
 
-    pub(super) fn owner(&self) -> Owner {
+    pub(super) fn owner(&self) -> LogOwner {
         self.checkpoint.owner
     }
 
@@ -230,13 +230,13 @@ impl Log {
         self.segments.len()
     }
 
-    fn write(&mut self, disk: &mut dyn Disk, records: Vec<Record>) -> Result<(), Error> {
+    fn write(&mut self, disk: &mut dyn Disk, records: Vec<WalRecord>) -> Result<(), Error> {
         let mut payload = Vec::new();
         let mut last_index = 0;
         let mut written = Vec::new();
         for record in records {
             record.encode(&mut payload);
-            if let Record::Entry(entry) = &record {
+            if let WalRecord::Entry(entry) = &record {
                 last_index = last_index.max(entry.index);
             } else {
                 written.push(record);
@@ -244,12 +244,12 @@ impl Log {
             if payload.len() >= self.sizes.frame {
                 self.write_frame(disk, &payload, last_index)?;
                 payload.clear();
-                self.checkpoint.note(&mut written);
+                self.checkpoint.update(&mut written);
             }
         }
         if !payload.is_empty() {
             self.write_frame(disk, &payload, last_index)?;
-            self.checkpoint.note(&mut written);
+            self.checkpoint.update(&mut written);
         }
         Ok(())
     }
@@ -296,39 +296,39 @@ impl Log {
 
 impl Checkpoint {
     /// Takes over what is durable by now; a segment begun in the middle of a batch repeats no more.
-    fn note(&mut self, written: &mut Vec<Record>) {
+    fn update(&mut self, written: &mut Vec<WalRecord>) {
         for record in written.drain(..) {
             match record {
-                Record::Owner(owner) => self.owner = owner,
-                Record::SnapshotMark(mark) => self.snapshot_mark = mark,
-                Record::Membership(membership) => self.membership = membership,
-                Record::HardState(hard_state) => self.hard_state = hard_state,
-                Record::Entry(_) => {}
+                WalRecord::Owner(owner) => self.owner = owner,
+                WalRecord::SnapshotMark(mark) => self.snapshot_mark = mark,
+                WalRecord::Membership(membership) => self.membership = membership,
+                WalRecord::HardState(hard_state) => self.hard_state = hard_state,
+                WalRecord::Entry(_) => {}
             }
         }
     }
 
-    fn records(&self) -> Vec<Record> {
+    fn records(&self) -> Vec<WalRecord> {
         vec![
-            Record::Owner(self.owner),
-            Record::SnapshotMark(self.snapshot_mark),
-            Record::Membership(self.membership.clone()),
-            Record::HardState(self.hard_state.clone()),
+            WalRecord::Owner(self.owner),
+            WalRecord::SnapshotMark(self.snapshot_mark),
+            WalRecord::Membership(self.membership.clone()),
+            WalRecord::HardState(self.hard_state.clone()),
         ]
     }
 }
 
 impl Recovered {
-    fn apply(&mut self, record: Record) -> Result<(), &'static str> {
+    fn apply(&mut self, record: WalRecord) -> Result<(), &'static str> {
         match record {
-            Record::Owner(owner) => self.owner = owner,
-            Record::HardState(state) => self.hard_state = state,
-            Record::Membership(membership) => self.membership = membership,
-            Record::SnapshotMark(mark) => {
+            WalRecord::Owner(owner) => self.owner = owner,
+            WalRecord::HardState(state) => self.hard_state = state,
+            WalRecord::Membership(membership) => self.membership = membership,
+            WalRecord::SnapshotMark(mark) => {
                 self.snapshot_mark = mark;
                 discard_below(&mut self.entries, mark.base);
             }
-            Record::Entry(entry) => {
+            WalRecord::Entry(entry) => {
                 let first = self.entries.first().map_or(entry.index, |first| first.index);
                 let known = self.entries.len() as u64;
                 if entry.index > first + known {
@@ -344,7 +344,7 @@ impl Recovered {
 }
 
 /// Keeps what follows `base`; nothing, when the entries belong to another history.
-pub(super) fn discard_below(entries: &mut Vec<Entry>, base: Position) {
+pub(super) fn discard_below(entries: &mut Vec<Entry>, base: LogPosition) {
     let Some((first, term)) = entries.first().map(|entry| (entry.index, entry.term)) else {
         return;
     };

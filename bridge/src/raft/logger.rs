@@ -27,16 +27,16 @@ impl Drain for ToTracing {
 }
 
 fn text(record: &Record<'_>, values: &OwnedKVList) -> String {
-    let mut line = Line(record.msg().to_string());
+    let mut line = LineSerializer(record.msg().to_string());
     // Writing to a string cannot fail, and a value that cannot be printed is left out.
     let _ = record.kv().serialize(record, &mut line);
     let _ = values.serialize(record, &mut line);
     line.0
 }
 
-struct Line(String);
+struct LineSerializer(String);
 
-impl slog::Serializer for Line {
+impl slog::Serializer for LineSerializer {
     fn emit_arguments(&mut self, key: slog::Key, value: &Arguments<'_>) -> slog::Result {
         write!(self.0, " {key}={value}").map_err(slog::Error::from)
     }

@@ -9,24 +9,27 @@ use bytes::Bytes;
 use raft::eraftpb::ConfState;
 use tokio::sync::oneshot;
 
+use super::bootstrap;
 use super::disk::Disk;
-use super::found;
-use super::log::{self, Batch, Beginning, Log, Membership, Position, Recovered, SnapshotMark};
-use super::node::{
-    Committed, CommittedKind, Config, Node, Outgoing, Output, ProposeError, StepError,
+use super::log::{
+    self, InitialState, LogBatch, LogPosition, Membership, Recovered, SnapshotMark, Wal,
 };
-use super::requests::{Outcome, Reply, Requests};
-use super::snapshot::{self, Snapshot};
+use super::node::{
+    Committed, CommittedKind, Config, OutgoingRaftMessage, ProposeError, RaftNode, ReadyBatch,
+    StepError,
+};
+use super::requests::{PendingRequests, ProposalOutcome, ProposalReply};
+use super::snapshot::{self, RaftSnapshot};
 use super::storage::{DurableState, SnapshotInfo};
 use super::transport::{NoPeers, Peers};
 use super::{
-    Change, Error, Event, MemberId, MemberStatus, MembershipError, Options, ReceivedSnapshot,
-    SnapshotError, Start, StateMachine, Status,
+    Error, MemberId, MemberProgress, MembershipChange, MembershipError, RaftEvent, RaftOptions,
+    RaftStatus, ReceivedSnapshot, SnapshotError, StartMode, StateMachine,
 };
 
 /// Why a member must end its process: what is on disk, or in memory, cannot be trusted any more.
 #[derive(Debug, thiserror::Error)]
-pub enum Failure {
+pub enum FatalError {
     #[error("the raft log failed")]
     Log(#[from] log::Error),
     #[error("a snapshot failed")]
@@ -47,7 +50,7 @@ pub enum Failure {
 }
 
 #[derive(Debug, thiserror::Error)]
-pub enum StartError {
+pub enum RaftStartError {
     #[error("the raft log cannot be used")]
     Log(#[from] log::Error),
     #[error("the last snapshot cannot be used")]
@@ -80,45 +83,48 @@ pub enum StartError {
     Thread(#[source] io::Error),
 }
 
-pub(super) struct Member {
+pub(super) struct Replica {
     id: MemberId,
-    node: Node,
-    log: Log,
+    node: RaftNode,
+    log: Wal,
     disk: Box<dyn Disk>,
     machine: Box<dyn StateMachine>,
     peers: Box<dyn Peers>,
-    requests: Requests,
+    requests: PendingRequests,
     applied: u64,
     snapshot_interval: u64,
     bytes_since_snapshot: usize,
     /// The file of a snapshot whose message raft is about to judge.
-    arrived: Option<Arrived>,
+    received: Option<PendingSnapshot>,
     last_contact: BTreeMap<MemberId, Instant>,
 }
 
-struct Arrived {
-    snapshot: Snapshot,
+struct PendingSnapshot {
+    snapshot: RaftSnapshot,
     file: Bytes,
 }
 
 /// The beginning of every federation, so that a new member always starts from a snapshot and one
 /// that lost its data is told apart from it.
-const FIRST: Position = Position { index: 1, term: 1 };
+const FIRST: LogPosition = LogPosition { index: 1, term: 1 };
 
-impl Member {
+impl Replica {
     pub(super) fn open(
-        options: &Options,
+        options: &RaftOptions,
         mut disk: Box<dyn Disk>,
         mut machine: Box<dyn StateMachine>,
-    ) -> Result<Member, StartError> {
+    ) -> Result<Replica, RaftStartError> {
         let id = options.member;
         let sizes = options.log_sizes;
-        let (log, recovered) = match Log::open(disk.as_mut(), sizes)? {
+        let (log, recovered) = match Wal::open(disk.as_mut(), sizes)? {
             Some(opened) => opened,
-            None => begin(options, disk.as_mut(), machine.as_ref(), sizes)?,
+            None => init_storage(options, disk.as_mut(), machine.as_ref(), sizes)?,
         };
         if recovered.owner.member != id.get() {
-            return Err(StartError::OtherMember { found: recovered.owner.member, expected: id });
+            return Err(RaftStartError::OtherMember {
+                found: recovered.owner.member,
+                expected: id,
+            });
         }
         if let Some((path, offset)) = &recovered.torn {
             tracing::warn!(path = %path.display(), offset, "cut a write that never ended");
@@ -138,15 +144,15 @@ impl Member {
             applied,
         };
         let state = DurableState::new(recovered, info, members.conf_state.clone());
-        let node =
-            Node::new(&config, state, members).map_err(|error| StartError::Raft(error.into()))?;
+        let node = RaftNode::new(&config, state, members)
+            .map_err(|error| RaftStartError::Raft(error.into()))?;
         if node.is_removed() {
-            return Err(StartError::Removed(id));
+            return Err(RaftStartError::Removed(id));
         }
-        Ok(Member {
+        Ok(Replica {
             id,
             node,
-            requests: Requests::new(id, log.owner().boot),
+            requests: PendingRequests::new(id, log.owner().boot),
             log,
             disk,
             machine,
@@ -154,7 +160,7 @@ impl Member {
             applied,
             snapshot_interval: options.snapshot_interval_entries,
             bytes_since_snapshot: 0,
-            arrived: None,
+            received: None,
             last_contact: BTreeMap::new(),
         })
     }
@@ -163,47 +169,47 @@ impl Member {
         self.peers = peers;
     }
 
-    pub(super) fn tick(&mut self) -> Result<(), Failure> {
+    pub(super) fn tick(&mut self) -> Result<(), FatalError> {
         self.node.tick();
         self.requests.tick();
         // Raft needs no durable commit index, but a member that starts alone shows what it knows.
         let hard_state = self.node.hard_state();
         if hard_state.commit > self.log.commit() {
-            let batch = Batch { hard_state: Some(hard_state), ..Batch::default() };
+            let batch = LogBatch { hard_state: Some(hard_state), ..LogBatch::default() };
             self.log.append(self.disk.as_mut(), batch)?;
         }
         Ok(())
     }
 
-    pub(super) fn handle(&mut self, event: Event, now: Instant) -> Result<(), Failure> {
+    pub(super) fn handle(&mut self, event: RaftEvent, now: Instant) -> Result<(), FatalError> {
         match event {
-            Event::Propose { command, reply } => self.propose(command, reply),
-            Event::Read { reply } => self.requests.read(reply),
-            Event::Change { change, reply } => self.change_members(&change, reply),
-            Event::Removed => return Err(Failure::Removed(self.id)),
-            Event::Message { from, message } => {
+            RaftEvent::Propose { command, reply } => self.propose(command, reply),
+            RaftEvent::Read { reply } => self.requests.read(reply),
+            RaftEvent::Change { change, reply } => self.change_members(&change, reply),
+            RaftEvent::Removed => return Err(FatalError::Removed(self.id)),
+            RaftEvent::Message { from, message } => {
                 self.last_contact.insert(from, now);
                 if let Err(error) = self.node.step(from, &message, None) {
-                    return refuse(from, error);
+                    return handle_step_error(from, error);
                 }
             }
-            Event::Snapshot(received) => {
+            RaftEvent::Snapshot(received) => {
                 self.last_contact.insert(received.from, now);
                 return self.receive_snapshot(received);
             }
-            Event::Unreachable { member } => self.node.report_unreachable(member),
-            Event::SnapshotSent { member, delivered } => {
+            RaftEvent::Unreachable { member } => self.node.report_unreachable(member),
+            RaftEvent::SnapshotSent { member, delivered } => {
                 self.node.report_snapshot(member, delivered);
             }
-            Event::HandOver => self.node.hand_over(),
-            Event::Stop => {}
+            RaftEvent::TransferLeadership => self.node.transfer_leadership(),
+            RaftEvent::Stop => {}
         }
         Ok(())
     }
 
     /// Does all that raft wants done: the one place that handles its output.
-    pub(super) fn settle(&mut self) -> Result<(), Failure> {
-        if let Some(id) = self.requests.ask() {
+    pub(super) fn process_ready(&mut self) -> Result<(), FatalError> {
+        if let Some(id) = self.requests.start_read_batch() {
             self.node.read(id);
         }
         let applied_before = self.applied;
@@ -223,23 +229,23 @@ impl Member {
         if self.applied > applied_before {
             self.machine.batch_applied(self.applied);
         }
-        self.requests.answer_reads(self.applied);
-        if self.machine.take_snapshot_wish() || self.snapshot_is_due() {
+        self.requests.complete_reads(self.applied);
+        if self.machine.take_snapshot_request() || self.snapshot_is_due() {
             self.take_snapshot()?;
         }
         Ok(())
     }
 
-    pub(super) fn status(&self) -> Status {
+    pub(super) fn status(&self) -> RaftStatus {
         let ConfState { voters, learners, voters_outgoing, .. } = &self.node.members().conf_state;
-        let mut members: Vec<MemberStatus> = voters
+        let mut members: Vec<MemberProgress> = voters
             .iter()
             .chain(voters_outgoing.iter().filter(|id| !voters.contains(id)))
             .map(|id| (id, true))
             .chain(learners.iter().map(|id| (id, false)))
             .filter_map(|(id, voter)| {
                 let member = MemberId::new(*id)?;
-                Some(MemberStatus {
+                Some(MemberProgress {
                     member,
                     voter,
                     matched: self.node.matched(member),
@@ -248,7 +254,7 @@ impl Member {
             })
             .collect();
         members.sort_by_key(|member| member.member);
-        Status {
+        RaftStatus {
             member: self.id,
             role: self.node.role(),
             term: self.node.term(),
@@ -260,9 +266,13 @@ impl Member {
         }
     }
 
-    fn propose(&mut self, command: Bytes, reply: oneshot::Sender<Result<super::Applied, Error>>) {
+    fn propose(
+        &mut self,
+        command: Bytes,
+        reply: oneshot::Sender<Result<super::AppliedEntry, Error>>,
+    ) {
         let id = self.requests.next_id();
-        let reply = Reply::Command(reply);
+        let reply = ProposalReply::Command(reply);
         match self.node.propose(id, command) {
             Ok(index) => self.requests.proposed(index, self.node.term(), id, reply),
             Err(ProposeError::NotLeader) => reply.fail(self.not_leader()),
@@ -277,13 +287,13 @@ impl Member {
 
     fn change_members(
         &mut self,
-        change: &Change,
+        change: &MembershipChange,
         reply: oneshot::Sender<Result<u64, MembershipError>>,
     ) {
         let id = self.requests.next_id();
         let error = match self.node.propose_membership(id, change) {
             Ok(index) => {
-                let (term, reply) = (self.node.term(), Reply::Membership(reply));
+                let (term, reply) = (self.node.term(), ProposalReply::Membership(reply));
                 return self.requests.proposed(index, term, id, reply);
             }
             Err(ProposeError::NotLeader) => self.not_leader().into(),
@@ -300,36 +310,36 @@ impl Member {
         let _ = reply.send(Err(error));
     }
 
-    fn receive_snapshot(&mut self, received: ReceivedSnapshot) -> Result<(), Failure> {
+    fn receive_snapshot(&mut self, received: ReceivedSnapshot) -> Result<(), FatalError> {
         let ReceivedSnapshot { from, message, file, reply } = received;
-        let snapshot = match Snapshot::decode(&file) {
+        let snapshot = match RaftSnapshot::decode(&file) {
             Ok(snapshot) => snapshot,
-            Err(snapshot::Damage { offset, what }) => {
+            Err(snapshot::Corruption { offset, what }) => {
                 let _ = reply.send(Err(SnapshotError::Damaged { offset, what }));
                 return Ok(());
             }
         };
         // Whatever else waits must not stand between the message and its file.
-        self.settle()?;
+        self.process_ready()?;
         let position = snapshot.position;
-        self.arrived = Some(Arrived { snapshot, file });
+        self.received = Some(PendingSnapshot { snapshot, file });
         let stepped = self.node.step(from, &message, Some(position));
         if let Err(error) = stepped {
-            self.arrived = None;
+            self.received = None;
             let _ = reply.send(Err(SnapshotError::Refused));
-            return refuse(from, error);
+            return handle_step_error(from, error);
         }
-        self.settle()?;
+        self.process_ready()?;
         // raft ignores what is older than its own log.
-        self.arrived = None;
+        self.received = None;
         let _ = reply.send(Ok(()));
         Ok(())
     }
 
     /// Sends; returns the members to whom it could not.
-    fn send(&self, messages: Vec<Outgoing>) -> Vec<MemberId> {
+    fn send(&self, messages: Vec<OutgoingRaftMessage>) -> Vec<MemberId> {
         let mut dropped = Vec::new();
-        for Outgoing { to, message, snapshot } in messages {
+        for OutgoingRaftMessage { to, message, snapshot } in messages {
             if let Some(position) = snapshot {
                 let file = snapshot::file_path(self.disk.as_ref(), position);
                 self.peers.send_snapshot(to, message, file);
@@ -340,17 +350,17 @@ impl Member {
         dropped
     }
 
-    fn persist(&mut self, output: &Output) -> Result<(), Failure> {
+    fn persist(&mut self, output: &ReadyBatch) -> Result<(), FatalError> {
         let Some(hard_state) = output.hard_state.clone() else { return Ok(()) };
-        let mut batch = Batch {
+        let mut batch = LogBatch {
             entries: output.entries.clone(),
             hard_state: Some(hard_state),
-            ..Batch::default()
+            ..LogBatch::default()
         };
         let Some(info) = &output.snapshot else {
             return Ok(self.log.append(self.disk.as_mut(), batch)?);
         };
-        let arrived = self.arrived.take().expect("a snapshot message is stepped with its file");
+        let arrived = self.received.take().expect("a snapshot message is stepped with its file");
         let position = info.position;
         snapshot::save(self.disk.as_mut(), position, &arrived.file)?;
         batch.snapshot_mark = Some(SnapshotMark { snapshot: position, base: position });
@@ -361,7 +371,7 @@ impl Member {
         snapshot::remove_old(self.disk.as_mut(), position)?;
         self.machine
             .restore(position.index, &arrived.snapshot.state)
-            .map_err(|source| Failure::Restore { index: position.index, source })?;
+            .map_err(|source| FatalError::Restore { index: position.index, source })?;
         self.applied = position.index;
         self.bytes_since_snapshot = 0;
         self.requests.replaced(position.index);
@@ -369,33 +379,33 @@ impl Member {
         Ok(())
     }
 
-    fn apply(&mut self, committed: Vec<Committed>) -> Result<(), Failure> {
+    fn apply(&mut self, committed: Vec<Committed>) -> Result<(), FatalError> {
         let leader = self.node.leader();
-        for Committed { index, id, what } in committed {
-            let outcome = match what {
-                CommittedKind::Nothing => Outcome::Applied(Bytes::new()),
+        for Committed { index, id, kind } in committed {
+            let outcome = match kind {
+                CommittedKind::Noop => ProposalOutcome::Applied(Bytes::new()),
                 CommittedKind::Command(command) => {
                     self.bytes_since_snapshot += command.len();
                     let applied = self.machine.apply(index, &command);
-                    Outcome::Applied(
-                        applied.map_err(|source| Failure::Apply { index, source })?.into(),
+                    ProposalOutcome::Applied(
+                        applied.map_err(|source| FatalError::Apply { index, source })?.into(),
                     )
                 }
                 CommittedKind::Membership(change) => {
                     match self.node.apply_membership(index, &change) {
                         Some(membership) => {
-                            let batch = Batch {
+                            let batch = LogBatch {
                                 membership: Some(membership),
                                 hard_state: Some(self.node.hard_state()),
-                                ..Batch::default()
+                                ..LogBatch::default()
                             };
                             self.log.append(self.disk.as_mut(), batch)?;
                             if self.node.is_removed() {
-                                return Err(Failure::Removed(self.id));
+                                return Err(FatalError::Removed(self.id));
                             }
-                            Outcome::Applied(Bytes::new())
+                            ProposalOutcome::Applied(Bytes::new())
                         }
-                        None => Outcome::Refused,
+                        None => ProposalOutcome::Refused,
                     }
                 }
             };
@@ -413,7 +423,7 @@ impl Member {
             || storage.snapshot_wanted()
     }
 
-    fn take_snapshot(&mut self) -> Result<(), Failure> {
+    fn take_snapshot(&mut self) -> Result<(), FatalError> {
         let storage = self.node.storage();
         let info = storage.snapshot_info();
         let Some(position) = storage.position(self.applied) else { return Ok(()) };
@@ -422,12 +432,12 @@ impl Member {
         }
         let base = storage.base_before(self.applied, RAFT_TRAILING_ENTRIES, RAFT_TRAILING_BYTES);
         let conf_state = self.node.members().conf_state.clone();
-        let snapshot = Snapshot { position, conf_state, state: self.machine.snapshot() };
+        let snapshot = RaftSnapshot { position, conf_state, state: self.machine.snapshot() };
         snapshot::save(self.disk.as_mut(), position, &snapshot.encode())?;
-        let batch = Batch {
+        let batch = LogBatch {
             snapshot_mark: Some(SnapshotMark { snapshot: position, base }),
             hard_state: Some(self.node.hard_state()),
-            ..Batch::default()
+            ..LogBatch::default()
         };
         self.log.append(self.disk.as_mut(), batch)?;
         self.log.compact(self.disk.as_mut())?;
@@ -441,31 +451,31 @@ impl Member {
 }
 
 /// Begins an empty folder as `options.start` allows.
-fn begin(
-    options: &Options,
+fn init_storage(
+    options: &RaftOptions,
     disk: &mut dyn Disk,
     machine: &dyn StateMachine,
     sizes: log::Sizes,
-) -> Result<(Log, Recovered), StartError> {
+) -> Result<(Wal, Recovered), RaftStartError> {
     // A crash in the middle of a bootstrap leaves the first snapshot alone.
     let leftover = snapshot::list(disk)?;
     if leftover.iter().any(|position| *position != FIRST) {
-        return Err(StartError::LogLost);
+        return Err(RaftStartError::LogLost);
     }
     let member = options.member;
-    let beginning = match options.start {
-        Start::Resume => return Err(StartError::DataLost(member)),
-        Start::Join => Beginning::default(),
-        Start::Bootstrap => found::beginning(disk, member, FIRST, machine.snapshot())?,
+    let initial = match options.start {
+        StartMode::Resume => return Err(RaftStartError::DataLost(member)),
+        StartMode::Join => InitialState::default(),
+        StartMode::Bootstrap => bootstrap::initial_state(disk, member, FIRST, machine.snapshot())?,
     };
     let recovered = Recovered {
-        owner: log::Owner { member: member.get(), boot: 1 },
-        snapshot_mark: beginning.snapshot_mark,
-        membership: beginning.membership.clone(),
-        hard_state: beginning.hard_state.clone(),
+        owner: log::LogOwner { member: member.get(), boot: 1 },
+        snapshot_mark: initial.snapshot_mark,
+        membership: initial.membership.clone(),
+        hard_state: initial.hard_state.clone(),
         ..Recovered::default()
     };
-    let log = Log::create(disk, sizes, member.get(), beginning)?;
+    let log = Wal::create(disk, sizes, member.get(), initial)?;
     Ok((log, recovered))
 }
 
@@ -473,7 +483,7 @@ fn restore_snapshot(
     disk: &mut dyn Disk,
     machine: &mut dyn StateMachine,
     recovered: &Recovered,
-) -> Result<SnapshotInfo, StartError> {
+) -> Result<SnapshotInfo, RaftStartError> {
     let position = recovered.snapshot_mark.snapshot;
     if position.index == 0 {
         return Ok(SnapshotInfo::default());
@@ -482,20 +492,20 @@ fn restore_snapshot(
     snapshot::remove_old(disk, position)?;
     machine
         .restore(position.index, &snapshot.state)
-        .map_err(|source| StartError::Restore { index: position.index, source })?;
+        .map_err(|source| RaftStartError::Restore { index: position.index, source })?;
     Ok(SnapshotInfo { position, conf_state: snapshot.conf_state })
 }
 
 /// A bad message is dropped; one that proves our own data lost ends this member.
-fn refuse(from: MemberId, error: StepError) -> Result<(), Failure> {
+fn handle_step_error(from: MemberId, error: StepError) -> Result<(), FatalError> {
     if let StepError::DataLost { .. } = error {
-        return Err(Failure::DataLost(error.to_string()));
+        return Err(FatalError::DataLost(error.to_string()));
     }
     tracing::debug!(%from, %error, "dropped a raft message");
     Ok(())
 }
 
-impl std::fmt::Debug for Member {
+impl std::fmt::Debug for Replica {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         formatter
             .debug_struct("Member")

@@ -19,10 +19,10 @@ use raft::eraftpb::{
 };
 use raft::{RawNode, ReadOnlyOption, Ready, SnapshotStatus, StateRole, Storage};
 
-use super::log::{Membership, Position};
+use super::log::{LogPosition, Membership};
 use super::logger::logger;
 use super::storage::{DurableState, SnapshotInfo};
-use super::{Change, MemberId, Role};
+use super::{MemberId, MembershipChange, RaftRole};
 
 #[derive(Debug, Clone)]
 pub(super) struct Config {
@@ -44,17 +44,17 @@ pub(super) struct RequestId {
 }
 
 #[derive(Debug)]
-pub(super) struct Outgoing {
+pub(super) struct OutgoingRaftMessage {
     pub(super) to: MemberId,
     pub(super) message: Bytes,
     /// The file that must arrive before the message.
-    pub(super) snapshot: Option<Position>,
+    pub(super) snapshot: Option<LogPosition>,
 }
 
 /// What to send at once, and what to make durable before calling `persisted`.
 #[derive(Debug)]
-pub(super) struct Output {
-    pub(super) messages: Vec<Outgoing>,
+pub(super) struct ReadyBatch {
+    pub(super) messages: Vec<OutgoingRaftMessage>,
     pub(super) reads: Vec<(RequestId, u64)>,
     pub(super) snapshot: Option<SnapshotInfo>,
     pub(super) entries: Vec<Entry>,
@@ -64,8 +64,8 @@ pub(super) struct Output {
 
 /// What became allowed by the flush.
 #[derive(Debug)]
-pub(super) struct Allowed {
-    pub(super) messages: Vec<Outgoing>,
+pub(super) struct AfterFlush {
+    pub(super) messages: Vec<OutgoingRaftMessage>,
     pub(super) committed: Vec<Committed>,
 }
 
@@ -73,13 +73,13 @@ pub(super) struct Allowed {
 pub(super) struct Committed {
     pub(super) index: u64,
     pub(super) id: Option<RequestId>,
-    pub(super) what: CommittedKind,
+    pub(super) kind: CommittedKind,
 }
 
 #[derive(Debug)]
 pub(super) enum CommittedKind {
     /// A new leader's first entry.
-    Nothing,
+    Noop,
     Command(Bytes),
     Membership(ConfChangeV2),
 }
@@ -121,19 +121,19 @@ pub(super) enum ProposeError {
     },
 }
 
-pub(super) struct Node {
+pub(super) struct RaftNode {
     raw: RawNode<DurableState>,
     member: MemberId,
     members: Membership,
     ready: Option<Ready>,
 }
 
-impl Node {
+impl RaftNode {
     pub(super) fn new(
         config: &Config,
         state: DurableState,
         members: Membership,
-    ) -> raft::Result<Node> {
+    ) -> raft::Result<RaftNode> {
         let raft_config = raft::Config {
             id: config.member.get(),
             election_tick: config.election_ticks_min,
@@ -158,7 +158,7 @@ impl Node {
         if alone {
             raw.campaign()?;
         }
-        Ok(Node { raw, member: config.member, members, ready: None })
+        Ok(RaftNode { raw, member: config.member, members, ready: None })
     }
 
     pub(super) fn tick(&mut self) {
@@ -176,7 +176,7 @@ impl Node {
         &mut self,
         from: MemberId,
         message: &[u8],
-        has_snapshot: Option<Position>,
+        has_snapshot: Option<LogPosition>,
     ) -> Result<(), StepError> {
         let message = Message::parse_from_bytes(message).map_err(|_| StepError::Unreadable)?;
         self.check(from, &message, has_snapshot)?;
@@ -195,7 +195,7 @@ impl Node {
     pub(super) fn propose_membership(
         &mut self,
         id: RequestId,
-        change: &Change,
+        change: &MembershipChange,
     ) -> Result<u64, ProposeError> {
         if !self.is_leader() {
             return Err(ProposeError::NotLeader);
@@ -208,27 +208,27 @@ impl Node {
         // One step where one member changes: no loss can fall between two.
         proposal.set_transition(ConfChangeTransition::Auto);
         match change {
-            Change::AddLearner(member) => {
+            MembershipChange::AddLearner(member) => {
                 if is_member(&self.members.conf_state, *member) {
                     return Err(ProposeError::AlreadyMember(*member));
                 }
                 proposal.mut_changes().push(single(*member, ConfChangeType::AddLearnerNode));
             }
-            Change::Promote(members) => {
+            MembershipChange::Promote(members) => {
                 for member in members {
                     self.check_promotable(*member)?;
                     proposal.mut_changes().push(single(*member, ConfChangeType::AddNode));
                 }
             }
-            Change::Remove(member) if !is_member(&self.members.conf_state, *member) => {
+            MembershipChange::Remove(member) if !is_member(&self.members.conf_state, *member) => {
                 return Err(ProposeError::NotMember(*member));
             }
             // Another one has to lead first; it takes the change when it is asked again.
-            Change::Remove(member) if *member == self.member => {
-                self.hand_over();
+            MembershipChange::Remove(member) if *member == self.member => {
+                self.transfer_leadership();
                 return Err(ProposeError::NotLeader);
             }
-            Change::Remove(member) => {
+            MembershipChange::Remove(member) => {
                 proposal.mut_changes().push(single(*member, ConfChangeType::RemoveNode));
             }
         }
@@ -239,7 +239,7 @@ impl Node {
     }
 
     /// Lets the voter lead that has the most of the log, if there is another one.
-    pub(super) fn hand_over(&mut self) {
+    pub(super) fn transfer_leadership(&mut self) {
         let voters = self.members.conf_state.voters.iter().filter_map(|id| MemberId::new(*id));
         let others = voters.filter(|voter| *voter != self.member);
         let next = others.max_by_key(|voter| self.matched(*voter));
@@ -263,7 +263,7 @@ impl Node {
     }
 
     /// `None` when nothing is to be done. No other call may come before `persisted`.
-    pub(super) fn take_output(&mut self) -> Option<Output> {
+    pub(super) fn take_output(&mut self) -> Option<ReadyBatch> {
         if self.ready.is_some() || !self.raw.has_ready() {
             return None;
         }
@@ -277,7 +277,7 @@ impl Node {
         let snapshot = (!ready.snapshot().is_empty()).then(|| {
             let metadata = ready.snapshot().get_metadata();
             SnapshotInfo {
-                position: Position { index: metadata.index, term: metadata.term },
+                position: LogPosition { index: metadata.index, term: metadata.term },
                 conf_state: metadata.get_conf_state().clone(),
             }
         });
@@ -285,11 +285,11 @@ impl Node {
         let hard_state = ready.must_sync().then(|| self.raw.raft.hard_state());
         let entries = ready.take_entries();
         self.ready = Some(ready);
-        Some(Output { messages, reads, snapshot, entries, hard_state })
+        Some(ReadyBatch { messages, reads, snapshot, entries, hard_state })
     }
 
     /// The last `Output` is durable.
-    pub(super) fn persisted(&mut self, output: Output) -> Allowed {
+    pub(super) fn persisted(&mut self, output: ReadyBatch) -> AfterFlush {
         let mut ready = self.ready.take().expect("an output is persisted once");
         if let Some(snapshot) = output.snapshot {
             self.members = Membership {
@@ -304,7 +304,7 @@ impl Node {
         let mut light = self.raw.advance_append(ready);
         messages.extend(light.take_messages());
         committed.extend(light.take_committed_entries());
-        Allowed {
+        AfterFlush {
             messages: outgoing(messages),
             committed: committed.into_iter().map(committed_entry).collect(),
         }
@@ -338,7 +338,7 @@ impl Node {
     }
 
     /// Our own snapshot is durable and the log below `base` is not needed any more.
-    pub(super) fn set_snapshot(&mut self, snapshot: SnapshotInfo, base: Position) {
+    pub(super) fn set_snapshot(&mut self, snapshot: SnapshotInfo, base: LogPosition) {
         self.raw.mut_store().set_snapshot(snapshot, base);
     }
 
@@ -373,12 +373,12 @@ impl Node {
         self.raw.raft.raft_log.committed
     }
 
-    pub(super) fn role(&self) -> Role {
+    pub(super) fn role(&self) -> RaftRole {
         match self.raw.raft.state {
-            StateRole::Leader => Role::Leader,
-            StateRole::Candidate | StateRole::PreCandidate => Role::Candidate,
-            StateRole::Follower if self.raw.raft.promotable() => Role::Follower,
-            StateRole::Follower => Role::Learner,
+            StateRole::Leader => RaftRole::Leader,
+            StateRole::Candidate | StateRole::PreCandidate => RaftRole::Candidate,
+            StateRole::Follower if self.raw.raft.promotable() => RaftRole::Follower,
+            StateRole::Follower => RaftRole::Learner,
         }
     }
 
@@ -403,7 +403,7 @@ impl Node {
         &self,
         from: MemberId,
         message: &Message,
-        has_snapshot: Option<Position>,
+        has_snapshot: Option<LogPosition>,
     ) -> Result<(), StepError> {
         if message.from != from.get() {
             return Err(StepError::Sender { stated: message.from, from });
@@ -457,10 +457,10 @@ impl Node {
     fn check_snapshot(
         &self,
         message: &Message,
-        has_snapshot: Option<Position>,
+        has_snapshot: Option<LogPosition>,
     ) -> Result<(), StepError> {
         let metadata = message.get_snapshot().get_metadata();
-        let position = Position { index: metadata.index, term: metadata.term };
+        let position = LogPosition { index: metadata.index, term: metadata.term };
         if position.index == 0 || has_snapshot != Some(position) {
             return Err(StepError::Kind);
         }
@@ -491,7 +491,7 @@ impl Node {
     }
 }
 
-impl std::fmt::Debug for Node {
+impl std::fmt::Debug for RaftNode {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         formatter
             .debug_struct("Node")
@@ -518,32 +518,32 @@ impl RequestId {
     }
 }
 
-fn outgoing(messages: Vec<Message>) -> Vec<Outgoing> {
+fn outgoing(messages: Vec<Message>) -> Vec<OutgoingRaftMessage> {
     let convert = |message: Message| {
         let to = MemberId::new(message.to)?;
         let snapshot = (message.get_msg_type() == MessageType::MsgSnapshot).then(|| {
             let metadata = message.get_snapshot().get_metadata();
-            Position { index: metadata.index, term: metadata.term }
+            LogPosition { index: metadata.index, term: metadata.term }
         });
         let message = message.write_to_bytes().expect("raft's messages have no required fields");
-        Some(Outgoing { to, message: message.into(), snapshot })
+        Some(OutgoingRaftMessage { to, message: message.into(), snapshot })
     };
     messages.into_iter().filter_map(convert).collect()
 }
 
 pub(super) fn committed_entry(mut entry: Entry) -> Committed {
     let id = RequestId::from_bytes(&entry.context);
-    let what = match entry.get_entry_type() {
-        EntryType::EntryNormal if entry.data.is_empty() && id.is_none() => CommittedKind::Nothing,
+    let kind = match entry.get_entry_type() {
+        EntryType::EntryNormal if entry.data.is_empty() && id.is_none() => CommittedKind::Noop,
         EntryType::EntryNormal => CommittedKind::Command(entry.take_data()),
         EntryType::EntryConfChangeV2 => match ConfChangeV2::parse_from_bytes(&entry.data) {
             Ok(change) => CommittedKind::Membership(change),
-            Err(_) => CommittedKind::Nothing,
+            Err(_) => CommittedKind::Noop,
         },
         // The first form of membership changes is never proposed here.
-        EntryType::EntryConfChange => CommittedKind::Nothing,
+        EntryType::EntryConfChange => CommittedKind::Noop,
     };
-    Committed { index: entry.index, id, what }
+    Committed { index: entry.index, id, kind }
 }
 
 fn single(member: MemberId, kind: ConfChangeType) -> ConfChangeSingle {

@@ -7,20 +7,20 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 
 use super::node::RequestId;
-use super::{Applied, Error, MemberId, MembershipError};
+use super::{AppliedEntry, Error, MemberId, MembershipError};
 
 #[cfg(test)]
 mod tests;
 
 #[derive(Debug)]
-pub(super) enum Reply {
-    Command(oneshot::Sender<Result<Applied, Error>>),
+pub(super) enum ProposalReply {
+    Command(oneshot::Sender<Result<AppliedEntry, Error>>),
     Membership(oneshot::Sender<Result<u64, MembershipError>>),
 }
 
 /// How a proposal ended.
 #[derive(Debug)]
-pub(super) enum Outcome {
+pub(super) enum ProposalOutcome {
     Applied(Bytes),
     /// The members of that moment did not fit the change.
     Refused,
@@ -29,39 +29,39 @@ pub(super) enum Outcome {
 pub(super) type ReadReply = oneshot::Sender<Result<u64, Error>>;
 
 #[derive(Debug)]
-pub(super) struct Requests {
+pub(super) struct PendingRequests {
     last: RequestId,
     /// By the index that a proposal has if it is ever committed.
-    proposals: BTreeMap<u64, Proposal>,
+    proposals: BTreeMap<u64, PendingProposal>,
     reads: Reads,
 }
 
 #[derive(Debug)]
-struct Proposal {
+struct PendingProposal {
     /// In which this member led.
     term: u64,
     id: RequestId,
-    reply: Reply,
+    reply: ProposalReply,
 }
 
 #[derive(Debug, Default)]
 struct Reads {
     /// Came since the last question; one question serves them all.
-    unasked: Vec<ReadReply>,
-    asked: BTreeMap<RequestId, Asked>,
+    queued: Vec<ReadReply>,
+    in_flight: BTreeMap<RequestId, ReadBatch>,
     /// By the index that must be applied first.
     confirmed: BTreeMap<u64, Vec<ReadReply>>,
 }
 
 #[derive(Debug)]
-struct Asked {
+struct ReadBatch {
     ticks: u32,
     replies: Vec<ReadReply>,
 }
 
-impl Requests {
-    pub(super) fn new(member: MemberId, boot: u64) -> Requests {
-        Requests {
+impl PendingRequests {
+    pub(super) fn new(member: MemberId, boot: u64) -> PendingRequests {
+        PendingRequests {
             last: RequestId { member: member.get(), boot, counter: 0 },
             proposals: BTreeMap::new(),
             reads: Reads::default(),
@@ -73,8 +73,8 @@ impl Requests {
         self.last
     }
 
-    pub(super) fn proposed(&mut self, index: u64, term: u64, id: RequestId, reply: Reply) {
-        let replaced = self.proposals.insert(index, Proposal { term, id, reply });
+    pub(super) fn proposed(&mut self, index: u64, term: u64, id: RequestId, reply: ProposalReply) {
+        let replaced = self.proposals.insert(index, PendingProposal { term, id, reply });
         if let Some(replaced) = replaced {
             replaced.reply.fail(Error::NotLeader { leader: None });
         }
@@ -85,10 +85,11 @@ impl Requests {
         &mut self,
         index: u64,
         id: Option<RequestId>,
-        outcome: Outcome,
+        outcome: ProposalOutcome,
         leader: Option<MemberId>,
     ) {
-        let Some(Proposal { term, id: expected, reply }) = self.proposals.remove(&index) else {
+        let Some(PendingProposal { term, id: expected, reply }) = self.proposals.remove(&index)
+        else {
             return;
         };
         if id == Some(expected) {
@@ -101,7 +102,7 @@ impl Requests {
         let (gone, later) =
             self.proposals.split_off(&index).into_iter().partition(|(_, it)| it.term <= term);
         self.proposals.extend::<BTreeMap<_, _>>(later);
-        let gone: BTreeMap<u64, Proposal> = gone;
+        let gone: BTreeMap<u64, PendingProposal> = gone;
         gone.into_values().for_each(|it| it.reply.fail(Error::NotLeader { leader }));
     }
 
@@ -114,27 +115,27 @@ impl Requests {
     }
 
     pub(super) fn read(&mut self, reply: ReadReply) {
-        self.reads.unasked.push(reply);
+        self.reads.queued.push(reply);
     }
 
     /// The question to ask raft now, if anyone has one.
-    pub(super) fn ask(&mut self) -> Option<RequestId> {
-        if self.reads.unasked.is_empty() {
+    pub(super) fn start_read_batch(&mut self) -> Option<RequestId> {
+        if self.reads.queued.is_empty() {
             return None;
         }
         let id = self.next_id();
-        let replies = std::mem::take(&mut self.reads.unasked);
-        self.reads.asked.insert(id, Asked { ticks: 0, replies });
+        let replies = std::mem::take(&mut self.reads.queued);
+        self.reads.in_flight.insert(id, ReadBatch { ticks: 0, replies });
         Some(id)
     }
 
     pub(super) fn confirmed(&mut self, id: RequestId, index: u64) {
-        if let Some(asked) = self.reads.asked.remove(&id) {
-            self.reads.confirmed.entry(index).or_default().extend(asked.replies);
+        if let Some(batch) = self.reads.in_flight.remove(&id) {
+            self.reads.confirmed.entry(index).or_default().extend(batch.replies);
         }
     }
 
-    pub(super) fn answer_reads(&mut self, applied: u64) {
+    pub(super) fn complete_reads(&mut self, applied: u64) {
         let later = self.reads.confirmed.split_off(&(applied + 1));
         for replies in std::mem::replace(&mut self.reads.confirmed, later).into_values() {
             for reply in replies {
@@ -151,33 +152,33 @@ impl Requests {
             replies.retain(|reply| !reply.is_closed());
         }
         self.reads.confirmed.retain(|_, replies| !replies.is_empty());
-        for asked in self.reads.asked.values_mut() {
-            asked.ticks += 1;
+        for batch in self.reads.in_flight.values_mut() {
+            batch.ticks += 1;
         }
-        let (stale, fresh) = std::mem::take(&mut self.reads.asked)
+        let (stale, fresh) = std::mem::take(&mut self.reads.in_flight)
             .into_iter()
-            .partition(|(_, asked)| asked.ticks >= RAFT_READ_RETRY_TICKS);
-        self.reads.asked = fresh;
-        let stale: BTreeMap<RequestId, Asked> = stale;
-        let again = stale.into_values().flat_map(|asked| asked.replies);
-        self.reads.unasked.extend(again.filter(|reply| !reply.is_closed()));
+            .partition(|(_, batch)| batch.ticks >= RAFT_READ_RETRY_TICKS);
+        self.reads.in_flight = fresh;
+        let stale: BTreeMap<RequestId, ReadBatch> = stale;
+        let again = stale.into_values().flat_map(|batch| batch.replies);
+        self.reads.queued.extend(again.filter(|reply| !reply.is_closed()));
     }
 }
 
-impl Reply {
-    fn send(self, index: u64, outcome: Outcome) {
+impl ProposalReply {
+    fn send(self, index: u64, outcome: ProposalOutcome) {
         // In both arms the caller may have given up.
         match (self, outcome) {
-            (Reply::Command(reply), Outcome::Applied(result)) => {
-                let _ = reply.send(Ok(Applied { index, result }));
+            (ProposalReply::Command(reply), ProposalOutcome::Applied(result)) => {
+                let _ = reply.send(Ok(AppliedEntry { index, result }));
             }
-            (Reply::Command(reply), Outcome::Refused) => {
-                let _ = reply.send(Ok(Applied { index, result: Bytes::new() }));
+            (ProposalReply::Command(reply), ProposalOutcome::Refused) => {
+                let _ = reply.send(Ok(AppliedEntry { index, result: Bytes::new() }));
             }
-            (Reply::Membership(reply), Outcome::Applied(_)) => {
+            (ProposalReply::Membership(reply), ProposalOutcome::Applied(_)) => {
                 let _ = reply.send(Ok(index));
             }
-            (Reply::Membership(reply), Outcome::Refused) => {
+            (ProposalReply::Membership(reply), ProposalOutcome::Refused) => {
                 let _ = reply.send(Err(MembershipError::Refused));
             }
         }
@@ -185,10 +186,10 @@ impl Reply {
 
     pub(super) fn fail(self, error: Error) {
         match self {
-            Reply::Command(reply) => {
+            ProposalReply::Command(reply) => {
                 let _ = reply.send(Err(error));
             }
-            Reply::Membership(reply) => {
+            ProposalReply::Membership(reply) => {
                 let _ = reply.send(Err(error.into()));
             }
         }
@@ -196,8 +197,8 @@ impl Reply {
 
     fn is_closed(&self) -> bool {
         match self {
-            Reply::Command(reply) => reply.is_closed(),
-            Reply::Membership(reply) => reply.is_closed(),
+            ProposalReply::Command(reply) => reply.is_closed(),
+            ProposalReply::Membership(reply) => reply.is_closed(),
         }
     }
 }

@@ -14,7 +14,7 @@ use protobuf::Message;
 use raft::eraftpb::ConfState;
 
 use super::disk::Disk;
-use super::log::Position;
+use super::log::LogPosition;
 
 #[cfg(test)]
 mod tests;
@@ -25,8 +25,8 @@ const CRC: usize = 4;
 const BLOCK: usize = 64 * 1024;
 
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Snapshot {
-    pub(super) position: Position,
+pub(super) struct RaftSnapshot {
+    pub(super) position: LogPosition,
     pub(super) conf_state: ConfState,
     pub(super) state: Vec<u8>,
 }
@@ -53,12 +53,12 @@ pub enum Error {
 /// Where a file that was not read from disk is wrong.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the snapshot is damaged at byte {offset}: {what}")]
-pub(super) struct Damage {
+pub(super) struct Corruption {
     pub(super) offset: u64,
     pub(super) what: &'static str,
 }
 
-impl Snapshot {
+impl RaftSnapshot {
     pub(super) fn encode(&self) -> Vec<u8> {
         let conf_state =
             self.conf_state.write_to_bytes().expect("raft's messages have no required fields");
@@ -78,8 +78,8 @@ impl Snapshot {
         file
     }
 
-    pub(super) fn decode(file: &[u8]) -> Result<Snapshot, Damage> {
-        let damage = |offset: usize, what| Damage { offset: offset as u64, what };
+    pub(super) fn decode(file: &[u8]) -> Result<RaftSnapshot, Corruption> {
+        let damage = |offset: usize, what| Corruption { offset: offset as u64, what };
         let header = file.first_chunk::<HEADER>().ok_or(damage(0, "the header is cut short"))?;
         let field = |at: usize| {
             header[at..].first_chunk().map_or(0, |bytes: &[u8; 8]| u64::from_le_bytes(*bytes))
@@ -112,12 +112,16 @@ impl Snapshot {
             return Err(unreadable);
         };
         let state = body.split_off(state_at);
-        Ok(Snapshot { position: Position { index: field(8), term: field(16) }, conf_state, state })
+        Ok(RaftSnapshot {
+            position: LogPosition { index: field(8), term: field(16) },
+            conf_state,
+            state,
+        })
     }
 }
 
 /// Durable on return.
-pub(super) fn save(disk: &mut dyn Disk, position: Position, file: &[u8]) -> Result<(), Error> {
+pub(super) fn save(disk: &mut dyn Disk, position: LogPosition, file: &[u8]) -> Result<(), Error> {
     let name = name(position);
     disk.create(&name, file, file.len() as u64).map_err(|source| Error::Io {
         action: "write",
@@ -126,7 +130,7 @@ pub(super) fn save(disk: &mut dyn Disk, position: Position, file: &[u8]) -> Resu
     })
 }
 
-pub(super) fn load(disk: &dyn Disk, position: Position) -> Result<Snapshot, Error> {
+pub(super) fn load(disk: &dyn Disk, position: LogPosition) -> Result<RaftSnapshot, Error> {
     let path = file_path(disk, position);
     let file = match disk.read(&name(position)) {
         Ok(file) => file,
@@ -135,10 +139,8 @@ pub(super) fn load(disk: &dyn Disk, position: Position) -> Result<Snapshot, Erro
         }
         Err(source) => return Err(Error::Io { action: "read", path, source }),
     };
-    let snapshot = Snapshot::decode(&file).map_err(|Damage { offset, what }| Error::Damaged {
-        path: path.clone(),
-        offset,
-        what,
+    let snapshot = RaftSnapshot::decode(&file).map_err(|Corruption { offset, what }| {
+        Error::Damaged { path: path.clone(), offset, what }
     })?;
     if snapshot.position != position {
         return Err(Error::Damaged { path, offset: 8, what: "it belongs under another name" });
@@ -147,7 +149,7 @@ pub(super) fn load(disk: &dyn Disk, position: Position) -> Result<Snapshot, Erro
 }
 
 /// Removes all but the newest two up to `newest`, and those above it, which no log refers to.
-pub(super) fn remove_old(disk: &mut dyn Disk, newest: Position) -> Result<(), Error> {
+pub(super) fn remove_old(disk: &mut dyn Disk, newest: LogPosition) -> Result<(), Error> {
     let found = list(disk)?;
     let superseded = found.iter().filter(|position| position.index <= newest.index).rev();
     let unreferenced = found.iter().filter(|position| position.index > newest.index);
@@ -163,23 +165,23 @@ pub(super) fn remove_old(disk: &mut dyn Disk, newest: Position) -> Result<(), Er
 }
 
 /// All snapshot files, oldest first.
-pub(super) fn list(disk: &dyn Disk) -> Result<Vec<Position>, Error> {
+pub(super) fn list(disk: &dyn Disk) -> Result<Vec<LogPosition>, Error> {
     let names =
         disk.list().map_err(|source| Error::Io { action: "list", path: disk.path(""), source })?;
-    let mut found: Vec<Position> = names.iter().filter_map(|name| parse_name(name)).collect();
+    let mut found: Vec<LogPosition> = names.iter().filter_map(|name| parse_name(name)).collect();
     found.sort_unstable_by_key(|position| (position.index, position.term));
     Ok(found)
 }
 
-pub(super) fn file_path(disk: &dyn Disk, position: Position) -> PathBuf {
+pub(super) fn file_path(disk: &dyn Disk, position: LogPosition) -> PathBuf {
     disk.path(&name(position))
 }
 
-fn name(position: Position) -> String {
+fn name(position: LogPosition) -> String {
     format!("snapshot-{:016}-{:08}.bin", position.index, position.term)
 }
 
-fn parse_name(name: &str) -> Option<Position> {
+fn parse_name(name: &str) -> Option<LogPosition> {
     let (index, term) = name.strip_prefix("snapshot-")?.strip_suffix(".bin")?.split_once('-')?;
-    Some(Position { index: index.parse().ok()?, term: term.parse().ok()? })
+    Some(LogPosition { index: index.parse().ok()?, term: term.parse().ok()? })
 }

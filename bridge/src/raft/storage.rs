@@ -7,7 +7,7 @@ use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::util::limit_size;
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 
-use super::log::{Position, Recovered, discard_below};
+use super::log::{LogPosition, Recovered, discard_below};
 
 #[cfg(test)]
 mod tests;
@@ -18,7 +18,7 @@ pub(super) struct DurableState {
     hard_state: HardState,
     /// As of the snapshot or later: the members that raft starts with.
     conf_state: ConfState,
-    base: Position,
+    base: LogPosition,
     entries: Vec<Entry>,
     snapshot: SnapshotInfo,
     /// A peer needs a snapshot that names it, and the last one does not.
@@ -28,7 +28,7 @@ pub(super) struct DurableState {
 /// The last snapshot file, without its content.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(super) struct SnapshotInfo {
-    pub(super) position: Position,
+    pub(super) position: LogPosition,
     pub(super) conf_state: ConfState,
 }
 
@@ -72,7 +72,7 @@ impl DurableState {
     }
 
     /// Our own snapshot was saved.
-    pub(super) fn set_snapshot(&mut self, snapshot: SnapshotInfo, base: Position) {
+    pub(super) fn set_snapshot(&mut self, snapshot: SnapshotInfo, base: LogPosition) {
         self.compact(base);
         self.snapshot = snapshot;
         self.snapshot_wanted.set(false);
@@ -86,23 +86,23 @@ impl DurableState {
         self.snapshot_wanted.get()
     }
 
-    pub(super) fn last(&self) -> Position {
+    pub(super) fn last(&self) -> LogPosition {
         self.entries
             .last()
-            .map_or(self.base, |entry| Position { index: entry.index, term: entry.term })
+            .map_or(self.base, |entry| LogPosition { index: entry.index, term: entry.term })
     }
 
     /// The place of a durable entry, or of the base.
-    pub(super) fn position(&self, index: u64) -> Option<Position> {
+    pub(super) fn position(&self, index: u64) -> Option<LogPosition> {
         if index == self.base.index {
             return Some(self.base);
         }
         let at = index.checked_sub(self.base.index + 1)?;
-        self.entries.get(at as usize).map(|entry| Position { index, term: entry.term })
+        self.entries.get(at as usize).map(|entry| LogPosition { index, term: entry.term })
     }
 
     /// The base that leaves no more than this before `index`, and nothing that is kept already.
-    pub(super) fn base_before(&self, index: u64, entries: usize, bytes: usize) -> Position {
+    pub(super) fn base_before(&self, index: u64, entries: usize, bytes: usize) -> LogPosition {
         let end = (index.saturating_sub(self.base.index) as usize).min(self.entries.len());
         let mut left = bytes;
         let fits = |entry: &&Entry| {
@@ -114,7 +114,7 @@ impl DurableState {
         self.position(self.base.index + (end - kept) as u64).unwrap_or(self.base)
     }
 
-    fn compact(&mut self, base: Position) {
+    fn compact(&mut self, base: LogPosition) {
         discard_below(&mut self.entries, base);
         self.base = base;
     }

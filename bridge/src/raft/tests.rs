@@ -1,6 +1,6 @@
 use super::disk::Disk;
-use super::member::{Failure, StartError};
-use super::{Change, Error, Event, MembershipError, Role, Start};
+use super::member::{FatalError, RaftStartError};
+use super::{Error, MembershipChange, MembershipError, RaftEvent, RaftRole, StartMode};
 use cluster::{Cluster, id};
 
 mod chaos;
@@ -10,8 +10,8 @@ mod thread;
 #[test]
 fn one_member_leads_at_once_and_answers() {
     let mut cluster = Cluster::new();
-    cluster.start(1, Start::Bootstrap).expect("an empty disk");
-    assert_eq!(cluster.status(1).role, Role::Leader);
+    cluster.start(1, StartMode::Bootstrap).expect("an empty disk");
+    assert_eq!(cluster.status(1).role, RaftRole::Leader);
     let mut answer = cluster.propose(1, "one");
     let applied = answer.try_recv().expect("an answer").expect("a leader");
     assert_eq!(applied.result, format!("one at {}", applied.index));
@@ -26,7 +26,7 @@ fn learners_join_by_snapshot_and_are_promoted_through_a_joint_membership() {
         assert_eq!(cluster.voters(member), [1, 2, 3], "as member {member} sees it");
         assert!(cluster.status(member).snapshot >= 1);
     }
-    assert_eq!(cluster.status(2).role, Role::Follower);
+    assert_eq!(cluster.status(2).role, RaftRole::Follower);
 }
 
 #[test]
@@ -52,7 +52,7 @@ fn a_batch_of_proposals_shares_one_flush() {
     let mut answers = Vec::new();
     for number in 0..50 {
         let (reply, answer) = tokio::sync::oneshot::channel();
-        cluster.event(1, Event::Propose { command: format!("w{number}").into(), reply });
+        cluster.event(1, RaftEvent::Propose { command: format!("w{number}").into(), reply });
         answers.push(answer);
     }
     cluster.settle(1);
@@ -65,10 +65,10 @@ fn a_batch_of_proposals_shares_one_flush() {
 fn a_leader_that_stops_hands_over_and_its_callers_get_their_answers() {
     let mut cluster = Cluster::of_three();
     let (reply, mut answer) = tokio::sync::oneshot::channel();
-    cluster.event(1, Event::Propose { command: "last".into(), reply });
-    cluster.event(1, Event::HandOver);
+    cluster.event(1, RaftEvent::Propose { command: "last".into(), reply });
+    cluster.event(1, RaftEvent::TransferLeadership);
     let (reply, mut late) = tokio::sync::oneshot::channel();
-    cluster.event(1, Event::Propose { command: "late".into(), reply });
+    cluster.event(1, RaftEvent::Propose { command: "late".into(), reply });
     cluster.settle(1);
     cluster.deliver();
     assert_ne!(cluster.leader(), 1, "without an election timeout");
@@ -98,7 +98,7 @@ fn an_isolated_leader_steps_down_and_acknowledges_nothing() {
     cluster.tick(40);
     let leader = cluster.leader();
     assert_ne!(leader, 1);
-    assert_ne!(cluster.status(1).role, Role::Leader);
+    assert_ne!(cluster.status(1).role, RaftRole::Leader);
     assert!(lost.try_recv().is_err() && stale.try_recv().is_err());
     let mut kept = cluster.propose(leader, "kept");
     kept.try_recv().expect("an answer").expect("a leader with a majority");
@@ -146,7 +146,7 @@ fn a_follower_restarts_from_its_disk_and_catches_up() {
     cluster.tick(3);
     cluster.kill(3);
     cluster.propose(1, "meanwhile");
-    cluster.start(3, Start::Resume).expect("its own disk");
+    cluster.start(3, StartMode::Resume).expect("its own disk");
     assert_eq!(cluster.words(3), ["before"]);
     cluster.tick(5);
     assert_eq!(cluster.words(3), ["before", "meanwhile"]);
@@ -165,7 +165,7 @@ fn all_members_die_and_everything_acknowledged_is_there() {
         cluster.disks[&member].crash(|_| false);
     }
     for member in [1, 2, 3] {
-        cluster.start(member, Start::Resume).expect("its own disk");
+        cluster.start(member, StartMode::Resume).expect("its own disk");
     }
     cluster.tick(60);
     for member in [1, 2, 3] {
@@ -181,8 +181,8 @@ fn a_member_that_was_away_too_long_gets_a_snapshot() {
     cluster.kill(2);
     cluster.kill(1);
     cluster.snapshot_interval = 50;
-    cluster.start(1, Start::Resume).expect("its own disk");
-    cluster.start(2, Start::Resume).expect("its own disk");
+    cluster.start(1, StartMode::Resume).expect("its own disk");
+    cluster.start(2, StartMode::Resume).expect("its own disk");
     cluster.tick(40);
     for number in 0..2_200 {
         cluster.propose(1, &format!("w{number}"));
@@ -190,13 +190,13 @@ fn a_member_that_was_away_too_long_gets_a_snapshot() {
     let files = cluster.disks[&1].names();
     let snapshots = files.iter().filter(|name| name.starts_with("snapshot-")).count();
     assert_eq!(snapshots, 2, "{files:?}");
-    cluster.start(3, Start::Resume).expect("its own disk");
+    cluster.start(3, StartMode::Resume).expect("its own disk");
     cluster.tick(20);
     assert_eq!(cluster.words(3), cluster.words(1));
     assert!(cluster.status(3).snapshot > 2_000);
     // And it starts again from what it was sent.
     cluster.kill(3);
-    cluster.start(3, Start::Resume).expect("its own disk");
+    cluster.start(3, StartMode::Resume).expect("its own disk");
     cluster.tick(5);
     assert_eq!(cluster.words(3), cluster.words(1));
 }
@@ -204,8 +204,8 @@ fn a_member_that_was_away_too_long_gets_a_snapshot() {
 #[test]
 fn a_snapshot_that_did_not_arrive_is_sent_again() {
     let mut cluster = Cluster::new();
-    cluster.start(1, Start::Bootstrap).expect("an empty disk");
-    cluster.start(2, Start::Join).expect("an empty disk");
+    cluster.start(1, StartMode::Bootstrap).expect("an empty disk");
+    cluster.start(2, StartMode::Join).expect("an empty disk");
     cluster.propose(1, "word");
     cluster.add_learner(1, 2);
     cluster.isolate(2);
@@ -219,7 +219,7 @@ fn a_snapshot_that_did_not_arrive_is_sent_again() {
 #[test]
 fn members_change_one_step_at_a_time() {
     let mut cluster = Cluster::new();
-    cluster.start(1, Start::Bootstrap).expect("an empty disk");
+    cluster.start(1, StartMode::Bootstrap).expect("an empty disk");
     let mut added = cluster.add_learner(1, 2);
     added.try_recv().expect("an answer").expect("a new learner");
     let check = |mut answer: cluster::Answer<Result<u64, MembershipError>>, expected| {
@@ -235,12 +235,15 @@ fn members_change_one_step_at_a_time() {
 fn a_leader_that_dies_in_a_joint_membership_leaves_it_to_the_next() {
     let mut cluster = Cluster::of_three();
     for learner in [4, 5] {
-        cluster.start(learner, Start::Join).expect("an empty disk");
+        cluster.start(learner, StartMode::Join).expect("an empty disk");
         cluster.add_learner(1, learner);
         cluster.tick(5);
     }
     let (reply, _answer) = tokio::sync::oneshot::channel();
-    cluster.event(1, Event::Change { change: Change::Promote(vec![id(4), id(5)]), reply });
+    cluster.event(
+        1,
+        RaftEvent::Change { change: MembershipChange::Promote(vec![id(4), id(5)]), reply },
+    );
     cluster.settle(1);
     cluster.deliver();
     cluster.kill(1);
@@ -260,7 +263,7 @@ fn a_failed_flush_ends_the_member_unanswered() {
     let mut answer = cluster.propose(1, "lost");
     assert!(answer.try_recv().is_err());
     let failure = &cluster.failures[&1];
-    assert!(matches!(failure, Failure::Log(super::log::Error::Io { action: "flush", .. })));
+    assert!(matches!(failure, FatalError::Log(super::log::Error::Io { action: "flush", .. })));
     cluster.tick(40);
     assert_ne!(cluster.leader(), 1);
 }
@@ -281,7 +284,7 @@ fn damage_is_refused_with_file_and_offset() {
         let at = 560.min(bytes.len() / 2);
         bytes[at] ^= 4;
         disk.replace(name, bytes);
-        let refused = cluster.start(member, Start::Resume).expect_err("damage");
+        let refused = cluster.start(member, StartMode::Resume).expect_err("damage");
         let text = format!("{:#}", anyhow::Error::from(refused));
         assert!(text.contains(name.as_str()) && text.contains("byte"), "{text}");
         assert!(text.contains("join again as a new member"), "{text}");
@@ -294,15 +297,15 @@ fn a_folder_is_for_one_member() {
     cluster.kill(2);
     let disk = cluster.disks[&2].clone();
     cluster.disks.insert(4, disk);
-    let refused = cluster.start(4, Start::Resume);
-    assert!(matches!(refused, Err(StartError::OtherMember { found: 2, .. })));
+    let refused = cluster.start(4, StartMode::Resume);
+    assert!(matches!(refused, Err(RaftStartError::OtherMember { found: 2, .. })));
     cluster.disks.remove(&2);
-    assert!(matches!(cluster.start(2, Start::Resume), Err(StartError::DataLost(_))));
+    assert!(matches!(cluster.start(2, StartMode::Resume), Err(RaftStartError::DataLost(_))));
     let mut half = cluster.disks[&4].clone();
     for name in half.names().iter().filter(|name| name.starts_with("log-")) {
         half.remove(name).expect("a file just listed");
     }
-    assert!(matches!(cluster.start(4, Start::Join), Err(StartError::LogLost)));
+    assert!(matches!(cluster.start(4, StartMode::Join), Err(RaftStartError::LogLost)));
 }
 
 #[test]
@@ -317,12 +320,12 @@ fn a_member_that_lost_its_data_stops_before_it_can_do_harm() {
         if leader_dies {
             cluster.kill(1);
         }
-        cluster.start(3, Start::Join).expect("an empty disk, as a new member has");
+        cluster.start(3, StartMode::Join).expect("an empty disk, as a new member has");
         cluster.tick(60);
         if leader_dies {
             // Its vote would have made member 2 leader; the data it lost would not be missed.
-            assert_ne!(cluster.status(2).role, Role::Leader);
-            cluster.start(1, Start::Resume).expect("its own disk");
+            assert_ne!(cluster.status(2).role, RaftRole::Leader);
+            cluster.start(1, StartMode::Resume).expect("its own disk");
             cluster.tick(60);
         }
         let failure = cluster.failures.get(&3).expect("a member that stopped");
@@ -339,8 +342,8 @@ fn hostile_messages_are_dropped() {
     let now = cluster.status(1);
     for message in [&b""[..], b"\xff\xff\xff", b"\x08\x0f", &[0x0b; 100_000]] {
         let message = bytes::Bytes::copy_from_slice(message);
-        cluster.event(1, Event::Message { from: id(2), message: message.clone() });
-        cluster.event(1, Event::Message { from: id(77), message });
+        cluster.event(1, RaftEvent::Message { from: id(2), message: message.clone() });
+        cluster.event(1, RaftEvent::Message { from: id(77), message });
         cluster.settle(1);
     }
     assert!(cluster.failures.is_empty());
@@ -351,10 +354,10 @@ fn hostile_messages_are_dropped() {
 fn a_lost_member_goes_and_another_one_takes_its_place() {
     let mut cluster = Cluster::of_three();
     cluster.kill(3);
-    let mut removed = cluster.change(1, Change::Remove(id(3)));
+    let mut removed = cluster.change(1, MembershipChange::Remove(id(3)));
     removed.try_recv().expect("an answer").expect("a majority");
     assert_eq!(cluster.voters(1), [1, 2]);
-    cluster.start(4, Start::Join).expect("an empty disk");
+    cluster.start(4, StartMode::Join).expect("an empty disk");
     cluster.add_learner(1, 4);
     cluster.tick(5);
     cluster.promote(1, &[4]);
@@ -369,16 +372,16 @@ fn a_lost_member_goes_and_another_one_takes_its_place() {
 #[test]
 fn a_leader_that_is_removed_lets_another_one_lead_and_ends() {
     let mut cluster = Cluster::of_three();
-    let mut refused = cluster.change(1, Change::Remove(id(1)));
+    let mut refused = cluster.change(1, MembershipChange::Remove(id(1)));
     let refused = refused.try_recv().expect("an answer");
     assert_eq!(refused, Err(MembershipError::Request(Error::NotLeader { leader: None })));
     cluster.tick(5);
     let leader = cluster.leader();
     assert_ne!(leader, 1);
-    let mut removed = cluster.change(leader, Change::Remove(id(1)));
+    let mut removed = cluster.change(leader, MembershipChange::Remove(id(1)));
     cluster.tick(5);
     removed.try_recv().expect("an answer").expect("a majority");
-    assert!(matches!(cluster.failures[&1], Failure::Removed(gone) if gone == id(1)));
-    assert!(matches!(cluster.start(1, Start::Resume), Err(StartError::Removed(_))));
+    assert!(matches!(cluster.failures[&1], FatalError::Removed(gone) if gone == id(1)));
+    assert!(matches!(cluster.start(1, StartMode::Resume), Err(RaftStartError::Removed(_))));
     assert_eq!(cluster.voters(leader), [2, 3]);
 }

@@ -10,8 +10,8 @@ fn a_replay_ends_where_the_member_did_and_leaves_its_folder_alone() {
         let folder = stored(format);
         let log = folder.path().join("raft/log-0000000001.wal");
         let before = fs::read(&log).expect("a log");
-        let mut replay = Replay::open(folder.path()).expect("a member's folder");
-        let steps: Vec<Step> = replay.by_ref().map(|step| step.expect("a command")).collect();
+        let mut replay = LogReplay::open(folder.path()).expect("a member's folder");
+        let steps: Vec<ReplayStep> = replay.by_ref().map(|step| step.expect("a command")).collect();
         assert!(steps.is_sorted_by_key(|step| step.index) && !steps.is_empty(), "{format}");
         let history = serde_json::to_value(replay.state().history(100)).expect("JSON");
         assert_eq!(history, told(format), "{format}");
@@ -22,6 +22,6 @@ fn a_replay_ends_where_the_member_did_and_leaves_its_folder_alone() {
 #[test]
 fn a_folder_without_a_log_is_named() {
     let folder = tempfile::tempdir().expect("a folder");
-    let told = Replay::open(folder.path()).expect_err("nothing to read").to_string();
+    let told = LogReplay::open(folder.path()).expect_err("nothing to read").to_string();
     assert!(told.contains("holds no log"), "{told}");
 }

@@ -3,42 +3,44 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use rialto_core::check::{CaFacts, Internal, Seen, Stored};
+use rialto_core::check::{CaStatus, CheckInput, InternalStatus, StoredObjects};
 use rialto_core::state::State;
-use rialto_types::check::Checks;
+use rialto_types::check::CheckReport;
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::traffic;
-use rialto_wire::identity::bundle::Anchor;
+use rialto_wire::identity::bundle::TrustAnchor;
 use rialto_wire::identity::now;
 
-use super::{Answer, Service};
-use crate::authority::{self, Secret};
-use crate::long::long;
-use crate::members::Gathered;
+use super::{ApiResult, NodeService};
+use crate::authority::{self, TokenSecret};
+use crate::blocking::run_blocking;
+use crate::members::LivenessReports;
 use crate::{limits, trust};
 
-impl Service {
-    pub(super) async fn check(self: &Arc<Self>) -> Answer<Checks> {
+impl NodeService {
+    pub(super) async fn check(self: &Arc<Self>) -> ApiResult<CheckReport> {
         // Fails without a quorum.
         let upgrade = self.upgrade().await.ok();
         let state = self.store.copy();
-        let (gathered, window, judged) =
+        let (gathered, window, failing) =
             tokio::join!(self.gather(), self.traffic(), self.failing_services());
         let (status, now) = (self.status(&state, &gathered), now());
-        let (query, group_size) = (traffic::Query::default(), self.group_size);
+        let (query, group_size) = (traffic::TrafficQuery::default(), self.group_size);
         let over = query.over()?;
-        let items = long(move || {
-            let seen = Seen {
+        let items = run_blocking(move || {
+            let seen = CheckInput {
                 status,
-                stored: upgrade.is_some().then(|| Stored::of(&state, &gathered.merged)),
+                stored: upgrade
+                    .is_some()
+                    .then(|| StoredObjects::from_state(&state, &gathered.merged)),
                 upgrade,
-                traffic: Some(window.answer(&query, over)),
-                judged,
-                internal: Internal { group_size, ..internal(&state, gathered) },
+                traffic: Some(window.query(&query, over)),
+                failing_services: failing,
+                internal: InternalStatus { group_size, ..internal(&state, gathered) },
             };
             seen.check(env!("CARGO_PKG_VERSION"), now)
         });
-        Ok(Checks { items: items.await })
+        Ok(CheckReport { items: items.await })
     }
 
     /// Checks again and again, until dropped.
@@ -52,14 +54,14 @@ impl Service {
             let problems = checks.problems().take(limits::CHECKS_SHOWN_MAX).cloned().collect();
             self.problems.send_replace(problems);
             // Waiting for a node that does not answer is no work.
-            let work = began.elapsed().min(limits::MEMBER_ANSWER_TIMEOUT);
+            let work = began.elapsed().min(limits::MEMBER_RPC_TIMEOUT);
             pause = limits::CHECK_INTERVAL.max(work * limits::CHECK_DUTY_DIVISOR);
         }
     }
 
     fn check_token_file(&self) -> Option<Finding> {
         let path = self.given_token_file.as_deref()?;
-        let given = Secret::read(path).ok().map(|secret| secret.hash());
+        let given = TokenSecret::read(path).ok().map(|secret| secret.hash());
         if given.as_ref() == Some(&self.store.read().federation()?.admin_token_hash) {
             return None;
         }
@@ -69,25 +71,25 @@ impl Service {
     }
 }
 
-fn internal(state: &State, gathered: Gathered) -> Internal {
+fn internal(state: &State, gathered: LivenessReports) -> InternalStatus {
     let nodes = gathered
         .members
         .into_iter()
         .filter_map(|report| Some((state.member(report.raft_id)?.name.clone(), report.own)));
-    let authorities = state.authorities().filter_map(|(cluster, held)| {
-        let certificate = authority::anchor(&trust::domain_of(cluster), held.issuer).ok()?;
-        let anchor = Anchor::parse(&certificate).ok()?;
-        Some(CaFacts {
+    let authorities = state.authorities().filter_map(|(cluster, ca)| {
+        let certificate = authority::trust_anchor(&trust::domain_of(cluster), ca.issuer).ok()?;
+        let anchor = TrustAnchor::parse(&certificate).ok()?;
+        Some(CaStatus {
             cluster: cluster.cloned(),
             not_before: anchor.not_before(),
             not_after: anchor.not_after(),
-            rotation: held.rotation.map(|rotation| rotation.phase),
+            rotation: ca.rotation.map(|rotation| rotation.phase),
         })
     });
-    Internal {
+    InternalStatus {
         nodes: nodes.collect(),
         group_size: None,
         authorities: authorities.collect(),
-        standings: gathered.merged.standings,
+        heartbeats: gathered.merged.standings,
     }
 }

@@ -8,15 +8,14 @@ use std::time::Instant;
 use crate::limits;
 use bytes::Bytes;
 use futures::Stream;
-use rialto_core::heard::{StreamId, SubscriberKey};
 use rialto_core::join::{self, Vacancy};
+use rialto_core::liveness::{StreamId, SubscriberKey};
 use rialto_core::state::command::Action;
-use rialto_core::traffic::Gateway;
+use rialto_core::traffic::GatewayKey;
 use rialto_types::error::{Code, Problem};
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, InstanceId, Revision, Role};
 use rialto_types::report::{HealthSummary, ReportChange};
-use rialto_wire::beat::{Beat, Due};
 use rialto_wire::grpc::agent_message::Message as FromAgent;
 use rialto_wire::grpc::agent_reply::Message as ToAgent;
 use rialto_wire::grpc::bridge_message::Message as ToSubscriber;
@@ -27,28 +26,29 @@ use rialto_wire::grpc::{
     Heartbeat, IssueRequest, LeaveReply, LeaveRequest, ReportPosition, SubscriberMessage,
     problem_status,
 };
+use rialto_wire::heartbeat::{HeartbeatTick, HeartbeatTimer};
 use rialto_wire::identity;
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::{Service, cluster_part};
-use crate::publish::Cursor;
-use crate::store::Outcome;
+use super::{NodeService, authenticate_component};
+use crate::publish::DeltaCursor;
+use crate::store::CommandOutcome;
 use crate::traffic::PushError;
 
 type Replies<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
-type Question = (Bytes, oneshot::Sender<ExplainAnswer>);
+type ExplainCall = (Bytes, oneshot::Sender<ExplainAnswer>);
 
 /// The gateways that are subscribed here and can be asked.
 #[derive(Debug, Default)]
 pub(crate) struct Subscribers {
-    open: Mutex<BTreeMap<(ClusterName, InstanceId), mpsc::Sender<Question>>>,
+    open: Mutex<BTreeMap<(ClusterName, InstanceId), mpsc::Sender<ExplainCall>>>,
 }
 
 impl Subscribers {
-    fn open(&self, key: &SubscriberKey) -> mpsc::Receiver<Question> {
-        let (sender, receiver) = mpsc::channel(limits::EXPLAIN_QUESTIONS_MAX);
+    fn open(&self, key: &SubscriberKey) -> mpsc::Receiver<ExplainCall> {
+        let (sender, receiver) = mpsc::channel(limits::EXPLAIN_QUEUE_MAX);
         if key.role == Role::Gateway {
             let name = (key.cluster.clone(), key.id.clone());
             self.open.lock().unwrap_or_else(PoisonError::into_inner).insert(name, sender);
@@ -63,21 +63,25 @@ impl Subscribers {
         gateway: Option<&InstanceId>,
         request: Bytes,
     ) -> Option<ExplainAnswer> {
-        let candidates: Vec<mpsc::Sender<Question>> = {
+        let candidates: Vec<mpsc::Sender<ExplainCall>> = {
             let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
             open.retain(|_, sender| !sender.is_closed());
-            let fits = |(of, id): &(ClusterName, InstanceId)| {
+            let is_match = |(of, id): &(ClusterName, InstanceId)| {
                 of == cluster && gateway.is_none_or(|gateway| gateway == id)
             };
-            open.iter().filter(|(name, _)| fits(name)).map(|(_, sender)| sender.clone()).collect()
+            open.iter()
+                .filter(|(name, _)| is_match(name))
+                .map(|(_, sender)| sender.clone())
+                .collect()
         };
         for sender in candidates {
-            let (reply, answer) = oneshot::channel();
+            let (reply, response) = oneshot::channel();
             if sender.try_send((request.clone(), reply)).is_err() {
                 continue;
             }
-            if let Ok(Ok(answer)) = tokio::time::timeout(limits::EXPLAIN_TIMEOUT, answer).await {
-                return Some(answer);
+            if let Ok(Ok(response)) = tokio::time::timeout(limits::EXPLAIN_TIMEOUT, response).await
+            {
+                return Some(response);
             }
         }
         None
@@ -86,7 +90,7 @@ impl Subscribers {
 
 /// The gRPC face of sessions and subscriptions.
 #[derive(Debug, Clone)]
-pub(crate) struct ControlService(pub(crate) Arc<Service>);
+pub(crate) struct ControlService(pub(crate) Arc<NodeService>);
 
 #[tonic::async_trait]
 impl Control for ControlService {
@@ -97,7 +101,7 @@ impl Control for ControlService {
         &self,
         request: Request<Streaming<AgentMessage>>,
     ) -> Result<Response<Self::AgentStream>, Status> {
-        let (cluster, _, id) = cluster_part(request.extensions(), &[Role::Agent])?;
+        let (cluster, _, id) = authenticate_component(request.extensions(), &[Role::Agent])?;
         let (replies, outgoing) = mpsc::channel(limits::SUBSCRIBER_QUEUE);
         let session = AgentSession {
             service: self.0.clone(),
@@ -106,7 +110,7 @@ impl Control for ControlService {
             epoch: 0,
             replies,
             reads: Format::FIRST,
-            told: Format::FIRST,
+            sent_format: Format::FIRST,
         };
         // Ends with its stream: the receiver's drop closes `replies`.
         tokio::spawn(session.run(request.into_inner()));
@@ -119,7 +123,7 @@ impl Control for ControlService {
     ) -> Result<Response<Self::SubscribeStream>, Status> {
         // An agent writes into its cluster what the others export.
         let roles = [Role::Gateway, Role::Dns, Role::Agent];
-        let (cluster, role, id) = cluster_part(request.extensions(), &roles)?;
+        let (cluster, role, id) = authenticate_component(request.extensions(), &roles)?;
         let (replies, outgoing) = mpsc::channel(limits::SUBSCRIBER_QUEUE);
         let key = SubscriberKey { cluster, role, id };
         let subscription = Subscription { service: self.0.clone(), key, replies };
@@ -134,29 +138,30 @@ impl Control for ControlService {
     }
 
     async fn leave(&self, request: Request<LeaveRequest>) -> Result<Response<LeaveReply>, Status> {
-        let (cluster, role, id) = cluster_part(request.extensions(), &[Role::Gateway, Role::Dns])?;
+        let (cluster, role, id) =
+            authenticate_component(request.extensions(), &[Role::Gateway, Role::Dns])?;
         tracing::info!(%cluster, %role, %id, "subscriber ended in order");
         let key = SubscriberKey { cluster, role, id };
-        self.0.observed.lock().subscriber_left(key, Instant::now());
+        self.0.liveness.lock().subscriber_left(key, Instant::now());
         Ok(Response::new(LeaveReply {}))
     }
 }
 
 struct AgentSession {
-    service: Arc<Service>,
+    service: Arc<NodeService>,
     cluster: ClusterName,
     id: InstanceId,
     replies: mpsc::Sender<Result<AgentReply, Status>>,
     reads: Format,
     /// What it was told that the members read.
-    told: Format,
+    sent_format: Format,
     /// The highest epoch that it was told of, or has reported in.
     epoch: u64,
 }
 
 impl AgentSession {
     /// Reads the hello. Until then the session must not take the place of the cluster's agent.
-    async fn greet(&mut self, incoming: &mut Streaming<AgentMessage>) -> Result<(), Problem> {
+    async fn handshake(&mut self, incoming: &mut Streaming<AgentMessage>) -> Result<(), Problem> {
         let first = tokio::time::timeout(limits::CONNECT_TIMEOUT, incoming.message()).await;
         let Ok(Ok(Some(AgentMessage { message: Some(FromAgent::Hello(hello)) }))) = first else {
             return Err(Problem::new(Code::Unparsable, "the first message must be a hello"));
@@ -166,53 +171,54 @@ impl AgentSession {
             join::check_current(&cluster, &hello.joined_by, self.reads)?;
         }
         // A copy of a data directory has the same certificate, and another epoch.
-        let Some(held) = self.held().filter(|held| held.epoch != hello.epoch) else {
+        let Some(stored) = self.stored_position().filter(|stored| stored.epoch != hello.epoch)
+        else {
             return Ok(());
         };
-        join::check_can_report(&self.cluster, hello.epoch, held.epoch, self.reads)?;
+        join::check_can_report(&self.cluster, hello.epoch, stored.epoch, self.reads)?;
         let vacancy = tokio::select! {
             vacancy = self.service.vacancy(&self.cluster, false) => vacancy,
             () = self.replies.closed() => Vacancy::Undecided,
         };
         if vacancy == Vacancy::Occupied {
-            self.service.observed.lock().agent_copy_refused(&self.cluster, Instant::now());
-            return Err(join::copy_refused(&self.cluster));
+            self.service.liveness.lock().duplicate_agent_refused(&self.cluster, Instant::now());
+            return Err(join::duplicate_agent_error(&self.cluster));
         }
         Ok(())
     }
 
     /// The position of the cluster's last report.
-    fn held(&self) -> Option<Revision> {
+    fn stored_position(&self) -> Option<Revision> {
         self.service.store.read().cluster(&self.cluster).and_then(|cluster| cluster.position)
     }
 
     async fn run(mut self, mut incoming: Streaming<AgentMessage>) {
-        if let Err(problem) = self.greet(&mut incoming).await {
+        if let Err(problem) = self.handshake(&mut incoming).await {
             tracing::warn!(cluster = %self.cluster, %problem, "an agent was refused");
             // The stream ends either way.
             let _ = self.replies.send(Err(problem_status(&problem))).await;
             return;
         }
-        if self.tell_position().await.is_err() {
+        if self.send_position().await.is_err() {
             return;
         }
-        let stream = self.service.observed.lock().agent_opened(&self.cluster, Instant::now());
+        let stream = self.service.liveness.lock().agent_opened(&self.cluster, Instant::now());
         tracing::info!(cluster = %self.cluster, "agent connected");
-        let mut beat = Beat::default();
+        let mut beat = HeartbeatTimer::default();
         loop {
             let message = tokio::select! {
                 message = incoming.message() => message,
-                () = self.service.ends.close.cancelled() => break,
+                () = self.service.shutdown.close.cancelled() => break,
                 due = beat.next() => {
-                    if due == Due::Silence || self.beat().await.is_err() {
+                    if due == HeartbeatTick::TimedOut || self.beat().await.is_err() {
                         break;
                     }
                     continue;
                 }
             };
             let Ok(Some(AgentMessage { message })) = message else { break };
-            beat.heard();
-            if !self.service.observed.lock().agent_heard(&self.cluster, stream, Instant::now()) {
+            beat.record_activity();
+            if !self.service.liveness.lock().agent_seen(&self.cluster, stream, Instant::now()) {
                 break;
             }
             // A newer agent says something that this release does not know: a sign of life.
@@ -221,27 +227,27 @@ impl AgentSession {
                 break;
             }
         }
-        self.service.observed.lock().agent_closed(&self.cluster, stream);
+        self.service.liveness.lock().agent_closed(&self.cluster, stream);
         tracing::info!(cluster = %self.cluster, "agent disconnected");
     }
 
     async fn beat(&mut self) -> Result<(), ()> {
         // Another process has reported for the cluster. A new session sends everything again.
-        if self.held().is_some_and(|held| held.epoch > self.epoch) {
+        if self.stored_position().is_some_and(|stored| stored.epoch > self.epoch) {
             return Err(());
         }
         // An agent may have more to say than could be stored before an upgrade was finished.
-        if self.told < self.reads.min(self.service.store.format()) {
-            self.tell_position().await?;
+        if self.sent_format < self.reads.min(self.service.store.format()) {
+            self.send_position().await?;
         }
         self.reply(ToAgent::Heartbeat(self.service.heartbeat(&self.cluster))).await
     }
 
-    async fn tell_position(&mut self) -> Result<(), ()> {
-        self.told = self.service.store.format();
-        let held = self.held().unwrap_or_default();
-        self.epoch = self.epoch.max(held.epoch);
-        let (epoch, revision, format) = (held.epoch, held.index, self.told.into());
+    async fn send_position(&mut self) -> Result<(), ()> {
+        self.sent_format = self.service.store.format();
+        let stored = self.stored_position().unwrap_or_default();
+        self.epoch = self.epoch.max(stored.epoch);
+        let (epoch, revision, format) = (stored.epoch, stored.index, self.sent_format.into());
         self.reply(ToAgent::Position(ReportPosition { epoch, revision, format })).await
     }
 
@@ -261,8 +267,8 @@ impl AgentSession {
             FromAgent::Health(document) => {
                 match serde_json::from_slice::<Vec<HealthSummary>>(&document) {
                     Ok(health) => {
-                        let mut heard = self.service.observed.lock();
-                        heard.agent_health(&self.cluster, stream, health, Instant::now());
+                        let mut liveness = self.service.liveness.lock();
+                        liveness.agent_health(&self.cluster, stream, health, Instant::now());
                         Ok(())
                     }
                     Err(error) => {
@@ -271,10 +277,10 @@ impl AgentSession {
                 }
             }
             FromAgent::Examination(document) => match serde_json::from_slice(&document) {
-                Ok(told) => {
+                Ok(diagnosis) => {
                     let (clock, now) = (identity::now(), Instant::now());
-                    let mut heard = self.service.observed.lock();
-                    heard.agent_examined(&self.cluster, stream, told, clock, now);
+                    let mut liveness = self.service.liveness.lock();
+                    liveness.agent_diagnostics(&self.cluster, stream, diagnosis, clock, now);
                     Ok(())
                 }
                 Err(error) => self.refuse(&Problem::new(Code::Unparsable, error.to_string())).await,
@@ -282,7 +288,7 @@ impl AgentSession {
             FromAgent::Heartbeat(Heartbeat { trust, .. }) => {
                 let (cluster, id) = (self.cluster.clone(), self.id.clone());
                 let key = SubscriberKey { cluster, role: Role::Agent, id };
-                self.service.observed.lock().heartbeat(key, &trust, false, Instant::now());
+                self.service.liveness.lock().heartbeat(key, &trust, false, Instant::now());
                 Ok(())
             }
         }
@@ -307,7 +313,9 @@ impl AgentSession {
         let actor = format!("agent:{}", self.cluster);
         let action = Action::ApplyReport(Box::new(change));
         match self.service.commit(actor, None, action).await {
-            Ok(Outcome::NeedsFull) => self.reply(ToAgent::NeedFull(Heartbeat::default())).await,
+            Ok(CommandOutcome::NeedsFull) => {
+                self.reply(ToAgent::NeedFull(Heartbeat::default())).await
+            }
             Ok(_) => self.reply(ToAgent::Committed(revision)).await,
             Err(problem) => self.refuse(&problem).await,
         }
@@ -315,13 +323,13 @@ impl AgentSession {
 }
 
 struct Subscription {
-    service: Arc<Service>,
+    service: Arc<NodeService>,
     key: SubscriberKey,
     replies: mpsc::Sender<Result<BridgeMessage, Status>>,
 }
 
 /// Why a subscription ends.
-struct Ended;
+struct SubscriptionEnded;
 
 impl Subscription {
     async fn run(self, mut incoming: Streaming<SubscriberMessage>) {
@@ -333,70 +341,70 @@ impl Subscription {
             return;
         };
         // A member that is behind would send an older snapshot, which the subscriber refuses.
-        let held = hello.revision.unwrap_or_default().into();
-        let cursor = Cursor::new(hello.format.into(), held, hello.have);
+        let current = hello.revision.unwrap_or_default().into();
+        let cursor = DeltaCursor::new(hello.format.into(), current, hello.have);
         let stream =
-            self.service.observed.lock().subscriber_opened(self.key.clone(), Instant::now());
+            self.service.liveness.lock().subscriber_opened(self.key.clone(), Instant::now());
         let (version, format) = (hello.version, hello.format.into());
-        self.service.observed.lock().subscriber_version(&self.key, stream, version, format);
+        self.service.liveness.lock().subscriber_version(&self.key, stream, version, format);
         let (cluster, role, id) = (&self.key.cluster, self.key.role, &self.key.id);
         tracing::info!(%cluster, %role, %id, "subscriber connected");
-        if let Some(reason) = self.is_from_later(held) {
-            self.service.observed.lock().subscriber_refused(&self.key, stream, reason);
+        if let Some(reason) = self.epoch_conflict(current) {
+            self.service.liveness.lock().subscriber_refused(&self.key, stream, reason);
         }
-        let ready = self.service.catch_up_with(cluster, held, &hello.addresses);
-        let _ = self.follow(incoming, cursor, stream, ready).await;
-        self.service.observed.lock().subscriber_closed(&self.key, stream);
+        let ready = self.service.reconcile_after_restore(cluster, current, &hello.addresses);
+        let _ = self.serve(incoming, cursor, stream, ready).await;
+        self.service.liveness.lock().subscriber_closed(&self.key, stream);
         tracing::info!(%cluster, %role, %id, "subscriber disconnected");
     }
 
     /// Why the subscriber will refuse everything: it has followed another restore or recovery.
-    fn is_from_later(&self, held: Revision) -> Option<String> {
+    fn epoch_conflict(&self, current: Revision) -> Option<String> {
         let own = self.service.store.read().revision();
-        (own != Revision::default() && held.epoch > own.epoch).then(|| {
+        (own != Revision::default() && current.epoch > own.epoch).then(|| {
             format!(
-                "it has revision {held} of another restore or recovery; stop this control plane, \
-                 or restore it again with `--after {held}`"
+                "it has revision {current} of another restore or recovery; stop this control plane, \
+                 or restore it again with `--after {current}`"
             )
         })
     }
 
     /// Sends no snapshot before `ready`.
-    async fn follow(
+    async fn serve(
         &self,
         mut incoming: Streaming<SubscriberMessage>,
-        mut cursor: Cursor,
+        mut cursor: DeltaCursor,
         stream: StreamId,
         ready: impl Future<Output = ()>,
-    ) -> Result<(), Ended> {
+    ) -> Result<(), SubscriptionEnded> {
         let (mut ready, mut is_ready) = (pin!(ready), false);
         let mut published = self.service.publisher.subscribe(&self.key.cluster);
         published.mark_changed();
         let (gateway, mut shares) = (self.gateway(), self.service.quotas.watch());
-        let mut questions = self.service.subscribers.open(&self.key);
-        let mut asked: BTreeMap<u64, oneshot::Sender<ExplainAnswer>> = BTreeMap::new();
-        let mut question_id = 0;
-        let mut beat = Beat::default();
+        let mut explains = self.service.subscribers.open(&self.key);
+        let mut pending: BTreeMap<u64, oneshot::Sender<ExplainAnswer>> = BTreeMap::new();
+        let mut explain_id = 0;
+        let mut beat = HeartbeatTimer::default();
         loop {
             tokio::select! {
                 message = incoming.message() => {
                     let Ok(Some(SubscriberMessage { message })) = message else {
-                        return Err(Ended);
+                        return Err(SubscriptionEnded);
                     };
-                    beat.heard();
+                    beat.record_activity();
                     let now = Instant::now();
-                    if !self.service.observed.lock().subscriber_heard(&self.key, stream, now) {
-                        return Err(Ended);
+                    if !self.service.liveness.lock().subscriber_seen(&self.key, stream, now) {
+                        return Err(SubscriptionEnded);
                     }
                     // Nothing is what a newer release says and this one does not know.
                     if let Some(message) = message {
-                        self.handle(message, stream, &mut cursor, &mut asked);
+                        self.handle(message, stream, &mut cursor, &mut pending);
                     }
                 }
                 () = &mut ready, if !is_ready => is_ready = true,
                 changed = published.changed(), if is_ready => {
                     if changed.is_err() {
-                        return Err(Ended);
+                        return Err(SubscriptionEnded);
                     }
                     let current = published.borrow_and_update().clone();
                     // Nothing until the cluster is compiled for its first subscriber.
@@ -404,11 +412,11 @@ impl Subscription {
                         self.send(ToSubscriber::Delta(delta))?;
                     }
                 }
-                Some((request, reply)) = questions.recv() => {
-                    asked.retain(|_, reply| !reply.is_closed());
-                    question_id += 1;
-                    asked.insert(question_id, reply);
-                    self.send(ToSubscriber::Explain(ExplainQuestion { id: question_id, request }))?;
+                Some((request, reply)) = explains.recv() => {
+                    pending.retain(|_, reply| !reply.is_closed());
+                    explain_id += 1;
+                    pending.insert(explain_id, reply);
+                    self.send(ToSubscriber::Explain(ExplainQuestion { id: explain_id, request }))?;
                 }
                 Ok(()) = shares.changed(), if gateway.is_some() => {
                     let given = shares.borrow_and_update().clone();
@@ -416,10 +424,10 @@ impl Subscription {
                         self.send(ToSubscriber::Shares(shares.clone()))?;
                     }
                 }
-                () = self.service.ends.close.cancelled() => return Err(Ended),
+                () = self.service.shutdown.close.cancelled() => return Err(SubscriptionEnded),
                 due = beat.next() => {
-                    if due == Due::Silence {
-                        return Err(Ended);
+                    if due == HeartbeatTick::TimedOut {
+                        return Err(SubscriptionEnded);
                     }
                     self.send(ToSubscriber::Heartbeat(self.service.heartbeat(&self.key.cluster)))?;
                 }
@@ -428,58 +436,58 @@ impl Subscription {
     }
 
     /// A subscriber that does not read is cut off; it resumes where it was.
-    fn send(&self, message: ToSubscriber) -> Result<(), Ended> {
+    fn send(&self, message: ToSubscriber) -> Result<(), SubscriptionEnded> {
         let message = BridgeMessage { message: Some(message) };
-        self.replies.try_send(Ok(message)).map_err(|_| Ended)
+        self.replies.try_send(Ok(message)).map_err(|_| SubscriptionEnded)
     }
 
     fn handle(
         &self,
         message: FromSubscriber,
         stream: StreamId,
-        cursor: &mut Cursor,
-        asked: &mut BTreeMap<u64, oneshot::Sender<ExplainAnswer>>,
+        cursor: &mut DeltaCursor,
+        pending: &mut BTreeMap<u64, oneshot::Sender<ExplainAnswer>>,
     ) {
         match message {
             FromSubscriber::Ack(revision) => {
                 let revision = revision.into();
-                cursor.taken(revision);
-                self.service.observed.lock().subscriber_acked(&self.key, stream, revision);
+                cursor.ack(revision);
+                self.service.liveness.lock().subscriber_acked(&self.key, stream, revision);
             }
             FromSubscriber::Refused(refused) => {
-                cursor.refused();
+                cursor.nack();
                 let (cluster, id, reason) = (&self.key.cluster, &self.key.id, refused.reason);
                 tracing::warn!(%cluster, %id, %reason, "a subscriber refused a snapshot");
-                self.service.observed.lock().subscriber_refused(&self.key, stream, reason);
+                self.service.liveness.lock().subscriber_refused(&self.key, stream, reason);
             }
-            FromSubscriber::Explained(answer) => {
-                if let Some(reply) = asked.remove(&answer.id) {
+            FromSubscriber::Explained(response) => {
+                if let Some(reply) = pending.remove(&response.id) {
                     // Whoever asked may have given up.
-                    let _ = reply.send(answer);
+                    let _ = reply.send(response);
                 }
             }
-            FromSubscriber::Traffic(document) => self.count(&document),
+            FromSubscriber::Traffic(document) => self.record_traffic(&document),
             FromSubscriber::Demands(demands) => {
                 if let Some(gateway) = self.gateway() {
-                    self.service.quotas.hear(gateway, demands, Instant::now());
+                    self.service.quotas.record_demands(gateway, demands, Instant::now());
                 }
             }
             FromSubscriber::Heartbeat(Heartbeat { trust, agent_lost, .. }) => {
-                let mut heard = self.service.observed.lock();
-                heard.heartbeat(self.key.clone(), &trust, agent_lost, Instant::now());
+                let mut liveness = self.service.liveness.lock();
+                liveness.heartbeat(self.key.clone(), &trust, agent_lost, Instant::now());
             }
             FromSubscriber::Hello(_) => {}
         }
     }
 
-    fn gateway(&self) -> Option<Gateway> {
+    fn gateway(&self) -> Option<GatewayKey> {
         let SubscriberKey { cluster, role, id } = &self.key;
-        let gateway = || Gateway { cluster: cluster.clone(), id: id.clone() };
+        let gateway = || GatewayKey { cluster: cluster.clone(), id: id.clone() };
         (*role == Role::Gateway).then(gateway)
     }
 
     /// Keeps what a gateway counted; what cannot be kept is a gap, and the stream goes on.
-    fn count(&self, document: &[u8]) {
+    fn record_traffic(&self, document: &[u8]) {
         let (cluster, id) = (&self.key.cluster, &self.key.id);
         let Some(gateway) = self.gateway() else {
             tracing::debug!(%cluster, role = %self.key.role, %id, "no gateway, yet it counts");

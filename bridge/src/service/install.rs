@@ -1,15 +1,15 @@
 //! The one command that makes a part join, to paste where it will run.
 
-use rialto_types::cluster::{JoinTokenRequest, Joiner, Platform, trust_domain};
+use rialto_types::cluster::{JoinRole, JoinTokenRequest, Platform, trust_domain};
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::ClusterName;
 use rialto_wire::identity::Fingerprint;
 
-use super::{Answer, Service};
+use super::{ApiResult, NodeService};
 
 /// A command that lacks only the token.
 #[derive(Debug)]
-pub(super) enum Install {
+pub(super) enum JoinCommand {
     /// Further members have settings of their own.
     Member,
     /// All parts of a machine in one process, from the token alone.
@@ -18,7 +18,7 @@ pub(super) enum Install {
     Kubernetes { cluster: ClusterName, anchor: Fingerprint },
 }
 
-impl Install {
+impl JoinCommand {
     pub(super) fn with_token(&self, token: &str) -> String {
         match self {
             Self::Member => format!(
@@ -41,13 +41,13 @@ impl Install {
     }
 }
 
-impl Service {
+impl NodeService {
     /// Fails where there is no such command, before a token is made for it.
-    pub(super) fn install_command(&self, request: &JoinTokenRequest) -> Answer<Install> {
+    pub(super) fn install_command(&self, request: &JoinTokenRequest) -> ApiResult<JoinCommand> {
         match (request.platform, request.role, &request.cluster) {
-            (Platform::Machine, Joiner::Member, _) => Ok(Install::Member),
-            (Platform::Machine, Joiner::Agent, _) => Ok(Install::Machine),
-            (Platform::Kubernetes, Joiner::Agent, Some(cluster)) => {
+            (Platform::Machine, JoinRole::Member, _) => Ok(JoinCommand::Member),
+            (Platform::Machine, JoinRole::Agent, _) => Ok(JoinCommand::Machine),
+            (Platform::Kubernetes, JoinRole::Agent, Some(cluster)) => {
                 let domain = trust_domain(cluster);
                 let state = self.store.read();
                 let unknown = || {
@@ -55,11 +55,11 @@ impl Service {
                         .with_hint("apply a Cluster of this name first")
                 };
                 let issuer = state.cluster(cluster).ok_or_else(unknown)?.issuer;
-                let opened = self.authority.open_issuer(&domain, issuer);
+                let opened = self.authority.unseal_issuer(&domain, issuer);
                 let opened =
                     opened.map_err(|error| Problem::new(error.code(), error.to_string()))?;
                 let anchor = Fingerprint::of(opened.certificate());
-                Ok(Install::Kubernetes { cluster: cluster.clone(), anchor })
+                Ok(JoinCommand::Kubernetes { cluster: cluster.clone(), anchor })
             }
             (Platform::Kubernetes, role, _) => {
                 let detail = format!("`platform` is `kubernetes`, where no {role} joins by token");

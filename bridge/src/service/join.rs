@@ -7,8 +7,8 @@ use crate::limits;
 use rialto_core::join::{self, Vacancy};
 use rialto_core::members;
 use rialto_core::state::command::{Action, RedeemToken};
-use rialto_core::state::trust::{Issuer, Member};
-use rialto_types::cluster::{JoinTokenSpec, Joiner, trust_domain};
+use rialto_core::state::trust::{Member, SealedCa};
+use rialto_types::cluster::{JoinRole, JoinTokenSpec, trust_domain};
 use rialto_types::error::{Code, Problem};
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, InstanceId, ResourceName, Role, SpiffeId, TrustDomain};
@@ -21,17 +21,17 @@ use rialto_wire::transport::PeerIdentity;
 use tonic::{Request, Response, Status};
 
 use super::{
-    Answer, Service, authority_problem, cluster_of, membership_problem, not_bootstrapped,
+    ApiResult, NodeService, authority_problem, cluster_of, membership_problem, not_bootstrapped,
     unexpected,
 };
-use crate::authority::{self, Secret};
-use crate::raft::{Change, MemberId};
-use crate::store::Outcome;
+use crate::authority::{self, TokenSecret};
+use crate::raft::{MemberId, MembershipChange};
+use crate::store::CommandOutcome;
 use crate::trust::domain_of;
 
 /// The gRPC face of redemption.
 #[derive(Debug, Clone)]
-pub(crate) struct JoinService(pub(crate) Arc<Service>);
+pub(crate) struct JoinService(pub(crate) Arc<NodeService>);
 
 #[tonic::async_trait]
 impl Join for JoinService {
@@ -48,11 +48,11 @@ fn malformed(error: &rialto_types::id::Error) -> Problem {
     Problem::new(Code::TokenMalformed, error.to_string())
 }
 
-impl Service {
-    async fn redeem(&self, request: RedeemRequest) -> Answer<Credentials> {
+impl NodeService {
+    async fn redeem(&self, request: RedeemRequest) -> ApiResult<Credentials> {
         let name: ResourceName = request.token_name.parse().map_err(|error| malformed(&error))?;
         let instance: InstanceId = request.id.parse().map_err(|error| malformed(&error))?;
-        let secret_hash = Secret::hash_of(&request.secret);
+        let secret_hash = TokenSecret::hash_of(&request.secret);
         self.catch_up().await?;
         // What fails here is not proposed: strangers cannot fill the log.
         let checked = self.store.read().check_token(&name, &secret_hash, now()).cloned();
@@ -61,24 +61,24 @@ impl Service {
         if let Some(cluster) = &spec.cluster {
             self.check_vacant(cluster, &redeem).await?;
         }
-        if spec.role == Joiner::Member {
+        if spec.role == JoinRole::Member {
             self.check_new_member(&instance, &request.address)?;
         }
         let domain = domain_of(spec.cluster.as_ref());
-        let id = SpiffeId::part(&domain, spec.role.role(), &instance);
+        let id = SpiffeId::component(&domain, spec.role.role(), &instance);
         // Certified before the token is used up, so that a bad request does not cost the token.
         let mut credentials = self.certify(&id, &request.certificate_request)?;
         let token =
             Some(redeem.name.clone()).filter(|_| Format::from(request.format) >= Format::EIGHTH);
         let actor = format!("token:{}", redeem.name);
         let outcome = self.commit(actor, None, Action::RedeemToken(redeem)).await?;
-        let Outcome::Redeemed(JoinTokenSpec { role, .. }) = outcome else {
+        let CommandOutcome::Redeemed(JoinTokenSpec { role, .. }) = outcome else {
             return Err(unexpected(&outcome));
         };
         if let Some(cluster) = &spec.cluster {
             self.admit_agent(cluster, token).await?;
         }
-        if role == Joiner::Member {
+        if role == JoinRole::Member {
             credentials.member = Some(self.add_member(instance, request.address).await?);
         }
         tracing::info!(%id, "join token redeemed");
@@ -97,12 +97,12 @@ impl Service {
             if vacancy != Vacancy::Undecided || waited > 2 * limits::LEASE {
                 return vacancy;
             }
-            tokio::time::sleep(limits::VACANCY_LOOK).await;
+            tokio::time::sleep(limits::VACANCY_POLL_INTERVAL).await;
         }
     }
 
     /// The first report of a second agent would replace all that the first one told.
-    async fn check_vacant(&self, cluster: &ClusterName, redeem: &RedeemToken) -> Answer<()> {
+    async fn check_vacant(&self, cluster: &ClusterName, redeem: &RedeemToken) -> ApiResult<()> {
         match self.vacancy(cluster, true).await {
             Vacancy::Vacant => return Ok(()),
             Vacancy::Occupied => {}
@@ -122,7 +122,11 @@ impl Service {
     }
 
     /// Shuts out the cluster's earlier agent, whose certificate stays valid.
-    async fn admit_agent(&self, cluster: &ClusterName, token: Option<ResourceName>) -> Answer<()> {
+    async fn admit_agent(
+        &self,
+        cluster: &ClusterName,
+        token: Option<ResourceName>,
+    ) -> ApiResult<()> {
         let action = Action::AdmitAgent { cluster: cluster.clone(), token };
         if action.format() > self.store.format() {
             return Ok(());
@@ -131,7 +135,7 @@ impl Service {
     }
 
     /// A name that is taken, or an address that leads nowhere, does not cost the token.
-    fn check_new_member(&self, name: &InstanceId, address: &str) -> Answer<()> {
+    fn check_new_member(&self, name: &InstanceId, address: &str) -> ApiResult<()> {
         members::check_address(address)?;
         let state = self.store.read();
         let raft_id = state.last_raft_id() + 1;
@@ -141,7 +145,7 @@ impl Service {
 
     /// Enters the new member under the next free id. Another one that joins in the same moment may
     /// take it first; ids are never shared, so the one after is tried.
-    async fn reserve_raft_id(&self, name: InstanceId, address: String) -> Answer<u64> {
+    async fn reserve_raft_id(&self, name: InstanceId, address: String) -> ApiResult<u64> {
         let mut last = None;
         for _ in 0..limits::MEMBERS_MAX {
             let raft_id = self.store.read().last_raft_id().max(last.unwrap_or(0)) + 1;
@@ -157,11 +161,11 @@ impl Service {
         Err(Problem::new(Code::Conflict, text).with_hint("join again with a new token"))
     }
 
-    async fn add_member(&self, name: InstanceId, address: String) -> Answer<MemberSecrets> {
+    async fn add_member(&self, name: InstanceId, address: String) -> ApiResult<MemberSecrets> {
         let raft_id = self.reserve_raft_id(name, address).await?;
         let id = MemberId::new(raft_id)
             .ok_or_else(|| Problem::new(Code::Internal, "a member id of zero"))?;
-        let added = self.forward.change(Change::AddLearner(id)).await;
+        let added = self.forward.change(MembershipChange::AddLearner(id)).await;
         added.map_err(|error| membership_problem(&error))?;
         let members = self.members.all().into_iter().map(|known| MemberAddress {
             member_id: known.raft_id,
@@ -181,7 +185,7 @@ impl Service {
     }
 
     /// A certificate for the caller itself, or, for an agent, for a part of its cluster.
-    pub(super) fn issue(&self, request: Request<IssueRequest>) -> Answer<Credentials> {
+    pub(super) fn issue(&self, request: Request<IssueRequest>) -> ApiResult<Credentials> {
         let caller = match request.extensions().get::<PeerIdentity>() {
             Some(PeerIdentity(Some(id))) => id.clone(),
             Some(PeerIdentity(None)) | None => {
@@ -192,16 +196,17 @@ impl Service {
             }
         };
         let request = request.into_inner();
-        let id = if request.role.is_empty() { caller } else { self.part_of(&caller, &request)? };
-        if id.as_part().is_none() {
+        let id =
+            if request.role.is_empty() { caller } else { self.delegated_id(&caller, &request)? };
+        if id.as_component().is_none() {
             return Err(Problem::new(Code::IdentityRefused, format!("`{id}` is not a part")));
         }
         self.certify(&id, &request.certificate_request)
     }
 
-    fn part_of(&self, caller: &SpiffeId, request: &IssueRequest) -> Answer<SpiffeId> {
+    fn delegated_id(&self, caller: &SpiffeId, request: &IssueRequest) -> ApiResult<SpiffeId> {
         let refuse = |text: String| Problem::new(Code::IdentityRefused, text);
-        let is_agent = caller.as_part().is_some_and(|(role, _)| role == Role::Agent);
+        let is_agent = caller.as_component().is_some_and(|(role, _)| role == Role::Agent);
         let cluster = cluster_of(caller).filter(|_| is_agent);
         let Some(cluster) = cluster else {
             return Err(refuse(format!(
@@ -213,10 +218,10 @@ impl Service {
             return Err(refuse(format!("an agent may not ask for a certificate of a {role}")));
         }
         let instance: InstanceId = request.id.parse().map_err(|error| malformed(&error))?;
-        Ok(SpiffeId::part(&trust_domain(&cluster), role, &instance))
+        Ok(SpiffeId::component(&trust_domain(&cluster), role, &instance))
     }
 
-    pub(crate) fn certify(&self, id: &SpiffeId, csr: &[u8]) -> Answer<Credentials> {
+    pub(crate) fn certify(&self, id: &SpiffeId, csr: &[u8]) -> ApiResult<Credentials> {
         let cluster = cluster_of(id);
         let issuer = self.issuer(cluster.as_ref())?;
         let chain = self.authority.certify(csr, id, &issuer, now());
@@ -230,7 +235,7 @@ impl Service {
         })
     }
 
-    fn issuer(&self, cluster: Option<&ClusterName>) -> Answer<Issuer> {
+    fn issuer(&self, cluster: Option<&ClusterName>) -> ApiResult<SealedCa> {
         let state = self.store.read();
         let issuer = match cluster {
             Some(name) => state.cluster(name).map(|cluster| cluster.issuer.clone()),
@@ -244,10 +249,10 @@ impl Service {
 
     /// Whom a part must believe: the bridge, and its own cluster. Gateways learn the other
     /// clusters' anchors from their snapshot; members believe everybody.
-    fn anchors(&self, cluster: Option<&ClusterName>) -> Answer<Vec<Anchor>> {
+    fn anchors(&self, cluster: Option<&ClusterName>) -> ApiResult<Vec<Anchor>> {
         let state = self.store.read();
-        let decode = |domain: &TrustDomain, issuer: &Issuer| -> Answer<Anchor> {
-            let anchor = authority::anchor(domain, issuer);
+        let decode = |domain: &TrustDomain, issuer: &SealedCa| -> ApiResult<Anchor> {
+            let anchor = authority::trust_anchor(domain, issuer);
             let certificate = anchor.map_err(|error| authority_problem(&error))?.into();
             Ok(Anchor { trust_domain: domain.to_string(), certificate })
         };

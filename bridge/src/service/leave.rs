@@ -1,27 +1,27 @@
 //! A member that goes for good.
 
 use rialto_core::state::command::Action;
-use rialto_core::{heard, members, upgrade};
+use rialto_core::{liveness, members, upgrade};
 use rialto_types::api::MemberRemoved;
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::InstanceId;
-use rialto_wire::rest::Context;
+use rialto_wire::rest::WriteContext;
 
-use super::{Answer, Service, membership_problem};
-use crate::raft::{Change, MemberId, MembershipError};
+use super::{ApiResult, NodeService, membership_problem};
+use crate::raft::{MemberId, MembershipChange, MembershipError};
 
-impl Service {
+impl NodeService {
     /// First Raft's members change, then the state: what fails between the two is done by asking
     /// again.
     pub(super) async fn remove_member(
         &self,
         name: InstanceId,
-        context: Context,
-    ) -> Answer<MemberRemoved> {
+        context: WriteContext,
+    ) -> ApiResult<MemberRemoved> {
         self.catch_up().await?;
         let gathered = self.gather().await;
         let known = self.members.all();
-        members::check_removal(&heard::member_statuses(&known, &gathered.members), &name)?;
+        members::check_removal(&liveness::member_statuses(&known, &gathered.members), &name)?;
         let member = known.into_iter().find(|known| known.name == name);
         let member = member.and_then(|known| MemberId::new(known.raft_id));
         let member = member.ok_or_else(|| Problem::new(Code::NotFound, name.to_string()))?;
@@ -35,7 +35,7 @@ impl Service {
         let action = Action::RemoveMember { name: name.clone() };
         let repair = upgrade::repair(&action, self.store.format(), &staying)?;
         if !context.dry_run {
-            match self.forward.change(Change::Remove(member)).await {
+            match self.forward.change(MembershipChange::Remove(member)).await {
                 Ok(_) | Err(MembershipError::NotMember(_)) => {}
                 Err(error) => return Err(membership_problem(&error)),
             }

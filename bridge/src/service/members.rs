@@ -16,17 +16,17 @@ use rialto_wire::grpc::{
 use rialto_wire::transport::PeerIdentity;
 use tonic::{Request, Response, Status};
 
-use super::Service;
+use super::NodeService;
 use crate::authority::SealKey;
 
 #[derive(Debug, Clone)]
-pub(crate) struct MembersService(pub(crate) Arc<Service>);
+pub(crate) struct MembersService(pub(crate) Arc<NodeService>);
 
 fn check_member<T>(request: &Request<T>) -> Result<(), Status> {
     let is_member = match request.extensions().get::<PeerIdentity>() {
         Some(PeerIdentity(Some(id))) => {
             id.trust_domain() == bridge_trust_domain()
-                && id.as_part().is_some_and(|(role, _)| role == Role::Member)
+                && id.as_component().is_some_and(|(role, _)| role == Role::Member)
         }
         Some(PeerIdentity(None)) | None => false,
     };
@@ -46,7 +46,7 @@ impl Members for MembersService {
         check_member(&request)?;
         let report = self.0.own_report();
         let observed = serde_json::to_vec(&report).expect("text keys only").into();
-        Ok(Response::new(ObservedReply { observed, format: Format::OWN.into() }))
+        Ok(Response::new(ObservedReply { observed, format: Format::CURRENT.into() }))
     }
 
     async fn explain(
@@ -61,7 +61,7 @@ impl Members for MembersService {
             .map_err(|_| Status::invalid_argument("the question names no cluster"))?;
         let gateway: Option<InstanceId> = relay.gateway.parse().ok();
         match self.0.subscribers.explain(&cluster, gateway.as_ref(), relay.request).await {
-            Some(answer) => Ok(Response::new(answer)),
+            Some(response) => Ok(Response::new(response)),
             None => Err(Status::not_found("no such gateway is subscribed here")),
         }
     }
@@ -80,8 +80,8 @@ impl Members for MembersService {
     ) -> Result<Response<DismissReply>, Status> {
         check_member(&request)?;
         let DismissRequest { member_id, epoch } = request.into_inner();
-        let is_meant = self.0.raft.status().borrow().member.get() == member_id;
-        if !is_meant || epoch <= self.0.store.read().revision().epoch {
+        let is_target = self.0.raft.status().borrow().member.get() == member_id;
+        if !is_target || epoch <= self.0.store.read().revision().epoch {
             return Err(Status::not_found("this is not the node that was lost"));
         }
         self.0.raft.report_removed();
@@ -102,7 +102,7 @@ impl Members for MembersService {
     async fn quota(&self, request: Request<QuotaRequest>) -> Result<Response<QuotaReply>, Status> {
         check_member(&request)?;
         let term = self.0.raft.status().borrow().term;
-        let reply = self.0.quotas.answer(request.into_inner(), term, Instant::now());
+        let reply = self.0.quotas.handle_request(request.into_inner(), term, Instant::now());
         Ok(Response::new(reply))
     }
 }

@@ -13,16 +13,16 @@ use futures::stream::{BoxStream, StreamExt};
 use rialto_core::compile::{compile, problems};
 use rialto_core::explain::explain;
 use rialto_core::state::command::{Action, Put};
-use rialto_core::state::{Command, Done, State};
-use rialto_core::{heard, members};
+use rialto_core::state::{Command, State, Success};
+use rialto_core::{liveness, members};
 use rialto_types::api;
 use rialto_types::api::{
-    Change, Convergence, DrainResult, ExplainRequest, Explanation, History, HistoryEntry, List,
-    MemberRemoved, Precondition, ShiftRequest, Status, TokenReplaced, TokenReplacement, WatchEvent,
-    Written,
+    Convergence, DocumentList, DrainResult, ExplainRequest, Explanation, FederationStatus, History,
+    HistoryEntry, MemberRemoved, ObjectChange, Precondition, ShiftRequest, TokenReplaced,
+    TokenReplacement, WatchEvent, WriteResponse,
 };
 use rialto_types::backup::Backup;
-use rialto_types::check::Checks;
+use rialto_types::check::CheckReport;
 use rialto_types::cluster::{
     JoinTokenIssued, JoinTokenRequest, JoinTokenSpec, bridge_trust_domain, trust_domain,
 };
@@ -32,57 +32,68 @@ use rialto_types::fault::FaultRequest;
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, InstanceId, Namespace, ResourceName, Revision, ServiceName};
 use rialto_types::object::{Document, Key, Kind, Resource};
-use rialto_types::rollout::{RolloutRequest, Rollouts, Steer};
+use rialto_types::rollout::{RolloutControl, RolloutRequest, Rollouts};
 use rialto_types::rotation::{RotationRequest, RotationStatus, SealKeyReplaced};
-use rialto_types::session::{Session, SignIn, SignInCode};
+use rialto_types::session::{BrowserSession, SignIn, SignInCode};
 use rialto_types::snapshot::Snapshot;
 use rialto_types::token::JoinToken;
-use rialto_types::traffic::{self, Past, PastQuery, Traffic};
+use rialto_types::traffic::{self, TrafficHistory, TrafficHistoryQuery, TrafficSummary};
 use rialto_types::upgrade::Upgrade;
 use rialto_types::view;
 use rialto_wire::digest::hex;
 use rialto_wire::grpc::{ExplainAnswer, ExplainRelay};
 use rialto_wire::identity::{Fingerprint, now, token};
-use rialto_wire::rest::{Context, ControlPlane, LiveEvent, Opened, Page, Rendered, Topic};
+use rialto_wire::rest::{
+    ControlPlane, LiveEvent, NewSession, PageRequest, RenderedView, Topic, WriteContext,
+};
 
 use super::status;
-use super::{Answer, Service, authority_problem, unexpected, watch};
-use crate::authority::{self, Secret, draw};
-use crate::long::long;
-use crate::past;
-use crate::refound;
-use crate::store::Outcome;
-use crate::views::{self, Wanted};
+use super::{ApiResult, NodeService, authority_problem, unexpected, watch};
+use crate::authority::{self, TokenSecret, random_bytes};
+use crate::blocking::run_blocking;
+use crate::prometheus;
+use crate::recovery;
+use crate::store::CommandOutcome;
+use crate::views::{self, Freshness};
 
 /// The REST face of a member.
 #[derive(Debug, Clone)]
-pub(crate) struct RestService(pub(crate) Arc<Service>);
+pub(crate) struct RestService(pub(crate) Arc<NodeService>);
 
-impl Service {
-    pub(super) async fn write(&self, action: Action, context: Context) -> Answer<Written> {
+impl NodeService {
+    pub(super) async fn write(
+        &self,
+        action: Action,
+        context: WriteContext,
+    ) -> ApiResult<WriteResponse> {
         if context.dry_run {
             self.catch_up().await?;
             return self.preview(action, context, &mut self.store.copy()).await;
         }
         let outcome = self.commit(context.actor, context.reason, action).await?;
-        let Outcome::Written(written) = outcome else { return Err(unexpected(&outcome)) };
+        let CommandOutcome::Written(written) = outcome else { return Err(unexpected(&outcome)) };
         Ok(self.with_warnings(*written, &self.store.copy()).await)
     }
 
     /// Says of what was written what cannot take effect, and which gateways do without it.
-    async fn with_warnings(&self, written: Written, state: &State) -> Written {
+    async fn with_warnings(&self, written: WriteResponse, state: &State) -> WriteResponse {
         let mut written = with_problems(written, state);
         let key = written.after.as_ref().and_then(Document::key);
         let format = key.and_then(|key| state.resource(&key)).map(Resource::format);
         if let Some(format) = format.filter(|format| *format > Format::FIRST) {
-            let gathered = self.members.gathered_lately(|| self.own_report()).await;
-            written.warnings.extend(heard::outdated(&gathered.merged.subscribers, format));
+            let gathered = self.members.gather_cached(|| self.own_report()).await;
+            written.warnings.extend(liveness::outdated(&gathered.merged.subscribers, format));
         }
         written
     }
 
     /// Writes to a copy of the state only.
-    async fn preview(&self, action: Action, context: Context, copy: &mut State) -> Answer<Written> {
+    async fn preview(
+        &self,
+        action: Action,
+        context: WriteContext,
+        copy: &mut State,
+    ) -> ApiResult<WriteResponse> {
         self.check_format(&action).await?;
         let command = Command { now: now(), actor: context.actor, reason: context.reason, action };
         let (after, applied) = copy.preview(command);
@@ -91,11 +102,11 @@ impl Service {
     }
 
     /// Asks a gateway of the cluster, wherever it is subscribed.
-    async fn ask_gateway(&self, request: &ExplainRequest) -> Option<ExplainAnswer> {
+    async fn explain_at_gateway(&self, request: &ExplainRequest) -> Option<ExplainAnswer> {
         let bytes = bytes::Bytes::from(serde_json::to_vec(request).expect("text keys only"));
         let (cluster, gateway) = (&request.from_cluster, request.gateway.as_ref());
-        if let Some(answer) = self.subscribers.explain(cluster, gateway, bytes.clone()).await {
-            return Some(answer);
+        if let Some(response) = self.subscribers.explain(cluster, gateway, bytes.clone()).await {
+            return Some(response);
         }
         let gateway = gateway.map(ToString::to_string).unwrap_or_default();
         let relay = ExplainRelay { cluster: cluster.to_string(), gateway, request: bytes };
@@ -104,17 +115,20 @@ impl Service {
 }
 
 /// Says of what was written everything that cannot take effect.
-fn with_problems(written: Written, state: &State) -> Written {
+fn with_problems(written: WriteResponse, state: &State) -> WriteResponse {
     let key = written.after.as_ref().and_then(Document::key);
     let Some(resource) = key.as_ref().and_then(|key| state.resource(key)) else { return written };
-    let told = problems::of(state, resource).into_iter().map(|problem| {
+    let warnings = problems::of(state, resource).into_iter().map(|problem| {
         let Problem { detail, field, hint, .. } = problem;
         let field = field.map(|field| format!("`{field}`: ")).unwrap_or_default();
         let hint = hint.map(|hint| format!("; {hint}")).unwrap_or_default();
         format!("{field}{detail}{hint}")
     });
-    let told: Vec<String> = told.collect();
-    Written { warnings: if told.is_empty() { written.warnings } else { told }, ..written }
+    let warnings: Vec<String> = warnings.collect();
+    WriteResponse {
+        warnings: if warnings.is_empty() { written.warnings } else { warnings },
+        ..written
+    }
 }
 
 fn not_found(key: &Key) -> Problem {
@@ -128,7 +142,7 @@ fn encode_continue(revision: Revision, key: &Key) -> String {
     URL_SAFE_NO_PAD.encode(format!("{revision} {namespace} {}", key.name))
 }
 
-fn decode_continue(text: &str, kind: Kind) -> Answer<Key> {
+fn decode_continue(text: &str, kind: Kind) -> ApiResult<Key> {
     let parsed = URL_SAFE_NO_PAD.decode(text).ok().and_then(|bytes| {
         let text = String::from_utf8(bytes).ok()?;
         let (_, key) = text.split_once(' ')?;
@@ -152,38 +166,43 @@ impl ControlPlane for RestService {
         self.0.store.read().federation().is_some()
     }
 
-    fn session(&self, sealed: &str) -> Option<Session> {
-        self.0.open_session(sealed, now())
+    fn session(&self, sealed: &str) -> Option<BrowserSession> {
+        self.0.verify_session(sealed, now())
     }
 
-    fn sign_in(&self, proof: &SignIn, from: IpAddr) -> Answer<Opened> {
-        self.0.open_new_session(proof, from)
+    fn sign_in(&self, proof: &SignIn, from: IpAddr) -> ApiResult<NewSession> {
+        self.0.create_session(proof, from)
     }
 
-    async fn sign_out(&self, session: &Session) -> Answer<()> {
+    async fn sign_out(&self, session: &BrowserSession) -> ApiResult<()> {
         self.0.end_session(session).await
     }
 
-    fn signed_out(&self, session: Session) -> BoxFuture<'static, ()> {
+    fn signed_out(&self, session: BrowserSession) -> BoxFuture<'static, ()> {
         self.0.clone().session_ended(session).boxed()
     }
 
-    fn create_code(&self, actor: String) -> Answer<SignInCode> {
+    fn create_code(&self, actor: String) -> ApiResult<SignInCode> {
         self.0.new_code(actor)
     }
 
-    async fn get(&self, key: Key) -> Answer<Document> {
+    async fn get(&self, key: Key) -> ApiResult<Document> {
         self.0.catch_up().await?;
         let found = problems::document(&self.0.store.copy(), &key);
         let mut document = found.ok_or_else(|| not_found(&key))?;
-        if status::is_live(key.kind) {
+        if status::has_live_status(key.kind) {
             let gathered = self.0.gather().await;
             self.0.add_status(&mut document, &gathered);
         }
         Ok(document)
     }
 
-    async fn list(&self, kind: Kind, namespace: Option<Namespace>, page: Page) -> Answer<List> {
+    async fn list(
+        &self,
+        kind: Kind,
+        namespace: Option<Namespace>,
+        page: PageRequest,
+    ) -> ApiResult<DocumentList> {
         self.0.catch_up().await?;
         let after =
             page.continue_token.as_deref().map(|text| decode_continue(text, kind)).transpose()?;
@@ -201,7 +220,7 @@ impl ControlPlane for RestService {
             (items, remaining, state.revision(), keys.pop())
         };
         let mut warnings = Vec::new();
-        if status::is_live(kind) {
+        if status::has_live_status(kind) {
             let gathered = self.0.gather().await;
             for document in &mut items {
                 self.0.add_status(document, &gathered);
@@ -211,15 +230,15 @@ impl ControlPlane for RestService {
         let last = last.filter(|_| remaining > 0);
         let continue_token = last.map(|key| encode_continue(revision, &key));
         let remaining = u64::try_from(remaining).unwrap_or(u64::MAX);
-        Ok(List { items, revision, continue_token, remaining, warnings })
+        Ok(DocumentList { items, revision, continue_token, remaining, warnings })
     }
 
     async fn put(
         &self,
         resource: Resource,
         precondition: Precondition,
-        context: Context,
-    ) -> Answer<Written> {
+        context: WriteContext,
+    ) -> ApiResult<WriteResponse> {
         let key = resource.key();
         let mut fresh_issuer = None;
         if key.kind == Kind::Cluster {
@@ -242,8 +261,8 @@ impl ControlPlane for RestService {
         &self,
         key: Key,
         precondition: Precondition,
-        context: Context,
-    ) -> Answer<Written> {
+        context: WriteContext,
+    ) -> ApiResult<WriteResponse> {
         self.0.write(Action::Delete { key, precondition }, context).await
     }
 
@@ -252,29 +271,29 @@ impl ControlPlane for RestService {
         kind: Kind,
         namespace: Option<Namespace>,
         since: Option<Revision>,
-    ) -> Answer<BoxStream<'static, WatchEvent>> {
+    ) -> ApiResult<BoxStream<'static, WatchEvent>> {
         self.0.catch_up().await?;
-        let permit = self.0.metrics.watch_opened();
+        let permit = self.0.metrics.acquire_watch();
         let Some(permit) = permit else {
             let text = format!("{} watches are open already", limits::REST_WATCHES_MAX);
             return Err(Problem::new(Code::Overloaded, text));
         };
         let events = watch::events(self.0.clone(), kind, namespace, since);
-        let events = events.take_until(self.0.ends.stop.clone().cancelled_owned());
+        let events = events.take_until(self.0.shutdown.stop.clone().cancelled_owned());
         Ok(events
             .map(move |event| {
-                let _held_while_the_watch_lives = &permit;
+                let _permit = &permit;
                 event
             })
             .boxed())
     }
 
-    async fn history(&self, count: usize) -> Answer<History> {
+    async fn history(&self, count: usize) -> ApiResult<History> {
         self.0.catch_up().await?;
         Ok(self.0.store.read().history(count))
     }
 
-    async fn revert(&self, to: Revision, context: Context) -> Answer<HistoryEntry> {
+    async fn revert(&self, to: Revision, context: WriteContext) -> ApiResult<HistoryEntry> {
         let summary = format!("revert to {to}");
         let (actor, reason) = (context.actor.clone(), context.reason.clone());
         let entry = |revision, changes| HistoryEntry {
@@ -293,49 +312,50 @@ impl ControlPlane for RestService {
             let command = Command { now: now(), actor, reason, action };
             let (_, applied) = self.0.store.copy().preview(command);
             let changes = match applied.outcome.map_err(Problem::from)? {
-                Done::Reverted(changes) => changes,
-                Done::Written(_) | Done::Redeemed(_) | Done::Accepted => Vec::new(),
+                Success::Reverted(changes) => changes,
+                Success::Written(_) | Success::Redeemed(_) | Success::Accepted => Vec::new(),
             };
             return Ok(entry(applied.revision, changes));
         }
         let outcome = self.0.commit(context.actor, context.reason, action).await?;
-        let Outcome::Reverted { revision, changes } = outcome else {
+        let CommandOutcome::Reverted { revision, changes } = outcome else {
             return Err(unexpected(&outcome));
         };
         Ok(entry(revision, changes))
     }
 
-    async fn undo(&self, revision: Revision, context: Context) -> Answer<HistoryEntry> {
+    async fn undo(&self, revision: Revision, context: WriteContext) -> ApiResult<HistoryEntry> {
         self.0.catch_up().await?;
         let action = self.0.store.read().undo(revision)?;
         let summary = format!("undo {revision}");
         let reason = context.reason.clone().unwrap_or_else(|| summary.clone());
-        let context = Context { reason: Some(reason), ..context };
+        let context = WriteContext { reason: Some(reason), ..context };
         let (actor, reason) = (context.actor.clone(), context.reason.clone());
         let written = self.0.write(action, context).await?;
         let key = written.before.as_ref().or(written.after.as_ref()).and_then(Document::key);
-        let Written { revision, before, after, .. } = written;
-        let changes = key.map(|key| Change { key, before, after }).into_iter().collect();
+        let WriteResponse { revision, before, after, .. } = written;
+        let changes = key.map(|key| ObjectChange { key, before, after }).into_iter().collect();
         Ok(HistoryEntry { revision, time: now(), actor, reason, summary, changes, refused: None })
     }
 
     async fn create_token(
         &self,
         request: JoinTokenRequest,
-        context: Context,
-    ) -> Answer<JoinTokenIssued> {
+        context: WriteContext,
+    ) -> ApiResult<JoinTokenIssued> {
         self.0.catch_up().await?;
         let bridges = match self.0.shared_address.clone().filter(|_| request.cluster.is_some()) {
             Some(address) => vec![address],
-            None => members::reached_at(&self.0.members.all())?,
+            None => members::advertised_addresses(&self.0.members.all())?,
         };
         let problem = |error: authority::Error| authority_problem(&error);
-        let secret = Secret::of_join_token(draw().map_err(problem)?);
-        let suffix = hex(&draw::<4>().map_err(problem)?);
-        let whom = request.cluster.as_ref().map_or("bridge", ClusterName::as_str);
-        let name: ResourceName = format!("{}-{suffix}", whom.chars().take(50).collect::<String>())
-            .parse()
-            .map_err(|error| Problem::new(Code::Internal, format!("{error}")))?;
+        let secret = TokenSecret::join_token(random_bytes().map_err(problem)?);
+        let suffix = hex(&random_bytes::<4>().map_err(problem)?);
+        let prefix = request.cluster.as_ref().map_or("bridge", ClusterName::as_str);
+        let name: ResourceName =
+            format!("{}-{suffix}", prefix.chars().take(50).collect::<String>())
+                .parse()
+                .map_err(|error| Problem::new(Code::Internal, format!("{error}")))?;
         let expires_at = now().plus(request.ttl);
         let spec = JoinTokenSpec {
             role: request.role,
@@ -348,7 +368,7 @@ impl ControlPlane for RestService {
             let state = self.0.store.read();
             let federation = state.federation().ok_or_else(super::not_bootstrapped)?;
             let domain = bridge_trust_domain();
-            authority::anchor(&domain, &federation.issuer).map_err(problem)?
+            authority::trust_anchor(&domain, &federation.issuer).map_err(problem)?
         };
         let install = self.0.install_command(&request)?;
         let action = Action::CreateToken { name: name.clone(), spec };
@@ -369,13 +389,13 @@ impl ControlPlane for RestService {
         &self,
         cluster: ClusterName,
         drained: bool,
-        context: Context,
-    ) -> Answer<DrainResult> {
+        context: WriteContext,
+    ) -> ApiResult<DrainResult> {
         let command = command::drain(&cluster, drained, context.reason.as_deref());
         let written =
             self.0.write(Action::SetDrained { cluster: cluster.clone(), drained }, context).await?;
         let (moved, kept) = self.0.store.copy().drain_effect(&cluster);
-        let unchanged = written.outcome == api::Outcome::Unchanged;
+        let unchanged = written.outcome == api::WriteOutcome::Unchanged;
         let revision = written.revision;
         Ok(DrainResult { cluster, drained, revision, moved, kept, unchanged, command })
     }
@@ -384,8 +404,8 @@ impl ControlPlane for RestService {
         &self,
         parent: ServiceName,
         request: ShiftRequest,
-        context: Context,
-    ) -> Answer<Written> {
+        context: WriteContext,
+    ) -> ApiResult<WriteResponse> {
         self.0.catch_up().await?;
         let ShiftRequest { weights, header, force, reason: _ } = request;
         let is_moving = self.0.has_open_rollout(&parent);
@@ -400,7 +420,7 @@ impl ControlPlane for RestService {
         }
         let proposal = self.0.store.read().propose_shift(&parent, &weights, self.0.store.format());
         let mut written = self.0.write_proposal(proposal, context).await?;
-        if is_moving && written.outcome != api::Outcome::Unchanged {
+        if is_moving && written.outcome != api::WriteOutcome::Unchanged {
             written.warnings.push("this ends the rollout that is under way".into());
         }
         Ok(written)
@@ -410,21 +430,21 @@ impl ControlPlane for RestService {
         &self,
         parent: ServiceName,
         request: RolloutRequest,
-        context: Context,
-    ) -> Answer<Written> {
+        context: WriteContext,
+    ) -> ApiResult<WriteResponse> {
         self.0.begin_rollout(parent, request, context).await
     }
 
     async fn steer_rollout(
         &self,
         parent: ServiceName,
-        steer: Steer,
-        context: Context,
-    ) -> Answer<Written> {
+        steer: RolloutControl,
+        context: WriteContext,
+    ) -> ApiResult<WriteResponse> {
         self.0.steer_rollout(parent, steer, context).await
     }
 
-    async fn rollouts(&self) -> Answer<Rollouts> {
+    async fn rollouts(&self) -> ApiResult<Rollouts> {
         self.0.rollouts().await
     }
 
@@ -432,8 +452,8 @@ impl ControlPlane for RestService {
         &self,
         service: ServiceName,
         request: Option<FaultRequest>,
-        context: Context,
-    ) -> Answer<(Vec<Written>, Revision)> {
+        context: WriteContext,
+    ) -> ApiResult<(Vec<WriteResponse>, Revision)> {
         self.0.catch_up().await?;
         let mut state = self.0.store.copy();
         let read = state.revision();
@@ -452,82 +472,92 @@ impl ControlPlane for RestService {
         Ok((written, revision))
     }
 
-    async fn remove_member(&self, name: InstanceId, context: Context) -> Answer<MemberRemoved> {
+    async fn remove_member(
+        &self,
+        name: InstanceId,
+        context: WriteContext,
+    ) -> ApiResult<MemberRemoved> {
         self.0.remove_member(name, context).await
     }
 
     async fn replace_token(
         &self,
         replacement: TokenReplacement,
-        context: Context,
-    ) -> Answer<TokenReplaced> {
+        context: WriteContext,
+    ) -> ApiResult<TokenReplaced> {
         self.0.replace_token(replacement, context).await
     }
 
-    async fn upgrade(&self) -> Answer<Upgrade> {
+    async fn upgrade(&self) -> ApiResult<Upgrade> {
         self.0.upgrade().await
     }
 
-    async fn finish_upgrade(&self, context: Context) -> Answer<Upgrade> {
+    async fn finish_upgrade(&self, context: WriteContext) -> ApiResult<Upgrade> {
         self.0.finish_upgrade(context).await
     }
 
-    async fn backup(&self, actor: String) -> Answer<Backup> {
+    async fn backup(&self, actor: String) -> ApiResult<Backup> {
         self.0.catch_up().await?;
         tracing::info!(actor, "a backup is taken; it holds the key of all issuers");
         let (state, service) = (self.0.store.copy(), self.0.clone());
-        let backup = long(move || refound::take(&state, service.authority.keys(), now())).await;
+        let backup =
+            run_blocking(move || recovery::create_backup(&state, service.authority.keys(), now()))
+                .await;
         backup.ok_or_else(super::not_bootstrapped)
     }
 
-    async fn status(&self) -> Answer<Status> {
+    async fn status(&self) -> ApiResult<FederationStatus> {
         let gathered = self.0.gather().await;
         Ok(self.0.status(&self.0.store.copy(), &gathered))
     }
 
-    async fn check(&self) -> Answer<Checks> {
+    async fn check(&self) -> ApiResult<CheckReport> {
         self.0.check().await
     }
 
-    async fn rotate(&self, request: RotationRequest, context: Context) -> Answer<RotationStatus> {
+    async fn rotate(
+        &self,
+        request: RotationRequest,
+        context: WriteContext,
+    ) -> ApiResult<RotationStatus> {
         self.0.rotate(request, context).await
     }
 
-    async fn replace_seal_key(&self, context: Context) -> Answer<SealKeyReplaced> {
+    async fn replace_seal_key(&self, context: WriteContext) -> ApiResult<SealKeyReplaced> {
         self.0.replace_seal_key(context).await
     }
 
-    async fn convergence(&self, revision: Option<Revision>) -> Answer<Convergence> {
+    async fn convergence(&self, revision: Option<Revision>) -> ApiResult<Convergence> {
         let revision = revision.unwrap_or_else(|| self.0.store.read().revision());
         let gathered = self.0.gather().await;
         let state = self.0.store.read();
         Ok(rialto_core::status::convergence(&state, &gathered.merged, revision, gathered.warnings))
     }
 
-    async fn view(&self, query: view::Query) -> Answer<Arc<Rendered>> {
-        self.0.render(&query, Wanted::Current).await
+    async fn view(&self, query: view::ViewQuery) -> ApiResult<Arc<RenderedView>> {
+        self.0.render(&query, Freshness::Current).await
     }
 
-    fn live(&self, topics: Vec<Topic>) -> Answer<BoxStream<'static, LiveEvent>> {
+    fn live(&self, topics: Vec<Topic>) -> ApiResult<BoxStream<'static, LiveEvent>> {
         let events = views::live(self.0.clone(), topics)?;
-        Ok(events.take_until(self.0.ends.stop.clone().cancelled_owned()).boxed())
+        Ok(events.take_until(self.0.shutdown.stop.clone().cancelled_owned()).boxed())
     }
 
-    async fn explain(&self, request: ExplainRequest) -> Answer<Explanation> {
+    async fn explain(&self, request: ExplainRequest) -> ApiResult<Explanation> {
         if self.0.store.read().cluster(&request.from_cluster).is_none() {
             let text = format!("no cluster `{}`", request.from_cluster);
             return Err(Problem::new(Code::ClusterUnknown, text).with_field("fromCluster"));
         }
-        if let Some(answer) = self.0.ask_gateway(&request).await {
+        if let Some(response) = self.0.explain_at_gateway(&request).await {
             let unreadable = |error: serde_json::Error| {
                 Problem::new(Code::Internal, format!("the gateway's answer: {error}"))
             };
-            if answer.failed {
+            if response.failed {
                 let problem: Problem =
-                    serde_json::from_slice(&answer.answer).map_err(unreadable)?;
+                    serde_json::from_slice(&response.answer).map_err(unreadable)?;
                 return Err(problem);
             }
-            return serde_json::from_slice(&answer.answer).map_err(unreadable);
+            return serde_json::from_slice(&response.answer).map_err(unreadable);
         }
         if let Some(gateway) = &request.gateway {
             let text = format!("gateway `{gateway}` of {} does not answer", request.from_cluster);
@@ -540,14 +570,14 @@ impl ControlPlane for RestService {
         Ok(explain(&snapshot, None, &request, now, rand::random()))
     }
 
-    async fn traffic(&self, query: traffic::Query) -> Answer<Traffic> {
+    async fn traffic(&self, query: traffic::TrafficQuery) -> ApiResult<TrafficSummary> {
         // Answers without a leader, too, as the status does.
         let over = query.over()?;
         let window = self.0.traffic().await;
-        Ok(long(move || window.answer(&query, over)).await)
+        Ok(run_blocking(move || window.query(&query, over)).await)
     }
 
-    async fn past(&self, query: PastQuery) -> Answer<Past> {
-        past::ask(self.0.prometheus.as_ref(), &query).await
+    async fn past(&self, query: TrafficHistoryQuery) -> ApiResult<TrafficHistory> {
+        prometheus::history(self.0.prometheus.as_ref(), &query).await
     }
 }

@@ -6,30 +6,30 @@ use rialto_types::id::{ClusterName, Revision};
 use rialto_wire::identity::now;
 use tokio::time::{sleep, timeout};
 
-use super::Service;
+use super::NodeService;
 use crate::limits;
 
-impl Service {
+impl NodeService {
     /// Returns when the subscriber may be sent this control plane's snapshot: when the state has
     /// taken back its addresses, and the agents have reported the services behind them again.
-    pub(super) async fn catch_up_with(
+    pub(super) async fn reconcile_after_restore(
         &self,
         cluster: &ClusterName,
-        held: Revision,
+        current: Revision,
         addresses: &[u8],
     ) {
-        if held == Revision::default() || held.epoch >= self.store.read().revision().epoch {
+        if current == Revision::default() || current.epoch >= self.store.read().revision().epoch {
             return;
         }
         let catching_up = async {
-            while self.store.read().has_lost(held) && !self.adopt(cluster, addresses).await {
-                sleep(limits::VACANCY_LOOK).await;
+            while self.store.read().has_lost(current) && !self.adopt(cluster, addresses).await {
+                sleep(limits::VACANCY_POLL_INTERVAL).await;
             }
             while !self.are_agents_back().await {
-                sleep(limits::LEASE_BEAT).await;
+                sleep(limits::HEARTBEAT_INTERVAL).await;
             }
             // An agent reports as soon as it is connected.
-            sleep(limits::LEASE_BEAT).await;
+            sleep(limits::HEARTBEAT_INTERVAL).await;
         };
         if timeout(limits::RESTORE_HOLD_MAX, catching_up).await.is_err() {
             tracing::warn!(%cluster, "not every agent has reported since the restore; going on");
@@ -42,7 +42,8 @@ impl Service {
         let Ok(addresses) = serde_json::from_slice(addresses) else { return true };
         // Callers already hold what another subscriber of the cluster was sent since the restore.
         let (gathered, epoch) = (self.gather().await, self.store.read().revision().epoch);
-        let mut acked = gathered.merged.subscribers_of(cluster).filter_map(|part| part.acked);
+        let mut acked =
+            gathered.merged.subscribers_of(cluster).filter_map(|subscriber| subscriber.acked);
         if acked.any(|acked| acked.epoch == epoch) {
             return true;
         }
@@ -59,7 +60,7 @@ impl Service {
 
     /// Nobody waits for a cluster that is drained, or that never had an agent.
     async fn are_agents_back(&self) -> bool {
-        let gathered = self.members.gathered_lately(|| self.own_report()).await;
+        let gathered = self.members.gather_cached(|| self.own_report()).await;
         let state = self.store.read();
         let mut awaited = state.clusters().filter(|it| it.position.is_some() && !it.spec.drained);
         awaited.all(|view| gathered.merged.agent(view.name).state == ContactState::Connected)

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use rialto_core::rotation::Observed;
+use rialto_core::rotation::RotationProgress;
 use rialto_core::state::State;
 use rialto_core::state::command::Action;
-use rialto_core::state::rotation::{Authority, Order, Reseal};
+use rialto_core::state::rotation::{DomainCas, Reseal, RotationAction};
 use rialto_core::state::trust;
 use rialto_core::upgrade;
 use rialto_types::error::{Chain, Code, Problem};
@@ -16,22 +16,22 @@ use rialto_types::id::{ClusterName, Role, SpiffeId, TrustDomain};
 use rialto_types::rotation::{
     RotationPhase, RotationRequest, RotationStatus, RotationStep, SealKeyReplaced,
 };
-use rialto_wire::identity::bundle::Anchor;
-use rialto_wire::identity::{Expected, Issuer, KeyRequest, TrustBundle, now, peer};
-use rialto_wire::rest::Context;
+use rialto_wire::identity::bundle::TrustAnchor;
+use rialto_wire::identity::{ExpectedPeer, Issuer, KeyRequest, TrustBundle, now, peer};
+use rialto_wire::rest::WriteContext;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
-use super::{Answer, Service, authority_problem, not_bootstrapped};
-use crate::authority::{SealKey, draw};
+use super::{ApiResult, NodeService, authority_problem, not_bootstrapped};
+use crate::authority::{SealKey, random_bytes};
 use crate::trust::{self as trusted, domain_of};
 
-impl Service {
+impl NodeService {
     pub(super) async fn rotate(
         &self,
         request: RotationRequest,
-        context: Context,
-    ) -> Answer<RotationStatus> {
+        context: WriteContext,
+    ) -> ApiResult<RotationStatus> {
         let cluster = request.cluster.as_ref();
         self.catch_up().await?;
         let state = self.store.copy();
@@ -53,7 +53,7 @@ impl Service {
         state: &State,
         request: &RotationRequest,
         status: &RotationStatus,
-    ) -> Answer<Option<Order>> {
+    ) -> ApiResult<Option<RotationAction>> {
         let cluster = request.cluster.as_ref();
         let (domain, rotation) = (domain_of(cluster), authority(state, cluster)?.rotation);
         let requested = rotation.filter(|rotation| rotation.phase == RotationPhase::Requested);
@@ -62,12 +62,12 @@ impl Service {
             RotationStep::Show => None,
             RotationStep::Start => {
                 let new = self.authority.create_issuer(&domain, state.seal(), now());
-                Some(Order::Distribute(new.map_err(problem)?))
+                Some(RotationAction::Distribute(new.map_err(problem)?))
             }
             RotationStep::Request if requested.is_some() => None,
             RotationStep::Request => {
                 let key = Issuer::new_key().map_err(|error| internal(&error))?;
-                Some(Order::Request(
+                Some(RotationAction::Request(
                     self.authority.seal(&domain, &key, state.seal()).map_err(problem)?,
                 ))
             }
@@ -77,24 +77,27 @@ impl Service {
                         "a finished rotation needs nothing more; `--request FILE` begins one",
                     )
                 })?;
-                let key = self.authority.open_key(&domain, &requested.other).map_err(problem)?;
+                let key = self.authority.unseal_key(&domain, &requested.other).map_err(problem)?;
                 let pem = request.certificate.as_deref().unwrap_or_default();
                 let certificate = STANDARD.encode(signed_certificate(pem, &key, &domain)?);
-                Some(Order::Distribute(trust::Issuer { certificate, ..requested.other.clone() }))
+                Some(RotationAction::Distribute(trust::SealedCa {
+                    certificate,
+                    ..requested.other.clone()
+                }))
             }
             RotationStep::Continue => {
                 if let Some(rotation) =
                     rotation.filter(|it| it.phase == RotationPhase::Distributing)
                 {
-                    let successor = crate::authority::anchor(&domain, &rotation.other);
+                    let successor = crate::authority::trust_anchor(&domain, &rotation.other);
                     check_valid(&successor.map_err(problem)?).map_err(|refusal| {
                         refusal.with_hint("check the clocks; `--abort` discards this CA")
                     })?;
                 }
                 let is_due = request.force || status.waiting_for.is_empty();
-                rotation.filter(|_| is_due).map(|rotation| Order::Advance(rotation.since))
+                rotation.filter(|_| is_due).map(|rotation| RotationAction::Advance(rotation.since))
             }
-            RotationStep::Abort => Some(Order::Abort),
+            RotationStep::Abort => Some(RotationAction::Abort),
         })
     }
 
@@ -102,7 +105,7 @@ impl Service {
         &self,
         state: &State,
         cluster: Option<&ClusterName>,
-    ) -> Answer<RotationStatus> {
+    ) -> ApiResult<RotationStatus> {
         let (domain, rotation) = (domain_of(cluster), authority(state, cluster)?.rotation);
         let bundle = trusted::bundle(state);
         let unusable = || Problem::new(Code::Internal, "the CA in the state cannot be used");
@@ -117,26 +120,36 @@ impl Service {
         };
         let Some(rotation) = rotation else { return Ok(status) };
         if rotation.phase == RotationPhase::Requested {
-            let key = self.authority.open_key(&domain, &rotation.other);
+            let key = self.authority.unseal_key(&domain, &rotation.other);
             let request = Issuer::request(&domain, &key.map_err(|it| authority_problem(&it))?);
             status.certificate_request = Some(request.map_err(|error| internal(&error))?);
             return Ok(status);
         }
         let gathered = self.gather().await;
         let expected = |cluster: Option<&ClusterName>| trusted::expected(&bundle, cluster);
-        let (heard, reports) = (&gathered.merged, &gathered.members);
+        let (liveness, reports) = (&gathered.merged, &gathered.members);
         let can_sign = signer.is_valid(now());
-        let observed =
-            Observed { state, heard, reports, expected: &expected, can_sign, now: now() };
+        let observed = RotationProgress {
+            state,
+            liveness,
+            reports,
+            expected: &expected,
+            can_sign,
+            now: now(),
+        };
         status.waiting_for = observed.waiting_for(cluster, rotation.since);
         status.waiting_for.extend(gathered.warnings);
         Ok(status)
     }
 
     /// Every node stores the new key first; then one command seals all CA keys with it.
-    pub(super) async fn replace_seal_key(&self, context: Context) -> Answer<SealKeyReplaced> {
+    pub(super) async fn replace_seal_key(
+        &self,
+        context: WriteContext,
+    ) -> ApiResult<SealKeyReplaced> {
         self.catch_up().await?;
-        let (state, key) = (self.store.copy(), draw().map_err(|it| authority_problem(&it))?);
+        let (state, key) =
+            (self.store.copy(), random_bytes().map_err(|it| authority_problem(&it))?);
         let key = SealKey::from_bytes(key);
         let members = state.members().map(|member| member.raft_id).collect();
         let reseal = Reseal { seal: key.id(), members, keys: self.resealed(&state, &key)? };
@@ -159,13 +172,13 @@ impl Service {
     }
 
     /// Each CA's key as it is sealed now, and as it is sealed with `key`.
-    fn resealed(&self, state: &State, key: &SealKey) -> Answer<BTreeMap<String, String>> {
-        let next = crate::authority::Authority::new(key.clone(), Duration::ZERO);
+    fn resealed(&self, state: &State, key: &SealKey) -> ApiResult<BTreeMap<String, String>> {
+        let next = crate::authority::CertAuthority::new(key.clone(), Duration::ZERO);
         let mut keys = BTreeMap::new();
         for (cluster, authority) in state.authorities() {
             let domain = domain_of(cluster);
             for issuer in authority.all() {
-                let opened = self.authority.open_key(&domain, issuer);
+                let opened = self.authority.unseal_key(&domain, issuer);
                 let sealed = opened.and_then(|opened| next.seal(&domain, &opened, None));
                 let sealed = sealed.map_err(|error| authority_problem(&error))?;
                 keys.insert(issuer.sealed_key.clone(), sealed.sealed_key);
@@ -174,7 +187,7 @@ impl Service {
         Ok(keys)
     }
 
-    pub(super) async fn add_seal_key(&self, key: SealKey) -> Answer<()> {
+    pub(super) async fn add_seal_key(&self, key: SealKey) -> ApiResult<()> {
         // A promotion deletes the other keys, so that of the last rotation must come first.
         self.catch_up().await?;
         let keys = self.authority.keys();
@@ -183,7 +196,7 @@ impl Service {
     }
 }
 
-fn authority<'a>(state: &'a State, cluster: Option<&ClusterName>) -> Answer<Authority<'a>> {
+fn authority<'a>(state: &'a State, cluster: Option<&ClusterName>) -> ApiResult<DomainCas<'a>> {
     state.authority(cluster).ok_or_else(|| match cluster {
         Some(name) => Problem::new(Code::ClusterUnknown, format!("no cluster `{name}`")),
         None => not_bootstrapped(),
@@ -195,8 +208,8 @@ fn internal(error: &dyn std::error::Error) -> Problem {
 }
 
 /// A CA that is not valid now would stop every renewal. What is no CA at all fails elsewhere.
-fn check_valid(certificate: &[u8]) -> Answer<()> {
-    let Some(ca) = Anchor::parse(certificate).ok().filter(|ca| !ca.is_valid(now())) else {
+fn check_valid(certificate: &[u8]) -> ApiResult<()> {
+    let Some(ca) = TrustAnchor::parse(certificate).ok().filter(|ca| !ca.is_valid(now())) else {
         return Ok(());
     };
     let (from, to) = (ca.not_before(), ca.not_after());
@@ -205,7 +218,7 @@ fn check_valid(certificate: &[u8]) -> Answer<()> {
 }
 
 /// The first certificate of `pem` (DER), if components would accept what it signs with `key`.
-fn signed_certificate(pem: &str, key: &[u8], domain: &TrustDomain) -> Answer<Vec<u8>> {
+fn signed_certificate(pem: &str, key: &[u8], domain: &TrustDomain) -> ApiResult<Vec<u8>> {
     if let Ok(der) = CertificateDer::from_pem_slice(pem.as_bytes()) {
         let hint = "have the request signed again, with other dates";
         check_valid(&der).map_err(|refusal| refusal.with_field("certificate").with_hint(hint))?;
@@ -215,11 +228,12 @@ fn signed_certificate(pem: &str, key: &[u8], domain: &TrustDomain) -> Answer<Vec
         let der = der.map_err(|_| anyhow::anyhow!("it holds no certificate in PEM"))?;
         let mut anchors = TrustBundle::default();
         anchors.insert(domain, &der)?;
-        let id = SpiffeId::part(domain, Role::Agent, &"trial".parse()?);
+        let id = SpiffeId::component(domain, Role::Agent, &"trial".parse()?);
         let (issuer, request) = (Issuer::from_parts(&der, key)?, KeyRequest::new()?);
-        let chain = issuer.sign(request.csr(), &id, draw()?, Duration::from_secs(60), now())?;
+        let chain =
+            issuer.sign(request.csr(), &id, random_bytes()?, Duration::from_secs(60), now())?;
         let chain: Vec<CertificateDer<'_>> = chain.into_iter().map(Into::into).collect();
-        peer::verify(&chain, &anchors, &Expected::Anyone, now())?;
+        peer::verify(&chain, &anchors, &ExpectedPeer::Anyone, now())?;
         Ok(der.to_vec())
     };
     tried().map_err(|error| {

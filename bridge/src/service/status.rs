@@ -2,22 +2,22 @@
 
 use std::time::Instant;
 
-use rialto_core::heard::{self, MemberReport, NodeStanding, Report};
+use rialto_core::liveness::{self, LivenessReport, MemberReport, NodeDiagnostics};
 use rialto_core::state::State;
 use rialto_core::status;
-use rialto_types::api::{MemberRole, Status};
+use rialto_types::api::{FederationStatus, MemberRole};
 use rialto_types::cluster::{ClusterStatus, trust_domain};
 use rialto_types::id::{ClusterName, ResourceName};
 use rialto_types::object::{Document, Kind};
 use rialto_wire::identity::{self, Fingerprint};
 
-use super::Service;
+use super::NodeService;
 use crate::authority;
-use crate::members::Gathered;
+use crate::members::LivenessReports;
 use crate::raft;
 
 /// Whether documents of the kind have a status that only soft state completes.
-pub(super) fn is_live(kind: Kind) -> bool {
+pub(super) fn has_live_status(kind: Kind) -> bool {
     match kind {
         Kind::Cluster | Kind::Service => true,
         Kind::JoinToken
@@ -34,41 +34,41 @@ pub(super) fn is_live(kind: Kind) -> bool {
     }
 }
 
-impl Service {
+impl NodeService {
     /// What this member itself hears.
-    pub(crate) fn own_report(&self) -> Report {
+    pub(crate) fn own_report(&self) -> LivenessReport {
         let status = self.raft.status().borrow().clone();
         let role = match status.role {
-            raft::Role::Leader => MemberRole::Leader,
-            raft::Role::Follower => MemberRole::Follower,
-            raft::Role::Candidate => MemberRole::Candidate,
-            raft::Role::Learner => MemberRole::Learner,
+            raft::RaftRole::Leader => MemberRole::Leader,
+            raft::RaftRole::Follower => MemberRole::Follower,
+            raft::RaftRole::Candidate => MemberRole::Candidate,
+            raft::RaftRole::Learner => MemberRole::Learner,
         };
         let (identity, clock) = (self.members.identity(), identity::now());
         let mut findings = identity.findings(clock);
         findings.extend(self.token_finding.borrow().clone());
-        let (heard, now) = (self.observed.lock(), Instant::now());
-        findings.extend(heard.agent_copy_findings(now));
-        let own = NodeStanding { trust: identity.trust(), clock: Some(clock), findings };
+        let (liveness, now) = (self.liveness.lock(), Instant::now());
+        findings.extend(liveness.duplicate_agent_findings(now));
+        let own = NodeDiagnostics { trust: identity.trust(), clock: Some(clock), findings };
         let member = MemberReport {
             raft_id: status.member.get(),
             role,
             term: status.term,
             applied: status.applied,
             commit: status.commit,
-            again_ms: heard.again_ms(now),
+            again_ms: liveness.since_restart_ms(now),
             own,
         };
-        heard.report(Some(member), now)
+        liveness.report(Some(member), now)
     }
 
     /// What all members hear.
-    pub(crate) async fn gather(&self) -> Gathered {
+    pub(crate) async fn gather(&self) -> LivenessReports {
         self.members.gather(self.own_report()).await
     }
 
     /// Adds to a document what only soft state knows.
-    pub(super) fn add_status(&self, document: &mut Document, gathered: &Gathered) {
+    pub(super) fn add_status(&self, document: &mut Document, gathered: &LivenessReports) {
         match document.kind.parse() {
             Ok(Kind::Cluster) => {
                 let status = self.cluster_status(&document.metadata.name, gathered);
@@ -92,7 +92,11 @@ impl Service {
         }
     }
 
-    fn cluster_status(&self, name: &ResourceName, gathered: &Gathered) -> Option<ClusterStatus> {
+    fn cluster_status(
+        &self,
+        name: &ResourceName,
+        gathered: &LivenessReports,
+    ) -> Option<ClusterStatus> {
         let name: ClusterName = name.as_str().parse().ok()?;
         let status = status::cluster(&self.store.read(), &gathered.merged, &name)?;
         Some(ClusterStatus { anchor_fingerprint: self.anchor_fingerprint(&name), ..status })
@@ -101,13 +105,13 @@ impl Service {
     /// Of the CA that signs for the cluster.
     pub(crate) fn anchor_fingerprint(&self, name: &ClusterName) -> Option<String> {
         let anchor =
-            authority::anchor(&trust_domain(name), self.store.read().cluster(name)?.issuer);
+            authority::trust_anchor(&trust_domain(name), self.store.read().cluster(name)?.issuer);
         Some(Fingerprint::of(&anchor.ok()?).to_string())
     }
 
     /// Answers without a leader, too: that is when it is needed most.
-    pub(super) fn status(&self, state: &State, gathered: &Gathered) -> Status {
-        let members = heard::member_statuses(&self.members.all(), &gathered.members);
+    pub(super) fn status(&self, state: &State, gathered: &LivenessReports) -> FederationStatus {
+        let members = liveness::member_statuses(&self.members.all(), &gathered.members);
         status::federation(state, &gathered.merged, members, &gathered.warnings)
     }
 }

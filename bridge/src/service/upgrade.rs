@@ -2,19 +2,19 @@
 
 use std::time::Instant;
 
-use rialto_core::heard;
+use rialto_core::liveness;
 use rialto_core::state::command::Action;
 use rialto_core::upgrade::{self, Repair};
 use rialto_types::format::Format;
 use rialto_types::id::Revision;
 use rialto_types::upgrade::Upgrade;
-use rialto_wire::rest::Context;
+use rialto_wire::rest::WriteContext;
 
-use super::{Answer, Service};
+use super::{ApiResult, NodeService};
 use crate::limits;
 
-impl Service {
-    pub(super) async fn check_format(&self, action: &Action) -> Answer<()> {
+impl NodeService {
+    pub(super) async fn check_format(&self, action: &Action) -> ApiResult<()> {
         if action.format() > self.store.format() {
             // The upgrade may just have been finished at another member.
             self.catch_up().await?;
@@ -22,13 +22,13 @@ impl Service {
         upgrade::check_write(action, self.store.format())
     }
 
-    pub(super) async fn upgrade(&self) -> Answer<Upgrade> {
+    pub(super) async fn upgrade(&self) -> ApiResult<Upgrade> {
         self.catch_up().await?;
         let members = self.members.formats().await;
-        Ok(upgrade::standing(&self.store.read(), self.store.format(), members))
+        Ok(upgrade::status(&self.store.read(), self.store.format(), members))
     }
 
-    pub(super) async fn finish_upgrade(&self, context: Context) -> Answer<Upgrade> {
+    pub(super) async fn finish_upgrade(&self, context: WriteContext) -> ApiResult<Upgrade> {
         let before = self.upgrade().await?;
         if before.finished {
             return Ok(before);
@@ -37,18 +37,18 @@ impl Service {
         if context.dry_run {
             return Ok(before);
         }
-        let action = Action::FinishUpgrade { format: Format::OWN };
-        self.commit_read_by_all(context.actor, context.reason, action).await?;
+        let action = Action::FinishUpgrade { format: Format::CURRENT };
+        self.commit_unchecked(context.actor, context.reason, action).await?;
         let after = self.upgrade().await?;
-        Ok(Upgrade { warnings: self.until_all_have(after.revision).await, ..after })
+        Ok(Upgrade { warnings: self.wait_for_all_nodes(after.revision).await, ..after })
     }
 
     /// Names those that are late. A member tells what it has applied after it wrote its snapshot.
-    async fn until_all_have(&self, revision: Revision) -> Vec<String> {
+    async fn wait_for_all_nodes(&self, revision: Revision) -> Vec<String> {
         let began = Instant::now();
         loop {
             let gathered = self.gather().await;
-            let mut late = heard::member_statuses(&self.members.all(), &gathered.members);
+            let mut late = liveness::member_statuses(&self.members.all(), &gathered.members);
             late.retain(|member| member.applied < Some(revision.index));
             if late.is_empty() || began.elapsed() >= limits::UPGRADE_STORED_TIMEOUT {
                 let text = "has not stored it yet: start it with this release only";
@@ -62,10 +62,10 @@ impl Service {
         &self,
         action: Action,
         repair: &Repair,
-        context: Context,
-    ) -> Answer<()> {
+        context: WriteContext,
+    ) -> ApiResult<()> {
         for action in repair.first.clone().into_iter().chain([action]) {
-            self.commit_read_by_all(context.actor.clone(), context.reason.clone(), action).await?;
+            self.commit_unchecked(context.actor.clone(), context.reason.clone(), action).await?;
         }
         Ok(())
     }

@@ -14,11 +14,11 @@ use rialto_types::id::{Namespace, Revision};
 use rialto_types::object::{Key, Kind};
 use tokio::sync::watch;
 
-use super::{Service, status};
+use super::{NodeService, status};
 
 /// One watch: where it is, and what it asks for.
-struct Position {
-    service: Arc<Service>,
+struct WatchCursor {
+    service: Arc<NodeService>,
     revisions: watch::Receiver<Revision>,
     kind: Kind,
     namespace: Option<Namespace>,
@@ -28,14 +28,14 @@ struct Position {
 
 /// The events of a kind from `since` on.
 pub(super) fn events(
-    service: Arc<Service>,
+    service: Arc<NodeService>,
     kind: Kind,
     namespace: Option<Namespace>,
     since: Option<Revision>,
 ) -> BoxStream<'static, WatchEvent> {
     let mut revisions = service.store.watch();
     revisions.mark_changed();
-    let position = Position { service, revisions, kind, namespace, sent: since };
+    let position = WatchCursor { service, revisions, kind, namespace, sent: since };
     let batches = futures::stream::unfold(position, async |mut position| {
         position.revisions.changed().await.ok()?;
         position.revisions.borrow_and_update();
@@ -46,7 +46,7 @@ pub(super) fn events(
     batches.flatten().boxed()
 }
 
-impl Position {
+impl WatchCursor {
     fn next(&mut self) -> Vec<WatchEvent> {
         let state = self.service.store.read();
         let sent = self.sent.replace(state.revision());
@@ -55,7 +55,7 @@ impl Position {
 
     async fn add_status(&self, batch: &mut [WatchEvent]) {
         let has_put = batch.iter().any(|event| matches!(event, WatchEvent::Put(_)));
-        if !status::is_live(self.kind) || !has_put {
+        if !status::has_live_status(self.kind) || !has_put {
             return;
         }
         let gathered = self.service.gather().await;
@@ -85,11 +85,11 @@ fn batch(
         let reset = [WatchEvent::Reset(revision)];
         return reset.into_iter().chain(list(state, kind, namespace)).chain([bookmark]).collect();
     };
-    let is_meant = |key: &Key| {
+    let is_match = |key: &Key| {
         key.kind == kind && namespace.is_none_or(|of| key.namespace.as_ref() == Some(of))
     };
     let events =
-        changed.into_iter().filter(is_meant).map(|key| match problems::document(state, &key) {
+        changed.into_iter().filter(is_match).map(|key| match problems::document(state, &key) {
             Some(document) => WatchEvent::Put(Box::new(document)),
             None => WatchEvent::Delete(key),
         });

@@ -5,46 +5,47 @@ use std::time::Instant;
 
 use crate::limits;
 
-use crate::authority::Secret;
+use crate::authority::TokenSecret;
 
 #[derive(Debug, Default)]
-pub(super) struct Codes {
+pub(super) struct SignInCodes {
     /// Oldest first.
-    held: VecDeque<Held>,
+    issued: VecDeque<IssuedCode>,
 }
 
-struct Held {
+struct IssuedCode {
     hash: String,
     actor: String,
-    made: Instant,
+    created: Instant,
 }
 
-impl std::fmt::Debug for Held {
+impl std::fmt::Debug for IssuedCode {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Held").field("actor", &self.actor).finish_non_exhaustive()
     }
 }
 
-impl Codes {
+impl SignInCodes {
     /// The oldest code gives way when there is no room.
     pub(super) fn add(&mut self, code: &str, actor: String, now: Instant) {
-        self.forget(now);
-        if self.held.len() >= limits::SIGN_IN_CODES_MAX {
-            self.held.pop_front();
+        self.remove_expired(now);
+        if self.issued.len() >= limits::SIGN_IN_CODES_MAX {
+            self.issued.pop_front();
         }
-        self.held.push_back(Held { hash: Secret::hash_of(code), actor, made: now });
+        self.issued.push_back(IssuedCode { hash: TokenSecret::hash_of(code), actor, created: now });
     }
 
     /// The actor that the code stands for, once.
     pub(super) fn redeem(&mut self, code: &str, now: Instant) -> Option<String> {
-        self.forget(now);
-        let at = self.held.iter().position(|held| Secret::is(code, &held.hash))?;
-        self.held.remove(at).map(|held| held.actor)
+        self.remove_expired(now);
+        let at = self.issued.iter().position(|issued| TokenSecret::verify(code, &issued.hash))?;
+        self.issued.remove(at).map(|issued| issued.actor)
     }
 
-    fn forget(&mut self, now: Instant) {
-        let is_good =
-            |held: &Held| now.saturating_duration_since(held.made) < limits::SIGN_IN_CODE_TTL;
-        self.held.retain(is_good);
+    fn remove_expired(&mut self, now: Instant) {
+        let is_valid = |issued: &IssuedCode| {
+            now.saturating_duration_since(issued.created) < limits::SIGN_IN_CODE_TTL
+        };
+        self.issued.retain(is_valid);
     }
 }

@@ -10,7 +10,7 @@ async fn a_member_whose_files_are_lost_is_told_how_it_comes_back() {
         Err(error) => format!("{error:#}"),
     };
     let path = membership_path(&config);
-    let lost = Membership { raft_id: 2, told: Vec::new() };
+    let lost = MemberFile { raft_id: 2, told: Vec::new() };
     store_membership(&config, &lost).expect("kept");
     let no_key = told().await;
     SealKey::from_bytes([7; 32]).store(&config.data.join("seal.key")).expect("kept");
@@ -31,6 +31,6 @@ async fn a_member_whose_files_are_lost_is_told_how_it_comes_back() {
 fn a_member_that_may_not_read_its_files_is_not_told_to_give_them_up() {
     let config: Config = serde_json::from_str("{}").expect("settings");
     let denied = anyhow::Error::from(io::Error::from(io::ErrorKind::PermissionDenied));
-    let told = format!("{:#}", with_owner(with_way_out(denied, &config), &config));
+    let told = format!("{:#}", with_permission_hint(with_recovery_hint(denied, &config), &config));
     assert!(told.contains("chown -R USER: /var/lib/rialto/bridge") && !told.contains("lost"));
 }

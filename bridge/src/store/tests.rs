@@ -4,9 +4,9 @@ use rialto_core::state::trust::Member;
 use rialto_types::id::Timestamp;
 
 use super::*;
-use crate::raft::disk::Folder;
+use crate::raft::disk::RaftDir;
 use crate::raft::transport::NoPeers;
-use crate::raft::{MemberId, Options, Raft, Start};
+use crate::raft::{MemberId, Raft, RaftOptions, StartMode};
 
 #[test]
 fn who_reads_a_copy_is_in_nobodys_way_and_sees_no_change() {
@@ -33,7 +33,7 @@ fn a_command_that_only_others_can_read_is_never_passed_over() {
 }
 
 /// Writes what it reads, byte for byte.
-struct Same(Machine);
+struct Same(StoreWriter);
 
 impl StateMachine for Same {
     fn apply(
@@ -115,8 +115,8 @@ async fn what_earlier_releases_stored_is_read_and_would_be_written_again() {
     for (format, member, applied) in folders {
         let folder = stored(format);
         let (store, machine) = Store::new();
-        let disk = Folder::open(&folder.path().join("raft")).expect("a folder");
-        let options = Options::new(MemberId::new(member).expect("not 0"), Start::Resume);
+        let disk = RaftDir::open(&folder.path().join("raft")).expect("a folder");
+        let options = RaftOptions::new(MemberId::new(member).expect("not 0"), StartMode::Resume);
         let on_failure = |failure| panic!("{failure}");
         let raft = Raft::start(Box::new(disk), options, Same(machine), |_| NoPeers, on_failure);
         let raft = raft.expect("a good folder");

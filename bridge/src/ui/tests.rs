@@ -1,6 +1,6 @@
 use std::fs;
 
-use rialto_wire::rest::WebPage;
+use rialto_wire::rest::WebUi;
 
 #[path = "../../build/pack.rs"]
 mod pack;
@@ -18,7 +18,7 @@ fn what_the_build_packs_is_what_is_served() {
     for (name, bytes) in files {
         fs::write(folder.path().join(name), bytes).expect("a file");
     }
-    let page = WebPage::unpack(pack::pack(folder.path()).expect("packed").into()).expect("whole");
+    let page = WebUi::unpack(pack::pack(folder.path()).expect("packed").into()).expect("whole");
     let unpacked: Vec<(&str, &[u8])> = page.files().collect();
     let mut files = files.to_vec();
     files.sort();
@@ -29,7 +29,7 @@ fn what_the_build_packs_is_what_is_served() {
 fn without_a_page_there_is_nothing_to_serve() {
     let folder = tempfile::tempdir().expect("a folder");
     for folder in [folder.path().to_path_buf(), folder.path().join("none")] {
-        let page = WebPage::unpack(pack::pack(&folder).expect("packed").into()).expect("whole");
+        let page = WebUi::unpack(pack::pack(&folder).expect("packed").into()).expect("whole");
         assert_eq!(page.files().count(), 0);
     }
 }
@@ -41,6 +41,6 @@ fn a_cut_pack_is_refused() {
     let whole = pack::pack(folder.path()).expect("packed");
     for length in 0..whole.len() {
         let cut = whole[..length].to_vec();
-        assert!(WebPage::unpack(cut.into()).is_err(), "cut to {length} bytes");
+        assert!(WebUi::unpack(cut.into()).is_err(), "cut to {length} bytes");
     }
 }

@@ -10,48 +10,48 @@ use rialto_wire::rest::{LiveEvent, Topic};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
-use crate::service::Service;
-use crate::views::Wanted;
+use crate::service::NodeService;
+use crate::views::Freshness;
 
 /// One stream: what it follows, and what was sent last.
-struct Stream {
-    service: Arc<Service>,
-    topics: Vec<Followed>,
+struct ViewStream {
+    service: Arc<NodeService>,
+    topics: Vec<TopicState>,
     waiting: VecDeque<LiveEvent>,
     interval: Interval,
     _permit: OwnedSemaphorePermit,
 }
 
-struct Followed {
+struct TopicState {
     topic: Topic,
-    sent: Option<Sent>,
+    sent: Option<LastSent>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-struct Sent {
-    said: Said,
+struct LastSent {
+    digest: ViewDigest,
     at: Instant,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-enum Said {
+enum ViewDigest {
     View(u64),
     Problem(Box<Problem>),
 }
 
 pub(crate) fn live(
-    service: Arc<Service>,
+    service: Arc<NodeService>,
     topics: Vec<Topic>,
 ) -> Result<BoxStream<'static, LiveEvent>, Problem> {
-    let Some(permit) = service.metrics.watch_opened() else {
+    let Some(permit) = service.metrics.acquire_watch() else {
         let text = format!("{} watches are open already", limits::REST_WATCHES_MAX);
         return Err(Problem::new(Code::Overloaded, text));
     };
     let mut interval = tokio::time::interval(limits::LIVE_INTERVAL);
     interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let topics = topics.into_iter().map(|topic| Followed { topic, sent: None }).collect();
+    let topics = topics.into_iter().map(|topic| TopicState { topic, sent: None }).collect();
     let waiting = VecDeque::new();
-    let stream = Stream { service, topics, waiting, interval, _permit: permit };
+    let stream = ViewStream { service, topics, waiting, interval, _permit: permit };
     let events = futures::stream::unfold(stream, async |mut stream| {
         let event = stream.next().await;
         Some((event, stream))
@@ -59,7 +59,7 @@ pub(crate) fn live(
     Ok(events.boxed())
 }
 
-impl Stream {
+impl ViewStream {
     async fn next(&mut self) -> LiveEvent {
         loop {
             if let Some(event) = self.waiting.pop_front() {
@@ -67,28 +67,28 @@ impl Stream {
             }
             self.interval.tick().await;
             let now = Instant::now();
-            for followed in &mut self.topics {
-                let told = self.service.render(&followed.topic.query, Wanted::Recent).await;
-                let said = match &told {
-                    Ok(view) => Said::View(view.fingerprint()),
-                    Err(problem) => Said::Problem(Box::new(problem.clone())),
+            for state in &mut self.topics {
+                let result = self.service.render(&state.topic.query, Freshness::Recent).await;
+                let digest = match &result {
+                    Ok(view) => ViewDigest::View(view.fingerprint()),
+                    Err(problem) => ViewDigest::Problem(Box::new(problem.clone())),
                 };
-                if followed.is_due(&said, now) {
-                    followed.sent = Some(Sent { said, at: now });
-                    let (name, told) = (followed.topic.name.clone(), told.map_err(Box::new));
-                    self.waiting.push_back(LiveEvent { name, told });
+                if state.is_due(&digest, now) {
+                    state.sent = Some(LastSent { digest, at: now });
+                    let (name, result) = (state.topic.name.clone(), result.map_err(Box::new));
+                    self.waiting.push_back(LiveEvent { name, result });
                 }
             }
         }
     }
 }
 
-impl Followed {
+impl TopicState {
     /// News at once; ages alone now and then, so that they are not far from the truth.
-    fn is_due(&self, said: &Said, now: Instant) -> bool {
+    fn is_due(&self, digest: &ViewDigest, now: Instant) -> bool {
         self.sent.as_ref().is_none_or(|sent| {
             let is_old = now.saturating_duration_since(sent.at) >= limits::LIVE_REFRESH;
-            sent.said != *said || is_old
+            sent.digest != *digest || is_old
         })
     }
 }

@@ -2,18 +2,18 @@
 
 use std::path::PathBuf;
 
-use rialto_types::api::{Outcome, Written};
+use rialto_types::api::{WriteOutcome, WriteResponse};
 use rialto_types::id::{Namespace, Revision};
 use rialto_types::object::Key;
-use rialto_wire::client::{Client, WriteOptions};
+use rialto_wire::client::{RestClient, WriteOptions};
 
-use super::Api;
-use super::converge::Wait;
+use super::ApiOptions;
+use super::converge::WaitOptions;
 use super::documents;
 use crate::client::diff;
-use crate::failure::{Exit, Failure};
+use crate::failure::{CliError, Exit};
 use crate::limits;
-use crate::print::{self, Format, Printer, Style};
+use crate::print::{self, OutputFormat, Printer, Style};
 
 /// Create or change what files say, and nothing else
 #[derive(Debug, clap::Args)]
@@ -33,14 +33,14 @@ pub(crate) struct Arguments {
     #[arg(short, long)]
     namespace: Option<Namespace>,
     #[command(flatten)]
-    pub(super) options: Change,
+    pub(super) options: ChangeOptions,
     #[command(flatten)]
-    api: Api,
+    api: ApiOptions,
 }
 
 /// How a change is to happen.
 #[derive(Debug, Clone, clap::Args)]
-pub(crate) struct Change {
+pub(crate) struct ChangeOptions {
     /// Show what would change, and change nothing
     #[arg(long)]
     pub(crate) dry_run: bool,
@@ -48,111 +48,112 @@ pub(crate) struct Change {
     #[arg(long, value_name = "TEXT")]
     pub(crate) reason: Option<String>,
     #[command(flatten)]
-    pub(crate) wait: Wait,
+    pub(crate) wait: WaitOptions,
 }
 
-impl Change {
+impl ChangeOptions {
     pub(crate) fn write_options(&self) -> WriteOptions {
         let reason = self.reason.clone();
         WriteOptions { dry_run: self.dry_run, reason, ..WriteOptions::default() }
     }
 }
 
-pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
+pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let found = documents::read(
         &[arguments.files, arguments.named].concat(),
         arguments.namespace.as_ref(),
     )?;
     let (client, printer) = arguments.api.open()?;
-    let mut done = Done::default();
+    let mut results = WriteBatch::default();
     for found in &found {
         let (key, origin) = (found.resource.key(), &found.origin);
         match client.put_document(&key, &found.document(), &arguments.options.write_options()).await
         {
-            Ok(written) => done.written(&printer, key, written, arguments.options.dry_run)?,
+            Ok(written) => results.record(&printer, key, written, arguments.options.dry_run)?,
             Err(error) => {
-                let failure = Failure::from(error);
+                let failure = CliError::from(error);
                 // Every other object would meet the same: say it once.
-                if matches!(failure.exit, Exit::Unreachable | Exit::Usage) || is_stranger(&failure)
+                if matches!(failure.exit, Exit::Unreachable | Exit::Usage)
+                    || is_unauthenticated(&failure)
                 {
                     return Err(failure);
                 }
                 let text = format!("{origin}: {key}: {}", failure.render());
                 print::note(&format!("{} {text}", print::label("error")));
-                done.failed.push(failure.exit);
+                results.failed.push(failure.exit);
             }
         }
     }
-    done.finish(&client, &arguments.options, &printer).await
+    results.finish(&client, &arguments.options, &printer).await
 }
 
-fn is_stranger(failure: &Failure) -> bool {
+fn is_unauthenticated(failure: &CliError) -> bool {
     failure.text.starts_with(&rialto_types::error::Code::Unauthenticated.to_string())
 }
 
 /// What a verb that writes several objects has achieved.
 #[derive(Debug, Default)]
-pub(crate) struct Done {
-    written: Vec<Written>,
+pub(crate) struct WriteBatch {
+    written: Vec<WriteResponse>,
     failed: Vec<Exit>,
     warned: usize,
 }
 
-impl Done {
-    pub(crate) fn written(
+impl WriteBatch {
+    pub(crate) fn record(
         &mut self,
         printer: &Printer,
         key: Key,
-        written: Written,
+        written: WriteResponse,
         dry_run: bool,
-    ) -> Result<(), Failure> {
-        for warning in self.worth_a_line(&written.warnings) {
+    ) -> Result<(), CliError> {
+        for warning in self.warnings_to_show(&written.warnings) {
             print::note(&format!("{} {key}: {warning}", print::label("warning")));
         }
         match printer.format {
-            Format::Table | Format::Wide => {
+            OutputFormat::Table | OutputFormat::Wide => {
                 printer.data(&outcome(&key, &written, dry_run, printer.style)?)?;
                 let verb = if dry_run { "would be" } else { "is" };
                 for other in &written.other_routes {
                     printer.data(&format!("{other} {verb} written with it\n"))?;
                 }
             }
-            Format::Name => printer.data(&format!("{key}\n"))?,
-            Format::Json | Format::Yaml => {}
+            OutputFormat::Name => printer.data(&format!("{key}\n"))?,
+            OutputFormat::Json | OutputFormat::Yaml => {}
         }
         self.written.push(written);
         Ok(())
     }
 
     /// The warnings that are shown: of many objects come as many, and the first say it all.
-    fn worth_a_line<'a>(&mut self, warnings: &'a [String]) -> &'a [String] {
+    fn warnings_to_show<'a>(&mut self, warnings: &'a [String]) -> &'a [String] {
         let room = limits::WARNINGS_SHOWN_MAX.saturating_sub(self.warned);
         self.warned += warnings.len();
         &warnings[..warnings.len().min(room)]
     }
 
     /// How many were not shown.
-    fn unshown(&self) -> usize {
+    fn hidden_warnings(&self) -> usize {
         self.warned.saturating_sub(limits::WARNINGS_SHOWN_MAX)
     }
 
-    pub(crate) fn failed(&mut self, exit: Exit) {
+    pub(crate) fn record_failure(&mut self, exit: Exit) {
         self.failed.push(exit);
     }
 
     /// Waits if asked to, prints the rest, and says how it went.
     pub(crate) async fn finish(
         self,
-        client: &Client,
-        change: &Change,
+        client: &RestClient,
+        change: &ChangeOptions,
         printer: &Printer,
-    ) -> Result<Exit, Failure> {
-        let more = self.unshown();
+    ) -> Result<Exit, CliError> {
+        let more = self.hidden_warnings();
         if more > 0 {
             let text = "more like these; `--output json` has them all";
             print::note(&format!("{} {more} {text}", print::label("warning")));
         }
-        if change.dry_run && matches!(printer.format, Format::Table | Format::Wide) {
+        if change.dry_run && matches!(printer.format, OutputFormat::Table | OutputFormat::Wide) {
             printer.data(&self.summary())?;
         }
         let newest: Option<Revision> = self.written.iter().map(|written| written.revision).max();
@@ -162,7 +163,7 @@ impl Done {
             }
             _ => None,
         };
-        if matches!(printer.format, Format::Json | Format::Yaml) {
+        if matches!(printer.format, OutputFormat::Json | OutputFormat::Yaml) {
             let convergence = waited.as_ref().map(|waited| &waited.convergence);
             let value = serde_json::json!({ "written": self.written, "convergence": convergence });
             printer.value(&value, |_| String::new())?;
@@ -179,13 +180,14 @@ impl Done {
     }
 
     fn summary(&self) -> String {
-        let count = |wanted: Outcome| self.written.iter().filter(|w| w.outcome == wanted).count();
+        let count =
+            |wanted: WriteOutcome| self.written.iter().filter(|w| w.outcome == wanted).count();
         format!(
             "{} to create, {} to change, {} to delete, {} unchanged; nothing was changed\n",
-            count(Outcome::Created),
-            count(Outcome::Changed),
-            count(Outcome::Deleted),
-            count(Outcome::Unchanged)
+            count(WriteOutcome::Created),
+            count(WriteOutcome::Changed),
+            count(WriteOutcome::Deleted),
+            count(WriteOutcome::Unchanged)
         )
     }
 }
@@ -193,24 +195,24 @@ impl Done {
 /// One object's outcome, or what it would be.
 pub(crate) fn outcome(
     key: &Key,
-    written: &Written,
+    written: &WriteResponse,
     dry_run: bool,
     style: Style,
-) -> Result<String, Failure> {
+) -> Result<String, CliError> {
     if dry_run {
         let (before, after) = (written.before.as_ref(), written.after.as_ref());
         let diff = diff::unified(&key.to_string(), before, after, style)?;
         return Ok(if diff.is_empty() { format!("{key} would not change\n") } else { diff });
     }
     let word = match written.outcome {
-        Outcome::Created => style.good("created"),
-        Outcome::Changed => style.good("changed"),
-        Outcome::Unchanged => "unchanged".to_string(),
-        Outcome::Deleted => style.good("deleted"),
+        WriteOutcome::Created => style.good("created"),
+        WriteOutcome::Changed => style.good("changed"),
+        WriteOutcome::Unchanged => "unchanged".to_string(),
+        WriteOutcome::Deleted => style.good("deleted"),
     };
     Ok(match written.outcome {
-        Outcome::Unchanged => format!("{key} {word}\n"),
-        Outcome::Created | Outcome::Changed | Outcome::Deleted => {
+        WriteOutcome::Unchanged => format!("{key} {word}\n"),
+        WriteOutcome::Created | WriteOutcome::Changed | WriteOutcome::Deleted => {
             format!("{key} {word} at revision {}\n", written.revision)
         }
     })

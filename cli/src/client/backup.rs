@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 
 use rialto_types::error::Chain;
 use rialto_wire::identity::file;
-use rialto_wire::web::Base;
+use rialto_wire::web::BaseUrl;
 
-use super::Api;
-use crate::failure::{Exit, Failure};
+use super::ApiOptions;
+use crate::failure::{CliError, Exit};
 
 /// Write everything that the control plane holds into one file
 ///
@@ -23,22 +23,22 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "COUNT")]
     keep: Option<NonZeroUsize>,
     /// Instead of `--ca-file`: a node's admin port, which proves the CA by the token
-    #[arg(long, value_name = "URL", value_parser = |url: &str| Base::try_from(url.to_owned()))]
-    ca_from: Option<Base>,
+    #[arg(long, value_name = "URL", value_parser = |url: &str| BaseUrl::try_from(url.to_owned()))]
+    ca_from: Option<BaseUrl>,
     #[command(flatten)]
-    api: Api,
+    api: ApiOptions,
 }
 
-pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
+pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let Arguments { file: place, keep, ca_from, api } = arguments;
     if keep.is_some() && !place.is_dir() {
-        return Err(Failure::usage(format!(
+        return Err(CliError::usage(format!(
             "`--keep` needs a directory; `{}` is none",
             place.display()
         )));
     }
     let client = match ca_from {
-        Some(admin) => api.connection.client_proved_by(admin).await?,
+        Some(admin) => api.connection.client_with_ca_from(admin).await?,
         None => api.connection.client()?,
     };
     let backup = client.backup().await?;
@@ -51,19 +51,19 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
         if place.is_dir() { place.join(format!("{prefix}{time}{SUFFIX}")) } else { place.clone() };
     let bytes = serde_json::to_vec(&backup).expect("text keys only");
     let written = file::write_private(&path, &bytes);
-    written.map_err(|error| Failure::failed(Chain(&error).to_string()))?;
+    written.map_err(|error| CliError::failed(Chain(&error).to_string()))?;
     let (file, revision) = (path.display(), backup.revision);
-    let told = serde_json::json!({
+    let summary = serde_json::json!({
         "file": path,
         "federation": backup.federation,
         "revision": revision,
     });
     api.output
         .printer()
-        .value(&told, |_| format!("{file} holds revision {revision}; keep it as a secret\n"))?;
+        .value(&summary, |_| format!("{file} holds revision {revision}; keep it as a secret\n"))?;
     if let Some(keep) = keep {
         prune(&place, &prefix, &path, keep).map_err(|error| {
-            Failure::failed(format!("cannot delete old backups in `{}`: {error}", place.display()))
+            CliError::failed(format!("cannot delete old backups in `{}`: {error}", place.display()))
         })?;
     }
     Ok(Exit::Done)

@@ -1,16 +1,16 @@
 //! `check`: everything that is wrong, in groups, with what to do about it. The rules are in
 //! `core::check`.
 
-use rialto_core::check::{Seen, Stored, text};
-use rialto_types::check::{Check, CheckLevel};
+use rialto_core::check::{CheckInput, StoredObjects, text};
+use rialto_types::check::{CheckLevel, CheckOutcome};
 use rialto_types::error::Code;
 use rialto_types::object::Kind;
 use rialto_types::traffic;
-use rialto_wire::client::{Client, Error};
+use rialto_wire::client::{Error, RestClient};
 
-use super::Api;
+use super::ApiOptions;
 use super::get::now;
-use crate::failure::{Exit, Failure};
+use crate::failure::{CliError, Exit};
 use crate::print::Style;
 
 /// Find what is wrong, and say what to do about it
@@ -24,7 +24,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_enum, value_name = "LEVEL")]
     fail_on: Option<FailOn>,
     #[command(flatten)]
-    api: Api,
+    api: ApiOptions,
 }
 
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
@@ -32,9 +32,9 @@ enum FailOn {
     Warning,
 }
 
-pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
+pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let (client, printer) = arguments.api.open()?;
-    let checks = look(&client).await?;
+    let checks = fetch_checks(&client).await?;
     printer.value(&checks, |style| render(&checks, style))?;
     let has = |level| checks.iter().any(|check| check.level == level);
     Ok(match arguments.fail_on {
@@ -45,28 +45,28 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
 }
 
 /// What it says, for others to read.
-pub(super) async fn text(client: &Client) -> Result<String, Failure> {
-    Ok(render(&look(client).await?, Style::default()))
+pub(super) async fn text(client: &RestClient) -> Result<String, CliError> {
+    Ok(render(&fetch_checks(client).await?, Style::default()))
 }
 
-async fn look(client: &Client) -> Result<Vec<Check>, Error> {
+async fn fetch_checks(client: &RestClient) -> Result<Vec<CheckOutcome>, Error> {
     match client.check().await {
         Err(Error::Refused(problem)) if problem.code == Code::PathUnknown => {
-            check_here(client).await
+            check_locally(client).await
         }
         checks => Ok(checks?.items),
     }
 }
 
 /// For a control plane of an earlier release, which does not check by itself.
-async fn check_here(client: &Client) -> Result<Vec<Check>, Error> {
-    let mut seen = Seen::new(client.status().await?);
+async fn check_locally(client: &RestClient) -> Result<Vec<CheckOutcome>, Error> {
+    let mut seen = CheckInput::new(client.status().await?);
     match stored(client).await {
         Ok(stored) => {
             seen.stored = Some(stored);
             seen.upgrade = client.upgrade().await.ok();
-            seen.traffic = client.traffic(&traffic::Query::default()).await.ok();
-            seen.judged =
+            seen.traffic = client.traffic(&traffic::TrafficQuery::default()).await.ok();
+            seen.failing_services =
                 client.services_by_errors("").await.map(|it| it.items).unwrap_or_default();
         }
         Err(Error::Refused(problem)) if problem.code == Code::NoLeader => {}
@@ -75,19 +75,19 @@ async fn check_here(client: &Client) -> Result<Vec<Check>, Error> {
     Ok(seen.check(env!("CARGO_PKG_VERSION"), now()))
 }
 
-async fn stored(client: &Client) -> Result<Stored, Error> {
-    let mut stored = Stored {
+async fn stored(client: &RestClient) -> Result<StoredObjects, Error> {
+    let mut stored = StoredObjects {
         clusters: client.list(Kind::Cluster, None).await?.items,
         services: client.list(Kind::Service, None).await?.items,
         rules: Vec::new(),
     };
-    for kind in Stored::rule_kinds() {
+    for kind in StoredObjects::rule_kinds() {
         stored.rules.extend(client.list(kind, None).await?.items);
     }
     Ok(stored)
 }
 
-fn render(checks: &[Check], style: Style) -> String {
+fn render(checks: &[CheckOutcome], style: Style) -> String {
     text::render(checks, |level, text| match level {
         None => style.heading(text),
         Some(CheckLevel::Good) => style.good(text),

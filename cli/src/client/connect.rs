@@ -8,15 +8,15 @@ use std::time::Duration;
 
 use rialto_types::duration;
 use rialto_types::error::Chain;
-use rialto_wire::client::{self, Client, Server};
+use rialto_wire::client::{self, RestClient, RestEndpoint};
 use rialto_wire::identity::{TrustBundle, proof};
 use rialto_wire::web;
 
-use crate::failure::{Exit, Failure};
+use crate::failure::{CliError, Exit};
 
 #[derive(Debug, Clone, clap::Args)]
 #[command(next_help_heading = "Connection")]
-pub(crate) struct Connection {
+pub(crate) struct ConnectionOptions {
     /// Where the bridge is; plain HTTP only on loopback
     #[arg(
         long,
@@ -37,8 +37,8 @@ pub(crate) struct Connection {
     timeout: Duration,
 }
 
-impl Connection {
-    pub(crate) fn client(&self) -> Result<Client, Failure> {
+impl ConnectionOptions {
+    pub(crate) fn client(&self) -> Result<RestClient, CliError> {
         let tls = match (&self.ca_file, self.server.strip_prefix("https://")) {
             (Some(path), _) => Some(tls_config(path)?),
             (None, None) => None,
@@ -46,60 +46,64 @@ impl Connection {
                 let is_named = address.trim_end_matches('/').parse::<SocketAddr>().is_err();
                 let public = is_named.then(|| web::tls_config(None, HTTP).ok()).flatten();
                 let text = format!("`{}` needs `--ca-file`, to know the bridge by", self.server);
-                Some(public.ok_or_else(|| Failure::usage(text).with_hint(TAKE_ANCHORS))?)
+                Some(public.ok_or_else(|| CliError::usage(text).with_hint(CA_FILE_HINT))?)
             }
         };
         self.client_with(tls)
     }
 
     /// Takes the control plane's CA from a node's admin port, which proves it by the token.
-    pub(crate) async fn client_proved_by(&self, admin: web::Base) -> Result<Client, Failure> {
+    pub(crate) async fn client_with_ca_from(
+        &self,
+        admin: web::BaseUrl,
+    ) -> Result<RestClient, CliError> {
         let bundle = proof::fetch(admin.clone(), &self.token()?).await.map_err(|error| {
             let exit = match error {
                 proof::Error::Fetch(_) => Exit::Unreachable,
-                proof::Error::OtherToken => Exit::Refused,
+                proof::Error::TokenMismatch => Exit::Refused,
             };
-            Failure::new(exit, format!("{admin}: {}", Chain(&error)))
+            CliError::new(exit, format!("{admin}: {}", Chain(&error)))
         })?;
         self.client_with(client::tls_config(&bundle))
     }
 
-    fn client_with(&self, tls: Option<Arc<rustls::ClientConfig>>) -> Result<Client, Failure> {
-        let server = Server::parse(&self.server, tls)?;
-        Ok(Client::new(server, self.token()?, self.timeout))
+    fn client_with(&self, tls: Option<Arc<rustls::ClientConfig>>) -> Result<RestClient, CliError> {
+        let server = RestEndpoint::parse(&self.server, tls)?;
+        Ok(RestClient::new(server, self.token()?, self.timeout))
     }
 
     /// Without a file the token is empty: the bridge's refusal says what to do.
-    pub(super) fn token(&self) -> Result<String, Failure> {
+    pub(super) fn token(&self) -> Result<String, CliError> {
         let Some(path) = &self.token_file else { return Ok(String::new()) };
         let text = read(path, "--token-file")?;
         let token = text.trim();
         if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
             let text = format!("`{}` holds no token: expected one line of text", path.display());
-            return Err(Failure::usage(text));
+            return Err(CliError::usage(text));
         }
         Ok(token.to_string())
     }
 }
 
-fn read(path: &Path, option: &str) -> Result<String, Failure> {
+fn read(path: &Path, option: &str) -> Result<String, CliError> {
     std::fs::read_to_string(path).map_err(|error| {
-        Failure::usage(format!("cannot read `{}`, given by `{option}`: {error}", path.display()))
+        CliError::usage(format!("cannot read `{}`, given by `{option}`: {error}", path.display()))
     })
 }
 
 /// A file with the control plane's CA identifies a node at any address. Other CAs, and the
 /// machine's, identify it by the host name in the certificate of `restTls` or of an Ingress.
-fn tls_config(path: &Path) -> Result<Arc<rustls::ClientConfig>, Failure> {
+fn tls_config(path: &Path) -> Result<Arc<rustls::ClientConfig>, CliError> {
     let bundle = TrustBundle::from_pem(read(path, "--ca-file")?.as_bytes());
     let config = client::tls_config(&bundle).or_else(|| web::tls_config(Some(path), HTTP).ok());
     config.ok_or_else(|| {
-        Failure::usage(format!("`{}` holds no certificate", path.display())).with_hint(TAKE_ANCHORS)
+        CliError::usage(format!("`{}` holds no certificate", path.display()))
+            .with_hint(CA_FILE_HINT)
     })
 }
 
 const HTTP: &[u8] = b"http/1.1";
-const TAKE_ANCHORS: &str = "take `identity/anchors.pem` from the bridge's data folder";
+const CA_FILE_HINT: &str = "take `identity/anchors.pem` from the bridge's data folder";
 
 /// Options that most verbs have, each with a value.
 const COMMON: [&str; 6] =
@@ -109,7 +113,9 @@ const COMMON_SHORT: [&str; 2] = ["-o", "-n"];
 /// People also write them before the verb, `rialto --server URL status`, and there they move behind
 /// it. Options that are global for clap would be options of the servers, too, whose `--token-file`
 /// is another one.
-pub(crate) fn behind_the_verb(arguments: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
+pub(crate) fn reorder_common_options(
+    arguments: impl IntoIterator<Item = OsString>,
+) -> Vec<OsString> {
     let mut arguments = arguments.into_iter().peekable();
     let mut ordered: Vec<OsString> = arguments.next().into_iter().collect();
     let mut moved = Vec::new();

@@ -3,19 +3,19 @@
 use std::time::{Duration, Instant};
 
 use crate::limits;
-pub(crate) use rialto_core::check::text::{lack, name};
+pub(crate) use rialto_core::check::text::{lag_reason, name};
 use rialto_types::api::Convergence;
 use rialto_types::cluster::{ContactState, SubscriberStatus};
 use rialto_types::duration;
 use rialto_types::id::Revision;
-use rialto_wire::client::Client;
+use rialto_wire::client::RestClient;
 use serde::Serialize;
 
-use crate::failure::{Exit, Failure};
-use crate::print::{self, Format, Printer, Style};
+use crate::failure::{CliError, Exit};
+use crate::print::{self, OutputFormat, Printer, Style};
 
 #[derive(Debug, Clone, clap::Args)]
-pub(crate) struct Wait {
+pub(crate) struct WaitOptions {
     /// Return when every gateway and DNS proxy serves it, or say which do not [default time: 60s]
     #[arg(
         long,
@@ -30,21 +30,21 @@ pub(crate) struct Wait {
 
 /// What was waited for, and how it ended.
 #[derive(Debug, Clone)]
-pub(crate) struct Waited {
+pub(crate) struct WaitResult {
     pub(crate) convergence: Convergence,
     /// Those that serve the revision, as far as the bridge knows them.
     pub(crate) acked: Vec<SubscriberStatus>,
     took: Duration,
 }
 
-impl Wait {
+impl WaitOptions {
     /// Waits if that was asked for.
     pub(crate) async fn until_served(
         &self,
-        client: &Client,
+        client: &RestClient,
         revision: Revision,
         printer: &Printer,
-    ) -> Result<Option<Waited>, Failure> {
+    ) -> Result<Option<WaitResult>, CliError> {
         let Some(time_max) = self.wait else { return Ok(None) };
         let began = Instant::now();
         let convergence = loop {
@@ -52,30 +52,30 @@ impl Wait {
             if is_settled(&convergence) || began.elapsed() >= time_max {
                 break convergence;
             }
-            if printer.watched {
+            if printer.stderr_is_terminal {
                 let Convergence { acked, total, .. } = convergence;
                 let took = print::age(began.elapsed());
                 print::progress(&format!("live on {acked} of {total} after {took}"));
             }
-            tokio::time::sleep(pause_after(began.elapsed())).await;
+            tokio::time::sleep(poll_interval(began.elapsed())).await;
         };
-        if printer.watched {
+        if printer.stderr_is_terminal {
             print::progress("");
         }
         // Only for the names of those that serve it; the verdict does not depend on this.
         let subscribers = client.status().await.map_or_else(|_| vec![], |s| s.subscribers);
         let acked = subscribers.into_iter().filter(|s| s.acked >= Some(revision)).collect();
-        Ok(Some(Waited { convergence, acked, took: began.elapsed() }))
+        Ok(Some(WaitResult { convergence, acked, took: began.elapsed() }))
     }
 }
 
-fn pause_after(waited: Duration) -> Duration {
-    (waited / 10).clamp(limits::WAIT_LOOK_INTERVAL_MIN, limits::WAIT_LOOK_INTERVAL_MAX)
+fn poll_interval(waited: Duration) -> Duration {
+    (waited / 10).clamp(limits::WAIT_POLL_INTERVAL_MIN, limits::WAIT_POLL_INTERVAL_MAX)
 }
 
 /// What a change answered and, for programs, who serves it.
 #[derive(Debug, Serialize)]
-struct Concluded<'a, T> {
+struct ChangeOutput<'a, T> {
     #[serde(flatten)]
     answer: &'a T,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -84,24 +84,24 @@ struct Concluded<'a, T> {
 
 /// Ends a verb that made one change: says what it did, waits if asked to, says who serves it.
 /// Without a revision nothing was changed.
-pub(crate) async fn conclude<T: Serialize>(
-    client: &Client,
+pub(crate) async fn finish_change<T: Serialize>(
+    client: &RestClient,
     printer: &Printer,
-    wait: &Wait,
+    wait: &WaitOptions,
     (answer, revision): (&T, Option<Revision>),
     text: String,
-) -> Result<Exit, Failure> {
-    let is_for_programs = matches!(printer.format, Format::Json | Format::Yaml);
-    if !is_for_programs {
+) -> Result<Exit, CliError> {
+    let is_structured = matches!(printer.format, OutputFormat::Json | OutputFormat::Yaml);
+    if !is_structured {
         printer.data(&text)?;
     }
     let waited = match revision {
         Some(revision) => wait.until_served(client, revision, printer).await?,
         None => None,
     };
-    if is_for_programs {
+    if is_structured {
         let convergence = waited.as_ref().map(|waited| &waited.convergence);
-        printer.value(&Concluded { answer, convergence }, |_| String::new())?;
+        printer.value(&ChangeOutput { answer, convergence }, |_| String::new())?;
     }
     match waited {
         Some(waited) => waited.report(printer),
@@ -116,7 +116,7 @@ fn is_settled(convergence: &Convergence) -> bool {
             && convergence.missing.iter().all(|missing| missing.refused.is_some()))
 }
 
-impl Waited {
+impl WaitResult {
     pub(crate) fn exit(&self) -> Exit {
         let Convergence { missing, warnings, .. } = &self.convergence;
         let waits_for = |missing: &SubscriberStatus| {
@@ -131,8 +131,8 @@ impl Waited {
         }
     }
 
-    pub(crate) fn report(&self, printer: &Printer) -> Result<Exit, Failure> {
-        if matches!(printer.format, Format::Table | Format::Wide) {
+    pub(crate) fn report(&self, printer: &Printer) -> Result<Exit, CliError> {
+        if matches!(printer.format, OutputFormat::Table | OutputFormat::Wide) {
             printer.data(&self.render(printer.style))?;
         }
         Ok(self.exit())
@@ -160,7 +160,7 @@ impl Waited {
                 ContactState::Connected => style.bad("✕"),
                 ContactState::Silent | ContactState::Unknown => style.warning("?"),
             };
-            let (name, why) = (name(subscriber), lack(subscriber));
+            let (name, why) = (name(subscriber), lag_reason(subscriber));
             text.push_str(&format!("  {mark} {name}  {why}\n"));
         }
         for warning in warnings {

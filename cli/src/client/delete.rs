@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use rialto_types::id::Namespace;
 use rialto_types::object::{Key, Kind};
 
-use super::Api;
-use super::apply::{Change, Done};
+use super::ApiOptions;
+use super::apply::{ChangeOptions, WriteBatch};
 use super::{documents, target};
-use crate::failure::{Exit, Failure};
+use crate::failure::{CliError, Exit};
 use crate::print;
 
 /// Delete objects by kind and name, or those that files name
@@ -31,20 +31,20 @@ pub(crate) struct Arguments {
     #[arg(short, long = "file", value_name = "FILE|DIR|-", conflicts_with = "kind")]
     files: Vec<PathBuf>,
     #[command(flatten)]
-    options: Change,
+    options: ChangeOptions,
     #[command(flatten)]
-    api: Api,
+    api: ApiOptions,
 }
 
-pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
+pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let keys = keys(&arguments)?;
     let (client, printer) = arguments.api.open()?;
-    let mut done = Done::default();
+    let mut results = WriteBatch::default();
     for key in keys {
         match client.delete(&key, &arguments.options.write_options()).await {
-            Ok(written) => done.written(&printer, key, written, arguments.options.dry_run)?,
+            Ok(written) => results.record(&printer, key, written, arguments.options.dry_run)?,
             Err(error) => {
-                let failure = Failure::from(error);
+                let failure = CliError::from(error);
                 if matches!(failure.exit, Exit::Unreachable | Exit::Usage) {
                     return Err(failure);
                 }
@@ -53,15 +53,15 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
                     text => format!("{key}: {text}"),
                 };
                 print::note(&format!("{} {text}", print::label("error")));
-                done.failed(failure.exit);
+                results.record_failure(failure.exit);
             }
         }
     }
-    done.finish(&client, &arguments.options, &printer).await
+    results.finish(&client, &arguments.options, &printer).await
 }
 
 /// What depends on others goes first.
-fn keys(arguments: &Arguments) -> Result<Vec<Key>, Failure> {
+fn keys(arguments: &Arguments) -> Result<Vec<Key>, CliError> {
     let Some(kind) = arguments.kind else {
         let found = documents::read(&arguments.files, arguments.namespace.as_ref())?;
         return Ok(found.iter().rev().map(|found| found.resource.key()).collect());

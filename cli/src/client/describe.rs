@@ -3,24 +3,24 @@
 use std::collections::BTreeMap;
 
 use crate::limits;
-use rialto_types::api::{Change, HistoryEntry, ObjectStatus};
+use rialto_types::api::{HistoryEntry, ObjectChange, ObjectStatus};
 use rialto_types::cluster::{ClusterStatus, SubscriberStatus};
 use rialto_types::error::Problem;
-use rialto_types::finding::{Examined, FindingLevel};
+use rialto_types::finding::{AgentDiagnostics, FindingLevel};
 use rialto_types::id::{ClusterName, Namespace, ResourceName};
 use rialto_types::object::{Document, Key, Kind};
 use rialto_types::rollout::Rollout;
 use rialto_types::service::ServiceStatus;
-use rialto_types::traffic::{LinkRates, Query};
-use rialto_wire::client::Client;
+use rialto_types::traffic::{LinkRates, TrafficQuery};
+use rialto_wire::client::RestClient;
 use serde::Serialize;
 use serde_json::Value;
 
 use super::get::columns::{self, contact, endpoint_count};
 use super::get::now;
-use super::{Api, converge, rollout, target, top};
-use crate::failure::{Exit, Failure};
-use crate::print::{self, Format, Style, Table};
+use super::{ApiOptions, converge, rollout, target, top};
+use crate::failure::{CliError, Exit};
+use crate::print::{self, OutputFormat, Style, TextTable};
 
 mod capacity;
 mod in_force;
@@ -42,13 +42,13 @@ pub(crate) struct Arguments {
     #[arg(short, long)]
     namespace: Option<Namespace>,
     #[command(flatten)]
-    api: Api,
+    api: ApiOptions,
 }
 
 /// An object and all that concerns it.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Described {
+struct ObjectDetails {
     object: Document,
     /// Routes and policies that name the service.
     related: Vec<Document>,
@@ -57,13 +57,13 @@ struct Described {
     failing: BTreeMap<ResourceName, String>,
     /// What callers of the service got in the last 30 seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
-    requests: Option<requests::Requests>,
+    requests: Option<requests::RequestSummary>,
     /// From and to the gateways of a cluster.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     links: Vec<LinkRates>,
     /// What clusters take of the service, where a policy says it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    capacity: BTreeMap<ClusterName, capacity::Used>,
+    capacity: BTreeMap<ClusterName, capacity::CapacityUsage>,
     /// The service's last rollout.
     #[serde(skip_serializing_if = "Option::is_none")]
     rollout: Option<Rollout>,
@@ -71,31 +71,33 @@ struct Described {
     changes: Vec<HistoryEntry>,
 }
 
-pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
+pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let key = target::key(arguments.kind, arguments.namespace.as_ref(), &arguments.name)?;
     let (client, printer) = arguments.api.open()?;
     let object = client.get(&key).await?;
     let related = if key.kind == Kind::Service { related(&client, &key).await? } else { vec![] };
     let changes = last_changes(&client, &key).await?;
     let links = if key.kind == Kind::Cluster { links(&client, &key).await } else { vec![] };
-    let failing = if key.kind == Kind::Service { why(&client, &key).await? } else { [].into() };
-    let rollout = if key.kind == Kind::Service { rollout::of(&client, &key).await } else { None };
-    let requests = requests::of(&client, &key).await;
+    let failing =
+        if key.kind == Kind::Service { health_findings(&client, &key).await? } else { [].into() };
+    let rollout =
+        if key.kind == Kind::Service { rollout::fetch(&client, &key).await } else { None };
+    let requests = requests::fetch(&client, &key).await;
     // Only a service has related policies.
-    let capacity = capacity::of(&client, &key, &related).await;
+    let capacity = capacity::fetch(&client, &key, &related).await;
     let described =
-        Described { object, related, failing, requests, links, capacity, rollout, changes };
+        ObjectDetails { object, related, failing, requests, links, capacity, rollout, changes };
     let text = match printer.format {
-        Format::Table | Format::Wide => render(&key, &described, printer.style)?,
-        Format::Name => format!("{}\n", target::name(&described.object)),
-        Format::Json | Format::Yaml => String::new(),
+        OutputFormat::Table | OutputFormat::Wide => render(&key, &described, printer.style)?,
+        OutputFormat::Name => format!("{}\n", target::name(&described.object)),
+        OutputFormat::Json | OutputFormat::Yaml => String::new(),
     };
     printer.value(&described, |_| text)?;
     Ok(Exit::Done)
 }
 
-fn render(key: &Key, described: &Described, style: Style) -> Result<String, Failure> {
-    let Described {
+fn render(key: &Key, described: &ObjectDetails, style: Style) -> Result<String, CliError> {
+    let ObjectDetails {
         object,
         related,
         failing: failing_in,
@@ -105,7 +107,7 @@ fn render(key: &Key, described: &Described, style: Style) -> Result<String, Fail
         rollout,
         changes,
     } = described;
-    let mut text = head(key, object, style)?;
+    let mut text = overview(key, object, style)?;
     match key.kind {
         Kind::Service => {
             text.push_str(&service(object, style));
@@ -115,7 +117,7 @@ fn render(key: &Key, described: &Described, style: Style) -> Result<String, Fail
             text.push_str(&routes_and_policies(related, style));
             text.push_str(&in_force::defaults(related, style));
             if let Some(rollout) = rollout {
-                text.push_str(&rollout::described(rollout, style));
+                text.push_str(&rollout::render(rollout, style));
             }
         }
         Kind::Cluster => {
@@ -140,7 +142,7 @@ fn render(key: &Key, described: &Described, style: Style) -> Result<String, Fail
     Ok(text)
 }
 
-fn head(key: &Key, document: &Document, style: Style) -> Result<String, Failure> {
+fn overview(key: &Key, document: &Document, style: Style) -> Result<String, CliError> {
     let metadata = &document.metadata;
     let mut text = format!("{}\n", style.heading(&key.to_string()));
     let mut line = |name: &str, value: Option<String>| {
@@ -180,20 +182,21 @@ fn service(document: &Document, style: Style) -> String {
         text.push_str(&format!("  {} {port}\n", style.warning("!")));
     }
     text.push_str(&format!("\n{}\n", style.heading("clusters")));
-    let mut table = Table::new(&["CLUSTER", "EXPORTED", "BY", "ENDPOINTS", "SAID", "VIRTUAL IPS"]);
-    for (name, inside) in &status.clusters {
-        let said = inside.endpoints.iter().map(|port| port.age_ms).max();
-        let said = said.map(|ms| print::age(std::time::Duration::from_millis(ms)) + " ago");
+    let mut table =
+        TextTable::new(&["CLUSTER", "EXPORTED", "BY", "ENDPOINTS", "SAID", "VIRTUAL IPS"]);
+    for (name, in_cluster) in &status.clusters {
+        let age = in_cluster.endpoints.iter().map(|port| port.age_ms).max();
+        let age = age.map(|ms| print::age(std::time::Duration::from_millis(ms)) + " ago");
         let addresses = status.virtual_ips.get(name).into_iter().flatten();
         table.row(vec![
             name.to_string(),
-            if inside.exported { "yes" } else { "no" }.to_string(),
-            inside.exported_by.as_ref().map_or_else(String::new, ToString::to_string),
-            match endpoint_count(inside) {
+            if in_cluster.exported { "yes" } else { "no" }.to_string(),
+            in_cluster.exported_by.as_ref().map_or_else(String::new, ToString::to_string),
+            match endpoint_count(in_cluster) {
                 Some((healthy, total)) => format!("{healthy}/{total} healthy"),
                 None => "Unknown".to_string(),
             },
-            said.unwrap_or_default(),
+            age.unwrap_or_default(),
             addresses.map(ToString::to_string).collect::<Vec<_>>().join(","),
         ]);
     }
@@ -201,7 +204,7 @@ fn service(document: &Document, style: Style) -> String {
     for conflict in &status.conflicts {
         text.push_str(&format!("  {} {conflict}\n", style.warning("!")));
     }
-    if status.clusters.values().all(|inside| !inside.exported) {
+    if status.clusters.values().all(|in_cluster| !in_cluster.exported) {
         let mark = style.warning("!");
         text.push_str(&format!(
             "  {mark} nobody exports it, so other clusters cannot call it; apply a ServiceExport\n"
@@ -211,15 +214,18 @@ fn service(document: &Document, style: Style) -> String {
 }
 
 /// What the agents say of endpoints of the service that fail their checks.
-async fn why(client: &Client, key: &Key) -> Result<BTreeMap<ResourceName, String>, Failure> {
+async fn health_findings(
+    client: &RestClient,
+    key: &Key,
+) -> Result<BTreeMap<ResourceName, String>, CliError> {
     let about = key.to_string().to_ascii_lowercase();
     let clusters = client.list(Kind::Cluster, None).await?.items.into_iter();
-    let told = clusters.filter_map(|cluster| {
+    let findings = clusters.filter_map(|cluster| {
         let examined = columns::status::<ClusterStatus>(&cluster)?.examined?;
         let found = examined.findings.into_iter().find(|found| found.about == about)?;
         Some((cluster.metadata.name, found.text))
     });
-    Ok(told.collect())
+    Ok(findings.collect())
 }
 
 fn failing(failing: &BTreeMap<ResourceName, String>, style: Style) -> String {
@@ -230,21 +236,21 @@ fn failing(failing: &BTreeMap<ResourceName, String>, style: Style) -> String {
 }
 
 /// What is measured between this cluster's gateways and others; nothing if nobody tells.
-async fn links(client: &Client, key: &Key) -> Vec<LinkRates> {
-    let Ok(traffic) = client.traffic(&Query::default()).await else { return Vec::new() };
+async fn links(client: &RestClient, key: &Key) -> Vec<LinkRates> {
+    let Ok(traffic) = client.traffic(&TrafficQuery::default()).await else { return Vec::new() };
     let name = key.name.to_string();
     let is_of = |link: &LinkRates| [&link.from, &link.to].iter().any(|c| c.as_str() == name);
     traffic.links.into_iter().filter(is_of).collect()
 }
 
 /// Routes and policies that name the service.
-async fn related(client: &Client, key: &Key) -> Result<Vec<Document>, Failure> {
+async fn related(client: &RestClient, key: &Key) -> Result<Vec<Document>, CliError> {
     let policies = [Kind::FailoverPolicy, Kind::AccessPolicy, Kind::TrafficPolicy];
     let kinds = Kind::ROUTES.into_iter().chain(policies);
     let mut related = Vec::new();
     for kind in kinds {
         let list = client.list(kind, key.namespace.as_ref()).await?;
-        related.extend(list.items.into_iter().filter(|item| names_service(&item.spec, key)));
+        related.extend(list.items.into_iter().filter(|item| refers_to_service(&item.spec, key)));
     }
     Ok(related)
 }
@@ -252,7 +258,7 @@ async fn related(client: &Client, key: &Key) -> Result<Vec<Document>, Failure> {
 fn routes_and_policies(related: &[Document], style: Style) -> String {
     let lines = related.iter().map(|item| {
         let (name, problems) = (&item.metadata.name, problems(item, style));
-        format!("  {} {name}\n{}{problems}", item.kind, treatment(item))
+        format!("  {} {name}\n{}{problems}", item.kind, traffic_policy(item))
     });
     let mut text: String = lines.collect();
     if text.is_empty() {
@@ -262,7 +268,7 @@ fn routes_and_policies(related: &[Document], style: Style) -> String {
 }
 
 /// What a TrafficPolicy states, defaults included.
-fn treatment(document: &Document) -> String {
+fn traffic_policy(document: &Document) -> String {
     if document.kind != Kind::TrafficPolicy.as_str() {
         return String::new();
     }
@@ -285,7 +291,7 @@ fn problems(document: &Document, style: Style) -> String {
     problems.map(line).collect()
 }
 
-fn names_service(spec: &Value, key: &Key) -> bool {
+fn refers_to_service(spec: &Value, key: &Key) -> bool {
     let refs = ["parentRefs", "targetRefs"].into_iter().flat_map(|name| spec[name].as_array());
     refs.flatten().any(|reference| reference["name"] == key.name.as_str())
 }
@@ -310,14 +316,14 @@ fn cluster(document: &Document, style: Style) -> String {
         text.push_str("  none: no other cluster reaches its services; start `rialto gateway`\n");
     }
     if let Some(examined) = &status.examined {
-        text.push_str(&examination(examined, style));
+        text.push_str(&diagnostics(examined, style));
     }
     text.push_str(&format!("\n{}\n", style.heading("snapshot subscribers")));
     text.push_str(&subscribers(&status.subscribers));
     text
 }
 
-fn examination(examined: &Examined, style: Style) -> String {
+fn diagnostics(examined: &AgentDiagnostics, style: Style) -> String {
     let age = print::age(std::time::Duration::from_millis(examined.age_ms));
     let heading = style.heading("inside the cluster");
     let release = &examined.version;
@@ -340,14 +346,14 @@ fn examination(examined: &Examined, style: Style) -> String {
 fn subscribers(subscribers: &[SubscriberStatus]) -> String {
     let lines = subscribers.iter().map(|subscriber| {
         let (name, state) = (converge::name(subscriber), contact(&subscriber.contact));
-        format!("  {name}  {state}  {}\n", converge::lack(subscriber))
+        format!("  {name}  {state}  {}\n", converge::lag_reason(subscriber))
     });
     lines.collect()
 }
 
-async fn last_changes(client: &Client, key: &Key) -> Result<Vec<HistoryEntry>, Failure> {
+async fn last_changes(client: &RestClient, key: &Key) -> Result<Vec<HistoryEntry>, CliError> {
     let history = client.history(limits::DESCRIBE_LOOK_BACK_MAX).await?;
-    let touches = |changes: &[Change]| changes.iter().any(|change| change.key == *key);
+    let touches = |changes: &[ObjectChange]| changes.iter().any(|change| change.key == *key);
     let entries = history.items.into_iter().filter(|entry| touches(&entry.changes));
     Ok(entries.take(limits::DESCRIBE_CHANGES_MAX).collect())
 }

@@ -3,7 +3,7 @@
 use rialto_types::object::Document;
 use rialto_wire::diff;
 
-use crate::failure::Failure;
+use crate::failure::CliError;
 use crate::print::Style;
 
 /// The diff of two states of an object; empty if its intent is the same.
@@ -12,12 +12,12 @@ pub(crate) fn unified(
     before: Option<&Document>,
     after: Option<&Document>,
     style: Style,
-) -> Result<String, Failure> {
-    let diff = diff::unified(name, before, after).map_err(|e| Failure::failed(e.to_string()))?;
-    Ok(diff.lines().map(|line| painted(line, style) + "\n").collect())
+) -> Result<String, CliError> {
+    let diff = diff::unified(name, before, after).map_err(|e| CliError::failed(e.to_string()))?;
+    Ok(diff.lines().map(|line| colorize(line, style) + "\n").collect())
 }
 
-fn painted(line: &str, style: Style) -> String {
+fn colorize(line: &str, style: Style) -> String {
     match line.as_bytes().first() {
         Some(b'+') => style.good(line),
         Some(b'-') => style.bad(line),

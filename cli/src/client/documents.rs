@@ -11,22 +11,22 @@ use rialto_types::object::{Document, Error, Key, Kind, Resource};
 use rialto_types::text;
 use serde_json::Value;
 
-use crate::failure::{Exit, Failure};
+use crate::failure::{CliError, Exit};
 
 mod located;
 
-use located::{Located, Place};
+use located::{LineColumn, Located};
 
 /// A resource, and where it was read.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Found {
+pub(crate) struct LoadedResource {
     pub(crate) resource: Resource,
     /// A Cluster that does not mention `drained`.
     keeps_drain: bool,
-    pub(crate) origin: Origin,
+    pub(crate) origin: SourceLocation,
 }
 
-impl Found {
+impl LoadedResource {
     /// What is sent to apply it.
     pub(crate) fn document(&self) -> Document {
         let mut document = self.resource.to_document(None);
@@ -39,15 +39,15 @@ impl Found {
 
 /// A place in a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Origin {
+pub(crate) struct SourceLocation {
     pub(crate) file: String,
-    pub(crate) place: Option<Place>,
+    pub(crate) place: Option<LineColumn>,
 }
 
-impl fmt::Display for Origin {
+impl fmt::Display for SourceLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.place {
-            Some(Place { line, column }) => write!(f, "{}:{line}:{column}", self.file),
+            Some(LineColumn { line, column }) => write!(f, "{}:{line}:{column}", self.file),
             None => f.write_str(&self.file),
         }
     }
@@ -58,24 +58,24 @@ impl fmt::Display for Origin {
 pub(crate) fn read(
     paths: &[PathBuf],
     namespace: Option<&Namespace>,
-) -> Result<Vec<Found>, Failure> {
-    let mut faults = Vec::new();
-    let mut found: Vec<Found> = Vec::new();
+) -> Result<Vec<LoadedResource>, CliError> {
+    let mut errors = Vec::new();
+    let mut found: Vec<LoadedResource> = Vec::new();
     for path in files(paths)? {
         let name = path.display().to_string();
         let text = read_text(&path)?;
         match parse(&name, &text, namespace) {
             Ok(resources) => found.extend(resources),
-            Err(more) => faults.extend(more),
+            Err(more) => errors.extend(more),
         }
     }
-    faults.extend(duplicates(&found));
-    if !faults.is_empty() {
-        return Err(Failure::new(Exit::Failed, faults.join("\n")));
+    errors.extend(duplicates(&found));
+    if !errors.is_empty() {
+        return Err(CliError::new(Exit::Failed, errors.join("\n")));
     }
     if found.is_empty() {
         let given: Vec<String> = paths.iter().map(|path| path.display().to_string()).collect();
-        return Err(Failure::usage(format!("no resource in {}", given.join(", ")))
+        return Err(CliError::usage(format!("no resource in {}", given.join(", ")))
             .with_hint("a resource has `apiVersion`, `kind`, `metadata` and `spec`"));
     }
     // What others refer to goes first, so that no write is refused for the order of files.
@@ -84,19 +84,19 @@ pub(crate) fn read(
 }
 
 /// The files that are meant: themselves, or those of a folder by name; `-` is stdin.
-fn files(paths: &[PathBuf]) -> Result<Vec<PathBuf>, Failure> {
+fn files(paths: &[PathBuf]) -> Result<Vec<PathBuf>, CliError> {
     let mut files = Vec::new();
     for path in paths {
         if !path.is_dir() {
             files.push(path.clone());
             continue;
         }
-        let fault = |error: std::io::Error| {
-            Failure::usage(format!("cannot read the folder `{}`: {error}", path.display()))
+        let unreadable = |error: std::io::Error| {
+            CliError::usage(format!("cannot read the folder `{}`: {error}", path.display()))
         };
         let mut inside = Vec::new();
-        for entry in std::fs::read_dir(path).map_err(fault)? {
-            let file = entry.map_err(fault)?.path();
+        for entry in std::fs::read_dir(path).map_err(unreadable)? {
+            let file = entry.map_err(unreadable)?.path();
             let extension = file.extension().and_then(|extension| extension.to_str());
             if file.is_file() && matches!(extension, Some("yaml" | "yml" | "json")) {
                 inside.push(file);
@@ -108,7 +108,7 @@ fn files(paths: &[PathBuf]) -> Result<Vec<PathBuf>, Failure> {
     Ok(files)
 }
 
-fn read_text(path: &Path) -> Result<String, Failure> {
+fn read_text(path: &Path) -> Result<String, CliError> {
     let max = limits::STATIC_FILE_BYTES_MAX;
     let mut bytes = Vec::new();
     let outcome = if path == Path::new("-") {
@@ -117,20 +117,24 @@ fn read_text(path: &Path) -> Result<String, Failure> {
         std::fs::File::open(path).and_then(|file| file.take(max + 1).read_to_end(&mut bytes))
     };
     let unreadable =
-        |error: String| Failure::usage(format!("cannot read `{}`: {error}", path.display()));
+        |error: String| CliError::usage(format!("cannot read `{}`: {error}", path.display()));
     let read = outcome.map_err(|error| unreadable(error.to_string()))?;
     if read as u64 > max {
         let text = format!("`{}` is larger than {max} bytes", path.display());
-        return Err(Failure::failed(text).with_hint("divide it into several files"));
+        return Err(CliError::failed(text).with_hint("divide it into several files"));
     }
     text::decode(bytes).map_err(unreadable)
 }
 
 /// The resources of one text, or its faults, each as `FILE:LINE:COLUMN: …`.
-fn parse(file: &str, text: &str, namespace: Option<&Namespace>) -> Result<Vec<Found>, Vec<String>> {
-    resources(file, text, namespace).or_else(|faults| match text.contains(NO_BREAK_SPACE) {
+fn parse(
+    file: &str,
+    text: &str,
+    namespace: Option<&Namespace>,
+) -> Result<Vec<LoadedResource>, Vec<String>> {
+    resources(file, text, namespace).or_else(|errors| match text.contains(NO_BREAK_SPACE) {
         true => resources(file, &with_plain_spaces(text), namespace),
-        false => Err(faults),
+        false => Err(errors),
     })
 }
 
@@ -154,32 +158,32 @@ fn resources(
     file: &str,
     text: &str,
     namespace: Option<&Namespace>,
-) -> Result<Vec<Found>, Vec<String>> {
+) -> Result<Vec<LoadedResource>, Vec<String>> {
     let trees = located::parse(text).map_err(|(place, message)| {
-        let origin = Origin { file: file.to_string(), place };
+        let origin = SourceLocation { file: file.to_string(), place };
         vec![format!("{origin}: {message}")]
     })?;
     let mut found = Vec::new();
-    let mut faults = Vec::new();
+    let mut errors = Vec::new();
     for tree in trees.iter().flat_map(Located::items) {
         match resource(tree, namespace) {
             Ok(resource) => {
-                let origin = Origin { file: file.to_string(), place: Some(tree.place) };
+                let origin = SourceLocation { file: file.to_string(), place: Some(tree.place) };
                 let keeps_drain = resource.spec.kind() == Kind::Cluster
                     && tree.to_json()["spec"].get("drained").is_none();
-                found.push(Found { resource, keeps_drain, origin });
+                found.push(LoadedResource { resource, keeps_drain, origin });
             }
             Err((place, message)) => {
-                let origin = Origin { file: file.to_string(), place: Some(place) };
-                faults.push(format!("{origin}: {message}"));
+                let origin = SourceLocation { file: file.to_string(), place: Some(place) };
+                errors.push(format!("{origin}: {message}"));
             }
         }
     }
-    if faults.is_empty() { Ok(found) } else { Err(faults) }
+    if errors.is_empty() { Ok(found) } else { Err(errors) }
 }
 
 /// What `kubectl get` prints of an object and nobody wrote.
-const KUBERNETES_SETS: [&str; 9] = [
+const KUBERNETES_METADATA: [&str; 9] = [
     "creationTimestamp",
     "deletionTimestamp",
     "finalizers",
@@ -191,7 +195,10 @@ const KUBERNETES_SETS: [&str; 9] = [
     "uid",
 ];
 
-fn resource(tree: &Located, namespace: Option<&Namespace>) -> Result<Resource, (Place, String)> {
+fn resource(
+    tree: &Located,
+    namespace: Option<&Namespace>,
+) -> Result<Resource, (LineColumn, String)> {
     let mut json = tree.to_json();
     if !json.is_object() {
         let wanted = "expected a resource, with `apiVersion`, `kind`, `metadata` and `spec`";
@@ -199,7 +206,7 @@ fn resource(tree: &Located, namespace: Option<&Namespace>) -> Result<Resource, (
     }
     let kind = json["kind"].as_str().and_then(|kind| kind.parse::<Kind>().ok());
     if let Some(metadata) = json.get_mut("metadata").and_then(Value::as_object_mut) {
-        KUBERNETES_SETS.iter().for_each(|name| drop(metadata.remove(*name)));
+        KUBERNETES_METADATA.iter().for_each(|name| drop(metadata.remove(*name)));
         if let Some(namespace) = namespace.filter(|_| kind.is_some_and(Kind::is_namespaced)) {
             metadata.entry("namespace").or_insert(namespace.as_str().into());
         }
@@ -213,13 +220,13 @@ fn resource(tree: &Located, namespace: Option<&Namespace>) -> Result<Resource, (
     if let Some(field) = bare_section("spec", &json["spec"]) {
         let reason = "has no value, which would leave it off; write `{}` for its defaults, or \
                       remove the field";
-        return Err((tree.place_of(&field), format!("field `{field}`: {reason}")));
+        return Err((tree.position_of(&field), format!("field `{field}`: {reason}")));
     }
     let clusters = json["spec"]["clusters"].as_array();
     if json["kind"] == "ServiceExport" && clusters.is_some_and(Vec::is_empty) {
         let reason = "field `spec.clusters`: is an empty list; to export from no cluster, delete \
                       the ServiceExport; to export from every cluster, leave `clusters` out";
-        return Err((tree.place_of("spec.clusters"), reason.into()));
+        return Err((tree.position_of("spec.clusters"), reason.into()));
     }
     let json = json.to_string();
     let parsed = Document::from_json(json.as_bytes()).and_then(Document::into_resource);
@@ -228,11 +235,11 @@ fn resource(tree: &Located, namespace: Option<&Namespace>) -> Result<Resource, (
         let place = match unknown_field(&error) {
             Some(name) => {
                 let parent = field.strip_suffix(&name).unwrap_or(&field);
-                tree.place_of_key(parent, &name)
+                tree.position_of_key(parent, &name)
             }
-            None => tree.place_of(&field),
+            None => tree.position_of(&field),
         };
-        (place, explained(error))
+        (place, error_message(error))
     })
 }
 
@@ -279,7 +286,7 @@ fn unknown_field(error: &Error) -> Option<String> {
 }
 
 /// The error, with the kind that is meant. A document as a whole is no field.
-fn explained(error: Error) -> String {
+fn error_message(error: Error) -> String {
     match error {
         Error::Field { subject, field, reason } if field == "." => format!("{subject}: {reason}"),
         Error::UnknownKind(text) => match super::target::kind(&text) {
@@ -293,21 +300,21 @@ fn explained(error: Error) -> String {
     }
 }
 
-fn duplicates(found: &[Found]) -> Vec<String> {
-    let mut first: BTreeMap<Key, &Origin> = BTreeMap::new();
-    let mut faults = Vec::new();
-    for Found { resource, origin, .. } in found {
+fn duplicates(found: &[LoadedResource]) -> Vec<String> {
+    let mut first: BTreeMap<Key, &SourceLocation> = BTreeMap::new();
+    let mut errors = Vec::new();
+    for LoadedResource { resource, origin, .. } in found {
         let key = resource.key();
         match first.get(&key) {
             Some(before) => {
-                faults.push(format!("{origin}: {key} is there already, at {before}; keep one"));
+                errors.push(format!("{origin}: {key} is there already, at {before}; keep one"));
             }
             None => {
                 first.insert(key, origin);
             }
         }
     }
-    faults
+    errors
 }
 
 #[cfg(test)]

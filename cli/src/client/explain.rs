@@ -6,8 +6,8 @@ use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::cluster::trust_domain;
 use rialto_types::id::{ClusterName, InstanceId, ServiceName, SpiffeId};
 
-use super::Api;
-use crate::failure::{Exit, Failure};
+use super::ApiOptions;
+use crate::failure::{CliError, Exit};
 use crate::print::Style;
 
 /// Say why a request would go where it goes, or why nowhere
@@ -21,10 +21,10 @@ Examples:
 pub(crate) struct Arguments {
     /// The caller, or only its cluster
     #[arg(long, value_name = "NAMESPACE/ACCOUNT@CLUSTER|CLUSTER", value_parser = caller)]
-    from: Caller,
+    from: ExplainSource,
     /// The service that is called, and its port
     #[arg(long, value_name = "NAMESPACE/SERVICE[:PORT[/udp]]", value_parser = callee)]
-    to: Callee,
+    to: ExplainTarget,
     /// The request's method [default: GET]
     #[arg(long)]
     method: Option<String>,
@@ -41,22 +41,22 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "ID")]
     gateway: Option<InstanceId>,
     #[command(flatten)]
-    api: Api,
+    api: ApiOptions,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Caller {
+struct ExplainSource {
     cluster: ClusterName,
     identity: Option<SpiffeId>,
 }
 
-fn caller(text: &str) -> Result<Caller, String> {
+fn caller(text: &str) -> Result<ExplainSource, String> {
     let text_of = |error: rialto_types::id::Error| error.to_string();
     let Some((workload, cluster)) = text.split_once('@') else {
         if text.contains('/') {
             return Err(format!("`{text}` says no cluster; append `@CLUSTER`"));
         }
-        return Ok(Caller { cluster: text.parse().map_err(text_of)?, identity: None });
+        return Ok(ExplainSource { cluster: text.parse().map_err(text_of)?, identity: None });
     };
     let cluster: ClusterName = cluster.parse().map_err(text_of)?;
     let parts = workload
@@ -65,18 +65,18 @@ fn caller(text: &str) -> Result<Caller, String> {
     let (namespace, account) =
         parts.ok_or(format!("`{workload}` is not NAMESPACE/ACCOUNT, such as `shop/web`"))?;
     let identity = SpiffeId::workload(&trust_domain(&cluster), &namespace, &account);
-    Ok(Caller { cluster, identity: Some(identity) })
+    Ok(ExplainSource { cluster, identity: Some(identity) })
 }
 
 /// The service that is called.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Callee {
+struct ExplainTarget {
     service: ServiceName,
     port: Option<u16>,
     udp: bool,
 }
 
-fn callee(text: &str) -> Result<Callee, String> {
+fn callee(text: &str) -> Result<ExplainTarget, String> {
     let (service, port) = match text.split_once(':') {
         Some((service, port)) => (service, Some(port)),
         None => (text, None),
@@ -96,7 +96,7 @@ fn callee(text: &str) -> Result<Callee, String> {
             Ok(port) => Ok(port),
         })
         .transpose()?;
-    Ok(Callee { service, port, udp })
+    Ok(ExplainTarget { service, port, udp })
 }
 
 pub(super) fn header(text: &str) -> Result<(String, String), String> {
@@ -106,9 +106,9 @@ pub(super) fn header(text: &str) -> Result<(String, String), String> {
     Ok((name.trim().to_ascii_lowercase(), value.trim().to_string()))
 }
 
-pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
+pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let (client, printer) = arguments.api.open()?;
-    let Callee { service, port, udp } = arguments.to;
+    let ExplainTarget { service, port, udp } = arguments.to;
     let request = ExplainRequest {
         from_cluster: arguments.from.cluster,
         caller: arguments.from.identity,
@@ -124,14 +124,14 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
     let explanation = client.explain(&request).await?;
     printer.value(&explanation, |style| render(&explanation, style))?;
     Ok(match verdict(&explanation) {
-        Verdict::Arrives => Exit::Done,
-        Verdict::Refused => Exit::Failed,
-        Verdict::Unknown => Exit::Unreachable,
+        ExplainVerdict::Arrives => Exit::Done,
+        ExplainVerdict::Refused => Exit::Failed,
+        ExplainVerdict::Unknown => Exit::Unreachable,
     })
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Verdict {
+enum ExplainVerdict {
     Arrives,
     Refused,
     /// Whether somebody serves it is for a gateway to say, and none answered.
@@ -139,11 +139,13 @@ enum Verdict {
 }
 
 /// A refusal says its code first: allowed, for example, but served by nobody.
-fn verdict(explanation: &Explanation) -> Verdict {
+fn verdict(explanation: &Explanation) -> ExplainVerdict {
     match explanation.gateway {
-        _ if !explanation.allowed || explanation.outcome.starts_with("RIA") => Verdict::Refused,
-        Some(_) => Verdict::Arrives,
-        None => Verdict::Unknown,
+        _ if !explanation.allowed || explanation.outcome.starts_with("RIA") => {
+            ExplainVerdict::Refused
+        }
+        Some(_) => ExplainVerdict::Arrives,
+        None => ExplainVerdict::Unknown,
     }
 }
 
@@ -156,9 +158,9 @@ fn render(explanation: &Explanation, style: Style) -> String {
     }
     let outcome = &explanation.outcome;
     let mark = match verdict(explanation) {
-        Verdict::Arrives => style.good("→"),
-        Verdict::Refused => style.bad("✕"),
-        Verdict::Unknown => style.warning("?"),
+        ExplainVerdict::Arrives => style.good("→"),
+        ExplainVerdict::Refused => style.bad("✕"),
+        ExplainVerdict::Unknown => style.warning("?"),
     };
     text.push_str(&format!(" {mark} {outcome}\n"));
     let by = match &explanation.gateway {
@@ -166,7 +168,7 @@ fn render(explanation: &Explanation, style: Style) -> String {
         None => "answered by the bridge, as no gateway did: health is unknown".to_string(),
     };
     text.push_str(&format!("   revision {}, {by}\n", explanation.revision));
-    if verdict(explanation) == Verdict::Unknown {
+    if verdict(explanation) == ExplainVerdict::Unknown {
         text.push_str("next: `rialto status` says which gateways are heard\n");
     }
     text

@@ -8,9 +8,9 @@ use rialto_types::id::ServiceName;
 use rialto_types::object::Document;
 use rialto_types::policy::IdentityPattern;
 
-use super::Api;
-use super::apply::{Change, Done};
-use crate::failure::{Exit, Failure};
+use super::ApiOptions;
+use super::apply::{ChangeOptions, WriteBatch};
+use crate::failure::{CliError, Exit};
 use crate::print;
 
 /// Have a share of a service's calls fail or wait, for a while
@@ -55,22 +55,22 @@ pub(crate) struct Arguments {
     #[arg(long, conflicts_with_all = ["abort", "reset", "loss", "delay", "from"])]
     stop: bool,
     #[command(flatten)]
-    options: Change,
+    options: ChangeOptions,
     #[command(flatten)]
-    api: Api,
+    api: ApiOptions,
 }
 
 fn identity(text: &str) -> Result<IdentityPattern, String> {
     text.to_owned().try_into()
 }
 
-pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
+pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let Arguments { service, abort, reset, loss, delay, percent, from, time, stop, .. } = arguments;
     let Arguments { options: change, api, .. } = arguments;
     if !(stop || reset || loss || abort.is_some() || delay.is_some()) {
         let text =
             "say what goes wrong: `--abort STATUS`, `--reset`, `--loss` or `--delay DURATION`";
-        return Err(Failure::usage(text));
+        return Err(CliError::usage(text));
     }
     let request =
         (!stop).then_some(FaultRequest { time, percent, from, delay, abort, reset, loss });
@@ -79,17 +79,17 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
     if changed.written.is_empty() {
         print::note(&format!("{service} has no faults on demand; nothing was changed"));
     }
-    let mut done = Done::default();
+    let mut results = WriteBatch::default();
     for written in changed.written {
         let key = written.before.as_ref().or(written.after.as_ref()).and_then(Document::key);
-        let key = key.ok_or_else(|| Failure::failed("the bridge's answer names no policy"))?;
-        done.written(&printer, key, written, change.dry_run)?;
+        let key = key.ok_or_else(|| CliError::failed("the bridge's answer names no policy"))?;
+        results.record(&printer, key, written, change.dry_run)?;
     }
-    let is_text = matches!(printer.format, print::Format::Table | print::Format::Wide);
+    let is_text = matches!(printer.format, print::OutputFormat::Table | print::OutputFormat::Wide);
     if is_text && !stop && !change.dry_run {
         let time = duration::format(time);
         let next = format!("next: it ends in {time}, or by `rialto fault {service} --stop`\n");
         printer.data(&next)?;
     }
-    done.finish(&client, &change, &printer).await
+    results.finish(&client, &change, &printer).await
 }

@@ -2,15 +2,15 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use rialto_types::api::List;
+use rialto_types::api::DocumentList;
 use rialto_types::id::{Namespace, Timestamp};
 use rialto_types::object::{Document, Kind};
-use rialto_wire::client::Client;
+use rialto_wire::client::RestClient;
 
-use super::Api;
+use super::ApiOptions;
 use super::target;
-use crate::failure::{Exit, Failure};
-use crate::print::{self, Format, Printer, Table};
+use crate::failure::{CliError, Exit};
+use crate::print::{self, OutputFormat, Printer, TextTable};
 
 pub(super) mod columns;
 mod watch;
@@ -36,15 +36,15 @@ pub(crate) struct Arguments {
     #[arg(short, long)]
     watch: bool,
     #[command(flatten)]
-    api: Api,
+    api: ApiOptions,
 }
 
-pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
+pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let Arguments { kind, namespace, .. } = &arguments;
     let name = arguments.name.as_deref();
     let key = name.map(|name| target::key(*kind, namespace.as_ref(), name)).transpose()?;
     if namespace.is_some() && !kind.is_namespaced() {
-        return Err(Failure::usage(format!("{} are in no namespace", kind.plural()))
+        return Err(CliError::usage(format!("{} are in no namespace", kind.plural()))
             .with_hint("leave `--namespace` away"));
     }
     let (client, printer) = arguments.api.open()?;
@@ -63,19 +63,19 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
 }
 
 async fn list(
-    client: &Client,
+    client: &RestClient,
     kind: Kind,
     namespace: Option<&Namespace>,
     printer: &Printer,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let list = client.list(kind, namespace).await?;
     for warning in &list.warnings {
         print::note(&format!("{} {warning}", print::label("warning")));
     }
     match printer.format {
-        Format::Json => return printer.data(&print::json(&list)),
-        Format::Yaml => return printer.data(&documents(&list)?),
-        Format::Table | Format::Wide | Format::Name => {}
+        OutputFormat::Json => return printer.data(&print::json(&list)),
+        OutputFormat::Yaml => return printer.data(&documents(&list)?),
+        OutputFormat::Table | OutputFormat::Wide | OutputFormat::Name => {}
     }
     if list.items.is_empty() {
         print::note(&empty(kind, namespace));
@@ -85,20 +85,20 @@ async fn list(
 }
 
 /// The items as YAML documents of one stream, so that `apply -f -` takes them.
-fn documents(list: &List) -> Result<String, Failure> {
+fn documents(list: &DocumentList) -> Result<String, CliError> {
     let texts: Result<Vec<_>, _> = list.items.iter().map(print::yaml).collect();
     Ok(texts?.join("---\n"))
 }
 
 /// The items as text, and the same without headings.
 fn rows(kind: Kind, items: &[Document], printer: &Printer) -> (String, String) {
-    if printer.format == Format::Name {
+    if printer.format == OutputFormat::Name {
         let names: String = items.iter().map(|item| format!("{}\n", target::name(item))).collect();
         return (names.clone(), names);
     }
-    let columns = columns::of(kind, printer.format == Format::Wide);
+    let columns = columns::for_kind(kind, printer.format == OutputFormat::Wide);
     let headings: Vec<&str> = columns.iter().map(|column| column.heading).collect();
-    let mut table = Table::new(&headings);
+    let mut table = TextTable::new(&headings);
     let now = now();
     for item in items {
         table.row(columns.iter().map(|column| (column.cell)(item, now)).collect());

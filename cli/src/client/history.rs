@@ -3,12 +3,12 @@
 use crate::limits;
 use rialto_types::api::{History, HistoryEntry};
 use rialto_types::id::Revision;
-use rialto_wire::client::Client;
+use rialto_wire::client::RestClient;
 
-use super::Api;
+use super::ApiOptions;
 use super::diff;
-use crate::failure::{Exit, Failure};
-use crate::print::{self, Format, Style, Table};
+use crate::failure::{CliError, Exit};
+use crate::print::{self, OutputFormat, Style, TextTable};
 
 /// Show who changed what, newest first
 ///
@@ -33,17 +33,17 @@ pub(crate) struct Arguments {
     #[arg(long)]
     diff: bool,
     #[command(flatten)]
-    api: Api,
+    api: ApiOptions,
 }
 
-pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
+pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let (client, printer) = arguments.api.open()?;
     if let Some(revision) = arguments.revision {
         let history =
             client.history(limits::HISTORY_ENTRIES_MAX + limits::AUDIT_ENTRIES_MAX).await?;
         let entry = history.items.into_iter().find(|entry| entry.revision == revision);
         let entry = entry.ok_or_else(|| {
-            Failure::new(Exit::NotFound, format!("no change was made at revision {revision}"))
+            CliError::new(Exit::NotFound, format!("no change was made at revision {revision}"))
                 .with_hint(format!("the oldest that is kept is {}", history.oldest))
         })?;
         let text = detailed(&entry, printer.style)?;
@@ -51,15 +51,17 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
     let history = match printer.format {
-        Format::Table | Format::Wide if !arguments.all => {
-            by_people(&client, arguments.limit).await?
+        OutputFormat::Table | OutputFormat::Wide if !arguments.all => {
+            fetch_user_changes(&client, arguments.limit).await?
         }
-        Format::Table | Format::Wide | Format::Json | Format::Yaml | Format::Name => {
-            client.history(arguments.limit).await?
-        }
+        OutputFormat::Table
+        | OutputFormat::Wide
+        | OutputFormat::Json
+        | OutputFormat::Yaml
+        | OutputFormat::Name => client.history(arguments.limit).await?,
     };
     let text = match (printer.format, arguments.diff) {
-        (Format::Name, _) => {
+        (OutputFormat::Name, _) => {
             history.items.iter().map(|entry| format!("{}\n", entry.revision)).collect()
         }
         (_, true) => {
@@ -76,14 +78,14 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
 
 /// The newest changes that people made. Most are among the newest of all; the others are asked for
 /// where those are not enough.
-async fn by_people(client: &Client, limit: usize) -> Result<History, Failure> {
+async fn fetch_user_changes(client: &RestClient, limit: usize) -> Result<History, CliError> {
     let newest = limit.max(limits::DESCRIBE_LOOK_BACK_MAX);
     let history = client.history(newest).await?;
     let has_more = history.items.len() >= newest;
-    let history = match people(history, limit) {
+    let history = match user_changes(history, limit) {
         (found, _) if found.items.len() < limit && has_more => {
-            let kept = limits::HISTORY_ENTRIES_MAX + limits::AUDIT_ENTRIES_MAX;
-            people(client.history(kept).await?, limit)
+            let retained = limits::HISTORY_ENTRIES_MAX + limits::AUDIT_ENTRIES_MAX;
+            user_changes(client.history(retained).await?, limit)
         }
         found => found,
     };
@@ -98,20 +100,20 @@ async fn by_people(client: &Client, limit: usize) -> Result<History, Failure> {
 }
 
 /// The first `limit` entries that somebody meant, and how many others stand between them.
-fn people(history: History, limit: usize) -> (History, usize) {
+fn user_changes(history: History, limit: usize) -> (History, usize) {
     let mut omitted = 0;
     let mut items = Vec::new();
     for entry in history.items {
         if items.len() == limit {
             break;
         }
-        if entry.is_by_people() { items.push(entry) } else { omitted += 1 }
+        if entry.is_user_initiated() { items.push(entry) } else { omitted += 1 }
     }
     (History { items, ..history }, omitted)
 }
 
 fn table(history: &History) -> String {
-    let mut table = Table::new(&["REVISION", "TIME", "ACTOR", "CHANGE", "REASON"]);
+    let mut table = TextTable::new(&["REVISION", "TIME", "ACTOR", "CHANGE", "REASON"]);
     for entry in &history.items {
         let change = match &entry.refused {
             Some(refused) => format!("refused: {refused} ({})", entry.summary),
@@ -128,7 +130,7 @@ fn table(history: &History) -> String {
     table.render()
 }
 
-fn detailed(entry: &HistoryEntry, style: Style) -> Result<String, Failure> {
+fn detailed(entry: &HistoryEntry, style: Style) -> Result<String, CliError> {
     let HistoryEntry { revision, time, actor, summary, .. } = entry;
     let mut text = style.heading(&format!("revision {revision}  {time}  {actor}"));
     text.push_str(&format!("\n{summary}\n"));
@@ -143,7 +145,7 @@ fn detailed(entry: &HistoryEntry, style: Style) -> Result<String, Failure> {
 }
 
 /// The diff of every object that changed.
-pub(super) fn changes(entry: &HistoryEntry, style: Style) -> Result<String, Failure> {
+pub(super) fn changes(entry: &HistoryEntry, style: Style) -> Result<String, CliError> {
     let diffs: Result<Vec<_>, _> = entry
         .changes
         .iter()

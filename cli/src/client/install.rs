@@ -1,6 +1,6 @@
 //! `install`: what makes a cluster use the federation and is no part of the chart.
 
-use crate::failure::{Exit, Failure};
+use crate::failure::{CliError, Exit};
 
 pub(super) mod cluster;
 pub(super) mod corefile;
@@ -9,13 +9,13 @@ mod platform;
 
 /// Make a cluster use the federation's names
 #[derive(Debug, clap::Subcommand)]
-pub(crate) enum Command {
+pub(crate) enum InstallCommand {
     /// Let a Kubernetes cluster's DNS forward `clusterset.local` to Rialto
     Dns(dns::Arguments),
 }
 
-pub(super) async fn run(command: Command) -> Result<Exit, Failure> {
+pub(super) async fn run(command: InstallCommand) -> Result<Exit, CliError> {
     match command {
-        Command::Dns(arguments) => dns::install(&arguments).await,
+        InstallCommand::Dns(arguments) => dns::install(&arguments).await,
     }
 }

@@ -4,28 +4,28 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::limits;
-use rialto_types::cluster::{JoinTokenIssued, JoinTokenRequest, Joiner, Platform};
+use rialto_types::cluster::{JoinRole, JoinTokenIssued, JoinTokenRequest, Platform};
 use rialto_types::duration;
 use rialto_types::id::ClusterName;
 use rialto_wire::identity::token;
 
-use super::Api;
-use crate::failure::{Exit, Failure};
+use super::ApiOptions;
+use crate::failure::{CliError, Exit};
 use crate::{machine, print};
 
 mod kubernetes;
 
 /// Let a cluster or a member of the control plane join
 #[derive(Debug, clap::Subcommand)]
-pub(crate) enum Command {
-    Token(Token),
+pub(crate) enum JoinSubcommand {
+    Token(JoinTokenArguments),
     Kubernetes(Box<kubernetes::Arguments>),
     Machine(machine::Join),
 }
 
 /// What every new token has.
 #[derive(Debug, clap::Args)]
-struct Issue {
+struct TokenOptions {
     /// How long the token can be used, at most 2160h [default: 15m; for a Secret 168h]
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     ttl: Option<Duration>,
@@ -38,7 +38,7 @@ struct Issue {
 ///
 /// The token alone goes to stdout: `rialto join token --cluster east > east.token` keeps it.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Token {
+pub(crate) struct JoinTokenArguments {
     /// The cluster that joins, by its agent
     #[arg(long, value_name = "NAME", required_unless_present = "member")]
     cluster: Option<ClusterName>,
@@ -46,41 +46,41 @@ pub(crate) struct Token {
     #[arg(long, conflicts_with = "cluster")]
     member: bool,
     #[command(flatten)]
-    issue: Issue,
+    issue: TokenOptions,
     #[command(flatten)]
-    api: Api,
+    api: ApiOptions,
 }
 
-pub(super) async fn run(command: Command) -> Result<Exit, Failure> {
+pub(super) async fn run(command: JoinSubcommand) -> Result<Exit, CliError> {
     match command {
-        Command::Token(arguments) => token(arguments).await,
-        Command::Kubernetes(arguments) => kubernetes::run(*arguments).await,
-        Command::Machine(arguments) => done(machine::join(&arguments).await),
+        JoinSubcommand::Token(arguments) => token(arguments).await,
+        JoinSubcommand::Kubernetes(arguments) => kubernetes::run(*arguments).await,
+        JoinSubcommand::Machine(arguments) => to_exit(machine::join(&arguments).await),
     }
 }
 
 /// Of what happens on this machine alone.
-pub(super) fn done(outcome: anyhow::Result<()>) -> Result<Exit, Failure> {
-    outcome.map(|()| Exit::Done).map_err(|error| Failure::failed(format!("{error:#}")))
+pub(super) fn to_exit(outcome: anyhow::Result<()>) -> Result<Exit, CliError> {
+    outcome.map(|()| Exit::Done).map_err(|error| CliError::failed(format!("{error:#}")))
 }
 
-fn check_ttl(ttl: Duration) -> Result<Duration, Failure> {
+fn check_ttl(ttl: Duration) -> Result<Duration, CliError> {
     if ttl.is_zero() || ttl > limits::JOIN_TOKEN_TTL_LONG_MAX {
         let max = duration::format(limits::JOIN_TOKEN_TTL_LONG_MAX);
         let text = format!("`--ttl` is {}", duration::format(ttl));
-        return Err(Failure::usage(text).with_hint(format!("it can be from 1s to {max}")));
+        return Err(CliError::usage(text).with_hint(format!("it can be from 1s to {max}")));
     }
     Ok(ttl)
 }
 
-async fn token(arguments: Token) -> Result<Exit, Failure> {
+async fn token(arguments: JoinTokenArguments) -> Result<Exit, CliError> {
     let ttl = check_ttl(arguments.issue.ttl.unwrap_or(limits::JOIN_TOKEN_TTL_DEFAULT))?;
-    let role = if arguments.member { Joiner::Member } else { Joiner::Agent };
+    let role = if arguments.member { JoinRole::Member } else { JoinRole::Agent };
     let cluster = arguments.cluster.clone();
     let request = JoinTokenRequest { role, cluster, ttl, platform: Platform::Machine };
     let (client, printer) = arguments.api.open()?;
     let issued = client.create_token(&request, arguments.issue.reason.clone()).await?;
-    print::note(&explanation(&request, &issued, printer.is_read_by_a_person));
+    print::note(&explanation(&request, &issued, printer.stdout_is_terminal));
     warn_of_loopback(&issued);
     printer.value(&issued, |_| format!("{}\n", issued.token))?;
     Ok(Exit::Done)
@@ -88,13 +88,13 @@ async fn token(arguments: Token) -> Result<Exit, Failure> {
 
 fn warn_of_loopback(issued: &JoinTokenIssued) {
     let bridges = token::decode(&issued.token).map(|token| token.bridges).unwrap_or_default();
-    if let Some(text) = leads_to_loopback(&bridges) {
+    if let Some(text) = loopback_warning(&bridges) {
         print::note(&format!("{} {text}", print::label("warning")));
     }
 }
 
 /// What to say of a token whose addresses lead whoever joins to its own machine.
-fn leads_to_loopback(bridges: &[String]) -> Option<String> {
+fn loopback_warning(bridges: &[String]) -> Option<String> {
     let is_loopback = |address: &String| {
         let ip = address.parse::<SocketAddr>().map(|address| address.ip().to_canonical());
         ip.is_ok_and(|ip| ip.is_loopback()) || address.starts_with("localhost:")
@@ -107,14 +107,14 @@ fn leads_to_loopback(bridges: &[String]) -> Option<String> {
 }
 
 /// The command holds the secret: it is shown only to whom the token itself is shown.
-fn explanation(request: &JoinTokenRequest, issued: &JoinTokenIssued, to_person: bool) -> String {
+fn explanation(request: &JoinTokenRequest, issued: &JoinTokenIssued, is_terminal: bool) -> String {
     let who = match &request.cluster {
         Some(cluster) => format!("the {} of cluster {cluster}", request.role),
         None => "a member of the control plane".to_string(),
     };
     let (ttl, at) = (duration::format(request.ttl), issued.expires_at);
     let mut text = format!("Token for {who}: one use, expires in {ttl} ({at}), shown once.");
-    if to_person && !issued.command.is_empty() {
+    if is_terminal && !issued.command.is_empty() {
         text.push_str(&format!("\nOn the machine that joins, as root:\n\n  {}\n", issued.command));
     }
     text

@@ -3,23 +3,23 @@
 use rialto_types::id::InstanceId;
 use rialto_wire::client::WriteOptions;
 
-use super::{Api, status};
-use crate::confirm::Consent;
-use crate::failure::{Exit, Failure};
-use crate::print::{self, Format};
+use super::{ApiOptions, status};
+use crate::confirm::ConfirmOptions;
+use crate::failure::{CliError, Exit};
+use crate::print::{self, OutputFormat};
 
 /// List the members of the control plane, or take one out
 #[derive(Debug, clap::Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub(crate) struct Arguments {
     #[command(subcommand)]
-    change: Option<Change>,
+    change: Option<MembersCommand>,
     #[command(flatten)]
-    api: Api,
+    api: ApiOptions,
 }
 
 #[derive(Debug, clap::Subcommand)]
-enum Change {
+enum MembersCommand {
     Remove(Remove),
 }
 
@@ -38,31 +38,31 @@ struct Remove {
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
     #[command(flatten)]
-    consent: Consent,
+    consent: ConfirmOptions,
     #[command(flatten)]
-    api: Api,
+    api: ApiOptions,
 }
 
-pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
+pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     match arguments.change {
-        Some(Change::Remove(removal)) => remove(removal).await,
+        Some(MembersCommand::Remove(removal)) => remove(removal).await,
         None => list(&arguments.api).await,
     }
 }
 
-async fn list(api: &Api) -> Result<Exit, Failure> {
+async fn list(api: &ApiOptions) -> Result<Exit, CliError> {
     let (client, printer) = api.open()?;
     let status = client.status().await?;
     printer.value(&status.members, |_| match printer.format {
-        Format::Name => status.members.iter().map(|it| format!("{}\n", it.id)).collect(),
-        Format::Table | Format::Wide | Format::Json | Format::Yaml => {
+        OutputFormat::Name => status.members.iter().map(|it| format!("{}\n", it.id)).collect(),
+        OutputFormat::Table | OutputFormat::Wide | OutputFormat::Json | OutputFormat::Yaml => {
             status::members(&status.members)
         }
     })?;
     Ok(Exit::Done)
 }
 
-async fn remove(removal: Remove) -> Result<Exit, Failure> {
+async fn remove(removal: Remove) -> Result<Exit, CliError> {
     let (client, printer) = removal.api.open()?;
     let Remove { name, dry_run, reason, consent, .. } = removal;
     if !dry_run {

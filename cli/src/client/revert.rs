@@ -3,11 +3,11 @@
 use rialto_types::api::HistoryEntry;
 use rialto_types::id::Revision;
 
-use super::Api;
-use super::apply::Change;
+use super::ApiOptions;
+use super::apply::ChangeOptions;
 use super::{converge, history};
-use crate::failure::{Exit, Failure};
-use crate::print::Format;
+use crate::failure::{CliError, Exit};
+use crate::print::OutputFormat;
 
 /// Bring back the intent of a revision, or take back one change alone
 ///
@@ -28,59 +28,59 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "REVISION", conflicts_with = "revision")]
     only: Option<Revision>,
     #[command(flatten)]
-    options: Change,
+    options: ChangeOptions,
     #[command(flatten)]
-    api: Api,
+    api: ApiOptions,
 }
 
 /// What is to be taken back.
 #[derive(Debug, Clone, Copy)]
-enum Back {
+enum RevertTarget {
     To(Revision),
     Only(Revision),
 }
 
-pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
-    let back = match (arguments.revision, arguments.only) {
-        (_, Some(only)) => Back::Only(only),
-        (Some(to), None) => Back::To(to),
+pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
+    let target = match (arguments.revision, arguments.only) {
+        (_, Some(only)) => RevertTarget::Only(only),
+        (Some(to), None) => RevertTarget::To(to),
         (None, None) => unreachable!("one of the two is required"),
     };
     let (client, printer) = arguments.api.open()?;
     let change = &arguments.options;
     let options = change.write_options();
-    let entry = match back {
-        Back::To(to) => client.revert(to, &options).await?,
-        Back::Only(revision) => client.undo(revision, &options).await?,
+    let entry = match target {
+        RevertTarget::To(to) => client.revert(to, &options).await?,
+        RevertTarget::Only(revision) => client.undo(revision, &options).await?,
     };
     let text = match printer.format {
-        Format::Name => format!("{}\n", entry.revision),
-        Format::Table | Format::Wide | Format::Json | Format::Yaml => {
-            let summary = summary(&entry, back, change.dry_run);
+        OutputFormat::Name => format!("{}\n", entry.revision),
+        OutputFormat::Table | OutputFormat::Wide | OutputFormat::Json | OutputFormat::Yaml => {
+            let summary = summary(&entry, target, change.dry_run);
             history::changes(&entry, printer.style)? + &summary
         }
     };
     let revision = (!change.dry_run).then_some(entry.revision);
-    converge::conclude(&client, &printer, &change.wait, (&entry, revision), text).await
+    converge::finish_change(&client, &printer, &change.wait, (&entry, revision), text).await
 }
 
-fn summary(entry: &HistoryEntry, back: Back, dry_run: bool) -> String {
+fn summary(entry: &HistoryEntry, target: RevertTarget, dry_run: bool) -> String {
     let objects = crate::print::count(entry.changes.len(), "object", "objects");
     let at = entry.revision;
-    match (back, entry.changes.is_empty(), dry_run) {
-        (Back::To(to), true, _) => {
+    match (target, entry.changes.is_empty(), dry_run) {
+        (RevertTarget::To(to), true, _) => {
             format!("clusters aside, everything is as it was at {to}; nothing was changed\n")
         }
-        (Back::To(to), false, true) => {
+        (RevertTarget::To(to), false, true) => {
             format!("{objects} would be as at {to}; nothing was changed\n")
         }
-        (Back::To(to), false, false) => {
+        (RevertTarget::To(to), false, false) => {
             format!("{objects} as at {to} again, at revision {at}\n")
         }
-        (Back::Only(only), _, true) => {
+        (RevertTarget::Only(only), _, true) => {
             format!("{only} alone would be taken back; nothing was changed\n")
         }
-        (Back::Only(only), _, false) => {
+        (RevertTarget::Only(only), _, false) => {
             format!("{only} alone is taken back, at revision {at}\n")
         }
     }

@@ -6,18 +6,18 @@ use rialto_types::duration;
 use rialto_types::id::ServiceName;
 use rialto_types::limits;
 use rialto_types::object::Key;
-use rialto_types::rollout::{Guard, Phase, Plan, Rollout, Rollouts, Steer};
-use rialto_wire::client::Client;
+use rialto_types::rollout::{Guard, Rollout, RolloutControl, RolloutPhase, RolloutPlan, Rollouts};
+use rialto_wire::client::RestClient;
 
-use super::apply::Change;
+use super::apply::ChangeOptions;
 use super::get::now;
-use super::{Api, converge};
-use crate::failure::{Exit, Failure};
-use crate::print::{self, Format, Style, Table};
+use super::{ApiOptions, converge};
+use crate::failure::{CliError, Exit};
+use crate::print::{self, OutputFormat, Style, TextTable};
 
 /// How `shift` moves traffic by itself.
 #[derive(Debug, Clone, clap::Args)]
-pub(crate) struct Steps {
+pub(crate) struct RolloutOptions {
     /// Move the traffic to one backend in these steps, in percent, such as `1,10,50,100`
     #[arg(long, value_name = "PERCENT,...", value_delimiter = ',')]
     steps: Vec<u8>,
@@ -37,10 +37,10 @@ pub(crate) struct Steps {
     pub(super) deadline: Option<Duration>,
 }
 
-impl Steps {
-    pub(super) fn plan(&self) -> Option<Plan> {
+impl RolloutOptions {
+    pub(super) fn plan(&self) -> Option<RolloutPlan> {
         let Self { steps, every, guards, requests, .. } = self.clone();
-        (!steps.is_empty()).then(|| Plan {
+        (!steps.is_empty()).then(|| RolloutPlan {
             steps,
             every: every.unwrap_or(crate::limits::ROLLOUT_STEP_DEFAULT),
             guards,
@@ -63,56 +63,60 @@ Examples:
 )]
 pub(crate) struct Arguments {
     #[command(subcommand)]
-    steer: Option<Verb>,
+    steer: Option<RolloutSubcommand>,
     #[command(flatten)]
-    api: Api,
+    api: ApiOptions,
 }
 
 #[derive(Debug, clap::Subcommand)]
-enum Verb {
+enum RolloutSubcommand {
     /// Make no further step; the guards go on watching
-    Pause(Steered),
+    Pause(RolloutSelector),
     /// Go on after a pause
-    Resume(Steered),
+    Resume(RolloutSelector),
     /// End it with the weights from before
-    Stop(Stop),
+    Stop(StopArguments),
 }
 
 #[derive(Debug, clap::Args)]
-struct Steered {
+struct RolloutSelector {
     /// The service that clients call
     #[arg(value_name = "NAMESPACE/SERVICE")]
     service: ServiceName,
     #[command(flatten)]
-    options: Change,
+    options: ChangeOptions,
     #[command(flatten)]
-    api: Api,
+    api: ApiOptions,
 }
 
 #[derive(Debug, clap::Args)]
-struct Stop {
+struct StopArguments {
     /// Leave the weights as they are
     #[arg(long)]
     keep: bool,
     #[command(flatten)]
-    steered: Steered,
+    steered: RolloutSelector,
 }
 
-pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
+pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let (steered, steer) = match arguments.steer {
         None => return list(&arguments.api).await,
-        Some(Verb::Pause(steered)) => (steered, Steer::Pause),
-        Some(Verb::Resume(steered)) => (steered, Steer::Resume),
-        Some(Verb::Stop(Stop { keep: false, steered })) => (steered, Steer::Stop),
-        Some(Verb::Stop(Stop { keep: true, steered })) => (steered, Steer::Keep),
+        Some(RolloutSubcommand::Pause(steered)) => (steered, RolloutControl::Pause),
+        Some(RolloutSubcommand::Resume(steered)) => (steered, RolloutControl::Resume),
+        Some(RolloutSubcommand::Stop(StopArguments { keep: false, steered })) => {
+            (steered, RolloutControl::Stop)
+        }
+        Some(RolloutSubcommand::Stop(StopArguments { keep: true, steered })) => {
+            (steered, RolloutControl::Keep)
+        }
     };
-    let Steered { service, options: change, api } = &steered;
+    let RolloutSelector { service, options: change, api } = &steered;
     let (client, printer) = api.open()?;
-    let written = client.steer_rollout(service, steer, &change.write_options()).await?;
+    let written = client.control_rollout(service, steer, &change.write_options()).await?;
     let what = match steer {
-        Steer::Pause => "makes no further step",
-        Steer::Resume => "goes on",
-        Steer::Stop | Steer::Keep => "has ended",
+        RolloutControl::Pause => "makes no further step",
+        RolloutControl::Resume => "goes on",
+        RolloutControl::Stop | RolloutControl::Keep => "has ended",
     };
     let text = if change.dry_run {
         format!("the rollout of {service} could be steered so; nothing was changed\n")
@@ -120,15 +124,17 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
         format!("the rollout of {service} {what}, at revision {}\n", written.revision)
     };
     let revision = (!change.dry_run).then_some(written.revision);
-    converge::conclude(&client, &printer, &change.wait, (&written, revision), text).await
+    converge::finish_change(&client, &printer, &change.wait, (&written, revision), text).await
 }
 
-async fn list(api: &Api) -> Result<Exit, Failure> {
+async fn list(api: &ApiOptions) -> Result<Exit, CliError> {
     let (client, printer) = api.open()?;
     let rollouts = client.rollouts().await?;
     let text = match printer.format {
-        Format::Name => rollouts.items.iter().map(|it| format!("{}\n", it.service)).collect(),
-        Format::Table | Format::Wide | Format::Json | Format::Yaml => table(&rollouts),
+        OutputFormat::Name => rollouts.items.iter().map(|it| format!("{}\n", it.service)).collect(),
+        OutputFormat::Table | OutputFormat::Wide | OutputFormat::Json | OutputFormat::Yaml => {
+            table(&rollouts)
+        }
     };
     if rollouts.items.is_empty() {
         print::note("no traffic moves step by step; `rialto shift --help` says how it does");
@@ -142,7 +148,7 @@ fn table(rollouts: &Rollouts) -> String {
         return String::new();
     }
     let mut table =
-        Table::new(&["SERVICE", "TO", "STEP", "SHARE", "STATE", "SINCE", "REQUESTS", "WHY"]);
+        TextTable::new(&["SERVICE", "TO", "STEP", "SHARE", "STATE", "SINCE", "REQUESTS", "WHY"]);
     for rollout in &rollouts.items {
         let requests = rollout.rates.as_ref().map(|rates| rates.requests.to_string());
         table.row(vec![
@@ -150,7 +156,7 @@ fn table(rollouts: &Rollouts) -> String {
             rollout.to.to_string(),
             format!("{}/{}", rollout.step, rollout.plan.steps.len()),
             format!("{}%", rollout.percent),
-            word(rollout.phase).to_string(),
+            phase_name(rollout.phase).to_string(),
             print::age(rollout.since.age(now())),
             requests.unwrap_or_default(),
             rollout.why.clone(),
@@ -159,19 +165,19 @@ fn table(rollouts: &Rollouts) -> String {
     table.render()
 }
 
-fn word(phase: Phase) -> &'static str {
+fn phase_name(phase: RolloutPhase) -> &'static str {
     match phase {
-        Phase::Running => "Running",
-        Phase::Paused => "Paused",
-        Phase::Done => "Done",
-        Phase::WentBack => "WentBack",
-        Phase::Stopped => "Stopped",
-        Phase::GivenUp => "GivenUp",
+        RolloutPhase::Running => "Running",
+        RolloutPhase::Paused => "Paused",
+        RolloutPhase::Done => "Done",
+        RolloutPhase::WentBack => "WentBack",
+        RolloutPhase::Stopped => "Stopped",
+        RolloutPhase::GivenUp => "GivenUp",
     }
 }
 
 /// A service's last rollout. A bridge of an older release knows none.
-pub(super) async fn of(client: &Client, key: &Key) -> Option<Rollout> {
+pub(super) async fn fetch(client: &RestClient, key: &Key) -> Option<Rollout> {
     let rollouts = client.rollouts().await.ok()?;
     rollouts.items.into_iter().find(|rollout| {
         let ServiceName { namespace, name } = &rollout.service;
@@ -179,16 +185,16 @@ pub(super) async fn of(client: &Client, key: &Key) -> Option<Rollout> {
     })
 }
 
-pub(super) fn described(rollout: &Rollout, style: Style) -> String {
+pub(super) fn render(rollout: &Rollout, style: Style) -> String {
     let Rollout { to, step, percent, phase, why, .. } = rollout;
     let (steps, since) = (rollout.plan.steps.len(), print::age(rollout.since.age(now())));
     let mark = match phase {
-        Phase::Running | Phase::Paused | Phase::Stopped => "-".to_string(),
-        Phase::Done => style.good("✓"),
-        Phase::WentBack => style.bad("✕"),
-        Phase::GivenUp => style.warning("!"),
+        RolloutPhase::Running | RolloutPhase::Paused | RolloutPhase::Stopped => "-".to_string(),
+        RolloutPhase::Done => style.good("✓"),
+        RolloutPhase::WentBack => style.bad("✕"),
+        RolloutPhase::GivenUp => style.warning("!"),
     };
-    let state = word(*phase);
+    let state = phase_name(*phase);
     let heading = style.heading("rollout");
     let where_it_is = format!("to {to}, step {step} of {steps} ({percent}%)");
     format!("\n{heading}\n  {mark} {where_it_is}: {state} for {since}\n    {why}\n")

@@ -7,12 +7,12 @@ use rialto_core::state::rotation::ca_name;
 use rialto_types::id::ClusterName;
 use rialto_types::rotation::{RotationPhase, RotationRequest, RotationStatus, RotationStep};
 use rialto_types::{duration, text};
-use rialto_wire::client::{Client, Error, WriteOptions};
+use rialto_wire::client::{Error, RestClient, WriteOptions};
 use rialto_wire::identity::TrustBundle;
 
-use super::Api;
-use crate::confirm::Consent;
-use crate::failure::{Exit, Failure};
+use super::ApiOptions;
+use crate::confirm::ConfirmOptions;
+use crate::failure::{CliError, Exit};
 use crate::{limits, print};
 
 /// Replace a CA or the sealing key, without a failed call
@@ -23,23 +23,23 @@ Examples:
   rialto rotate control-plane-ca --request ca.csr
   rialto rotate control-plane-ca --certificate ca.pem
   rialto rotate sealing-key")]
-pub(crate) enum Command {
+pub(crate) enum RotateCommand {
     /// Replace the CA of one cluster, or continue doing so
     ClusterCa {
         /// The cluster
         #[arg(value_name = "NAME")]
         cluster: ClusterName,
         #[command(flatten)]
-        options: Options,
+        options: CaRotationOptions,
     },
     /// Replace the CA of the control plane, or continue doing so
-    ControlPlaneCa(Options),
+    ControlPlaneCa(CaRotationOptions),
     /// Replace the key that encrypts the keys of all CAs; sessions of the web UI end
-    SealingKey(Common),
+    SealingKey(RotateOptions),
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Options {
+pub(crate) struct CaRotationOptions {
     /// Write a certificate request for your organisation's CA to sign, and stop
     #[arg(long, value_name = "FILE", conflicts_with_all = ["certificate", "abort"])]
     request: Option<PathBuf>,
@@ -56,11 +56,11 @@ pub(crate) struct Options {
     #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = duration::parse)]
     wait: Duration,
     #[command(flatten)]
-    common: Common,
+    common: RotateOptions,
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Common {
+pub(crate) struct RotateOptions {
     /// Say what would be done, and change nothing
     #[arg(long)]
     dry_run: bool,
@@ -68,17 +68,17 @@ pub(crate) struct Common {
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
     #[command(flatten)]
-    consent: Consent,
+    consent: ConfirmOptions,
     #[command(flatten)]
-    api: Api,
+    api: ApiOptions,
 }
 
-impl Common {
+impl RotateOptions {
     fn write_options(&self) -> WriteOptions {
         WriteOptions { dry_run: self.dry_run, reason: self.reason.clone(), ..Default::default() }
     }
 
-    fn confirm(&self, plan: &str) -> Result<(), Failure> {
+    fn confirm(&self, plan: &str) -> Result<(), CliError> {
         if self.dry_run {
             print::note(&format!("{plan}\nThis is a dry run; nothing is changed."));
             return Ok(());
@@ -89,15 +89,15 @@ impl Common {
 
 const NEW_BACKUP: &str = "Take a new backup: earlier ones bring the old keys back.";
 
-pub(super) async fn run(command: Command) -> Result<Exit, Failure> {
+pub(super) async fn run(command: RotateCommand) -> Result<Exit, CliError> {
     let (cluster, options) = match command {
-        Command::ClusterCa { cluster, options } => (Some(cluster), options),
-        Command::ControlPlaneCa(options) => (None, options),
-        Command::SealingKey(common) => return sealing_key(&common).await,
+        RotateCommand::ClusterCa { cluster, options } => (Some(cluster), options),
+        RotateCommand::ControlPlaneCa(options) => (None, options),
+        RotateCommand::SealingKey(common) => return sealing_key(&common).await,
     };
     let (client, printer) = options.common.api.open()?;
     let name = ca_name(cluster.as_ref());
-    let mut rotation = Rotation { client, cluster, options };
+    let mut rotation = RotationDriver { client, cluster, options };
     let status = rotation.run().await?;
     printer.value(&status, |_| {
         format!("{name}: fingerprint {}, valid until {}\n", status.fingerprint, status.not_after)
@@ -105,7 +105,7 @@ pub(super) async fn run(command: Command) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-async fn sealing_key(common: &Common) -> Result<Exit, Failure> {
+async fn sealing_key(common: &RotateOptions) -> Result<Exit, CliError> {
     let (client, printer) = common.api.open()?;
     common.confirm(
         "Every control plane node gets a new sealing key and deletes the old one. Sessions of the \
@@ -121,14 +121,14 @@ async fn sealing_key(common: &Common) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-struct Rotation {
-    client: Client,
+struct RotationDriver {
+    client: RestClient,
     cluster: Option<ClusterName>,
-    options: Options,
+    options: CaRotationOptions,
 }
 
-impl Rotation {
-    async fn run(&mut self) -> Result<RotationStatus, Failure> {
+impl RotationDriver {
+    async fn run(&mut self) -> Result<RotationStatus, CliError> {
         let before = self.send(self.request(RotationStep::Show)).await?;
         if self.options.abort {
             let status = self.send(self.request(RotationStep::Abort)).await?;
@@ -183,11 +183,11 @@ impl Rotation {
         }
     }
 
-    async fn write_request(&mut self, path: &Path) -> Result<RotationStatus, Failure> {
+    async fn write_request(&mut self, path: &Path) -> Result<RotationStatus, CliError> {
         let status = self.send(self.request(RotationStep::Request)).await?;
         let Some(request) = &status.certificate_request else { return Ok(status) };
         std::fs::write(path, request).map_err(|error| {
-            Failure::failed(format!("cannot write `{}`: {error}", path.display()))
+            CliError::failed(format!("cannot write `{}`: {error}", path.display()))
         })?;
         print::note(&format!(
             "Have `{}` signed as a CA, with the extensions that it asks for. Then run this command \
@@ -201,7 +201,7 @@ impl Rotation {
     async fn finish_phase(
         &mut self,
         mut status: RotationStatus,
-    ) -> Result<RotationStatus, Failure> {
+    ) -> Result<RotationStatus, CliError> {
         let (phase, began) = (status.phase, Instant::now());
         while status.phase == phase {
             let is_late = began.elapsed() >= self.options.wait;
@@ -210,14 +210,14 @@ impl Rotation {
                 if !self.options.force {
                     let text =
                         format!("the rotation is paused, which is safe, because\n  {waiting}");
-                    return Err(Failure::new(Exit::TimedOut, text).with_hint(
+                    return Err(CliError::new(Exit::TimedOut, text).with_hint(
                         "run the command again; with `--force` it goes on without them, and a \
                          cluster that is left behind needs a new join token",
                     ));
                 }
                 print::warnings(&[format!("going on, although\n  {waiting}")]);
             }
-            tokio::time::sleep(limits::ROTATION_LOOK).await;
+            tokio::time::sleep(limits::ROTATION_POLL_INTERVAL).await;
             let force = is_late && self.options.force;
             match self.send(RotationRequest { force, ..self.request(RotationStep::Continue) }).await
             {
@@ -241,9 +241,9 @@ impl Rotation {
     }
 }
 
-fn read(path: &Path) -> Result<String, Failure> {
+fn read(path: &Path) -> Result<String, CliError> {
     let bytes = std::fs::read(path).map_err(|error| error.to_string());
     bytes
         .and_then(text::decode)
-        .map_err(|error| Failure::usage(format!("cannot read `{}`: {error}", path.display())))
+        .map_err(|error| CliError::usage(format!("cannot read `{}`: {error}", path.display())))
 }

@@ -3,45 +3,45 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rialto_core::check::text::gateways;
-use rialto_types::api::{MemberRole, MemberStatus, Status};
+use rialto_types::api::{FederationStatus, MemberRole, MemberStatus};
 use rialto_types::cluster::ContactState;
 use rialto_types::id::ClusterName;
-use rialto_types::traffic::{LinkRates, Query};
+use rialto_types::traffic::{LinkRates, TrafficQuery};
 use serde::Serialize;
 
-use super::Api;
-use super::converge::{lack, name};
+use super::ApiOptions;
+use super::converge::{lag_reason, name};
 use super::get::columns::contact;
-use crate::failure::{Exit, Failure};
+use crate::failure::{CliError, Exit};
 use crate::limits;
-use crate::print::{self, Format, Style, Table};
+use crate::print::{self, OutputFormat, Style, TextTable};
 
 /// Show the whole federation: members, clusters, and who serves the current revision
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
     #[command(flatten)]
-    api: Api,
+    api: ApiOptions,
 }
 
 /// The status, and what is between the clusters.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Shown<'a> {
+struct StatusOutput<'a> {
     #[serde(flatten)]
-    status: &'a Status,
+    status: &'a FederationStatus,
     links: Vec<LinkRates>,
 }
 
-pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
+pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let (client, printer) = arguments.api.open()?;
     let status = client.status().await?;
     // What the gateways do not tell at the moment hides nothing else.
-    let links = client.traffic(&Query::default()).await.map(|traffic| traffic.links);
-    let shown = Shown { status: &status, links: links.unwrap_or_default() };
+    let links = client.traffic(&TrafficQuery::default()).await.map(|traffic| traffic.links);
+    let shown = StatusOutput { status: &status, links: links.unwrap_or_default() };
     printer.value(&shown, |style| match printer.format {
-        Format::Name => status.clusters.iter().map(|c| format!("{}\n", c.name)).collect(),
-        Format::Table | Format::Wide | Format::Json | Format::Yaml => {
-            format!("{}{}", render(&status, style), carriers(&shown.links))
+        OutputFormat::Name => status.clusters.iter().map(|c| format!("{}\n", c.name)).collect(),
+        OutputFormat::Table | OutputFormat::Wide | OutputFormat::Json | OutputFormat::Yaml => {
+            format!("{}{}", render(&status, style), transports(&shown.links))
         }
     })?;
     for warning in &status.warnings {
@@ -50,7 +50,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-fn render(status: &Status, style: Style) -> String {
+fn render(status: &FederationStatus, style: Style) -> String {
     let mut text = members(&status.members);
     text.push('\n');
     if status.clusters.is_empty() {
@@ -64,7 +64,8 @@ fn render(status: &Status, style: Style) -> String {
 }
 
 pub(super) fn members(members: &[MemberStatus]) -> String {
-    let mut table = Table::new(&["MEMBER", "ADDRESS", "ROLE", "STATE", "TERM", "APPLIED", "LAG"]);
+    let mut table =
+        TextTable::new(&["MEMBER", "ADDRESS", "ROLE", "STATE", "TERM", "APPLIED", "LAG"]);
     let number = |value: Option<u64>| value.map_or_else(String::new, |value| value.to_string());
     for member in members {
         table.row(vec![
@@ -90,9 +91,10 @@ pub(super) fn role(role: MemberRole) -> &'static str {
     }
 }
 
-fn clusters(status: &Status) -> String {
-    let mut table =
-        Table::new(&["CLUSTER", "AGENT", "GATEWAYS", "SERVICES", "EXPORTS", "REVISION", "TRAFFIC"]);
+fn clusters(status: &FederationStatus) -> String {
+    let mut table = TextTable::new(&[
+        "CLUSTER", "AGENT", "GATEWAYS", "SERVICES", "EXPORTS", "REVISION", "TRAFFIC",
+    ]);
     for cluster in &status.clusters {
         table.row(vec![
             cluster.name.to_string(),
@@ -108,13 +110,13 @@ fn clusters(status: &Status) -> String {
 }
 
 /// What the cluster's slowest gateway or DNS proxy serves; a question mark if one is not heard.
-fn oldest_revision(status: &Status, cluster: &ClusterName) -> String {
+fn oldest_revision(status: &FederationStatus, cluster: &ClusterName) -> String {
     let of_cluster = || status.subscribers.iter().filter(|s| s.cluster == *cluster);
     let Some(oldest) = of_cluster().map(|subscriber| subscriber.acked).min() else {
         return String::new();
     };
-    let silent = of_cluster().any(|s| s.contact.state != ContactState::Connected);
-    let mark = match (oldest >= Some(status.revision), silent) {
+    let unreachable = of_cluster().any(|s| s.contact.state != ContactState::Connected);
+    let mark = match (oldest >= Some(status.revision), unreachable) {
         (_, true) => " ?",
         (true, false) => " ✓",
         (false, false) => "",
@@ -125,7 +127,7 @@ fn oldest_revision(status: &Status, cluster: &ClusterName) -> String {
     }
 }
 
-fn data_planes(status: &Status, style: Style) -> String {
+fn data_planes(status: &FederationStatus, style: Style) -> String {
     let revision = status.revision;
     let total = status.subscribers.len();
     if total == 0 {
@@ -137,13 +139,13 @@ fn data_planes(status: &Status, style: Style) -> String {
         format!("gateways and DNS proxies on revision {revision}: {serving} of {total}\n");
     for subscriber in behind {
         let mark = style.warning("!");
-        text.push_str(&format!("  {mark} {}  {}\n", name(subscriber), lack(subscriber)));
+        text.push_str(&format!("  {mark} {}  {}\n", name(subscriber), lag_reason(subscriber)));
     }
     text
 }
 
 /// By what calls between clusters are carried, and why.
-fn carriers(links: &[LinkRates]) -> String {
+fn transports(links: &[LinkRates]) -> String {
     let mut pairs: BTreeMap<String, BTreeSet<(&ClusterName, &ClusterName)>> = BTreeMap::new();
     for link in links {
         if let Some(carried) = link.carried {

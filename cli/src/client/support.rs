@@ -9,15 +9,15 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use rialto_types::object::Kind;
-use rialto_types::traffic::Query;
-use rialto_wire::client::Client;
+use rialto_types::traffic::TrafficQuery;
+use rialto_wire::client::RestClient;
 use rialto_wire::identity::file;
 use serde::Serialize;
 
-use super::connect::Connection;
+use super::connect::ConnectionOptions;
 use super::get::now;
-use super::{Output, check};
-use crate::failure::{Exit, Failure};
+use super::{OutputOptions, check};
+use crate::failure::{CliError, Exit};
 use crate::limits;
 use crate::machine::admin;
 use crate::print;
@@ -46,13 +46,13 @@ pub(crate) struct Arguments {
     #[arg(long = "part", value_name = "IP:PORT")]
     parts: Vec<SocketAddr>,
     #[command(flatten)]
-    output: Output,
+    output: OutputOptions,
     #[command(flatten)]
-    connection: Connection,
+    connection: ConnectionOptions,
 }
 
 /// Where the parts of a machine have their admin pages unless their settings say otherwise.
-const USUAL: [([u8; 4], u16); 4] = [
+const DEFAULT_ADMIN_ADDRESSES: [([u8; 4], u16); 4] = [
     ([127, 0, 0, 1], 7602),
     ([127, 0, 0, 1], 9902),
     ([127, 0, 0, 1], 9903),
@@ -60,7 +60,7 @@ const USUAL: [([u8; 4], u16); 4] = [
 ];
 const PAGES: [&str; 3] = ["readyz", "metrics", "debug/snapshot"];
 
-pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
+pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let printer = arguments.output.printer();
     let taken_at = now();
     let stamp: String =
@@ -69,31 +69,31 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
     let mut bundle = Bundle::new(arguments.connection.token().unwrap_or_default());
     let own = env!("RIALTO_RELEASE");
     bundle.add("about.txt", &format!("taken at {taken_at} by `rialto` {own}\n"));
-    machine::facts(&mut bundle);
-    let usual = USUAL.map(SocketAddr::from);
-    let parts = if arguments.parts.is_empty() { &usual[..] } else { &arguments.parts };
+    machine::collect(&mut bundle);
+    let defaults = DEFAULT_ADMIN_ADDRESSES.map(SocketAddr::from);
+    let parts = if arguments.parts.is_empty() { &defaults[..] } else { &arguments.parts };
     let gathered = async {
         for part in parts {
             pages(&mut bundle, *part, !arguments.parts.is_empty()).await;
         }
         match arguments.connection.client() {
             Ok(client) => documents(&mut bundle, &client).await,
-            Err(failure) => bundle.lacks("the bridge's documents", &failure.render()),
+            Err(failure) => bundle.add_missing("the bridge's documents", &failure.render()),
         }
     };
     if tokio::time::timeout(limits::SUPPORT_TIME_MAX, gathered).await.is_err() {
-        bundle.lacks("the rest", "it took too long");
+        bundle.add_missing("the rest", "it took too long");
     }
     let missing = bundle.missing().to_vec();
     let (count, bytes) = bundle.into_archive(&name, taken_at);
     let path = arguments.file.unwrap_or_else(|| PathBuf::from(format!("{name}.tar.gz")));
     file::write_private(&path, &bytes)
-        .map_err(|error| Failure::failed(Chain(&error).to_string()))?;
+        .map_err(|error| CliError::failed(Chain(&error).to_string()))?;
     for lacking in &missing {
         print::note(&format!("{} {lacking}", print::label("missing")));
     }
-    let told = serde_json::json!({ "file": path, "files": count, "missing": missing });
-    printer.value(&told, |_| {
+    let summary = serde_json::json!({ "file": path, "files": count, "missing": missing });
+    printer.value(&summary, |_| {
         format!(
             "{} has {count} files without tokens and keys; names and addresses are in it: look \
              through it before you pass it on\n",
@@ -104,9 +104,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
 }
 
 /// What the bridge tells, each for itself: of a control plane without a majority some still comes.
-async fn documents(bundle: &mut Bundle, client: &Client) {
+async fn documents(bundle: &mut Bundle, client: &RestClient) {
     add(bundle, "status.json", client.status()).await;
-    add(bundle, "traffic.json", client.traffic(&Query::default())).await;
+    add(bundle, "traffic.json", client.traffic(&TrafficQuery::default())).await;
     add(bundle, "convergence.json", client.convergence(None)).await;
     add(bundle, "history.json", client.history(limits::SUPPORT_HISTORY_MAX)).await;
     add(bundle, "rollouts.json", client.rollouts()).await;
@@ -114,44 +114,48 @@ async fn documents(bundle: &mut Bundle, client: &Client) {
         let name = format!("objects/{}.json", kind.plural());
         add(bundle, &name, client.list(kind, None)).await;
     }
-    match tokio::time::timeout(limits::SUPPORT_ANSWER_MAX, check::text(client)).await {
+    match tokio::time::timeout(limits::SUPPORT_REQUEST_TIMEOUT, check::text(client)).await {
         Ok(Ok(text)) => bundle.add("check.txt", &text),
-        Ok(Err(failure)) => bundle.lacks("check.txt", &failure.render()),
-        Err(_) => bundle.lacks("check.txt", "no answer in time"),
+        Ok(Err(failure)) => bundle.add_missing("check.txt", &failure.render()),
+        Err(_) => bundle.add_missing("check.txt", "no answer in time"),
     }
 }
 
 async fn add<T: Serialize, E: std::error::Error>(
     bundle: &mut Bundle,
     name: &str,
-    answer: impl Future<Output = Result<T, E>>,
+    response: impl Future<Output = Result<T, E>>,
 ) {
-    match tokio::time::timeout(limits::SUPPORT_ANSWER_MAX, answer).await {
-        Ok(Ok(answer)) => match serde_json::to_value(&answer) {
+    match tokio::time::timeout(limits::SUPPORT_REQUEST_TIMEOUT, response).await {
+        Ok(Ok(response)) => match serde_json::to_value(&response) {
             Ok(value) => bundle.add_json(name, value),
-            Err(error) => bundle.lacks(name, &error.to_string()),
+            Err(error) => bundle.add_missing(name, &error.to_string()),
         },
-        Ok(Err(error)) => bundle.lacks(name, &Chain(&error).to_string()),
-        Err(_) => bundle.lacks(name, "no answer in time"),
+        Ok(Err(error)) => bundle.add_missing(name, &Chain(&error).to_string()),
+        Err(_) => bundle.add_missing(name, "no answer in time"),
     }
 }
 
 /// The admin pages of a part. Few machines have all of the usual ones.
-async fn pages(bundle: &mut Bundle, part: SocketAddr, is_named: bool) {
+async fn pages(bundle: &mut Bundle, address: SocketAddr, is_named: bool) {
     for page in PAGES {
-        let asked = tokio::time::timeout(limits::SUPPORT_ANSWER_MAX, admin::get(part, page)).await;
-        let name =
-            format!("parts/{}/{}.txt", part.to_string().replace(':', "_"), page.replace('/', "-"));
-        match asked {
+        let result =
+            tokio::time::timeout(limits::SUPPORT_REQUEST_TIMEOUT, admin::get(address, page)).await;
+        let name = format!(
+            "parts/{}/{}.txt",
+            address.to_string().replace(':', "_"),
+            page.replace('/', "-")
+        );
+        match result {
             Ok(Ok(page)) => bundle.add(&name, &page.text),
             Ok(Err(error)) if !is_named && error.kind() == ErrorKind::ConnectionRefused => {
                 return bundle.add(&name, "no part listens here\n");
             }
             Ok(Err(error)) => {
-                bundle.lacks(&format!("the part at {part}"), &error.to_string());
+                bundle.add_missing(&format!("the part at {address}"), &error.to_string());
                 return;
             }
-            Err(_) => bundle.lacks(&name, "no answer in time"),
+            Err(_) => bundle.add_missing(&name, "no answer in time"),
         }
     }
 }

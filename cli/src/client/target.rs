@@ -5,7 +5,7 @@ pub(crate) use rialto_core::check::text::object_name as name;
 use rialto_types::id::{Namespace, ResourceName};
 use rialto_types::object::{Key, Kind};
 
-use crate::failure::Failure;
+use crate::failure::CliError;
 
 /// A kind on the command line. Help texts and shells have the list; other spellings are taken, too.
 #[derive(Debug, Clone)]
@@ -54,17 +54,17 @@ pub(crate) fn kind(text: &str) -> Result<Kind, String> {
 pub(crate) fn nearest<'a>(text: &str, spellings: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let text = text.to_ascii_lowercase();
     let short = |kind: &str| kind.to_ascii_lowercase().contains(&text) && text.len() >= 3;
-    let distance = |kind: &str| edits(&text, &kind.to_ascii_lowercase());
-    let mut near: Vec<(usize, &str)> = spellings
+    let distance = |kind: &str| edit_distance(&text, &kind.to_ascii_lowercase());
+    let mut candidates: Vec<(usize, &str)> = spellings
         .map(|spelling| (if short(spelling) { 1 } else { distance(spelling) }, spelling))
         .filter(|(distance, _)| *distance <= 2)
         .collect();
-    near.sort_by_key(|(distance, spelling)| (*distance, spelling.len()));
-    near.first().map(|(_, spelling)| *spelling)
+    candidates.sort_by_key(|(distance, spelling)| (*distance, spelling.len()));
+    candidates.first().map(|(_, spelling)| *spelling)
 }
 
 /// Levenshtein's distance.
-fn edits(from: &str, to: &str) -> usize {
+fn edit_distance(from: &str, to: &str) -> usize {
     let to: Vec<char> = to.chars().collect();
     let mut row: Vec<usize> = (0..=to.len()).collect();
     for (at, a) in from.chars().enumerate() {
@@ -80,32 +80,32 @@ fn edits(from: &str, to: &str) -> usize {
 }
 
 /// The key of `NAME` or `NAMESPACE/NAME`.
-pub(crate) fn key(kind: Kind, namespace: Option<&Namespace>, text: &str) -> Result<Key, Failure> {
-    let (stated, name) = match text.split_once('/') {
+pub(crate) fn key(kind: Kind, namespace: Option<&Namespace>, text: &str) -> Result<Key, CliError> {
+    let (prefix, name) = match text.split_once('/') {
         Some((namespace, name)) => (Some(parse::<Namespace>(namespace)?), name),
         None => (None, text),
     };
     let name = parse::<ResourceName>(name)?;
-    let namespace = match (kind.is_namespaced(), namespace, stated) {
-        (true, Some(option), Some(stated)) if *option != stated => {
+    let namespace = match (kind.is_namespaced(), namespace, prefix) {
+        (true, Some(option), Some(prefix)) if *option != prefix => {
             let text = format!("`{text}` is not in namespace `{option}`");
-            return Err(Failure::usage(text).with_hint("leave `--namespace` away"));
+            return Err(CliError::usage(text).with_hint("leave `--namespace` away"));
         }
-        (true, option, stated) => Some(stated.or_else(|| option.cloned()).ok_or_else(|| {
-            Failure::usage(format!("a {kind} is in a namespace"))
+        (true, option, prefix) => Some(prefix.or_else(|| option.cloned()).ok_or_else(|| {
+            CliError::usage(format!("a {kind} is in a namespace"))
                 .with_hint(format!("name it as NAMESPACE/{name}, or give `--namespace`"))
         })?),
         (false, None, None) => None,
         (false, _, _) => {
-            return Err(Failure::usage(format!("a {kind} is in no namespace"))
+            return Err(CliError::usage(format!("a {kind} is in no namespace"))
                 .with_hint(format!("name it as {name} alone, without `--namespace`")));
         }
     };
     Ok(Key { kind, namespace, name })
 }
 
-fn parse<T: std::str::FromStr<Err = rialto_types::id::Error>>(text: &str) -> Result<T, Failure> {
-    text.parse().map_err(|error: rialto_types::id::Error| Failure::usage(error.to_string()))
+fn parse<T: std::str::FromStr<Err = rialto_types::id::Error>>(text: &str) -> Result<T, CliError> {
+    text.parse().map_err(|error: rialto_types::id::Error| CliError::usage(error.to_string()))
 }
 
 #[cfg(test)]

@@ -1,18 +1,18 @@
 //! `token`: the administrator's.
 
-use rialto_bridge::authority::Secret;
+use rialto_bridge::authority::TokenSecret;
 use rialto_types::api::{TokenReplaced, TokenReplacement};
 use rialto_types::id::Revision;
 use rialto_wire::client::WriteOptions;
 use serde::Serialize;
 
-use super::Api;
-use crate::failure::{Exit, Failure};
+use super::ApiOptions;
+use crate::failure::{CliError, Exit};
 use crate::print;
 
 /// The administrator's token
 #[derive(Debug, clap::Subcommand)]
-pub(crate) enum Command {
+pub(crate) enum TokenCommand {
     Replace(Replace),
 }
 
@@ -23,7 +23,7 @@ pub(crate) struct Replace {
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
     #[command(flatten)]
-    api: Api,
+    api: ApiOptions,
 }
 
 #[derive(Serialize)]
@@ -32,20 +32,20 @@ struct Replaced<'a> {
     revision: Revision,
 }
 
-pub(super) async fn run(Command::Replace(arguments): Command) -> Result<Exit, Failure> {
+pub(super) async fn run(TokenCommand::Replace(arguments): TokenCommand) -> Result<Exit, CliError> {
     let (client, printer) = arguments.api.open()?;
     let options = WriteOptions { reason: arguments.reason, ..WriteOptions::default() };
-    let secret = Secret::of_administrator(rand::random());
+    let secret = TokenSecret::admin_token(rand::random());
     let token = secret.reveal();
     let replacement = TokenReplacement { token_hash: secret.hash() };
-    let answer = client.replace_token(&replacement, &options).await;
-    if answer.is_err() {
+    let result = client.replace_token(&replacement, &options).await;
+    if result.is_err() {
         // Of a lost answer nobody knows what it was.
         print::note(&format!(
             "Should the present token be refused now, this one is in place: {token}"
         ));
     }
-    let TokenReplaced { revision, warnings } = answer?;
+    let TokenReplaced { revision, warnings } = result?;
     print::warnings(&warnings);
     printer.value(&Replaced { token, revision }, |_| format!("{token}\n"))?;
     print::note("It is shown once: put it into the file that RIALTO_TOKEN_FILE names.");

@@ -5,11 +5,11 @@ use std::time::Duration;
 use crate::limits;
 use rialto_types::duration;
 use rialto_types::id::{ClusterName, ServiceName};
-use rialto_types::traffic::{FlowRates, LinkRates, Query, Rates, Traffic};
+use rialto_types::traffic::{FlowRates, LinkRates, Rates, TrafficQuery, TrafficSummary};
 
-use super::Api;
-use crate::failure::{Exit, Failure};
-use crate::print::{self, Format, Style, Table};
+use super::ApiOptions;
+use crate::failure::{CliError, Exit};
+use crate::print::{self, OutputFormat, Style, TextTable};
 
 /// Show what goes where: requests, errors and latencies, as the gateways count them
 #[derive(Debug, clap::Args)]
@@ -31,20 +31,22 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     over: Option<Duration>,
     #[command(flatten)]
-    api: Api,
+    api: ApiOptions,
 }
 
-pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
+pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let (client, printer) = arguments.api.open()?;
     let Arguments { service, from, to, over, .. } = arguments;
-    let traffic = client.traffic(&Query { service, from, to, over }).await?;
+    let traffic = client.traffic(&TrafficQuery { service, from, to, over }).await?;
     printer.value(&traffic, |style| match printer.format {
-        Format::Name => names(&traffic.flows),
-        Format::Wide => {
+        OutputFormat::Name => names(&traffic.flows),
+        OutputFormat::Wide => {
             let flows = flows(&traffic, Columns::All, style);
             format!("{flows}\n{}", links(&traffic.links))
         }
-        Format::Table | Format::Json | Format::Yaml => flows(&traffic, Columns::Usual, style),
+        OutputFormat::Table | OutputFormat::Json | OutputFormat::Yaml => {
+            flows(&traffic, Columns::Default, style)
+        }
     })?;
     for gap in &traffic.gaps {
         print::note(&format!("{} {}", print::label("warning"), gap.text));
@@ -64,11 +66,11 @@ fn names(flows: &[FlowRates]) -> String {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Columns {
-    Usual,
+    Default,
     All,
 }
 
-fn flows(traffic: &Traffic, columns: Columns, style: Style) -> String {
+fn flows(traffic: &TrafficSummary, columns: Columns, style: Style) -> String {
     if traffic.flows.is_empty() {
         let over = duration::format(Duration::from_millis(traffic.over_ms));
         return match traffic.total {
@@ -82,7 +84,7 @@ fn flows(traffic: &Traffic, columns: Columns, style: Style) -> String {
     let headings =
         ["FROM", "SERVICE", "TO", "RPS", "ERR", "P50", "P95", "P99", "REFUSED", "BYTES/S"];
     let shown = if columns == Columns::All { headings.len() } else { headings.len() - 2 };
-    let mut table = Table::new(&headings[..shown]);
+    let mut table = TextTable::new(&headings[..shown]);
     for FlowRates { from, service, to, rates } in &traffic.flows {
         let mut row = vec![
             from.to_string(),
@@ -133,8 +135,15 @@ fn bytes(per_second: f64) -> String {
 }
 
 pub(super) fn links(links: &[LinkRates]) -> String {
-    let mut table =
-        Table::new(&["FROM", "TO", "CONNECTIONS", "ROUND TRIP", "LOST", "PACKETS/S", "CARRIER"]);
+    let mut table = TextTable::new(&[
+        "FROM",
+        "TO",
+        "CONNECTIONS",
+        "ROUND TRIP",
+        "LOST",
+        "PACKETS/S",
+        "CARRIER",
+    ]);
     for link in links {
         table.row(vec![
             format!("{}/{}", link.from, link.from_gateway),

@@ -3,8 +3,8 @@
 use crate::limits;
 use rialto_types::duration;
 
-use super::Api;
-use crate::failure::{Exit, Failure};
+use super::ApiOptions;
+use crate::failure::{CliError, Exit};
 use crate::print;
 
 /// Print a link that opens the web page and signs in, once
@@ -13,10 +13,10 @@ use crate::print;
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
     #[command(flatten)]
-    api: Api,
+    api: ApiOptions,
 }
 
-pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
+pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let (client, printer) = arguments.api.open()?;
     let code = client.create_sign_in_code().await?;
     let ttl = duration::format(limits::SIGN_IN_CODE_TTL);

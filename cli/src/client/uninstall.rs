@@ -10,15 +10,15 @@ use kube::api::{ListParams, ObjectMeta, PartialObjectMeta};
 use kube::{Api as Objects, Resource, ResourceExt};
 use rialto_types::id::ClusterName;
 use rialto_types::object::{Key, Kind};
-use rialto_wire::client::{Client, Error, WriteOptions};
+use rialto_wire::client::{Error, RestClient, WriteOptions};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use super::Api;
-use super::install::cluster::{Cluster, Place, refused};
+use super::ApiOptions;
+use super::install::cluster::{KubeCluster, KubeOptions, kube_failure};
 use super::install::dns;
-use crate::confirm::Consent;
-use crate::failure::{Exit, Failure};
+use crate::confirm::ConfirmOptions;
+use crate::failure::{CliError, Exit};
 use crate::print;
 
 mod exports;
@@ -26,11 +26,11 @@ pub(super) mod target;
 
 /// Take Rialto out of a cluster again
 #[derive(Debug, clap::Subcommand)]
-pub(crate) enum Command {
+pub(crate) enum UninstallCommand {
     /// Take the block out of CoreDNS' configuration that `install dns` put in
     Dns(Dns),
     /// Take a Kubernetes cluster out of the federation, and Rialto out of the cluster
-    Kubernetes(Box<Kubernetes>),
+    Kubernetes(Box<UninstallKubernetes>),
 }
 
 #[derive(Debug, clap::Args)]
@@ -39,7 +39,7 @@ pub(crate) struct Dns {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
-    cluster: Place,
+    cluster: KubeOptions,
 }
 
 /// Take a Kubernetes cluster out of the federation, and Rialto out of the cluster
@@ -49,7 +49,7 @@ pub(crate) struct Dns {
 /// Cluster. The kinds of the MCS API stay, with what people made of them. After a bare `helm
 /// uninstall` it does what is left.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Kubernetes {
+pub(crate) struct UninstallKubernetes {
     /// The cluster's name in the federation
     #[arg(value_name = "NAME")]
     name: ClusterName,
@@ -63,26 +63,27 @@ pub(crate) struct Kubernetes {
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
     #[command(flatten)]
-    consent: Consent,
+    consent: ConfirmOptions,
     #[command(flatten)]
-    cluster: Place,
+    cluster: KubeOptions,
     #[command(flatten)]
-    api: Api,
+    api: ApiOptions,
 }
 
-pub(super) async fn run(command: Command) -> Result<Exit, Failure> {
+pub(super) async fn run(command: UninstallCommand) -> Result<Exit, CliError> {
     match command {
-        Command::Dns(Dns { dry_run, cluster }) => {
+        UninstallCommand::Dns(Dns { dry_run, cluster }) => {
             dns::uninstall(&cluster.open().await?, dry_run).await.map(|()| Exit::Done)
         }
-        Command::Kubernetes(arguments) => kubernetes(*arguments).await,
+        UninstallCommand::Kubernetes(arguments) => kubernetes(*arguments).await,
     }
 }
 
-async fn kubernetes(arguments: Kubernetes) -> Result<Exit, Failure> {
-    let Kubernetes { name, dry_run, keep_cluster, reason, consent, cluster, api } = arguments;
+async fn kubernetes(arguments: UninstallKubernetes) -> Result<Exit, CliError> {
+    let UninstallKubernetes { name, dry_run, keep_cluster, reason, consent, cluster, api } =
+        arguments;
     let cluster = cluster.open().await?;
-    let Place { namespace, release, .. } = &cluster.place;
+    let KubeOptions { namespace, release, .. } = &cluster.place;
     let is_installed = is_installed(&cluster, &name).await?;
     let (client, _) = api.open()?;
     if !is_installed {
@@ -108,7 +109,7 @@ async fn kubernetes(arguments: Kubernetes) -> Result<Exit, Failure> {
         (true, true) => print::note(&format!("Release `{namespace}/{release}` would go.")),
         (true, false) => {
             print::note("Its gateways let open connections end first.");
-            cluster.helm(&removal(namespace, release)).await?;
+            cluster.helm(&uninstall_args(namespace, release)).await?;
             print::note(&format!("Release `{namespace}/{release}` is gone."));
         }
     }
@@ -133,7 +134,11 @@ async fn kubernetes(arguments: Kubernetes) -> Result<Exit, Failure> {
 }
 
 /// Moves traffic away before the gateways go; what only this cluster has ends with it.
-async fn drain(client: &Client, name: &ClusterName, reason: Option<String>) -> Result<(), Failure> {
+async fn drain(
+    client: &RestClient,
+    name: &ClusterName,
+    reason: Option<String>,
+) -> Result<(), CliError> {
     let options = WriteOptions { reason, ..WriteOptions::default() };
     match client.drain(name, true, &options).await {
         Ok(_) => print::note(&format!("Cluster {name} is drained.")),
@@ -144,7 +149,10 @@ async fn drain(client: &Client, name: &ClusterName, reason: Option<String>) -> R
 }
 
 /// Whether the release is there, which must be that of this very cluster.
-pub(super) async fn is_installed(cluster: &Cluster, name: &ClusterName) -> Result<bool, Failure> {
+pub(super) async fn is_installed(
+    cluster: &KubeCluster,
+    name: &ClusterName,
+) -> Result<bool, CliError> {
     #[derive(Deserialize)]
     struct Release {
         name: String,
@@ -153,49 +161,49 @@ pub(super) async fn is_installed(cluster: &Cluster, name: &ClusterName) -> Resul
     struct Values {
         cluster: String,
     }
-    let Place { namespace, release, .. } = &cluster.place;
-    let unreadable = |error| Failure::failed(format!("what helm said cannot be read: {error}"));
+    let KubeOptions { namespace, release, .. } = &cluster.place;
+    let unreadable = |error| CliError::failed(format!("what helm said cannot be read: {error}"));
     let filter = format!("^{release}$");
-    let list = cluster.helm(&listing(namespace, &filter)).await?;
+    let list = cluster.helm(&list_args(namespace, &filter)).await?;
     let releases: Vec<Release> = serde_json::from_str(&list).map_err(unreadable)?;
     if !releases.iter().any(|it| it.name == *release) {
         return Ok(false);
     }
-    let values = cluster.helm(&settings(namespace, release)).await?;
+    let values = cluster.helm(&values_args(namespace, release)).await?;
     let values: Values = serde_json::from_str(&values).map_err(unreadable)?;
     if values.cluster != name.as_str() {
         let text =
             format!("this kubeconfig leads to cluster `{}`, not to `{name}`", values.cluster);
-        return Err(Failure::new(Exit::Conflict, text)
+        return Err(CliError::new(Exit::Conflict, text)
             .with_hint("name the right `--kubeconfig` or `--context`; nothing was changed"));
     }
     Ok(true)
 }
 
 /// The releases that `filter` fits, in whatever state they are.
-fn listing<'a>(namespace: &'a str, filter: &'a str) -> Vec<&'a str> {
-    let asked = ["list", "--namespace", namespace, "--filter", filter, "--output=json"];
+fn list_args<'a>(namespace: &'a str, filter: &'a str) -> Vec<&'a str> {
+    let base = ["list", "--namespace", namespace, "--filter", filter, "--output=json"];
     // Helm 3 lists only what is deployed or failed by itself, and Helm 4 has no `--all`.
     let states = ["--deployed", "--failed", "--pending", "--uninstalling"];
-    asked.into_iter().chain(states).collect()
+    base.into_iter().chain(states).collect()
 }
 
-fn settings<'a>(namespace: &'a str, release: &'a str) -> Vec<&'a str> {
+fn values_args<'a>(namespace: &'a str, release: &'a str) -> Vec<&'a str> {
     vec!["get", "values", release, "--namespace", namespace, "--output=json"]
 }
 
-fn removal<'a>(namespace: &'a str, release: &'a str) -> Vec<&'a str> {
+fn uninstall_args<'a>(namespace: &'a str, release: &'a str) -> Vec<&'a str> {
     vec!["uninstall", release, "--namespace", namespace, "--wait"]
 }
 
 /// Waits for the cluster's garbage collection, and takes off what it does not know: conditions on
 /// objects of other people.
-async fn until_clean(cluster: &Cluster) -> Result<(), Failure> {
+async fn until_clean(cluster: &KubeCluster) -> Result<(), CliError> {
     let began = Instant::now();
     loop {
-        let mut left = made::<Service>("service", cluster.all()).await?;
-        left.extend(made::<EndpointSlice>("endpointslice", cluster.all()).await?);
-        let imports = cluster.imports_or_exports("ServiceImport").await?;
+        let mut left = managed_objects::<Service>("service", cluster.all()).await?;
+        left.extend(managed_objects::<EndpointSlice>("endpointslice", cluster.all()).await?);
+        let imports = cluster.list_mcs("ServiceImport").await?;
         let imports = imports.map(|(_, imports)| imports).unwrap_or_default();
         left.extend(imports.iter().filter(|it| is_ours(&it.metadata)).map(|it| {
             format!("serviceimport {}/{}", it.namespace().unwrap_or_default(), it.name_any())
@@ -207,12 +215,12 @@ async fn until_clean(cluster: &Cluster) -> Result<(), Failure> {
         }
         if began.elapsed() > limits::UNINSTALL_CLEAN_MAX {
             let text = format!("what the agent made or wrote is still in {}", left.join(", "));
-            return Err(Failure::new(Exit::TimedOut, text).with_hint(
+            return Err(CliError::new(Exit::TimedOut, text).with_hint(
                 "is kube-controller-manager running, and no agent of another release? see them \
                  with kubectl",
             ));
         }
-        tokio::time::sleep(limits::INSTALL_LOOK_AGAIN).await;
+        tokio::time::sleep(limits::INSTALL_POLL_INTERVAL).await;
     }
 }
 
@@ -224,12 +232,12 @@ fn is_ours(metadata: &ObjectMeta) -> bool {
 }
 
 /// What the agent made of one kind.
-async fn made<K>(kind: &str, objects: Objects<K>) -> Result<Vec<String>, Failure>
+async fn managed_objects<K>(kind: &str, objects: Objects<K>) -> Result<Vec<String>, CliError>
 where
     K: Resource<DynamicType = ()> + Clone + DeserializeOwned + fmt::Debug,
 {
     let ours = ListParams::default().labels(&format!("{}={}", MANAGED_BY.0, MANAGED_BY.1));
-    let list = objects.list_metadata(&ours).await.map_err(refused)?;
+    let list = objects.list_metadata(&ours).await.map_err(kube_failure)?;
     let name = |it: PartialObjectMeta<K>| {
         format!("{kind} {}/{}", it.namespace().unwrap_or_default(), it.name_any())
     };

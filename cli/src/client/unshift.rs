@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use rialto_core::state::shift::{self, Ending};
+use rialto_core::state::shift::{self, UnshiftScope};
 use rialto_types::api::Precondition;
 use rialto_types::id::ServiceName;
 use rialto_types::object::Kind;
 use rialto_wire::client::WriteOptions;
 
-use super::Api;
-use super::apply::{Change, Done};
-use crate::failure::{Exit, Failure};
+use super::ApiOptions;
+use super::apply::{ChangeOptions, WriteBatch};
+use crate::failure::{CliError, Exit};
 use crate::print;
 
 /// End a shift: the service itself serves again, the nearest cluster first
@@ -27,12 +27,12 @@ pub(crate) struct Arguments {
     #[arg(long)]
     header: bool,
     #[command(flatten)]
-    options: Change,
+    options: ChangeOptions,
     #[command(flatten)]
-    api: Api,
+    api: ApiOptions,
 }
 
-pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
+pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let Arguments { service, header, options: change, api } = &arguments;
     let (client, printer) = api.open()?;
     let mut versions = BTreeMap::new();
@@ -45,9 +45,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
             routes.push(route);
         }
     }
-    let ending = if *header { Ending::ByHeader } else { Ending::All };
+    let ending = if *header { UnshiftScope::ByHeader } else { UnshiftScope::All };
     let unshift = shift::unshift(service, ending, &routes).map_err(|problem| {
-        Failure::failed(problem.detail).with_hint(problem.hint.unwrap_or_default())
+        CliError::failed(problem.detail).with_hint(problem.hint.unwrap_or_default())
     })?;
     for warning in &unshift.warnings {
         print::note(&format!("{} {warning}", print::label("warning")));
@@ -56,7 +56,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
         let what = if *header { "has no shift by header" } else { "is not shifted" };
         print::note(&format!("{service} {what}; nothing was changed"));
     }
-    let mut done = Done::default();
+    let mut results = WriteBatch::default();
     for (key, rest) in unshift.routes {
         let version = versions.get(&key).copied();
         let precondition = version.map_or(Precondition::None, Precondition::IfMatch);
@@ -65,7 +65,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
             Some(route) => client.put(route, &options).await?,
             None => client.delete(&key, &options).await?,
         };
-        done.written(&printer, key, written, change.dry_run)?;
+        results.record(&printer, key, written, change.dry_run)?;
     }
-    done.finish(&client, change, &printer).await
+    results.finish(&client, change, &printer).await
 }

@@ -5,22 +5,22 @@ use rialto_types::format::Format;
 use rialto_types::upgrade::Upgrade;
 use rialto_wire::client::WriteOptions;
 
-use super::Api;
-use crate::failure::{Exit, Failure};
-use crate::print::{self, Table};
+use super::ApiOptions;
+use crate::failure::{CliError, Exit};
+use crate::print::{self, TextTable};
 
 /// Say where an upgrade of the control plane stands, or finish it
 #[derive(Debug, clap::Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub(crate) struct Arguments {
     #[command(subcommand)]
-    change: Option<Change>,
+    change: Option<UpgradeCommand>,
     #[command(flatten)]
-    api: Api,
+    api: ApiOptions,
 }
 
 #[derive(Debug, clap::Subcommand)]
-enum Change {
+enum UpgradeCommand {
     Finish(Finish),
 }
 
@@ -37,12 +37,12 @@ struct Finish {
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
     #[command(flatten)]
-    api: Api,
+    api: ApiOptions,
 }
 
 /// A node calls the upgrade to its own release finished, and that may not be this command's.
 fn finished(upgrade: &Upgrade) -> &'static str {
-    match upgrade.newest < Format::OWN {
+    match upgrade.newest < Format::CURRENT {
         true => {
             "the node that answers runs an earlier release than this command; upgrade every node, \
              then run `rialto upgrade finish`"
@@ -51,23 +51,23 @@ fn finished(upgrade: &Upgrade) -> &'static str {
     }
 }
 
-pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
+pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     match arguments.change {
-        Some(Change::Finish(arguments)) => finish(arguments).await,
+        Some(UpgradeCommand::Finish(arguments)) => finish(arguments).await,
         None => show(&arguments.api).await,
     }
 }
 
-async fn show(api: &Api) -> Result<Exit, Failure> {
+async fn show(api: &ApiOptions) -> Result<Exit, CliError> {
     let (client, printer) = api.open()?;
     let upgrade = client.upgrade().await?;
-    printer.value(&upgrade, |_| standing(&upgrade))?;
+    printer.value(&upgrade, |_| render(&upgrade))?;
     print::warnings(&upgrade.warnings);
     Ok(Exit::Done)
 }
 
-fn standing(upgrade: &Upgrade) -> String {
-    let mut table = Table::new(&["MEMBER", "READS"]);
+fn render(upgrade: &Upgrade) -> String {
+    let mut table = TextTable::new(&["MEMBER", "READS"]);
     for member in &upgrade.members {
         let reads = member.reads.map(|format| format!("format {}", format.number()));
         table.row(vec![member.id.to_string(), reads.unwrap_or_else(|| "unknown".into())]);
@@ -80,7 +80,7 @@ fn standing(upgrade: &Upgrade) -> String {
     }
 }
 
-async fn finish(Finish { dry_run, reason, api }: Finish) -> Result<Exit, Failure> {
+async fn finish(Finish { dry_run, reason, api }: Finish) -> Result<Exit, CliError> {
     let (client, printer) = api.open()?;
     let options = WriteOptions { dry_run, reason, ..WriteOptions::default() };
     let upgrade = client.finish_upgrade(&options).await?;

@@ -32,15 +32,15 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
 
-use self::content::{CHECKSUM_HEADER, Checksum, Content};
-use super::http::{Connection, Failure, Url, Vantage};
+use self::content::{CHECKSUM_HEADER, Checksum, TestPayload};
+use super::http::{ClientOptions, DemoConnection, RequestFailure, Url};
 use super::{grpc, limits, messages};
 
 pub(crate) mod content;
 mod load;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum Service {
+pub(crate) enum BookstoreService {
     Productpage,
     Details,
     Reviews,
@@ -50,7 +50,7 @@ pub(crate) enum Service {
 /// Serve one part of the bookstore
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Arguments {
-    service: Service,
+    service: BookstoreService,
     #[arg(long)]
     listen: SocketAddr,
     #[arg(long, default_value = "v1")]
@@ -60,7 +60,7 @@ pub(crate) struct Arguments {
     #[arg(long)]
     instance: String,
     #[command(flatten)]
-    vantage: Vantage,
+    vantage: ClientOptions,
     #[arg(long, default_value = "http://details.books.svc.clusterset.local:9080/")]
     details: Url,
     #[arg(long, default_value = "http://reviews.books.svc.clusterset.local:9080/")]
@@ -74,7 +74,7 @@ pub(crate) const ABOUT_PATH: &str = "/about";
 
 const TRACE_HEADER: &str = "traceparent";
 
-type Body = BoxBody<Bytes, Infallible>;
+type ResponseBody = BoxBody<Bytes, Infallible>;
 
 /// Serves until SIGTERM, then ends the open requests.
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
@@ -83,9 +83,9 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
         TcpListener::bind(listen).await.with_context(|| format!("could not listen on {listen}"))?;
     let datagrams =
         UdpSocket::bind(listen).await.with_context(|| format!("no datagrams at {listen}"))?;
-    let told = arguments.clone();
+    let args = arguments.clone();
     tokio::spawn(messages::serve_datagrams(datagrams, move |caller| {
-        about(&told, caller).to_string()
+        about(&args, caller).to_string()
     }));
     let mut ended = signal(SignalKind::terminate()).context("could not wait for SIGTERM")?;
     serve(listener, arguments, async move {
@@ -124,7 +124,7 @@ fn serve_connection(
     let _ = stream.set_nodelay(true);
     let service = service_fn(move |request| {
         let arguments = Arc::clone(&arguments);
-        async move { Ok::<_, Infallible>(answer(&arguments, caller, request).await) }
+        async move { Ok::<_, Infallible>(handle(&arguments, caller, request).await) }
     });
     let mut server = auto::Builder::new(TokioExecutor::new());
     server.http1().timer(TokioTimer::new());
@@ -137,21 +137,21 @@ fn serve_connection(
     });
 }
 
-async fn answer(
+async fn handle(
     arguments: &Arguments,
     caller: SocketAddr,
     mut request: Request<Incoming>,
-) -> Response<Body> {
+) -> Response<ResponseBody> {
     if let Some(key) = request.headers().get("sec-websocket-key") {
         let accepted = messages::accept_key(key);
         let upgrade = hyper::upgrade::on(&mut request);
         tokio::spawn(messages::serve_websocket(upgrade, about(arguments, caller).to_string()));
-        return switched(accepted);
+        return upgrade_response(accepted);
     }
     let path = request.uri().path();
     if path == "/health" {
         let mut healthy = text(StatusCode::OK, "ok\n".to_owned(), "text/plain");
-        if let Some(load) = load::said().and_then(|load| load.parse().ok()) {
+        if let Some(load) = load::orca_report().and_then(|load| load.parse().ok()) {
             healthy.headers_mut().insert("endpoint-load-metrics", load);
         }
         return healthy;
@@ -160,27 +160,27 @@ async fn answer(
         return text(StatusCode::OK, include_str!("bookstore/live.html").to_owned(), "text/html");
     }
     if let Some(size) = path.strip_prefix("/bytes/") {
-        return bytes_of(size);
+        return download(size);
     }
     if request.headers().get("content-type").is_some_and(|kind| kind == grpc::CONTENT_TYPE) {
-        return called(&about(arguments, caller));
+        return grpc_response(&about(arguments, caller));
     }
     if ![Method::GET, Method::HEAD].contains(request.method()) {
         // Read, so that a client that sends a body sees it taken.
         let body = Limited::new(request.into_body(), limits::BODY_BYTES_MAX).collect().await;
         return match body {
             Ok(body) => {
-                let mut told = about(arguments, caller);
-                told["received_bytes"] = json!(body.to_bytes().len());
-                as_json(StatusCode::OK, &told)
+                let mut reply = about(arguments, caller);
+                reply["received_bytes"] = json!(body.to_bytes().len());
+                as_json(StatusCode::OK, &reply)
             }
             Err(_) => text(StatusCode::PAYLOAD_TOO_LARGE, "too large\n".to_owned(), "text/plain"),
         };
     }
-    let mut told = about(arguments, caller);
-    let called = match arguments.service {
+    let mut reply = about(arguments, caller);
+    let results = match arguments.service {
         _ if request.uri().path() == ABOUT_PATH => Vec::new(),
-        Service::Productpage => {
+        BookstoreService::Productpage => {
             let headers = request.headers();
             let (details, reviews) = tokio::join!(
                 call(&arguments.details, arguments.vantage, headers),
@@ -188,28 +188,30 @@ async fn answer(
             );
             vec![("details", details), ("reviews", reviews)]
         }
-        Service::Reviews if arguments.version != "v1" => {
+        BookstoreService::Reviews if arguments.version != "v1" => {
             vec![("ratings", call(&arguments.ratings, arguments.vantage, request.headers()).await)]
         }
-        Service::Details | Service::Reviews | Service::Ratings => Vec::new(),
+        BookstoreService::Details | BookstoreService::Reviews | BookstoreService::Ratings => {
+            Vec::new()
+        }
     };
-    add_content(arguments, &mut told);
+    add_content(arguments, &mut reply);
     let mut status = StatusCode::OK;
-    for (name, result) in called {
-        told[name] = result.unwrap_or_else(|failure| {
+    for (name, result) in results {
+        reply[name] = result.unwrap_or_else(|failure| {
             status = StatusCode::BAD_GATEWAY;
             json!({ "failed": failure })
         });
     }
-    as_json(status, &told)
+    as_json(status, &reply)
 }
 
 fn about(arguments: &Arguments, caller: SocketAddr) -> Value {
     let service = match arguments.service {
-        Service::Productpage => "productpage",
-        Service::Details => "details",
-        Service::Reviews => "reviews",
-        Service::Ratings => "ratings",
+        BookstoreService::Productpage => "productpage",
+        BookstoreService::Details => "details",
+        BookstoreService::Reviews => "reviews",
+        BookstoreService::Ratings => "ratings",
     };
     json!({
         "service": service,
@@ -220,43 +222,47 @@ fn about(arguments: &Arguments, caller: SocketAddr) -> Value {
     })
 }
 
-fn add_content(arguments: &Arguments, told: &mut Value) {
+fn add_content(arguments: &Arguments, reply: &mut Value) {
     match arguments.service {
-        Service::Productpage => told["title"] = json!("The Comedy of Errors"),
-        Service::Details => told["author"] = json!("William Shakespeare"),
-        Service::Reviews => told["text"] = json!("An extremely entertaining play."),
-        Service::Ratings => told["stars"] = json!([5, 4]),
+        BookstoreService::Productpage => reply["title"] = json!("The Comedy of Errors"),
+        BookstoreService::Details => reply["author"] = json!("William Shakespeare"),
+        BookstoreService::Reviews => reply["text"] = json!("An extremely entertaining play."),
+        BookstoreService::Ratings => reply["stars"] = json!([5, 4]),
     }
-    if arguments.service == Service::Reviews {
+    if arguments.service == BookstoreService::Reviews {
         match arguments.version.as_str() {
-            "v2" => told["color"] = json!("black"),
-            "v3" => told["color"] = json!("red"),
+            "v2" => reply["color"] = json!("black"),
+            "v3" => reply["color"] = json!("red"),
             _ => {}
         }
     }
 }
 
-async fn call(url: &Url, vantage: Vantage, headers: &HeaderMap) -> Result<Value, Failure> {
+async fn call(
+    url: &Url,
+    vantage: ClientOptions,
+    headers: &HeaderMap,
+) -> Result<Value, RequestFailure> {
     let trace = headers.get(TRACE_HEADER).and_then(|value| value.to_str().ok());
     let headers: Vec<_> = trace.map(|trace| (TRACE_HEADER, trace.to_owned())).into_iter().collect();
     let exchange = async {
-        let response = Connection::open(url, vantage).await?.get(url, &headers).await?;
+        let response = DemoConnection::open(url, vantage).await?.get(url, &headers).await?;
         if response.status().as_u16() >= 400 {
-            return Err(Failure::Status);
+            return Err(RequestFailure::Status);
         }
         let body = Limited::new(response.into_body(), limits::BODY_BYTES_MAX).collect().await;
-        let body = body.map_err(|_| Failure::CutShort)?.to_bytes();
-        serde_json::from_slice(&body).map_err(|_| Failure::WrongBytes)
+        let body = body.map_err(|_| RequestFailure::CutShort)?.to_bytes();
+        serde_json::from_slice(&body).map_err(|_| RequestFailure::WrongBytes)
     };
-    timeout(limits::REQUEST_TIMEOUT, exchange).await.unwrap_or(Err(Failure::Timeout))
+    timeout(limits::REQUEST_TIMEOUT, exchange).await.unwrap_or(Err(RequestFailure::Timeout))
 }
 
-fn bytes_of(size: &str) -> Response<Body> {
+fn download(size: &str) -> Response<ResponseBody> {
     let Some(size) = size.parse().ok().filter(|size| *size <= limits::DOWNLOAD_BYTES_MAX) else {
-        let told = format!("ask for at most {} bytes\n", limits::DOWNLOAD_BYTES_MAX);
-        return text(StatusCode::BAD_REQUEST, told, "text/plain");
+        let reply = format!("ask for at most {} bytes\n", limits::DOWNLOAD_BYTES_MAX);
+        return text(StatusCode::BAD_REQUEST, reply, "text/plain");
     };
-    let chunks = Content::new(size).map(|chunk| Ok(Frame::data(chunk)));
+    let chunks = TestPayload::new(size).map(|chunk| Ok(Frame::data(chunk)));
     let mut response = Response::new(StreamBody::new(stream::iter(chunks)).boxed());
     let headers = response.headers_mut();
     let checksum = format!("{:016x}", Checksum::of_content(size));
@@ -266,7 +272,7 @@ fn bytes_of(size: &str) -> Response<Body> {
 }
 
 /// From here on the connection is a WebSocket.
-fn switched(accepted: http::HeaderValue) -> Response<Body> {
+fn upgrade_response(accepted: http::HeaderValue) -> Response<ResponseBody> {
     let mut response = Response::new(Full::default().boxed());
     *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
     let headers = response.headers_mut();
@@ -277,21 +283,21 @@ fn switched(accepted: http::HeaderValue) -> Response<Body> {
 }
 
 /// The answer to a call of gRPC, with the status behind it.
-fn called(told: &Value) -> Response<Body> {
+fn grpc_response(reply: &Value) -> Response<ResponseBody> {
     let mut trailers = HeaderMap::new();
     trailers.insert("grpc-status", 0.into());
-    let frames = [Frame::data(grpc::encode(&told.to_string())), Frame::trailers(trailers)];
+    let frames = [Frame::data(grpc::encode(&reply.to_string())), Frame::trailers(trailers)];
     let mut response = Response::new(StreamBody::new(stream::iter(frames.map(Ok))).boxed());
     let content_type = http::HeaderValue::from_static(grpc::CONTENT_TYPE);
     response.headers_mut().insert("content-type", content_type);
     response
 }
 
-fn as_json(status: StatusCode, value: &Value) -> Response<Body> {
+fn as_json(status: StatusCode, value: &Value) -> Response<ResponseBody> {
     text(status, format!("{value}\n"), "application/json")
 }
 
-fn text(status: StatusCode, body: String, content_type: &'static str) -> Response<Body> {
+fn text(status: StatusCode, body: String, content_type: &'static str) -> Response<ResponseBody> {
     let mut response = Response::new(Full::new(Bytes::from(body)).boxed());
     *response.status_mut() = status;
     let value = http::HeaderValue::from_static(content_type);

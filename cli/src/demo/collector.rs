@@ -16,32 +16,28 @@ use super::plan::Network;
 
 /// Carries what the gateways send to a collector outside of their networks
 #[derive(Debug, clap::Args)]
-pub(crate) struct Outside {
+pub(crate) struct RelayArgs {
     collector: SocketAddr,
 }
 
 /// As a gateway's settings have it.
-pub(crate) fn endpoint(collector: SocketAddr, network: Network, folder: &Path) -> String {
+pub(crate) fn endpoint(collector: SocketAddr, network: Network, dir: &Path) -> String {
     match network {
         Network::Loopback => format!("http://{collector}"),
-        Network::Namespaces => format!("unix:{}", socket(folder).display()),
+        Network::Namespaces => format!("unix:{}", socket(dir).display()),
     }
 }
 
-fn socket(folder: &Path) -> PathBuf {
-    folder.join("collector.sock")
+fn socket(dir: &Path) -> PathBuf {
+    dir.join("collector.sock")
 }
 
 /// Must be called before this process leaves the host's network. The child ends with this process,
 /// by the end of its input.
-pub(crate) fn stay_outside(
-    file: &Path,
-    folder: &Path,
-    collector: SocketAddr,
-) -> anyhow::Result<Child> {
+pub(crate) fn spawn_relay(file: &Path, dir: &Path, collector: SocketAddr) -> anyhow::Result<Child> {
     Command::new(file)
         .args(["demo", "outside", "--folder"])
-        .arg(folder)
+        .arg(dir)
         .arg(collector.to_string())
         .stdin(Stdio::piped())
         // Ctrl-C is not for it: gateways tell of their last requests when they stop.
@@ -51,10 +47,10 @@ pub(crate) fn stay_outside(
 }
 
 /// Until the demo has ended.
-pub(crate) fn carry(folder: &Path, arguments: &Outside) -> anyhow::Result<()> {
+pub(crate) fn run_relay(dir: &Path, arguments: &RelayArgs) -> anyhow::Result<()> {
     let runtime = super::runtime()?;
     let collector = arguments.collector;
-    let path = socket(folder);
+    let path = socket(dir);
     let listener = {
         let _inside = runtime.enter();
         UnixListener::bind(&path).with_context(|| format!("could not bind `{}`", path.display()))?

@@ -17,7 +17,7 @@ use super::limits;
 use super::process::Supervisor;
 
 #[derive(Clone, Debug, Serialize, Deserialize, clap::Subcommand)]
-pub(crate) enum Request {
+pub(crate) enum ProcessRequest {
     /// Show the processes of the demo
     Ps,
     /// Kill a process with SIGKILL, as a crash does
@@ -38,46 +38,46 @@ pub(crate) enum Request {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-enum Reply {
+enum ProcessReply {
     Done(String),
     Refused(String),
 }
 
 /// Asks the running demo and returns what to print.
-pub(crate) fn ask(folder: &Path, request: &Request) -> anyhow::Result<String> {
-    super::running::Running::find(folder)?;
-    let mut stream = BlockingStream::connect(socket_path(folder))
+pub(crate) fn send(dir: &Path, request: &ProcessRequest) -> anyhow::Result<String> {
+    super::running::RunningDemo::find(dir)?;
+    let mut stream = BlockingStream::connect(socket_path(dir))
         .context("the demo takes no commands; it may still be starting")?;
     stream
-        .set_read_timeout(Some(limits::COMMAND_ANSWER_TIMEOUT))
+        .set_read_timeout(Some(limits::COMMAND_REPLY_TIMEOUT))
         .context("could not set a timeout")?;
     writeln!(stream, "{}", serde_json::to_string(request)?).context("could not ask the demo")?;
     let mut line = String::new();
     BufReader::new(stream).read_line(&mut line).context("the demo did not answer")?;
     match serde_json::from_str(&line).context("the demo's answer could not be read")? {
-        Reply::Done(text) => Ok(text),
-        Reply::Refused(reason) => bail!("{reason}"),
+        ProcessReply::Done(text) => Ok(text),
+        ProcessReply::Refused(reason) => bail!("{reason}"),
     }
 }
 
 /// Answers commands, one after the other, until the future is dropped.
-pub(crate) async fn answer_all(
+pub(crate) async fn serve(
     listener: UnixListener,
     supervisor: &mut Supervisor,
 ) -> anyhow::Result<()> {
     loop {
         let (stream, _) = listener.accept().await.context("could not take a command")?;
         // A client that is gone or writes nonsense harms itself alone.
-        let _ = answer(BufStream::new(stream), supervisor).await;
+        let _ = handle_connection(BufStream::new(stream), supervisor).await;
     }
 }
 
-pub(crate) fn listen(folder: &Path) -> anyhow::Result<UnixListener> {
-    let path = socket_path(folder);
+pub(crate) fn listen(dir: &Path) -> anyhow::Result<UnixListener> {
+    let path = socket_path(dir);
     UnixListener::bind(&path).with_context(|| format!("could not bind `{}`", path.display()))
 }
 
-async fn answer(
+async fn handle_connection(
     mut stream: BufStream<UnixStream>,
     supervisor: &mut Supervisor,
 ) -> anyhow::Result<()> {
@@ -85,30 +85,31 @@ async fn answer(
     let mut bounded = (&mut stream).take(limits::COMMAND_BYTES_MAX as u64);
     timeout(limits::COMMAND_READ_TIMEOUT, bounded.read_line(&mut line)).await??;
     let reply = match serde_json::from_str(&line) {
-        Ok(request) => obey(&request, supervisor).await,
+        Ok(request) => execute(&request, supervisor).await,
         Err(error) => Err(error).context("the command could not be read"),
     };
-    let reply = reply.map_or_else(|error| Reply::Refused(format!("{error:#}")), Reply::Done);
+    let reply =
+        reply.map_or_else(|error| ProcessReply::Refused(format!("{error:#}")), ProcessReply::Done);
     stream.write_all(format!("{}\n", serde_json::to_string(&reply)?).as_bytes()).await?;
     stream.flush().await?;
     Ok(())
 }
 
-async fn obey(request: &Request, supervisor: &mut Supervisor) -> anyhow::Result<String> {
+async fn execute(request: &ProcessRequest, supervisor: &mut Supervisor) -> anyhow::Result<String> {
     match request {
-        Request::Ps => Ok(table(supervisor)),
-        Request::Kill { name } => {
+        ProcessRequest::Ps => Ok(table(supervisor)),
+        ProcessRequest::Kill { name } => {
             supervisor.kill(name).await?;
             Ok(format!("killed {name}; start it again with `rialto demo start {name}`\n"))
         }
-        Request::Stop { name } => {
+        ProcessRequest::Stop { name } => {
             let status = supervisor.stop(name).await?;
             Ok(format!("{name} ended ({status}); start it again with `rialto demo start {name}`\n"))
         }
-        Request::Start { name } => {
+        ProcessRequest::Start { name } => {
             let begun = tokio::time::Instant::now();
             // Others may be needed for it, which can be started only after this answer.
-            let started = timeout(limits::START_AGAIN_TIMEOUT, supervisor.start_again(name));
+            let started = timeout(limits::RESTART_TIMEOUT, supervisor.restart(name));
             let Ok(served) = started.await else {
                 return Ok(format!("{name} runs, but does not serve yet; its log says why\n"));
             };
@@ -128,8 +129,8 @@ fn table(supervisor: &mut Supervisor) -> String {
     text
 }
 
-fn socket_path(folder: &Path) -> PathBuf {
-    folder.join("demo.sock")
+fn socket_path(dir: &Path) -> PathBuf {
+    dir.join("demo.sock")
 }
 
 #[cfg(test)]

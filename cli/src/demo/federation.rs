@@ -15,52 +15,53 @@ use anyhow::{Context as _, bail};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
+use super::cli_runner::CliRunner;
+use super::config_files::{Files, NAMESPACE, bridge_name, cluster_resource, gateway_id};
 use super::limits;
 use super::link;
-use super::load::report::Report;
+use super::load::report::LoadReport;
 use super::namespaces::{HUB, Namespaces};
 use super::plan::{
-    App, BOOKSTORE_PORT, BRIDGE_HOSTS, Network, Place, Plan, Site, WORKLOADS, Workload, link_hosts,
+    AddressPlan, App, BOOKSTORE_PORT, BRIDGE_HOSTS, DemoSite, Network, NetworkLocation, WORKLOADS,
+    Workload, link_hosts,
 };
-use super::process::{Ready, Spec, Supervisor};
-use super::settings::{Files, NAMESPACE, bridge_name, cluster_resource, gateway_id};
-use super::verb::Verbs;
+use super::process::{ProcessSpec, ReadinessProbe, Supervisor};
 
 /// Everything that a step of the story acts on.
 #[derive(Debug)]
-pub(crate) struct Federation {
-    pub(crate) plan: Plan,
+pub(crate) struct DemoFederation {
+    pub(crate) plan: AddressPlan,
     pub(crate) supervisor: Supervisor,
-    pub(crate) verbs: Verbs,
+    pub(crate) cli: CliRunner,
     pub(crate) files: Files,
-    folder: PathBuf,
+    dir: PathBuf,
     loads: u32,
 }
 
-impl Federation {
+impl DemoFederation {
     pub(crate) fn new(
         file: PathBuf,
-        folder: &Path,
-        plan: Plan,
+        dir: &Path,
+        plan: AddressPlan,
         namespaces: Option<Namespaces>,
         server: SocketAddr,
     ) -> anyhow::Result<Self> {
-        let files = Files::new(folder);
-        let verbs = Verbs { file: file.clone(), server, token: files.admin_token() };
-        let supervisor = Supervisor::new(file, folder, namespaces)?;
-        Ok(Self { plan, supervisor, verbs, files, folder: folder.to_owned(), loads: 0 })
+        let files = Files::new(dir);
+        let cli = CliRunner { exe: file.clone(), server, token: files.admin_token() };
+        let supervisor = Supervisor::new(file, dir, namespaces)?;
+        Ok(Self { plan, supervisor, cli, files, dir: dir.to_owned(), loads: 0 })
     }
 
     pub(crate) async fn start_link(&mut self, seed: u64) -> anyhow::Result<()> {
         if self.plan.network == Network::Loopback {
             return Ok(());
         }
-        let arguments = ["demo", "switch", "--folder", &self.folder.display().to_string()];
-        let mut spec = Spec::new(
+        let arguments = ["demo", "switch", "--folder", &self.dir.display().to_string()];
+        let mut spec = ProcessSpec::new(
             "link",
-            &Place::node(Site::Control),
+            &NetworkLocation::node(DemoSite::Control),
             &arguments,
-            Ready::Line(link::READY_LINE.to_owned()),
+            ReadinessProbe::Line(link::READY_LINE.to_owned()),
         );
         spec.arguments.extend(["--seed".to_owned(), seed.to_string()]);
         spec.network = HUB.to_owned();
@@ -69,10 +70,10 @@ impl Federation {
 
     pub(crate) fn change_link(
         &self,
-        between: (Site, Site),
-        change: link::control::Change,
+        between: (DemoSite, DemoSite),
+        change: link::control::LinkChange,
     ) -> anyhow::Result<()> {
-        link::control::change_link(&self.folder, between, change)?;
+        link::control::change_link(&self.dir, between, change)?;
         Ok(())
     }
 
@@ -84,22 +85,22 @@ impl Federation {
             }
         }
         self.start_bridges().await?;
-        for site in Site::CLUSTERS {
+        for site in DemoSite::CLUSTERS {
             self.join_cluster(site).await?;
         }
-        for site in Site::CLUSTERS {
+        for site in DemoSite::CLUSTERS {
             self.start_edge(site).await?;
         }
         let names: Vec<_> = self.supervisor.names().map(str::to_owned).collect();
         for name in names {
             self.supervisor.ready(&name).await?;
         }
-        for site in Site::CLUSTERS {
+        for site in DemoSite::CLUSTERS {
             for service in ["productpage", "details", "reviews", "ratings"] {
-                self.until_answered(site, service).await?;
+                self.wait_for_service(site, service).await?;
             }
         }
-        self.verbs.must(&["shift", "books/reviews", "reviews-v1=100", "--wait"]).await?;
+        self.cli.run_ok(&["shift", "books/reviews", "reviews-v1=100", "--wait"]).await?;
         Ok(())
     }
 
@@ -108,38 +109,39 @@ impl Federation {
             let name = bridge_name(host);
             self.files.write_bridge(self.plan, host)?;
             if host != BRIDGE_HOSTS[0] {
-                let token = self.verbs.must(&["join", "token", "--member"]).await?;
+                let token = self.cli.run_ok(&["join", "token", "--member"]).await?;
                 self.write_token(&name, &token)?;
             }
-            let admin = Ready::Http(self.plan.bridge_admin(host), "/readyz".to_owned());
-            let spec = self.server("bridge", &name, Site::Control, admin);
+            let admin = ReadinessProbe::Http(self.plan.bridge_admin(host), "/readyz".to_owned());
+            let spec = self.server("bridge", &name, DemoSite::Control, admin);
             self.supervisor.start(spec).await?;
         }
         Ok(())
     }
 
-    async fn join_cluster(&mut self, site: Site) -> anyhow::Result<()> {
+    async fn join_cluster(&mut self, site: DemoSite) -> anyhow::Result<()> {
         let resource = cluster_resource(site, self.plan);
         self.apply(site.name(), &resource, &[]).await?;
-        let token = self.verbs.must(&["join", "token", "--cluster", site.name()]).await?;
+        let token = self.cli.run_ok(&["join", "token", "--cluster", site.name()]).await?;
         self.write_token(site.name(), &token)?;
         self.files.write_agent(self.plan, site)?;
         let name = format!("{site}.agent");
-        let admin = Ready::Http(self.plan.agent_admin(site), "/readyz".to_owned());
+        let admin = ReadinessProbe::Http(self.plan.agent_admin(site), "/readyz".to_owned());
         let spec = self.server("agent", &name, site, admin);
         self.supervisor.launch(spec)
     }
 
-    async fn start_edge(&mut self, site: Site) -> anyhow::Result<()> {
+    async fn start_edge(&mut self, site: DemoSite) -> anyhow::Result<()> {
         self.supervisor.ready(&format!("{site}.agent")).await?;
         self.files.write_dns(self.plan, site)?;
-        let admin = Ready::Http(self.plan.dns_admin(site), "/readyz".to_owned());
+        let admin = ReadinessProbe::Http(self.plan.dns_admin(site), "/readyz".to_owned());
         let spec = self.server("dns", &format!("{site}.dns"), site, admin);
         self.supervisor.launch(spec)?;
         for host in link_hosts(site) {
             self.files.write_gateway(self.plan, site, *host)?;
             let name = format!("{site}.{}", gateway_id(*host));
-            let admin = Ready::Http(self.plan.gateway_admin(site, *host), "/readyz".to_owned());
+            let admin =
+                ReadinessProbe::Http(self.plan.gateway_admin(site, *host), "/readyz".to_owned());
             let spec = self.server("gateway", &name, site, admin);
             self.supervisor.launch(spec)?;
         }
@@ -147,9 +149,20 @@ impl Federation {
     }
 
     /// A server of ours, with the settings of its name.
-    pub(crate) fn server(&self, part: &str, name: &str, site: Site, ready: Ready) -> Spec {
-        let settings = self.files.settings(name).display().to_string();
-        let mut spec = Spec::new(name, &Place::node(site), &[part, "--config", &settings], ready);
+    pub(crate) fn server(
+        &self,
+        component: &str,
+        name: &str,
+        site: DemoSite,
+        ready: ReadinessProbe,
+    ) -> ProcessSpec {
+        let config = self.files.config(name).display().to_string();
+        let mut spec = ProcessSpec::new(
+            name,
+            &NetworkLocation::node(site),
+            &[component, "--config", &config],
+            ready,
+        );
         // Servers use no names; the host's own resolver files are as good.
         spec.resolver_of = None;
         spec
@@ -157,8 +170,8 @@ impl Federation {
 
     fn write_token(&self, name: &str, token: &str) -> anyhow::Result<()> {
         let path = self.files.join_token(name);
-        let folder = path.parent().expect("tokens are in a folder");
-        fs::create_dir_all(folder).context("could not make the folder for tokens")?;
+        let dir = path.parent().expect("tokens are in a folder");
+        fs::create_dir_all(dir).context("could not make the folder for tokens")?;
         fs::write(&path, token).with_context(|| format!("could not write `{}`", path.display()))
     }
 
@@ -171,13 +184,13 @@ impl Federation {
         let path = self.files.write_resources(name, resource)?.display().to_string();
         let mut arguments = vec!["apply", "-f", &path];
         arguments.extend(options);
-        self.verbs.must(&arguments).await
+        self.cli.run_ok(&arguments).await
     }
 
     /// Waits until a cluster's client gets a good answer from a service.
-    pub(crate) async fn until_answered(
+    pub(crate) async fn wait_for_service(
         &self,
-        site: Site,
+        site: DemoSite,
         service: &str,
     ) -> anyhow::Result<Duration> {
         let begun = Instant::now();
@@ -187,7 +200,7 @@ impl Federation {
             if report.good == 1 {
                 return Ok(begun.elapsed());
             }
-            if begun.elapsed() > limits::FIRST_ANSWER_TIMEOUT {
+            if begun.elapsed() > limits::FIRST_RESPONSE_TIMEOUT {
                 bail!("`{service}` does not answer in `{site}`: {:?}", report.failed);
             }
             sleep(limits::RETRY_DELAY).await;
@@ -197,17 +210,17 @@ impl Federation {
     /// A load from a workload of a cluster, to its end.
     pub(crate) async fn load(
         &self,
-        site: Site,
+        site: DemoSite,
         workload: &str,
         url: &str,
         options: &[&str],
-    ) -> anyhow::Result<Report> {
-        let vantage = self.vantage(site, workload)?;
-        let place = Place::workload(site, workload);
-        let file = self.verbs.file.display().to_string();
+    ) -> anyhow::Result<LoadReport> {
+        let client_args = self.client_args(site, workload)?;
+        let place = NetworkLocation::workload(site, workload);
+        let file = self.cli.exe.display().to_string();
         let mut command = vec![file.as_str(), "demo", "load", url];
         command.extend(options);
-        command.extend(vantage.iter().map(String::as_str));
+        command.extend(client_args.iter().map(String::as_str));
         let output = self.run_at(&place, &command).await?;
         serde_json::from_str(&output).context("the load gave no report")
     }
@@ -215,23 +228,28 @@ impl Federation {
     /// Starts a load that goes on until `end_load`.
     pub(crate) fn begin_load(
         &mut self,
-        site: Site,
+        site: DemoSite,
         workload: &str,
         url: &str,
         options: &[&str],
     ) -> anyhow::Result<String> {
         self.loads += 1;
         let name = format!("load-{}", self.loads);
-        let vantage = self.vantage(site, workload)?;
+        let client_args = self.client_args(site, workload)?;
         let mut arguments = vec!["demo", "load", url];
         arguments.extend(options);
-        arguments.extend(vantage.iter().map(String::as_str));
-        let place = Place::workload(site, workload);
-        self.supervisor.launch(Spec::new(&name, &place, &arguments, Ready::AtOnce))?;
+        arguments.extend(client_args.iter().map(String::as_str));
+        let place = NetworkLocation::workload(site, workload);
+        self.supervisor.launch(ProcessSpec::new(
+            &name,
+            &place,
+            &arguments,
+            ReadinessProbe::Immediate,
+        ))?;
         Ok(name)
     }
 
-    pub(crate) async fn end_load(&mut self, name: &str) -> anyhow::Result<Report> {
+    pub(crate) async fn end_load(&mut self, name: &str) -> anyhow::Result<LoadReport> {
         self.supervisor.stop(name).await?;
         let log = self.supervisor.log_of(name)?;
         let report = log.lines().rev().find_map(|line| serde_json::from_str(line).ok());
@@ -240,7 +258,7 @@ impl Federation {
     }
 
     /// What a client needs where the network does not place it.
-    fn vantage(&self, site: Site, workload: &str) -> anyhow::Result<Vec<String>> {
+    fn client_args(&self, site: DemoSite, workload: &str) -> anyhow::Result<Vec<String>> {
         if self.plan.network == Network::Namespaces {
             return Ok(Vec::new());
         }
@@ -252,7 +270,11 @@ impl Federation {
     }
 
     /// Runs any program at a place and gives its standard output.
-    pub(crate) async fn run_at(&self, place: &Place, command: &[&str]) -> anyhow::Result<String> {
+    pub(crate) async fn run_at(
+        &self,
+        place: &NetworkLocation,
+        command: &[&str],
+    ) -> anyhow::Result<String> {
         let running = self
             .supervisor
             .command_at(&place.to_string(), Some(place.site))
@@ -300,7 +322,7 @@ pub(crate) fn reviews_policy() -> Value {
 pub(crate) const REVIEWS_POLICY: &str = "reviews-callers";
 
 /// How a workload's server is started, if it has one.
-fn app_spec(workload: &Workload, plan: Plan) -> Option<Spec> {
+fn app_spec(workload: &Workload, plan: AddressPlan) -> Option<ProcessSpec> {
     let (service, version) = match workload.app {
         App::ProductPage => ("productpage", "v1"),
         App::Details => ("details", "v1"),
@@ -308,7 +330,7 @@ fn app_spec(workload: &Workload, plan: Plan) -> Option<Spec> {
         App::Ratings => ("ratings", "v1"),
         App::Console | App::Client => return None,
     };
-    let place = Place::workload(workload.site, workload.name);
+    let place = NetworkLocation::workload(workload.site, workload.name);
     let address = plan.workload(workload.site, workload.host);
     let listen = SocketAddr::from((address, BOOKSTORE_PORT));
     let (listen_text, source, resolver) =
@@ -320,5 +342,10 @@ fn app_spec(workload: &Workload, plan: Plan) -> Option<Spec> {
         arguments.extend(["--source", &source, "--resolver", &resolver]);
     }
     let name = place.to_string();
-    Some(Spec::new(&name, &place, &arguments, Ready::Http(listen, "/health".to_owned())))
+    Some(ProcessSpec::new(
+        &name,
+        &place,
+        &arguments,
+        ReadinessProbe::Http(listen, "/health".to_owned()),
+    ))
 }

@@ -14,11 +14,11 @@ use super::limits;
 /// Carries connections until the future is dropped, and ends them with it.
 pub(crate) async fn forward(listener: TcpListener, bridges: Vec<SocketAddr>) {
     let bridges: Arc<[SocketAddr]> = bridges.into();
-    let room = Arc::new(Semaphore::new(limits::FORWARD_CONNECTIONS_MAX));
+    let limit = Arc::new(Semaphore::new(limits::FORWARD_CONNECTIONS_MAX));
     let mut connections = JoinSet::new();
     loop {
         while connections.try_join_next().is_some() {}
-        let permit = Arc::clone(&room).acquire_owned().await;
+        let permit = Arc::clone(&limit).acquire_owned().await;
         let Ok((mut outside, _)) = listener.accept().await else {
             // Out of descriptors; those in use will be given back.
             tokio::time::sleep(limits::FORWARD_ACCEPT_DELAY).await;

@@ -42,7 +42,7 @@ impl FromStr for Url {
 
 /// Where a client's connections come from and who tells it addresses.
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
-pub(crate) struct Vantage {
+pub(crate) struct ClientOptions {
     /// The source address of connections, where the network does not give the right one
     #[arg(long)]
     pub(crate) source: Option<Ipv4Addr>,
@@ -56,7 +56,7 @@ pub(crate) struct Vantage {
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
 )]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum Failure {
+pub(crate) enum RequestFailure {
     /// The name has no address.
     Name,
     /// No connection; the request was never sent.
@@ -72,7 +72,7 @@ pub(crate) enum Failure {
     WrongBytes,
 }
 
-impl Failure {
+impl RequestFailure {
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Name => "name",
@@ -87,15 +87,16 @@ impl Failure {
 }
 
 #[derive(Debug)]
-pub(crate) enum Connection {
+pub(crate) enum DemoConnection {
     Http1(http1::SendRequest<Full<Bytes>>),
     Http2(http2::SendRequest<Full<Bytes>>),
 }
 
-impl Connection {
-    pub(crate) async fn open(url: &Url, vantage: Vantage) -> Result<Self, Failure> {
+impl DemoConnection {
+    pub(crate) async fn open(url: &Url, vantage: ClientOptions) -> Result<Self, RequestFailure> {
         let stream = TokioIo::new(connect(url, vantage).await?);
-        let (sender, connection) = http1::handshake(stream).await.map_err(|_| Failure::Connect)?;
+        let (sender, connection) =
+            http1::handshake(stream).await.map_err(|_| RequestFailure::Connect)?;
         // Ends when the sender is dropped or the peer closes.
         tokio::spawn(async move {
             let _ = connection.await;
@@ -104,10 +105,13 @@ impl Connection {
     }
 
     /// For calls of gRPC.
-    pub(crate) async fn open_http2(url: &Url, vantage: Vantage) -> Result<Self, Failure> {
+    pub(crate) async fn open_http2(
+        url: &Url,
+        vantage: ClientOptions,
+    ) -> Result<Self, RequestFailure> {
         let stream = TokioIo::new(connect(url, vantage).await?);
         let handshake = http2::handshake(TokioExecutor::new(), stream);
-        let (sender, connection) = handshake.await.map_err(|_| Failure::Connect)?;
+        let (sender, connection) = handshake.await.map_err(|_| RequestFailure::Connect)?;
         tokio::spawn(async move {
             let _ = connection.await;
         });
@@ -120,17 +124,17 @@ impl Connection {
         &mut self,
         url: &Url,
         headers: &[(&'static str, String)],
-    ) -> Result<Response<Incoming>, Failure> {
+    ) -> Result<Response<Incoming>, RequestFailure> {
         let (host, port, path) = (&url.host, url.port, &url.path);
-        let answered = match self {
+        let response = match self {
             Self::Http1(sender) => {
                 let mut request = Request::get(path).header("host", format!("{host}:{port}"));
                 for (name, value) in headers {
                     request = request.header(*name, value);
                 }
-                let request = request.body(Full::default()).map_err(|_| Failure::Connect)?;
+                let request = request.body(Full::default()).map_err(|_| RequestFailure::Connect)?;
                 // A kept connection that the server has closed was never sent the request.
-                sender.ready().await.map_err(|_| Failure::Connect)?;
+                sender.ready().await.map_err(|_| RequestFailure::Connect)?;
                 sender.send_request(request).await
             }
             Self::Http2(sender) => {
@@ -138,28 +142,35 @@ impl Connection {
                     .header("content-type", grpc::CONTENT_TYPE)
                     .header("te", "trailers")
                     .body(Full::new(grpc::encode("")))
-                    .map_err(|_| Failure::Connect)?;
-                sender.ready().await.map_err(|_| Failure::Connect)?;
+                    .map_err(|_| RequestFailure::Connect)?;
+                sender.ready().await.map_err(|_| RequestFailure::Connect)?;
                 sender.send_request(request).await
             }
         };
-        answered
-            .map_err(|error| if error.is_canceled() { Failure::Connect } else { Failure::NoAnswer })
+        response.map_err(|error| {
+            if error.is_canceled() { RequestFailure::Connect } else { RequestFailure::NoAnswer }
+        })
     }
 }
 
-pub(crate) async fn address_of(url: &Url, vantage: Vantage) -> Result<IpAddr, Failure> {
+pub(crate) async fn address_of(
+    url: &Url,
+    vantage: ClientOptions,
+) -> Result<IpAddr, RequestFailure> {
     if let Ok(address) = url.host.parse() {
         return Ok(address);
     }
     let resolved = resolve(&url.host, vantage.resolver).await;
     resolved.map_err(|error| match error {
-        resolve::Error::Timeout => Failure::Timeout,
-        resolve::Error::Unknown | resolve::Error::Broken(_) => Failure::Name,
+        resolve::Error::Timeout => RequestFailure::Timeout,
+        resolve::Error::Unknown | resolve::Error::Broken(_) => RequestFailure::Name,
     })
 }
 
-pub(crate) async fn connect(url: &Url, vantage: Vantage) -> Result<TcpStream, Failure> {
+pub(crate) async fn connect(
+    url: &Url,
+    vantage: ClientOptions,
+) -> Result<TcpStream, RequestFailure> {
     let address = address_of(url, vantage).await?;
     let opening = async {
         let socket = TcpSocket::new_v4()?;
@@ -168,8 +179,9 @@ pub(crate) async fn connect(url: &Url, vantage: Vantage) -> Result<TcpStream, Fa
         }
         socket.connect(SocketAddr::from((address, url.port))).await
     };
-    let stream = timeout(limits::REQUEST_TIMEOUT, opening).await.map_err(|_| Failure::Timeout)?;
-    let stream = stream.map_err(|_| Failure::Connect)?;
+    let stream =
+        timeout(limits::REQUEST_TIMEOUT, opening).await.map_err(|_| RequestFailure::Timeout)?;
+    let stream = stream.map_err(|_| RequestFailure::Connect)?;
     let _ = stream.set_nodelay(true);
     Ok(stream)
 }

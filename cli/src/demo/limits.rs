@@ -11,11 +11,11 @@ pub(crate) const PROCESSES_MAX: usize = 64;
 /// seconds, more is a hang.
 pub(crate) const READY_TIMEOUT: Duration = Duration::from_secs(90);
 /// The same of one that somebody starts again, who is told then how it is.
-pub(crate) const START_AGAIN_TIMEOUT: Duration = Duration::from_secs(20);
+pub(crate) const RESTART_TIMEOUT: Duration = Duration::from_secs(20);
 /// Between two looks whether a process serves, or has said what is waited for.
 pub(crate) const READY_POLL: Duration = Duration::from_millis(20);
 /// One such look: a process on the same machine answers at once or not at all.
-pub(crate) const LOOK_TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// From SIGTERM to SIGKILL.
 pub(crate) const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 /// Bytes of a command to the running demo, and of its answer.
@@ -23,9 +23,9 @@ pub(crate) const COMMAND_BYTES_MAX: usize = 64 * 1024;
 /// A command comes whole within this time, or its client is passed over.
 pub(crate) const COMMAND_READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// A command is answered within this time: starting a process again waits until it serves.
-pub(crate) const COMMAND_ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const COMMAND_REPLY_TIMEOUT: Duration = Duration::from_secs(60);
 /// A client verb ends within this time: the longest `--wait`, and some.
-pub(crate) const VERB_TIMEOUT: Duration = Duration::from_secs(75);
+pub(crate) const CLI_TIMEOUT: Duration = Duration::from_secs(75);
 /// Between two attempts of a verb or a call that is repeated until it succeeds.
 pub(crate) const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// A program that is run at a place ends within this time: just below `STEP_TIMEOUT`, so that it
@@ -48,7 +48,7 @@ pub(crate) const FORWARD_ACCEPT_DELAY: Duration = Duration::from_millis(10);
 /// Bytes in front of a rate-limited link: 100 ms at 20 Mbit/s, 2 ms at 1 Gbit/s.
 pub(crate) const LINK_QUEUE_BYTES_MAX: usize = 256 * 1024;
 /// Bytes on their way over a link: 1 Gbit/s with half a second of delay.
-pub(crate) const LINK_UNDER_WAY_BYTES_MAX: usize = 64 * 1024 * 1024;
+pub(crate) const LINK_IN_FLIGHT_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Bytes of each packet socket of the link: 60 ms of 1 Gbit/s, when the switch does not get a core.
 pub(crate) const LINK_SOCKET_BYTES: usize = 8 * 1024 * 1024;
 /// Frames moved on one way before the next way gets its turn.
@@ -56,7 +56,7 @@ pub(crate) const LINK_BATCH_FRAMES: usize = 64;
 /// One way, unless it is changed: 20 ms there and back, like two regions of one continent.
 pub(crate) const LINK_DELAY: Duration = Duration::from_millis(10);
 /// The switch answers a command within this time.
-pub(crate) const LINK_ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+pub(crate) const LINK_REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
 // bookstore
 
@@ -100,16 +100,16 @@ pub(crate) const RESOLVE_ATTEMPTS: usize = 2;
 /// A step that takes longer hangs: the slowest takes 25 s in a debug build on two idle cores.
 pub(crate) const STEP_TIMEOUT: Duration = Duration::from_secs(300);
 /// One service may take this long until it answers for the first time.
-pub(crate) const FIRST_ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The oldest news of an agent in a federation where all is well: one sign of life.
-pub(crate) const NEWS_AGE_MAX: Duration = Duration::from_secs(2);
+pub(crate) const LAST_SEEN_MAX: Duration = Duration::from_secs(2);
 /// Writes resume within this time after the leader's death; a used token is refused within it.
 pub(crate) const RESUME_TIME_MAX: Duration = Duration::from_secs(20);
 /// Traffic that left a cluster is back within this time.
 pub(crate) const RETURN_TIME_MAX: Duration = Duration::from_secs(20);
 /// The carrier between two clusters is what it should be within this time: a blocked one is tried
 /// again after at most 35 s at first, and reports come every two.
-pub(crate) const CARRIER_TIME_MAX: Duration = Duration::from_secs(60);
+pub(crate) const TRANSPORT_SWITCH_MAX: Duration = Duration::from_secs(60);
 /// A load goes on this long before something is broken under it.
 pub(crate) const BEFORE_FAILURE: Duration = Duration::from_secs(1);
 /// And this long after: every bound of a failover has passed by then.

@@ -27,11 +27,11 @@ use nix::sys::socket::{
 use nix::sys::time::TimeSpec;
 use nix::{setsockopt_impl, sockopt_impl};
 
-pub(crate) use self::control::{Command, command_socket};
-use self::control::{Direction, Reply, Request};
-use self::shape::{Line, Shape, Udp};
+use self::control::{Direction, LinkReply, LinkRequest};
+pub(crate) use self::control::{LinkArgs, command_socket};
+use self::shape::{Shape, Shaper, Udp};
 use super::limits;
-use super::plan::Site;
+use super::plan::DemoSite;
 
 pub(crate) mod control;
 pub(crate) mod shape;
@@ -51,17 +51,17 @@ const VNET_HEADER_BYTES: usize = 10;
 const FRAME_BYTES_MAX: usize = VNET_HEADER_BYTES + 1_518;
 
 /// The link-layer address of a site's `wan0`; the switch finds a frame's way by its last byte.
-pub(crate) fn mac(site: Site) -> String {
+pub(crate) fn mac(site: DemoSite) -> String {
     format!("02:00:00:00:58:{:02x}", site.number())
 }
 
 /// Runs the switch in this process's network namespace until it is killed.
 pub(crate) fn run(command_socket: &Path, seed: u64) -> anyhow::Result<()> {
-    let mut switch = Switch::open(command_socket, seed)?;
+    let mut switch = LinkSwitch::open(command_socket, seed)?;
     println_ready()?;
     loop {
         let moved = switch.turn(Instant::now());
-        switch.answer_commands();
+        switch.serve_commands();
         if !moved {
             switch.wait()?;
         }
@@ -74,27 +74,27 @@ fn println_ready() -> anyhow::Result<()> {
 
 pub(crate) const READY_LINE: &str = "link ready";
 
-type Frame = Vec<u8>;
+type EthernetFrame = Vec<u8>;
 
-struct Switch {
+struct LinkSwitch {
     ports: Vec<OwnedFd>,
     commands: UnixDatagram,
     /// By sender, then by receiver, in the order of `Site::ALL`.
-    lines: Vec<Vec<Line<Frame>>>,
+    lines: Vec<Vec<Shaper<EthernetFrame>>>,
     /// Buffers to use again.
-    free: Vec<Frame>,
+    free: Vec<EthernetFrame>,
     refused_by_kernel: u64,
 }
 
-impl Switch {
+impl LinkSwitch {
     fn open(command_socket: &Path, seed: u64) -> anyhow::Result<Self> {
-        let ports = Site::ALL.into_iter().map(open_port).collect::<anyhow::Result<Vec<_>>>()?;
+        let ports = DemoSite::ALL.into_iter().map(open_port).collect::<anyhow::Result<Vec<_>>>()?;
         let commands = UnixDatagram::bind(command_socket)
             .with_context(|| format!("could not bind `{}`", command_socket.display()))?;
         commands.set_nonblocking(true).context("could not make the command socket non-blocking")?;
         let now = Instant::now();
-        let sites = Site::ALL.len();
-        let line = |number: usize| Line::new(Shape::default(), seed + number as u64, now);
+        let sites = DemoSite::ALL.len();
+        let line = |number: usize| Shaper::new(Shape::default(), seed + number as u64, now);
         let lines = (0..sites).map(|from| (0..sites).map(|to| line(from * sites + to)).collect());
         let lines = lines.collect();
         Ok(Self { ports, commands, lines, free: Vec::new(), refused_by_kernel: 0 })
@@ -107,7 +107,7 @@ impl Switch {
             for to in 0..self.ports.len() {
                 moved |= self.deliver(from, to, now);
             }
-            moved |= self.take_in(from);
+            moved |= self.receive(from);
         }
         moved
     }
@@ -126,7 +126,7 @@ impl Switch {
         count > 0
     }
 
-    fn take_in(&mut self, from: usize) -> bool {
+    fn receive(&mut self, from: usize) -> bool {
         for count in 0..limits::LINK_BATCH_FRAMES {
             let mut frame = self.free.pop().unwrap_or_default();
             frame.resize(FRAME_BYTES_MAX, 0);
@@ -158,12 +158,12 @@ impl Switch {
         true
     }
 
-    fn answer_commands(&mut self) {
+    fn serve_commands(&mut self) {
         let mut buffer = vec![0; limits::COMMAND_BYTES_MAX];
         while let Ok((size, sender)) = self.commands.recv_from(&mut buffer) {
             let reply = match serde_json::from_slice(&buffer[..size]) {
-                Ok(request) => self.obey(&request),
-                Err(error) => Reply::Refused(error.to_string()),
+                Ok(request) => self.execute(&request),
+                Err(error) => LinkReply::Refused(error.to_string()),
             };
             let bytes = serde_json::to_vec(&reply).expect("a reply has no map with odd keys");
             if let Some(path) = sender.as_pathname() {
@@ -173,19 +173,19 @@ impl Switch {
         }
     }
 
-    fn obey(&mut self, request: &Request) -> Reply {
-        if let Request::Change { between: (one, other), change } = request {
+    fn execute(&mut self, request: &LinkRequest) -> LinkReply {
+        if let LinkRequest::Change { between: (one, other), change } = request {
             let (one, other) = (usize::from(one.number()), usize::from(other.number()));
             for (from, to) in [(one, other), (other, one)] {
                 let line = &mut self.lines[from][to];
                 line.reshape(change.applied_to(line.shape()));
             }
         }
-        Reply::Links(self.directions().collect())
+        LinkReply::Links(self.directions().collect())
     }
 
     fn directions(&self) -> impl Iterator<Item = Direction> {
-        let pairs = Site::ALL.into_iter().flat_map(|from| Site::ALL.map(|to| (from, to)));
+        let pairs = DemoSite::ALL.into_iter().flat_map(|from| DemoSite::ALL.map(|to| (from, to)));
         pairs.filter(|(from, to)| from != to).map(|(from, to)| {
             let line = &self.lines[usize::from(from.number())][usize::from(to.number())];
             Direction { from, to, shape: line.shape(), counters: line.counters() }
@@ -194,7 +194,7 @@ impl Switch {
 
     fn wait(&self) -> anyhow::Result<()> {
         let now = Instant::now();
-        let next = self.lines.iter().flatten().filter_map(Line::poll_timeout).min();
+        let next = self.lines.iter().flatten().filter_map(Shaper::poll_timeout).min();
         let timeout = next.map(|due| due.saturating_duration_since(now));
         let mut waited_on: Vec<_> =
             self.ports.iter().map(|port| PollFd::new(port.as_fd(), PollFlags::POLLIN)).collect();
@@ -226,7 +226,7 @@ fn is_udp(frame: &[u8]) -> bool {
     protocol == Some(&UDP)
 }
 
-fn open_port(site: Site) -> anyhow::Result<OwnedFd> {
+fn open_port(site: DemoSite) -> anyhow::Result<OwnedFd> {
     let name = site.name();
     let port = socket(
         AddressFamily::Packet,

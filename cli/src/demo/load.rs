@@ -25,11 +25,11 @@ use tokio::sync::{Barrier, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout};
 
-use self::report::{Answer, Observation, Outcome, Report};
+use self::report::{LoadReport, Observation, RequestOutcome, Responder};
 use super::bookstore::content::{CHECKSUM_HEADER, Checksum};
-use super::http::{Connection, Failure, Url, Vantage};
+use super::http::{ClientOptions, DemoConnection, RequestFailure, Url};
 use super::link::control::parse_duration;
-use super::messages::Talk;
+use super::messages::MessageClient;
 use super::{grpc, limits};
 
 pub(crate) mod report;
@@ -50,8 +50,8 @@ pub(crate) struct Arguments {
     /// Requests per second over all connections; as fast as they are answered if absent
     #[arg(long)]
     rate: Option<f64>,
-    #[arg(long, value_enum, default_value_t = Connections::Keep)]
-    connections: Connections,
+    #[arg(long, value_enum, default_value_t = ConnectionMode::Keep)]
+    connections: ConnectionMode,
     /// Calls of gRPC by HTTP/2 instead of requests
     #[arg(long)]
     grpc: bool,
@@ -62,11 +62,11 @@ pub(crate) struct Arguments {
     #[arg(long, conflicts_with_all = ["grpc", "websocket"])]
     udp: bool,
     #[command(flatten)]
-    vantage: Vantage,
+    vantage: ClientOptions,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum Connections {
+pub(crate) enum ConnectionMode {
     /// One request after the other on each
     Keep,
     /// A new one for each request
@@ -103,7 +103,7 @@ fn interrupted() -> anyhow::Result<impl Future<Output = ()>> {
 pub(crate) async fn measure(
     arguments: Arguments,
     interrupted: impl Future<Output = ()>,
-) -> anyhow::Result<Report> {
+) -> anyhow::Result<LoadReport> {
     let workers = arguments.parallel;
     ensure!(
         (1..=limits::LOAD_PARALLEL_MAX).contains(&workers),
@@ -118,18 +118,18 @@ pub(crate) async fn measure(
     let (observations, mut observed) = mpsc::channel(limits::LOAD_OBSERVATIONS_MAX);
     let (stop, stopped) = watch::channel(false);
     let tickets = Arc::new(AtomicU64::new(count.min(limits::LOAD_REQUESTS_MAX)));
-    let answered = Arc::new(Barrier::new(workers));
+    let finished = Arc::new(Barrier::new(workers));
     let mut tasks = JoinSet::new();
     for number in 0..workers {
-        let worker = Worker {
+        let worker = LoadWorker {
             number,
             arguments: arguments.clone(),
             start,
             tickets: Arc::clone(&tickets),
-            answered: Arc::clone(&answered),
+            finished: Arc::clone(&finished),
             observations: observations.clone(),
             connection: None,
-            talk: None,
+            message_client: None,
         };
         let mut stopped = stopped.clone();
         tasks.spawn(async move {
@@ -141,7 +141,7 @@ pub(crate) async fn measure(
         });
     }
     drop(observations);
-    let mut report = Report::default();
+    let mut report = LoadReport::default();
     let end = async {
         tokio::select! {
             () = interrupted => {}
@@ -163,30 +163,30 @@ pub(crate) async fn measure(
     Ok(report)
 }
 
-struct Worker {
+struct LoadWorker {
     number: usize,
     arguments: Arguments,
     start: Instant,
     tickets: Arc<AtomicU64>,
-    answered: Arc<Barrier>,
+    finished: Arc<Barrier>,
     observations: mpsc::Sender<Observation>,
-    connection: Option<Connection>,
-    talk: Option<Talk>,
+    connection: Option<DemoConnection>,
+    message_client: Option<MessageClient>,
 }
 
-impl Worker {
+impl LoadWorker {
     async fn run(mut self) {
-        let mut pace = self.arguments.rate.map(|rate| {
+        let mut ticker = self.arguments.rate.map(|rate| {
             // One after another from the start on: together they would begin with a burst.
             let first = self.start + Duration::from_secs_f64(self.number as f64 / rate);
             let period = Duration::from_secs_f64(self.arguments.parallel as f64 / rate);
-            let mut pace = interval_at(first, period);
-            pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
-            pace
+            let mut ticker = interval_at(first, period);
+            ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            ticker
         });
         while take(&self.tickets) {
-            if let Some(pace) = &mut pace {
-                pace.tick().await;
+            if let Some(ticker) = &mut ticker {
+                ticker.tick().await;
             }
             let sent = Instant::now();
             let outcome = self.request().await;
@@ -198,31 +198,31 @@ impl Worker {
             if self.observations.send(observation).await.is_err() {
                 return;
             }
-            if matches!(outcome, Outcome::Failed(_)) && self.arguments.rate.is_none() {
+            if matches!(outcome, RequestOutcome::Failed(_)) && self.arguments.rate.is_none() {
                 sleep(limits::LOAD_FAILURE_DELAY).await;
             }
         }
-        if self.arguments.connections == Connections::Hold {
-            self.answered.wait().await;
+        if self.arguments.connections == ConnectionMode::Hold {
+            self.finished.wait().await;
         }
     }
 
     /// One message and its answer.
-    async fn message(&mut self) -> Result<Outcome, Failure> {
+    async fn message(&mut self) -> Result<RequestOutcome, RequestFailure> {
         let Arguments { url, vantage, udp, connections, .. } = &self.arguments;
-        let mut talk = match self.talk.take() {
-            Some(talk) => talk,
-            None if *udp => Talk::by_datagrams(url, *vantage).await?,
-            None => Talk::by_websocket(url, *vantage).await?,
+        let mut client = match self.message_client.take() {
+            Some(client) => client,
+            None if *udp => MessageClient::udp(url, *vantage).await?,
+            None => MessageClient::websocket(url, *vantage).await?,
         };
-        let answer = talk.ask().await?;
-        self.talk = Some(talk).filter(|_| *connections != Connections::Fresh);
-        Ok(Outcome::Good(Answer::from_body(&answer, answer.len() as u64)))
+        let response = client.request().await?;
+        self.message_client = Some(client).filter(|_| *connections != ConnectionMode::Fresh);
+        Ok(RequestOutcome::Good(Responder::from_body(&response, response.len() as u64)))
     }
 
-    async fn request(&mut self) -> Outcome {
+    async fn request(&mut self) -> RequestOutcome {
         if self.arguments.udp || self.arguments.websocket {
-            return self.message().await.unwrap_or_else(Outcome::Failed);
+            return self.message().await.unwrap_or_else(RequestOutcome::Failed);
         }
         let url = &self.arguments.url;
         let mut connection = match self.connection.take() {
@@ -230,25 +230,25 @@ impl Worker {
             None => {
                 let vantage = self.arguments.vantage;
                 let opened = match self.arguments.grpc {
-                    true => Connection::open_http2(url, vantage).await,
-                    false => Connection::open(url, vantage).await,
+                    true => DemoConnection::open_http2(url, vantage).await,
+                    false => DemoConnection::open(url, vantage).await,
                 };
                 match opened {
                     Ok(connection) => connection,
-                    Err(failure) => return Outcome::Failed(failure),
+                    Err(failure) => return RequestOutcome::Failed(failure),
                 }
             }
         };
-        let headed = timeout(limits::REQUEST_TIMEOUT, connection.get(url, &[])).await;
-        let response = match headed {
+        let result = timeout(limits::REQUEST_TIMEOUT, connection.get(url, &[])).await;
+        let response = match result {
             Ok(Ok(response)) => response,
-            Ok(Err(failure)) => return Outcome::Failed(failure),
-            Err(_) => return Outcome::Failed(Failure::Timeout),
+            Ok(Err(failure)) => return RequestOutcome::Failed(failure),
+            Err(_) => return RequestOutcome::Failed(RequestFailure::Timeout),
         };
         let outcome = read(response).await;
         // After a cut answer the connection is of no use.
-        let whole = !matches!(outcome, Outcome::Failed(_));
-        if whole && self.arguments.connections != Connections::Fresh {
+        let whole = !matches!(outcome, RequestOutcome::Failed(_));
+        if whole && self.arguments.connections != ConnectionMode::Fresh {
             self.connection = Some(connection);
         }
         outcome
@@ -264,7 +264,7 @@ fn reason(body: &[u8]) -> String {
     String::from_utf8_lossy(body).lines().next().unwrap_or_default().to_owned()
 }
 
-async fn read(response: Response<Incoming>) -> Outcome {
+async fn read(response: Response<Incoming>) -> RequestOutcome {
     let status = response.status().as_u16();
     let header = |name: &str| response.headers().get(name).and_then(|value| value.to_str().ok());
     let expected = header(CHECKSUM_HEADER).map(str::to_owned);
@@ -272,13 +272,13 @@ async fn read(response: Response<Incoming>) -> Outcome {
     let is_json = header("content-type") == Some("application/json");
     let mut grpc_status = header("grpc-status").map(str::to_owned);
     let mut body = response.into_body();
-    let (mut checksum, mut size, mut kept) = (Checksum::default(), 0, Vec::new());
+    let (mut checksum, mut size, mut prefix) = (Checksum::default(), 0, Vec::new());
     loop {
         let frame = match timeout(limits::REQUEST_TIMEOUT, body.frame()).await {
             Ok(Some(Ok(frame))) => frame,
             Ok(None) => break,
-            Ok(Some(Err(_))) => return Outcome::Failed(Failure::CutShort),
-            Err(_) => return Outcome::Failed(Failure::Timeout),
+            Ok(Some(Err(_))) => return RequestOutcome::Failed(RequestFailure::CutShort),
+            Err(_) => return RequestOutcome::Failed(RequestFailure::Timeout),
         };
         if let Some(trailers) = frame.trailers_ref() {
             let status = trailers.get("grpc-status").and_then(|value| value.to_str().ok());
@@ -289,26 +289,26 @@ async fn read(response: Response<Incoming>) -> Outcome {
         if expected.is_some() {
             checksum.update(data);
         }
-        let kept_max = match (status, is_json) {
+        let prefix_max = match (status, is_json) {
             (400.., _) => limits::LOAD_REASON_BYTES_MAX,
             (_, true) => limits::BODY_BYTES_MAX,
             (_, false) if is_grpc => limits::BODY_BYTES_MAX,
             (_, false) => 0,
         };
-        kept.extend_from_slice(&data[..data.len().min(kept_max.saturating_sub(kept.len()))]);
+        prefix.extend_from_slice(&data[..data.len().min(prefix_max.saturating_sub(prefix.len()))]);
     }
     if status >= 400 {
-        return Outcome::Refused { status, reason: reason(&kept) };
+        return RequestOutcome::Refused { status, reason: reason(&prefix) };
     }
     if expected.is_some_and(|expected| expected != format!("{:016x}", checksum.finish())) {
-        return Outcome::Failed(Failure::WrongBytes);
+        return RequestOutcome::Failed(RequestFailure::WrongBytes);
     }
     if is_grpc && grpc_status.as_deref() != Some("0") {
         let reason = format!("gRPC status {}", grpc_status.unwrap_or_default());
-        return Outcome::Refused { status, reason };
+        return RequestOutcome::Refused { status, reason };
     }
-    let told = if is_grpc { grpc::decode(&kept).unwrap_or_default() } else { &kept };
-    Outcome::Good(Answer::from_body(told, size))
+    let payload = if is_grpc { grpc::decode(&prefix).unwrap_or_default() } else { &prefix };
+    RequestOutcome::Good(Responder::from_body(payload, size))
 }
 
 #[cfg(test)]

@@ -16,56 +16,64 @@ use tokio_tungstenite::tungstenite::protocol::Role;
 use tokio_tungstenite::tungstenite::{self, Message};
 use tokio_tungstenite::{WebSocketStream, client_async};
 
-use super::http::{Failure, Url, Vantage, address_of, connect};
+use super::http::{ClientOptions, RequestFailure, Url, address_of, connect};
 use super::limits;
 
 /// What a client asks over.
 #[derive(Debug)]
-pub(crate) enum Talk {
+pub(crate) enum MessageClient {
     WebSocket(Box<WebSocketStream<TcpStream>>),
     Datagrams(UdpSocket),
 }
 
-impl Talk {
-    pub(crate) async fn by_websocket(url: &Url, vantage: Vantage) -> Result<Self, Failure> {
+impl MessageClient {
+    pub(crate) async fn websocket(
+        url: &Url,
+        vantage: ClientOptions,
+    ) -> Result<Self, RequestFailure> {
         let stream = connect(url, vantage).await?;
-        let asked = format!("ws://{}:{}{}", url.host, url.port, url.path);
-        let (talk, _) = client_async(asked, stream).await.map_err(|_| Failure::NoAnswer)?;
-        Ok(Self::WebSocket(Box::new(talk)))
+        let uri = format!("ws://{}:{}{}", url.host, url.port, url.path);
+        let (socket, _) = client_async(uri, stream).await.map_err(|_| RequestFailure::NoAnswer)?;
+        Ok(Self::WebSocket(Box::new(socket)))
     }
 
-    pub(crate) async fn by_datagrams(url: &Url, vantage: Vantage) -> Result<Self, Failure> {
+    pub(crate) async fn udp(url: &Url, vantage: ClientOptions) -> Result<Self, RequestFailure> {
         let own = SocketAddr::from((vantage.source.unwrap_or([0; 4].into()), 0));
-        let socket = UdpSocket::bind(own).await.map_err(|_| Failure::Connect)?;
+        let socket = UdpSocket::bind(own).await.map_err(|_| RequestFailure::Connect)?;
         let address = address_of(url, vantage).await?;
-        socket.connect((address, url.port)).await.map_err(|_| Failure::Connect)?;
+        socket.connect((address, url.port)).await.map_err(|_| RequestFailure::Connect)?;
         Ok(Self::Datagrams(socket))
     }
 
     /// One question and its answer.
-    pub(crate) async fn ask(&mut self) -> Result<Bytes, Failure> {
+    pub(crate) async fn request(&mut self) -> Result<Bytes, RequestFailure> {
         // A datagram that was lost is not sent again.
         let time_max = match self {
             Self::WebSocket(_) => limits::REQUEST_TIMEOUT,
             Self::Datagrams(_) => limits::DATAGRAM_TIMEOUT,
         };
-        let asking = async {
+        let exchange = async {
             match self {
-                Self::WebSocket(talk) => {
-                    talk.send(Message::text("who")).await.map_err(|_| Failure::NoAnswer)?;
-                    let answer = talk.next().await.and_then(Result::ok).ok_or(Failure::NoAnswer)?;
-                    Ok(answer.into_data())
+                Self::WebSocket(socket) => {
+                    socket
+                        .send(Message::text("who"))
+                        .await
+                        .map_err(|_| RequestFailure::NoAnswer)?;
+                    let response =
+                        socket.next().await.and_then(Result::ok).ok_or(RequestFailure::NoAnswer)?;
+                    Ok(response.into_data())
                 }
                 Self::Datagrams(socket) => {
-                    socket.send(b"who").await.map_err(|_| Failure::Connect)?;
-                    let mut answer = vec![0; limits::DATAGRAM_BYTES_MAX];
-                    let length = socket.recv(&mut answer).await.map_err(|_| Failure::Connect)?;
-                    answer.truncate(length);
-                    Ok(answer.into())
+                    socket.send(b"who").await.map_err(|_| RequestFailure::Connect)?;
+                    let mut response = vec![0; limits::DATAGRAM_BYTES_MAX];
+                    let length =
+                        socket.recv(&mut response).await.map_err(|_| RequestFailure::Connect)?;
+                    response.truncate(length);
+                    Ok(response.into())
                 }
             }
         };
-        timeout(time_max, asking).await.unwrap_or(Err(Failure::Timeout))
+        timeout(time_max, exchange).await.unwrap_or(Err(RequestFailure::Timeout))
     }
 }
 
@@ -75,31 +83,31 @@ pub(crate) fn accept_key(offered: &HeaderValue) -> HeaderValue {
 }
 
 /// Answers each message of a WebSocket that was accepted, until its client ends.
-pub(crate) async fn serve_websocket(upgrade: OnUpgrade, answer: String) {
+pub(crate) async fn serve_websocket(upgrade: OnUpgrade, response: String) {
     let Ok(upgraded) = upgrade.await else { return };
-    let talk = WebSocketStream::from_raw_socket(TokioIo::new(upgraded), Role::Server, None).await;
-    let _ = answer_all(talk, &answer).await;
+    let socket = WebSocketStream::from_raw_socket(TokioIo::new(upgraded), Role::Server, None).await;
+    let _ = respond_to_all(socket, &response).await;
 }
 
-async fn answer_all<S: AsyncRead + AsyncWrite + Unpin>(
-    mut talk: WebSocketStream<S>,
-    answer: &str,
+async fn respond_to_all<S: AsyncRead + AsyncWrite + Unpin>(
+    mut socket: WebSocketStream<S>,
+    response: &str,
 ) -> tungstenite::Result<()> {
-    while let Some(message) = talk.next().await {
+    while let Some(message) = socket.next().await {
         if message?.is_text() {
-            talk.send(Message::text(answer)).await?;
+            socket.send(Message::text(response)).await?;
         }
     }
     Ok(())
 }
 
 /// Answers each datagram for as long as the process lives.
-pub(crate) async fn serve_datagrams(socket: UdpSocket, answer: impl Fn(SocketAddr) -> String) {
-    let mut question = [0; limits::DATAGRAM_BYTES_MAX];
+pub(crate) async fn serve_datagrams(socket: UdpSocket, response: impl Fn(SocketAddr) -> String) {
+    let mut request = [0; limits::DATAGRAM_BYTES_MAX];
     loop {
         // An error is about an earlier answer, whose client is gone.
-        if let Ok((_, caller)) = socket.recv_from(&mut question).await {
-            let _ = socket.send_to(answer(caller).as_bytes(), caller).await;
+        if let Ok((_, caller)) = socket.recv_from(&mut request).await {
+            let _ = socket.send_to(response(caller).as_bytes(), caller).await;
         }
     }
 }

@@ -27,7 +27,7 @@ use nix::sched::{CloneFlags, setns, unshare};
 use nix::unistd::{getegid, geteuid};
 
 use super::link;
-use super::plan::{Place, Plan, Site, Workload, link_hosts, workloads};
+use super::plan::{AddressPlan, DemoSite, NetworkLocation, Workload, link_hosts, workloads};
 
 pub(crate) mod attach;
 pub(crate) mod enter;
@@ -74,13 +74,13 @@ pub(crate) fn probe(program: &Path) -> anyhow::Result<()> {
 }
 
 /// The body of `rialto demo probe`.
-pub(crate) fn try_everything() -> anyhow::Result<()> {
-    leave_host().and_then(|()| own_mounts()).with_context(way_out)?;
+pub(crate) fn run_probe() -> anyhow::Result<()> {
+    leave_host().and_then(|()| unshare_mounts()).with_context(fix_hint)?;
     unshare(CloneFlags::CLONE_NEWNET)
         .context("the kernel refuses a network namespace")
-        .with_context(way_out)?;
+        .with_context(fix_hint)?;
     ip("the probe", "link set lo up\nlink add probe type veth peer name other\n")
-        .with_context(way_out)?;
+        .with_context(fix_hint)?;
     nix::sys::socket::socket(
         nix::sys::socket::AddressFamily::Packet,
         nix::sys::socket::SockType::Raw,
@@ -88,11 +88,11 @@ pub(crate) fn try_everything() -> anyhow::Result<()> {
         nix::sys::socket::SockProtocol::EthAll,
     )
     .context("the kernel refuses packet sockets")
-    .with_context(way_out)?;
+    .with_context(fix_hint)?;
     Ok(())
 }
 
-fn way_out() -> String {
+fn fix_hint() -> String {
     let setting = |path: &str| fs::read_to_string(path).unwrap_or_default().trim().to_owned();
     if setting("/proc/sys/kernel/apparmor_restrict_unprivileged_userns") == "1" {
         return "namespaces are not to be had; run as root, or set \
@@ -111,33 +111,33 @@ fn way_out() -> String {
 /// The named networks of a running demo, seen from its inner process.
 #[derive(Clone, Debug)]
 pub(crate) struct Namespaces {
-    folder: PathBuf,
+    dir: PathBuf,
 }
 
 impl Namespaces {
     /// Builds all networks and leaves this process in that of the bridges.
     ///
     /// Must be called by the first process of the PID namespace while it has one thread.
-    pub(crate) fn build(folder: &Path, plan: Plan) -> anyhow::Result<Self> {
-        own_mounts()?;
+    pub(crate) fn build(dir: &Path, plan: AddressPlan) -> anyhow::Result<Self> {
+        unshare_mounts()?;
         // Refused where a container hides parts of /proc; its old /proc then serves as well.
         let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
         let _ = mount(Some("proc"), "/proc", Some("proc"), flags, None::<&str>);
-        let namespaces = Self { folder: folder.to_owned() };
-        let networks = folder.join("netns");
+        let namespaces = Self { dir: dir.to_owned() };
+        let networks = dir.join("netns");
         fs::create_dir_all(&networks).context("could not make the run folder")?;
         mount(Some("tmpfs"), &networks, Some("tmpfs"), MsFlags::empty(), None::<&str>)
             .with_context(|| format!("could not mount over `{}`", networks.display()))?;
-        for site in Site::ALL {
+        for site in DemoSite::ALL {
             namespaces.create(&site.to_string())?;
             for workload in workloads(site) {
                 namespaces.create(&place_of(workload).to_string())?;
             }
-            enter::write_resolver_files(folder, site, plan)?;
+            enter::write_resolver_files(dir, site, plan)?;
         }
         namespaces.create(HUB)?;
         namespaces.ip(HUB, &namespaces.hub_commands())?;
-        for site in Site::ALL {
+        for site in DemoSite::ALL {
             setns(namespaces.open(&site.to_string())?, CloneFlags::CLONE_NEWNET)?;
             fs::write("/proc/sys/net/ipv4/ip_forward", "1")
                 .context("could not switch on forwarding")?;
@@ -147,7 +147,7 @@ impl Namespaces {
                     .ip(&place_of(workload).to_string(), &workload_commands(workload, plan))?;
             }
         }
-        setns(namespaces.open(&Site::Control.to_string())?, CloneFlags::CLONE_NEWNET)?;
+        setns(namespaces.open(&DemoSite::Control.to_string())?, CloneFlags::CLONE_NEWNET)?;
         Ok(namespaces)
     }
 
@@ -169,17 +169,17 @@ impl Namespaces {
     }
 
     /// Lets go of what is mounted in the folder, so that it can be removed from inside.
-    pub(crate) fn let_go(folder: &Path) {
-        let _ = umount2(&folder.join("netns"), MntFlags::MNT_DETACH);
+    pub(crate) fn unmount(dir: &Path) {
+        let _ = umount2(&dir.join("netns"), MntFlags::MNT_DETACH);
     }
 
     fn open(&self, name: &str) -> anyhow::Result<File> {
-        let path = namespace_path(&self.folder, name);
+        let path = namespace_path(&self.dir, name);
         File::open(&path).with_context(|| format!("the demo has no network `{name}`"))
     }
 
     fn create(&self, name: &str) -> anyhow::Result<()> {
-        let path = namespace_path(&self.folder, name);
+        let path = namespace_path(&self.dir, name);
         File::create(&path).with_context(|| format!("could not make `{}`", path.display()))?;
         unshare(CloneFlags::CLONE_NEWNET)
             .with_context(|| format!("could not make a network for `{name}`"))?;
@@ -200,15 +200,15 @@ impl Namespaces {
     }
 
     fn hub_commands(&self) -> String {
-        let pair = |site: Site| {
-            let peer = namespace_path(&self.folder, site.name());
+        let pair = |site: DemoSite| {
+            let peer = namespace_path(&self.dir, site.name());
             let peer = peer.display();
             format!("link add {site} type veth peer name wan0 netns {peer}\nlink set {site} up\n")
         };
-        Site::ALL.map(pair).concat()
+        DemoSite::ALL.map(pair).concat()
     }
 
-    fn node_commands(&self, site: Site, plan: Plan) -> String {
+    fn node_commands(&self, site: DemoSite, plan: AddressPlan) -> String {
         let mut text = format!(
             // One packet is one packet: the link's loss must not take 64 KiB at a time.
             "link set wan0 address {} gso_max_segs 1 txqueuelen 4000 up\n",
@@ -217,7 +217,7 @@ impl Namespaces {
         for host in link_hosts(site).iter().chain(&[1]) {
             text += &format!("address add {}/24 dev wan0\n", plan.link(site, *host));
         }
-        for other in Site::ALL.into_iter().filter(|other| *other != site) {
+        for other in DemoSite::ALL.into_iter().filter(|other| *other != site) {
             let (network, hop) = (plan.link(other, 0), plan.link(other, 1));
             let mac = link::mac(other);
             text += &format!("neighbour add {hop} lladdr {mac} dev wan0 nud permanent\n");
@@ -226,12 +226,12 @@ impl Namespaces {
         let node = plan.node(site);
         text += &format!("address add {node}/32 dev lo\n");
         // A workload's packets must not leak to other sites, which could not answer them.
-        let (workloads_here, links) = (plan.workload(site, 0), plan.link(Site::Control, 0));
+        let (workloads_here, links) = (plan.workload(site, 0), plan.link(DemoSite::Control, 0));
         text += &format!("rule add from {workloads_here}/24 to {links}/16 prohibit\n");
         text += &format!("route add local {} dev lo src {node}\n", plan.vip_range(site));
         for workload in workloads(site) {
             let interface = format!("w{}", workload.host);
-            let peer = namespace_path(&self.folder, &place_of(workload).to_string());
+            let peer = namespace_path(&self.dir, &place_of(workload).to_string());
             let address = plan.workload(site, workload.host);
             text += &format!(
                 "link add {interface} type veth peer name eth0 netns {}\n\
@@ -247,7 +247,7 @@ impl Namespaces {
 /// Where the link runs.
 pub(crate) const HUB: &str = "hub";
 
-fn workload_commands(workload: &Workload, plan: Plan) -> String {
+fn workload_commands(workload: &Workload, plan: AddressPlan) -> String {
     let address = plan.workload(workload.site, workload.host);
     let node = plan.node(workload.site);
     format!(
@@ -257,16 +257,16 @@ fn workload_commands(workload: &Workload, plan: Plan) -> String {
     )
 }
 
-fn place_of(workload: &Workload) -> Place {
-    Place::workload(workload.site, workload.name)
+fn place_of(workload: &Workload) -> NetworkLocation {
+    NetworkLocation::workload(workload.site, workload.name)
 }
 
-fn namespace_path(folder: &Path, name: &str) -> PathBuf {
-    folder.join("netns").join(name)
+fn namespace_path(dir: &Path, name: &str) -> PathBuf {
+    dir.join("netns").join(name)
 }
 
 /// Nothing that is mounted from here on is seen by the host.
-fn own_mounts() -> anyhow::Result<()> {
+fn unshare_mounts() -> anyhow::Result<()> {
     unshare(CloneFlags::CLONE_NEWNS).context("the kernel refuses a mount namespace")?;
     mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_PRIVATE, None::<&str>)
         .context("could not make the mounts private")

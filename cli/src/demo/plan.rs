@@ -33,7 +33,7 @@ pub(crate) enum Network {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Site {
+pub(crate) enum DemoSite {
     /// Where the bridges are.
     Control,
     East,
@@ -41,7 +41,7 @@ pub(crate) enum Site {
     Vms,
 }
 
-impl Site {
+impl DemoSite {
     pub(crate) const ALL: [Self; 4] = [Self::Control, Self::East, Self::West, Self::Vms];
     pub(crate) const CLUSTERS: [Self; 3] = [Self::East, Self::West, Self::Vms];
 
@@ -64,13 +64,13 @@ impl Site {
     }
 }
 
-impl fmt::Display for Site {
+impl fmt::Display for DemoSite {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str(self.name())
     }
 }
 
-impl FromStr for Site {
+impl FromStr for DemoSite {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
@@ -82,22 +82,22 @@ impl FromStr for Site {
 
 /// A place where a process of the demo runs: a site's node, or one of its workloads.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Place {
-    pub(crate) site: Site,
+pub(crate) struct NetworkLocation {
+    pub(crate) site: DemoSite,
     pub(crate) workload: Option<String>,
 }
 
-impl Place {
-    pub(crate) fn node(site: Site) -> Self {
+impl NetworkLocation {
+    pub(crate) fn node(site: DemoSite) -> Self {
         Self { site, workload: None }
     }
 
-    pub(crate) fn workload(site: Site, name: &str) -> Self {
+    pub(crate) fn workload(site: DemoSite, name: &str) -> Self {
         Self { site, workload: Some(name.to_owned()) }
     }
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for NetworkLocation {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.workload {
             None => write!(out, "{}", self.site),
@@ -106,7 +106,7 @@ impl fmt::Display for Place {
     }
 }
 
-impl FromStr for Place {
+impl FromStr for NetworkLocation {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
@@ -131,13 +131,13 @@ pub(crate) enum App {
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Workload {
-    pub(crate) site: Site,
+    pub(crate) site: DemoSite,
     pub(crate) name: &'static str,
     pub(crate) host: u8,
     pub(crate) app: App,
 }
 
-const fn workload(site: Site, name: &'static str, host: u8, app: App) -> Workload {
+const fn workload(site: DemoSite, name: &'static str, host: u8, app: App) -> Workload {
     Workload { site, name, host, app }
 }
 
@@ -145,23 +145,23 @@ pub(crate) const CONSOLE: &str = "console";
 
 /// `reviews-v2` lives only in west and `ratings` only in vms; every other service has two homes.
 pub(crate) const WORKLOADS: &[Workload] = &[
-    workload(Site::East, CONSOLE, 9, App::Console),
-    workload(Site::East, "client", 10, App::Client),
-    workload(Site::East, "productpage-1", 21, App::ProductPage),
-    workload(Site::East, "details-1", 31, App::Details),
-    workload(Site::East, "reviews-v1-1", 41, App::Reviews("v1")),
-    workload(Site::West, CONSOLE, 9, App::Console),
-    workload(Site::West, "client", 10, App::Client),
-    workload(Site::West, "productpage-1", 21, App::ProductPage),
-    workload(Site::West, "details-1", 31, App::Details),
-    workload(Site::West, "details-2", 32, App::Details),
-    workload(Site::West, "reviews-v1-1", 41, App::Reviews("v1")),
-    workload(Site::West, "reviews-v2-1", 42, App::Reviews("v2")),
-    workload(Site::West, "reviews-v3-1", 43, App::Reviews("v3")),
-    workload(Site::Vms, CONSOLE, 9, App::Console),
-    workload(Site::Vms, "client", 10, App::Client),
-    workload(Site::Vms, "reviews-v3-1", 43, App::Reviews("v3")),
-    workload(Site::Vms, "ratings-1", 51, App::Ratings),
+    workload(DemoSite::East, CONSOLE, 9, App::Console),
+    workload(DemoSite::East, "client", 10, App::Client),
+    workload(DemoSite::East, "productpage-1", 21, App::ProductPage),
+    workload(DemoSite::East, "details-1", 31, App::Details),
+    workload(DemoSite::East, "reviews-v1-1", 41, App::Reviews("v1")),
+    workload(DemoSite::West, CONSOLE, 9, App::Console),
+    workload(DemoSite::West, "client", 10, App::Client),
+    workload(DemoSite::West, "productpage-1", 21, App::ProductPage),
+    workload(DemoSite::West, "details-1", 31, App::Details),
+    workload(DemoSite::West, "details-2", 32, App::Details),
+    workload(DemoSite::West, "reviews-v1-1", 41, App::Reviews("v1")),
+    workload(DemoSite::West, "reviews-v2-1", 42, App::Reviews("v2")),
+    workload(DemoSite::West, "reviews-v3-1", 43, App::Reviews("v3")),
+    workload(DemoSite::Vms, CONSOLE, 9, App::Console),
+    workload(DemoSite::Vms, "client", 10, App::Client),
+    workload(DemoSite::Vms, "reviews-v3-1", 43, App::Reviews("v3")),
+    workload(DemoSite::Vms, "ratings-1", 51, App::Ratings),
 ];
 
 /// Of the bookstore, and of its services.
@@ -185,11 +185,11 @@ pub(crate) const BRIDGE_HOSTS: [u8; 3] = [11, 12, 13];
 
 /// Every address of the demo, from the kind of network alone.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Plan {
+pub(crate) struct AddressPlan {
     pub(crate) network: Network,
 }
 
-impl Plan {
+impl AddressPlan {
     fn first_octet(self) -> u8 {
         match self.network {
             Network::Namespaces => 10,
@@ -198,56 +198,56 @@ impl Plan {
     }
 
     /// An address on the link between the sites.
-    pub(crate) fn link(self, site: Site, host: u8) -> Ipv4Addr {
+    pub(crate) fn link(self, site: DemoSite, host: u8) -> Ipv4Addr {
         Ipv4Addr::new(self.first_octet(), 88, site.number(), host)
     }
 
-    pub(crate) fn node(self, site: Site) -> Ipv4Addr {
+    pub(crate) fn node(self, site: DemoSite) -> Ipv4Addr {
         self.workload(site, NODE_HOST)
     }
 
-    pub(crate) fn workload(self, site: Site, host: u8) -> Ipv4Addr {
+    pub(crate) fn workload(self, site: DemoSite, host: u8) -> Ipv4Addr {
         Ipv4Addr::new(self.first_octet(), 89, site.number(), host)
     }
 
     pub(crate) fn bridge(self, host: u8) -> SocketAddr {
-        SocketAddr::from((self.link(Site::Control, host), BRIDGE_PORT))
+        SocketAddr::from((self.link(DemoSite::Control, host), BRIDGE_PORT))
     }
 
     /// Plain HTTP, so only on loopback.
     pub(crate) fn rest(self, host: u8) -> SocketAddr {
-        SocketAddr::from((own(Site::Control, host), REST_PORT))
+        SocketAddr::from((node_local(DemoSite::Control, host), REST_PORT))
     }
 
     pub(crate) fn bridge_admin(self, host: u8) -> SocketAddr {
-        SocketAddr::from((own(Site::Control, host), MEMBER_ADMIN_PORT))
+        SocketAddr::from((node_local(DemoSite::Control, host), MEMBER_ADMIN_PORT))
     }
 
     pub(crate) fn prometheus(self) -> SocketAddr {
-        SocketAddr::from((own(Site::Control, NODE_HOST), PROMETHEUS_PORT))
+        SocketAddr::from((node_local(DemoSite::Control, NODE_HOST), PROMETHEUS_PORT))
     }
 
-    pub(crate) fn tunnel(self, site: Site, host: u8) -> SocketAddr {
+    pub(crate) fn tunnel(self, site: DemoSite, host: u8) -> SocketAddr {
         SocketAddr::from((self.link(site, host), TUNNEL_PORT))
     }
 
-    pub(crate) fn gateway_admin(self, site: Site, host: u8) -> SocketAddr {
-        SocketAddr::from((own(site, host), GATEWAY_ADMIN_PORT))
+    pub(crate) fn gateway_admin(self, site: DemoSite, host: u8) -> SocketAddr {
+        SocketAddr::from((node_local(site, host), GATEWAY_ADMIN_PORT))
     }
 
-    pub(crate) fn agent(self, site: Site) -> SocketAddr {
-        SocketAddr::from((own(site, NODE_HOST), AGENT_PORT))
+    pub(crate) fn agent(self, site: DemoSite) -> SocketAddr {
+        SocketAddr::from((node_local(site, NODE_HOST), AGENT_PORT))
     }
 
-    pub(crate) fn agent_admin(self, site: Site) -> SocketAddr {
-        SocketAddr::from((own(site, NODE_HOST), AGENT_ADMIN_PORT))
+    pub(crate) fn agent_admin(self, site: DemoSite) -> SocketAddr {
+        SocketAddr::from((node_local(site, NODE_HOST), AGENT_ADMIN_PORT))
     }
 
-    pub(crate) fn dns_admin(self, site: Site) -> SocketAddr {
-        SocketAddr::from((own(site, NODE_HOST), DNS_ADMIN_PORT))
+    pub(crate) fn dns_admin(self, site: DemoSite) -> SocketAddr {
+        SocketAddr::from((node_local(site, NODE_HOST), DNS_ADMIN_PORT))
     }
 
-    pub(crate) fn resolver(self, site: Site) -> SocketAddr {
+    pub(crate) fn resolver(self, site: DemoSite) -> SocketAddr {
         let port = match self.network {
             Network::Namespaces => 53,
             Network::Loopback => 5353,
@@ -255,7 +255,7 @@ impl Plan {
         SocketAddr::from((self.node(site), port))
     }
 
-    pub(crate) fn vip_range(self, site: Site) -> Ipv4Net {
+    pub(crate) fn vip_range(self, site: DemoSite) -> Ipv4Net {
         let network = match self.network {
             Network::Namespaces => Ipv4Addr::new(246, 0, 0, 0),
             Network::Loopback => Ipv4Addr::new(127, 240 + site.number(), 0, 0),
@@ -265,19 +265,19 @@ impl Plan {
 }
 
 /// A loopback address that no other part of the demo has, on the node's own loopback.
-fn own(site: Site, host: u8) -> Ipv4Addr {
+fn node_local(site: DemoSite, host: u8) -> Ipv4Addr {
     Ipv4Addr::new(127, 88, site.number(), host)
 }
 
-pub(crate) fn link_hosts(site: Site) -> &'static [u8] {
+pub(crate) fn link_hosts(site: DemoSite) -> &'static [u8] {
     match site {
-        Site::Control => &BRIDGE_HOSTS,
-        Site::East | Site::West => &GATEWAY_HOSTS,
-        Site::Vms => &GATEWAY_HOSTS[..1],
+        DemoSite::Control => &BRIDGE_HOSTS,
+        DemoSite::East | DemoSite::West => &GATEWAY_HOSTS,
+        DemoSite::Vms => &GATEWAY_HOSTS[..1],
     }
 }
 
-pub(crate) fn workloads(site: Site) -> impl Iterator<Item = &'static Workload> {
+pub(crate) fn workloads(site: DemoSite) -> impl Iterator<Item = &'static Workload> {
     WORKLOADS.iter().filter(move |workload| workload.site == site)
 }
 

@@ -15,28 +15,33 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::limits;
 use super::namespaces::Namespaces;
-use super::plan::{Place, Site};
+use super::plan::{DemoSite, NetworkLocation};
 
 /// How to start one process; kept, so that it can be started again.
 #[derive(Clone, Debug)]
-pub(crate) struct Spec {
+pub(crate) struct ProcessSpec {
     pub(crate) name: String,
     /// The network it runs in: a place's, or the hub's.
     pub(crate) network: String,
-    pub(crate) resolver_of: Option<Site>,
+    pub(crate) resolver_of: Option<DemoSite>,
     /// One that is installed, instead of this one.
     pub(crate) program: Option<&'static str>,
     pub(crate) arguments: Vec<String>,
-    pub(crate) ready: Ready,
+    pub(crate) ready: ReadinessProbe,
 }
 
-impl Spec {
-    pub(crate) fn new(name: &str, place: &Place, arguments: &[&str], ready: Ready) -> Self {
+impl ProcessSpec {
+    pub(crate) fn new(
+        name: &str,
+        place: &NetworkLocation,
+        arguments: &[&str],
+        ready: ReadinessProbe,
+    ) -> Self {
         Self {
             name: name.to_owned(),
             network: place.to_string(),
             // The bridges use no names.
-            resolver_of: (place.site != Site::Control).then_some(place.site),
+            resolver_of: (place.site != DemoSite::Control).then_some(place.site),
             program: None,
             arguments: arguments.iter().map(|argument| (*argument).to_owned()).collect(),
             ready,
@@ -46,8 +51,8 @@ impl Spec {
 
 /// How a process shows that it serves.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Ready {
-    AtOnce,
+pub(crate) enum ReadinessProbe {
+    Immediate,
     /// A line of its log begins so.
     Line(String),
     /// A GET of the path is answered with 200, asked in the process's own network.
@@ -55,7 +60,7 @@ pub(crate) enum Ready {
 }
 
 #[derive(Debug)]
-struct Running {
+struct ChildProcess {
     child: Child,
     /// Where its part of the log begins: earlier runs wrote the rest.
     log_start: u64,
@@ -65,26 +70,26 @@ struct Running {
 #[derive(Debug)]
 pub(crate) struct Supervisor {
     program: PathBuf,
-    folder: PathBuf,
+    dir: PathBuf,
     /// Absent on loopback.
     namespaces: Option<Namespaces>,
-    specs: BTreeMap<String, Spec>,
-    running: BTreeMap<String, Running>,
+    specs: BTreeMap<String, ProcessSpec>,
+    running: BTreeMap<String, ChildProcess>,
 }
 
 impl Supervisor {
     pub(crate) fn new(
         program: PathBuf,
-        folder: &Path,
+        dir: &Path,
         namespaces: Option<Namespaces>,
     ) -> anyhow::Result<Self> {
-        fs::create_dir_all(folder.join("logs")).context("could not make the folder for logs")?;
-        let folder = folder.to_owned();
-        Ok(Self { program, folder, namespaces, specs: BTreeMap::new(), running: BTreeMap::new() })
+        fs::create_dir_all(dir.join("logs")).context("could not make the folder for logs")?;
+        let dir = dir.to_owned();
+        Ok(Self { program, dir, namespaces, specs: BTreeMap::new(), running: BTreeMap::new() })
     }
 
     /// Starts a process without waiting for it.
-    pub(crate) fn launch(&mut self, spec: Spec) -> anyhow::Result<()> {
+    pub(crate) fn launch(&mut self, spec: ProcessSpec) -> anyhow::Result<()> {
         let name = spec.name.clone();
         ensure!(!self.is_running(&name), "`{name}` is already running");
         ensure!(
@@ -109,7 +114,7 @@ impl Supervisor {
             .kill_on_drop(true)
             .spawn()
             .with_context(|| format!("could not start `{name}`"))?;
-        self.running.insert(name.clone(), Running { child, log_start });
+        self.running.insert(name.clone(), ChildProcess { child, log_start });
         self.specs.insert(name, spec);
         Ok(())
     }
@@ -134,19 +139,19 @@ impl Supervisor {
         Ok(())
     }
 
-    pub(crate) async fn start(&mut self, spec: Spec) -> anyhow::Result<()> {
+    pub(crate) async fn start(&mut self, spec: ProcessSpec) -> anyhow::Result<()> {
         let name = spec.name.clone();
         self.launch(spec)?;
         self.ready(&name).await
     }
 
     /// Starts again what was killed or stopped, and waits until it serves.
-    pub(crate) async fn start_again(&mut self, name: &str) -> anyhow::Result<()> {
+    pub(crate) async fn restart(&mut self, name: &str) -> anyhow::Result<()> {
         let spec = self.spec(name)?.clone();
         self.start(spec).await
     }
 
-    pub(crate) fn launch_again(&mut self, name: &str) -> anyhow::Result<()> {
+    pub(crate) fn relaunch(&mut self, name: &str) -> anyhow::Result<()> {
         self.launch(self.spec(name)?.clone())
     }
 
@@ -175,7 +180,7 @@ impl Supervisor {
     }
 
     /// Kills everything at once.
-    pub(crate) async fn end(&mut self) {
+    pub(crate) async fn kill_all(&mut self) {
         for running in self.running.values_mut() {
             let _ = running.child.start_kill();
         }
@@ -202,7 +207,7 @@ impl Supervisor {
     }
 
     pub(crate) fn log_path(&self, name: &str) -> PathBuf {
-        self.folder.join("logs").join(format!("{name}.log"))
+        self.dir.join("logs").join(format!("{name}.log"))
     }
 
     /// Forgets a process that is not to be started again.
@@ -212,9 +217,9 @@ impl Supervisor {
     }
 
     /// `demo enter` in a network, to be followed by a command.
-    pub(crate) fn command_at(&self, network: &str, resolver_of: Option<Site>) -> Command {
+    pub(crate) fn command_at(&self, network: &str, resolver_of: Option<DemoSite>) -> Command {
         let mut command = Command::new(&self.program);
-        command.args(["demo", "enter", "--folder"]).arg(&self.folder);
+        command.args(["demo", "enter", "--folder"]).arg(&self.dir);
         if self.namespaces.is_some() {
             command.args(["--network", network]);
             if let Some(site) = resolver_of {
@@ -225,14 +230,14 @@ impl Supervisor {
         command
     }
 
-    fn spec(&self, name: &str) -> anyhow::Result<&Spec> {
+    fn spec(&self, name: &str) -> anyhow::Result<&ProcessSpec> {
         self.specs.get(name).with_context(|| {
             let known: Vec<_> = self.names().collect();
             format!("the demo has no process `{name}`; it has {}", known.join(", "))
         })
     }
 
-    fn take(&mut self, name: &str) -> anyhow::Result<Running> {
+    fn take(&mut self, name: &str) -> anyhow::Result<ChildProcess> {
         self.spec(name)?;
         self.running.remove(name).with_context(|| format!("`{name}` is not running"))
     }
@@ -245,14 +250,14 @@ impl Supervisor {
     async fn seems_ready(&self, name: &str) -> anyhow::Result<bool> {
         let spec = self.spec(name)?;
         match &spec.ready {
-            Ready::AtOnce => Ok(true),
-            Ready::Line(beginning) => {
+            ReadinessProbe::Immediate => Ok(true),
+            ReadinessProbe::Line(beginning) => {
                 Ok(self.log_of(name)?.lines().any(|line| line.starts_with(beginning.as_str())))
             }
-            Ready::Http(address, path) => {
+            ReadinessProbe::Http(address, path) => {
                 let (address, path) = (*address, path.clone());
                 Ok(self
-                    .ask(&spec.network, move || get(address, &path))
+                    .run_in(&spec.network, move || get(address, &path))
                     .await?
                     .is_ok_and(|it| it.0 == 200))
             }
@@ -260,26 +265,26 @@ impl Supervisor {
     }
 
     /// Runs blocking work in a network of the demo.
-    pub(crate) async fn ask<T: Send + 'static>(
+    pub(crate) async fn run_in<T: Send + 'static>(
         &self,
         network: &str,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> anyhow::Result<T> {
         let namespaces = self.namespaces.clone();
         let network = network.to_owned();
-        let asked = tokio::task::spawn_blocking(move || match namespaces {
+        let task = tokio::task::spawn_blocking(move || match namespaces {
             Some(namespaces) => namespaces.within(&network, work),
             None => Ok(work()),
         });
-        asked.await.context("the question ended early")?
+        task.await.context("the question ended early")?
     }
 }
 
 /// One GET with a short timeout: status and body.
 pub(crate) fn get(address: SocketAddr, path: &str) -> std::io::Result<(u16, String)> {
-    let mut stream = TcpStream::connect_timeout(&address, limits::LOOK_TIMEOUT)?;
-    stream.set_read_timeout(Some(limits::LOOK_TIMEOUT))?;
-    stream.set_write_timeout(Some(limits::LOOK_TIMEOUT))?;
+    let mut stream = TcpStream::connect_timeout(&address, limits::PROBE_TIMEOUT)?;
+    stream.set_read_timeout(Some(limits::PROBE_TIMEOUT))?;
+    stream.set_write_timeout(Some(limits::PROBE_TIMEOUT))?;
     write!(stream, "GET {path} HTTP/1.1\r\nhost: {address}\r\nconnection: close\r\n\r\n")?;
     let mut bytes = Vec::new();
     stream.take(limits::BODY_BYTES_MAX as u64).read_to_end(&mut bytes)?;

@@ -7,9 +7,9 @@ use std::process::Command;
 use anyhow::Context as _;
 use serde_json::json;
 
-use super::plan::{BRIDGE_HOSTS, Place, Plan, Site, link_hosts};
-use super::process::{Ready, Spec};
-use super::settings::{Files, write};
+use super::config_files::{Files, write};
+use super::plan::{AddressPlan, BRIDGE_HOSTS, DemoSite, NetworkLocation, link_hosts};
+use super::process::{ProcessSpec, ReadinessProbe};
 
 const PROGRAM: &str = "prometheus";
 const RULES: &str = include_str!("../../../deploy/prometheus/rules.yaml");
@@ -20,26 +20,26 @@ pub(crate) fn ensure_installed() -> anyhow::Result<()> {
 }
 
 /// Writes its settings, and says how it is started.
-pub(crate) fn prepare(files: &Files, plan: Plan) -> anyhow::Result<Spec> {
-    let (settings, rules) = (files.settings(PROGRAM), files.settings("prometheus.rules"));
+pub(crate) fn prepare(files: &Files, plan: AddressPlan) -> anyhow::Result<ProcessSpec> {
+    let (config, rules) = (files.config(PROGRAM), files.config("prometheus.rules"));
     let scrape = json!({ "job_name": "rialto", "static_configs": [{ "targets": targets(plan) }] });
     let global = json!({ "scrape_interval": "5s", "evaluation_interval": "5s" });
     let all = json!({ "global": global, "rule_files": [rules], "scrape_configs": [scrape] });
-    write(&settings, &all)?;
+    write(&config, &all)?;
     fs::write(&rules, RULES).with_context(|| format!("could not write `{}`", rules.display()))?;
     let arguments = vec![
-        format!("--config.file={}", settings.display()),
+        format!("--config.file={}", config.display()),
         format!("--storage.tsdb.path={}", files.data(PROGRAM).display()),
         format!("--web.listen-address={}", plan.prometheus()),
     ];
-    let ready = Ready::Http(plan.prometheus(), "/-/ready".to_owned());
-    let spec = Spec::new(PROGRAM, &Place::node(Site::Control), &[], ready);
-    Ok(Spec { program: Some(PROGRAM), arguments, ..spec })
+    let ready = ReadinessProbe::Http(plan.prometheus(), "/-/ready".to_owned());
+    let spec = ProcessSpec::new(PROGRAM, &NetworkLocation::node(DemoSite::Control), &[], ready);
+    Ok(ProcessSpec { program: Some(PROGRAM), arguments, ..spec })
 }
 
-fn targets(plan: Plan) -> Vec<SocketAddr> {
+fn targets(plan: AddressPlan) -> Vec<SocketAddr> {
     let mut targets = BRIDGE_HOSTS.map(|host| plan.bridge_admin(host)).to_vec();
-    for site in Site::CLUSTERS {
+    for site in DemoSite::CLUSTERS {
         targets.extend([plan.agent_admin(site), plan.dns_admin(site)]);
         targets.extend(link_hosts(site).iter().map(|host| plan.gateway_admin(site, *host)));
     }

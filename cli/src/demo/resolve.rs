@@ -4,7 +4,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use rialto_agent::question::{self, Kind};
+use rialto_agent::dns_query::{self, LookupType};
 use tokio::time::timeout;
 
 use super::limits;
@@ -26,8 +26,8 @@ pub(crate) async fn resolve(host: &str, server: Option<SocketAddr>) -> Result<Ip
         return addresses.find(IpAddr::is_ipv4).ok_or(Error::Unknown);
     };
     for _ in 0..limits::RESOLVE_ATTEMPTS {
-        let asking = question::ask(server, host, Kind::Ipv4);
-        if let Ok(answer) = timeout(limits::RESOLVE_TIMEOUT, asking).await {
+        let query = dns_query::query(server, host, LookupType::A);
+        if let Ok(answer) = timeout(limits::RESOLVE_TIMEOUT, query).await {
             let answer = answer.map_err(Error::Broken)?;
             return answer.addresses.first().copied().ok_or(Error::Unknown);
         }

@@ -10,21 +10,21 @@ use rialto_types::session::SignInCode;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
 
-use super::federation::{Federation, url};
+use super::federation::{DemoFederation, url};
 use super::forward::forward;
 use super::namespaces::Namespaces;
-use super::plan::{BRIDGE_HOSTS, Network, Plan, REST_PORT, Site};
+use super::plan::{AddressPlan, BRIDGE_HOSTS, DemoSite, Network, REST_PORT};
 use super::tour::what_to_try;
-use super::{Program, Started, command, prometheus, story};
+use super::{DemoContext, Program, command, prometheus, scenario};
 
 /// Runs the chosen program until it ends or a signal ends it.
 pub(crate) async fn run(
-    started: Started,
-    plan: Plan,
+    started: DemoContext,
+    plan: AddressPlan,
     namespaces: Option<Namespaces>,
     rest: TcpListener,
 ) -> anyhow::Result<ExitCode> {
-    let mut ended = Ended::new()?;
+    let mut ended = ShutdownSignals::new()?;
     let outside = rest.local_addr().context("REST has no address")?;
     let bridges: Vec<_> = BRIDGE_HOSTS.map(|host| plan.rest(host)).to_vec();
     rest.set_nonblocking(true).context("could not make REST non-blocking")?;
@@ -41,29 +41,34 @@ pub(crate) async fn run(
             inside
         }
     };
-    let Started { file, folder, program, seed, collector, has_prometheus } = started;
-    let mut federation = Federation::new(file, &folder, plan, namespaces, server)?;
+    let DemoContext { exe: file, dir, program, seed, collector, has_prometheus } = started;
+    let mut federation = DemoFederation::new(file, &dir, plan, namespaces, server)?;
     federation.files.collector = collector;
     federation.files.prometheus = has_prometheus.then(|| plan.prometheus());
     let running = async {
         federation.start_link(seed).await?;
         match program {
-            Program::Nothing => answer(&folder, &mut federation).await,
+            Program::Nothing => serve_commands(&dir, &mut federation).await,
             Program::Show => {
                 let begun = Instant::now();
-                say("starting three bridges and three clusters\n")?;
+                print_note("starting three bridges and three clusters\n")?;
                 federation.start().await?;
                 if has_prometheus {
                     let spec = prometheus::prepare(&federation.files, plan)?;
                     federation.supervisor.start(spec).await?;
                 }
-                say(&format!("ready after {:.1} s\n\n", begun.elapsed().as_secs_f64()))?;
-                say(&page_to_open(outside, &federation).await?)?;
-                say(&what_to_try(&folder, plan, outside, &federation)?)?;
-                federation.begin_load(Site::East, "client", &url("productpage", "/"), GENTLE)?;
-                answer(&folder, &mut federation).await
+                print_note(&format!("ready after {:.1} s\n\n", begun.elapsed().as_secs_f64()))?;
+                print_note(&web_ui_link(outside, &federation).await?)?;
+                print_note(&what_to_try(&dir, plan, outside, &federation)?)?;
+                federation.begin_load(
+                    DemoSite::East,
+                    "client",
+                    &url("productpage", "/"),
+                    BACKGROUND_LOAD,
+                )?;
+                serve_commands(&dir, &mut federation).await
             }
-            Program::Script | Program::ShortScript => story::tell(&mut federation, program).await,
+            Program::Script | Program::ShortScript => scenario::run(&mut federation, program).await,
         }
     };
     let result = tokio::select! {
@@ -71,27 +76,27 @@ pub(crate) async fn run(
         () = ended.wait() => Ok(ExitCode::SUCCESS),
     };
     if !matches!(result, Ok(ExitCode::SUCCESS)) {
-        keep_logs(&folder)?;
+        keep_logs(&dir)?;
     }
-    federation.supervisor.end().await;
+    federation.supervisor.kill_all().await;
     forwards.shutdown().await;
     result
 }
 
 /// A load that shows on a page and not on a battery.
-const GENTLE: &[&str] = &["--rate", "5", "--parallel", "2"];
+const BACKGROUND_LOAD: &[&str] = &["--rate", "5", "--parallel", "2"];
 
-async fn answer(folder: &Path, federation: &mut Federation) -> anyhow::Result<ExitCode> {
-    command::answer_all(command::listen(folder)?, &mut federation.supervisor).await?;
+async fn serve_commands(dir: &Path, federation: &mut DemoFederation) -> anyhow::Result<ExitCode> {
+    command::serve(command::listen(dir)?, &mut federation.supervisor).await?;
     Ok(ExitCode::SUCCESS)
 }
 
-struct Ended {
+struct ShutdownSignals {
     interrupted: Signal,
     terminated: Signal,
 }
 
-impl Ended {
+impl ShutdownSignals {
     fn new() -> anyhow::Result<Self> {
         Ok(Self {
             interrupted: signal(SignalKind::interrupt()).context("could not wait for SIGINT")?,
@@ -108,25 +113,25 @@ impl Ended {
 }
 
 /// For whoever must find out why something failed, before the folder goes.
-fn keep_logs(folder: &Path) -> anyhow::Result<()> {
-    let kept = folder.with_extension("logs");
-    let _ = std::fs::remove_dir_all(&kept);
-    std::fs::rename(folder.join("logs"), &kept).context("could not keep the logs")?;
-    say(&format!("the logs are kept in `{}`\n", kept.display()))
+fn keep_logs(dir: &Path) -> anyhow::Result<()> {
+    let saved = dir.with_extension("logs");
+    let _ = std::fs::remove_dir_all(&saved);
+    std::fs::rename(dir.join("logs"), &saved).context("could not keep the logs")?;
+    print_note(&format!("the logs are kept in `{}`\n", saved.display()))
 }
 
-const NO_PAGE: &str = "\
+const NO_WEB_UI: &str = "\
 This binary has no web page: it was built without `ui/`. With Node.js 20.19 or newer, `make demo` in
 a checkout builds both.\n\n";
 
 /// The page's address, with a code that signs in once. Plain HTTP on loopback, so that no browser
 /// warns of a certificate.
-async fn page_to_open(outside: SocketAddr, federation: &Federation) -> anyhow::Result<String> {
-    if !rialto_bridge::has_page() {
-        return Ok(NO_PAGE.into());
+async fn web_ui_link(outside: SocketAddr, federation: &DemoFederation) -> anyhow::Result<String> {
+    if !rialto_bridge::has_web_ui() {
+        return Ok(NO_WEB_UI.into());
     }
-    let told = federation.verbs.must(&["ui", "--output", "json"]).await?;
-    let code: SignInCode = serde_json::from_str(&told).context("no code to sign in with")?;
+    let output = federation.cli.run_ok(&["ui", "--output", "json"]).await?;
+    let code: SignInCode = serde_json::from_str(&output).context("no code to sign in with")?;
     let fragment = code.fragment;
     Ok(format!(
         "The page, signed in once by this link (`rialto ui` makes another):\n\n\
@@ -134,7 +139,7 @@ async fn page_to_open(outside: SocketAddr, federation: &Federation) -> anyhow::R
     ))
 }
 
-pub(crate) fn what_loopback_loses(reason: &anyhow::Error) -> String {
+pub(crate) fn loopback_notice(reason: &anyhow::Error) -> String {
     format!(
         "{reason:#}\n\
          The demo goes on with addresses of 127.0.0.0/8 on this machine's own network. Lost: the\n\
@@ -144,6 +149,6 @@ pub(crate) fn what_loopback_loses(reason: &anyhow::Error) -> String {
 }
 
 /// For people, so on standard error; standard output is for data.
-pub(crate) fn say(text: &str) -> anyhow::Result<()> {
+pub(crate) fn print_note(text: &str) -> anyhow::Result<()> {
     write!(std::io::stderr(), "{text}").context("could not print")
 }

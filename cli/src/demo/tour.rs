@@ -5,35 +5,35 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::federation::{Federation, host_name, reviews_policy, url};
-use super::plan::{BOOKSTORE_PORT, CONSOLE, Network, Plan, Site, link_hosts};
-use super::settings::{DATAGRAM_SERVICE, Files, GRPC_SERVICE, NAMESPACE};
+use super::config_files::{DATAGRAM_SERVICE, Files, GRPC_SERVICE, NAMESPACE};
+use super::federation::{DemoFederation, host_name, reviews_policy, url};
+use super::plan::{AddressPlan, BOOKSTORE_PORT, CONSOLE, DemoSite, Network, link_hosts};
 
 pub(crate) fn what_to_try(
-    folder: &Path,
-    plan: Plan,
+    dir: &Path,
+    plan: AddressPlan,
     outside: SocketAddr,
-    federation: &Federation,
+    federation: &DemoFederation,
 ) -> anyhow::Result<String> {
     let policy = federation.files.write_resources("reviews-callers", &reviews_policy())?;
-    let bounds = federation.files.write_resources("details-bounds", &details_policy())?;
+    let limits = federation.files.write_resources("details-bounds", &details_policy())?;
     let fallback = federation.files.write_resources("ratings-fallback", &ratings_policy())?;
-    let (policy, bounds) = (policy.display(), bounds.display());
-    let (token, folder) = (federation.files.admin_token(), folder.display());
-    let (token, file) = (token.display(), federation.verbs.file.display());
-    let calls = calls_to_try(plan, &federation.verbs.file);
+    let (policy, limits) = (policy.display(), limits.display());
+    let (token, dir) = (federation.files.admin_token(), dir.display());
+    let (token, file) = (token.display(), federation.cli.exe.display());
+    let calls = calls_to_try(plan, &federation.cli.exe);
     let link = if plan.network == Network::Namespaces { LINKS_TO_TRY } else { NO_LINKS };
     let telemetry = telemetry_to_try(plan, &federation.files, outside);
     let rollouts = rollouts_to_try(plan);
     let capacity = federation.files.write_resources("details-capacity", &capacity_policy())?;
-    let capacity = capacity_to_try(plan, &federation.verbs.file, &capacity);
-    let overload = overload_to_try(plan, &federation.verbs.file);
+    let capacity = capacity_to_try(plan, &federation.cli.exe, &capacity);
+    let overload = overload_to_try(plan, &federation.cli.exe);
     let fallback = fallback_to_try(plan, &fallback);
     Ok(format!(
         "In another terminal:\n\n\
          alias rialto={file}\n\
          export RIALTO_SERVER=http://{outside} RIALTO_TOKEN_FILE={token} \
-         RIALTO_DEMO_FOLDER={folder}\n\n\
+         RIALTO_DEMO_FOLDER={dir}\n\n\
          # call services of other clusters, as the free workload `{CONSOLE}`\n\
          {calls}\n\
          # what there is\n\
@@ -57,7 +57,7 @@ pub(crate) fn what_to_try(
          rialto undrain west --wait\n\n\
          {rollouts}\
          # 20 calls a second from the whole federation, and slow downloads\n\
-         rialto apply -f {bounds} --wait\n\
+         rialto apply -f {limits} --wait\n\
          {overload}\
          rialto describe service books/details\n\
          rialto delete trafficpolicy books/details-bounds\n\n\
@@ -82,7 +82,7 @@ rialto demo link east west --delay 10ms --loss 0% --udp passes
 const NO_LINKS: &str =
     "# in namespaces, without `--prometheus`, there is more to try: links, overload, fallbacks\n";
 
-fn rollouts_to_try(plan: Plan) -> String {
+fn rollouts_to_try(plan: AddressPlan) -> String {
     let call = |options: &str| match plan.network {
         Network::Namespaces => {
             format!("rialto demo exec east -- curl -s {options} {}\n", url("reviews", "/about"))
@@ -107,7 +107,7 @@ fn rollouts_to_try(plan: Plan) -> String {
     )
 }
 
-fn capacity_to_try(plan: Plan, file: &Path, policy: &Path) -> String {
+fn capacity_to_try(plan: AddressPlan, file: &Path, policy: &Path) -> String {
     let Network::Namespaces = plan.network else { return String::new() };
     format!(
         "# east takes 20 calls a second and west the rest; after an outage east ramps up\n\
@@ -124,7 +124,7 @@ fn capacity_to_try(plan: Plan, file: &Path, policy: &Path) -> String {
 }
 
 /// More calls than are allowed.
-fn overload_to_try(plan: Plan, file: &Path) -> String {
+fn overload_to_try(plan: AddressPlan, file: &Path) -> String {
     let Network::Namespaces = plan.network else { return String::new() };
     format!(
         "rialto demo exec vms -- {file} demo load --rate 60 --count 300 --parallel 4 \
@@ -137,7 +137,7 @@ fn overload_to_try(plan: Plan, file: &Path) -> String {
 }
 
 /// `ratings` has one endpoint in the whole federation.
-fn fallback_to_try(plan: Plan, policy: &Path) -> String {
+fn fallback_to_try(plan: AddressPlan, policy: &Path) -> String {
     let Network::Namespaces = plan.network else { return String::new() };
     format!(
         "# an answer in the place of a service that nobody can serve\n\
@@ -150,7 +150,7 @@ fn fallback_to_try(plan: Plan, policy: &Path) -> String {
     )
 }
 
-fn telemetry_to_try(plan: Plan, files: &Files, outside: SocketAddr) -> String {
+fn telemetry_to_try(plan: AddressPlan, files: &Files, outside: SocketAddr) -> String {
     let past = match files.prometheus {
         Some(address) => format!(
             "# the last hour is at http://{outside}/services/books/reviews?over=1h\n\
@@ -169,14 +169,14 @@ fn telemetry_to_try(plan: Plan, files: &Files, outside: SocketAddr) -> String {
          grep '\"side\"' {access} | tail -n 1\n\
          tail -n 1 {audit}\n\
          {past}{traces}\n",
-        admin = plan.gateway_admin(Site::East, link_hosts(Site::East)[0]),
+        admin = plan.gateway_admin(DemoSite::East, link_hosts(DemoSite::East)[0]),
         access = files.log("east.gateway-1").display(),
         audit = files.log("audit").display(),
     )
 }
 
 /// One trace with a name that is easily found again, through every service of the bookstore.
-fn traces_to_try(plan: Plan) -> String {
+fn traces_to_try(plan: AddressPlan) -> String {
     let Network::Namespaces = plan.network else { return String::new() };
     format!(
         "# a trace through all services: search your collector for its id, {TRACE}\n\
@@ -190,7 +190,7 @@ fn traces_to_try(plan: Plan) -> String {
 const TRACE: &str = "0123456789abcdef0123456789abcdef";
 
 /// Calls by name, as the free workload or as another.
-fn calls_to_try(plan: Plan, file: &Path) -> String {
+fn calls_to_try(plan: AddressPlan, file: &Path) -> String {
     match plan.network {
         Network::Namespaces => format!(
             "rialto demo exec east -- dig +short {reviews}\n\
@@ -212,7 +212,7 @@ fn calls_to_try(plan: Plan, file: &Path) -> String {
             details = host_name(DATAGRAM_SERVICE),
         ),
         Network::Loopback => {
-            let resolver = plan.resolver(Site::East);
+            let resolver = plan.resolver(DemoSite::East);
             let (address, port) = (resolver.ip(), resolver.port());
             let reviews = host_name("reviews");
             format!(
@@ -220,7 +220,7 @@ fn calls_to_try(plan: Plan, file: &Path) -> String {
                  curl -s --interface {from} --connect-to \
                  {reviews}:{BOOKSTORE_PORT}:$(dig -p {port} @{address} +short {reviews}):\
                  {BOOKSTORE_PORT} http://{reviews}:{BOOKSTORE_PORT}/\n",
-                from = plan.workload(Site::East, 9),
+                from = plan.workload(DemoSite::East, 9),
             )
         }
     }

@@ -1,7 +1,7 @@
 use expect_test::expect;
 use rialto_types::error::{Code, Problem};
 
-use super::{Exit, Failure};
+use super::{CliError, Exit};
 
 #[test]
 fn a_problem_shows_all_that_it_knows() {
@@ -10,7 +10,7 @@ fn a_problem_shows_all_that_it_knows() {
         .with_field("If-Match")
         .with_expected("1.42")
         .with_found("1.40");
-    let failure = Failure::from(problem);
+    let failure = CliError::from(problem);
     assert_eq!(failure.exit, Exit::Conflict);
     expect![[r#"
         RIA6004 HTTPRoute books/reviews changed meanwhile
@@ -24,7 +24,7 @@ fn a_problem_shows_all_that_it_knows() {
 #[test]
 fn who_is_not_known_is_told_what_to_type() {
     let problem = Problem::new(Code::Unauthenticated, "the request has no valid token");
-    let failure = Failure::from(problem.with_hint("send an `Authorization` header"));
+    let failure = CliError::from(problem.with_hint("send an `Authorization` header"));
     expect![[r#"
         RIA4003 the request has no valid token
           hint      give the token's file: `--token-file` or RIALTO_TOKEN_FILE"#]]
@@ -33,7 +33,7 @@ fn who_is_not_known_is_told_what_to_type() {
 
 #[test]
 fn every_code_has_an_exit_code_by_its_meaning() {
-    let exit = |code| Failure::from(Problem::new(code, "x")).exit;
+    let exit = |code| CliError::from(Problem::new(code, "x")).exit;
     assert_eq!(exit(Code::NotFound), Exit::NotFound);
     assert_eq!(exit(Code::ClusterUnknown), Exit::NotFound);
     assert_eq!(exit(Code::Unauthenticated), Exit::Refused);

@@ -15,15 +15,15 @@ use base64::engine::general_purpose::STANDARD;
 use prost::Message as _;
 use rialto_types::cluster::{GatewayAddress, trust_domain};
 use rialto_types::id::{ClusterName, InstanceId, Revision, Role, ServiceName, SpiffeId};
-use rialto_types::local::{Endpoint, EndpointHealth, LocalTable};
+use rialto_types::local::{EndpointHealth, LocalEndpoint, LocalTable};
 use rialto_types::service::{AppProtocol, ServicePort};
 use rialto_types::snapshot::{
-    ClusterEntry, Entry, FailoverEntry, NamesEntry, ServiceEntry, UdpPort,
+    ClusterEntry, FailoverEntry, NamesEntry, ServiceEntry, SnapshotEntry, UdpServicePort,
 };
-use rialto_wire::enroll::{Contacts, Enrolled, Folder};
+use rialto_wire::enroll::{Enrolled, IdentityDir, PeerAddresses};
 use rialto_wire::grpc::{Delta, Table, delta_entry};
 use rialto_wire::identity::{Issuer, KeyRequest, TrustBundle, file, now};
-use rialto_wire::subscribe::Disk;
+use rialto_wire::subscribe::DiskCache;
 use serde_json::{Value, json};
 
 pub(super) mod names;
@@ -31,7 +31,7 @@ pub(super) mod names;
 const FAR: &str = "far";
 const NEAR: &str = "near";
 /// Nobody listens there: a gateway that has its documents needs nobody.
-const NOBODY: &str = "127.0.0.1:1";
+const UNUSED_ADDRESS: &str = "127.0.0.1:1";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
@@ -39,7 +39,7 @@ pub(crate) struct Arguments {
     #[arg(long)]
     folder: PathBuf,
     #[arg(long, value_enum)]
-    side: Side,
+    side: BenchSide,
     /// Near: the address of the service; far: the address of the tunnel
     #[arg(long)]
     listen: SocketAddr,
@@ -47,7 +47,7 @@ pub(crate) struct Arguments {
     #[arg(long, num_args = 1.., required = true)]
     upstream: Vec<SocketAddr>,
     #[arg(long, value_enum)]
-    protocol: Protocol,
+    protocol: BenchProtocol,
     /// The service's port, the same on both sides
     #[arg(long)]
     port: NonZeroU16,
@@ -57,12 +57,12 @@ pub(crate) struct Arguments {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-enum Side {
+enum BenchSide {
     Near,
     Far,
 }
 
-impl Side {
+impl BenchSide {
     fn name(self) -> &'static str {
         match self {
             Self::Near => NEAR,
@@ -72,7 +72,7 @@ impl Side {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-enum Protocol {
+enum BenchProtocol {
     Tcp,
     Http,
     Http2,
@@ -83,17 +83,17 @@ enum Protocol {
 /// for one folder.
 pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let folder = &arguments.folder;
-    let (near, far) = (issuer(folder, Side::Near)?, issuer(folder, Side::Far)?);
+    let (near, far) = (issuer(folder, BenchSide::Near)?, issuer(folder, BenchSide::Far)?);
     let mut bundle = TrustBundle::default();
     for issuer in [&near, &far] {
         bundle.insert(issuer.domain(), issuer.certificate())?;
     }
     let (issuer, gateway) = match arguments.side {
-        Side::Near => (near, NEAR.parse().expect("a label")),
-        Side::Far => (far, gateway_at(arguments.listen)),
+        BenchSide::Near => (near, NEAR.parse().expect("a label")),
+        BenchSide::Far => (far, gateway_at(arguments.listen)),
     };
     let data = folder.join(gateway.to_string());
-    if Folder::new(data.join("identity")).load()?.is_none() {
+    if IdentityDir::new(data.join("identity")).load()?.is_none() {
         make_identity(&data, &issuer, &gateway, &bundle, arguments.side)?;
     }
     let delta = Delta {
@@ -102,15 +102,15 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
         removed: Vec::new(),
         last: true,
     };
-    Disk::new(&data, "snapshot").store(&delta.encode_to_vec())?;
+    DiskCache::new(&data, "snapshot").store(&delta.encode_to_vec())?;
     let table = Table::of(&table(arguments));
-    Disk::new(&data, "local").store(&table.encode_to_vec())?;
+    DiskCache::new(&data, "local").store(&table.encode_to_vec())?;
     writeln!(std::io::stdout(), "{}", data.display())?;
     Ok(())
 }
 
 /// The issuer of one side, made at the first call and kept for the gateways that come later.
-fn issuer(folder: &Path, side: Side) -> anyhow::Result<Issuer> {
+fn issuer(folder: &Path, side: BenchSide) -> anyhow::Result<Issuer> {
     let path = |ending: &str| folder.join(format!("{}.{ending}", side.name()));
     let (certificate, key) = (path("issuer"), path("key"));
     if key.exists() {
@@ -127,23 +127,23 @@ fn make_identity(
     issuer: &Issuer,
     gateway: &InstanceId,
     bundle: &TrustBundle,
-    side: Side,
+    side: BenchSide,
 ) -> anyhow::Result<()> {
-    let id = SpiffeId::part(issuer.domain(), Role::Gateway, gateway);
+    let id = SpiffeId::component(issuer.domain(), Role::Gateway, gateway);
     let request = KeyRequest::new()?;
     let chain = issuer.sign(request.csr(), &id, rand::random(), limits::CERTIFICATE_TTL, now())?;
-    let contacts = Contacts {
+    let contacts = PeerAddresses {
         cluster: Some(name(side.name())),
-        bridges: vec![NOBODY.to_owned()],
-        agent: Some(NOBODY.to_owned()),
+        bridges: vec![UNUSED_ADDRESS.to_owned()],
+        agent: Some(UNUSED_ADDRESS.to_owned()),
     };
     let enrolled = Enrolled { svid: request.into_svid(chain)?, bundle: bundle.clone(), contacts };
-    Folder::new(data.join("identity")).store(&enrolled)?;
+    IdentityDir::new(data.join("identity")).store(&enrolled)?;
     Ok(())
 }
 
-fn entries(arguments: &Arguments, anchors: &TrustBundle) -> Vec<Entry> {
-    let near = arguments.side == Side::Near;
+fn entries(arguments: &Arguments, anchors: &TrustBundle) -> Vec<SnapshotEntry> {
+    let near = arguments.side == BenchSide::Near;
     let far = if near { &arguments.upstream[..] } else { std::slice::from_ref(&arguments.listen) };
     let gateway = |&address| GatewayAddress { id: gateway_at(address), address, tcp: None };
     let gateways = far.iter().map(gateway);
@@ -153,7 +153,7 @@ fn entries(arguments: &Arguments, anchors: &TrustBundle) -> Vec<Entry> {
         let anchors =
             anchors.anchors(&domain).iter().map(|anchor| STANDARD.encode(anchor.der())).collect();
         let (drained, region) = (false, None);
-        Entry::Cluster(ClusterEntry {
+        SnapshotEntry::Cluster(ClusterEntry {
             name,
             trust_domain: domain,
             anchors,
@@ -164,24 +164,27 @@ fn entries(arguments: &Arguments, anchors: &TrustBundle) -> Vec<Entry> {
     };
     let virtual_ips: Vec<IpAddr> = if near { vec![arguments.listen.ip()] } else { Vec::new() };
     let app_protocol = match arguments.protocol {
-        Protocol::Tcp => AppProtocol::Tcp,
-        Protocol::Http => AppProtocol::Http,
-        Protocol::Http2 => AppProtocol::Http2,
-        Protocol::Udp => AppProtocol::Udp,
+        BenchProtocol::Tcp => AppProtocol::Tcp,
+        BenchProtocol::Http => AppProtocol::Http,
+        BenchProtocol::Http2 => AppProtocol::Http2,
+        BenchProtocol::Udp => AppProtocol::Udp,
     };
     let port = ServicePort { name: None, port: arguments.port, app_protocol };
     let mut service = ServiceEntry { virtual_ips, ..entry(service(), port, &name(FAR)) };
-    if arguments.protocol == Protocol::Udp {
-        let of_number =
-            |port: ServicePort| UdpPort { name: None, port: port.port, clusters: vec![name(FAR)] };
+    if arguments.protocol == BenchProtocol::Udp {
+        let of_number = |port: ServicePort| UdpServicePort {
+            name: None,
+            port: port.port,
+            clusters: vec![name(FAR)],
+        };
         service.udp_ports = std::mem::take(&mut service.ports).into_iter().map(of_number).collect();
     }
     let own = name(if near { NEAR } else { FAR });
     let mut entries = vec![
         cluster(NEAR, Vec::new()),
         cluster(FAR, gateways.collect()),
-        Entry::Names(NamesEntry { cluster: own, namespaces: None }),
-        Entry::Service(service),
+        SnapshotEntry::Names(NamesEntry { cluster: own, namespaces: None }),
+        SnapshotEntry::Service(service),
     ];
     if arguments.policies {
         entries.push(policies());
@@ -189,25 +192,25 @@ fn entries(arguments: &Arguments, anchors: &TrustBundle) -> Vec<Entry> {
     entries
 }
 
-fn policies() -> Entry {
-    let stated = |says: Value| json!({ "policy": "bench", "says": says });
+fn policies() -> SnapshotEntry {
+    let setting = |says: Value| json!({ "policy": "bench", "says": says });
     let many = 1_000_000;
-    let treated = json!({
+    let traffic = json!({
         "service": service(),
-        "breaker": stated(json!({ "maxRequests": many, "maxPending": 100, "idleTimeout": "1m" })),
-        "ejection": stated(json!({ "errors": 10, "successPercent": 90, "latency": "10s" })),
-        "retryBudget": stated(json!({})),
-        "limits": stated(json!([
+        "breaker": setting(json!({ "maxRequests": many, "maxPending": 100, "idleTimeout": "1m" })),
+        "ejection": setting(json!({ "errors": 10, "successPercent": 90, "latency": "10s" })),
+        "retryBudget": setting(json!({})),
+        "limits": setting(json!([
             { "requests": many, "per": "1s", "burst": many },
             { "requests": many, "per": "1s", "burst": many, "each": "identity" },
             { "requests": u32::MAX, "unit": "bytes", "per": "1s", "burst": u32::MAX },
         ])),
-        "adaptive": stated(json!({ "maxRequests": 10_000 })),
-        "importance": stated(json!([{ "class": "Low", "paths": ["/batch/*"] }])),
-        "balancing": stated(json!({ "algorithm": "PeakEwma", "slowStart": "10s" })),
-        "capacity": stated(json!({ (FAR): { "requestsPerSecond": many } })),
+        "adaptive": setting(json!({ "maxRequests": 10_000 })),
+        "importance": setting(json!([{ "class": "Low", "paths": ["/batch/*"] }])),
+        "balancing": setting(json!({ "algorithm": "PeakEwma", "slowStart": "10s" })),
+        "capacity": setting(json!({ (FAR): { "requestsPerSecond": many } })),
     });
-    Entry::Traffic(serde_json::from_value(treated).expect("what a bridge sends"))
+    SnapshotEntry::Traffic(serde_json::from_value(traffic).expect("what a bridge sends"))
 }
 
 /// A service with one port that one cluster exports.
@@ -231,7 +234,7 @@ fn entry(name: ServiceName, port: ServicePort, cluster: &ClusterName) -> Service
 
 fn table(arguments: &Arguments) -> LocalTable {
     let upstream = arguments.upstream[0];
-    let origin = Endpoint {
+    let origin = LocalEndpoint {
         address: upstream.ip(),
         ports: [(arguments.port.get(), upstream.port())].into(),
         udp_ports: [(arguments.port.get(), upstream.port())].into(),
@@ -239,8 +242,8 @@ fn table(arguments: &Arguments) -> LocalTable {
         hostname: None,
     };
     let services = match arguments.side {
-        Side::Near => BTreeMap::new(),
-        Side::Far => [(service(), [origin].into())].into(),
+        BenchSide::Near => BTreeMap::new(),
+        BenchSide::Far => [(service(), [origin].into())].into(),
     };
     let callers = Arc::default();
     let cluster = name(arguments.side.name());

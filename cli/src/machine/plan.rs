@@ -3,15 +3,15 @@
 
 use std::path::Path;
 
-use super::settings::{NO_SERVICES, PORT, Places, ROUTES, Reached, written};
+use super::node_config::{NO_SERVICES, NodeAddresses, NodePaths, PORT, ROUTES, render};
 
-pub(super) const PLACES: Places = Places {
+pub(super) const PATHS: NodePaths = NodePaths {
     registry: "/etc/rialto/fleet.yaml",
     data: "/var/lib/rialto",
     run: "/run/rialto",
     token: Some(TOKEN),
 };
-pub(super) const SETTINGS: &str = "/etc/rialto/node.yaml";
+pub(super) const NODE_CONFIG: &str = "/etc/rialto/node.yaml";
 const TOKEN: &str = "/etc/rialto/join.token";
 /// Where the unit is if no package brought it.
 const UNIT: &str = "/etc/systemd/system/rialto-node.service";
@@ -20,11 +20,11 @@ const PROGRAM: &str = "/usr/local/lib/rialto/rialto";
 const UNIT_TEXT: &str = include_str!("../../../deploy/systemd/rialto-node.service");
 const RESOLVED: &str = "/etc/systemd/resolved.conf.d/rialto.conf";
 pub(super) const RESOLV_CONF: &str = "/etc/resolv.conf";
-const OURS: &str = "nameserver 127.0.0.1 # Rialto";
+const NAMESERVER_LINE: &str = "nameserver 127.0.0.1 # Rialto";
 
 /// What is on the machine.
 #[derive(Debug, Clone)]
-pub(super) struct Machine {
+pub(super) struct MachineState {
     /// This very program.
     pub(super) program: String,
     pub(super) has_systemd: bool,
@@ -41,7 +41,7 @@ pub(super) struct Machine {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Step {
+pub(super) enum PlanStep {
     Run(String),
     /// The same, and no harm if it fails: what it takes back may not be there.
     Try(String),
@@ -55,92 +55,95 @@ pub(super) enum Step {
 }
 
 /// Each step with its reason.
-pub(super) type Plan = Vec<(Step, String)>;
+pub(super) type MachinePlan = Vec<(PlanStep, String)>;
 
-pub(super) fn join(machine: &Machine, reached: &Reached, token: &str) -> Plan {
+pub(super) fn join(machine: &MachineState, addresses: &NodeAddresses, token: &str) -> MachinePlan {
     let mut plan = Vec::new();
     let mut add = |step, reason: &str| plan.push((step, reason.to_owned()));
-    let write = |path, text: String| Step::Write { path, text, is_secret: false };
+    let write = |path, text: String| PlanStep::Write { path, text, is_secret: false };
     if !machine.has_user {
         let user = "useradd --system --home-dir /var/lib/rialto --shell /usr/sbin/nologin rialto";
-        add(Step::Run(user.into()), "whose rights the parts have");
+        add(PlanStep::Run(user.into()), "whose rights the parts have");
     }
-    let token = Step::Write { path: TOKEN, text: token.to_owned(), is_secret: true };
+    let token = PlanStep::Write { path: TOKEN, text: token.to_owned(), is_secret: true };
     add(token, "good once");
-    let reason = format!("other clusters reach it at {}, port {PORT}", reached.address);
-    add(write(SETTINGS, written(reached, &PLACES)), &reason);
+    let reason = format!("other clusters reach it at {}, port {PORT}", addresses.address);
+    add(write(NODE_CONFIG, render(addresses, &PATHS)), &reason);
     if machine.registry.is_none() {
-        add(write(PLACES.registry, NO_SERVICES.into()), "what it has for others: nothing yet");
+        add(write(PATHS.registry, NO_SERVICES.into()), "what it has for others: nothing yet");
     }
     if machine.has_systemd {
         if !machine.has_package {
             // A unit sees no home folder, where the program may be now.
             let copy = format!("install -D -m 0755 {} {PROGRAM}", machine.program);
-            add(Step::Run(copy), "where the unit finds it");
+            add(PlanStep::Run(copy), "where the unit finds it");
             let unit = UNIT_TEXT.replace("/usr/bin/rialto", PROGRAM);
             add(write(UNIT, unit), "agent, gateway and DNS proxy, and the routes to virtual IPs");
-            add(Step::Run("systemctl daemon-reload".into()), "");
+            add(PlanStep::Run("systemctl daemon-reload".into()), "");
         }
-        add(Step::Run("systemctl enable --now rialto-node".into()), "now and after each boot");
+        add(PlanStep::Run("systemctl enable --now rialto-node".into()), "now and after each boot");
     } else {
         let folders = "install -d -o rialto -g rialto -m 0700 /var/lib/rialto /run/rialto";
-        add(Step::Run(folders.into()), "");
+        add(PlanStep::Run(folders.into()), "");
         for route in ROUTES {
-            add(Step::Try(route.into()), "the way to other clusters' services");
+            add(PlanStep::Try(route.into()), "the way to other clusters' services");
         }
     }
     if machine.has_resolved && machine.has_global_dns {
         // People have to say who is asked for what.
     } else if machine.has_resolved {
-        let port = reached.dns_port;
+        let port = addresses.dns_port;
         let text = format!("[Resolve]\nDNS=127.0.0.1:{port}\nDomains=~clusterset.local\n");
         add(write(RESOLVED, text), "names of other clusters are asked here, all others as before");
-        add(Step::Run("systemctl restart systemd-resolved".into()), "");
-    } else if reached.dns_port == 53 && !machine.resolv_conf.contains(OURS) {
-        let text = format!("{OURS}\n{}", machine.resolv_conf);
+        add(PlanStep::Run("systemctl restart systemd-resolved".into()), "");
+    } else if addresses.dns_port == 53 && !machine.resolv_conf.contains(NAMESERVER_LINE) {
+        let text = format!("{NAMESERVER_LINE}\n{}", machine.resolv_conf);
         add(write(RESOLV_CONF, text), "names are asked here first; others are passed on");
     }
     plan
 }
 
 /// Data and settings go; a registry file that somebody wrote stays.
-pub(super) fn leave(machine: &Machine) -> Plan {
+pub(super) fn leave(machine: &MachineState) -> MachinePlan {
     let mut plan = Vec::new();
     let mut add = |step, reason: &str| plan.push((step, reason.to_owned()));
     if machine.has_resolved {
-        add(Step::Remove(RESOLVED), "");
-        add(Step::Run("systemctl restart systemd-resolved".into()), "");
-    } else if machine.resolv_conf.contains(OURS) {
-        let others = machine.resolv_conf.lines().filter(|line| *line != OURS);
+        add(PlanStep::Remove(RESOLVED), "");
+        add(PlanStep::Run("systemctl restart systemd-resolved".into()), "");
+    } else if machine.resolv_conf.contains(NAMESERVER_LINE) {
+        let others = machine.resolv_conf.lines().filter(|line| *line != NAMESERVER_LINE);
         let text = others.map(|line| format!("{line}\n")).collect();
-        add(Step::Write { path: RESOLV_CONF, text, is_secret: false }, "names as before");
+        add(PlanStep::Write { path: RESOLV_CONF, text, is_secret: false }, "names as before");
     }
     if machine.has_systemd {
-        add(Step::Try("systemctl disable --now rialto-node".into()), "open connections end first");
+        add(
+            PlanStep::Try("systemctl disable --now rialto-node".into()),
+            "open connections end first",
+        );
         if !machine.has_package {
-            add(Step::Remove(UNIT), "");
-            add(Step::Remove(PROGRAM), "");
-            add(Step::Run("systemctl daemon-reload".into()), "");
+            add(PlanStep::Remove(UNIT), "");
+            add(PlanStep::Remove(PROGRAM), "");
+            add(PlanStep::Run("systemctl daemon-reload".into()), "");
         }
     }
     for route in ROUTES {
-        add(Step::Try(route.replace("replace", "del")), "");
+        add(PlanStep::Try(route.replace("replace", "del")), "");
     }
-    add(Step::Remove(TOKEN), "");
-    add(Step::Remove(SETTINGS), "");
+    add(PlanStep::Remove(TOKEN), "");
+    add(PlanStep::Remove(NODE_CONFIG), "");
     if machine.registry.as_deref() == Some(NO_SERVICES) {
-        add(Step::Remove(PLACES.registry), "");
+        add(PlanStep::Remove(PATHS.registry), "");
     }
     for part in ["agent", "gateway", "dns"] {
-        let folder = Path::new(PLACES.data).join(part);
+        let folder = Path::new(PATHS.data).join(part);
         let reason = if part == "agent" { "with its identity" } else { "" };
-        add(Step::Run(format!("rm -rf {}", folder.display())), reason);
+        add(PlanStep::Run(format!("rm -rf {}", folder.display())), reason);
     }
     plan
 }
 
 /// Whether a file of systemd-resolved's settings names resolvers.
-pub(super) fn names_resolvers(settings: &str) -> bool {
+pub(super) fn has_dns_servers(settings: &str) -> bool {
     let value = |line: &str| {
         Some(line.trim().strip_prefix("DNS")?.trim_start().strip_prefix('=')?.trim().len())
     };
@@ -148,12 +151,12 @@ pub(super) fn names_resolvers(settings: &str) -> bool {
 }
 
 /// The plan as people read it.
-pub(super) fn show(plan: &Plan) -> String {
-    let line = |(step, reason): &(Step, String)| {
+pub(super) fn show(plan: &MachinePlan) -> String {
+    let line = |(step, reason): &(PlanStep, String)| {
         let what = match step {
-            Step::Run(command) | Step::Try(command) => format!("run     {command}"),
-            Step::Write { path, .. } => format!("write   {path}"),
-            Step::Remove(path) => format!("remove  {path}"),
+            PlanStep::Run(command) | PlanStep::Try(command) => format!("run     {command}"),
+            PlanStep::Write { path, .. } => format!("write   {path}"),
+            PlanStep::Remove(path) => format!("remove  {path}"),
         };
         let reason = if reason.is_empty() { String::new() } else { format!("  ({reason})") };
         format!("  {what}{reason}\n")

@@ -10,17 +10,17 @@ use super::admin;
 use crate::limits;
 
 const NODE: &str = "rialto-node";
-const APART: [&str; 3] = ["rialto-agent", "rialto-gateway", "rialto-dns"];
+const SEPARATE_UNITS: [&str; 3] = ["rialto-agent", "rialto-gateway", "rialto-dns"];
 /// It is the last to be ready: it needs the agent and the bridge.
 const GATEWAY: ([u8; 4], u16) = ([127, 0, 0, 1], 9903);
 
 /// Parts with units of their own have the same folders and ports as a node.
-pub(super) fn ensure_none_apart() -> anyhow::Result<()> {
-    let states = printed("systemctl", &[&["is-active"], &APART[..]].concat());
+pub(super) fn ensure_no_separate_units() -> anyhow::Result<()> {
+    let states = stdout_of("systemctl", &[&["is-active"], &SEPARATE_UNITS[..]].concat());
     ensure!(
         !states.lines().any(|state| matches!(state, "active" | "activating")),
         "the parts run apart on this machine; end them first: `systemctl disable --now {}`",
-        APART.join(" ")
+        SEPARATE_UNITS.join(" ")
     );
     Ok(())
 }
@@ -30,9 +30,9 @@ pub(super) async fn until_joined(bridges: &[String]) -> anyhow::Result<()> {
     let end = Instant::now() + limits::JOIN_WAIT_MAX;
     while Instant::now() < end {
         let ready = timeout_at(end, admin::get(SocketAddr::from(GATEWAY), "readyz")).await;
-        let restarts = printed("systemctl", &["show", "--value", "-p", "NRestarts", NODE]);
+        let restarts = stdout_of("systemctl", &["show", "--value", "-p", "NRestarts", NODE]);
         if restarts.trim().parse().is_ok_and(|restarts: u32| restarts > 0) {
-            let log = printed("journalctl", &["-u", NODE, "-n", "50", "-o", "cat"]);
+            let log = stdout_of("journalctl", &["-u", NODE, "-n", "50", "-o", "cat"]);
             let why = log.lines().rev().find_map(|line| line.strip_prefix("error: "));
             bail!(
                 "the node does not start: {}\n`rialto leave` takes back what was done; then join \
@@ -43,7 +43,7 @@ pub(super) async fn until_joined(bridges: &[String]) -> anyhow::Result<()> {
         if matches!(ready, Ok(Ok(page)) if page.is_ok) {
             return Ok(());
         }
-        sleep(limits::WAIT_LOOK_INTERVAL_MAX).await;
+        sleep(limits::WAIT_POLL_INTERVAL_MAX).await;
     }
     bail!(
         "the node has not joined yet, and goes on trying; does this machine reach {}? \
@@ -53,7 +53,7 @@ pub(super) async fn until_joined(bridges: &[String]) -> anyhow::Result<()> {
 }
 
 /// Nothing where the program is missing.
-fn printed(program: &str, arguments: &[&str]) -> String {
+fn stdout_of(program: &str, arguments: &[&str]) -> String {
     let output = Command::new(program).args(arguments).output();
     output.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default()
 }

@@ -6,7 +6,7 @@
 use std::fmt::Write as _;
 use std::sync::LazyLock;
 
-use super::Format;
+use super::OutputFormat;
 
 static COLOUR_MARKER: LazyLock<String> =
     LazyLock::new(|| format!("\x1b{:016x}", rand::random::<u64>()));
@@ -19,11 +19,11 @@ pub(super) fn paint(code: &str, text: &str) -> String {
 
 /// Replaces control characters, except line feed and tab, by escapes such as `\u001b`. These are
 /// valid in the strings of JSON and YAML, so programs read the same values.
-pub(super) fn for_terminal(text: &str, format: Format) -> String {
+pub(super) fn for_terminal(text: &str, format: OutputFormat) -> String {
     let is_unsafe = |character: char| match character {
         '\n' | '\t' => false,
         // YAML does not quote a string for these, and an escape outside quotes changes the value.
-        _ if reorders_text(character) => format != Format::Yaml,
+        _ if reorders_text(character) => format != OutputFormat::Yaml,
         _ => character.is_control(),
     };
     let pieces = text.split(&*COLOUR_MARKER).map(|piece| escape(piece, is_unsafe));

@@ -4,12 +4,12 @@ use super::escape::{self, one_line};
 
 /// Rows under headings, each column as wide as its widest cell.
 #[derive(Debug, Clone)]
-pub(crate) struct Table {
+pub(crate) struct TextTable {
     headings: Vec<String>,
     rows: Vec<Vec<String>>,
 }
 
-impl Table {
+impl TextTable {
     pub(crate) fn new(headings: &[&str]) -> Self {
         Self { headings: headings.iter().map(|text| (*text).to_string()).collect(), rows: vec![] }
     }

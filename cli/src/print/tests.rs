@@ -3,11 +3,11 @@ use std::time::Duration;
 use expect_test::{Expect, expect};
 
 use super::escape::for_terminal;
-use super::{Format, Style, Table, age, count, json, yaml};
+use super::{OutputFormat, Style, TextTable, age, count, json, yaml};
 
 #[test]
 fn columns_are_as_wide_as_their_widest_cell_and_gaps_are_shown() {
-    let mut table = Table::new(&["NAME", "STATE", "LAST"]);
+    let mut table = TextTable::new(&["NAME", "STATE", "LAST"]);
     table.row(vec!["eu".into(), "ⓧ".into(), String::new()]);
     table.row(vec!["us-east-1".into(), "Unknown".into(), "2s".into()]);
     expect![[r#"
@@ -22,29 +22,29 @@ fn columns_are_as_wide_as_their_widest_cell_and_gaps_are_shown() {
 fn no_escape_code_without_colour() {
     let (plain, painted) = (Style { colour: false }, Style { colour: true });
     assert_eq!(plain.bad("x") + &plain.good("x") + &plain.heading("x"), "xxx");
-    assert_eq!(for_terminal(&painted.bad("x"), Format::Table), "\x1b[31mx\x1b[0m");
+    assert_eq!(for_terminal(&painted.bad("x"), OutputFormat::Table), "\x1b[31mx\x1b[0m");
 }
 
 #[test]
 fn a_value_can_neither_control_the_terminal_nor_forge_a_row() {
-    let mut table = Table::new(&["A", "B"]);
+    let mut table = TextTable::new(&["A", "B"]);
     table.row(vec!["a\x1b[2K\rb\nc".into(), "\u{9b}31m\u{202e}\x7f".into()]);
     table.row(vec![Style { colour: true }.bad("\x1b[0m"), "é".into()]);
     assert_eq!(
-        for_terminal(&table.render(), Format::Table),
+        for_terminal(&table.render(), OutputFormat::Table),
         "A                 B\n\
          a\\u001b[2K\\rb\\nc  \\u009b31m\\u202e\\u007f\n\
          \x1b[31m\\u001b[0m\x1b[0m         é\n"
     );
-    assert_eq!(for_terminal("a\x1b]0;b\x07\n\tc", Format::Table), "a\\u001b]0;b\\u0007\n\tc");
+    assert_eq!(for_terminal("a\x1b]0;b\x07\n\tc", OutputFormat::Table), "a\\u001b]0;b\\u0007\n\tc");
 }
 
 #[test]
 fn programs_read_the_same_values_after_escaping() {
     for text in ["a\x1b[2K\rb", "a\u{9b}b", "a\x7fb", "a\u{202e}b", "a\nb\x1bc\n", "a\r\nb\r\n"] {
-        let value = serde_json::json!({ text: text });
-        let as_json = for_terminal(&json(&value), Format::Json);
-        let as_yaml = for_terminal(&yaml(&value).expect("YAML"), Format::Yaml);
+        let value = serde_json::json!({ text });
+        let as_json = for_terminal(&json(&value), OutputFormat::Json);
+        let as_yaml = for_terminal(&yaml(&value).expect("YAML"), OutputFormat::Yaml);
         assert_eq!(serde_json::from_str::<serde_json::Value>(&as_json).expect("JSON"), value);
         assert_eq!(serde_saphyr::from_str::<serde_json::Value>(&as_yaml).expect("YAML"), value);
         assert!(!(as_json + &as_yaml).contains(|it: char| it.is_control() && it != '\n'));

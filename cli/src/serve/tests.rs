@@ -5,12 +5,12 @@ use std::cell::RefCell;
 use futures::FutureExt as _;
 use tokio_util::sync::CancellationToken;
 
-use super::{Part, end_in_order, read};
+use super::{ComponentFn, read, run_and_stop_in_order};
 
 #[tokio::test]
 async fn the_parts_of_a_node_end_one_after_another() {
     let ends = RefCell::new(Vec::new());
-    let part = |name: &'static str| -> Part<'_> {
+    let part = |name: &'static str| -> ComponentFn<'_> {
         let ends = &ends;
         Box::new(move |stop: CancellationToken| {
             async move {
@@ -26,14 +26,14 @@ async fn the_parts_of_a_node_end_one_after_another() {
     let stop = CancellationToken::new();
     stop.cancel();
     let parts = ["gateway", "agent", "dns"].map(|name| (name, part(name)));
-    end_in_order(stop, parts).await.expect("nobody failed");
+    run_and_stop_in_order(stop, parts).await.expect("nobody failed");
     assert_eq!(ends.into_inner(), ["gateway", "agent", "dns"]);
 }
 
 #[tokio::test]
 async fn a_part_that_fails_takes_the_others_along_in_their_order() {
     let ends = RefCell::new(Vec::new());
-    let part = |name: &'static str| -> Part<'_> {
+    let part = |name: &'static str| -> ComponentFn<'_> {
         let ends = &ends;
         Box::new(move |stop: CancellationToken| {
             async move {
@@ -48,7 +48,8 @@ async fn a_part_that_fails_takes_the_others_along_in_their_order() {
         })
     };
     let parts = ["gateway", "agent", "dns"].map(|name| (name, part(name)));
-    let error = end_in_order(CancellationToken::new(), parts).await.expect_err("one failed");
+    let error =
+        run_and_stop_in_order(CancellationToken::new(), parts).await.expect_err("one failed");
     assert_eq!(format!("{error:#}"), "the node's agent ended: its file is gone");
     assert_eq!(ends.into_inner(), ["gateway", "dns"]);
 }

@@ -8,7 +8,7 @@ use rialto_wire::grpc::agent_message::Message as FromAgent;
 use rialto_wire::grpc::agent_reply::Message as ToAgent;
 use rialto_wire::grpc::control_client::ControlClient;
 use rialto_wire::grpc::{AgentHello, AgentMessage, IssueRequest};
-use rialto_wire::identity::{Expected, Identity, KeyRequest, TrustBundle, token};
+use rialto_wire::identity::{ExpectedPeer, Identity, KeyRequest, TrustBundle, token};
 use rialto_wire::transport;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -20,7 +20,7 @@ pub(crate) struct Agent {
     pub(crate) bundle: TrustBundle,
     /// Where the members are, and whom they prove to be.
     pub(crate) bridges: Vec<String>,
-    pub(crate) member: Expected,
+    pub(crate) member: ExpectedPeer,
 }
 
 impl Agent {
@@ -33,7 +33,7 @@ impl Agent {
         let (agent, _) = enroll::redeem(&token, &id, "").await.expect("redeemed");
         let bundle = agent.bundle.clone();
         let identity = Identity::new(agent.svid, agent.bundle);
-        let member = Expected::Part { domain: bridge_trust_domain(), role: Role::Member };
+        let member = ExpectedPeer::Component { domain: bridge_trust_domain(), role: Role::Member };
         Self { identity, bundle, bridges: agent.contacts.bridges, member }
     }
 

@@ -84,7 +84,7 @@ fn the_guide_tells_of_no_metric_that_is_gone() {
         "agent/src/metrics.rs",
         "gateway/src/memory.rs",
         "gateway/src/metrics.rs",
-        "gateway/src/metrics/shares.rs",
+        "gateway/src/metrics/worker_stats.rs",
         "gateway/src/traffic/totals.rs",
         "gateway/src/tunnel/quic/stray.rs",
         "dns/src/metrics.rs",

@@ -98,7 +98,7 @@ fn an_upgrade_waits_for_a_silent_member_and_ends_with_a_snapshot_at_each() {
     let third = Bridge::run(folder, settings);
     third.told(&["upgrade", "finish"]);
     for folder in [first, second, third].map(Bridge::kill) {
-        assert_eq!(snapshot_format(folder.path()), Format::OWN.number());
+        assert_eq!(snapshot_format(folder.path()), Format::CURRENT.number());
     }
 }
 
@@ -111,7 +111,7 @@ fn repairs_do_not_wait_for_a_lost_member_and_say_that_they_finish_the_upgrade() 
         let done = first.rialto(repair);
         let told = String::from_utf8_lossy(&done.stderr);
         assert!(done.status.success() && told.contains("finishes the upgrade"), "{done:?}");
-        assert_eq!(snapshot_format(first.kill().path()), Format::OWN.number());
+        assert_eq!(snapshot_format(first.kill().path()), Format::CURRENT.number());
     }
 }
 
@@ -122,14 +122,14 @@ fn a_recovery_says_that_it_finishes_the_upgrade() {
     let done = Command::new(PROGRAM).args(["recover", "--config"]).arg(config).output();
     let done = done.expect("the program starts");
     assert!(String::from_utf8_lossy(&done.stdout).contains("finishes the upgrade"), "{done:?}");
-    assert_eq!(snapshot_format(folder.path()), Format::OWN.number());
+    assert_eq!(snapshot_format(folder.path()), Format::CURRENT.number());
 }
 
 #[test]
 fn a_new_federation_has_no_upgrade_to_finish() {
     let member = Bridge::start();
     assert_eq!(member.get("/api/v1/upgrade").json()["finished"], true);
-    assert_eq!(snapshot_format(member.kill().path()), Format::OWN.number());
+    assert_eq!(snapshot_format(member.kill().path()), Format::CURRENT.number());
 }
 
 fn fixture() -> PathBuf {

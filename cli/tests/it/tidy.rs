@@ -90,7 +90,7 @@ fn foreign_types_stay_at_their_border() {
         ("quinn_udp::", &["gateway/src/tunnel/quic", "gateway/src/datagrams.rs"]),
         ("quinn_proto::", &["gateway/src/tunnel/quic"]),
         ("hickory_server::", &["dns/src/convert", "dns/src/forward", "dns/src/server"]),
-        ("hickory_proto::", &["agent/src/question"]),
+        ("hickory_proto::", &["agent/src/dns_query"]),
         ("axum::", &["api/wire/src/rest", "api/wire/src/admin", "api/wire/src/openapi"]),
         ("tonic::", exceptions::GRPC),
         ("h2::", &["gateway/src/http/http2"]),

@@ -1,7 +1,7 @@
 //! What a running federation tells a collector of its requests.
 
 use anyhow::{Context as _, ensure};
-use rialto_wire::otlp::receiver::{Receiver, Told};
+use rialto_wire::otlp::receiver::{ReceivedRecord, TestCollector};
 use tokio::runtime::Runtime;
 
 use crate::demo::wait_until;
@@ -14,9 +14,9 @@ const FAILED: &str = "2123456789abcdef0123456789abcdef";
 #[test]
 fn a_request_is_one_trace_through_two_clusters_and_a_failure_always_is() -> anyhow::Result<()> {
     let runtime = Runtime::new()?;
-    let collector = runtime.block_on(Receiver::start())?;
+    let collector = runtime.block_on(TestCollector::start())?;
     let people = People::start(&["--traces", &collector.address.to_string()])?;
-    let told = || runtime.block_on(collector.told(0));
+    let told = || runtime.block_on(collector.records(0));
     // `vms` has no page of its own.
     let call = |context: &str| people.curl("vms", &["-f", "-H", context, &url("productpage", "/")]);
 
@@ -25,7 +25,7 @@ fn a_request_is_one_trace_through_two_clusters_and_a_failure_always_is() -> anyh
         (B3, format!("b3: {B3}-00000000000000aa-1")),
     ] {
         wait_until("a page", || Ok(call(&context).is_ok()))?;
-        let is_it = |far: &Told| far.trace == trace && is_whole(far, &told());
+        let is_it = |far: &ReceivedRecord| far.trace == trace && is_whole(far, &told());
         wait_until(&context, || Ok(told().iter().any(is_it)))
             .with_context(|| format!("{:#?}", told()))?;
     }
@@ -40,13 +40,14 @@ fn a_request_is_one_trace_through_two_clusters_and_a_failure_always_is() -> anyh
 
 /// Whether a request at a far gateway descends from an attempt at it, and that from the same request
 /// in another cluster.
-fn is_whole(far: &Told, told: &[Told]) -> bool {
-    let parent =
-        |span: &Told| told.iter().find(|it| it.span == span.parent && !span.parent.is_empty());
+fn is_whole(far: &ReceivedRecord, told: &[ReceivedRecord]) -> bool {
+    let parent = |span: &ReceivedRecord| {
+        told.iter().find(|it| it.span == span.parent && !span.parent.is_empty())
+    };
     let Some(attempt) = parent(far).filter(|_| far.get("rialto.side") == Some("far")) else {
         return false;
     };
-    let clusters = |near: &Told| near.get("rialto.cluster") != far.get("rialto.cluster");
+    let clusters = |near: &ReceivedRecord| near.get("rialto.cluster") != far.get("rialto.cluster");
     attempt.get("rialto.decision").is_some()
         && parent(attempt)
             .is_some_and(|near| near.get("rialto.side") == Some("near") && clusters(near))

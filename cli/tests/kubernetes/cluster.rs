@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use anyhow::Context as _;
 use http::Method;
-use rialto_agent::kubernetes::api::{Api, Body};
+use rialto_agent::kubernetes::api::{BodyKind, KubeClient};
 use rialto_types::id::ServiceName;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
@@ -37,7 +37,7 @@ fn address(arguments: &Arguments, service: u32, endpoint: u32) -> Ipv4Addr {
 }
 
 /// Makes what is not there yet.
-pub(crate) async fn fill(api: &Api, arguments: &Arguments) -> anyhow::Result<()> {
+pub(crate) async fn fill(api: &KubeClient, arguments: &Arguments) -> anyhow::Result<()> {
     let started = Instant::now();
     let namespaces = (0..arguments.services.div_ceil(SERVICES_PER_NAMESPACE))
         .map(|number| namespace(number * SERVICES_PER_NAMESPACE));
@@ -79,7 +79,7 @@ pub(crate) async fn fill(api: &Api, arguments: &Arguments) -> anyhow::Result<()>
 }
 
 /// What the chart makes besides the agent itself.
-async fn make_own(api: &Api) -> anyhow::Result<()> {
+async fn make_own(api: &KubeClient) -> anyhow::Result<()> {
     let path = format!("/api/v1/namespaces/{NAMESPACE}/secrets");
     make(api, &path, json!({ "metadata": { "name": "rialto-agent" } })).await?;
     let path = format!("/apis/coordination.k8s.io/v1/namespaces/{NAMESPACE}/leases");
@@ -158,7 +158,7 @@ fn endpoints(arguments: &Arguments, number: u32, unready: Option<u32>) -> Value 
 
 /// Makes one endpoint of a Service not ready, or all ready.
 pub(crate) async fn change(
-    api: &Api,
+    api: &KubeClient,
     arguments: &Arguments,
     number: u32,
     unready: Option<u32>,
@@ -168,15 +168,15 @@ pub(crate) async fn change(
     patch(api, &path, &json!({ "endpoints": endpoints(arguments, number, unready) })).await
 }
 
-async fn make(api: &Api, path: &str, object: Value) -> anyhow::Result<()> {
-    let made = api.send::<IgnoredAny>(Method::POST, path, Body::Object, &object).await;
+async fn make(api: &KubeClient, path: &str, object: Value) -> anyhow::Result<()> {
+    let made = api.send::<IgnoredAny>(Method::POST, path, BodyKind::Object, &object).await;
     match made {
         Err(error) if error.is_conflict() => Ok(()),
         made => made.map(drop).with_context(|| format!("cannot make {object} in {path}")),
     }
 }
 
-async fn patch(api: &Api, path: &str, content: &Value) -> anyhow::Result<()> {
-    api.send::<IgnoredAny>(Method::PATCH, path, Body::MergePatch, content).await?;
+async fn patch(api: &KubeClient, path: &str, content: &Value) -> anyhow::Result<()> {
+    api.send::<IgnoredAny>(Method::PATCH, path, BodyKind::MergePatch, content).await?;
     Ok(())
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, ensure};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
-use rialto_agent::kubernetes::api::{Api, Server};
+use rialto_agent::kubernetes::api::{ApiServerConfig, KubeClient};
 use rialto_types::local::LocalTable;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -27,7 +27,11 @@ const BUSY: f64 = 0.25;
 /// Changes a second where they come steadily.
 const STEADY_RATE: u32 = 20;
 
-pub(crate) async fn run(api: &Api, server: &Server, arguments: &Arguments) -> anyhow::Result<()> {
+pub(crate) async fn run(
+    api: &KubeClient,
+    server: &ApiServerConfig,
+    arguments: &Arguments,
+) -> anyhow::Result<()> {
     let federation = Federation::new(server).await?;
     let mut parts = JoinSet::new();
     let first = federation.start_agent()?;
@@ -113,7 +117,7 @@ async fn until(
 
 /// Each change waits for the one before.
 async fn one_by_one(
-    api: &Api,
+    api: &KubeClient,
     arguments: &Arguments,
     tables: &mut watch::Receiver<Arc<LocalTable>>,
     random: &mut StdRng,
@@ -139,7 +143,7 @@ fn has(table: &LocalTable, arguments: &Arguments, number: u32, unready: Option<u
 
 /// Changes come at a rate, of which none waits for another.
 async fn steadily(
-    api: &Api,
+    api: &KubeClient,
     arguments: &Arguments,
     tables: &mut watch::Receiver<Arc<LocalTable>>,
     random: &mut StdRng,

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use nix::unistd::{SysconfVar, sysconf};
-use rialto_agent::kubernetes::api::Server;
+use rialto_agent::kubernetes::api::ApiServerConfig;
 use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::cluster::{JoinTokenRequest, trust_domain};
 use rialto_types::error::{Code, Problem};
@@ -17,10 +17,10 @@ use rialto_types::id::{ClusterName, Role};
 use rialto_types::local::LocalTable;
 use rialto_types::object::Document;
 use rialto_types::snapshot::Snapshot;
-use rialto_wire::client::{Client, Server as Rest, WriteOptions};
-use rialto_wire::enroll::{self, Introducer};
-use rialto_wire::identity::{Expected, Identity};
-use rialto_wire::subscribe::{Receiver, TableConfig, follow_table};
+use rialto_wire::client::{RestClient, RestEndpoint as Rest, WriteOptions};
+use rialto_wire::enroll::{self, BootstrapSource};
+use rialto_wire::identity::{ExpectedPeer, Identity};
+use rialto_wire::subscribe::{ConfigHandler, TableConfig, watch_table};
 use rialto_wire::transport;
 use serde_json::json;
 use tokio::sync::watch;
@@ -79,7 +79,7 @@ pub(crate) struct Federation {
 }
 
 impl Federation {
-    pub(crate) async fn new(server: &Server) -> anyhow::Result<Self> {
+    pub(crate) async fn new(server: &ApiServerConfig) -> anyhow::Result<Self> {
         let folder = tempfile::tempdir()?;
         let path = |name: &str| folder.path().join(name);
         let any = "127.0.0.1:0";
@@ -100,7 +100,7 @@ impl Federation {
         }
         ensure!(!rest.is_empty() && !secret.is_empty(), "no bridge");
         let rest = Rest::parse(&format!("http://{rest}"), None)?;
-        let client = Client::new(rest, secret, Duration::from_secs(60));
+        let client = RestClient::new(rest, secret, Duration::from_secs(60));
         let cluster: ClusterName = "large".parse()?;
         let document: Document = serde_json::from_value(json!({
             "apiVersion": "rialto.dev/v1alpha1",
@@ -142,11 +142,11 @@ impl Federation {
     ) -> anyhow::Result<(watch::Receiver<Arc<LocalTable>>, impl Future<Output = ()> + use<>)> {
         let (cluster, path) = (&self.cluster, |name: &str| self.folder.path().join(name));
         let socket = path("agent.sock");
-        let introducer = Introducer::Socket(socket);
+        let introducer = BootstrapSource::Socket(socket);
         // Each agent listens at a port of its own, which comes with a first certificate.
-        let enrolled = enroll::first(&introducer, Role::Gateway, &"gw-1".parse()?).await?;
+        let enrolled = enroll::bootstrap(&introducer, Role::Gateway, &"gw-1".parse()?).await?;
         let agent = enrolled.contacts.agent.clone().context("an address")?;
-        let expected = Expected::Part { domain: trust_domain(cluster), role: Role::Agent };
+        let expected = ExpectedPeer::Component { domain: trust_domain(cluster), role: Role::Agent };
         let identity = Identity::new(enrolled.svid, enrolled.bundle);
         let channel = transport::connect(vec![agent], &identity, expected);
         let empty = LocalTable {
@@ -167,13 +167,13 @@ impl Federation {
                 Box::pin(async move { Ok(channel) })
             }),
             identity,
-            folder: kept.path().to_owned(),
+            dir: kept.path().to_owned(),
             advertise: Some("192.0.2.1:7000".parse()?),
             advertise_tcp: None,
         };
         let following = async move {
             let receiver = Arc::new(Gateway(sender));
-            follow_table(config, None, receiver, watch::Sender::default()).await;
+            watch_table(config, None, receiver, watch::Sender::default()).await;
             drop(kept);
         };
         Ok((tables, following))
@@ -182,7 +182,7 @@ impl Federation {
 
 struct Gateway(watch::Sender<Arc<LocalTable>>);
 
-impl Receiver for Gateway {
+impl ConfigHandler for Gateway {
     async fn apply(&self, _: Arc<Snapshot>) -> Result<(), String> {
         Ok(())
     }

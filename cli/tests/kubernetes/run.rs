@@ -16,7 +16,7 @@ use std::path::PathBuf;
 
 use anyhow::Context as _;
 use clap::Parser;
-use rialto_agent::kubernetes::api::{Api, Server};
+use rialto_agent::kubernetes::api::{ApiServerConfig, KubeClient};
 use rialto_wire::identity::crypto;
 
 /// Fill a Kubernetes cluster and measure an agent that watches it.
@@ -54,12 +54,12 @@ async fn main() -> anyhow::Result<()> {
     let arguments = Arguments::parse();
     // Refused if it is there already, which is as good.
     let _ = crypto::provider().as_ref().clone().install_default();
-    let server = Server {
+    let server = ApiServerConfig {
         address: Some(arguments.server.clone()),
         ca_file: arguments.ca.clone(),
         token_file: arguments.token.clone(),
     };
-    let api = Api::new(&server).context("the API server cannot be used")?;
+    let api = KubeClient::new(&server).context("the API server cannot be used")?;
     cluster::fill(&api, &arguments).await?;
     measure::run(&api, &server, &arguments).await
 }

@@ -9,7 +9,7 @@ use anyhow::{Context as _, ensure};
 use rialto_types::cluster::{JoinTokenIssued, JoinTokenRequest};
 use rialto_types::id::ClusterName;
 use rialto_types::object::Document;
-use rialto_wire::client::{Client, Server, WriteOptions};
+use rialto_wire::client::{RestClient, RestEndpoint, WriteOptions};
 use serde_json::{Value, json};
 
 use super::plan::Plan;
@@ -20,7 +20,7 @@ pub(crate) struct Bridge {
     pub(crate) grpc: String,
     pub(crate) rest: String,
     pub(crate) token: String,
-    client: Client,
+    client: RestClient,
     _folder: tempfile::TempDir,
 }
 
@@ -60,8 +60,8 @@ impl Bridge {
             }
         }
         ensure!(!grpc.is_empty() && !rest.is_empty() && !token.is_empty(), "no bridge");
-        let server = Server::parse(&format!("http://{rest}"), None)?;
-        let client = Client::new(server, token.clone(), Duration::from_secs(60));
+        let server = RestEndpoint::parse(&format!("http://{rest}"), None)?;
+        let client = RestClient::new(server, token.clone(), Duration::from_secs(60));
         Ok(Self { child, grpc, rest, token, client, _folder: folder })
     }
 

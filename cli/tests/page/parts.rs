@@ -11,7 +11,9 @@ use rialto_types::cluster::{bridge_trust_domain, trust_domain};
 use rialto_types::id::{ClusterName, Role, SpiffeId};
 use rialto_types::limits;
 use rialto_types::report::HealthSummary;
-use rialto_types::traffic::{Counts, Entry, Histogram, Key, Link, Report};
+use rialto_types::traffic::{
+    Histogram, LinkReport, TrafficCounts, TrafficKey, TrafficRecord, TrafficReport,
+};
 use rialto_wire::enroll;
 use rialto_wire::grpc::agent_message::Message as FromAgent;
 use rialto_wire::grpc::bridge_message::Message as ToSubscriber;
@@ -20,7 +22,7 @@ use rialto_wire::grpc::subscriber_message::Message as FromSubscriber;
 use rialto_wire::grpc::{
     AgentHello, AgentMessage, Heartbeat, IssueRequest, SubscriberHello, SubscriberMessage,
 };
-use rialto_wire::identity::{Expected, Identity, KeyRequest, TrustBundle, token};
+use rialto_wire::identity::{ExpectedPeer, Identity, KeyRequest, TrustBundle, token};
 use rialto_wire::transport;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -65,8 +67,8 @@ async fn certify_gateway(
     Ok(Identity::new(key.into_svid(chain)?, bundle))
 }
 
-fn member() -> Expected {
-    Expected::Part { domain: bridge_trust_domain(), role: Role::Member }
+fn member() -> ExpectedPeer {
+    ExpectedPeer::Component { domain: bridge_trust_domain(), role: Role::Member }
 }
 
 /// Which service of a cluster changes: its place and what it becomes.
@@ -100,7 +102,7 @@ async fn run_agent(
     send(FromAgent::Report(serde_json::to_vec(&cluster.report())?.into())).await?;
     let mut health = cluster.health();
     send(FromAgent::Health(encoded(&health)?)).await?;
-    let mut beat = tokio::time::interval(limits::LEASE_BEAT);
+    let mut beat = tokio::time::interval(limits::HEARTBEAT_INTERVAL);
     let mut batch = Vec::new();
     loop {
         tokio::select! {
@@ -193,9 +195,9 @@ pub(crate) async fn gateway(
     }
 }
 
-fn report(cluster: &Cluster, end_ms: u64, span_ms: u64, random: &mut StdRng) -> Report {
+fn report(cluster: &Cluster, end_ms: u64, span_ms: u64, random: &mut StdRng) -> TrafficReport {
     let entries = cluster.calls.iter().map(|call| entry(cluster, call, random)).collect();
-    let links = cluster.peers.iter().map(|peer| Link {
+    let links = cluster.peers.iter().map(|peer| LinkReport {
         cluster: peer.clone(),
         gateway: "gw-1".parse().expect("an id"),
         connections: 2,
@@ -205,10 +207,10 @@ fn report(cluster: &Cluster, end_ms: u64, span_ms: u64, random: &mut StdRng) -> 
         carried: None,
     });
     let links = links.collect();
-    Report { epoch: 1, end_ms, span_ms, entries, links, ..Report::default() }
+    TrafficReport { epoch: 1, end_ms, span_ms, entries, links, ..TrafficReport::default() }
 }
 
-fn entry(cluster: &Cluster, call: &Call, random: &mut StdRng) -> Entry {
+fn entry(cluster: &Cluster, call: &Call, random: &mut StdRng) -> TrafficRecord {
     let requests = random.random_range(1..40);
     let errors =
         if random.random_range(0..10) == 0 { random.random_range(0..=requests) } else { 0 };
@@ -219,20 +221,20 @@ fn entry(cluster: &Cluster, call: &Call, random: &mut StdRng) -> Entry {
     let domain = trust_domain(&cluster.name);
     let account = call.caller.name.as_str().parse().expect("a name is an account's");
     let caller = SpiffeId::workload(&domain, &call.caller.namespace, &account);
-    Entry {
-        key: Key {
+    TrafficRecord {
+        key: TrafficKey {
             service: call.service.clone(),
             backend: Some(call.service.clone()),
             cluster: Some(call.to.clone()),
             caller: Some(caller),
         },
-        counts: Counts {
+        counts: TrafficCounts {
             requests,
             errors,
             bytes_from_client: 300 * requests,
             bytes_to_client: 2_000 * requests,
             latency,
-            ..Counts::default()
+            ..TrafficCounts::default()
         },
     }
 }

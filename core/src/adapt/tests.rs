@@ -3,11 +3,11 @@ use std::fmt::Write as _;
 
 use rialto_types::duration;
 use rialto_types::id::ServiceName;
-use rialto_types::snapshot::Entry;
+use rialto_types::snapshot::SnapshotEntry;
 use serde_json::json;
 
 use super::*;
-use crate::authorize::{Caller, Headers, Operation};
+use crate::authorize::{CallerInfo, Headers, Operation};
 use crate::choose::HttpRequest;
 use crate::testing::transcript;
 use crate::testing::world::{World, parse};
@@ -53,14 +53,17 @@ fn a_header_says_how_important_a_request_is() {
     });
     let entry: TrafficEntry = serde_json::from_value(entry).expect("an entry");
     let (service, identity) = (parse("b/reviews"), None);
-    let caller = Caller { identity, cluster: parse("east"), address: None };
+    let caller = CallerInfo { identity, cluster: parse("east"), address: None };
     let http = HttpRequest::new("GET", "/", None, &[]);
     let operation = Operation { service: &service, backend: &service, http: Some(http) };
     let with = |value: &'static str| {
-        percent(&entry, &Call { caller: &caller, operation, headers: Some(&Batch(value)) })
+        importance_percent(
+            &entry,
+            &Call { caller: &caller, operation, headers: Some(&Batch(value)) },
+        )
     };
     assert_eq!(with("yes"), limits::IMPORTANCE_LOW_PERCENT);
-    assert_eq!(with("no"), limits::IMPORTANCE_USUAL_PERCENT);
+    assert_eq!(with("no"), limits::IMPORTANCE_DEFAULT_PERCENT);
 }
 
 struct Batch(&'static str);
@@ -89,7 +92,7 @@ struct Queue {
     rate: u32,
     due: Instant,
     /// Requests in the order in which they are answered, with what they are.
-    under_way: VecDeque<(Instant, Instant, &'static str, Awaited)>,
+    under_way: VecDeque<(Instant, Instant, &'static str, AdaptivePermit)>,
     random: u64,
 }
 
@@ -110,7 +113,7 @@ impl Queue {
         let gateway = || {
             let entry = serde_json::from_value(entry.clone()).expect("an entry");
             let mut world = World::new();
-            world.insert(Entry::Traffic(entry));
+            world.insert(SnapshotEntry::Traffic(entry));
             world
         };
         Self {
@@ -152,7 +155,7 @@ impl Queue {
             let answered = self.under_way.front().map(|(at, ..)| *at);
             if let Some(at) = answered.filter(|at| *at <= self.due.min(until)) {
                 let (_, since, path, awaited) = self.under_way.pop_front().expect("seen");
-                awaited.answered(at);
+                awaited.responded(at);
                 served[place(path)] += 1;
                 waits.push(at - since);
                 continue;
@@ -167,11 +170,11 @@ impl Queue {
             let gap = Duration::from_secs(2) / self.rate;
             let share = u32::try_from(self.draw() % 1_000).expect("few");
             self.due += gap * share / 1_000;
-            let caller = Caller { identity: None, cluster: parse("east"), address: None };
+            let caller = CallerInfo { identity: None, cluster: parse("east"), address: None };
             let http = HttpRequest::new("GET", path, None, &[]);
             let operation = Operation { service: &service, backend: &service, http: Some(http) };
             let call = Call { caller: &caller, operation, headers: None };
-            match enter(self.gateways[gateway].view(), &call, now) {
+            match acquire(self.gateways[gateway].view(), &call, now) {
                 Ok(awaited) => {
                     let at = self.work(draw / 1_000 % 100 < self.slow.0, now);
                     let place = self.under_way.partition_point(|(other, ..)| *other <= at);

@@ -6,7 +6,7 @@ use rialto_types::id::ServiceName;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::authorize::{Caller, Operation};
+use crate::authorize::{CallerInfo, Operation};
 use crate::choose::HttpRequest;
 use crate::testing::world::{World, parse};
 
@@ -26,7 +26,7 @@ const DENY: &str = "access b/reviews deny closed from=cluster:west";
 
 impl Ask {
     fn with<T>(self, use_call: impl FnOnce(&Call<'_>) -> T) -> T {
-        let caller = Caller { identity: None, cluster: parse("west"), address: None };
+        let caller = CallerInfo { identity: None, cluster: parse("west"), address: None };
         let [service, backend]: [ServiceName; 2] = [self.service, self.backend].map(parse);
         let request = |path| HttpRequest::new("GET", path, None, &[]);
         let http = self.path.map(request);
@@ -35,7 +35,7 @@ impl Ask {
     }
 
     fn admit(self, world: &World) -> Admission {
-        self.with(|call| admit(world.view(), call, Transport::Tcp, Tokens::Due, world.now))
+        self.with(|call| admit(world.view(), call, Transport::Tcp, RateLimitCharge::Due, world.now))
     }
 
     fn permit(self, world: &World) -> Permit {
@@ -110,8 +110,9 @@ fn a_call_pays_its_rate_limit_once_and_a_refused_one_pays_nothing() {
     drop(held);
     REQUEST.permit(&world);
     assert_eq!(REQUEST.rejection(&world).retry_after, Some(Duration::from_secs(30)));
-    let again =
-        |call: &Call<'_>| admit(world.view(), call, Transport::Tcp, Tokens::Paid, world.now);
+    let again = |call: &Call<'_>| {
+        admit(world.view(), call, Transport::Tcp, RateLimitCharge::Paid, world.now)
+    };
     assert!(matches!(REQUEST.with(again), Admission::Permit(_)));
 }
 
@@ -237,7 +238,7 @@ fn a_request_that_waits_meets_the_policies_that_come_meanwhile() {
 
 struct Waiter {
     ask: Ask,
-    wait: Box<Wait>,
+    wait: Box<QueuedRequest>,
     woken: Arc<Woken>,
 }
 
@@ -275,8 +276,14 @@ impl Waiter {
 fn a_peers_denial_names_the_address_of_a_caller_without_identity() {
     let denied = || Rejection::new(Code::AccessDenied, "denied", "no rule fits");
     let cluster = "east".parse().expect("a name");
-    let unknown = Caller { identity: None, cluster, address: Some([10, 1, 0, 3].into()) };
-    assert_eq!(name_caller(denied(), &unknown).text, "no rule fits; the call came from 10.1.0.3");
+    let unknown = CallerInfo { identity: None, cluster, address: Some([10, 1, 0, 3].into()) };
+    assert_eq!(
+        add_caller_address(denied(), &unknown).text,
+        "no rule fits; the call came from 10.1.0.3"
+    );
     let identity = "spiffe://east.rialto/ns/books/sa/front".parse().ok();
-    assert_eq!(name_caller(denied(), &Caller { identity, ..unknown }).text, "no rule fits");
+    assert_eq!(
+        add_caller_address(denied(), &CallerInfo { identity, ..unknown }).text,
+        "no rule fits"
+    );
 }

@@ -6,54 +6,54 @@ use std::net::{IpAddr, SocketAddr};
 use rialto_types::id::{ClusterName, Namespace, PortName, ServiceName};
 use rialto_types::local::{EndpointHealth, LocalTable};
 use rialto_types::service::{CLUSTERSET_DOMAIN, ServicePort};
-use rialto_types::snapshot::{HeadlessEndpoint, ServiceEntry, Snapshot, UdpPort};
+use rialto_types::snapshot::{HeadlessEndpoint, ServiceEntry, Snapshot, UdpServicePort};
 
-use super::{Known, Routed};
+use super::{RoutedFamilies, ZoneData};
 
 /// A name that exists.
-pub(super) enum Name<'a> {
+pub(super) enum ZoneName<'a> {
     /// `clusterset.local`
     Zone,
     /// `dns-version.clusterset.local`
     Version,
     /// `SERVICE.NAMESPACE.svc`, or `HOST.CLUSTER.SERVICE...`: then with that host's endpoints only.
-    Service(Service<'a>),
+    Service(ZoneService<'a>),
     /// `_PORT._tcp.SERVICE...`, `_PORT._udp.SERVICE...`
-    Port(Service<'a>, Port<'a>),
+    Port(ZoneService<'a>, ZonePort<'a>),
     /// A name that exists only because others are below it (RFC 8020).
-    Between,
+    EmptyNonTerminal,
 }
 
 /// A port of a service, by protocol.
 #[derive(Clone, Copy)]
-pub(super) enum Port<'a> {
+pub(super) enum ZonePort<'a> {
     Tcp(&'a ServicePort),
-    Udp(&'a UdpPort),
+    Udp(&'a UdpServicePort),
 }
 
 /// A service, with the endpoints that DNS answers by name.
-pub(super) struct Service<'a> {
+pub(super) struct ZoneService<'a> {
     pub(super) entry: &'a ServiceEntry,
     /// `None` unless the service is headless.
     pub(super) endpoints: Option<Cow<'a, [HeadlessEndpoint]>>,
-    routed: Routed,
+    routed: RoutedFamilies,
 }
 
 /// Finds a lower-case name of our zone; `None` if it does not exist.
-pub(super) fn find<'a>(known: &Known<'a>, name: &str) -> Option<Name<'a>> {
-    let snapshot = known.snapshot;
+pub(super) fn find<'a>(zone: &ZoneData<'a>, name: &str) -> Option<ZoneName<'a>> {
+    let snapshot = zone.snapshot;
     let name = name.strip_suffix('.').unwrap_or(name);
     let Some(name) = name.strip_suffix(CLUSTERSET_DOMAIN)?.strip_suffix('.') else {
-        return Some(Name::Zone);
+        return Some(ZoneName::Zone);
     };
     if name == "dns-version" {
-        return Some(Name::Version);
+        return Some(ZoneName::Version);
     }
     let mut labels = name.rsplit('.');
     if labels.next() != Some("svc") {
         return None;
     }
-    let Some(namespace) = labels.next() else { return Some(Name::Between) };
+    let Some(namespace) = labels.next() else { return Some(ZoneName::EmptyNonTerminal) };
     let namespace: Namespace = namespace.parse().ok()?;
     if !is_visible(snapshot, &namespace) {
         return None;
@@ -62,14 +62,14 @@ pub(super) fn find<'a>(known: &Known<'a>, name: &str) -> Option<Name<'a>> {
         let first = ServiceName::new(namespace.clone(), "0".parse().expect("the first of names"));
         let services = snapshot.services.starting_at(&first);
         let mut services = services.take_while(|(name, _)| name.namespace == namespace);
-        let exists = services.any(|(_, entry)| !Service::new(entry, known).is_absent());
-        return exists.then_some(Name::Between);
+        let exists = services.any(|(_, entry)| !ZoneService::new(entry, zone).is_absent());
+        return exists.then_some(ZoneName::EmptyNonTerminal);
     };
     let service = ServiceName::new(namespace, service.parse().ok()?);
-    let service = Service::find(known, &service)?;
+    let service = ZoneService::find(zone, &service)?;
     let below = (labels.next(), labels.next(), labels.next());
     match below {
-        (None, ..) => Some(Name::Service(service)),
+        (None, ..) => Some(ZoneName::Service(service)),
         (Some(protocol @ ("_tcp" | "_udp")), port, None) => service.find_port(protocol, port),
         (Some(cluster), host, None) => service.find_endpoint(cluster, host),
         (Some(_), _, Some(_)) => None,
@@ -82,24 +82,24 @@ fn is_visible(snapshot: &Snapshot, namespace: &Namespace) -> bool {
     names.namespaces.as_ref().is_none_or(|namespaces| namespaces.contains(namespace))
 }
 
-impl<'a> Service<'a> {
-    pub(super) fn new(entry: &'a ServiceEntry, known: &Known<'a>) -> Self {
+impl<'a> ZoneService<'a> {
+    pub(super) fn new(entry: &'a ServiceEntry, zone: &ZoneData<'a>) -> Self {
         let exported = entry.headless.as_deref();
-        let endpoints = exported.map(|exported| with_own(entry, exported, known.table));
-        Self { entry, endpoints, routed: known.routed }
+        let endpoints = exported.map(|exported| with_local_endpoints(entry, exported, zone.table));
+        Self { entry, endpoints, routed: zone.routed }
     }
 
     /// A service that has a name.
-    pub(super) fn find(known: &Known<'a>, name: &ServiceName) -> Option<Self> {
-        let service = Self::new(known.snapshot.services.get(name)?, known);
+    pub(super) fn find(zone: &ZoneData<'a>, name: &ServiceName) -> Option<Self> {
+        let service = Self::new(zone.snapshot.services.get(name)?, zone);
         (!service.is_absent()).then_some(service)
     }
 
     /// Those that lead to a gateway.
     pub(super) fn virtual_ips(&self) -> impl Iterator<Item = IpAddr> + use<'a> {
         let routed = self.routed;
-        let leads = move |ip: &IpAddr| ip.is_ipv4() || routed == Routed::Both;
-        self.entry.virtual_ips.iter().copied().filter(leads)
+        let is_routed = move |ip: &IpAddr| ip.is_ipv4() || routed == RoutedFamilies::Both;
+        self.entry.virtual_ips.iter().copied().filter(is_routed)
     }
 
     /// A headless service without a ready endpoint has no name (MCS DNS specification, 2.4).
@@ -108,13 +108,13 @@ impl<'a> Service<'a> {
     }
 
     /// Those of TCP come first.
-    pub(super) fn ports(&self) -> impl Iterator<Item = Port<'a>> + use<'a> {
-        let tcp = self.entry.ports.iter().map(Port::Tcp);
-        tcp.chain(self.entry.udp_ports.iter().map(Port::Udp))
+    pub(super) fn ports(&self) -> impl Iterator<Item = ZonePort<'a>> + use<'a> {
+        let tcp = self.entry.ports.iter().map(ZonePort::Tcp);
+        tcp.chain(self.entry.udp_ports.iter().map(ZonePort::Udp))
     }
 
     /// Where the endpoints of a headless service listen for a port, its first one by default.
-    pub(super) fn dialled(&self, port: Option<u16>) -> Vec<(ClusterName, SocketAddr)> {
+    pub(super) fn headless_targets(&self, port: Option<u16>) -> Vec<(ClusterName, SocketAddr)> {
         let port = self.ports().find(|own| port.is_none_or(|port| port == own.number()));
         let dial = |endpoint: &HeadlessEndpoint| {
             let target = port?.target(self.entry, endpoint)?;
@@ -123,48 +123,48 @@ impl<'a> Service<'a> {
         self.endpoints.iter().flat_map(|endpoints| endpoints.iter()).filter_map(dial).collect()
     }
 
-    fn find_port(self, protocol: &str, name: Option<&str>) -> Option<Name<'a>> {
+    fn find_port(self, protocol: &str, name: Option<&str>) -> Option<ZoneName<'a>> {
         let of_protocol = self.ports().filter(|port| port.label() == protocol);
         let mut named = of_protocol.filter_map(|port| Some((port.name()?, port)));
-        let Some(wanted) = name else { return named.next().map(|_| Name::Between) };
+        let Some(wanted) = name else { return named.next().map(|_| ZoneName::EmptyNonTerminal) };
         let wanted = wanted.strip_prefix('_')?;
         let (_, port) = named.find(|(name, _)| name.as_str() == wanted)?;
-        Some(Name::Port(self, port))
+        Some(ZoneName::Port(self, port))
     }
 
-    fn find_endpoint(self, cluster: &str, host: Option<&str>) -> Option<Name<'a>> {
+    fn find_endpoint(self, cluster: &str, host: Option<&str>) -> Option<ZoneName<'a>> {
         let endpoints = self.endpoints.as_ref()?;
         let of_cluster = |endpoint: &HeadlessEndpoint| endpoint.cluster.as_str() == cluster;
         let Some(host) = host else {
-            return endpoints.iter().any(of_cluster).then_some(Name::Between);
+            return endpoints.iter().any(of_cluster).then_some(ZoneName::EmptyNonTerminal);
         };
         // Several, if the host has addresses of both families.
         let of_host = endpoints.iter().filter(|e| of_cluster(e) && label(e) == host);
         let of_host: Vec<HeadlessEndpoint> = of_host.cloned().collect();
         let service = Self { endpoints: Some(Cow::Owned(of_host)), ..self };
-        (!service.is_absent()).then_some(Name::Service(service))
+        (!service.is_absent()).then_some(ZoneName::Service(service))
     }
 }
 
-impl<'a> Port<'a> {
+impl<'a> ZonePort<'a> {
     fn label(self) -> &'static str {
         match self {
-            Port::Tcp(_) => "_tcp",
-            Port::Udp(_) => "_udp",
+            ZonePort::Tcp(_) => "_tcp",
+            ZonePort::Udp(_) => "_udp",
         }
     }
 
     fn name(self) -> Option<&'a PortName> {
         match self {
-            Port::Tcp(port) => port.name.as_ref(),
-            Port::Udp(port) => port.name.as_ref(),
+            ZonePort::Tcp(port) => port.name.as_ref(),
+            ZonePort::Udp(port) => port.name.as_ref(),
         }
     }
 
     pub(super) fn number(self) -> u16 {
         match self {
-            Port::Tcp(port) => port.port.get(),
-            Port::Udp(port) => port.port.get(),
+            ZonePort::Tcp(port) => port.port.get(),
+            ZonePort::Udp(port) => port.port.get(),
         }
     }
 
@@ -172,11 +172,11 @@ impl<'a> Port<'a> {
     pub(super) fn target(self, entry: &ServiceEntry, endpoint: &HeadlessEndpoint) -> Option<u16> {
         let number = self.number();
         match self {
-            Port::Tcp(_) => {
+            ZonePort::Tcp(_) => {
                 let exported = entry.clusters.get(&endpoint.cluster)?;
                 exported.contains(&number).then(|| endpoint.target(number))
             }
-            Port::Udp(port) => {
+            ZonePort::Udp(port) => {
                 let is_exported = port.clusters.contains(&endpoint.cluster);
                 is_exported.then(|| endpoint.udp_target(number))
             }
@@ -185,22 +185,22 @@ impl<'a> Port<'a> {
 }
 
 /// The exported endpoints, those of the own cluster as its agent knows them.
-fn with_own<'a>(
+fn with_local_endpoints<'a>(
     entry: &ServiceEntry,
     exported: &'a [HeadlessEndpoint],
     table: Option<&LocalTable>,
 ) -> Cow<'a, [HeadlessEndpoint]> {
-    let own = table.filter(|table| entry.clusters.contains_key(&table.cluster));
+    let local = table.filter(|table| entry.clusters.contains_key(&table.cluster));
     let Some((table, endpoints)) =
-        own.and_then(|table| Some((table, table.services.get(&entry.name)?)))
+        local.and_then(|table| Some((table, table.services.get(&entry.name)?)))
     else {
         return Cow::Borrowed(exported);
     };
-    let is_own = |cluster: &ClusterName| *cluster == table.cluster;
-    let others = exported.iter().filter(|endpoint| !is_own(&endpoint.cluster)).cloned();
+    let is_local = |cluster: &ClusterName| *cluster == table.cluster;
+    let others = exported.iter().filter(|endpoint| !is_local(&endpoint.cluster)).cloned();
     let ready = endpoints.iter().filter(|endpoint| endpoint.health != EndpointHealth::Unhealthy);
-    let own = ready.map(|endpoint| HeadlessEndpoint::new(&table.cluster, endpoint));
-    Cow::Owned(own.chain(others).collect())
+    let local = ready.map(|endpoint| HeadlessEndpoint::new(&table.cluster, endpoint));
+    Cow::Owned(local.chain(others).collect())
 }
 
 /// The endpoint's own label, or its address with dashes (the MCS conformance suite asks for it).

@@ -8,13 +8,17 @@ use crate::limits;
 use rialto_types::service::dns_name;
 use rialto_types::snapshot::HeadlessEndpoint;
 
-use super::name::{Port, Service, label};
-use super::{Data, Group, Kind, Record};
+use super::name::{ZonePort, ZoneService, label};
+use super::{DnsQueryType, DnsRecord, RecordData, RecordGroup};
 
-pub(super) fn of_service(service: &Service<'_>, kind: Kind, owner: &Arc<str>) -> Vec<Group> {
-    if kind == Kind::Srv {
-        let ports: Vec<Port<'_>> = service.ports().collect();
-        return services(service, &ports, owner);
+pub(super) fn for_service(
+    service: &ZoneService<'_>,
+    kind: DnsQueryType,
+    owner: &Arc<str>,
+) -> Vec<RecordGroup> {
+    if kind == DnsQueryType::Srv {
+        let ports: Vec<ZonePort<'_>> = service.ports().collect();
+        return srv_records(service, &ports, owner);
     }
     let addresses: Vec<IpAddr> = match service.endpoints.as_deref() {
         None => service.virtual_ips().collect(),
@@ -23,27 +27,35 @@ pub(super) fn of_service(service: &Service<'_>, kind: Kind, owner: &Arc<str>) ->
     // Endpoints of one host may share its address, and a set has no record twice (RFC 2181, 5).
     let mut seen = BTreeSet::new();
     let of_kind = addresses.into_iter().filter(|address| match kind {
-        Kind::A => address.is_ipv4(),
-        Kind::Aaaa => address.is_ipv6(),
-        Kind::Srv | Kind::Txt | Kind::Soa | Kind::Ptr | Kind::Other => false,
+        DnsQueryType::A => address.is_ipv4(),
+        DnsQueryType::Aaaa => address.is_ipv6(),
+        DnsQueryType::Srv
+        | DnsQueryType::Txt
+        | DnsQueryType::Soa
+        | DnsQueryType::Ptr
+        | DnsQueryType::Other => false,
     });
     let distinct = of_kind.filter(|address| seen.insert(*address));
-    distinct.map(|ip| Group::one(address(owner, ip))).collect()
+    distinct.map(|ip| RecordGroup::one(address(owner, ip))).collect()
 }
 
 /// SRV records of some ports; ports of one number are one record. Who asks a headless service dials
 /// an endpoint itself, so that its records have the endpoint's own ports.
-pub(super) fn services(service: &Service<'_>, ports: &[Port<'_>], owner: &Arc<str>) -> Vec<Group> {
+pub(super) fn srv_records(
+    service: &ZoneService<'_>,
+    ports: &[ZonePort<'_>],
+    owner: &Arc<str>,
+) -> Vec<RecordGroup> {
     let Some(endpoints) = service.endpoints.as_deref() else {
         let target = format!("{}.", dns_name(&service.entry.name)).into();
-        let mut group = Group::default();
+        let mut group = RecordGroup::default();
         group.add_ports(owner, &target, ports.iter().map(|port| port.number()));
-        group.extra.extend(service.virtual_ips().map(|ip| address(&target, ip)));
+        group.additional.extend(service.virtual_ips().map(|ip| address(&target, ip)));
         return if group.answers.is_empty() { Vec::new() } else { vec![group] };
     };
-    let mut groups: Vec<Group> = Vec::with_capacity(endpoints.len());
+    let mut groups: Vec<RecordGroup> = Vec::with_capacity(endpoints.len());
     // A host with addresses of both families is one target.
-    let mut places = BTreeMap::new();
+    let mut indexes = BTreeMap::new();
     let domain = dns_name(&service.entry.name);
     for endpoint in endpoints {
         let mut numbers =
@@ -52,23 +64,23 @@ pub(super) fn services(service: &Service<'_>, ports: &[Port<'_>], owner: &Arc<st
             continue;
         }
         let target: Arc<str> = target(endpoint, &domain).into();
-        let place = *places.entry(target.clone()).or_insert_with(|| {
-            groups.push(Group::default());
+        let index = *indexes.entry(target.clone()).or_insert_with(|| {
+            groups.push(RecordGroup::default());
             groups.len() - 1
         });
-        let group = &mut groups[place];
+        let group = &mut groups[index];
         group.add_ports(owner, &target, numbers);
         let address = address(&target, endpoint.address);
-        if !group.extra.contains(&address) {
-            group.extra.push(address);
+        if !group.additional.contains(&address) {
+            group.additional.push(address);
         }
     }
     groups
 }
 
-impl Group {
-    pub(super) fn one(record: Record) -> Self {
-        Self { answers: vec![record], extra: Vec::new() }
+impl RecordGroup {
+    pub(super) fn one(record: DnsRecord) -> Self {
+        Self { answers: vec![record], additional: Vec::new() }
     }
 
     /// Priority 0 and weight 100, as the cluster's own DNS server gives them.
@@ -79,7 +91,7 @@ impl Group {
         numbers: impl Iterator<Item = u16>,
     ) {
         for port in numbers {
-            let data = Data::Srv { priority: 0, weight: 100, port, target: target.clone() };
+            let data = RecordData::Srv { priority: 0, weight: 100, port, target: target.clone() };
             let record = record(owner, data);
             if !self.answers.contains(&record) {
                 self.answers.push(record);
@@ -92,16 +104,16 @@ pub(super) fn target(endpoint: &HeadlessEndpoint, domain: &str) -> String {
     format!("{}.{}.{domain}.", label(endpoint), endpoint.cluster)
 }
 
-fn address(owner: &Arc<str>, ip: IpAddr) -> Record {
+fn address(owner: &Arc<str>, ip: IpAddr) -> DnsRecord {
     record(
         owner,
         match ip {
-            IpAddr::V4(ip) => Data::A(ip),
-            IpAddr::V6(ip) => Data::Aaaa(ip),
+            IpAddr::V4(ip) => RecordData::A(ip),
+            IpAddr::V6(ip) => RecordData::Aaaa(ip),
         },
     )
 }
 
-pub(super) fn record(owner: &Arc<str>, data: Data) -> Record {
-    Record { name: owner.clone(), ttl_s: limits::DNS_TTL_S, data }
+pub(super) fn record(owner: &Arc<str>, data: RecordData) -> DnsRecord {
+    DnsRecord { name: owner.clone(), ttl_s: limits::DNS_TTL_S, data }
 }

@@ -8,16 +8,16 @@ use rialto_types::id::ServiceName;
 use rialto_types::service::dns_name;
 use rialto_types::snapshot::Snapshot;
 
-use super::name::Service;
+use super::name::ZoneService;
 use super::records::{record, target};
-use super::{Data, Group, Known};
+use super::{RecordData, RecordGroup, ZoneData};
 
 /// The services of each address in one snapshot, looked up once somebody asks for an address.
 #[derive(Debug, Default)]
-pub struct Owners(OnceLock<BTreeMap<IpAddr, BTreeSet<ServiceName>>>);
+pub struct ReverseIndex(OnceLock<BTreeMap<IpAddr, BTreeSet<ServiceName>>>);
 
-impl Owners {
-    fn of(&self, snapshot: &Snapshot, address: IpAddr) -> impl Iterator<Item = &ServiceName> {
+impl ReverseIndex {
+    fn services(&self, snapshot: &Snapshot, address: IpAddr) -> impl Iterator<Item = &ServiceName> {
         let owners = self.0.get_or_init(|| {
             let mut owners: BTreeMap<IpAddr, BTreeSet<ServiceName>> = BTreeMap::new();
             for (name, service) in &snapshot.services {
@@ -34,10 +34,10 @@ impl Owners {
 }
 
 /// The names of an address; none for one that is not ours.
-pub(super) fn names(known: &Known<'_>, address: IpAddr, owner: &Arc<str>) -> Vec<Group> {
+pub(super) fn names(zone: &ZoneData<'_>, address: IpAddr, owner: &Arc<str>) -> Vec<RecordGroup> {
     let mut names: BTreeSet<String> = BTreeSet::new();
-    for service in known.owners.of(known.snapshot, address) {
-        let Some(service) = Service::find(known, service) else { continue };
+    for service in zone.reverse_index.services(zone.snapshot, address) {
+        let Some(service) = ZoneService::find(zone, service) else { continue };
         let domain = dns_name(&service.entry.name);
         match service.endpoints.as_deref() {
             None => {
@@ -49,7 +49,10 @@ pub(super) fn names(known: &Known<'_>, address: IpAddr, owner: &Arc<str>) -> Vec
             }
         }
     }
-    names.into_iter().map(|name| Group::one(record(owner, Data::Ptr(name.into())))).collect()
+    names
+        .into_iter()
+        .map(|name| RecordGroup::one(record(owner, RecordData::Ptr(name.into()))))
+        .collect()
 }
 
 /// The address that a lower-case name under `in-addr.arpa` (RFC 1035, 3.5) or `ip6.arpa` (RFC 3596,

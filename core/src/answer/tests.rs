@@ -1,6 +1,9 @@
 use proptest::prelude::*;
 
-use crate::answer::{self, Answer, Kind, Known, Owners, Question, Routed, answer, is_ours};
+use crate::answer::{
+    self, DnsAnswer, DnsQueryType, DnsQuestion, ReverseIndex, RoutedFamilies, ZoneData, answer,
+    is_in_zone,
+};
 use crate::testing::transcript;
 use crate::testing::world::World;
 
@@ -12,10 +15,15 @@ fn transcripts() {
     });
 }
 
-fn ask(world: &World, name: &str, kind: Kind) -> Answer {
+fn ask(world: &World, name: &str, kind: DnsQueryType) -> DnsAnswer {
     let (snapshot, table) = (&world.snapshot, Some(&world.table));
-    let known = Known { snapshot, table, routed: Routed::Both, owners: &Owners::default() };
-    answer(&known, &Question { name, kind })
+    let known = ZoneData {
+        snapshot,
+        table,
+        routed: RoutedFamilies::Both,
+        reverse_index: &ReverseIndex::default(),
+    };
+    answer(&known, &DnsQuestion { name, kind })
 }
 
 proptest! {
@@ -32,9 +40,9 @@ proptest! {
         );
         let name = labels.iter().map(|label| format!("{label}.")).collect::<String>() + zone;
         let ours = zone == "clusterset.local";
-        for kind in [Kind::A, Kind::Aaaa, Kind::Srv, Kind::Txt, Kind::Soa, Kind::Ptr, Kind::Other] {
-            prop_assert_eq!(ask(&world, &name, kind) == Answer::NotOurs, !ours);
-            prop_assert_eq!(is_ours(&name), ours);
+        for kind in [DnsQueryType::A, DnsQueryType::Aaaa, DnsQueryType::Srv, DnsQueryType::Txt, DnsQueryType::Soa, DnsQueryType::Ptr, DnsQueryType::Other] {
+            prop_assert_eq!(ask(&world, &name, kind) == DnsAnswer::OutOfZone, !ours);
+            prop_assert_eq!(is_in_zone(&name), ours);
         }
     }
 }
@@ -48,11 +56,11 @@ fn a_large_answer_is_bounded() {
         lines.push_str(&format!("headless books/db west 10.2.{}.{}\n", at / 250, at % 250));
     }
     let world = World::of(&lines);
-    for (kind, expected) in [(Kind::A, 256), (Kind::Srv, 256)] {
+    for (kind, expected) in [(DnsQueryType::A, 256), (DnsQueryType::Srv, 256)] {
         let found = ask(&world, "db.books.svc.clusterset.local", kind);
-        let Answer::Records(groups) = found else { panic!("{found:?}") };
+        let DnsAnswer::Records(groups) = found else { panic!("{found:?}") };
         assert_eq!(groups.len(), 1_000);
-        let given = answer::in_turn(&groups, 999, |group| group.answers.len());
+        let given = answer::rotate(&groups, 999, |group| group.answers.len());
         assert_eq!(given.map(|group| group.answers.len()).sum::<usize>(), expected);
     }
 }

@@ -1,8 +1,8 @@
 use proptest::prelude::*;
-use rialto_types::snapshot::{AccessEntry, Entry};
+use rialto_types::snapshot::{AccessEntry, SnapshotEntry};
 
 use crate::authorize::{
-    Caller, Operation, authorize, is_path_certainly_within, is_path_within, local_caller,
+    CallerInfo, Operation, authorize, is_path_certainly_within, is_path_within, local_caller,
 };
 use crate::choose::HttpRequest;
 use crate::testing::transcript;
@@ -23,11 +23,11 @@ fn a_closed_service_is_denied_to_everybody() {
     let http = HttpRequest::new("GET", "/", None, &[]);
     let identity = parse("spiffe://east.rialto/ns/b/sa/admin");
     for (http, identity) in [(None, None), (Some(http), Some(identity))] {
-        let caller = Caller { identity, cluster: parse("east"), address: None };
+        let caller = CallerInfo { identity, cluster: parse("east"), address: None };
         let operation = Operation { service: &service, backend: &service, http };
         assert!(authorize(&world.snapshot, &caller, &operation).allowed);
         let mut closed = world.snapshot.clone();
-        closed.insert(Entry::Access(AccessEntry::closed(service.clone())));
+        closed.insert(SnapshotEntry::Access(AccessEntry::deny_all(service.clone())));
         assert!(!authorize(&closed, &caller, &operation).allowed);
     }
 }
@@ -64,7 +64,7 @@ proptest! {
         let path = b"/admin/users".iter().zip(how).map(|(byte, how)| disguised(*byte, how));
         let path: String = path.collect();
         let http = HttpRequest::new("GET", &path, None, &[]);
-        let caller = Caller { identity: None, cluster: parse("east"), address: None };
+        let caller = CallerInfo { identity: None, cluster: parse("east"), address: None };
         for service in ["b/deny", "b/allow"] {
             let service = parse(service);
             let operation = Operation { service: &service, backend: &service, http: Some(http) };
@@ -131,7 +131,7 @@ fn a_rule_holds_for_every_method_and_path_that_a_server_may_read() {
         let http = Some(HttpRequest::new(method, path, Some(query), header.as_slice()));
         let service = parse(service);
         let operation = Operation { service: &service, backend: &service, http };
-        let caller = Caller { identity: None, cluster: parse("east"), address: None };
+        let caller = CallerInfo { identity: None, cluster: parse("east"), address: None };
         let verdict = authorize(&world.snapshot, &caller, &operation);
         assert_eq!(verdict.reason.label(), expected, "{service} {method} {target} {headers}");
     }

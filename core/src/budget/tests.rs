@@ -5,7 +5,9 @@ use crate::testing::world::{World, parse};
 fn workers_share_one_burst() {
     let world = World::new();
     let service = parse("b/reviews");
-    let of = |workers| burst(Common::of_one_in(workers).of(world.view(), &service));
+    let of = |workers| {
+        burst(DefaultRetryBudget::per_worker(workers).for_service(world.view(), &service))
+    };
     assert_eq!((of(1), of(2), of(1_000)), (50, 25, 1));
 }
 
@@ -16,9 +18,9 @@ fn a_burst_and_then_a_share_of_the_requests_as_the_services_policy_says() {
         treat b/few {"retryBudget":{"policy":"p","says":{"percent":5,"burst":3}}}
         treat b/none {"retryBudget":{"policy":"p","says":{"burst":0}}}"#,
     );
-    let common = Common::of_one_in(1);
+    let common = DefaultRetryBudget::per_worker(1);
     for (service, at_once, of_1000) in [("b/usual", 50, 200), ("b/few", 3, 50), ("b/none", 0, 0)] {
-        let budget = common.of(world.view(), &parse(service));
+        let budget = common.for_service(world.view(), &parse(service));
         (0..10_000).for_each(|_| budget.deposit());
         assert_eq!(burst(budget), at_once, "{service}: quiet times save up no more");
         let retried = (0..1_000).inspect(|_| budget.deposit()).filter(|_| budget.withdraw());

@@ -24,7 +24,7 @@ proptest! {
         for (nth, gap) in gaps_us.into_iter().enumerate() {
             now += Duration::from_micros(gap);
             let from = if nth % 3 == 0 { &own } else { &guest };
-            if enter(world.view(), (&service, &service), from, now).is_ok() {
+            if acquire(world.view(), (&service, &service), from, now).is_ok() {
                 taken.push(now);
             }
         }

@@ -3,23 +3,23 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::view::clock;
+use crate::view::clock_skew;
 use rialto_types::cluster::{ClusterStatus, ContactState, GatewayAddress};
 use rialto_types::error::Code;
-use rialto_types::finding::{self, Examined, FindingLevel};
+use rialto_types::finding::{self, AgentDiagnostics, FindingLevel};
 use rialto_types::id::{ClusterName, InstanceId, Role};
 use rialto_types::object::Document;
-use rialto_types::traffic::Traffic;
+use rialto_types::traffic::TrafficSummary;
 
 use super::text::{self, status};
-use super::{Check, Level};
+use super::{CheckOutcome, Level};
 
 const INSIDE: &str = "inside the clusters";
 const BETWEEN: &str = "between the clusters";
 
-type Known = BTreeMap<ClusterName, ClusterStatus>;
+type ClusterStatuses = BTreeMap<ClusterName, ClusterStatus>;
 
-fn known(documents: &[Document]) -> Known {
+fn parse_statuses(documents: &[Document]) -> ClusterStatuses {
     let named = documents.iter().filter_map(|document| {
         let name = document.metadata.name.as_str().parse().ok()?;
         Some((name, status::<ClusterStatus>(document)?))
@@ -28,21 +28,23 @@ fn known(documents: &[Document]) -> Known {
 }
 
 /// What the agents say, and how their clocks stand.
-pub(super) fn inside(documents: &[Document], version: &str) -> Vec<Check> {
-    let known = known(documents);
+pub(super) fn check_each(documents: &[Document], version: &str) -> Vec<CheckOutcome> {
+    let clusters = parse_statuses(documents);
     let mut findings = Vec::new();
-    for (name, cluster) in &known {
-        let Some(examined) = &cluster.examined else { continue };
-        findings.extend(examined.findings.iter().filter_map(|found| of_agent(name, found)));
-        findings.extend(good(name, examined));
-        let clock = clock(examined.clock_ahead_ms).and_then(|found| of_agent(name, &found));
+    for (name, cluster) in &clusters {
+        let Some(diagnosis) = &cluster.examined else { continue };
+        findings
+            .extend(diagnosis.findings.iter().filter_map(|found| from_agent_finding(name, found)));
+        findings.extend(passing_summary(name, diagnosis));
+        let clock =
+            clock_skew(diagnosis.clock_ahead_ms).and_then(|found| from_agent_finding(name, &found));
         findings.extend(clock.map(|finding| finding.code(Code::IdentityRefused)));
     }
-    findings.extend(releases(&known, version));
+    findings.extend(check_versions(&clusters, version));
     findings
 }
 
-fn of_agent(cluster: &ClusterName, found: &finding::Finding) -> Option<Check> {
+fn from_agent_finding(cluster: &ClusterName, found: &finding::Finding) -> Option<CheckOutcome> {
     let level = match found.level {
         FindingLevel::Good => return None,
         FindingLevel::Warning => Level::Warning,
@@ -50,7 +52,8 @@ fn of_agent(cluster: &ClusterName, found: &finding::Finding) -> Option<Check> {
         FindingLevel::Unknown => Level::Skipped,
     };
     let text = format!("{cluster}  {}: {}", found.about, found.text);
-    let finding = Check::new(INSIDE, level, text).about(format!("{} of {cluster}", found.about));
+    let finding = CheckOutcome::new(INSIDE, level, text)
+        .with_subject(format!("{} of {cluster}", found.about));
     Some(match &found.fix {
         Some(fix) => finding.fix(fix.clone()),
         None => finding,
@@ -58,18 +61,18 @@ fn of_agent(cluster: &ClusterName, found: &finding::Finding) -> Option<Check> {
 }
 
 /// One line for all that is in order.
-fn good(cluster: &ClusterName, examined: &Examined) -> Option<Check> {
-    let good = examined.findings.iter().filter(|found| found.level == FindingLevel::Good);
+fn passing_summary(cluster: &ClusterName, diagnosis: &AgentDiagnostics) -> Option<CheckOutcome> {
+    let good = diagnosis.findings.iter().filter(|found| found.level == FindingLevel::Good);
     let about: Vec<&str> = good.map(|found| found.about.as_str()).collect();
     let text = format!("{cluster}  {}: in order", about.join(", "));
-    (!about.is_empty()).then(|| Check::new(INSIDE, Level::Good, text))
+    (!about.is_empty()).then(|| CheckOutcome::new(INSIDE, Level::Good, text))
 }
 
 /// Which components are of another release than the program that checks.
-fn releases(known: &Known, own: &str) -> Vec<Check> {
+fn check_versions(clusters: &ClusterStatuses, own: &str) -> Vec<CheckOutcome> {
     let mut others: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
-    for (name, cluster) in known {
-        let agent = cluster.examined.as_ref().map(|examined| (&examined.version, Role::Agent));
+    for (name, cluster) in clusters {
+        let agent = cluster.examined.as_ref().map(|diagnosis| (&diagnosis.version, Role::Agent));
         let subscribers = cluster.subscribers.iter();
         let parts = subscribers.filter_map(|part| Some((part.version.as_ref()?, part.role)));
         for (version, role) in agent.into_iter().chain(parts).filter(|(version, _)| *version != own)
@@ -80,7 +83,7 @@ fn releases(known: &Known, own: &str) -> Vec<Check> {
     let finding = |(version, parts): (&str, BTreeSet<String>)| {
         let parts: Vec<String> = parts.into_iter().collect();
         let text = format!("release {version}: {}; this one is {own}", parts.join(", "));
-        Check::new(INSIDE, Level::Warning, text).fix(
+        CheckOutcome::new(INSIDE, Level::Warning, text).fix(
             "upgrade what is older: the members of the bridge first, one after another, and agents \
              last",
         )
@@ -90,81 +93,85 @@ fn releases(known: &Known, own: &str) -> Vec<Check> {
 
 /// Whether gateways that live hear each other, each of them; a connection serves both ways, whoever
 /// dialled.
-pub(super) fn between(documents: &[Document], traffic: Option<&Traffic>) -> Vec<Check> {
-    let known = known(documents);
+pub(super) fn check_connectivity(
+    documents: &[Document],
+    traffic: Option<&TrafficSummary>,
+) -> Vec<CheckOutcome> {
+    let clusters = parse_statuses(documents);
     let live = |name: &ClusterName| {
-        let subscribers = known[name].subscribers.iter();
+        let subscribers = clusters[name].subscribers.iter();
         let gateways = subscribers.filter(|part| part.role == Role::Gateway);
         let live = gateways.filter(|part| part.contact.state == ContactState::Connected);
         live.map(|part| part.id.clone()).collect::<BTreeSet<_>>()
     };
-    let (mut findings, mut heard) = (Vec::new(), 0);
-    for (near, far) in pairs(&known) {
-        let (near_live, far_live) = (live(near), live(far));
-        if near_live.is_empty() || far_live.is_empty() {
+    let (mut findings, mut connected_pairs) = (Vec::new(), 0);
+    for (left, right) in pairs(&clusters) {
+        let (left_live, right_live) = (live(left), live(right));
+        if left_live.is_empty() || right_live.is_empty() {
             continue;
         }
         let Some(traffic) = traffic else {
-            let text = format!("{near} and {far}: nobody says whether their gateways connect");
-            findings.push(Check::new(BETWEEN, Level::Skipped, text));
+            let text = format!("{left} and {right}: nobody says whether their gateways connect");
+            findings.push(CheckOutcome::new(BETWEEN, Level::Skipped, text));
             continue;
         };
-        let connected = connected(traffic, near, far);
+        let connected = connected(traffic, left, right);
         if !connected.is_empty() {
-            heard += 1;
-            for (own, live, other) in [(near, near_live, far), (far, far_live, near)] {
+            connected_pairs += 1;
+            for (own, live, other) in [(left, left_live, right), (right, right_live, left)] {
                 let alone = live.into_iter().filter(|id| !connected.contains(&(own, id)));
-                let told = alone.map(|id| {
+                let warnings = alone.map(|id| {
                     let text = format!("{id} of {own} is connected to no gateway of {other}");
-                    let at = addresses(&known[own], |gateway| gateway.id == id);
+                    let at = addresses(&clusters[own], |gateway| gateway.id == id);
                     let fix = format!("let UDP or TCP pass between it, at {at}, and {other}");
                     let subject = format!("gateway {own}/{id}");
-                    Check::new(BETWEEN, Level::Warning, text).about(subject).fix(fix)
+                    CheckOutcome::new(BETWEEN, Level::Warning, text).with_subject(subject).fix(fix)
                 });
-                findings.extend(told);
+                findings.extend(warnings);
             }
             continue;
         }
-        let addresses = |name: &ClusterName| addresses(&known[name], |_| true);
-        let text = format!("no gateway of {near} is connected to one of {far}");
+        let addresses = |name: &ClusterName| addresses(&clusters[name], |_| true);
+        let text = format!("no gateway of {left} is connected to one of {right}");
         let fix = format!(
-            "let UDP or TCP pass, one way at least: {near} is at {}, {far} at {}",
-            addresses(near),
-            addresses(far)
+            "let UDP or TCP pass, one way at least: {left} is at {}, {right} at {}",
+            addresses(left),
+            addresses(right)
         );
-        let subject = format!("link {near}/{far}");
-        findings.push(Check::new(BETWEEN, Level::Failed, text).about(subject).fix(fix));
+        let subject = format!("link {left}/{right}");
+        findings
+            .push(CheckOutcome::new(BETWEEN, Level::Failed, text).with_subject(subject).fix(fix));
     }
-    if heard > 0 {
-        let pairs = text::count(heard, "pair of clusters is", "pairs of clusters are");
-        findings.push(Check::new(BETWEEN, Level::Good, format!("{pairs} connected")));
+    if connected_pairs > 0 {
+        let pairs = text::count(connected_pairs, "pair of clusters is", "pairs of clusters are");
+        findings.push(CheckOutcome::new(BETWEEN, Level::Good, format!("{pairs} connected")));
     }
     findings
 }
 
 /// The gateways of two clusters that have a connection to the other one.
 fn connected<'a>(
-    traffic: &'a Traffic,
-    near: &ClusterName,
-    far: &ClusterName,
+    traffic: &'a TrafficSummary,
+    left: &ClusterName,
+    right: &ClusterName,
 ) -> BTreeSet<(&'a ClusterName, &'a InstanceId)> {
     let links = traffic.links.iter().filter(|link| {
         let ends = [&link.from, &link.to];
-        link.connections > 0 && ends.contains(&near) && ends.contains(&far)
+        link.connections > 0 && ends.contains(&left) && ends.contains(&right)
     });
     links.flat_map(|it| [(&it.from, &it.from_gateway), (&it.to, &it.to_gateway)]).collect()
 }
 
-fn addresses(cluster: &ClusterStatus, is_meant: impl Fn(&GatewayAddress) -> bool) -> String {
-    let gateways = cluster.gateways.iter().filter(|gateway| is_meant(gateway));
+fn addresses(cluster: &ClusterStatus, include: impl Fn(&GatewayAddress) -> bool) -> String {
+    let gateways = cluster.gateways.iter().filter(|gateway| include(gateway));
     let addresses: Vec<String> = gateways.map(|gateway| gateway.address.to_string()).collect();
     if addresses.is_empty() { "no address".to_owned() } else { addresses.join(", ") }
 }
 
-fn pairs(known: &Known) -> impl Iterator<Item = (&ClusterName, &ClusterName)> {
-    let names = known.keys();
-    names.clone().flat_map(move |near| {
-        known.keys().filter(move |far| near < *far).map(move |far| (near, far))
+fn pairs(clusters: &ClusterStatuses) -> impl Iterator<Item = (&ClusterName, &ClusterName)> {
+    let names = clusters.keys();
+    names.clone().flat_map(move |left| {
+        clusters.keys().filter(move |right| left < *right).map(move |right| (left, right))
     })
 }
 

@@ -3,74 +3,87 @@
 
 use std::time::Duration;
 
-use rialto_types::api::Status;
+use rialto_types::api::FederationStatus;
 use rialto_types::cluster::ContactState;
 use rialto_types::finding::FindingLevel;
 use rialto_types::id::{ClusterName, InstanceId, Timestamp};
 use rialto_types::rotation::RotationPhase;
 
-use super::{Check, Level, text};
-use crate::heard::{NodeStanding, Standing};
+use super::{CheckOutcome, Level, text};
 use crate::limits;
+use crate::liveness::{HeartbeatStatus, NodeDiagnostics};
 use crate::state::rotation::ca_name;
 
 const CONTROL_PLANE: &str = "control plane";
 
 #[derive(Debug, Clone, Default)]
-pub struct Internal {
-    pub nodes: Vec<(InstanceId, NodeStanding)>,
+pub struct InternalStatus {
+    pub nodes: Vec<(InstanceId, NodeDiagnostics)>,
     /// How many nodes the configuration asks for, where they form their group by themselves.
     pub group_size: Option<usize>,
-    pub authorities: Vec<CaFacts>,
-    pub standings: Vec<Standing>,
+    pub authorities: Vec<CaStatus>,
+    pub heartbeats: Vec<HeartbeatStatus>,
 }
 
 /// The CA that signs for a cluster, or for the control plane.
 #[derive(Debug, Clone)]
-pub struct CaFacts {
+pub struct CaStatus {
     pub cluster: Option<ClusterName>,
     pub not_before: Timestamp,
     pub not_after: Timestamp,
     pub rotation: Option<RotationPhase>,
 }
 
-impl Internal {
-    pub(super) fn control_plane(&self, status: &Status, now: Timestamp) -> Vec<Check> {
+impl InternalStatus {
+    pub(super) fn control_plane(
+        &self,
+        status: &FederationStatus,
+        now: Timestamp,
+    ) -> Vec<CheckOutcome> {
         let mut checks = Vec::new();
         for (id, node) in &self.nodes {
             let found = node.findings.iter().map(|found| {
                 let is_failed = found.level == FindingLevel::Failed;
                 let level = if is_failed { Level::Failed } else { Level::Warning };
                 let text = format!("{id}  {}: {}", found.about, found.text);
-                Check { fix: found.fix.clone(), ..Check::new(CONTROL_PLANE, level, text) }
+                CheckOutcome {
+                    fix: found.fix.clone(),
+                    ..CheckOutcome::new(CONTROL_PLANE, level, text)
+                }
             });
             let all = found.chain(node.clock.and_then(|clock| clock_check(id, clock, now)));
-            checks.extend(all.map(|check| check.about(format!("member {id}"))));
+            checks.extend(all.map(|check| check.with_subject(format!("member {id}"))));
         }
         let joined = status.members.len();
         if let Some(size) = self.group_size.filter(|size| joined < *size) {
             let text = format!("only {joined} of {size} control plane nodes have joined");
             let fix = "the logs of the others say why; all need the current administrator's token";
-            checks.push(Check::new(CONTROL_PLANE, Level::Warning, text).about("group").fix(fix));
+            checks.push(
+                CheckOutcome::new(CONTROL_PLANE, Level::Warning, text)
+                    .with_subject("group")
+                    .fix(fix),
+            );
         }
         checks.extend(self.authorities.iter().filter_map(|ca| ca.check(now)));
         checks
     }
 
     /// Components that cannot reach an agent which is alive. A dead agent has its own check.
-    pub(super) fn without_agent(&self, status: &Status) -> Vec<Check> {
+    pub(super) fn check_agent_connections(&self, status: &FederationStatus) -> Vec<CheckOutcome> {
         let is_connected = |state| state == ContactState::Connected;
-        let lost = self.standings.iter().filter(|Standing { part, agent_lost, age_ms, .. }| {
-            let mut clusters = status.clusters.iter();
-            *agent_lost
-                && Duration::from_millis(*age_ms) <= limits::LEASE
-                && clusters.any(|it| it.name == part.cluster && is_connected(it.agent.state))
-        });
-        let check = |Standing { part, .. }: &Standing| {
+        let lost = self.heartbeats.iter().filter(
+            |HeartbeatStatus { part, agent_lost, age_ms, .. }| {
+                let mut clusters = status.clusters.iter();
+                *agent_lost
+                    && Duration::from_millis(*age_ms) <= limits::LEASE
+                    && clusters.any(|it| it.name == part.cluster && is_connected(it.agent.state))
+            },
+        );
+        let check = |HeartbeatStatus { part, .. }: &HeartbeatStatus| {
             let (cluster, role, id) = (&part.cluster, part.role, &part.id);
             let text = format!("{cluster} {role} {id}  cannot reach its agent");
-            let check = Check::new("gateways and DNS proxies", Level::Failed, text);
-            check.about(format!("{role} {cluster}/{id}")).fix(
+            let check = CheckOutcome::new("gateways and DNS proxies", Level::Failed, text);
+            check.with_subject(format!("{role} {cluster}/{id}")).fix(
                 "it serves the endpoints that it knew and cannot renew its certificate; its log \
                  says why",
             )
@@ -79,17 +92,18 @@ impl Internal {
     }
 }
 
-fn clock_check(id: &InstanceId, clock: Timestamp, now: Timestamp) -> Option<Check> {
-    let (off, way) =
+fn clock_check(id: &InstanceId, clock: Timestamp, now: Timestamp) -> Option<CheckOutcome> {
+    let (skew, direction) =
         if clock > now { (now.age(clock), "ahead of") } else { (clock.age(now), "behind") };
-    let level = if off > limits::CLOCK_SKEW_MAX { Level::Failed } else { Level::Warning };
-    let text = format!("{id}  clock: it is {} {way} that of the node that checks", text::age(off));
-    let check = Check::new(CONTROL_PLANE, level, text).fix("synchronise the nodes' clocks");
-    (off > limits::CLOCK_SKEW_WARNING).then_some(check)
+    let level = if skew > limits::CLOCK_SKEW_MAX { Level::Failed } else { Level::Warning };
+    let text =
+        format!("{id}  clock: it is {} {direction} that of the node that checks", text::age(skew));
+    let check = CheckOutcome::new(CONTROL_PLANE, level, text).fix("synchronise the nodes' clocks");
+    (skew > limits::CLOCK_SKEW_WARNING).then_some(check)
 }
 
-impl CaFacts {
-    fn check(&self, now: Timestamp) -> Option<Check> {
+impl CaStatus {
+    fn check(&self, now: Timestamp) -> Option<CheckOutcome> {
         let (name, end) = (ca_name(self.cluster.as_ref()), self.not_after);
         let command = match &self.cluster {
             Some(cluster) => format!("rialto rotate cluster-ca {cluster}"),
@@ -103,7 +117,11 @@ impl CaFacts {
             _ if now < self.not_before => {
                 let text = format!("{name} is not valid before {}", self.not_before);
                 let fix = format!("correct the clocks; if they are right, run `{command}`");
-                return Some(Check::new(CONTROL_PLANE, Level::Failed, text).about(name).fix(fix));
+                return Some(
+                    CheckOutcome::new(CONTROL_PLANE, Level::Failed, text)
+                        .with_subject(name)
+                        .fix(fix),
+                );
             }
             _ if end < now => (Level::Failed, format!("{name} expired at {end}")),
             Some(RotationPhase::Requested) => {
@@ -118,8 +136,8 @@ impl CaFacts {
             None => return None,
         };
         Some(
-            Check::new(CONTROL_PLANE, level, text)
-                .about(name)
+            CheckOutcome::new(CONTROL_PLANE, level, text)
+                .with_subject(name)
                 .fix(format!("run `{command}{option}`")),
         )
     }

@@ -12,12 +12,12 @@ use rialto_types::route::{GrpcRouteSpec, HttpRouteSpec, HttpRule};
 use serde::de::DeserializeOwned;
 
 use super::text::{self, status};
-use super::{Check, Level};
+use super::{CheckOutcome, Level};
 
 const RULES: &str = "routes and policies";
 
 /// What of routes, policies and exports cannot take effect, as the bridge says it.
-pub(super) fn rules(objects: &[Document], now: Timestamp) -> Vec<Check> {
+pub(super) fn rules(objects: &[Document], now: Timestamp) -> Vec<CheckOutcome> {
     let mut findings = Vec::new();
     for document in objects {
         let problems = status::<ObjectStatus>(document).map(|status| status.problems);
@@ -28,18 +28,19 @@ pub(super) fn rules(objects: &[Document], now: Timestamp) -> Vec<Check> {
             );
             let level = if refuses { Level::Failed } else { Level::Warning };
             let text = format!("{}: {}", document.subject(), problem.detail);
-            let finding =
-                Check::new(RULES, level, text).about(document.subject()).code(problem.code);
-            findings.push(Check { fix: problem.hint, ..finding });
+            let finding = CheckOutcome::new(RULES, level, text)
+                .with_subject(document.subject())
+                .code(problem.code);
+            findings.push(CheckOutcome { fix: problem.hint, ..finding });
         }
     }
-    findings.extend(unmatched(objects));
-    findings.extend(divided(objects));
-    findings.extend(disturbed(objects, now));
+    findings.extend(check_catch_all(objects));
+    findings.extend(check_cluster_splits(objects));
+    findings.extend(check_fault_injection(objects, now));
     if findings.is_empty() && !objects.is_empty() {
         let objects = text::count(objects.len(), "object", "objects");
         let text = format!("{objects}; each can do what it says");
-        findings.push(Check::new(RULES, Level::Good, text));
+        findings.push(CheckOutcome::new(RULES, Level::Good, text));
     }
     findings
 }
@@ -51,19 +52,19 @@ fn of_kind<T: DeserializeOwned>(objects: &[Document], kind: Kind) -> Vec<(&Docum
 }
 
 /// A route of a service, for one port or all, and whether it takes every request.
-type Routed<'a> = (&'a Document, Option<NonZeroU16>, bool);
+type RouteBinding<'a> = (&'a Document, Option<NonZeroU16>, bool);
 
 /// Services some of whose requests no rule takes. That may be meant, and rarely is.
-fn unmatched(objects: &[Document]) -> Vec<Check> {
-    let mut routes: BTreeMap<ServiceName, Vec<Routed<'_>>> = BTreeMap::new();
+fn check_catch_all(objects: &[Document]) -> Vec<CheckOutcome> {
+    let mut routes: BTreeMap<ServiceName, Vec<RouteBinding<'_>>> = BTreeMap::new();
     let of_grpc = of_kind::<GrpcRouteSpec>(objects, Kind::GrpcRoute).into_iter();
     let of_http = of_kind::<HttpRouteSpec>(objects, Kind::HttpRoute).into_iter();
     for (route, spec) in of_http.chain(of_grpc.map(|(route, spec)| (route, spec.to_http()))) {
         let Some(namespace) = &route.metadata.namespace else { continue };
-        let takes_all = spec.rules.iter().any(HttpRule::matches_everything);
+        let has_catch_all = spec.rules.iter().any(HttpRule::matches_everything);
         for parent in &spec.parent_refs {
             let of_service = routes.entry(parent.service(namespace)).or_default();
-            of_service.push((route, parent.port, takes_all));
+            of_service.push((route, parent.port, has_catch_all));
         }
     }
     let mut findings = Vec::new();
@@ -71,8 +72,8 @@ fn unmatched(objects: &[Document]) -> Vec<Check> {
         let ports: BTreeMap<Option<NonZeroU16>, &Document> =
             routes.iter().rev().map(|(route, port, _)| (*port, *route)).collect();
         for (port, route) in ports {
-            let takes_rest = |(_, of, takes_all): &(_, Option<NonZeroU16>, bool)| {
-                *takes_all && (of.is_none() || *of == port)
+            let takes_rest = |(_, of, has_catch_all): &(_, Option<NonZeroU16>, bool)| {
+                *has_catch_all && (of.is_none() || *of == port)
             };
             if routes.iter().any(takes_rest) {
                 continue;
@@ -80,14 +81,14 @@ fn unmatched(objects: &[Document]) -> Vec<Check> {
             let route = route.subject();
             let text = format!("{route}: requests to {service} that fit no rule get 404");
             let fix = "if others shall be served, end it with a rule without `matches`";
-            findings.push(Check::new(RULES, Level::Warning, text).fix(fix));
+            findings.push(CheckOutcome::new(RULES, Level::Warning, text).fix(fix));
         }
     }
     findings
 }
 
 /// Services whose calls fail because somebody wants it for a while.
-fn disturbed(objects: &[Document], now: Timestamp) -> Vec<Check> {
+fn check_fault_injection(objects: &[Document], now: Timestamp) -> Vec<CheckOutcome> {
     let mut findings = Vec::new();
     for (policy, spec) in of_kind::<TrafficPolicySpec>(objects, Kind::TrafficPolicy) {
         let Some(namespace) = &policy.metadata.namespace else { continue };
@@ -97,34 +98,34 @@ fn disturbed(objects: &[Document], now: Timestamp) -> Vec<Check> {
             let policy = policy.subject();
             let text = format!("{policy}: calls of {service} fail or wait on demand until {until}");
             let fix = format!("`rialto fault {service} --stop` ends it at once");
-            findings.push(Check::new(RULES, Level::Warning, text).fix(fix));
+            findings.push(CheckOutcome::new(RULES, Level::Warning, text).fix(fix));
         }
     }
     findings
 }
 
 /// Failover policies that wait for the end of a division between clusters.
-fn divided(objects: &[Document]) -> Vec<Check> {
+fn check_cluster_splits(objects: &[Document]) -> Vec<CheckOutcome> {
     let routes = objects.iter().filter_map(|it| Some((it, it.clone().into_resource().ok()?)));
-    let mut divided: BTreeMap<ServiceName, &Document> = BTreeMap::new();
+    let mut splits: BTreeMap<ServiceName, &Document> = BTreeMap::new();
     for (document, route) in routes {
         let Some(namespace) = &document.metadata.namespace else { continue };
         let backends = route.spec.backends().into_iter().flatten();
         let shares = backends.filter(|backend| backend.cluster.is_some());
-        divided.extend(shares.map(|backend| (backend.service(namespace), document)));
+        splits.extend(shares.map(|backend| (backend.service(namespace), document)));
     }
     let mut findings = Vec::new();
     for (policy, spec) in of_kind::<FailoverPolicySpec>(objects, Kind::FailoverPolicy) {
         let Some(namespace) = &policy.metadata.namespace else { continue };
         for target in &spec.target_refs {
             let service = ServiceName::new(namespace.clone(), target.name.clone());
-            let Some(route) = divided.get(&service) else { continue };
+            let Some(route) = splits.get(&service) else { continue };
             let (policy, route) = (policy.subject(), route.subject());
             let text = format!(
                 "{policy}: {route} divides {service} between clusters, and its shares go first"
             );
             let fix = format!("`rialto unshift {service}` ends the division");
-            findings.push(Check::new(RULES, Level::Warning, text).fix(fix));
+            findings.push(CheckOutcome::new(RULES, Level::Warning, text).fix(fix));
         }
     }
     findings

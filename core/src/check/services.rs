@@ -9,40 +9,41 @@ use rialto_types::service::ServiceStatus;
 use rialto_types::view::{self, services::ServiceRow};
 
 use super::text::{self, endpoint_count, status};
-use super::{Check, Level};
+use super::{CheckOutcome, Level};
 
 const SERVICES: &str = "services";
 
-pub(super) fn services(services: &[Document], judged: &[ServiceRow]) -> Vec<Check> {
+pub(super) fn services(services: &[Document], failing: &[ServiceRow]) -> Vec<CheckOutcome> {
     let mut findings = Vec::new();
     let mut exported = 0;
     let mut unknown: BTreeMap<ClusterName, usize> = BTreeMap::new();
     for service in services {
         let Some(status) = status::<ServiceStatus>(service) else { continue };
         let name = text::object_name(service);
-        let known = findings.len();
+        let first_new = findings.len();
         for conflict in &status.conflicts {
-            let finding = Check::new(SERVICES, Level::Warning, format!("{name}: {conflict}"));
+            let finding =
+                CheckOutcome::new(SERVICES, Level::Warning, format!("{name}: {conflict}"));
             findings.push(finding.code(Code::DefinitionConflict).fix("define its ports alike"));
         }
-        let serving = Serving::of(&status);
-        exported += usize::from(!serving.is_nowhere());
+        let serving = ExportHealth::of(&status);
+        exported += usize::from(!serving.is_empty());
         for cluster in &serving.unknown {
             *unknown.entry((*cluster).clone()).or_default() += 1;
         }
-        findings.extend(serving.fault(&name));
+        findings.extend(serving.check(&name));
         // Without any healthy endpoint it is plain that requests fail, and why.
-        let row = judged.iter().find(|row| format!("{}/{}", row.namespace, row.name) == name);
+        let row = failing.iter().find(|row| format!("{}/{}", row.namespace, row.name) == name);
         let is_dead = serving.healthy.is_empty() && !serving.dead.is_empty();
         findings.extend(row.filter(|_| !is_dead).and_then(|row| failing_requests(&name, row)));
-        for finding in &mut findings[known..] {
+        for finding in &mut findings[first_new..] {
             finding.subject = Some(format!("service {name}"));
         }
     }
     findings.extend(unknown.into_iter().map(|(cluster, count)| {
         let services = text::count(count, "service", "services");
         let text = format!("{cluster}: whether its endpoints of {services} are healthy is unknown");
-        Check::new(SERVICES, Level::Skipped, text)
+        CheckOutcome::new(SERVICES, Level::Skipped, text)
     }));
     if findings.is_empty() {
         let services = text::count(services.len(), "service", "services");
@@ -52,32 +53,32 @@ pub(super) fn services(services: &[Document], judged: &[ServiceRow]) -> Vec<Chec
                 "{services}, {exported} exported, healthy in every cluster that exports them"
             ),
         };
-        findings.push(Check::new(SERVICES, Level::Good, text));
+        findings.push(CheckOutcome::new(SERVICES, Level::Good, text));
     }
     findings
 }
 
 /// Endpoints may pass their health checks and still fail their callers.
-fn failing_requests(name: &str, row: &ServiceRow) -> Option<Check> {
+fn failing_requests(name: &str, row: &ServiceRow) -> Option<CheckOutcome> {
     let text = format!("{name}: {}", row.failing_requests.as_ref()?);
     let level = if row.level == view::Level::Failing { Level::Failed } else { Level::Warning };
     let fix = format!(
         "`rialto describe service {name}` shows its last changes and injected faults, \
          `rialto top` its callers"
     );
-    Some(Check::new(SERVICES, level, text).fix(fix))
+    Some(CheckOutcome::new(SERVICES, level, text).fix(fix))
 }
 
 /// The clusters that export a service, by what their endpoints can do: each is sent callers.
 #[derive(Default)]
-struct Serving<'a> {
+struct ExportHealth<'a> {
     healthy: Vec<&'a ClusterName>,
     /// With how many endpoints, none of which is healthy.
     dead: Vec<(&'a ClusterName, u32)>,
     unknown: Vec<&'a ClusterName>,
 }
 
-impl<'a> Serving<'a> {
+impl<'a> ExportHealth<'a> {
     fn of(status: &'a ServiceStatus) -> Self {
         let mut serving = Self::default();
         for (cluster, inside) in status.clusters.iter().filter(|(_, inside)| inside.exported) {
@@ -90,11 +91,11 @@ impl<'a> Serving<'a> {
         serving
     }
 
-    fn is_nowhere(&self) -> bool {
+    fn is_empty(&self) -> bool {
         self.healthy.is_empty() && self.dead.is_empty() && self.unknown.is_empty()
     }
 
-    fn fault(&self, name: &str) -> Option<Check> {
+    fn check(&self, name: &str) -> Option<CheckOutcome> {
         let Self { healthy, dead, unknown } = self;
         if dead.is_empty() {
             return None;
@@ -112,6 +113,6 @@ impl<'a> Serving<'a> {
             (Level::Warning, format!("{name}: no healthy endpoint in {dead}; {others}"))
         };
         let fix = format!("`rialto describe service {name}` says where it should run, and why not");
-        Some(Check::new(SERVICES, level, text).code(Code::NoHealthyEndpoint).fix(fix))
+        Some(CheckOutcome::new(SERVICES, level, text).code(Code::NoHealthyEndpoint).fix(fix))
     }
 }

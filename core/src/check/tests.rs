@@ -1,5 +1,5 @@
 use expect_test::expect;
-use rialto_types::api::{ObjectStatus, Status};
+use rialto_types::api::{FederationStatus, ObjectStatus};
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::Timestamp;
 use rialto_types::object::{Document, Kind};
@@ -7,17 +7,17 @@ use serde_json::{Value, json};
 
 use super::rules::rules;
 use super::services::services;
-use super::{Check, Level, Seen, Stored, parts, text};
+use super::{CheckInput, CheckOutcome, Level, StoredObjects, components, text};
 
-pub(super) fn render(checks: &[Check]) -> String {
+pub(super) fn render(checks: &[CheckOutcome]) -> String {
     text::render(checks, |_, text| text.to_owned())
 }
 
-fn findings(seen: &Seen) -> Vec<Check> {
+fn findings(seen: &CheckInput) -> Vec<CheckOutcome> {
     seen.check("0.0.0", Timestamp::default())
 }
 
-fn status() -> Status {
+fn status() -> FederationStatus {
     let contact = |state: &str, age_ms: u64| json!({ "state": state, "ageMs": age_ms });
     let value = json!({
         "revision": "1.42",
@@ -83,7 +83,7 @@ fn findings_are_grouped_with_code_and_fix() {
         Problem::new(Code::Dangling, "no cluster has a service books/gone"),
     ];
     let told = serde_json::to_value(ObjectStatus { problems }).expect("JSON");
-    let stored = Stored {
+    let stored = StoredObjects {
         clusters: vec![],
         services: vec![
             service("reviews", 0, &[]),
@@ -91,7 +91,7 @@ fn findings_are_grouped_with_code_and_fix() {
         ],
         rules: vec![document(Kind::HttpRoute, "reviews", json!({}), told)],
     };
-    let seen = Seen { stored: Some(stored), ..Seen::new(status()) };
+    let seen = CheckInput { stored: Some(stored), ..CheckInput::new(status()) };
     expect![[r#"
         control plane
           ✓ bridge-1 leads
@@ -123,9 +123,9 @@ fn findings_are_grouped_with_code_and_fix() {
 
 #[test]
 fn who_may_come_back_from_a_lost_member_is_not_told_as_failed() {
-    let status = Status { unsettled: true, ..status() };
-    let mut found = parts::clusters(&status);
-    found.extend(parts::data_planes(&status));
+    let status = FederationStatus { unsettled: true, ..status() };
+    let mut found = components::clusters(&status);
+    found.extend(components::data_planes(&status));
     let of_vms = found.iter().filter(|finding| finding.text.starts_with("vms"));
     let levels: Vec<Level> = of_vms.map(|finding| finding.level).collect();
     assert_eq!(levels, [Level::Skipped, Level::Skipped], "{found:?}");
@@ -138,12 +138,15 @@ fn a_federation_that_is_well_has_no_finding_but_good_ones() {
     status.clusters.truncate(1);
     status.subscribers.truncate(1);
     let services = vec![service("reviews", 2, &[])];
-    let seen = Seen { stored: Some(Stored { services, ..Stored::default() }), ..Seen::new(status) };
+    let seen = CheckInput {
+        stored: Some(StoredObjects { services, ..StoredObjects::default() }),
+        ..CheckInput::new(status)
+    };
     let findings = findings(&seen);
     assert!(findings.iter().all(|finding| finding.level == Level::Good), "{findings:?}");
 }
 
-fn told(findings: &[Check]) -> String {
+fn told(findings: &[CheckOutcome]) -> String {
     let lines = findings.iter().map(|it| {
         let fix = it.fix.as_ref().map(|fix| format!("\n  {fix}")).unwrap_or_default();
         format!("{:?} {}{fix}\n", it.level, it.text)
@@ -269,24 +272,24 @@ fn what_nodes_and_gateways_know_about_themselves_is_reported() {
         });
         serde_json::from_value(standing).expect("a standing")
     };
-    let internal = super::Internal {
+    let internal = super::InternalStatus {
         nodes: vec![(
             "bridge-1".parse().expect("an id"),
             serde_json::from_value(node).expect("JSON"),
         )],
         group_size: Some(3),
         authorities: [day * 10, day * 400]
-            .map(|left| super::CaFacts {
+            .map(|left| super::CaStatus {
                 cluster: None,
                 not_before: Timestamp::default(),
                 not_after: Timestamp::default().plus(left),
                 rotation: None,
             })
             .into(),
-        standings: vec![lost("east"), lost("vms")],
+        heartbeats: vec![lost("east"), lost("vms")],
     };
     let mut checks = internal.control_plane(&status(), Timestamp::default());
-    checks.extend(internal.without_agent(&status()));
+    checks.extend(internal.check_agent_connections(&status()));
     let found = checks.iter().map(|it| (it.level, it.subject.as_deref().unwrap_or_default()));
     assert_eq!(
         found.collect::<Vec<_>>(),

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use rialto_types::api::{ClusterSummary, Status};
-use rialto_types::cluster::{Contact, ContactState, SubscriberStatus};
+use rialto_types::api::{ClusterSummary, FederationStatus};
+use rialto_types::cluster::{ComponentContact, ContactState, SubscriberStatus};
 use rialto_types::object::Document;
 use rialto_types::service::ServiceInCluster;
 use serde::de::DeserializeOwned;
 
-use super::{Check, Level};
+use super::{CheckOutcome, Level};
 
 pub const UPGRADE_UNFINISHED: &str =
     "the upgrade is not finished: the members store only what the release before reads";
@@ -17,7 +17,7 @@ pub const UPGRADE_NEXT: &str =
 
 /// All checks under their headings, and a summary. `paint` colours the mark of a level, or a
 /// heading if it gets none.
-pub fn render(checks: &[Check], paint: impl Fn(Option<Level>, &str) -> String) -> String {
+pub fn render(checks: &[CheckOutcome], paint: impl Fn(Option<Level>, &str) -> String) -> String {
     let mut text = String::new();
     let mut group = "";
     for check in checks {
@@ -46,7 +46,7 @@ pub fn render(checks: &[Check], paint: impl Fn(Option<Level>, &str) -> String) -
 }
 
 /// `Connected 2s`, `Silent 2m14s`, `Unknown`
-pub fn contact(contact: &Contact) -> String {
+pub fn contact(contact: &ComponentContact) -> String {
     let state = match contact.state {
         ContactState::Connected => "Connected",
         ContactState::Unknown => "Unknown",
@@ -75,24 +75,24 @@ pub fn name(subscriber: &SubscriberStatus) -> String {
 }
 
 /// Why a subscriber does not serve a revision.
-pub fn lack(subscriber: &SubscriberStatus) -> String {
+pub fn lag_reason(subscriber: &SubscriberStatus) -> String {
     let at = match subscriber.acked {
         Some(acked) => format!("at {acked}"),
         None => "has acknowledged nothing yet".to_string(),
     };
-    let heard = match subscriber.contact.age_ms {
+    let last_seen = match subscriber.contact.age_ms {
         Some(ms) => format!("last heard {} ago", age(Duration::from_millis(ms))),
         None => "never heard".to_string(),
     };
     match (&subscriber.refused, subscriber.contact.state) {
         (Some(reason), _) => format!("{at}, refused: {reason}"),
         (None, ContactState::Connected) => at,
-        (None, state) => format!("{at}, {state:?}, {heard}"),
+        (None, state) => format!("{at}, {state:?}, {last_seen}"),
     }
 }
 
 /// How many gateways live of those that there are; a question mark while nobody can know.
-pub fn gateways(status: &Status, cluster: &ClusterSummary) -> String {
+pub fn gateways(status: &FederationStatus, cluster: &ClusterSummary) -> String {
     let ClusterSummary { gateways, gateways_live, .. } = cluster;
     if status.unsettled && gateways_live < gateways {
         return format!("?/{gateways}");

@@ -15,7 +15,7 @@ use super::mix;
 
 /// Stands for a caller of a service; says nothing else of either.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Key(u64);
+pub struct AffinityKey(u64);
 
 /// A 56-bit hash of an endpoint's address. Gateways exchange it; clients get it only encrypted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub struct EndpointId(u64);
 
 impl EndpointId {
     pub fn of(endpoint: SocketAddr) -> Self {
-        Self(Key(0).rank_endpoint(endpoint) >> 8)
+        Self(AffinityKey(0).rank_endpoint(endpoint) >> 8)
     }
 
     pub fn from_number(number: u64) -> Self {
@@ -35,25 +35,25 @@ impl EndpointId {
     }
 }
 
-impl Key {
+impl AffinityKey {
     pub fn of(caller: IpAddr, service: &ServiceName) -> Self {
         let mut hash = Fnv::default();
         hash.address(caller);
-        Self::at(service, hash)
+        Self::with_service(service, hash)
     }
 
     /// Stands for whoever sends this value to the service.
-    pub(super) fn of_value(value: &[u8], service: &ServiceName) -> Self {
+    pub(super) fn from_value(value: &[u8], service: &ServiceName) -> Self {
         let mut hash = Fnv::default();
         hash.write(value);
-        Self::at(service, hash)
+        Self::with_service(service, hash)
     }
 
-    fn at(service: &ServiceName, mut who: Fnv) -> Self {
-        who.write(service.namespace.as_str().as_bytes());
-        who.write(b"/");
-        who.write(service.name.as_str().as_bytes());
-        Self(mix(who.0, 0))
+    fn with_service(service: &ServiceName, mut hash: Fnv) -> Self {
+        hash.write(service.namespace.as_str().as_bytes());
+        hash.write(b"/");
+        hash.write(service.name.as_str().as_bytes());
+        Self(mix(hash.0, 0))
     }
 
     /// As a peer's gateway sent it.
@@ -97,12 +97,12 @@ impl Key {
     /// alone moves it, so that the others' callers stay.
     pub(super) fn rank_weighted(self, name: &str, weight: u64) -> f64 {
         // The greatest of `weight` even draws, as its logarithm; 0 has none.
-        let even = (self.rank_name(name) as f64 + 1.0) / (u64::MAX as f64 + 2.0);
-        even.ln() / weight as f64
+        let uniform = (self.rank_name(name) as f64 + 1.0) / (u64::MAX as f64 + 2.0);
+        uniform.ln() / weight as f64
     }
 
-    fn rank(self, place: Fnv) -> u64 {
-        mix(self.0 ^ place.0, 1)
+    fn rank(self, target: Fnv) -> u64 {
+        mix(self.0 ^ target.0, 1)
     }
 }
 

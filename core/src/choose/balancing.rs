@@ -9,24 +9,24 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use rialto_types::id::ServiceName;
-use rialto_types::policy::{Algorithm, Balancing};
-use rialto_types::snapshot::{Snapshot, Stated, TrafficEntry};
+use rialto_types::policy::{Algorithm, LoadBalancing};
+use rialto_types::snapshot::{FromPolicy, Snapshot, TrafficEntry};
 
-use super::affinity::Key;
-use super::cluster::Field;
-use super::{Flow, Request, mix, place};
-use crate::health::Outcome;
+use super::affinity::AffinityKey;
+use super::cluster::PickContext;
+use super::{FlowKind, RouteRequest, mix, pick_index};
+use crate::health::EndpointOutcome;
 use crate::limits;
 use crate::runtime::{CountedCall, EndpointLoad, EndpointStats, GatewayView};
 
 /// What a policy says of a service's endpoints, with what is counted of them.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Rules<'a> {
+pub(super) struct BalancingPolicy<'a> {
     entry: &'a TrafficEntry,
-    stated: &'a Stated<Box<Balancing>>,
+    stated: &'a FromPolicy<Box<LoadBalancing>>,
 }
 
-impl<'a> Rules<'a> {
+impl<'a> BalancingPolicy<'a> {
     /// Those of the backend, else those of the service dialled.
     pub(super) fn of(
         snapshot: &'a Snapshot,
@@ -43,7 +43,7 @@ impl<'a> Rules<'a> {
         of(backend).or_else(|| if dialled == backend { None } else { of(dialled) })
     }
 
-    pub(super) fn says(&self) -> &'a Balancing {
+    pub(super) fn config(&self) -> &'a LoadBalancing {
         &self.stated.says
     }
 
@@ -53,30 +53,30 @@ impl<'a> Rules<'a> {
     }
 
     pub(super) fn is_hash(&self) -> bool {
-        self.says().algorithm == Algorithm::ConsistentHash
+        self.config().algorithm == Algorithm::ConsistentHash
     }
 
     /// What places a request, where the same value always goes to the same endpoint.
-    pub(super) fn key(&self, request: &Request<'_>) -> Option<Key> {
+    pub(super) fn key(&self, request: &RouteRequest<'_>) -> Option<AffinityKey> {
         if !self.is_hash() {
             return None;
         }
         let service = &self.entry.service;
         let headers = match request.flow {
-            Flow::Http(http) => http.headers,
-            Flow::Tcp { .. } | Flow::Udp => &[],
+            FlowKind::Http(http) => http.headers,
+            FlowKind::Tcp { .. } | FlowKind::Udp => &[],
         };
-        let value = match (&self.says().header, &self.says().cookie) {
+        let value = match (&self.config().header, &self.config().cookie) {
             (Some(name), _) => values(headers, name).next(),
             (None, Some(name)) => values(headers, "cookie").find_map(|pairs| cookie(pairs, name)),
-            (None, None) => return request.caller.map(|caller| Key::of(caller, service)),
+            (None, None) => return request.caller.map(|caller| AffinityKey::of(caller, service)),
         };
-        value.map(|value| Key::of_value(value, service))
+        value.map(|value| AffinityKey::from_value(value, service))
     }
 
     /// How the key places requests, for people.
-    pub(super) fn hashed(&self) -> String {
-        let what = match (&self.says().header, &self.says().cookie) {
+    pub(super) fn describe_hash(&self) -> String {
+        let what = match (&self.config().header, &self.config().cookie) {
             (Some(name), _) => format!("each value of the header `{name}`"),
             (None, Some(name)) => format!("each value of the cookie `{name}`"),
             (None, None) => "each caller's address".into(),
@@ -85,8 +85,8 @@ impl<'a> Rules<'a> {
     }
 
     /// How an endpoint is picked, for people; `None` if by chance or a value.
-    pub(super) fn how(&self) -> Option<&'static str> {
-        match self.says().algorithm {
+    pub(super) fn describe(&self) -> Option<&'static str> {
+        match self.config().algorithm {
             Algorithm::Random | Algorithm::ConsistentHash => None,
             Algorithm::RoundRobin => Some("RoundRobin: one after another"),
             Algorithm::LeastRequest => Some("LeastRequest: of two the one with fewer under way"),
@@ -95,73 +95,75 @@ impl<'a> Rules<'a> {
     }
 
     /// What an endpoint has under way, for people; nothing where that does not count.
-    pub(super) fn under_way(&self, field: &Field<'_, '_>, endpoint: SocketAddr) -> String {
-        if !matches!(self.says().algorithm, Algorithm::LeastRequest | Algorithm::PeakEwma) {
+    pub(super) fn describe_load(&self, ctx: &PickContext<'_, '_>, endpoint: SocketAddr) -> String {
+        if !matches!(self.config().algorithm, Algorithm::LeastRequest | Algorithm::PeakEwma) {
             return String::new();
         }
-        let load = self.stats(field).and_then(|stats| stats.load(key_of(endpoint)));
+        let load = self.stats(ctx).and_then(|stats| stats.load(key_of(endpoint)));
         format!(", {} under way", load.map_or(0, EndpointLoad::in_flight))
     }
 
-    fn stats<'r>(&self, field: &Field<'_, 'r>) -> Option<&'r EndpointStats> {
-        Some(&field.health.runtime().service(&self.entry.service)?.endpoints)
+    fn stats<'r>(&self, ctx: &PickContext<'_, 'r>) -> Option<&'r EndpointStats> {
+        Some(&ctx.health.runtime().service(&self.entry.service)?.endpoints)
     }
 
     /// One of `count` endpoints; `pass` counts those that passed their turn on.
     pub(super) fn pick(
         &self,
-        field: &Field<'_, '_>,
+        ctx: &PickContext<'_, '_>,
         count: usize,
         (pass, draw): (u64, u64),
         nth: impl Fn(usize) -> SocketAddr,
     ) -> SocketAddr {
-        let first = || nth(place(draw, count));
-        let Some(stats) = self.stats(field) else { return first() };
-        match self.says().algorithm {
+        let first = || nth(pick_index(draw, count));
+        let Some(stats) = self.stats(ctx) else { return first() };
+        match self.config().algorithm {
             Algorithm::Random | Algorithm::ConsistentHash => first(),
             Algorithm::RoundRobin => {
-                let turn = stats.load(field.port.into()).map_or(0, EndpointLoad::total);
-                nth(place(u64::from(turn) + pass, count))
+                let turn = stats.load(ctx.port.into()).map_or(0, EndpointLoad::total);
+                nth(pick_index(u64::from(turn) + pass, count))
             }
-            Algorithm::LeastRequest => better(stats, count, draw, nth, |it| it.in_flight().into()),
-            Algorithm::PeakEwma => {
-                better(stats, count, draw, nth, |it| delay(stats, it, field.now))
+            Algorithm::LeastRequest => {
+                power_of_two_choices(stats, count, draw, nth, |it| it.in_flight().into())
             }
+            Algorithm::PeakEwma => power_of_two_choices(stats, count, draw, nth, |it| {
+                peak_ewma_cost(stats, it, ctx.now)
+            }),
         }
     }
 }
 
 /// Of two endpoints by chance the one that costs less; one without calls costs nothing.
-fn better(
+fn power_of_two_choices(
     stats: &EndpointStats,
     count: usize,
     draw: u64,
     nth: impl Fn(usize) -> SocketAddr,
     cost: impl Fn(&EndpointLoad) -> f64,
 ) -> SocketAddr {
-    let first = place(draw, count);
+    let first = pick_index(draw, count);
     if count < 2 {
         return nth(first);
     }
-    let second = nth((first + 1 + place(mix(draw, 1), count - 1)) % count);
+    let second = nth((first + 1 + pick_index(mix(draw, 1), count - 1)) % count);
     let first = nth(first);
     let cost = |address| stats.load(key_of(address)).map_or(0.0, &cost);
     if cost(second) < cost(first) { second } else { first }
 }
 
 /// How long a call to the endpoint would take, in seconds, if those under way came before it.
-fn delay(stats: &EndpointStats, load: &EndpointLoad, now: Instant) -> f64 {
+fn peak_ewma_cost(stats: &EndpointStats, load: &EndpointLoad, now: Instant) -> f64 {
     let in_flight = f64::from(load.in_flight());
     match stats.latency(load, now) {
-        Some((latency, age)) => latency.as_secs_f64() * fading(age) * (in_flight + 1.0),
+        Some((latency, age)) => latency.as_secs_f64() * decay(age) * (in_flight + 1.0),
         // Who has not answered yet may be slow.
         None => limits::LATENCY_UNKNOWN.as_secs_f64() * in_flight,
     }
 }
 
 /// What is left of a latency after so long.
-fn fading(age: Duration) -> f64 {
-    (-age.as_secs_f64() / limits::LATENCY_FADES.as_secs_f64()).exp()
+fn decay(age: Duration) -> f64 {
+    (-age.as_secs_f64() / limits::LATENCY_DECAY_TIME.as_secs_f64()).exp()
 }
 
 fn key_of(endpoint: SocketAddr) -> u64 {
@@ -188,61 +190,61 @@ fn cookie<'a>(pairs: &'a [u8], wanted: &str) -> Option<&'a [u8]> {
 
 /// A call that an endpoint serves, for as long as this lives.
 #[derive(Debug)]
-pub struct Serving {
+pub struct LoadGuard {
     call: CountedCall,
     is_timed: bool,
     /// When the request had been sent and the answer began: how long each of them lasts is not the
     /// endpoint's doing.
     sent: Cell<Option<Instant>>,
-    answered: Cell<Option<Instant>>,
+    responded: Cell<Option<Instant>>,
 }
 
 /// Counts a call that goes to an endpoint, where a policy balances by that. The port is the
 /// backend's.
-pub fn serve(
+pub fn track_load(
     view: GatewayView<'_>,
     (dialled, backend): (&ServiceName, &ServiceName),
     (port, endpoint): (u16, SocketAddr),
     now: Instant,
-) -> Option<Serving> {
-    let rules = Rules::of(view.snapshot, dialled, backend)?;
-    let algorithm = rules.says().algorithm;
+) -> Option<LoadGuard> {
+    let balancer = BalancingPolicy::of(view.snapshot, dialled, backend)?;
+    let algorithm = balancer.config().algorithm;
     let key = match algorithm {
         Algorithm::Random | Algorithm::ConsistentHash => return None,
         Algorithm::RoundRobin => port.into(),
         Algorithm::LeastRequest | Algorithm::PeakEwma => key_of(endpoint),
     };
-    let call = view.runtime.service(&rules.entry.service)?.endpoints.count(key, now);
+    let call = view.runtime.service(&balancer.entry.service)?.endpoints.count(key, now);
     let is_timed = algorithm == Algorithm::PeakEwma;
-    Some(Serving { call, is_timed, sent: Cell::default(), answered: Cell::default() })
+    Some(LoadGuard { call, is_timed, sent: Cell::default(), responded: Cell::default() })
 }
 
-impl Serving {
+impl LoadGuard {
     /// The endpoint has the whole request, which some answer before.
     pub fn sent(&self, now: Instant) {
-        if self.answered.get().is_none() {
+        if self.responded.get().is_none() {
             self.sent.set(Some(now));
         }
     }
 
     /// The answer begins.
-    pub fn answered(&self, now: Instant) {
-        self.answered.set(Some(now));
+    pub fn responded(&self, now: Instant) {
+        self.responded.set(Some(now));
     }
 
     /// The request was answered, or not: a longer time counts at once, a shorter one by and by.
-    pub fn end(&self, outcome: Outcome, now: Instant) {
+    pub fn end(&self, outcome: EndpointOutcome, now: Instant) {
         let Some(load) = self.call.load().filter(|_| self.is_timed) else { return };
-        let end = self.answered.get().unwrap_or(now);
-        let of_answer = |sent| end.saturating_duration_since(sent);
-        let taken = self.sent.get().map_or_else(|| self.call.elapsed(end), of_answer);
+        let end = self.responded.get().unwrap_or(now);
+        let since_sent = |sent| end.saturating_duration_since(sent);
+        let sample = self.sent.get().map_or_else(|| self.call.elapsed(end), since_sent);
         let before = self.call.stats().latency(load, now);
-        let latency = before.map_or(taken, |(before, age)| {
-            let left = fading(age);
-            let faded = before.mul_f64(left);
-            let is_sooner = outcome == Outcome::Success && taken < before;
+        let latency = before.map_or(sample, |(before, age)| {
+            let left = decay(age);
+            let decayed = before.mul_f64(left);
+            let is_faster = outcome == EndpointOutcome::Success && sample < before;
             // Who fails soon is not fast.
-            if is_sooner { faded + taken.mul_f64(1.0 - left) } else { taken.max(faded) }
+            if is_faster { decayed + sample.mul_f64(1.0 - left) } else { sample.max(decayed) }
         });
         self.call.record_latency(latency, now);
     }

@@ -6,45 +6,45 @@ use std::time::Instant;
 use rialto_types::cluster::GatewayAddress;
 use rialto_types::error::Code;
 use rialto_types::id::ClusterName;
-use rialto_types::local::{Endpoint, EndpointHealth, LocalTable};
+use rialto_types::local::{EndpointHealth, LocalEndpoint, LocalTable};
 use rialto_types::service::Transport;
-use rialto_types::snapshot::{ServiceEntry, Snapshot, Stated};
+use rialto_types::snapshot::{FromPolicy, ServiceEntry, Snapshot};
 
-use super::affinity::Key;
-use super::balancing::Rules;
-use super::trace::{Stage, Trace};
-use super::{Excluded, Refusal, SEE_EXPLAIN, endpoint, is_exported_by};
-use crate::health::{Counts, GatewayState, Health, Outliers, PeerRef};
+use super::affinity::AffinityKey;
+use super::balancing::BalancingPolicy;
+use super::trace::{DecisionTrace, Stage};
+use super::{CallError, Excluded, SEE_EXPLAIN, endpoint, is_exported_by};
+use crate::health::{GatewayState, Health, HealthCounts, Outliers, PeerRef};
 
 /// All load, in basis points: Envoy counts whole percents and loses the remainder.
 const FULL: u64 = 10_000;
 
 /// Everything that the choice of a cluster, gateway or endpoint looks at.
 #[derive(Clone, Copy)]
-pub(super) struct Field<'a, 'r> {
+pub(super) struct PickContext<'a, 'r> {
     pub(super) snapshot: &'a Snapshot,
     pub(super) table: &'a LocalTable,
     pub(super) health: &'r Health,
     /// The backend that the route chose, and the own cluster's endpoints of it.
-    pub(super) endpoints: &'a [Endpoint],
+    pub(super) endpoints: &'a [LocalEndpoint],
     pub(super) service: &'a ServiceEntry,
     pub(super) transport: Transport,
     /// Whether a request of HTTP is placed, and not a connection.
     pub(super) is_request: bool,
     pub(super) port: u16,
     /// Whom the route gives this share.
-    pub(super) wanted: Option<&'a ClusterName>,
+    pub(super) preferred: Option<&'a ClusterName>,
     /// The caller that is to stay where it is.
-    pub(super) affinity: Option<Key>,
+    pub(super) affinity: Option<AffinityKey>,
     /// What a policy says of the service's balancing.
-    pub(super) balancing: Option<Rules<'a>>,
+    pub(super) balancing: Option<BalancingPolicy<'a>>,
     pub(super) excluded: &'r [Excluded<'r>],
     pub(super) now: Instant,
 }
 
 /// How a gateway may be used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum GatewayUse {
+pub(super) enum GatewayAvailability {
     Up,
     /// Never heard: only if none is up.
     Untried,
@@ -55,7 +55,7 @@ pub(super) enum GatewayUse {
 pub(super) struct Candidate<'a> {
     pub(super) cluster: &'a ClusterName,
     rank: Rank,
-    counts: Counts,
+    counts: HealthCounts,
 }
 
 impl Candidate<'_> {
@@ -65,7 +65,7 @@ impl Candidate<'_> {
     }
 
     /// Whether it is known to have an endpoint that can serve.
-    pub(super) fn is_able(&self) -> bool {
+    pub(super) fn has_usable_endpoint(&self) -> bool {
         !self.rank.is_unknown && self.counts.usable > 0
     }
 }
@@ -78,30 +78,30 @@ struct Rank {
     level: usize,
 }
 
-pub(super) fn choose<'a, T: Trace>(
-    field: &Field<'a, '_>,
+pub(super) fn choose<'a, T: DecisionTrace>(
+    ctx: &PickContext<'a, '_>,
     draw: u64,
     trace: &mut T,
-) -> Result<&'a ClusterName, Refusal> {
-    if let Some(wanted) = field.wanted {
-        if field.can_serve(wanted) {
-            trace.step(Stage::Cluster, format_args!("{wanted}, as the route says"));
-            return Ok(wanted);
+) -> Result<&'a ClusterName, CallError> {
+    if let Some(preferred) = ctx.preferred {
+        if ctx.can_serve(preferred) {
+            trace.step(Stage::Cluster, format_args!("{preferred}, as the route says"));
+            return Ok(preferred);
         }
-        trace.step(Stage::Cluster, format_args!("{wanted}, whose share it is, cannot serve"));
+        trace.step(Stage::Cluster, format_args!("{preferred}, whose share it is, cannot serve"));
     }
-    if !T::IS_ON && field.own_takes_all() && !field.is_left_by(&field.table.cluster, draw) {
-        return Ok(&field.table.cluster);
+    if !T::ENABLED && ctx.local_takes_all() && !ctx.is_deferred_by(&ctx.table.cluster, draw) {
+        return Ok(&ctx.table.cluster);
     }
-    match &field.service.failover.policy {
+    match &ctx.service.failover.policy {
         Some(policy) => {
             trace.step(Stage::Cluster, format_args!("order by FailoverPolicy {policy}"))
         }
         None => trace.step(Stage::Cluster, format_args!("default order: own cluster, then others")),
     }
-    let mut candidates = Vec::with_capacity(field.service.clusters.len());
-    for cluster in field.service.clusters.keys() {
-        match field.candidate(cluster) {
+    let mut candidates = Vec::with_capacity(ctx.service.clusters.len());
+    for cluster in ctx.service.clusters.keys() {
+        match ctx.candidate(cluster) {
             Ok(candidate) => candidates.push(candidate),
             Err(reason) => {
                 trace.step(Stage::Cluster, format_args!("{cluster} is left out: {reason}"));
@@ -109,17 +109,17 @@ pub(super) fn choose<'a, T: Trace>(
         }
     }
     candidates.sort_unstable_by_key(|candidate| candidate.rank);
-    if T::IS_ON {
-        trace_candidates(field, &candidates, trace);
+    if T::ENABLED {
+        trace_candidates(ctx, &candidates, trace);
     }
     let drained_from = candidates.partition_point(|candidate| !candidate.rank.is_drained);
     let (serving, drained) = candidates.split_at(drained_from);
-    let overprovisioning = u64::from(field.service.failover.overprovisioning_percent);
+    let overprovisioning = u64::from(ctx.service.failover.overprovisioning_percent);
     for group in [serving, drained] {
-        if let Some(mut chosen) = spill(group, overprovisioning, field.pick(group, draw)) {
-            if field.is_left_by(chosen, draw) {
-                let others = field.others(group, chosen, trace);
-                let other = spill(&others, overprovisioning, field.pick(&others, draw));
+        if let Some(mut chosen) = spill(group, overprovisioning, ctx.pick(group, draw)) {
+            if ctx.is_deferred_by(chosen, draw) {
+                let others = ctx.alternatives(group, chosen, trace);
+                let other = spill(&others, overprovisioning, ctx.pick(&others, draw));
                 chosen = other.unwrap_or(chosen);
             }
             trace.step(Stage::Cluster, format_args!("{chosen}"));
@@ -127,7 +127,7 @@ pub(super) fn choose<'a, T: Trace>(
         }
     }
     let is_worth_a_try = |it: &&Candidate<'_>| {
-        let Field { service, port, health, now, .. } = *field;
+        let PickContext { service, port, health, now, .. } = *ctx;
         it.counts.total > 0 && !health.is_dead(it.cluster, &service.name, port, now)
     };
     if let Some(candidate) = candidates.iter().find(is_worth_a_try) {
@@ -136,17 +136,17 @@ pub(super) fn choose<'a, T: Trace>(
             .step(Stage::Cluster, format_args!("{chosen}, although no endpoint is known to serve"));
         return Ok(chosen);
     }
-    Err(field.refuse())
+    Err(ctx.no_cluster_error())
 }
 
 /// What decides between clusters that all may serve.
 #[derive(Debug, Clone, Copy)]
 enum Pick {
-    Draw(u64),
+    Random(u64),
     /// Who stands lowest, from 0 to `FULL`, is served by the first level.
-    Caller {
-        key: Key,
-        standing: u64,
+    Affinity {
+        key: AffinityKey,
+        position: u64,
     },
 }
 
@@ -156,7 +156,7 @@ fn levels<'c, 'a>(
     overprovisioning: u64,
 ) -> impl Iterator<Item = (&'c [Candidate<'a>], u64)> + Clone {
     group.chunk_by(|left, right| left.rank == right.rank).scan(FULL, move |rest, level| {
-        let taken = ability(level, overprovisioning).min(*rest);
+        let taken = availability(level, overprovisioning).min(*rest);
         *rest -= taken;
         Some((level, taken))
     })
@@ -169,57 +169,57 @@ fn spill<'a>(
     pick: Pick,
 ) -> Option<&'a ClusterName> {
     let levels = levels(group, overprovisioning);
-    let able: u64 = levels.clone().map(|(_, taken)| taken).sum();
+    let available: u64 = levels.clone().map(|(_, taken)| taken).sum();
     let mut rest = match pick {
-        Pick::Draw(draw) => draw.checked_rem(able)?,
-        Pick::Caller { standing, .. } if standing < able => standing,
+        Pick::Random(draw) => draw.checked_rem(available)?,
+        Pick::Affinity { position, .. } if position < available => position,
         // What all levels together are not able to take, they share.
-        Pick::Caller { key, .. } => key.draw(2).checked_rem(able)?,
+        Pick::Affinity { key, .. } => key.draw(2).checked_rem(available)?,
     };
     for (level, taken) in levels {
         if rest < taken {
-            return one_of(level, pick);
+            return pick_in_level(level, pick);
         }
         rest -= taken;
     }
     None
 }
 
-fn one_of<'a>(level: &[Candidate<'a>], pick: Pick) -> Option<&'a ClusterName> {
+fn pick_in_level<'a>(level: &[Candidate<'a>], pick: Pick) -> Option<&'a ClusterName> {
     let draw = match pick {
-        Pick::Draw(draw) => draw,
-        Pick::Caller { key, .. } => {
-            let able = level.iter().filter(|candidate| candidate.weight() > 0);
+        Pick::Random(draw) => draw,
+        Pick::Affinity { key, .. } => {
+            let available = level.iter().filter(|candidate| candidate.weight() > 0);
             let rank = |candidate: &Candidate<'_>| {
                 key.rank_weighted(candidate.cluster.as_str(), candidate.weight())
             };
-            let highest = able.max_by(|one, other| rank(one).total_cmp(&rank(other)));
+            let highest = available.max_by(|one, other| rank(one).total_cmp(&rank(other)));
             return highest.map(|candidate| candidate.cluster);
         }
     };
     let total: u64 = level.iter().map(Candidate::weight).sum();
-    let mut place = super::mix(draw, 1).checked_rem(total)?;
+    let mut offset = super::mix(draw, 1).checked_rem(total)?;
     for candidate in level {
-        if place < candidate.weight() {
+        if offset < candidate.weight() {
             return Some(candidate.cluster);
         }
-        place -= candidate.weight();
+        offset -= candidate.weight();
     }
     None
 }
 
 /// How much of all load a level can take. An unknown level may be asked for all.
-fn ability(level: &[Candidate<'_>], overprovisioning: u64) -> u64 {
+fn availability(level: &[Candidate<'_>], overprovisioning: u64) -> u64 {
     if level.iter().any(|candidate| candidate.rank.is_unknown) {
         return FULL;
     }
     let usable: u64 = level.iter().map(|candidate| u64::from(candidate.counts.usable)).sum();
     let total: u64 = level.iter().map(|candidate| u64::from(candidate.counts.total)).sum();
-    let able = (usable * overprovisioning * (FULL / 100)).checked_div(total).unwrap_or(0);
-    able.min(FULL)
+    let available = (usable * overprovisioning * (FULL / 100)).checked_div(total).unwrap_or(0);
+    available.min(FULL)
 }
 
-impl<'a> Field<'a, '_> {
+impl<'a> PickContext<'a, '_> {
     pub(super) fn gateways(
         &self,
         cluster: &ClusterName,
@@ -235,18 +235,18 @@ impl<'a> Field<'a, '_> {
         self.health.gateway(PeerRef { cluster, gateway: &gateway.id }, self.now)
     }
 
-    pub(super) fn gateway_use(
+    pub(super) fn gateway_availability(
         &self,
         cluster: &ClusterName,
         gateway: &GatewayAddress,
-    ) -> Option<GatewayUse> {
+    ) -> Option<GatewayAvailability> {
         let excluded = Excluded::Gateway { cluster, gateway: &gateway.id };
         if self.excluded.contains(&excluded) {
             return None;
         }
         match self.gateway_state(cluster, gateway) {
-            GatewayState::Up { .. } => Some(GatewayUse::Up),
-            GatewayState::Unknown => Some(GatewayUse::Untried),
+            GatewayState::Up { .. } => Some(GatewayAvailability::Up),
+            GatewayState::Unknown => Some(GatewayAvailability::Untried),
             GatewayState::Down | GatewayState::Draining => None,
         }
     }
@@ -255,18 +255,19 @@ impl<'a> Field<'a, '_> {
     /// own cluster comes first, it keeps those whose endpoint there serves; who spills is picked
     /// among the others, so that each level has the same share as by draws.
     fn pick(&self, group: &[Candidate<'_>], draw: u64) -> Pick {
-        let Some(key) = self.affinity else { return Pick::Draw(draw) };
+        let Some(key) = self.affinity else { return Pick::Random(draw) };
         let own = group.first().filter(|first| *first.cluster == self.table.cluster);
-        let served = own.map_or(0, |Candidate { counts: Counts { usable, total }, .. }| {
-            (FULL * u64::from(*usable)).checked_div(u64::from(*total)).unwrap_or(0)
-        });
-        let is_kept = own.is_some() && (served >= FULL || endpoint::is_kept(self, key));
-        let standing = if is_kept { 0 } else { served + key.draw(1) % (FULL - served) };
-        Pick::Caller { key, standing }
+        let served =
+            own.map_or(0, |Candidate { counts: HealthCounts { usable, total }, .. }| {
+                (FULL * u64::from(*usable)).checked_div(u64::from(*total)).unwrap_or(0)
+            });
+        let is_kept = own.is_some() && (served >= FULL || endpoint::is_preferred_usable(self, key));
+        let position = if is_kept { 0 } else { served + key.draw(1) % (FULL - served) };
+        Pick::Affinity { key, position }
     }
 
     /// Where an endpoint listens for the port.
-    pub(super) fn target(&self, endpoint: &Endpoint) -> Option<SocketAddr> {
+    pub(super) fn target(&self, endpoint: &LocalEndpoint) -> Option<SocketAddr> {
         endpoint.target(self.transport, self.port)
     }
 
@@ -279,7 +280,7 @@ impl<'a> Field<'a, '_> {
     }
 
     /// Whether an endpoint can serve once its ejection, if any, is disregarded.
-    fn may_be_tried(&self, endpoint: &Endpoint) -> bool {
+    fn may_be_tried(&self, endpoint: &LocalEndpoint) -> bool {
         endpoint.health != EndpointHealth::Unhealthy
             && self.target(endpoint).is_some_and(|address| !self.is_tried(address))
     }
@@ -293,12 +294,12 @@ impl<'a> Field<'a, '_> {
     }
 
     /// The common case without a list: the own cluster comes first and can take everything.
-    fn own_takes_all(&self) -> bool {
+    fn local_takes_all(&self) -> bool {
         let own = &self.table.cluster;
         let Ok(candidate) = self.candidate(own) else { return false };
         let overprovisioning = u64::from(self.service.failover.overprovisioning_percent);
         let is_first = !candidate.rank.is_drained && candidate.rank.level == 0;
-        is_first && ability(&[candidate], overprovisioning) == FULL
+        is_first && availability(&[candidate], overprovisioning) == FULL
     }
 
     /// The cluster as a candidate, or why it is none.
@@ -311,7 +312,7 @@ impl<'a> Field<'a, '_> {
         }
         let entry = self.snapshot.clusters.get(cluster);
         let is_drained = entry.is_some_and(|entry| entry.drained);
-        let level = level(self.snapshot, self.service, &self.table.cluster, cluster);
+        let level = priority_level(self.snapshot, self.service, &self.table.cluster, cluster);
         if *cluster == self.table.cluster {
             let endpoints = self.endpoints;
             let skip = |address| self.is_tried(address);
@@ -322,7 +323,10 @@ impl<'a> Field<'a, '_> {
             let rank = Rank { is_drained, is_unknown: false, level };
             return Ok(Candidate { cluster, rank, counts });
         }
-        if !self.gateways(cluster).any(|gateway| self.gateway_use(cluster, gateway).is_some()) {
+        if !self
+            .gateways(cluster)
+            .any(|gateway| self.gateway_availability(cluster, gateway).is_some())
+        {
             return Err("none of its gateways can be reached");
         }
         let summary = self.health.summary(cluster, &self.service.name, self.port, self.now);
@@ -334,19 +338,19 @@ impl<'a> Field<'a, '_> {
         Ok(Candidate { cluster, rank, counts })
     }
 
-    fn refuse(&self) -> Refusal {
+    fn no_cluster_error(&self) -> CallError {
         let (service, port) = (&self.service.name, self.port);
         let names: Vec<&str> = self.service.clusters.keys().map(ClusterName::as_str).collect();
         let text = format!(
             "no cluster can serve `{service}` port {port} (exported by {}){SEE_EXPLAIN}",
             names.join(", ")
         );
-        Refusal::new(Code::NoHealthyEndpoint, text)
+        CallError::new(Code::NoHealthyEndpoint, text)
     }
 }
 
 /// 0 for the first cluster to use: own, then the policy's order, then the own region, then all.
-fn level(
+fn priority_level(
     snapshot: &Snapshot,
     service: &ServiceEntry,
     own: &ClusterName,
@@ -361,23 +365,23 @@ fn level(
     if cluster == own {
         return 0;
     }
-    offset + order.len() + usize::from(!is_near(snapshot, own, cluster))
+    offset + order.len() + usize::from(!is_same_region(snapshot, own, cluster))
 }
 
-fn is_near(snapshot: &Snapshot, own: &ClusterName, cluster: &ClusterName) -> bool {
+fn is_same_region(snapshot: &Snapshot, own: &ClusterName, cluster: &ClusterName) -> bool {
     let region = |cluster| snapshot.clusters.get(cluster)?.region.as_deref();
     region(cluster).is_some_and(|of_cluster| region(own) == Some(of_cluster))
 }
 
 /// A cluster's place in the order in which clusters serve a port.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Placed<'a> {
+pub struct RankedCluster<'a> {
     pub cluster: &'a ClusterName,
     pub is_drained: bool,
     /// In the region of the caller's cluster.
-    pub is_near: bool,
+    pub is_same_region: bool,
     /// `None` if nothing is known of its endpoints.
-    pub counts: Option<Counts>,
+    pub counts: Option<HealthCounts>,
     /// Of the calls, 0 to 1.
     pub share: f64,
 }
@@ -389,15 +393,15 @@ pub fn order<'a>(
     service: &'a ServiceEntry,
     own: &ClusterName,
     (transport, port): (Transport, u16),
-    known: impl Fn(&ClusterName) -> Option<Counts>,
-) -> Vec<Placed<'a>> {
+    known: impl Fn(&ClusterName) -> Option<HealthCounts>,
+) -> Vec<RankedCluster<'a>> {
     let exporters =
         service.clusters.keys().filter(|it| is_exported_by(service, it, transport, port));
     let mut candidates: Vec<Candidate<'a>> = exporters
         .map(|cluster| {
             let counts = known(cluster);
             let is_drained = snapshot.clusters.get(cluster).is_some_and(|entry| entry.drained);
-            let level = level(snapshot, service, own, cluster);
+            let level = priority_level(snapshot, service, own, cluster);
             let rank = Rank { is_drained, is_unknown: counts.is_none(), level };
             Candidate { cluster, rank, counts: counts.unwrap_or_default() }
         })
@@ -415,22 +419,22 @@ pub fn order<'a>(
     if let Some(at) = last_resort.filter(|_| shares.iter().all(|share| *share == 0.0)) {
         shares[at] = 1.0;
     }
-    let placed = |(candidate, share): (&Candidate<'a>, f64)| Placed {
+    let ranked = |(candidate, share): (&Candidate<'a>, f64)| RankedCluster {
         cluster: candidate.cluster,
         is_drained: candidate.rank.is_drained,
-        is_near: is_near(snapshot, own, candidate.cluster),
+        is_same_region: is_same_region(snapshot, own, candidate.cluster),
         counts: (!candidate.rank.is_unknown).then_some(candidate.counts),
         share,
     };
-    candidates.iter().zip(shares).map(placed).collect()
+    candidates.iter().zip(shares).map(ranked).collect()
 }
 
 /// The part of all calls that each of a group gets.
 fn shares(group: &[Candidate<'_>], overprovisioning: u64) -> Vec<f64> {
     let levels = levels(group, overprovisioning);
-    let able: u64 = levels.clone().map(|(_, taken)| taken).sum();
+    let available: u64 = levels.clone().map(|(_, taken)| taken).sum();
     let share = |(level, taken): (&[Candidate<'_>], u64)| -> Vec<f64> {
-        let whole = able * level.iter().map(Candidate::weight).sum::<u64>();
+        let whole = available * level.iter().map(Candidate::weight).sum::<u64>();
         let part = |candidate: &Candidate<'_>| match whole {
             0 => 0.0,
             _ => (taken * candidate.weight()) as f64 / whole as f64,
@@ -440,23 +444,28 @@ fn shares(group: &[Candidate<'_>], overprovisioning: u64) -> Vec<f64> {
     levels.flat_map(share).collect()
 }
 
-fn trace_candidates<T: Trace>(field: &Field<'_, '_>, candidates: &[Candidate<'_>], trace: &mut T) {
-    let service = &field.service.name;
-    let traffic = field.snapshot.traffic.get(service);
-    if let Some(Stated { policy, says }) = traffic.and_then(|entry| entry.capacity.as_ref()) {
-        let of = |it: &Candidate<'_>| Some(format!("{} {}", it.cluster, says.get(it.cluster)?));
-        let takes: Vec<String> = candidates.iter().filter_map(of).collect();
-        let (takes, namespace) = (takes.join(", "), &service.namespace);
-        let text = format_args!("capacity by TrafficPolicy {namespace}/{policy}: {takes}");
+fn trace_candidates<T: DecisionTrace>(
+    ctx: &PickContext<'_, '_>,
+    candidates: &[Candidate<'_>],
+    trace: &mut T,
+) {
+    let service = &ctx.service.name;
+    let traffic = ctx.snapshot.traffic.get(service);
+    if let Some(FromPolicy { policy, says }) = traffic.and_then(|entry| entry.capacity.as_ref()) {
+        let describe =
+            |it: &Candidate<'_>| Some(format!("{} {}", it.cluster, says.get(it.cluster)?));
+        let capacities: Vec<String> = candidates.iter().filter_map(describe).collect();
+        let (capacities, namespace) = (capacities.join(", "), &service.namespace);
+        let text = format_args!("capacity by TrafficPolicy {namespace}/{policy}: {capacities}");
         trace.step(Stage::Cluster, text);
     }
-    let is_one_whole = candidates.iter().any(|it| field.is_whole(it));
+    let has_alternative = candidates.iter().any(|it| ctx.is_fully_available(it));
     for candidate in candidates {
-        let Candidate { cluster, rank, counts: Counts { usable, total } } = candidate;
+        let Candidate { cluster, rank, counts: HealthCounts { usable, total } } = candidate;
         let drained = if rank.is_drained { ", drained" } else { "" };
-        let summary = field.health.summary(cluster, service, field.port, field.now);
+        let summary = ctx.health.summary(cluster, service, ctx.port, ctx.now);
         match summary {
-            _ if **cluster == field.table.cluster => trace.step(
+            _ if **cluster == ctx.table.cluster => trace.step(
                 Stage::Health,
                 format_args!("{cluster} (own): {usable} of {total} endpoints usable{drained}"),
             ),
@@ -469,8 +478,8 @@ fn trace_candidates<T: Trace>(field: &Field<'_, '_>, candidates: &[Candidate<'_>
             ),
             None => trace.step(Stage::Health, format_args!("{cluster}: Unknown{drained}")),
         }
-        let share = field.share_of(cluster);
-        if share < 100 && *usable > 0 && is_one_whole {
+        let share = ctx.failback_percent(cluster);
+        if share < 100 && *usable > 0 && has_alternative {
             let text =
                 format_args!("{cluster} has just come back and takes {share} % of its calls");
             trace.step(Stage::Health, text);

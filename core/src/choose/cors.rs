@@ -1,11 +1,11 @@
 //! What a browser is told of who may read an answer, and ask for it (Fetch standard, CORS).
 
-use rialto_types::route::{Cors, HeaderField, HeaderModifier, Origin};
+use rialto_types::route::{Cors, CorsOrigin, HeaderField, HeaderModifier};
 
 use super::HttpRequest;
 
 /// All fields by which a server speaks of it. The route's word replaces the service's.
-const FIELDS: [&str; 6] = [
+const HEADERS: [&str; 6] = [
     "access-control-allow-origin",
     "access-control-allow-credentials",
     "access-control-allow-methods",
@@ -15,7 +15,7 @@ const FIELDS: [&str; 6] = [
 ];
 
 /// The method that a browser asks permission for before it sends a request.
-pub(super) fn asked_method<'a>(http: &HttpRequest<'a>) -> Option<&'a str> {
+pub(super) fn requested_method<'a>(http: &HttpRequest<'a>) -> Option<&'a str> {
     if http.method != "OPTIONS" || value(http, "origin").is_none() {
         return None;
     }
@@ -24,73 +24,82 @@ pub(super) fn asked_method<'a>(http: &HttpRequest<'a>) -> Option<&'a str> {
 
 /// The answer to such a question: without a permission for who gets none.
 pub(super) fn preflight(cors: &Cors, http: &HttpRequest<'_>) -> Vec<HeaderField> {
-    let mut fields = permission(cors, http);
-    if fields.iter().any(|field| field.name == FIELDS[0]) {
-        let asked = value(http, "access-control-request-method");
-        fields.extend(list(FIELDS[2], &cors.allow_methods, cors, asked));
-        let asked = value(http, "access-control-request-headers");
+    let mut headers = origin_headers(cors, http);
+    if headers.iter().any(|header| header.name == HEADERS[0]) {
+        let requested = value(http, "access-control-request-method");
+        headers.extend(list(HEADERS[2], &cors.allow_methods, cors, requested));
+        let requested = value(http, "access-control-request-headers");
         // To browsers, `*` stands for every header except `Authorization`.
-        let asks_for_authorization = |asked: &&str| {
-            cors.allow_headers == ["*"] && asked.to_ascii_lowercase().contains("authorization")
+        let asks_for_authorization = |requested: &&str| {
+            cors.allow_headers == ["*"] && requested.to_ascii_lowercase().contains("authorization")
         };
-        let echoed = asked.filter(asks_for_authorization).map(|it| field(FIELDS[3], it.into()));
-        fields.extend(echoed.or_else(|| list(FIELDS[3], &cors.allow_headers, cors, asked)));
-        fields.extend(list(FIELDS[4], &cors.expose_headers, cors, None));
-        fields.push(field(FIELDS[5], cors.max_age.to_string()));
+        let echoed =
+            requested.filter(asks_for_authorization).map(|it| header(HEADERS[3], it.into()));
+        headers.extend(echoed.or_else(|| list(HEADERS[3], &cors.allow_headers, cors, requested)));
+        headers.extend(list(HEADERS[4], &cors.expose_headers, cors, None));
+        headers.push(header(HEADERS[5], cors.max_age.to_string()));
     }
-    fields
+    headers
 }
 
 /// Has an answer of the service say what the route does.
-pub(super) fn change(cors: &Cors, http: &HttpRequest<'_>, answer: &mut HeaderModifier) {
-    let is_other = |field: &HeaderField| !is_cors_header(&field.name);
-    answer.set.retain(is_other);
-    answer.add.retain(is_other);
-    answer.remove.extend(FIELDS.map(Into::into));
-    answer.add.extend(of_answer(cors, http));
+pub(super) fn apply(cors: &Cors, http: &HttpRequest<'_>, response: &mut HeaderModifier) {
+    let is_other = |header: &HeaderField| !is_cors_header(&header.name);
+    response.set.retain(is_other);
+    response.add.retain(is_other);
+    response.remove.extend(HEADERS.map(Into::into));
+    response.add.extend(response_headers(cors, http));
 }
 
 pub(super) fn is_cors_header(name: &str) -> bool {
-    FIELDS.iter().any(|known| name.eq_ignore_ascii_case(known))
+    HEADERS.iter().any(|known| name.eq_ignore_ascii_case(known))
 }
 
 /// The fields of an answer to the request itself.
-fn of_answer(cors: &Cors, http: &HttpRequest<'_>) -> Vec<HeaderField> {
-    let mut fields = permission(cors, http);
-    if fields.iter().any(|field| field.name == FIELDS[0]) {
-        fields.extend(list(FIELDS[4], &cors.expose_headers, cors, None));
+fn response_headers(cors: &Cors, http: &HttpRequest<'_>) -> Vec<HeaderField> {
+    let mut headers = origin_headers(cors, http);
+    if headers.iter().any(|header| header.name == HEADERS[0]) {
+        headers.extend(list(HEADERS[4], &cors.expose_headers, cors, None));
     }
-    fields
+    headers
 }
 
 /// Who may read, where it is the one who asks.
-fn permission(cors: &Cors, http: &HttpRequest<'_>) -> Vec<HeaderField> {
+fn origin_headers(cors: &Cors, http: &HttpRequest<'_>) -> Vec<HeaderField> {
     let is_for_all = cors.allow_origins.iter().any(|origin| origin == "*");
     if is_for_all && !cors.allow_credentials {
-        return vec![field(FIELDS[0], "*".into())];
+        return vec![header(HEADERS[0], "*".into())];
     }
     // Caches must not give one origin's answer to another.
-    let mut fields = vec![field("vary", "Origin".into())];
-    let asks = value(http, "origin");
-    let is_allowed = |asks: &&str| is_for_all || cors.allow_origins.iter().any(|it| fits(it, asks));
-    if let Some(origin) = asks.filter(is_allowed) {
-        fields.push(field(FIELDS[0], origin.into()));
+    let mut headers = vec![header("vary", "Origin".into())];
+    let sent = value(http, "origin");
+    let is_allowed =
+        |sent: &&str| is_for_all || cors.allow_origins.iter().any(|it| origin_matches(it, sent));
+    if let Some(origin) = sent.filter(is_allowed) {
+        headers.push(header(HEADERS[0], origin.into()));
         if cors.allow_credentials {
-            fields.push(field(FIELDS[1], "true".into()));
+            headers.push(header(HEADERS[1], "true".into()));
         }
     }
-    fields
+    headers
 }
 
 /// With credentials a browser takes `*` by its letter, so that it gets what it asks for instead.
-fn list(name: &str, allowed: &[String], cors: &Cors, asked: Option<&str>) -> Option<HeaderField> {
+fn list(
+    name: &str,
+    allowed: &[String],
+    cors: &Cors,
+    requested: Option<&str>,
+) -> Option<HeaderField> {
     let is_any = allowed.iter().any(|it| it == "*");
-    let text = if is_any && cors.allow_credentials { asked?.into() } else { allowed.join(", ") };
-    (!text.is_empty()).then(|| field(name, text))
+    let text =
+        if is_any && cors.allow_credentials { requested?.into() } else { allowed.join(", ") };
+    (!text.is_empty()).then(|| header(name, text))
 }
 
-fn fits(allowed: &str, origin: &str) -> bool {
-    let (Some(allowed), Some(origin)) = (Origin::parse(allowed), Origin::parse(origin)) else {
+fn origin_matches(allowed: &str, origin: &str) -> bool {
+    let (Some(allowed), Some(origin)) = (CorsOrigin::parse(allowed), CorsOrigin::parse(origin))
+    else {
         return false;
     };
     let (is_https, port) = (allowed.is_https, allowed.port);
@@ -99,10 +108,10 @@ fn fits(allowed: &str, origin: &str) -> bool {
     }
     match allowed.host.strip_prefix('*') {
         // Whole labels, as many as there are: what follows the star begins with a dot.
-        Some(below) => {
-            let start = origin.host.len().checked_sub(below.len()).filter(|start| *start > 0);
+        Some(suffix) => {
+            let start = origin.host.len().checked_sub(suffix.len()).filter(|start| *start > 0);
             let end = start.and_then(|start| origin.host.get(start..));
-            end.is_some_and(|end| end.eq_ignore_ascii_case(below))
+            end.is_some_and(|end| end.eq_ignore_ascii_case(suffix))
         }
         None => origin.host.eq_ignore_ascii_case(allowed.host),
     }
@@ -115,7 +124,7 @@ fn value<'a>(http: &HttpRequest<'a>, name: &str) -> Option<&'a str> {
     values.next().is_none().then_some(value)
 }
 
-fn field(name: &str, value: String) -> HeaderField {
+fn header(name: &str, value: String) -> HeaderField {
     HeaderField { name: name.into(), value }
 }
 

@@ -4,14 +4,14 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use rialto_types::error::Code;
-use rialto_types::local::{Endpoint, EndpointHealth};
-use rialto_types::policy::Ejection;
+use rialto_types::local::{EndpointHealth, LocalEndpoint};
+use rialto_types::policy::OutlierDetection;
 use rialto_types::service::Transport;
 
-use super::affinity::Key;
-use super::cluster::Field;
-use super::trace::{Stage, Trace};
-use super::{Refusal, mix, place};
+use super::affinity::AffinityKey;
+use super::cluster::PickContext;
+use super::trace::{DecisionTrace, Stage};
+use super::{CallError, mix, pick_index};
 use crate::health::Outliers;
 
 /// How many classes `class` tells apart, the best first.
@@ -19,42 +19,45 @@ const CLASSES: usize = 4;
 /// The classes after this one are ejected.
 const LAST_USABLE_CLASS: usize = 1;
 
-pub(super) fn choose<T: Trace>(
-    field: &Field<'_, '_>,
+pub(super) fn choose<T: DecisionTrace>(
+    ctx: &PickContext<'_, '_>,
     draw: u64,
     trace: &mut T,
-) -> Result<SocketAddr, Refusal> {
-    let ejections = Ejections::of(field);
-    if T::IS_ON {
-        trace_endpoints(&ejections, field, trace);
+) -> Result<SocketAddr, CallError> {
+    let ejections = Ejections::of(ctx);
+    if T::ENABLED {
+        trace_endpoints(&ejections, ctx, trace);
     }
-    let classed =
-        || field.endpoints.iter().filter_map(|endpoint| class(endpoint, &ejections, field));
+    let classed = || ctx.endpoints.iter().filter_map(|endpoint| class(endpoint, &ejections, ctx));
     let mut counts = [0_usize; CLASSES];
     for (class, _) in classed() {
         counts[class] += 1;
     }
     let Some(best) = counts.iter().position(|count| *count > 0) else {
-        return Err(refuse(field));
+        return Err(no_endpoint_error(ctx));
     };
     let count = counts[best];
-    let fit = || classed().filter(|(class, _)| *class == best).map(|(_, address)| address);
-    let chosen = match field.affinity {
+    let eligible = || classed().filter(|(class, _)| *class == best).map(|(_, address)| address);
+    let chosen = match ctx.affinity {
         Some(key) => {
             let usable = classed().filter(|(class, _)| *class <= best.max(LAST_USABLE_CLASS));
             let pinned = usable.map(|(_, address)| address).find(|it| key.is_pinned_to(*it));
-            pinned.or_else(|| kept(field, key, fit())).expect("the class is not empty")
+            pinned
+                .or_else(|| pick_by_affinity(ctx, key, eligible()))
+                .expect("the class is not empty")
         }
         None => {
-            let nth = |at| fit().nth(at).expect("below the count");
+            let nth = |at| eligible().nth(at).expect("below the count");
             // What is known of connections says nothing of datagrams.
-            let rules = field.balancing.filter(|_| field.transport == Transport::Tcp);
-            if let Some((rules, how)) = rules.and_then(|rules| Some((rules, rules.how()?))) {
-                trace.step(Stage::Endpoint, format_args!("{how} ({})", rules.source()));
+            let balancer = ctx.balancing.filter(|_| ctx.transport == Transport::Tcp);
+            if let Some((balancer, how)) =
+                balancer.and_then(|balancer| Some((balancer, balancer.describe()?)))
+            {
+                trace.step(Stage::Endpoint, format_args!("{how} ({})", balancer.source()));
             }
-            ramped(field, draw, |pass, draw| match rules {
-                Some(rules) => rules.pick(field, count, (pass, draw), nth),
-                None => nth(place(draw, count)),
+            pick_with_slow_start(ctx, draw, |pass, draw| match balancer {
+                Some(balancer) => balancer.pick(ctx, count, (pass, draw), nth),
+                None => nth(pick_index(draw, count)),
             })
         }
     };
@@ -64,13 +67,13 @@ pub(super) fn choose<T: Trace>(
 
 /// The class and address of an endpoint; `None` if it is never used or was tried.
 fn class(
-    endpoint: &Endpoint,
+    endpoint: &LocalEndpoint,
     ejections: &Ejections<'_>,
-    field: &Field<'_, '_>,
+    ctx: &PickContext<'_, '_>,
 ) -> Option<(usize, SocketAddr)> {
-    let address = field.target(endpoint).filter(|address| !field.is_tried(*address))?;
-    let is_out = ejections.holds(address);
-    let class = match (endpoint.health, is_out) {
+    let address = ctx.target(endpoint).filter(|address| !ctx.is_tried(*address))?;
+    let is_ejected = ejections.is_enforced(address);
+    let class = match (endpoint.health, is_ejected) {
         (EndpointHealth::Unhealthy, _) => return None,
         (EndpointHealth::Healthy, false) => 0,
         (EndpointHealth::Unknown, false) => 1,
@@ -81,47 +84,51 @@ fn class(
 }
 
 /// Whether the endpoint that a caller ranks highest of all, fit or not, can serve it.
-pub(super) fn is_kept(field: &Field<'_, '_>, key: Key) -> bool {
-    let all = field.endpoints.iter();
-    let all = all.filter_map(|endpoint| Some((field.target(endpoint)?, endpoint.health)));
+pub(super) fn is_preferred_usable(ctx: &PickContext<'_, '_>, key: AffinityKey) -> bool {
+    let all = ctx.endpoints.iter();
+    let all = all.filter_map(|endpoint| Some((ctx.target(endpoint)?, endpoint.health)));
     let highest = all.max_by_key(|(address, _)| (key.rank_endpoint(*address), *address));
     highest.is_some_and(|(address, health)| {
         health != EndpointHealth::Unhealthy
-            && !field.is_tried(address)
-            && field.outliers().ejected_until(address, field.now).is_none()
+            && !ctx.is_tried(address)
+            && ctx.outliers().ejected_until(address, ctx.now).is_none()
     })
 }
 
 /// The endpoint that the caller ranks highest. To one that has just come back, its callers return
 /// one after another.
-fn kept(
-    field: &Field<'_, '_>,
-    key: Key,
-    fit: impl Iterator<Item = SocketAddr>,
+fn pick_by_affinity(
+    ctx: &PickContext<'_, '_>,
+    key: AffinityKey,
+    eligible: impl Iterator<Item = SocketAddr>,
 ) -> Option<SocketAddr> {
-    fit.max_by_key(|address| {
+    eligible.max_by_key(|address| {
         let rank = key.rank_endpoint(*address);
-        let share = field.share_percent(*address);
+        let share = ctx.share_percent(*address);
         let takes_turn = share >= 100 || mix(rank, 1) % 100 < u64::from(share);
         (takes_turn, rank, *address)
     })
 }
 
-fn refuse(field: &Field<'_, '_>) -> Refusal {
-    let (service, port, cluster) = (&field.service.name, field.port, &field.table.cluster);
+fn no_endpoint_error(ctx: &PickContext<'_, '_>) -> CallError {
+    let (service, port, cluster) = (&ctx.service.name, ctx.port, &ctx.table.cluster);
     let text = format!(
         "no endpoint of `{service}` port {port} in cluster `{cluster}` can serve; \
          see its health checks with `rialto describe service`"
     );
-    Refusal::new(Code::NoHealthyEndpoint, text)
+    CallError::new(Code::NoHealthyEndpoint, text)
 }
 
 /// An endpoint that is new or has just come back passes most of its turns on; after a few passes
 /// the turn is taken, because all may have just come.
-fn ramped(field: &Field<'_, '_>, draw: u64, pick: impl Fn(u64, u64) -> SocketAddr) -> SocketAddr {
+fn pick_with_slow_start(
+    ctx: &PickContext<'_, '_>,
+    draw: u64,
+    pick: impl Fn(u64, u64) -> SocketAddr,
+) -> SocketAddr {
     let mut chosen = pick(0, draw);
     for pass in 0..4 {
-        let share = field.share_percent(chosen);
+        let share = ctx.share_percent(chosen);
         if share >= 100 || mix(draw, 2 * pass + 1) % 100 < u64::from(share) {
             break;
         }
@@ -130,15 +137,15 @@ fn ramped(field: &Field<'_, '_>, draw: u64, pick: impl Fn(u64, u64) -> SocketAdd
     chosen
 }
 
-impl Field<'_, '_> {
+impl PickContext<'_, '_> {
     /// The share of its turns that an endpoint takes, in percent.
     fn share_percent(&self, address: SocketAddr) -> u32 {
         let share = self.outliers().share_percent(address, self.now);
-        let ramp = self.balancing.map_or(Duration::ZERO, |rules| rules.says().slow_start);
+        let ramp = self.balancing.map_or(Duration::ZERO, |balancer| balancer.config().slow_start);
         if ramp.is_zero() {
             return share;
         }
-        share.min(self.health.share_of_new(&self.service.name, address, ramp, self.now))
+        share.min(self.health.slow_start_percent(&self.service.name, address, ramp, self.now))
     }
 }
 
@@ -151,18 +158,19 @@ struct Ejections<'a> {
 }
 
 impl<'a> Ejections<'a> {
-    fn of(field: &Field<'_, 'a>) -> Self {
-        let (outliers, now) = (field.health.endpoints(field.transport), field.now);
+    fn of(ctx: &PickContext<'_, 'a>) -> Self {
+        let (outliers, now) = (ctx.health.endpoints(ctx.transport), ctx.now);
         if outliers.is_empty() {
             return Self { outliers, now, before: u64::MAX };
         }
-        let fit = field.endpoints.iter().filter(|e| e.health != EndpointHealth::Unhealthy);
-        let fit = fit.filter_map(|endpoint| field.target(endpoint));
-        let total = fit.clone().count();
-        let ejected = || fit.clone().filter_map(|address| outliers.ejection(address, now));
-        let policy = field.snapshot.traffic.get(&field.service.name);
-        let rules = policy.and_then(|policy| policy.ejection.as_ref());
-        let percent = rules.map_or(Ejection::DEFAULT, |rules| rules.says).max_percent;
+        let eligible = ctx.endpoints.iter().filter(|e| e.health != EndpointHealth::Unhealthy);
+        let eligible = eligible.filter_map(|endpoint| ctx.target(endpoint));
+        let total = eligible.clone().count();
+        let ejected = || eligible.clone().filter_map(|address| outliers.ejection(address, now));
+        let policy = ctx.snapshot.traffic.get(&ctx.service.name);
+        let balancer = policy.and_then(|policy| policy.ejection.as_ref());
+        let percent =
+            balancer.map_or(OutlierDetection::DEFAULT, |balancer| balancer.says).max_percent;
         let allowed = total * usize::try_from(percent).unwrap_or(100) / 100;
         if ejected().count() <= allowed {
             return Self { outliers, now, before: u64::MAX };
@@ -173,31 +181,36 @@ impl<'a> Ejections<'a> {
         Self { outliers, now, before }
     }
 
-    fn holds(&self, address: SocketAddr) -> bool {
+    fn is_enforced(&self, address: SocketAddr) -> bool {
         self.outliers.ejection(address, self.now).is_some_and(|sequence| sequence < self.before)
     }
 }
 
-fn trace_endpoints<T: Trace>(ejections: &Ejections<'_>, field: &Field<'_, '_>, trace: &mut T) {
-    for endpoint in field.endpoints {
-        let Some(address) = field.target(endpoint) else { continue };
+fn trace_endpoints<T: DecisionTrace>(
+    ejections: &Ejections<'_>,
+    ctx: &PickContext<'_, '_>,
+    trace: &mut T,
+) {
+    for endpoint in ctx.endpoints {
+        let Some(address) = ctx.target(endpoint) else { continue };
         let health = match endpoint.health {
             EndpointHealth::Healthy => "healthy",
             EndpointHealth::Unhealthy => "unhealthy, left out",
             EndpointHealth::Unknown => "not checked",
         };
-        let until = field.outliers().ejected_until(address, field.now);
-        let ejected = match until.map(|until| until.duration_since(field.now).as_millis()) {
+        let until = ctx.outliers().ejected_until(address, ctx.now);
+        let ejected = match until.map(|until| until.duration_since(ctx.now).as_millis()) {
             None => String::new(),
-            Some(ms) if ejections.holds(address) => format!(", ejected for {ms} ms"),
+            Some(ms) if ejections.is_enforced(address) => format!(", ejected for {ms} ms"),
             Some(ms) => format!(", ejected for {ms} ms but too many are"),
         };
-        let new = match field.share_percent(address) {
+        let new = match ctx.share_percent(address) {
             share @ 1..100 => format!(", new and passes on all but {share} % of its turns"),
             _ => String::new(),
         };
-        let busy = field.balancing.map(|rules| rules.under_way(field, address)).unwrap_or_default();
-        let tried = if field.is_tried(address) { ", tried already" } else { "" };
+        let busy =
+            ctx.balancing.map(|balancer| balancer.describe_load(ctx, address)).unwrap_or_default();
+        let tried = if ctx.is_tried(address) { ", tried already" } else { "" };
         let text = format_args!("{address}: {health}{ejected}{new}{busy}{tried}");
         trace.step(Stage::Endpoint, text);
     }

@@ -3,40 +3,40 @@
 use rialto_types::error::Code;
 use rialto_types::id::ClusterName;
 
-use super::cluster::{Field, GatewayUse};
-use super::trace::{Stage, Trace};
-use super::{Refusal, Target, place};
+use super::cluster::{GatewayAvailability, PickContext};
+use super::trace::{DecisionTrace, Stage};
+use super::{CallError, RouteTarget, pick_index};
 
-pub(super) fn choose<'a, T: Trace>(
-    field: &Field<'a, '_>,
+pub(super) fn choose<'a, T: DecisionTrace>(
+    ctx: &PickContext<'a, '_>,
     cluster: &'a ClusterName,
     draw: u64,
     trace: &mut T,
-) -> Result<Target<'a>, Refusal> {
-    if T::IS_ON {
-        for gateway in field.gateways(cluster) {
-            let state = field.gateway_state(cluster, gateway);
+) -> Result<RouteTarget<'a>, CallError> {
+    if T::ENABLED {
+        for gateway in ctx.gateways(cluster) {
+            let state = ctx.gateway_state(cluster, gateway);
             let id = &gateway.id;
             trace.step(Stage::Gateway, format_args!("{id} at {}: {state}", gateway.address));
         }
     }
-    for wanted in [GatewayUse::Up, GatewayUse::Untried] {
-        let fit = || {
-            let all = field.gateways(cluster);
-            all.filter(|gateway| field.gateway_use(cluster, gateway) == Some(wanted))
+    for wanted in [GatewayAvailability::Up, GatewayAvailability::Untried] {
+        let eligible = || {
+            let all = ctx.gateways(cluster);
+            all.filter(|gateway| ctx.gateway_availability(cluster, gateway) == Some(wanted))
         };
-        let count = fit().count();
-        let chosen = match field.affinity {
+        let count = eligible().count();
+        let chosen = match ctx.affinity {
             // What one gateway knows of its cluster's health, another may not know yet.
-            Some(key) => fit().max_by_key(|gateway| key.rank_name(gateway.id.as_str())),
-            None => fit().nth(place(draw, count)),
+            Some(key) => eligible().max_by_key(|gateway| key.rank_name(gateway.id.as_str())),
+            None => eligible().nth(pick_index(draw, count)),
         };
         if let Some(gateway) = chosen {
             trace.step(Stage::Gateway, format_args!("{} of {count} that fit", gateway.id));
             let address = gateway.address;
-            return Ok(Target::Remote { cluster, gateway: &gateway.id, address });
+            return Ok(RouteTarget::Remote { cluster, gateway: &gateway.id, address });
         }
     }
     let text = format!("no gateway of cluster `{cluster}` can be reached; see `rialto status`");
-    Err(Refusal::new(Code::NoHealthyEndpoint, text))
+    Err(CallError::new(Code::NoHealthyEndpoint, text))
 }

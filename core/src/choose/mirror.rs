@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use rialto_types::id::ServiceName;
-use rialto_types::snapshot::{Mirror, Snapshot};
+use rialto_types::snapshot::{MirrorEntry, Snapshot};
 
 use super::mix;
 
@@ -12,15 +12,15 @@ use super::mix;
 const FIRST_STEP: u64 = 16;
 
 /// Those that get a copy of a request with this draw.
-pub(super) fn drawn(mirrors: &[Mirror], draw: u64) -> impl Iterator<Item = &Mirror> {
+pub(super) fn sampled(mirrors: &[MirrorEntry], draw: u64) -> impl Iterator<Item = &MirrorEntry> {
     mirrors.iter().zip(FIRST_STEP..).filter_map(move |(mirror, step)| {
-        let place = mix(draw, step).checked_rem(mirror.denominator.into())?;
-        (place < mirror.numerator.into()).then_some(mirror)
+        let sample = mix(draw, step).checked_rem(mirror.denominator.into())?;
+        (sample < mirror.numerator.into()).then_some(mirror)
     })
 }
 
 /// The snapshot by which a copy is placed: no route leads it on from the mirror.
-pub fn alone(snapshot: &Arc<Snapshot>, mirror: &ServiceName) -> Arc<Snapshot> {
+pub fn mirror_snapshot(snapshot: &Arc<Snapshot>, mirror: &ServiceName) -> Arc<Snapshot> {
     let mut snapshot = Arc::clone(snapshot);
     if snapshot.routes.contains_key(mirror) {
         Arc::make_mut(&mut snapshot).routes.remove(mirror);

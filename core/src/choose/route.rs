@@ -9,14 +9,14 @@ use rialto_types::route::{HeaderMatch, HttpMatch, PathMatch, PathMatchKind, Patt
 use rialto_types::service::{AppProtocol, Transport};
 use rialto_types::snapshot::{RouteRule, ServiceEntry, Snapshot, WeightedBackend};
 
-use super::affinity::Key;
-use super::trace::{Stage, Trace};
-use super::{Flow, HttpRequest, Refusal, Request, has_port, protocol_of, session};
+use super::affinity::AffinityKey;
+use super::trace::{DecisionTrace, Stage};
+use super::{CallError, FlowKind, HttpRequest, RouteRequest, has_port, protocol_of, session};
 use crate::normalize::{self, MethodOverride, decoded};
 
 /// What serves the request.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Routed<'a> {
+pub(super) struct SelectedBackend<'a> {
     pub(super) backend: &'a ServiceEntry,
     pub(super) port: u16,
     /// Who is to serve it while it can.
@@ -24,28 +24,28 @@ pub(super) struct Routed<'a> {
     pub(super) source: Option<&'a str>,
     pub(super) timeout: Option<Duration>,
     /// What stands for the request's session, if the route has any.
-    pub(super) session: Option<Key>,
+    pub(super) session: Option<AffinityKey>,
     /// Whether the session chose the backend, and not the weights.
     pub(super) is_pinned: bool,
 }
 
 /// Whether a session stays with the backend that has served it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Pins {
+pub(super) enum PinMode {
     Followed,
     Ignored,
 }
 
-pub(super) fn choose<'a, T: Trace>(
+pub(super) fn choose<'a, T: DecisionTrace>(
     snapshot: &'a Snapshot,
     parent: &'a ServiceEntry,
-    request: &Request<'_>,
-    (draw, of_caller): (u64, Option<Key>),
-    pins: Pins,
+    request: &RouteRequest<'_>,
+    (draw, caller_key): (u64, Option<AffinityKey>),
+    pins: PinMode,
     trace: &mut T,
-) -> Result<Routed<'a>, Refusal> {
+) -> Result<SelectedBackend<'a>, CallError> {
     let Some(rule) = find_rule(snapshot, parent, request, trace)? else {
-        return Ok(Routed {
+        return Ok(SelectedBackend {
             backend: parent,
             port: request.port,
             cluster: None,
@@ -55,7 +55,7 @@ pub(super) fn choose<'a, T: Trace>(
             is_pinned: false,
         });
     };
-    if let (Flow::Http(http), Pins::Followed) = (&request.flow, pins)
+    if let (FlowKind::Http(http), PinMode::Followed) = (&request.flow, pins)
         && let Some(routed) = follow_pin(snapshot, rule, http, request.port, draw)
     {
         trace.step(
@@ -64,16 +64,16 @@ pub(super) fn choose<'a, T: Trace>(
         );
         return Ok(routed);
     }
-    let session = rule.session.as_ref().map(|_| Key::from_number(draw));
-    let draw = session.or(of_caller).map_or(draw, |key| key.draw(0));
+    let session = rule.session.as_ref().map(|_| AffinityKey::from_number(draw));
+    let draw = session.or(caller_key).map_or(draw, |key| key.draw(0));
     let Some(chosen) = choose_weighted(&rule.backends, draw) else {
         let text = format!(
             "{} has no backend with a weight; give one of its backendRefs a weight above 0",
             rule.source
         );
-        return Err(Refusal::new(Code::RouteWithoutBackend, text));
+        return Err(CallError::new(Code::RouteWithoutBackend, text));
     };
-    if T::IS_ON {
+    if T::ENABLED {
         let total: u64 = rule.backends.iter().map(|b| u64::from(b.weight)).sum();
         let (name, weight) = (&chosen.service, chosen.weight);
         trace.step(Stage::Route, format_args!("backend {name}, by its weight {weight} of {total}"));
@@ -84,18 +84,26 @@ pub(super) fn choose<'a, T: Trace>(
             "{} leads to `{}`, which no cluster exports; export it or change the route",
             rule.source, chosen.service
         );
-        return Err(Refusal::new(Code::RouteWithoutBackend, text));
+        return Err(CallError::new(Code::RouteWithoutBackend, text));
     };
     if !has_port(backend, request.flow.transport(), port) {
         let text = format!(
             "{} leads to port {port} of `{}`, which has no such port; state `port` in backendRefs",
             rule.source, chosen.service
         );
-        return Err(Refusal::new(Code::RouteWithoutBackend, text));
+        return Err(CallError::new(Code::RouteWithoutBackend, text));
     }
     let cluster = chosen.cluster.as_ref();
     let source = Some(rule.source.as_str());
-    Ok(Routed { backend, port, cluster, source, timeout: timeout(rule), session, is_pinned: false })
+    Ok(SelectedBackend {
+        backend,
+        port,
+        cluster,
+        source,
+        timeout: timeout(rule),
+        session,
+        is_pinned: false,
+    })
 }
 
 /// Where the request's session has been served, if the rule still leads there. That holds even for
@@ -106,13 +114,13 @@ fn follow_pin<'a>(
     http: &HttpRequest<'_>,
     dialled_port: u16,
     draw: u64,
-) -> Option<Routed<'a>> {
+) -> Option<SelectedBackend<'a>> {
     let (chosen, pin) = session::pinned(rule, http, dialled_port, draw)?;
     let port = chosen.port.unwrap_or(dialled_port);
     let backend = snapshot.services.get(&chosen.service)?;
     let pinned_cluster = || backend.clusters.keys().find(|cluster| pin.is_cluster(cluster));
-    let key = Key::from_number(draw);
-    has_port(backend, Transport::Tcp, port).then(|| Routed {
+    let key = AffinityKey::from_number(draw);
+    has_port(backend, Transport::Tcp, port).then(|| SelectedBackend {
         backend,
         port,
         cluster: chosen.cluster.as_ref().or_else(pinned_cluster),
@@ -141,20 +149,20 @@ pub fn pins_sessions(snapshot: &Snapshot, service: &ServiceName) -> bool {
 }
 
 /// The rule that fits first; `None` if no route is attached to the port.
-pub(super) fn find_rule<'a, T: Trace>(
+pub(super) fn find_rule<'a, T: DecisionTrace>(
     snapshot: &'a Snapshot,
     parent: &ServiceEntry,
-    request: &Request<'_>,
+    request: &RouteRequest<'_>,
     trace: &mut T,
-) -> Result<Option<&'a RouteRule>, Refusal> {
+) -> Result<Option<&'a RouteRule>, CallError> {
     let is_of_port = |rule: &&RouteRule| rule.port.is_none_or(|port| port == request.port);
     let rules = || snapshot.routes.get(&parent.name).into_iter().flat_map(|entry| &entry.rules);
-    let is_udp = matches!(request.flow, Flow::Udp);
+    let is_udp = matches!(request.flow, FlowKind::Udp);
     let is_http = !is_udp
         && match protocol_of(parent, request.port).unwrap_or_default() {
             // Such a port may have been one of TCP, with a route for connections.
             // Of such a port connections are none of an HTTPRoute's, which may be for other ports.
-            AppProtocol::Detect if matches!(request.flow, Flow::Tcp { .. }) => false,
+            AppProtocol::Detect if matches!(request.flow, FlowKind::Tcp { .. }) => false,
             AppProtocol::Auto | AppProtocol::Detect | AppProtocol::Http2 => {
                 rules().filter(is_of_port).any(|it| it.http)
             }
@@ -165,9 +173,9 @@ pub(super) fn find_rule<'a, T: Trace>(
     let attached = rules().filter(is_of_port).filter(|it| (it.http, it.udp) == (is_http, is_udp));
     for rule in attached.clone() {
         is_attached = true;
-        match misfit(rule, &request.flow, Spelling::AsSent) {
+        match mismatch(rule, &request.flow, PathComparison::AsSent) {
             None => {
-                if let Flow::Http(http) = &request.flow {
+                if let FlowKind::Http(http) = &request.flow {
                     check_unambiguous(attached, rule, http, &parent.name)?;
                 }
                 trace.step(Stage::Route, format_args!("{} fits", rule.source));
@@ -179,14 +187,16 @@ pub(super) fn find_rule<'a, T: Trace>(
         }
     }
     // Who names no server may speak anything else, on a port that no TCPRoute is for.
-    let is_nameless = !is_http && matches!(request.flow, Flow::Tcp { server_name: None });
-    if is_attached && !is_nameless {
+    let has_no_sni = !is_http && matches!(request.flow, FlowKind::Tcp { server_name: None });
+    if is_attached && !has_no_sni {
         let hint = match request.flow {
-            Flow::Tcp { .. } => "the connection; a TCPRoute takes those that no TLSRoute names",
-            Flow::Http(_) | Flow::Udp => "the request; add a rule without matches as the last",
+            FlowKind::Tcp { .. } => "the connection; a TCPRoute takes those that no TLSRoute names",
+            FlowKind::Http(_) | FlowKind::Udp => {
+                "the request; add a rule without matches as the last"
+            }
         };
         let text = format!("no rule of the route of `{}` fits {hint}", parent.name);
-        return Err(Refusal::new(Code::RouteUnmatched, text));
+        return Err(CallError::new(Code::RouteUnmatched, text));
     }
     let (name, port) = (&parent.name, request.port);
     trace.step(Stage::Route, format_args!("no route for port {port} of {name}: it serves itself"));
@@ -200,25 +210,25 @@ fn check_unambiguous<'a>(
     matched: &RouteRule,
     http: &HttpRequest<'_>,
     service: &ServiceName,
-) -> Result<(), Refusal> {
+) -> Result<(), CallError> {
     let reject = |part: &str, advice: &str| {
         let text = format!(
             "the route of `{service}` depends on the {part}, and servers read this request's \
              {part} in different ways; {advice}"
         );
-        Err(Refusal::new(Code::RequestMalformed, text))
+        Err(CallError::new(Code::RequestMalformed, text))
     };
     // A rule with several matches is compiled into one entry for each, all with the same source.
-    let takes_same_rule = |reading: HttpRequest<'_>, spelling| {
-        let flow = Flow::Http(reading);
-        let first = rules.clone().find(|rule| misfit(rule, &flow, spelling).is_none());
+    let takes_same_rule = |reading: HttpRequest<'_>, comparison| {
+        let flow = FlowKind::Http(reading);
+        let first = rules.clone().find(|rule| mismatch(rule, &flow, comparison).is_none());
         first.is_some_and(|rule| rule.source == matched.source)
     };
-    if !normalize::has_one_reading(http.path) && rules.clone().any(depends_on_path) {
+    if !normalize::is_canonical_path(http.path) && rules.clone().any(depends_on_path) {
         let is_same =
-            |path: &String| takes_same_rule(HttpRequest { path, ..*http }, Spelling::Decoded);
+            |path: &String| takes_same_rule(HttpRequest { path, ..*http }, PathComparison::Decoded);
         if normalize::has_dot_segment(http.path)
-            || !normalize::path_readings(http.path).iter().all(is_same)
+            || !normalize::path_variants(http.path).iter().all(is_same)
         {
             return reject(
                 "path",
@@ -230,7 +240,7 @@ fn check_unambiguous<'a>(
         let is_same = |method: &str| {
             let method = &normalize::upper_case(method);
             method == http.method
-                || takes_same_rule(HttpRequest { method, ..*http }, Spelling::AsSent)
+                || takes_same_rule(HttpRequest { method, ..*http }, PathComparison::AsSent)
         };
         let is_override_same = match http.overriding_method() {
             MethodOverride::None => true,
@@ -254,53 +264,57 @@ fn depends_on_path(rule: &RouteRule) -> bool {
 
 /// How exact paths and prefixes are compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Spelling {
+enum PathComparison {
     AsSent,
     /// Percent-decoded on both sides, so that `/caf%C3%A9` equals `/caf%c3%a9`.
     Decoded,
 }
 
 /// What of the request does not fit; `None` if all does.
-fn misfit(rule: &RouteRule, flow: &Flow<'_>, spelling: Spelling) -> Option<&'static str> {
+fn mismatch(
+    rule: &RouteRule,
+    flow: &FlowKind<'_>,
+    comparison: PathComparison,
+) -> Option<&'static str> {
     if !rule.server_names.is_empty() {
-        let Flow::Tcp { server_name: Some(asked) } = flow else {
+        let FlowKind::Tcp { server_name: Some(sni) } = flow else {
             return Some("the client names no server in TLS");
         };
-        let fits = |name: &String| server_name_fits(name, asked);
-        return (!rule.server_names.iter().any(fits)).then_some("the server name");
+        let is_match = |name: &String| server_name_matches(name, sni);
+        return (!rule.server_names.iter().any(is_match)).then_some("the server name");
     }
     let condition = rule.condition.as_ref()?;
-    let Flow::Http(http) = flow else { return Some("it is not an HTTP request") };
+    let FlowKind::Http(http) = flow else { return Some("it is not an HTTP request") };
     if condition.method.as_ref().is_some_and(|method| method != http.method) {
         return Some("the method");
     }
     let patterns = &rule.patterns;
-    if !path_fits(condition, patterns, http.path, spelling) {
+    if !path_matches(condition, patterns, http.path, comparison) {
         return Some("the path");
     }
-    let is_same_field = |a: &str, b: &str| a.eq_ignore_ascii_case(b);
-    let mut headers = first_of_each(&condition.headers, is_same_field);
+    let is_same_name = |a: &str, b: &str| a.eq_ignore_ascii_case(b);
+    let mut headers = first_of_each(&condition.headers, is_same_name);
     if !headers.all(|(at, header)| {
         if header.name.eq_ignore_ascii_case("host") {
-            let is_pattern_match = |host: &[u8]| patterns.fits_header(at, host);
+            let is_pattern_match = |host: &[u8]| patterns.matches_header(at, host);
             let host = joined("host", http.headers);
             return host.is_some_and(|host| host_matches(header, &host, is_pattern_match));
         }
         if header.is_pattern() {
             let value = joined(&header.name, http.headers);
-            return value.is_some_and(|value| patterns.fits_header(at, &value));
+            return value.is_some_and(|value| patterns.matches_header(at, &value));
         }
-        header_fits(header, http.headers)
+        header_matches(header, http.headers)
     }) {
         return Some("a header");
     }
     let query = http.query.unwrap_or("");
     let mut params = first_of_each(&condition.query_params, str::eq);
     if !params.all(|(at, param)| {
-        let Some(value) = param_of(&param.name, query) else { return false };
+        let Some(value) = query_param(&param.name, query) else { return false };
         if param.is_pattern() {
             let value: Vec<u8> = decoded(value).collect();
-            return patterns.fits_param(at, &value);
+            return patterns.matches_param(at, &value);
         }
         decoded(value).eq(param.value.bytes())
     }) {
@@ -310,11 +324,11 @@ fn misfit(rule: &RouteRule, flow: &Flow<'_>, spelling: Spelling) -> Option<&'sta
 }
 
 /// A `*` stands for one label or several (Gateway API, Hostname).
-fn server_name_fits(name: &str, asked: &str) -> bool {
-    let asked = asked.strip_suffix('.').unwrap_or(asked).to_ascii_lowercase();
+fn server_name_matches(name: &str, sni: &str) -> bool {
+    let sni = sni.strip_suffix('.').unwrap_or(sni).to_ascii_lowercase();
     match name.strip_prefix('*') {
-        Some(below) => asked.len() > below.len() && asked.ends_with(below),
-        None => asked == name,
+        Some(suffix) => sni.len() > suffix.len() && sni.ends_with(suffix),
+        None => sni == name,
     }
 }
 
@@ -328,17 +342,22 @@ fn first_of_each(
     })
 }
 
-fn path_fits(condition: &HttpMatch, patterns: &Patterns, path: &str, spelling: Spelling) -> bool {
+fn path_matches(
+    condition: &HttpMatch,
+    patterns: &Patterns,
+    path: &str,
+    comparison: PathComparison,
+) -> bool {
     let Some(PathMatch { kind, value }) = &condition.path else { return true };
     let (wanted, is_prefix) = match kind {
-        PathMatchKind::RegularExpression => return patterns.fits_path(path.as_bytes()),
+        PathMatchKind::RegularExpression => return patterns.matches_path(path.as_bytes()),
         PathMatchKind::Exact => (value.as_str(), false),
         // A slash at the end of a prefix means nothing: `/a/` matches `/a`.
         PathMatchKind::PathPrefix => (value.strip_suffix('/').unwrap_or(value), true),
     };
-    match spelling {
-        Spelling::AsSent => segments_match(wanted.bytes(), path.bytes(), is_prefix),
-        Spelling::Decoded => segments_match(decoded(wanted), decoded(path), is_prefix),
+    match comparison {
+        PathComparison::AsSent => segments_match(wanted.bytes(), path.bytes(), is_prefix),
+        PathComparison::Decoded => segments_match(decoded(wanted), decoded(path), is_prefix),
     }
 }
 
@@ -366,7 +385,7 @@ fn host_matches(
 }
 
 /// A header that comes several times has the values joined by commas (RFC 9110, section 5.3).
-fn header_fits(condition: &HeaderMatch, headers: &[(&str, &[u8])]) -> bool {
+fn header_matches(condition: &HeaderMatch, headers: &[(&str, &[u8])]) -> bool {
     let mut rest = Some(condition.value.as_bytes());
     let mut is_first = true;
     for (name, value) in headers {
@@ -397,7 +416,7 @@ fn joined<'a>(name: &str, headers: &[(&str, &'a [u8])]) -> Option<Cow<'a, [u8]>>
 }
 
 /// The first parameter of the name counts, percent-decoded (Gateway API leaves both open).
-fn param_of<'a>(wanted: &str, query: &'a str) -> Option<&'a str> {
+fn query_param<'a>(wanted: &str, query: &'a str) -> Option<&'a str> {
     let mut pairs = query.split('&').map(|pair| pair.split_once('=').unwrap_or((pair, "")));
     pairs.find(|(name, _)| decoded(name).eq(wanted.bytes())).map(|(_, value)| value)
 }

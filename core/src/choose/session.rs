@@ -18,16 +18,16 @@ use super::affinity::EndpointId;
 mod token;
 
 pub(super) use token::Pin;
-use token::Token;
+use token::SessionToken;
 
 /// The session of one request.
 #[derive(Debug, Clone, Copy)]
-pub struct Session<'a> {
+pub struct StickySession<'a> {
     rule: &'a RouteRule,
     config: &'a SessionPersistence,
-    token: Token,
+    token: SessionToken,
     /// The token that the client sent, if it is valid.
-    received: Option<Token>,
+    received: Option<SessionToken>,
     now_s: u64,
 }
 
@@ -41,7 +41,7 @@ pub struct ServedBy<'a> {
     pub endpoint: Option<EndpointId>,
 }
 
-impl<'a> Session<'a> {
+impl<'a> StickySession<'a> {
     /// The session that the request names, or a new one with `draw` as its key. `None` if the rule
     /// has no session persistence.
     pub(super) fn of(
@@ -54,7 +54,7 @@ impl<'a> Session<'a> {
         let now_s = now.unix_ms / 1_000;
         let received = tokens(config, rule.session_secret, http)
             .find(|token| !is_expired(token, config, now_s));
-        let mut token = received.unwrap_or_else(|| Token::new(draw, now_s));
+        let mut token = received.unwrap_or_else(|| SessionToken::new(draw, now_s));
         if config.idle_timeout.is_some() {
             token.used_s = now_s;
         }
@@ -73,7 +73,7 @@ impl<'a> Session<'a> {
         let old = self.token.pins().iter().position(is_of_rule);
         // The destination gateway's own responses, such as a 429, name no endpoint.
         let knows_more =
-            |old: usize| served.endpoint.is_none() && self.token.pins()[old].has_place_of(&new);
+            |old: usize| served.endpoint.is_none() && self.token.pins()[old].has_same_target(&new);
         if self.rule.session_secret.is_some() && !old.is_some_and(knows_more) {
             self.token.set_pin(old, new);
         }
@@ -81,7 +81,7 @@ impl<'a> Session<'a> {
     }
 
     /// Adds the token to the response, unless the client already has it.
-    pub fn change(&self, response: &mut HeaderModifier) {
+    pub fn apply(&self, response: &mut HeaderModifier) {
         if self.received == Some(self.token) {
             return;
         }
@@ -135,7 +135,7 @@ fn backend_of<'a>(
     of_service.clone().find(allows_cluster).or_else(|| of_service.max_by_key(|it| it.weight))
 }
 
-fn is_expired(token: &Token, config: &SessionPersistence, now_s: u64) -> bool {
+fn is_expired(token: &SessionToken, config: &SessionPersistence, now_s: u64) -> bool {
     let has_passed = |since_s: u64, timeout: Option<Duration>| {
         timeout.is_some_and(|timeout| now_s.saturating_sub(since_s) >= timeout.as_secs())
     };
@@ -148,7 +148,7 @@ fn tokens<'a>(
     config: &'a SessionPersistence,
     secret: Option<SessionSecret>,
     http: &'a HttpRequest<'_>,
-) -> impl Iterator<Item = Token> + 'a {
+) -> impl Iterator<Item = SessionToken> + 'a {
     let name = match config.kind {
         SessionKind::Cookie => "cookie",
         SessionKind::Header => config.name(),
@@ -162,7 +162,7 @@ fn tokens<'a>(
             SessionKind::Cookie => pair.strip_prefix(config.name())?.strip_prefix('=')?,
             SessionKind::Header => pair,
         };
-        Token::decode(text, secret)
+        SessionToken::decode(text, secret)
     })
 }
 

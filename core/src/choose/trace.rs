@@ -36,26 +36,26 @@ impl Stage {
     }
 }
 
-pub trait Trace {
+pub trait DecisionTrace {
     /// Whether anybody listens: what is costly to say is not even looked up otherwise.
-    const IS_ON: bool;
+    const ENABLED: bool;
 
     fn step(&mut self, stage: Stage, text: fmt::Arguments<'_>);
 }
 
 /// Nobody listens.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Off;
+pub struct NoTrace;
 
-impl Trace for Off {
-    const IS_ON: bool = false;
+impl DecisionTrace for NoTrace {
+    const ENABLED: bool = false;
 
     #[inline]
     fn step(&mut self, _: Stage, _: fmt::Arguments<'_>) {}
 }
 
-impl Trace for Vec<ExplainStep> {
-    const IS_ON: bool = true;
+impl DecisionTrace for Vec<ExplainStep> {
+    const ENABLED: bool = true;
 
     fn step(&mut self, stage: Stage, text: fmt::Arguments<'_>) {
         self.push(ExplainStep { stage: stage.as_str().into(), text: text.to_string() });

@@ -5,17 +5,19 @@ use std::collections::BTreeSet;
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::{Namespace, ResourceName, ServiceName};
 use rialto_types::object::{Key, Kind, Resource, Spec};
-use rialto_types::policy::{AccessOperation, AccessPolicySpec, AccessRule, AccessSource, Action};
+use rialto_types::policy::{
+    AccessAction, AccessOperation, AccessPolicySpec, AccessRule, AccessSource,
+};
 use rialto_types::service::Transport;
 use rialto_types::snapshot::{AccessEntry, CompiledPolicy, CompiledRule, CompiledSource};
 
-use crate::state::{State, Term};
+use crate::state::{Reference, State};
 
 /// The policies of a service in the order of their names, if there are any.
 pub(super) fn compile(state: &State, service: &ServiceName) -> Option<AccessEntry> {
-    let policies = state.naming(&Term::Service(service.clone())).filter_map(|resource| {
+    let policies = state.referrers(&Reference::Service(service.clone())).filter_map(|resource| {
         let Spec::AccessPolicy(spec) = &resource.spec else { return None };
-        Some(compiled(&resource.metadata.name, spec, state))
+        Some(compile_policy(&resource.metadata.name, spec, state))
     });
     let policies: Vec<CompiledPolicy> = policies.collect();
     (!policies.is_empty()).then(|| AccessEntry { service: service.clone(), policies })
@@ -23,17 +25,17 @@ pub(super) fn compile(state: &State, service: &ServiceName) -> Option<AccessEntr
 
 /// Methods and paths that are asked for where they cannot be seen: there an ALLOW rule lets nobody
 /// in, and a DENY rule nobody through.
-pub(super) fn operations_of(state: &State, resource: &Resource, problems: &mut Vec<Problem>) {
+pub(super) fn check_operations(state: &State, resource: &Resource, problems: &mut Vec<Problem>) {
     let (Spec::AccessPolicy(spec), Some(namespace)) =
         (&resource.spec, &resource.metadata.namespace)
     else {
         return;
     };
-    let asks = |rule: &AccessRule| match spec.action {
-        Action::Allow => !rule.to.is_empty() && !rule.to.iter().any(AccessOperation::is_any),
-        Action::Deny => !rule.to.iter().all(AccessOperation::is_any),
+    let needs_http = |rule: &AccessRule| match spec.action {
+        AccessAction::Allow => !rule.to.is_empty() && !rule.to.iter().any(AccessOperation::is_any),
+        AccessAction::Deny => !rule.to.iter().all(AccessOperation::is_any),
     };
-    let Some(rule) = spec.rules.iter().position(asks) else { return };
+    let Some(rule) = spec.rules.iter().position(needs_http) else { return };
     for target in &spec.target_refs {
         let service = ServiceName::new(namespace.clone(), target.name.clone());
         let ports = state.definition(&service).all_ports();
@@ -41,8 +43,8 @@ pub(super) fn operations_of(state: &State, resource: &Resource, problems: &mut V
             continue;
         };
         let what = match spec.action {
-            Action::Allow => "the rule lets nobody in",
-            Action::Deny => "the rule refuses whatever its callers send",
+            AccessAction::Allow => "the rule lets nobody in",
+            AccessAction::Deny => "the rule refuses whatever its callers send",
         };
         let (how, hint) = match port.app_protocol.transport() {
             Transport::Tcp => {
@@ -65,7 +67,7 @@ pub(super) fn operations_of(state: &State, resource: &Resource, problems: &mut V
 
 /// Warns of rules that match everything because they state nothing. Earlier releases stored an
 /// empty list such as `identities: []` in this shape.
-pub(super) fn unrestricted_rules(resource: &Resource, problems: &mut Vec<Problem>) {
+pub(super) fn check_empty_rules(resource: &Resource, problems: &mut Vec<Problem>) {
     let mut warn = |field: String, detail: String| {
         let hint = "if it was written with an empty list, fill the list or remove it; to match all \
                     callers on purpose, name their `clusters` or the identity `spiffe://*/*`";
@@ -78,7 +80,8 @@ pub(super) fn unrestricted_rules(resource: &Resource, problems: &mut Vec<Problem
             warn(field, "an empty `from` entry matches every caller".into());
         }
     }
-    let Spec::AccessPolicy(spec @ AccessPolicySpec { action: Action::Allow, .. }) = &resource.spec
+    let Spec::AccessPolicy(spec @ AccessPolicySpec { action: AccessAction::Allow, .. }) =
+        &resource.spec
     else {
         return;
     };
@@ -98,9 +101,9 @@ pub(super) fn unrestricted_rules(resource: &Resource, problems: &mut Vec<Problem
     }
 }
 
-fn compiled(name: &ResourceName, spec: &AccessPolicySpec, state: &State) -> CompiledPolicy {
+fn compile_policy(name: &ResourceName, spec: &AccessPolicySpec, state: &State) -> CompiledPolicy {
     let rule = |rule: &AccessRule| CompiledRule {
-        from: rule.from.iter().map(|source| compiled_source(source, state)).collect(),
+        from: rule.from.iter().map(|source| compile_source(source, state)).collect(),
         to: rule.to.clone(),
     };
     CompiledPolicy {
@@ -111,8 +114,8 @@ fn compiled(name: &ResourceName, spec: &AccessPolicySpec, state: &State) -> Comp
 }
 
 /// A workspace that does not exist owns nothing: a source that names only such fits nobody.
-pub(super) fn compiled_source(source: &AccessSource, state: &State) -> CompiledSource {
-    let owned = source.workspaces.iter().flat_map(|workspace| owned(state, workspace));
+pub(super) fn compile_source(source: &AccessSource, state: &State) -> CompiledSource {
+    let owned = source.workspaces.iter().flat_map(|workspace| namespaces_of(state, workspace));
     let owned: BTreeSet<Namespace> = owned.cloned().collect();
     let namespaces = (!source.workspaces.is_empty()).then(|| owned.into_iter().collect());
     CompiledSource {
@@ -122,7 +125,7 @@ pub(super) fn compiled_source(source: &AccessSource, state: &State) -> CompiledS
     }
 }
 
-fn owned<'a>(state: &'a State, workspace: &ResourceName) -> &'a [Namespace] {
+fn namespaces_of<'a>(state: &'a State, workspace: &ResourceName) -> &'a [Namespace] {
     let key = Key { kind: Kind::Workspace, namespace: None, name: workspace.clone() };
     match state.resource(&key).map(|resource| &resource.spec) {
         Some(Spec::Workspace(spec)) => &spec.namespaces,

@@ -7,8 +7,8 @@ use rialto_types::error::{Code, Problem};
 use rialto_types::id::ServiceName;
 use rialto_types::object::{Document, Key, Resource, Spec};
 
-use super::{Common, access, failover, routes, traffic};
-use crate::state::{State, services_named};
+use super::{Compilation, access, failover, routes, traffic};
+use crate::state::{State, service_refs};
 
 /// An object as people see it.
 pub fn document(state: &State, key: &Key) -> Option<Document> {
@@ -24,13 +24,13 @@ pub fn document(state: &State, key: &Key) -> Option<Document> {
 /// Everything that the compiler finds about the object.
 pub fn of(state: &State, resource: &Resource) -> Vec<Problem> {
     let mut problems = Vec::new();
-    references_of(state, resource, &mut problems);
-    routes::weights_of(resource, &mut problems);
-    access::operations_of(state, resource, &mut problems);
-    access::unrestricted_rules(resource, &mut problems);
-    traffic::uses_of(state, resource, &mut problems);
+    check_references(state, resource, &mut problems);
+    routes::check_weights(resource, &mut problems);
+    access::check_operations(state, resource, &mut problems);
+    access::check_empty_rules(resource, &mut problems);
+    traffic::check_applicable(state, resource, &mut problems);
     let Some(namespace) = &resource.metadata.namespace else { return problems };
-    let named = services_named(&resource.spec, namespace).into_iter().map(|(_, service)| service);
+    let named = service_refs(&resource.spec, namespace).into_iter().map(|(_, service)| service);
     let named: Vec<ServiceName> = named.collect();
     let mut found = Vec::new();
     match &resource.spec {
@@ -39,7 +39,7 @@ pub fn of(state: &State, resource: &Resource) -> Vec<Problem> {
         | Spec::TcpRoute(_)
         | Spec::TlsRoute(_)
         | Spec::UdpRoute(_) => {
-            let common = Common::defining(state, &named);
+            let common = Compilation::for_services(state, &named);
             for service in &named {
                 routes::compile(state, service, common.services(), &mut found);
             }
@@ -68,21 +68,21 @@ pub fn of(state: &State, resource: &Resource) -> Vec<Problem> {
             problems.push(problem);
         }
     }
-    with_effects_first(problems)
+    failures_first(problems)
 }
 
 /// What callers feel stands before everything else, and instead of the same said as an oddity.
-fn with_effects_first(problems: Vec<Problem>) -> Vec<Problem> {
-    let is_felt = |problem: &Problem| problem.code == Code::NotExported;
-    let (mut felt, others): (Vec<_>, Vec<_>) = problems.into_iter().partition(is_felt);
-    let fields: BTreeSet<_> = felt.iter().map(|problem| problem.field.clone()).collect();
-    felt.extend(others.into_iter().filter(|other| !fields.contains(&other.field)));
-    felt
+fn failures_first(problems: Vec<Problem>) -> Vec<Problem> {
+    let is_failure = |problem: &Problem| problem.code == Code::NotExported;
+    let (mut failures, others): (Vec<_>, Vec<_>) = problems.into_iter().partition(is_failure);
+    let fields: BTreeSet<_> = failures.iter().map(|problem| problem.field.clone()).collect();
+    failures.extend(others.into_iter().filter(|other| !fields.contains(&other.field)));
+    failures
 }
 
 /// Names of services, clusters and workspaces that lead nowhere.
-pub(super) fn references_of(state: &State, resource: &Resource, problems: &mut Vec<Problem>) {
-    for (field, what) in state.oddities(resource) {
+pub(super) fn check_references(state: &State, resource: &Resource, problems: &mut Vec<Problem>) {
+    for (field, what) in state.field_warnings(resource) {
         let problem = Problem::new(Code::Dangling, what).with_subject(resource.key());
         let hint = "correct the name, or wait until what it names is there";
         problems.push(problem.with_field(field).with_hint(hint));

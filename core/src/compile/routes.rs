@@ -22,13 +22,13 @@ use rialto_types::route::{
     PathMatchKind,
 };
 use rialto_types::service::{AppProtocol, ServicePort};
-use rialto_types::snapshot::{Mirror, RouteEntry, RouteRule, SessionSecret, WeightedBackend};
+use rialto_types::snapshot::{MirrorEntry, RouteEntry, RouteRule, SessionSecret, WeightedBackend};
 
-use super::{Service, age, oldest_first};
+use super::{CompiledService, age, oldest_first};
 use crate::state::State;
 use crate::state::merge::Definition;
 
-type Services = Map<ServiceName, Arc<Service>>;
+type Services = Map<ServiceName, Arc<CompiledService>>;
 
 /// The rules of all routes that have the service as parent, if there are any. Those of HTTPRoutes
 /// stand first, and those of TLSRoutes before TCPRoutes, which take what is left.
@@ -56,10 +56,17 @@ pub(super) fn compile(
             let definition = definition(services, service);
             check_parent(&key, &field, parent, definition, key.kind, problems);
             let rules_of = spec.rules.iter().map(|rule| rule.backend_refs.as_slice());
-            let dialled = dialled(definition, parent, key.kind);
-            check_unserved(&key, service, rules_of.clone(), &dialled, services, problems);
-            check_ports(&key, namespace, rules_of, &dialled, services, problems);
-            for port in ports_of(&key, parent, definition, &dialled) {
+            let route_ports = attached_ports(definition, parent, key.kind);
+            check_backends_exported(
+                &key,
+                service,
+                rules_of.clone(),
+                &route_ports,
+                services,
+                problems,
+            );
+            check_ports(&key, namespace, rules_of, &route_ports, services, problems);
+            for port in ports_of(&key, parent, definition, &route_ports) {
                 rules.extend(http_rules(&key, namespace, port, &spec));
             }
         }
@@ -70,15 +77,15 @@ pub(super) fn compile(
     // Stable: among equals the older route stays first.
     rules.sort_by_key(precedence);
     check_shadowed(service, &rules, problems);
-    let mut named = Vec::new();
+    let mut tls_rules = Vec::new();
     for resource in oldest_first(state, service, Kind::TlsRoute) {
-        has_route |= add_connections(resource, service, services, &mut named, problems);
+        has_route |= add_l4_rules(resource, service, services, &mut tls_rules, problems);
     }
-    named.sort_by_key(|rule| rule.server_names.first().map(|name| by_name(name)));
-    rules.extend(named);
+    tls_rules.sort_by_key(|rule| rule.server_names.first().map(|name| hostname_precedence(name)));
+    rules.extend(tls_rules);
     for kind in [Kind::TcpRoute, Kind::UdpRoute] {
         for resource in oldest_first(state, service, kind) {
-            has_route |= add_connections(resource, service, services, &mut rules, problems);
+            has_route |= add_l4_rules(resource, service, services, &mut rules, problems);
         }
     }
     has_route.then(|| RouteEntry { service: service.clone(), rules })
@@ -92,11 +99,11 @@ pub(super) fn session_secret(state: &State) -> Option<SessionSecret> {
 }
 
 /// Rules that refuse what fits them, because no backend has a weight.
-pub(super) fn weights_of(resource: &Resource, problems: &mut Vec<Problem>) {
+pub(super) fn check_weights(resource: &Resource, problems: &mut Vec<Problem>) {
     let http = if let Spec::HttpRoute(spec) = &resource.spec { &spec.rules[..] } else { &[] };
-    let answers_itself = |rule: usize| http.get(rule).is_some_and(HttpRule::redirects);
+    let is_redirect = |rule: usize| http.get(rule).is_some_and(HttpRule::redirects);
     for (rule, backends) in resource.spec.backends().into_iter().enumerate() {
-        if answers_itself(rule) || backends.iter().any(|backend| backend.weight > 0) {
+        if is_redirect(rule) || backends.iter().any(|backend| backend.weight > 0) {
             continue;
         }
         let detail = "no backend has a weight above 0: what fits the rule is refused";
@@ -145,14 +152,14 @@ fn ports_of(
     key: &Key,
     parent: &ParentRef,
     definition: Option<&Definition>,
-    dialled: &[NonZeroU16],
+    route_ports: &[NonZeroU16],
 ) -> Vec<Option<u16>> {
     let ports = definition.into_iter().flat_map(Definition::all_ports);
-    let mut ports = ports.filter(|port| is_taken_by(Kind::HttpRoute, port));
-    if key.kind == Kind::HttpRoute || ports.all(|port| dialled.contains(&port.port)) {
+    let mut ports = ports.filter(|port| applies_to(Kind::HttpRoute, port));
+    if key.kind == Kind::HttpRoute || ports.all(|port| route_ports.contains(&port.port)) {
         return vec![parent.port.map(Into::into)];
     }
-    dialled.iter().map(|port| Some(port.get())).collect()
+    route_ports.iter().map(|port| Some(port.get())).collect()
 }
 
 fn http_rules(
@@ -164,10 +171,10 @@ fn http_rules(
     let mut rules = Vec::new();
     for (at, rule) in spec.rules.iter().enumerate() {
         // No time at all means no limit (Gateway API, HTTPRouteTimeouts).
-        let stated = |of: fn(&HttpTimeouts) -> Option<Duration>| {
+        let timeout_of = |of: fn(&HttpTimeouts) -> Option<Duration>| {
             rule.timeouts.as_ref().and_then(of).filter(|time| !time.is_zero())
         };
-        let (copied, others): (Vec<HttpFilter>, Vec<HttpFilter>) =
+        let (mirrors, others): (Vec<HttpFilter>, Vec<HttpFilter>) =
             rule.filters.iter().cloned().partition(|filter| filter.request_mirror.is_some());
         let compiled = RouteRule {
             source: format!("{key} rule {at}"),
@@ -175,9 +182,9 @@ fn http_rules(
             http: true,
             backends: backends(namespace, &rule.backend_refs),
             filters: others,
-            mirrors: copied.iter().filter_map(|filter| mirror(namespace, filter)).collect(),
-            timeout: stated(|timeouts| timeouts.request),
-            attempt_timeout: stated(|timeouts| timeouts.backend_request),
+            mirrors: mirrors.iter().filter_map(|filter| mirror(namespace, filter)).collect(),
+            timeout: timeout_of(|timeouts| timeouts.request),
+            attempt_timeout: timeout_of(|timeouts| timeouts.backend_request),
             retry: rule.retry.clone(),
             session: rule.session_persistence.clone(),
             ..RouteRule::default()
@@ -195,11 +202,11 @@ fn http_rules(
 }
 
 /// Adds the rules of a route that looks at no request; says whether it has the service as parent.
-fn add_connections(
+fn add_l4_rules(
     resource: &Resource,
     service: &ServiceName,
     services: &Services,
-    held: &mut Vec<RouteRule>,
+    rules: &mut Vec<RouteRule>,
     problems: &mut Vec<Problem>,
 ) -> bool {
     let Some(namespace) = &resource.metadata.namespace else { return false };
@@ -211,24 +218,27 @@ fn add_connections(
         let definition = definition(services, service);
         check_parent(&key, &field, parent, definition, kind, problems);
         let rules_of = || spec.backends().into_iter();
-        let dialled = dialled(definition, parent, kind);
-        check_unserved(&key, service, rules_of(), &dialled, services, problems);
-        check_ports(&key, namespace, rules_of(), &dialled, services, problems);
+        let route_ports = attached_ports(definition, parent, kind);
+        check_backends_exported(&key, service, rules_of(), &route_ports, services, problems);
+        check_ports(&key, namespace, rules_of(), &route_ports, services, problems);
         let port: Option<u16> = parent.port.map(Into::into);
-        for server_names in asked(spec) {
+        for server_names in server_name_matches(spec) {
             let is_alike = |rule: &RouteRule| {
                 !rule.http
                     && rule.udp == (kind == Kind::UdpRoute)
                     && rule.server_names == server_names
             };
-            let takes = |rule: &&RouteRule, port| {
+            let covers = |rule: &&RouteRule, port| {
                 is_alike(rule) && (rule.port.is_none() || rule.port == port)
             };
-            let taker = |port: &NonZeroU16| held.iter().find(|it| takes(it, Some((*port).into())));
-            let mut takers = dialled.iter().map(taker);
-            let older = match takers.next() {
-                None => held.iter().find(|rule| takes(rule, port)),
-                Some(first) => first.filter(|_| takers.all(|taker| taker.is_some())),
+            let covering_rule =
+                |port: &NonZeroU16| rules.iter().find(|it| covers(it, Some((*port).into())));
+            let mut covering = route_ports.iter().map(covering_rule);
+            let older = match covering.next() {
+                None => rules.iter().find(|rule| covers(rule, port)),
+                Some(first) => {
+                    first.filter(|_| covering.all(|covering_rule| covering_rule.is_some()))
+                }
             };
             if let Some(older) = older {
                 let detail =
@@ -236,7 +246,7 @@ fn add_connections(
                 problems.push(shadowed(&key, field.clone(), detail));
                 continue;
             }
-            held.extend(rules_of().enumerate().map(|(at, backends)| RouteRule {
+            rules.extend(rules_of().enumerate().map(|(at, backends)| RouteRule {
                 source: format!("{key} rule {at}"),
                 port,
                 udp: kind == Kind::UdpRoute,
@@ -251,13 +261,13 @@ fn add_connections(
 
 /// The server names of a TLSRoute one by one, so that precedence is a plain order; once none for
 /// other routes.
-fn asked(spec: &Spec) -> Vec<Vec<String>> {
+fn server_name_matches(spec: &Spec) -> Vec<Vec<String>> {
     let Spec::TlsRoute(spec) = spec else { return vec![Vec::new()] };
     spec.hostnames.iter().map(|name| vec![name.to_ascii_lowercase()]).collect()
 }
 
 /// A whole name goes before those below another, and of these the longest.
-fn by_name(name: &str) -> (bool, Reverse<usize>) {
+fn hostname_precedence(name: &str) -> (bool, Reverse<usize>) {
     (name.starts_with('*'), Reverse(name.len()))
 }
 
@@ -271,12 +281,12 @@ fn backends(namespace: &Namespace, refs: &[BackendRef]) -> Vec<WeightedBackend> 
     refs.iter().map(backend).collect()
 }
 
-fn mirror(namespace: &Namespace, filter: &HttpFilter) -> Option<Mirror> {
+fn mirror(namespace: &Namespace, filter: &HttpFilter) -> Option<MirrorEntry> {
     let mirror = filter.request_mirror.as_ref()?;
     let Fraction { numerator, denominator } = mirror.share();
     let service = mirror.backend_ref.service(namespace);
     let port = mirror.backend_ref.port.map(Into::into);
-    Some(Mirror { service, port, numerator, denominator })
+    Some(MirrorEntry { service, port, numerator, denominator })
 }
 
 /// By kind of path, its length, a method, and the numbers of headers and parameters.
@@ -336,13 +346,14 @@ fn check_parent(
         problems.push(problem.with_field(field).with_hint(hint));
     };
     let ports = definition.all_ports().into_iter();
-    let named: Vec<_> = ports.filter(|p| parent.port.is_none_or(|port| port == p.port)).collect();
-    if let (Some(port), true) = (parent.port, named.is_empty()) {
+    let selected: Vec<_> =
+        ports.filter(|p| parent.port.is_none_or(|port| port == p.port)).collect();
+    if let (Some(port), true) = (parent.port, selected.is_empty()) {
         let detail = format!("service {} has no port {port}", parent.name);
         add(Code::Dangling, detail, "name one of the service's ports, or none for all");
         return;
     }
-    let is_taken = named.iter().any(|port| is_taken_by(kind, port));
+    let is_taken = selected.iter().any(|port| applies_to(kind, port));
     if is_taken {
         return;
     }
@@ -360,7 +371,7 @@ fn check_parent(
 }
 
 /// Whether a port's traffic goes by routes of this kind.
-fn is_taken_by(kind: Kind, port: &ServicePort) -> bool {
+fn applies_to(kind: Kind, port: &ServicePort) -> bool {
     match port.app_protocol {
         AppProtocol::Tcp => matches!(kind, Kind::TcpRoute | Kind::TlsRoute),
         AppProtocol::Http => kind == Kind::HttpRoute,
@@ -370,25 +381,29 @@ fn is_taken_by(kind: Kind, port: &ServicePort) -> bool {
 }
 
 /// The ports of the parent that a route of a kind takes.
-fn dialled(definition: Option<&Definition>, parent: &ParentRef, kind: Kind) -> Vec<NonZeroU16> {
+fn attached_ports(
+    definition: Option<&Definition>,
+    parent: &ParentRef,
+    kind: Kind,
+) -> Vec<NonZeroU16> {
     let ports = definition.into_iter().flat_map(Definition::all_ports);
     let taken = ports.filter(|port| {
-        is_taken_by(kind, port) && parent.port.is_none_or(|named| named == port.port)
+        applies_to(kind, port) && parent.port.is_none_or(|selected| selected == port.port)
     });
     taken.map(|port| port.port).collect()
 }
 
 /// Backends that nobody exports, of a service that somebody does: callers feel it at once. A route
 /// may be there before its backends are, so that this is told and not refused.
-fn check_unserved<'a>(
+fn check_backends_exported<'a>(
     key: &Key,
     parent: &ServiceName,
     rules: impl Iterator<Item = &'a [BackendRef]>,
-    dialled: &[NonZeroU16],
+    route_ports: &[NonZeroU16],
     services: &Services,
     problems: &mut Vec<Problem>,
 ) {
-    if dialled.is_empty() {
+    if route_ports.is_empty() {
         return;
     }
     for (rule, backends) in rules.enumerate() {
@@ -422,7 +437,7 @@ fn check_ports<'a>(
     key: &Key,
     namespace: &Namespace,
     rules: impl Iterator<Item = &'a [BackendRef]>,
-    dialled: &[NonZeroU16],
+    route_ports: &[NonZeroU16],
     services: &Services,
     problems: &mut Vec<Problem>,
 ) {
@@ -430,8 +445,8 @@ fn check_ports<'a>(
         for (at, backend) in backends.iter().enumerate() {
             let service = backend.service(namespace);
             let Some(definition) = definition(services, &service) else { continue };
-            let wanted = backend.port.as_ref().map_or(dialled, std::slice::from_ref);
-            let has = |port: &NonZeroU16| definition.numbers().contains(&port.get());
+            let wanted = backend.port.as_ref().map_or(route_ports, std::slice::from_ref);
+            let has = |port: &NonZeroU16| definition.port_numbers().contains(&port.get());
             let Some(missing) = wanted.iter().find(|port| !has(port)) else { continue };
             let detail = format!("service {service} has no port {missing}: its share is refused");
             problems.push(

@@ -18,7 +18,7 @@ use rialto_types::error::{Code, Problem};
 use rialto_types::id::{ClusterName, Revision, ServiceName};
 use rialto_types::map::Map;
 use rialto_types::snapshot::{
-    Entry, FailoverEntry, ImportEntry, NamesEntry, OwnersEntry, ServiceEntry,
+    FailoverEntry, ImportEntry, NamesEntry, OwnersEntry, ServiceEntry, SnapshotEntry,
 };
 
 use super::{access, check_objects, cluster_entry, definition, failover, routes, traffic};
@@ -27,27 +27,27 @@ use crate::state::{State, service};
 
 /// What the snapshots of all clusters are made of, at one revision.
 #[derive(Debug, Clone, Default)]
-pub struct Common {
+pub struct Compilation {
     state: State,
-    clusters: Map<ClusterName, Named>,
-    services: Map<ServiceName, Arc<Service>>,
-    routes: Map<ServiceName, Named>,
-    access: Map<ServiceName, Named>,
-    traffic: Map<ServiceName, Named>,
-    owners: Option<Named>,
+    clusters: Map<ClusterName, NamedEntry>,
+    services: Map<ServiceName, Arc<CompiledService>>,
+    routes: Map<ServiceName, NamedEntry>,
+    access: Map<ServiceName, NamedEntry>,
+    traffic: Map<ServiceName, NamedEntry>,
+    owners: Option<NamedEntry>,
 }
 
 /// An entry that is the same in all clusters, with its name.
 #[derive(Debug, Clone, PartialEq)]
-struct Named {
+struct NamedEntry {
     name: Arc<str>,
-    entry: Arc<Entry>,
+    entry: Arc<SnapshotEntry>,
 }
 
 /// What the entries of one service have in common.
 #[derive(Debug, PartialEq)]
-pub struct Service {
-    entry: Arc<str>,
+pub struct CompiledService {
+    entry_name: Arc<str>,
     name: ServiceName,
     pub(super) definition: Definition,
     failover: FailoverEntry,
@@ -55,73 +55,74 @@ pub struct Service {
 
 /// What an entry is made of.
 #[derive(Debug)]
-pub enum Source {
+pub enum EntrySource {
     /// The same in all clusters.
-    Entry(Arc<Entry>),
-    Service(Arc<Service>, Addresses),
+    Entry(Arc<SnapshotEntry>),
+    Service(Arc<CompiledService>, ServiceAddresses),
     /// The same in all clusters whose agents write imports.
-    Import(Arc<Service>),
+    Import(Arc<CompiledService>),
 }
 
 /// Where workloads of one cluster reach a service.
 #[derive(Debug, PartialEq)]
-pub struct Addresses {
+pub struct ServiceAddresses {
     virtual_ips: Vec<IpAddr>,
     gateway_ports: BTreeMap<u16, u16>,
 }
 
-impl Common {
+impl Compilation {
     /// Takes over from `before`, of any other revision, what did not change since.
     pub fn new(state: &State, before: &Self) -> Self {
-        Self::at(state, before, &mut Vec::new())
+        Self::with_problems(state, before, &mut Vec::new())
     }
 
     /// Adds the problems of what is made anew: all, if there is nothing before.
-    pub(super) fn at(state: &State, before: &Self, problems: &mut Vec<Problem>) -> Self {
-        let differences = state.since(&before.state);
-        let mut common = Self { state: state.clone(), ..before.clone() };
+    pub(super) fn with_problems(state: &State, before: &Self, problems: &mut Vec<Problem>) -> Self {
+        let differences = state.diff(&before.state);
+        let mut compiled = Self { state: state.clone(), ..before.clone() };
         for cluster in differences.clusters {
-            let entry = state.cluster(&cluster).map(|it| Entry::Cluster(cluster_entry(&it)));
-            set(&mut common.clusters, cluster, entry);
+            let entry =
+                state.cluster(&cluster).map(|it| SnapshotEntry::Cluster(cluster_entry(&it)));
+            set(&mut compiled.clusters, cluster, entry);
         }
         let mut services = differences.services.clone();
-        services.extend(differences.failing_over);
+        services.extend(differences.failover);
         for name in services {
-            common.define(name, problems);
+            compiled.define(name, problems);
         }
-        let mut routed = differences.routed;
+        let mut routed = differences.routes;
         routed.extend(differences.services);
         if routes::session_secret(state) != routes::session_secret(&before.state) {
             routed.extend(before.routes.keys().cloned());
         }
         for service in routed {
-            let entry = routes::compile(state, &service, &common.services, problems);
-            set(&mut common.routes, service, entry.map(Entry::Route));
+            let entry = routes::compile(state, &service, &compiled.services, problems);
+            set(&mut compiled.routes, service, entry.map(SnapshotEntry::Route));
         }
-        for service in differences.guarded {
+        for service in differences.access {
             let entry = access::compile(state, &service);
-            set(&mut common.access, service, entry.map(Entry::Access));
+            set(&mut compiled.access, service, entry.map(SnapshotEntry::Access));
         }
-        for service in differences.treated {
+        for service in differences.traffic {
             let entry = traffic::compile(state, &service, problems);
-            set(&mut common.traffic, service, entry.map(Box::new).map(Entry::Traffic));
+            set(&mut compiled.traffic, service, entry.map(Box::new).map(SnapshotEntry::Traffic));
         }
         let owners = Some(traffic::owners(state)).filter(|owners| !owners.is_empty());
-        let owners = owners.map(|workspaces| Entry::Owners(OwnersEntry { workspaces }));
-        if owners.as_ref() != common.owners.as_ref().map(|named| &*named.entry) {
-            common.owners = owners.map(Named::of);
+        let owners = owners.map(|workspaces| SnapshotEntry::Owners(OwnersEntry { workspaces }));
+        if owners.as_ref() != compiled.owners.as_ref().map(|named| &*named.entry) {
+            compiled.owners = owners.map(NamedEntry::of);
         }
-        common
+        compiled
     }
 
     /// With these services alone: enough for what is compiled of them.
-    pub(super) fn defining(state: &State, names: &[ServiceName]) -> Self {
-        let mut common = Self { state: state.clone(), ..Self::default() };
-        names.iter().for_each(|name| common.define(name.clone(), &mut Vec::new()));
-        common
+    pub(super) fn for_services(state: &State, names: &[ServiceName]) -> Self {
+        let mut compiled = Self { state: state.clone(), ..Self::default() };
+        names.iter().for_each(|name| compiled.define(name.clone(), &mut Vec::new()));
+        compiled
     }
 
-    pub(super) fn services(&self) -> &Map<ServiceName, Arc<Service>> {
+    pub(super) fn services(&self) -> &Map<ServiceName, Arc<CompiledService>> {
         &self.services
     }
 
@@ -131,10 +132,14 @@ impl Common {
             self.services.remove(&name);
             return;
         };
-        let held = self.services.get(&name);
-        let entry = held.map_or_else(|| Entry::name_of(&name).into(), |held| held.entry.clone());
-        let service = Service { entry, name: name.clone(), definition, failover };
-        if held.is_none_or(|held| **held != service) {
+        let current = self.services.get(&name);
+        let entry = current.map_or_else(
+            || SnapshotEntry::name_of(&name).into(),
+            |current| current.entry_name.clone(),
+        );
+        let service =
+            CompiledService { entry_name: entry, name: name.clone(), definition, failover };
+        if current.is_none_or(|current| **current != service) {
             self.services.insert(name, Arc::new(service));
         }
     }
@@ -148,28 +153,30 @@ impl Common {
     }
 
     /// The entries of one cluster that one service needs, clusters included.
-    pub fn about(&self, cluster: &ClusterName, service: &ServiceName) -> Vec<Entry> {
+    pub fn entries_for(&self, cluster: &ClusterName, service: &ServiceName) -> Vec<SnapshotEntry> {
         let Some(own) = self.state.cluster(cluster) else { return Vec::new() };
-        let mut entries: Vec<Entry> =
+        let mut entries: Vec<SnapshotEntry> =
             self.clusters.values().map(|named| (*named.entry).clone()).collect();
         if own.has_namespace(&service.namespace) && self.services.contains_key(service) {
-            let sources = self.of_service(cluster, service).into_iter();
-            let sources = sources.filter(|(_, source)| !matches!(source, Some(Source::Import(_))));
+            let sources = self.service_sources(cluster, service).into_iter();
+            let sources =
+                sources.filter(|(_, source)| !matches!(source, Some(EntrySource::Import(_))));
             entries.extend(sources.filter_map(|(_, source)| Some(source?.entry())));
         }
         entries
     }
 
     /// All sources of a cluster's snapshot by the entries' names, in the order of their kinds.
-    pub fn sources(&self, cluster: &ClusterName) -> Vec<(Arc<str>, Source)> {
+    pub fn sources(&self, cluster: &ClusterName) -> Vec<(Arc<str>, EntrySource)> {
         let Some(own) = self.state.cluster(cluster) else { return Vec::new() };
-        let entry = |named: &Named| (named.name.clone(), Source::Entry(named.entry.clone()));
-        let mut sources: Vec<(Arc<str>, Source)> = self.clusters.values().map(entry).collect();
+        let entry =
+            |named: &NamedEntry| (named.name.clone(), EntrySource::Entry(named.entry.clone()));
+        let mut sources: Vec<(Arc<str>, EntrySource)> = self.clusters.values().map(entry).collect();
         let namespaces = own.namespaces.map(<[_]>::to_vec);
-        let names = Entry::Names(NamesEntry { cluster: cluster.clone(), namespaces });
-        sources.push((names.name().into(), Source::Entry(Arc::new(names))));
+        let names = SnapshotEntry::Names(NamesEntry { cluster: cluster.clone(), namespaces });
+        sources.push((names.name().into(), EntrySource::Entry(Arc::new(names))));
         let visible = self.services.keys().filter(|name| own.has_namespace(&name.namespace));
-        let of_services = visible.flat_map(|service| self.of_service(cluster, service));
+        let of_services = visible.flat_map(|service| self.service_sources(cluster, service));
         sources.extend(of_services.filter_map(|(name, source)| Some((name, source?))));
         sources.extend(self.owners.iter().map(entry));
         sources.sort_by_key(|(_, source)| source.rank());
@@ -182,7 +189,7 @@ impl Common {
         &self,
         before: &Self,
         cluster: &ClusterName,
-    ) -> Option<Vec<(Arc<str>, Option<Source>)>> {
+    ) -> Option<Vec<(Arc<str>, Option<EntrySource>)>> {
         let (own, was) = (self.state.cluster(cluster)?, before.state.cluster(cluster)?);
         if own.namespaces != was.namespaces {
             return None;
@@ -194,38 +201,45 @@ impl Common {
         services.extend(self.traffic.since(&before.traffic).into_iter().map(|it| it.key.clone()));
         let clusters = self.clusters.since(&before.clusters).into_iter().filter_map(|it| {
             let named = it.after.or(it.before)?;
-            Some((named.name.clone(), it.after.map(|it| Source::Entry(it.entry.clone()))))
+            Some((named.name.clone(), it.after.map(|it| EntrySource::Entry(it.entry.clone()))))
         });
         let visible = services.iter().filter(|name| own.has_namespace(&name.namespace));
-        let of_services = visible.flat_map(|service| self.of_service(cluster, service));
+        let of_services = visible.flat_map(|service| self.service_sources(cluster, service));
         let owners = (self.owners != before.owners).then(|| {
-            let source = self.owners.as_ref().map(|named| Source::Entry(named.entry.clone()));
+            let source = self.owners.as_ref().map(|named| EntrySource::Entry(named.entry.clone()));
             ("owners".into(), source)
         });
         Some(clusters.chain(of_services).chain(owners).collect())
     }
 
     /// Every entry that may be there of a service that the cluster sees.
-    fn of_service(
+    fn service_sources(
         &self,
         cluster: &ClusterName,
         name: &ServiceName,
-    ) -> [(Arc<str>, Option<Source>); 5] {
-        let held = self.services.get(name);
-        let service = held.map(|service| {
-            let addresses = Addresses::of(&self.state, cluster, service);
-            Source::Service(service.clone(), addresses)
+    ) -> [(Arc<str>, Option<EntrySource>); 5] {
+        let current = self.services.get(name);
+        let service = current.map(|service| {
+            let addresses = ServiceAddresses::of(&self.state, cluster, service);
+            EntrySource::Service(service.clone(), addresses)
         });
-        let of_kind = |kind: &str, entries: &Map<ServiceName, Named>| {
-            let named = entries.get(name).filter(|_| held.is_some());
-            let source = named.map(|named| Source::Entry(named.entry.clone()));
+        let of_kind = |kind: &str, entries: &Map<ServiceName, NamedEntry>| {
+            let named = entries.get(name).filter(|_| current.is_some());
+            let source = named.map(|named| EntrySource::Entry(named.entry.clone()));
             (named.map_or_else(|| format!("{kind}/{name}").into(), |it| it.name.clone()), source)
         };
         // Only of clusters whose agents write them.
         let writes_imports = self.state.has_own_virtual_ips(cluster);
-        let import = held.filter(|_| writes_imports).map(|service| Source::Import(service.clone()));
+        let import =
+            current.filter(|_| writes_imports).map(|service| EntrySource::Import(service.clone()));
         [
-            (held.map_or_else(|| Entry::name_of(name).into(), |it| it.entry.clone()), service),
+            (
+                current.map_or_else(
+                    || SnapshotEntry::name_of(name).into(),
+                    |it| it.entry_name.clone(),
+                ),
+                service,
+            ),
             of_kind("route", &self.routes),
             of_kind("access", &self.access),
             (format!("import/{name}").into(), import),
@@ -239,17 +253,17 @@ impl Common {
         let Some(own) = state.cluster(cluster) else { return Vec::new() };
         let mut problems = found;
         check_objects(state, &mut problems);
-        let starved = self
-            .services
-            .keys()
-            .filter(|name| own.has_namespace(&name.namespace) && state.is_starved(name, cluster));
-        problems.extend(starved.map(|name| {
-            let problem = Problem::new(Code::VipRangeExhausted, service::starved(cluster));
+        let without_vip = self.services.keys().filter(|name| {
+            own.has_namespace(&name.namespace) && state.is_waiting_for_vip(name, cluster)
+        });
+        problems.extend(without_vip.map(|name| {
+            let problem =
+                Problem::new(Code::VipRangeExhausted, service::vip_exhausted_message(cluster));
             problem.with_subject(format!("Service {name}"))
         }));
-        let mut told = BTreeSet::new();
+        let mut seen = BTreeSet::new();
         problems.retain(|problem| {
-            told.insert((problem.subject.clone(), problem.field.clone(), problem.detail.clone()))
+            seen.insert((problem.subject.clone(), problem.field.clone(), problem.detail.clone()))
         });
         // Those of a kind together, whatever service they were found at.
         problems.sort_by_cached_key(|problem| (problem.code, problem.subject.clone()));
@@ -258,37 +272,41 @@ impl Common {
 }
 
 /// An equal entry stays as it is, so that it is shared.
-fn set<K: Ord>(entries: &mut Map<K, Named>, key: K, entry: Option<Entry>) {
+fn set<K: Ord>(entries: &mut Map<K, NamedEntry>, key: K, entry: Option<SnapshotEntry>) {
     let Some(entry) = entry else {
         entries.remove(&key);
         return;
     };
-    if entries.get(&key).is_none_or(|held| *held.entry != entry) {
-        entries.insert(key, Named::of(entry));
+    if entries.get(&key).is_none_or(|current| *current.entry != entry) {
+        entries.insert(key, NamedEntry::of(entry));
     }
 }
 
-impl Named {
-    fn of(entry: Entry) -> Self {
+impl NamedEntry {
+    fn of(entry: SnapshotEntry) -> Self {
         Self { name: entry.name().into(), entry: Arc::new(entry) }
     }
 }
 
-impl Addresses {
-    fn of(state: &State, cluster: &ClusterName, service: &Service) -> Self {
-        let Service { name, definition, .. } = service;
+impl ServiceAddresses {
+    fn of(state: &State, cluster: &ClusterName, service: &CompiledService) -> Self {
+        let CompiledService { name, definition, .. } = service;
         let virtual_ips =
             if definition.headless { Vec::new() } else { state.virtual_ips(name, cluster) };
         Self { virtual_ips, gateway_ports: state.gateway_ports(name, cluster) }
     }
 }
 
-impl Source {
-    pub fn entry(&self) -> Entry {
+impl EntrySource {
+    pub fn entry(&self) -> SnapshotEntry {
         match self {
             Self::Entry(entry) => (**entry).clone(),
-            Self::Service(service, addresses) => Entry::Service(service_entry(service, addresses)),
-            Self::Import(service) => Entry::Import(import(&service.name, &service.definition)),
+            Self::Service(service, addresses) => {
+                SnapshotEntry::Service(service_entry(service, addresses))
+            }
+            Self::Import(service) => {
+                SnapshotEntry::Import(import(&service.name, &service.definition))
+            }
         }
     }
 
@@ -298,21 +316,21 @@ impl Source {
             Self::Service(..) => 2,
             Self::Import(_) => 5,
             Self::Entry(entry) => match **entry {
-                Entry::Cluster(_) => 0,
-                Entry::Names(_) => 1,
-                Entry::Service(_) => 2,
-                Entry::Route(_) => 3,
-                Entry::Access(_) => 4,
-                Entry::Import(_) => 5,
-                Entry::Traffic(_) => 6,
-                Entry::Owners(_) => 7,
+                SnapshotEntry::Cluster(_) => 0,
+                SnapshotEntry::Names(_) => 1,
+                SnapshotEntry::Service(_) => 2,
+                SnapshotEntry::Route(_) => 3,
+                SnapshotEntry::Access(_) => 4,
+                SnapshotEntry::Import(_) => 5,
+                SnapshotEntry::Traffic(_) => 6,
+                SnapshotEntry::Owners(_) => 7,
             },
         }
     }
 }
 
-fn service_entry(service: &Service, addresses: &Addresses) -> ServiceEntry {
-    let Service { name, definition, failover, .. } = service;
+fn service_entry(service: &CompiledService, addresses: &ServiceAddresses) -> ServiceEntry {
+    let CompiledService { name, definition, failover, .. } = service;
     ServiceEntry {
         name: name.clone(),
         ports: definition.ports.clone(),
@@ -332,6 +350,6 @@ fn import(name: &ServiceName, definition: &Definition) -> ImportEntry {
         headless: definition.headless,
         traits: definition.traits.clone(),
         clusters: definition.exporters.clone(),
-        conflicts: [&definition.conflicts[..], &definition.unequal].concat(),
+        conflicts: [&definition.conflicts[..], &definition.partial_ports].concat(),
     }
 }

@@ -2,41 +2,41 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use proptest::prelude::*;
-use rialto_types::snapshot::Entry;
+use rialto_types::snapshot::SnapshotEntry;
 
 use super::*;
 use crate::state::codec;
 use crate::state::tests::canonical;
 use crate::testing::random::{self, steps};
-use crate::testing::session::Session;
+use crate::testing::session::StateFixture;
 use crate::testing::transcript;
 
 #[test]
 fn transcripts() {
     transcript::check("compile", || {
-        let mut session = Session::default();
+        let mut session = StateFixture::default();
         move |line: &str| session.run(line)
     });
 }
 
 /// The entries of every cluster, and the problems, with each address replaced by that there is one:
 /// which number a service gets depends on who came before, by design.
-fn compiled(state: &State) -> Vec<(Vec<Entry>, Vec<Problem>)> {
-    let without_addresses = |entry: Entry| match entry {
-        Entry::Service(mut service) => {
+fn compiled(state: &State) -> Vec<(Vec<SnapshotEntry>, Vec<Problem>)> {
+    let without_addresses = |entry: SnapshotEntry| match entry {
+        SnapshotEntry::Service(mut service) => {
             service
                 .virtual_ips
                 .iter_mut()
                 .for_each(|ip| *ip = std::net::Ipv4Addr::UNSPECIFIED.into());
-            Entry::Service(service)
+            SnapshotEntry::Service(service)
         }
-        entry @ (Entry::Cluster(_)
-        | Entry::Names(_)
-        | Entry::Route(_)
-        | Entry::Access(_)
-        | Entry::Import(_)
-        | Entry::Traffic(_)
-        | Entry::Owners(_)) => entry,
+        entry @ (SnapshotEntry::Cluster(_)
+        | SnapshotEntry::Names(_)
+        | SnapshotEntry::Route(_)
+        | SnapshotEntry::Access(_)
+        | SnapshotEntry::Import(_)
+        | SnapshotEntry::Traffic(_)
+        | SnapshotEntry::Owners(_)) => entry,
     };
     let of_cluster = |cluster: crate::state::ClusterView<'_>| {
         let (entries, problems) = compile(state, cluster.name);
@@ -47,7 +47,7 @@ fn compiled(state: &State) -> Vec<(Vec<Entry>, Vec<Problem>)> {
 
 #[test]
 fn what_one_service_needs_is_part_of_the_whole() {
-    let mut session = Session::default();
+    let mut session = StateFixture::default();
     for line in [
         "bootstrap 1 demo",
         "put Cluster east {}",
@@ -60,8 +60,8 @@ fn what_one_service_needs_is_part_of_the_whole() {
     }
     let (state, west) = (&session.state, "west".parse().expect("a name"));
     let service = "n/a".parse().expect("a service");
-    let about = Common::new(state, &Common::default()).about(&west, &service);
-    let names: Vec<String> = about.iter().map(Entry::name).collect();
+    let about = Compilation::new(state, &Compilation::default()).entries_for(&west, &service);
+    let names: Vec<String> = about.iter().map(SnapshotEntry::name).collect();
     let expect = ["cluster/east", "cluster/west", "service/n/a", "route/n/a", "access/n/a"];
     assert_eq!(names, expect);
     let (whole, _) = compile(state, &west);
@@ -70,7 +70,7 @@ fn what_one_service_needs_is_part_of_the_whole() {
 
 #[test]
 fn only_what_changed_differs() {
-    let mut session = Session::default();
+    let mut session = StateFixture::default();
     for line in [
         "bootstrap 1 demo",
         "put Cluster east {}",
@@ -80,9 +80,9 @@ fn only_what_changed_differs() {
         session.run(line);
     }
     let west: ClusterName = "west".parse().expect("a name");
-    let before = Common::new(&session.state, &Common::default());
+    let before = Compilation::new(&session.state, &Compilation::default());
     session.run("report east 1.2 service n/a http:81 exported service n/b http:80 exported");
-    let after = Common::new(&session.state, &before);
+    let after = Compilation::new(&session.state, &before);
     let differing = after.since(&before, &west).expect("the cluster sees the same as before");
     let there = differing.iter().filter(|(_, source)| source.is_some());
     assert_eq!(there.map(|(name, _)| &**name).collect::<Vec<_>>(), ["service/n/a"]);
@@ -93,7 +93,7 @@ proptest! {
 
     #[test]
     fn after_any_history_it_is_as_from_scratch(steps in steps()) {
-        let mut session = Session::default();
+        let mut session = StateFixture::default();
         for step in &steps {
             random::run(&mut session, step);
         }
@@ -107,9 +107,9 @@ proptest! {
 
     #[test]
     fn what_is_kept_is_as_from_scratch(steps in steps()) {
-        let mut session = Session::default();
-        let mut common = Common::default();
-        let mut held: BTreeMap<ClusterName, (Common, BTreeMap<Arc<str>, Entry>)> = BTreeMap::new();
+        let mut session = StateFixture::default();
+        let mut common = Compilation::default();
+        let mut held: BTreeMap<ClusterName, (Compilation, BTreeMap<Arc<str>, SnapshotEntry>)> = BTreeMap::new();
         for (at, step) in steps.iter().enumerate() {
             random::run(&mut session, step);
             // Several changes at once, as under load; east is looked at less often than the others.
@@ -117,7 +117,7 @@ proptest! {
                 continue;
             }
             let state = &session.state;
-            common = Common::new(state, &common);
+            common = Compilation::new(state, &common);
             held.retain(|cluster, _| state.cluster(cluster).is_some());
             for cluster in state.clusters().filter(|c| c.name.as_str() != "east" || at % 4 == 0) {
                 let (before, mut entries) = held.remove(cluster.name).unwrap_or_default();
@@ -134,7 +134,7 @@ proptest! {
                     }
                 }
                 let scratch = compile(state, cluster.name).0.into_iter();
-                let scratch: BTreeMap<Arc<str>, Entry> =
+                let scratch: BTreeMap<Arc<str>, SnapshotEntry> =
                     scratch.map(|entry| (entry.name().into(), entry)).collect();
                 prop_assert_eq!(&entries, &scratch);
                 held.insert(cluster.name.clone(), (common.clone(), entries));
@@ -144,14 +144,14 @@ proptest! {
 
     #[test]
     fn an_address_leads_to_one_service(steps in steps()) {
-        let mut session = Session::default();
+        let mut session = StateFixture::default();
         for step in &steps {
             random::run(&mut session, step);
             for cluster in session.state.clusters() {
                 let (entries, _) = compile(&session.state, cluster.name);
                 let mut seen = std::collections::BTreeSet::new();
                 for entry in entries {
-                    let Entry::Service(service) = entry else { continue };
+                    let SnapshotEntry::Service(service) = entry else { continue };
                     prop_assert_eq!(service.headless.is_some(), service.virtual_ips.is_empty());
                     prop_assert!(service.virtual_ips.into_iter().all(|ip| seen.insert(ip)));
                 }
@@ -161,15 +161,15 @@ proptest! {
 
     #[test]
     fn names_of_entries_are_unique_and_what_did_not_change_keeps_its_bytes(steps in steps()) {
-        let mut session = Session::default();
+        let mut session = StateFixture::default();
         for step in &steps {
             random::run(&mut session, step);
         }
         for cluster in session.state.clusters() {
             let (entries, _) = compile(&session.state, cluster.name);
             let (again, _) = compile(&session.state.clone(), cluster.name);
-            let bytes = |entries: &[Entry]| -> BTreeMap<String, Vec<u8>> {
-                let encoded = |e: &Entry| serde_json::to_vec(e).expect("text keys");
+            let bytes = |entries: &[SnapshotEntry]| -> BTreeMap<String, Vec<u8>> {
+                let encoded = |e: &SnapshotEntry| serde_json::to_vec(e).expect("text keys");
                 entries.iter().map(|entry| (entry.name(), encoded(entry))).collect()
             };
             prop_assert_eq!(bytes(&entries).len(), entries.len());

@@ -1,4 +1,4 @@
-use rialto_types::snapshot::Entry;
+use rialto_types::snapshot::SnapshotEntry;
 use serde_json::{Value, json};
 
 use super::*;
@@ -12,10 +12,10 @@ fn looks_with(field: &str, says: Value) -> bool {
          service b/reviews ports=80/detect clusters=east",
     );
     let service = parse("b/reviews");
-    assert!(!looks_at_requests(&world.snapshot, &service, 80));
+    assert!(!needs_http(&world.snapshot, &service, 80));
     let entry = json!({ "service": "b/reviews", field: { "policy": "p", "says": says } });
-    world.snapshot.insert(Entry::Traffic(serde_json::from_value(entry).expect("an entry")));
-    looks_at_requests(&world.snapshot, &service, 80)
+    world.snapshot.insert(SnapshotEntry::Traffic(serde_json::from_value(entry).expect("an entry")));
+    needs_http(&world.snapshot, &service, 80)
 }
 
 #[test]
@@ -29,19 +29,19 @@ fn a_policy_for_requests_has_them_looked_at() {
 #[test]
 fn http2_is_offered_only_to_gateways_that_would_speak_it_to_the_endpoint() {
     for (protocol, sent, format) in [
-        ("http", Sent::Http2, Format::FIRST),
-        ("auto", Sent::Http1, Format::FIRST),
-        ("http2", Sent::Http1, Format::FOURTH),
-        ("http2", Sent::Http2, Format::FOURTH),
-        ("auto", Sent::Http2, Format::SEVENTH),
-        ("detect", Sent::Http2, Format::SEVENTH),
+        ("http", DownstreamProtocol::Http2, Format::FIRST),
+        ("auto", DownstreamProtocol::Http1, Format::FIRST),
+        ("http2", DownstreamProtocol::Http1, Format::FOURTH),
+        ("http2", DownstreamProtocol::Http2, Format::FOURTH),
+        ("auto", DownstreamProtocol::Http2, Format::SEVENTH),
+        ("detect", DownstreamProtocol::Http2, Format::SEVENTH),
     ] {
         let world = World::of(&format!(
             "own east
              cluster east
              service b/reviews ports=80/{protocol} clusters=east"
         ));
-        let spoken = spoken(&world.snapshot, &parse("b/reviews"), 80, sent);
+        let spoken = upstream_protocol(&world.snapshot, &parse("b/reviews"), 80, sent);
         assert_eq!(spoken.format(), format, "{protocol} {sent:?}");
     }
 }
@@ -54,8 +54,8 @@ fn a_policy_of_a_tcp_routes_backend_has_requests_looked_at() {
          access b/back deny admin to=:/admin/*
          route b/front tcp port=80 to=b/back*1",
     );
-    assert!(looks_at_requests(&world.snapshot, &parse("b/front"), 80));
-    assert!(!looks_at_requests(&world.snapshot, &parse("b/front"), 81));
+    assert!(needs_http(&world.snapshot, &parse("b/front"), 80));
+    assert!(!needs_http(&world.snapshot, &parse("b/front"), 81));
 }
 
 #[test]

@@ -7,8 +7,10 @@ use rialto_types::route::HttpRetry;
 use rialto_types::snapshot::TrafficEntry;
 
 use crate::budget;
-use crate::choose::{HttpRequest, PeerId, Stage, Trace as _};
-use crate::retry::{Attempt, Decision, Failure, Kind, Obstacle, Retries, Tried};
+use crate::choose::{DecisionTrace as _, HttpRequest, PeerId, Stage};
+use crate::retry::{
+    AttemptFailure, FailedAttempt, GiveUpReason, Retries, RetryDecision, RetryKind, TriedTarget,
+};
 
 pub(super) fn explain(
     http: Option<HttpRequest<'_>>,
@@ -19,21 +21,21 @@ pub(super) fn explain(
 ) {
     let budget = policy.and_then(|policy| policy.retry_budget.as_ref());
     let has_budget = budget.is_none_or(|budget| budget.says.burst > 0);
-    let probe = Probe { http, route, has_budget, now };
+    let simulation = RetrySimulation { http, route, has_budget, now };
     let mut step = |text: String| steps.step(Stage::Retry, format_args!("{text}"));
     let Some(_) = http else {
         return step(format!(
             "refused, unreachable or silent: {}",
-            probe.after(Failure::NotAccepted)
+            simulation.after(AttemptFailure::NotAccepted)
         ));
     };
-    step(format!("refused or unreachable: {}", probe.after(Failure::NotConnected)));
-    step(format!("broken off before a response: {}", probe.after(Failure::Reset)));
+    step(format!("refused or unreachable: {}", simulation.after(AttemptFailure::NotConnected)));
+    step(format!("broken off before a response: {}", simulation.after(AttemptFailure::Reset)));
     let Some(route) = route else { return };
-    step(format!("attempt timed out: {}", probe.after(Failure::TimedOut)));
+    step(format!("attempt timed out: {}", simulation.after(AttemptFailure::TimedOut)));
     if !route.codes.is_empty() {
         let codes: Vec<String> = route.codes.iter().map(ToString::to_string).collect();
-        step(format!("status {}: {}", codes.join(", "), probe.after(Failure::Status)));
+        step(format!("status {}: {}", codes.join(", "), simulation.after(AttemptFailure::Status)));
     }
 }
 
@@ -43,22 +45,25 @@ fn is_idempotent(method: &str) -> bool {
 }
 
 /// A made-up call that fails in the same way again and again.
-struct Probe<'a> {
+struct RetrySimulation<'a> {
     http: Option<HttpRequest<'a>>,
     route: Option<&'a HttpRetry>,
     has_budget: bool,
     now: Instant,
 }
 
-impl Probe<'_> {
-    fn after(&self, failure: Failure) -> String {
+impl RetrySimulation<'_> {
+    fn after(&self, failure: AttemptFailure) -> String {
         // A budget of its own, so that asking spends nothing.
-        let budget =
-            if self.has_budget { budget::Common::of_one_in(1) } else { budget::Common::empty() };
-        let kind = self.http.map_or(Kind::Flow, |http| Kind::Request {
+        let budget = if self.has_budget {
+            budget::DefaultRetryBudget::per_worker(1)
+        } else {
+            budget::DefaultRetryBudget::empty()
+        };
+        let kind = self.http.map_or(RetryKind::Flow, |http| RetryKind::Request {
             is_idempotent: is_idempotent(http.method),
             route: self.route,
-            budget: budget.whole(),
+            budget: budget.as_budget(),
         });
         let mut retries = Retries::new(kind, 0);
         let peer = PeerId {
@@ -67,19 +72,24 @@ impl Probe<'_> {
         };
         let status = self.route.and_then(|route| route.codes.first().copied()).unwrap_or_default();
         let mut count = 0;
-        let obstacle = loop {
-            if failure == Failure::Status && !retries.retries_status(status, self.now) {
-                break if self.has_budget { Obstacle::RetriesUsed } else { Obstacle::BudgetSpent };
+        let reason = loop {
+            if failure == AttemptFailure::Status && !retries.retries_status(status, self.now) {
+                break if self.has_budget {
+                    GiveUpReason::RetriesExhausted
+                } else {
+                    GiveUpReason::BudgetExhausted
+                };
             }
-            let target = Tried::Gateway(peer.clone());
-            let attempt = Attempt { target, cluster: &peer.cluster, failure, can_replay: true };
+            let target = TriedTarget::Gateway(peer.clone());
+            let attempt =
+                FailedAttempt { target, cluster: &peer.cluster, failure, can_replay: true };
             match retries.handle_failure(attempt, self.now) {
-                Decision::Retry { .. } => count += 1,
-                Decision::GiveUp(obstacle) => break obstacle,
+                RetryDecision::Retry { .. } => count += 1,
+                RetryDecision::GiveUp(reason) => break reason,
             }
         };
         match count {
-            0 => format!("not retried, because {obstacle}"),
+            0 => format!("not retried, because {reason}"),
             1 => "retried once, elsewhere if possible".into(),
             count => format!("retried up to {count} times, elsewhere if possible"),
         }

@@ -1,4 +1,4 @@
-use rialto_types::snapshot::Entry;
+use rialto_types::snapshot::SnapshotEntry;
 use serde_json::json;
 
 use super::*;
@@ -14,13 +14,13 @@ fn only_who_may_call_a_service_that_nobody_can_serve_gets_what_stands_in() {
     );
     let says = json!({ "service": "b/static" });
     let entry = json!({ "service": "b/reviews", "fallback": { "policy": "static", "says": says } });
-    world.snapshot.insert(Entry::Traffic(serde_json::from_value(entry).expect("an entry")));
+    world.snapshot.insert(SnapshotEntry::Traffic(serde_json::from_value(entry).expect("an entry")));
     let service = parse("b/reviews");
     let of = |account: &str, code| {
         let identity = Some(parse(&format!("spiffe://east.rialto/ns/b/sa/{account}")));
-        let caller = Caller { identity, cluster: parse("east"), address: None };
+        let caller = CallerInfo { identity, cluster: parse("east"), address: None };
         let operation = Operation { service: &service, backend: &service, http: None };
-        super::of(&world.snapshot, &caller, &operation, code).cloned()
+        super::find(&world.snapshot, &caller, &operation, code).cloned()
     };
     let stands_in = Some(FallbackEntry::Service(parse("b/static")));
     assert_eq!(of("page", Code::NoHealthyEndpoint), stands_in);

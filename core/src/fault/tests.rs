@@ -1,4 +1,4 @@
-use rialto_types::snapshot::Entry;
+use rialto_types::snapshot::SnapshotEntry;
 use serde_json::{Value, json};
 
 use super::*;
@@ -7,15 +7,15 @@ use crate::testing::world::parse;
 fn snapshot(service: &str, faults: Value) -> Snapshot {
     let entry = json!({ "service": service, "faults": { "policy": "fault", "says": faults } });
     let entry = serde_json::from_value(entry).expect("an entry");
-    Snapshot::from_entries(Default::default(), [Entry::Traffic(entry)])
+    Snapshot::from_entries(Default::default(), [SnapshotEntry::Traffic(entry)])
 }
 
-fn call(snapshot: &Snapshot, account: &str, now_s: u64, number: u64) -> Option<Drawn> {
+fn call(snapshot: &Snapshot, account: &str, now_s: u64, number: u64) -> Option<InjectedFault> {
     let identity = Some(parse(&format!("spiffe://east.rialto/ns/books/sa/{account}")));
-    let caller = Caller { identity, cluster: parse("east"), address: None };
+    let caller = CallerInfo { identity, cluster: parse("east"), address: None };
     let now = Timestamp::from_unix_ms(1_000 * now_s);
     let (service, backend) = (parse("b/reviews"), parse("b/reviews-v1"));
-    drawn(snapshot, &service, &backend, &caller, now, mix(7, number))
+    sample(snapshot, &service, &backend, &caller, now, mix(7, number))
 }
 
 const UNTIL: &str = "1970-01-01T00:05:00.000Z";
@@ -25,7 +25,7 @@ fn a_fault_is_over_when_its_time_has_come() {
     let fault = json!([{ "until": UNTIL, "percent": 100, "abort": 503 }]);
     for service in ["b/reviews", "b/reviews-v1"] {
         let snapshot = snapshot(service, fault.clone());
-        let Some(Drawn { end: Some(End::Answer { status: 503, text }), .. }) =
+        let Some(InjectedFault { action: Some(FaultAction::Abort { status: 503, text }), .. }) =
             call(&snapshot, "a", 299, 0)
         else {
             panic!("the call does not fail");
@@ -50,8 +50,8 @@ fn a_fault_meets_its_share_of_those_whom_it_is_about() {
     let calls = |account: &str| {
         let drawn = (0..10_000).filter_map(|number| call(&snapshot, account, 0, number));
         let (resets, delays): (Vec<_>, Vec<_>) =
-            drawn.partition(|drawn| drawn.end == Some(End::Reset));
-        assert!(delays.iter().all(|it| it.delay == Duration::from_secs(2) && it.end.is_none()));
+            drawn.partition(|drawn| drawn.action == Some(FaultAction::Reset));
+        assert!(delays.iter().all(|it| it.delay == Duration::from_secs(2) && it.action.is_none()));
         (delays.len(), resets.len())
     };
     let (delays, resets) = calls("a");
@@ -68,10 +68,12 @@ fn a_share_of_datagrams_is_lost_and_they_meet_no_other_fault() {
     let reset = json!({ "until": UNTIL, "percent": 100, "reset": true });
     let loss = json!({ "until": UNTIL, "percent": 30, "loss": true });
     let (snapshot, service) = (snapshot("b/reviews", json!([reset, loss])), parse("b/reviews"));
-    let caller = Caller { identity: None, cluster: parse("east"), address: None };
+    let caller = CallerInfo { identity: None, cluster: parse("east"), address: None };
     let lost = |now_ms| {
         let (names, now) = ((&service, &service), Timestamp::from_unix_ms(now_ms));
-        (0..10_000).filter(|number| loses(&snapshot, names, &caller, now, mix(7, *number))).count()
+        (0..10_000)
+            .filter(|number| drops_datagram(&snapshot, names, &caller, now, mix(7, *number)))
+            .count()
     };
     assert!((2_800..3_200).contains(&lost(0)), "{}", lost(0));
     assert_eq!(lost(300_000), 0);

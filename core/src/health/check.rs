@@ -22,7 +22,7 @@ pub struct Config {
 
 /// What the owner of a check has to do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Event {
+pub enum HealthCheckEvent {
     /// Start a probe; drop one that is still running.
     Probe,
     /// The endpoint's health is another.
@@ -30,30 +30,30 @@ pub enum Event {
 }
 
 #[derive(Debug, Clone)]
-pub struct Check {
+pub struct ActiveHealthCheck {
     config: Config,
     health: EndpointHealth,
-    state: State,
+    state: ProbeState,
     /// Results in a row that contradict `health`.
-    contrary: u32,
-    events: VecDeque<Event>,
+    streak: u32,
+    events: VecDeque<HealthCheckEvent>,
 }
 
 #[derive(Debug, Clone, Copy)]
-enum State {
+enum ProbeState {
     Waiting { until: Instant },
     Probing { since: Instant },
 }
 
-impl Check {
+impl ActiveHealthCheck {
     /// A check whose first probe is due at `first`: the owner spreads many checks over the
     /// interval.
     pub fn new(config: Config, first: Instant) -> Self {
         Self {
             config,
             health: EndpointHealth::Unknown,
-            state: State::Waiting { until: first },
-            contrary: 0,
+            state: ProbeState::Waiting { until: first },
+            streak: 0,
             events: VecDeque::new(),
         }
     }
@@ -63,17 +63,17 @@ impl Check {
     }
 
     pub fn handle_passed(&mut self, now: Instant) {
-        self.take_result(EndpointHealth::Healthy, now);
+        self.record_result(EndpointHealth::Healthy, now);
     }
 
     pub fn handle_failed(&mut self, now: Instant) {
-        self.take_result(EndpointHealth::Unhealthy, now);
+        self.record_result(EndpointHealth::Unhealthy, now);
     }
 
     pub fn poll_timeout(&self) -> Instant {
         match self.state {
-            State::Waiting { until } => until,
-            State::Probing { since } => since + self.timeout(),
+            ProbeState::Waiting { until } => until,
+            ProbeState::Probing { since } => since + self.timeout(),
         }
     }
 
@@ -81,18 +81,18 @@ impl Check {
         if now < self.poll_timeout() {
             return;
         }
-        if let State::Probing { .. } = self.state {
-            self.take_result(EndpointHealth::Unhealthy, now);
+        if let ProbeState::Probing { .. } = self.state {
+            self.record_result(EndpointHealth::Unhealthy, now);
         }
-        if let State::Waiting { until } = self.state
+        if let ProbeState::Waiting { until } = self.state
             && until <= now
         {
-            self.state = State::Probing { since: now };
-            self.events.push_back(Event::Probe);
+            self.state = ProbeState::Probing { since: now };
+            self.events.push_back(HealthCheckEvent::Probe);
         }
     }
 
-    pub fn poll_event(&mut self) -> Option<Event> {
+    pub fn poll_event(&mut self) -> Option<HealthCheckEvent> {
         self.events.pop_front()
     }
 
@@ -100,25 +100,25 @@ impl Check {
         self.config.timeout.min(self.config.interval)
     }
 
-    fn take_result(&mut self, result: EndpointHealth, now: Instant) {
+    fn record_result(&mut self, result: EndpointHealth, now: Instant) {
         // A result that comes after its timeout was counted already.
-        let State::Probing { since } = self.state else { return };
-        self.state = State::Waiting { until: (since + self.config.interval).max(now) };
+        let ProbeState::Probing { since } = self.state else { return };
+        self.state = ProbeState::Waiting { until: (since + self.config.interval).max(now) };
         if result == self.health {
-            self.contrary = 0;
+            self.streak = 0;
             return;
         }
-        self.contrary += 1;
+        self.streak += 1;
         // From Unknown the first result decides: waiting would only prolong not knowing.
         let needed = match self.health {
             EndpointHealth::Unknown => 1,
             EndpointHealth::Unhealthy => self.config.rise,
             EndpointHealth::Healthy => self.config.fall,
         };
-        if self.contrary >= needed {
+        if self.streak >= needed {
             self.health = result;
-            self.contrary = 0;
-            self.events.push_back(Event::Changed(result));
+            self.streak = 0;
+            self.events.push_back(HealthCheckEvent::Changed(result));
         }
     }
 }

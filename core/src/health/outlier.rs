@@ -5,21 +5,21 @@ use std::time::{Duration, Instant};
 use crate::limits;
 use rialto_types::policy;
 
-use super::{Outcome, ramp_percent};
+use super::{EndpointOutcome, ramp_percent};
 
 #[derive(Debug, Clone)]
 pub(super) struct Outlier {
     /// Failures in a row, by status and by connection.
     errors: u32,
-    breaks: u32,
+    connection_failures: u32,
     failed_at: Instant,
     /// Ejections since the record was last wiped.
     ejections: u32,
-    last: Option<Ejection>,
+    last: Option<EjectionRecord>,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Ejection {
+struct EjectionRecord {
     until: Instant,
     sequence: u64,
     /// Whether the end was noticed.
@@ -28,15 +28,15 @@ struct Ejection {
 
 impl Outlier {
     pub(super) fn new(now: Instant) -> Self {
-        Self { errors: 0, breaks: 0, failed_at: now, ejections: 0, last: None }
+        Self { errors: 0, connection_failures: 0, failed_at: now, ejections: 0, last: None }
     }
 
     /// Counts a failure; returns for how long the endpoint is ejected by it.
     pub(super) fn fail(
         &mut self,
-        outcome: Outcome,
+        outcome: EndpointOutcome,
         sequence: u64,
-        rules: &policy::Ejection,
+        rules: &policy::OutlierDetection,
         now: Instant,
     ) -> Option<Duration> {
         // What was sent before the ejection still fails after it and says nothing new.
@@ -45,22 +45,24 @@ impl Outlier {
         }
         self.failed_at = now;
         match outcome {
-            Outcome::Success => return None,
-            Outcome::ServerError => self.errors += 1,
-            Outcome::ConnectFailure | Outcome::Reset => self.breaks += 1,
+            EndpointOutcome::Success => return None,
+            EndpointOutcome::ServerError => self.errors += 1,
+            EndpointOutcome::ConnectFailure | EndpointOutcome::Reset => {
+                self.connection_failures += 1
+            }
         }
         let is_returning = self.share_percent(now) < 100;
-        let breaks_max = if is_returning { 1 } else { rules.breaks };
-        if self.errors < rules.errors && self.breaks < breaks_max {
+        let threshold = if is_returning { 1 } else { rules.breaks };
+        if self.errors < rules.errors && self.connection_failures < threshold {
             return None;
         }
-        self.eject_by(rules, sequence, now)
+        self.eject_with_backoff(rules, sequence, now)
     }
 
     /// For as long as the rules say of one that was ejected so often, unless they eject none.
-    pub(super) fn eject_by(
+    pub(super) fn eject_with_backoff(
         &mut self,
-        rules: &policy::Ejection,
+        rules: &policy::OutlierDetection,
         sequence: u64,
         now: Instant,
     ) -> Option<Duration> {
@@ -76,14 +78,14 @@ impl Outlier {
     pub(super) fn eject(&mut self, duration: Duration, sequence: u64, now: Instant) {
         self.ejections = (self.ejections + 1).min(31);
         self.errors = 0;
-        self.breaks = 0;
-        self.last = Some(Ejection { until: now + duration, sequence, is_over: false });
+        self.connection_failures = 0;
+        self.last = Some(EjectionRecord { until: now + duration, sequence, is_over: false });
     }
 
     /// Ends a row of failures; whether nothing is left to remember.
     pub(super) fn succeed(&mut self) -> bool {
         self.errors = 0;
-        self.breaks = 0;
+        self.connection_failures = 0;
         self.last.is_none()
     }
 
@@ -97,7 +99,7 @@ impl Outlier {
 
     /// 0 while ejected, then from 10 to 100 over the ramp.
     pub(super) fn share_percent(&self, now: Instant) -> u32 {
-        let Some(Ejection { until, .. }) = self.last else { return 100 };
+        let Some(EjectionRecord { until, .. }) = self.last else { return 100 };
         if now < until {
             return 0;
         }
@@ -115,19 +117,19 @@ impl Outlier {
         }
     }
 
-    pub(super) fn is_forgiven(&self, now: Instant) -> bool {
-        self.forgiven_at() <= now
+    pub(super) fn is_expired(&self, now: Instant) -> bool {
+        self.expires_at() <= now
     }
 
-    pub(super) fn next(&self) -> Instant {
+    pub(super) fn next_deadline(&self) -> Instant {
         match self.last {
             Some(ejection) if !ejection.is_over => ejection.until,
-            Some(_) | None => self.forgiven_at(),
+            Some(_) | None => self.expires_at(),
         }
     }
 
-    fn forgiven_at(&self) -> Instant {
+    fn expires_at(&self) -> Instant {
         let since = self.last.map_or(self.failed_at, |last| last.until.max(self.failed_at));
-        since + limits::EJECTION_FORGIVEN
+        since + limits::EJECTION_RESET_TIME
     }
 }

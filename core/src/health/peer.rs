@@ -8,7 +8,7 @@ use crate::limits;
 use rialto_types::id::{InstanceId, ServiceName};
 use rialto_types::report::{DeadPort, HealthSummary};
 
-use super::{Counts, Path};
+use super::{HealthCounts, PathStats};
 
 impl fmt::Display for GatewayState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -22,25 +22,25 @@ impl fmt::Display for GatewayState {
 }
 
 #[derive(Debug, Clone, Default)]
-pub(super) struct Peer {
-    pub(super) gateways: BTreeMap<InstanceId, Gateway>,
-    summaries: BTreeMap<ServiceName, Vec<Summary>>,
+pub(super) struct PeerCluster {
+    pub(super) gateways: BTreeMap<InstanceId, PeerGatewayHealth>,
+    summaries: BTreeMap<ServiceName, Vec<PortSummary>>,
     summaries_count: usize,
     dead: BTreeSet<DeadPort>,
     dead_at: Option<Instant>,
     /// Gateways were heard, and then none.
     is_lost: bool,
     /// When one was heard again.
-    came_back: Option<Instant>,
+    recovered_at: Option<Instant>,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Summary {
+struct PortSummary {
     port: u16,
-    counts: Counts,
+    counts: HealthCounts,
     at: Instant,
     /// When it had an endpoint again that can serve.
-    came_back: Option<Instant>,
+    recovered_at: Option<Instant>,
 }
 
 /// A peer gateway's state.
@@ -58,55 +58,55 @@ pub enum GatewayState {
 }
 
 #[derive(Debug, Clone, Default)]
-pub(super) struct Gateway {
-    contact: Option<Contact>,
+pub(super) struct PeerGatewayHealth {
+    contact: Option<GatewayLiveness>,
     is_draining: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
-enum Contact {
-    Heard { at: Instant, path: Path },
+enum GatewayLiveness {
+    Seen { at: Instant, path: PathStats },
     Lost,
 }
 
-impl Gateway {
+impl PeerGatewayHealth {
     pub(super) fn state(&self, now: Instant) -> GatewayState {
         match self.contact {
             None => GatewayState::Unknown,
-            Some(Contact::Lost) => GatewayState::Down,
-            Some(Contact::Heard { at, path }) if at + silence_max(path) <= now => {
+            Some(GatewayLiveness::Lost) => GatewayState::Down,
+            Some(GatewayLiveness::Seen { at, path }) if at + liveness_timeout(path) <= now => {
                 GatewayState::Down
             }
-            Some(Contact::Heard { .. }) if self.is_draining => GatewayState::Draining,
-            Some(Contact::Heard { path, .. }) => GatewayState::Up { rtt: path.rtt },
+            Some(GatewayLiveness::Seen { .. }) if self.is_draining => GatewayState::Draining,
+            Some(GatewayLiveness::Seen { path, .. }) => GatewayState::Up { rtt: path.rtt },
         }
     }
 
     /// Whether the gateway was not heard before.
-    pub(super) fn hear(&mut self, path: Path, now: Instant) -> bool {
+    pub(super) fn mark_seen(&mut self, path: PathStats, now: Instant) -> bool {
         let before = match self.contact {
-            Some(Contact::Heard { at, .. }) => Some(at),
-            Some(Contact::Lost) | None => None,
+            Some(GatewayLiveness::Seen { at, .. }) => Some(at),
+            Some(GatewayLiveness::Lost) | None => None,
         };
         // Connections are looked at one by one, each with the time at which it was last heard.
         let at = before.map_or(now, |before| before.max(now));
-        self.contact = Some(Contact::Heard { at, path });
+        self.contact = Some(GatewayLiveness::Seen { at, path });
         before.is_none()
     }
 
     /// Nobody was heard for `stood`, because nobody listened.
-    pub(super) fn excuse(&mut self, stood: Duration, now: Instant) {
-        if let Some(Contact::Heard { at, .. }) = &mut self.contact {
+    pub(super) fn discount_pause(&mut self, paused: Duration, now: Instant) {
+        if let Some(GatewayLiveness::Seen { at, .. }) = &mut self.contact {
             // Whoever was heard since is no longer silent than that.
-            *at = (*at + stood).min(now);
+            *at = (*at + paused).min(now);
         }
     }
 
     /// Whether the gateway was not known to be lost before.
-    pub(super) fn lose(&mut self) -> bool {
-        let is_news = !matches!(self.contact, Some(Contact::Lost));
-        self.contact = Some(Contact::Lost);
-        is_news
+    pub(super) fn mark_lost(&mut self) -> bool {
+        let changed = !matches!(self.contact, Some(GatewayLiveness::Lost));
+        self.contact = Some(GatewayLiveness::Lost);
+        changed
     }
 
     /// Whether this changed anything.
@@ -114,33 +114,33 @@ impl Gateway {
         std::mem::replace(&mut self.is_draining, is_draining) != is_draining
     }
 
-    pub(super) fn next(&self) -> Option<Instant> {
+    pub(super) fn next_deadline(&self) -> Option<Instant> {
         match self.contact {
-            Some(Contact::Heard { at, path }) => Some(at + silence_max(path)),
-            Some(Contact::Lost) | None => None,
+            Some(GatewayLiveness::Seen { at, path }) => Some(at + liveness_timeout(path)),
+            Some(GatewayLiveness::Lost) | None => None,
         }
     }
 }
 
-fn silence_max(path: Path) -> Duration {
+fn liveness_timeout(path: PathStats) -> Duration {
     limits::PEER_SILENCE_MIN.max(path.pto.saturating_mul(limits::PEER_SILENCE_PTOS))
 }
 
-impl Peer {
+impl PeerCluster {
     /// Whether a port can serve again that could not.
-    pub(super) fn take_summaries(&mut self, summaries: &[HealthSummary], now: Instant) -> bool {
-        let mut is_any_back = false;
+    pub(super) fn update_summaries(&mut self, summaries: &[HealthSummary], now: Instant) -> bool {
+        let mut any_recovered = false;
         for summary in summaries {
             let HealthSummary { service, port, healthy, total } = summary;
-            let counts = Counts { usable: (*healthy).min(*total), total: *total };
-            let new = Summary { port: *port, counts, at: now, came_back: None };
+            let counts = HealthCounts { usable: (*healthy).min(*total), total: *total };
+            let new = PortSummary { port: *port, counts, at: now, recovered_at: None };
             let known = self.summaries.get_mut(service);
             if let Some(ports) = known {
                 if let Some(old) = ports.iter_mut().find(|old| old.port == *port) {
-                    let is_back = old.counts.usable == 0 && counts.usable > 0;
-                    is_any_back |= is_back;
-                    let came_back = if is_back { Some(now) } else { old.came_back };
-                    *old = Summary { came_back, ..new };
+                    let recovered = old.counts.usable == 0 && counts.usable > 0;
+                    any_recovered |= recovered;
+                    let recovered_at = if recovered { Some(now) } else { old.recovered_at };
+                    *old = PortSummary { recovered_at, ..new };
                     continue;
                 }
                 if self.summaries_count < limits::SUMMARIES_PER_PEER_MAX {
@@ -152,38 +152,39 @@ impl Peer {
                 self.summaries_count += 1;
             }
         }
-        is_any_back
+        any_recovered
     }
 
     /// A gateway was lost, perhaps the last one.
     pub(super) fn note_lost(&mut self, now: Instant) {
-        let is_up = |gateway: &Gateway| matches!(gateway.state(now), GatewayState::Up { .. });
+        let is_up =
+            |gateway: &PeerGatewayHealth| matches!(gateway.state(now), GatewayState::Up { .. });
         self.is_lost |= !self.gateways.values().any(is_up);
     }
 
     /// A gateway is heard that was not; whether the cluster is back by that.
-    pub(super) fn note_heard(&mut self, now: Instant) -> bool {
-        let is_back = std::mem::take(&mut self.is_lost);
-        if is_back {
-            self.came_back = Some(now);
+    pub(super) fn note_up(&mut self, now: Instant) -> bool {
+        let recovered = std::mem::take(&mut self.is_lost);
+        if recovered {
+            self.recovered_at = Some(now);
         }
-        is_back
+        recovered
     }
 
     /// How long ago the cluster could not serve a port.
-    pub(super) fn came_back(
+    pub(super) fn since_recovery(
         &self,
         service: &ServiceName,
         port: u16,
         now: Instant,
     ) -> Option<Duration> {
         let ports = self.summaries.get(service).into_iter().flatten();
-        let of_port = ports.filter(|it| it.port == port).find_map(|summary| summary.came_back);
-        let latest = of_port.max(self.came_back);
+        let of_port = ports.filter(|it| it.port == port).find_map(|summary| summary.recovered_at);
+        let latest = of_port.max(self.recovered_at);
         latest.map(|at| now.saturating_duration_since(at))
     }
 
-    pub(super) fn take_dead(&mut self, ports: &[DeadPort], now: Instant) {
+    pub(super) fn set_dead_ports(&mut self, ports: &[DeadPort], now: Instant) {
         self.dead = ports.iter().take(limits::SUMMARIES_PER_PEER_MAX).cloned().collect();
         self.dead_at = Some(now);
     }
@@ -199,28 +200,29 @@ impl Peer {
         service: &ServiceName,
         port: u16,
         now: Instant,
-    ) -> Option<(Counts, Duration)> {
+    ) -> Option<(HealthCounts, Duration)> {
         let found = self.summaries.get(service)?.iter().find(|summary| summary.port == port)?;
         let age = now.saturating_duration_since(found.at);
         (age < limits::SUMMARY_AGE_MAX).then_some((found.counts, age))
     }
 
     /// Gateways whose silence has just become too long.
-    pub(super) fn end_silent(&mut self, now: Instant) -> Vec<InstanceId> {
-        let mut silent = Vec::new();
+    pub(super) fn expire_gateways(&mut self, now: Instant) -> Vec<InstanceId> {
+        let mut expired = Vec::new();
         for (id, gateway) in &mut self.gateways {
-            if gateway.next().is_some_and(|next| next <= now) && gateway.lose() {
-                silent.push(id.clone());
+            if gateway.next_deadline().is_some_and(|next| next <= now) && gateway.mark_lost() {
+                expired.push(id.clone());
             }
         }
-        if !silent.is_empty() {
+        if !expired.is_empty() {
             self.note_lost(now);
         }
-        silent
+        expired
     }
 
-    pub(super) fn forget_summaries(&mut self, now: Instant) {
-        let is_fresh = |s: &Summary| now.saturating_duration_since(s.at) < limits::SUMMARY_AGE_MAX;
+    pub(super) fn expire_summaries(&mut self, now: Instant) {
+        let is_fresh =
+            |s: &PortSummary| now.saturating_duration_since(s.at) < limits::SUMMARY_AGE_MAX;
         self.summaries.retain(|_, ports| {
             ports.retain(is_fresh);
             !ports.is_empty()
@@ -228,8 +230,8 @@ impl Peer {
         self.summaries_count = self.summaries.values().map(Vec::len).sum();
     }
 
-    pub(super) fn next(&self) -> Option<Instant> {
-        let gateways = self.gateways.values().filter_map(Gateway::next);
+    pub(super) fn next_deadline(&self) -> Option<Instant> {
+        let gateways = self.gateways.values().filter_map(PeerGatewayHealth::next_deadline);
         let summaries = self.summaries.values().flatten();
         gateways.chain(summaries.map(|s| s.at + limits::SUMMARY_AGE_MAX)).min()
     }

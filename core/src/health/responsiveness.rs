@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 use crate::limits;
 
 #[derive(Debug, Clone, Default)]
-pub(super) struct Responsiveness(BTreeMap<SocketAddr, Responses>);
+pub(super) struct Responsiveness(BTreeMap<SocketAddr, RecentResponses>);
 
 #[derive(Debug, Clone, Copy)]
-struct Responses {
+struct RecentResponses {
     latest: Instant,
     /// The longest recent latency. It fades with each faster response.
     slowest: Duration,
@@ -31,7 +31,7 @@ impl Responsiveness {
             // Endpoints come and go; those that still serve are back with their next response.
             self.0.clear();
         }
-        self.0.insert(address, Responses { latest: at, slowest: took });
+        self.0.insert(address, RecentResponses { latest: at, slowest: took });
     }
 
     /// Whether a request that went unanswered for so long shows that the endpoint stands still.

@@ -4,43 +4,47 @@
 use std::time::Duration;
 
 use rialto_types::limits::EJECTION_SAMPLE_DEFAULT;
-use rialto_types::policy::Ejection;
+use rialto_types::policy::OutlierDetection;
 
-use super::Outcome;
+use super::EndpointOutcome;
 
 #[derive(Debug, Clone)]
-pub(super) struct Sampled {
-    pub(super) rules: Ejection,
-    failed: Sample,
-    slow: Sample,
+pub(super) struct OutlierSampler {
+    pub(super) rules: OutlierDetection,
+    failed: SampleCounts,
+    slow: SampleCounts,
 }
 
-impl Sampled {
-    pub(super) fn new(rules: Ejection) -> Self {
-        Self { rules, failed: Sample::default(), slow: Sample::default() }
+impl OutlierSampler {
+    pub(super) fn new(rules: OutlierDetection) -> Self {
+        Self { rules, failed: SampleCounts::default(), slow: SampleCounts::default() }
     }
 
     /// Counts a call; whether too few succeed.
-    pub(super) fn fails_often(&mut self, outcome: Outcome) -> bool {
-        let Some(least) = self.rules.success_percent else { return false };
-        self.failed.exceeds(outcome != Outcome::Success, 100_u32.saturating_sub(least), &self.rules)
+    pub(super) fn fails_often(&mut self, outcome: EndpointOutcome) -> bool {
+        let Some(min) = self.rules.success_percent else { return false };
+        self.failed.exceeds(
+            outcome != EndpointOutcome::Success,
+            100_u32.saturating_sub(min),
+            &self.rules,
+        )
     }
 
     /// Counts an answer; whether most take too long.
     pub(super) fn is_slow(&mut self, took: Duration) -> bool {
-        self.rules.latency.is_some_and(|most| self.slow.exceeds(took > most, 50, &self.rules))
+        self.rules.latency.is_some_and(|max| self.slow.exceeds(took > max, 50, &self.rules))
     }
 }
 
 #[derive(Debug, Clone, Default)]
-struct Sample {
+struct SampleCounts {
     calls: u32,
     bad: u32,
 }
 
-impl Sample {
+impl SampleCounts {
     /// Says so as soon as the rest of the sample cannot make up for it; then the next one begins.
-    fn exceeds(&mut self, is_bad: bool, percent: u32, rules: &Ejection) -> bool {
+    fn exceeds(&mut self, is_bad: bool, percent: u32, rules: &OutlierDetection) -> bool {
         let size = rules.sample.unwrap_or(EJECTION_SAMPLE_DEFAULT);
         self.calls += 1;
         self.bad += u32::from(is_bad);

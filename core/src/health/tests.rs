@@ -6,8 +6,10 @@ use rialto_types::id::{ClusterName, InstanceId};
 use rialto_types::report::HealthSummary;
 use rialto_types::service::Transport;
 
-use crate::health::check::{Check, Config, Event as CheckEvent};
-use crate::health::{Event, GatewayState, Health, Notice, Outcome, Path, PeerRef};
+use crate::health::check::{ActiveHealthCheck, Config, HealthCheckEvent as CheckEvent};
+use crate::health::{
+    EndpointOutcome, GatewayState, Health, HealthEvent, HealthNotice, PathStats, PeerRef,
+};
 use crate::testing::transcript;
 use crate::testing::world::{World, parse};
 
@@ -33,19 +35,25 @@ fn what_another_worker_ejected_is_out_here_too_and_counts_for_the_next_time() {
     let (now, mut health) = (World::new().now, Health::default());
     let address = parse("10.1.1.1:80");
     let (transport, duration) = (Transport::Tcp, limits::EJECTION_DEFAULT);
-    health.observe(Event::EjectedElsewhere { transport, address, duration }, now);
+    health.observe(HealthEvent::EjectedElsewhere { transport, address, duration }, now);
     // It is told of once: the worker that saw it says so.
     assert_eq!(health.poll_notice(), None);
     let until = now + duration;
     assert_eq!(health.endpoints(transport).ejected_until(address, now), Some(until));
     // A word that comes late does not make it longer.
-    health.observe(Event::EjectedElsewhere { transport, address, duration }, now + duration / 2);
+    health.observe(
+        HealthEvent::EjectedElsewhere { transport, address, duration },
+        now + duration / 2,
+    );
     assert_eq!(health.endpoints(transport).ejected_until(address, now), Some(until));
 
     health.handle_timeout(until);
-    assert_eq!(health.poll_notice(), Some(Notice::EndpointReturned { transport, address }));
-    health.observe(Event::Endpoint { transport, address, outcome: Outcome::Reset }, until);
-    let ejected = Notice::EndpointEjected { transport, address, duration: 2 * duration };
+    assert_eq!(health.poll_notice(), Some(HealthNotice::EndpointReturned { transport, address }));
+    health.observe(
+        HealthEvent::Endpoint { transport, address, outcome: EndpointOutcome::Reset },
+        until,
+    );
+    let ejected = HealthNotice::EndpointEjected { transport, address, duration: 2 * duration };
     assert_eq!(health.poll_notice(), Some(ejected));
 }
 
@@ -55,14 +63,14 @@ fn what_nobody_listened_to_is_no_silence() {
     let (cluster, gateway): (ClusterName, InstanceId) = (parse("west"), parse("west-1"));
     let peer = PeerRef { cluster: &cluster, gateway: &gateway };
     let rtt = Duration::from_millis(10);
-    health.observe(Event::PeerConnected { peer, path: Path { rtt, pto: rtt * 3 } }, now);
+    health.observe(HealthEvent::PeerConnected { peer, path: PathStats { rtt, pto: rtt * 3 } }, now);
     let stood = Duration::from_secs(3);
     now += stood;
-    health.handle_standstill(stood, now);
+    health.handle_pause(stood, now);
     health.handle_timeout(now);
     assert_eq!(health.gateway(peer, now), GatewayState::Up { rtt });
     // Who was heard since is excused for nothing.
-    health.handle_standstill(stood, now);
+    health.handle_pause(stood, now);
     now += limits::PEER_SILENCE_MIN;
     assert_eq!(health.gateway(peer, now), GatewayState::Down);
 }
@@ -80,19 +88,19 @@ proptest! {
             let peer = PeerRef { cluster: &cluster, gateway: &gateway };
             let address = parse(&format!("10.0.0.{which}:80"));
             let rtt = Duration::from_millis(wait_ms / 10);
-            let path = Path { rtt, pto: rtt * 3 };
+            let path = PathStats { rtt, pto: rtt * 3 };
             let summaries = [HealthSummary { service: parse("b/s"), port: 80, healthy: 1, total: 2 }];
             let event = match what {
-                0 => Event::PeerConnected { peer, path },
-                1 => Event::PeerHeard { peer, path },
-                2 => Event::PeerLost { peer },
-                3 => Event::PeerDraining { peer },
-                4 => Event::Summaries { cluster: &cluster, summaries: &summaries },
-                5 => Event::Endpoint { transport, address, outcome: Outcome::Success },
-                6 => Event::Endpoint { transport, address, outcome: Outcome::ServerError },
-                7 => Event::Endpoint { transport, address, outcome: Outcome::ConnectFailure },
-                8 => Event::EjectedElsewhere { transport, address, duration: 2 * rtt },
-                _ => Event::Endpoint { transport, address, outcome: Outcome::Reset },
+                0 => HealthEvent::PeerConnected { peer, path },
+                1 => HealthEvent::PeerSeen { peer, path },
+                2 => HealthEvent::PeerLost { peer },
+                3 => HealthEvent::PeerDraining { peer },
+                4 => HealthEvent::Summaries { cluster: &cluster, summaries: &summaries },
+                5 => HealthEvent::Endpoint { transport, address, outcome: EndpointOutcome::Success },
+                6 => HealthEvent::Endpoint { transport, address, outcome: EndpointOutcome::ServerError },
+                7 => HealthEvent::Endpoint { transport, address, outcome: EndpointOutcome::ConnectFailure },
+                8 => HealthEvent::EjectedElsewhere { transport, address, duration: 2 * rtt },
+                _ => HealthEvent::Endpoint { transport, address, outcome: EndpointOutcome::Reset },
             };
             health.observe(event, now);
             now += Duration::from_millis(wait_ms);
@@ -113,7 +121,7 @@ proptest! {
         let mut now = World::new().now;
         let interval = Duration::from_secs(2);
         let timeout = Duration::from_secs(1);
-        let mut check = Check::new(Config { interval, timeout, rise: 2, fall: 3 }, now);
+        let mut check = ActiveHealthCheck::new(Config { interval, timeout, rise: 2, fall: 3 }, now);
         let mut last_probe = None;
         for (result, wait_ms) in results {
             check.handle_timeout(now);

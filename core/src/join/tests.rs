@@ -3,7 +3,7 @@ use super::*;
 #[test]
 fn only_a_sign_of_life_after_the_request_keeps_a_second_agent_out() {
     let after_3_s = |state, age_ms, is_unsettled| {
-        vacancy(&Contact { state, age_ms }, Duration::from_secs(3), is_unsettled)
+        vacancy(&ComponentContact { state, age_ms }, Duration::from_secs(3), is_unsettled)
     };
     assert_eq!(after_3_s(ContactState::Connected, Some(500), false), Vacancy::Occupied);
     assert_eq!(after_3_s(ContactState::Connected, Some(4_000), false), Vacancy::Undecided);

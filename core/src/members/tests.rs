@@ -65,7 +65,7 @@ fn a_token_leads_to_members_that_others_can_reach() {
             address: (*address).to_owned(),
         };
         let members: Vec<Member> = addresses.iter().enumerate().map(member).collect();
-        reached_at(&members).map_err(|problem| problem.hint.unwrap_or_default())
+        advertised_addresses(&members).map_err(|problem| problem.hint.unwrap_or_default())
     };
     let named = "bridge.example.org:7600".to_owned();
     assert_eq!(reached(&["0.0.0.0:7600", &named]), Ok(vec![named]));

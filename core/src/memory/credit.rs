@@ -62,12 +62,12 @@ impl SendCredit {
     /// Called at regular intervals. Gives up credit beyond what the stream sent in the last
     /// interval, so that an idle stream does not hold the receiver's budget, and returns how much.
     pub fn release_unused(&mut self) -> usize {
-        let kept = std::mem::take(&mut self.sent).max(limits::WINDOW_BYTES_MIN);
+        let keep = std::mem::take(&mut self.sent).max(limits::WINDOW_BYTES_MIN);
         if std::mem::take(&mut self.has_waited) || self.available == 0 || self.is_initial {
             return 0;
         }
         self.borrowed = 0;
-        let unused = self.available.saturating_sub(kept);
+        let unused = self.available.saturating_sub(keep);
         self.available -= unused;
         unused
     }

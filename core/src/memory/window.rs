@@ -2,18 +2,18 @@
 
 use std::time::{Duration, Instant};
 
-use super::{Priority, Usage};
+use super::{MemoryUsage, Priority};
 use crate::limits;
 
 /// The round-trip times of the connection that carries a stream.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Path {
+pub struct PathRtt {
     pub round_trip: Duration,
     /// Without queues and delayed acknowledgements.
     pub round_trip_min: Duration,
 }
 
-impl Path {
+impl PathRtt {
     /// The largest window that is useful: the bandwidth-delay product of a fast link.
     pub fn window_max(self) -> usize {
         let product = micros(self.round_trip_min).saturating_mul(limits::WINDOW_LINK_BYTES_PER_US);
@@ -22,8 +22,8 @@ impl Path {
 
     /// The spare credit of a connection, from which new streams borrow without a round trip.
     /// `held` is what it has now.
-    pub fn spare_credit(self, held: usize, usage: Usage) -> usize {
-        let others = Usage { used: usage.used.saturating_sub(held), ..usage };
+    pub fn spare_credit(self, current: usize, usage: MemoryUsage) -> usize {
+        let others = MemoryUsage { used: usage.used.saturating_sub(current), ..usage };
         (self.window_max() / 2).min(others.share(Priority::Low))
     }
 
@@ -100,7 +100,7 @@ impl ReceiveWindow {
     }
 
     /// Fits the window to the reader, the path and the budget. Returns the credit to grant.
-    pub fn update(&mut self, path: Path, usage: Usage, now: Instant) -> usize {
+    pub fn update(&mut self, path: PathRtt, usage: MemoryUsage, now: Instant) -> usize {
         let wanted = self.wanted(path, now).min(path.window_after(self.streak));
         let earned = usage.share(Priority::High).min(self.streak / limits::WINDOW_STREAK_DIVISOR);
         let allowed = usage.share(Priority::Normal).max(earned);
@@ -131,7 +131,7 @@ impl ReceiveWindow {
     }
 
     /// What the reader takes in a few round trips. A window shrinks only when it is twice that.
-    fn wanted(&mut self, path: Path, now: Instant) -> usize {
+    fn wanted(&mut self, path: PathRtt, now: Instant) -> usize {
         let period = path.round_trip.max(limits::WINDOW_SAMPLE_TIME_MIN);
         let elapsed = now.saturating_duration_since(*self.sample_start.get_or_insert(now));
         let per_period = self.sample.saturating_mul(micros(period)) / micros(elapsed.max(period));

@@ -5,22 +5,22 @@ use crate::health;
 fn a_call_fails_when_its_caller_gets_an_error_of_the_service_or_gives_up_waiting() {
     let ms = Duration::from_millis;
     let is_failed = |outcome| matches!(outcome, Outcome::Failed(_));
-    assert_eq!(Outcome::of_response(404, None), Outcome::Served);
-    assert!(is_failed(Outcome::of_response(500, None)));
-    let failures = (0..=16).filter(|status| is_failed(Outcome::of_response(200, Some(*status))));
+    assert_eq!(Outcome::from_response(404, None), Outcome::Served);
+    assert!(is_failed(Outcome::from_response(500, None)));
+    let failures = (0..=16).filter(|status| is_failed(Outcome::from_response(200, Some(*status))));
     assert_eq!(failures.collect::<Vec<_>>(), [2, 4, 13, 14, 15]);
-    assert!(is_failed(Outcome::of_error(Code::NoHealthyEndpoint)));
-    assert_eq!(Outcome::of_error(Code::AccessDenied), Outcome::Refused(Code::AccessDenied));
-    assert!(is_failed(Outcome::of_abandoned(ms(200))));
-    assert!(!is_failed(Outcome::of_abandoned(ms(1))));
+    assert!(is_failed(Outcome::from_error(Code::NoHealthyEndpoint)));
+    assert_eq!(Outcome::from_error(Code::AccessDenied), Outcome::Refused(Code::AccessDenied));
+    assert!(is_failed(Outcome::from_abandoned(ms(200))));
+    assert!(!is_failed(Outcome::from_abandoned(ms(1))));
 }
 
 #[test]
 fn an_error_that_only_reports_the_callers_deadline_is_not_held_against_the_endpoint() {
-    let exceeded = Outcome::of_response(200, Some(4));
-    assert_eq!(health::Outcome::of(exceeded), Some(health::Outcome::ServerError));
+    let exceeded = Outcome::from_response(200, Some(4));
+    assert_eq!(health::EndpointOutcome::of(exceeded), Some(health::EndpointOutcome::ServerError));
     let late = exceeded.past_callers_deadline(Duration::from_millis(1));
-    assert_eq!(health::Outcome::of(late), None);
+    assert_eq!(health::EndpointOutcome::of(late), None);
 }
 
 #[test]

@@ -14,14 +14,14 @@ use rialto_types::id::ClusterName;
 use rialto_types::quota::{PoolDemand, PoolShare, Quota, WHOLE};
 use rialto_types::snapshot::LimitEntry;
 
-use super::equal_part;
+use super::equal_share;
 use crate::limits;
 use crate::runtime::RateLimiter;
-use crate::traffic::Gateway;
+use crate::traffic::GatewayKey;
 
 /// One gateway's side of a pooled limit.
 #[derive(Debug)]
-pub(super) struct Pooled {
+pub(super) struct PooledLimit {
     limit: LimitEntry,
     limiter: Arc<RateLimiter>,
     sharers: u32,
@@ -33,7 +33,7 @@ pub(super) struct Pooled {
     expires: Instant,
 }
 
-impl Pooled {
+impl PooledLimit {
     /// Goes on from `before`, the same limit in the previous snapshot. A new limit is the gateway's
     /// alone for the few seconds that the leader needs to answer.
     pub(super) fn new(
@@ -50,7 +50,7 @@ impl Pooled {
             demand: BTreeMap::new(),
             default: WHOLE,
             keys: BTreeMap::new(),
-            expires: now + limits::QUOTA_SETTLES,
+            expires: now + limits::QUOTA_SETTLE_TIME,
         };
         let is_same_limiter = before.as_ref().is_some_and(|it| Arc::ptr_eq(&it.limiter, limiter));
         let pooled = match before {
@@ -73,7 +73,7 @@ impl Pooled {
         now < self.expires
     }
 
-    pub(super) fn take(&mut self, share: &PoolShare, now: Instant) {
+    pub(super) fn handle_share(&mut self, share: &PoolShare, now: Instant) {
         let bounded = |part: u32| part.clamp(1, WHOLE);
         let keys = share.keys.iter().map(|(key, part)| (*key, bounded(*part)));
         self.set(bounded(share.default), keys.collect(), now);
@@ -92,15 +92,15 @@ impl Pooled {
     pub(super) fn tick(
         &mut self,
         quota: &Quota,
-        passed: Duration,
+        elapsed: Duration,
         room: usize,
         now: Instant,
     ) -> PoolDemand {
-        let equal = equal_part(self.sharers).max(1);
+        let equal = equal_share(self.sharers).max(1);
         if !self.is_valid(now) {
             self.set(equal, BTreeMap::new(), now);
         }
-        self.measure(passed);
+        self.measure(elapsed);
         let parts = self.demand.iter().map(|(key, demand)| (*key, parts_of(*demand)));
         let mut keys: Vec<_> =
             parts.filter(|(_, part)| *part >= limits::QUOTA_DEMAND_MIN).collect();
@@ -114,20 +114,20 @@ impl Pooled {
 
     /// An exponential average over the time in which a bucket fills, so that a limit of 100 an hour
     /// remembers a caller for an hour.
-    fn measure(&mut self, passed: Duration) {
+    fn measure(&mut self, elapsed: Duration) {
         let LimitEntry { per, burst, amount, .. } = &self.limit;
         let fills = per.as_secs_f64() * f64::from(burst.get()) / f64::from(amount.get());
-        let over = fills.max(limits::QUOTA_AVERAGE_MIN.as_secs_f64()).max(passed.as_secs_f64());
-        let kept = 1.0 - passed.as_secs_f64() / over;
-        self.demand.values_mut().for_each(|demand| *demand *= kept);
-        for (key, asked_ns) in self.limiter.take_key_demands() {
+        let over = fills.max(limits::QUOTA_AVERAGE_MIN.as_secs_f64()).max(elapsed.as_secs_f64());
+        let decay = 1.0 - elapsed.as_secs_f64() / over;
+        self.demand.values_mut().for_each(|demand| *demand *= decay);
+        for (key, demand_ns) in self.limiter.take_key_demands() {
             // Demand beyond the limit changes no share, and would be remembered for too long.
             let demand = self.demand.entry(key).or_default();
-            *demand = (*demand + asked_ns as f64 / 1e9 / over).min(1.0);
+            *demand = (*demand + demand_ns as f64 / 1e9 / over).min(1.0);
         }
         let has_room = self.demand.len() <= limits::RATE_BUCKETS_MAX;
-        let least = if has_room { 1 } else { limits::QUOTA_DEMAND_MIN };
-        self.demand.retain(|_, demand| parts_of(*demand) >= least);
+        let min = if has_room { 1 } else { limits::QUOTA_DEMAND_MIN };
+        self.demand.retain(|_, demand| parts_of(*demand) >= min);
         while self.demand.len() > limits::RATE_BUCKETS_MAX {
             self.demand.pop_last();
         }
@@ -150,13 +150,13 @@ pub(super) struct Pools {
 
 impl Pools {
     /// The shares of the gateways that report. No pool has more than `sharers_max` gateways.
-    pub(super) fn divide<'a>(
+    pub(super) fn allocate<'a>(
         &mut self,
-        demands: impl Iterator<Item = (&'a Gateway, &'a [PoolDemand])>,
+        demands: impl Iterator<Item = (&'a GatewayKey, &'a [PoolDemand])>,
         sharers_max: u32,
         now: Instant,
-    ) -> BTreeMap<&'a Gateway, Vec<PoolShare>> {
-        let mut pools: BTreeMap<PoolId, Vec<(&Gateway, &PoolDemand)>> = BTreeMap::new();
+    ) -> BTreeMap<&'a GatewayKey, Vec<PoolShare>> {
+        let mut pools: BTreeMap<PoolId, Vec<(&GatewayKey, &PoolDemand)>> = BTreeMap::new();
         for (gateway, demands) in demands {
             for demand in demands {
                 let cluster = demand.scope.is_cluster().then(|| gateway.cluster.clone());
@@ -164,7 +164,7 @@ impl Pools {
             }
         }
         self.since.retain(|id, _| pools.contains_key(id));
-        let mut shares: BTreeMap<&Gateway, Vec<PoolShare>> = BTreeMap::new();
+        let mut shares: BTreeMap<&GatewayKey, Vec<PoolShare>> = BTreeMap::new();
         for (id, members) in pools {
             let since = *self.since.entry(id).or_insert(now);
             let demands: Vec<&PoolDemand> = members.iter().map(|(_, demand)| *demand).collect();
@@ -172,10 +172,10 @@ impl Pools {
             let sharers = sharers.min(sharers_max);
             // A gateway that does not report keeps an equal share: it is cut off, or of an earlier
             // release. In a new pool it has probably just not reported yet.
-            let is_new = now.saturating_duration_since(since) < limits::QUOTA_SILENCE;
+            let is_new = now.saturating_duration_since(since) < limits::QUOTA_REPORT_TIMEOUT;
             let reporting = u32::try_from(demands.len()).unwrap_or(u32::MAX);
             let missing = if is_new { 0 } else { sharers.saturating_sub(reporting) };
-            let equal = equal_part(sharers);
+            let equal = equal_share(sharers);
             let divided = divide_pool(&demands, WHOLE.saturating_sub(missing * equal), equal);
             for ((gateway, _), share) in members.iter().zip(divided) {
                 shares.entry(*gateway).or_default().push(share);

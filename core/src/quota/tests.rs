@@ -180,7 +180,7 @@ fn gateways_share_a_limit_that_may_judge_calls_by_routes() {
     );
     let clusters = |service: &str| -> Vec<String> {
         let service = parse(service);
-        clusters_of(&world.snapshot, &service).into_iter().map(ToString::to_string).collect()
+        enforcing_clusters(&world.snapshot, &service).into_iter().map(ToString::to_string).collect()
     };
     assert_eq!(clusters("b/reviews"), ["east", "vms", "west"]);
     assert_eq!(clusters("b/ratings"), ["other"]);

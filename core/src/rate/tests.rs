@@ -1,10 +1,10 @@
 use std::net::IpAddr;
 
-use rialto_types::snapshot::Entry;
+use rialto_types::snapshot::SnapshotEntry;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::authorize::{Caller, Headers, Operation};
+use crate::authorize::{CallerInfo, Headers, Operation};
 use crate::choose::HttpRequest;
 use crate::testing::world::{World, parse};
 
@@ -18,7 +18,7 @@ fn limited(gateways: &str, limits: Value) -> World {
     ));
     let limits = json!({ "policy": "limits", "says": limits });
     let entry = json!({ "service": "b/reviews", "limits": limits });
-    world.insert(Entry::Traffic(serde_json::from_value(entry).expect("an entry")));
+    world.insert(SnapshotEntry::Traffic(serde_json::from_value(entry).expect("an entry")));
     world
 }
 
@@ -36,14 +36,14 @@ fn ask(world: &World, caller: &str, path: &str, ms: u64) -> Option<u128> {
     let identity = (account != "?")
         .then(|| parse(&format!("spiffe://{cluster}.rialto/ns/{account}/sa/{account}")));
     let address: Option<IpAddr> = None;
-    let caller = Caller { identity, cluster: parse(cluster), address };
+    let caller = CallerInfo { identity, cluster: parse(cluster), address };
     let service = parse("b/reviews");
     let http = HttpRequest::new("GET", path, None, &[]);
     let operation = Operation { service: &service, backend: &service, http: Some(http) };
     let call = Call { caller: &caller, operation, headers: Some(&Key(account)) };
     let now = world.now + Duration::from_millis(ms);
-    let room = || Ok::<_, Exceeded>(());
-    let taken = take(world.view(), &call, now, room);
+    let room = || Ok::<_, RateLimited>(());
+    let taken = acquire(world.view(), &call, now, room);
     taken.err().map(|exceeded| exceeded.wait.as_millis())
 }
 
@@ -155,7 +155,7 @@ fn a_share_that_grows_gives_no_burst_and_forgives_what_the_small_one_cost() {
 
 /// Three endpoints, of which one fails its check, use so much of their CPU.
 fn use_cpu(world: &mut World, percent: u32) {
-    let usage = Usage { cpu_percent: Some(percent), memory_percent: Some(99) };
+    let usage = EndpointUsage { cpu_percent: Some(percent), memory_percent: Some(99) };
     world.table.usage.insert(parse("b/reviews"), usage);
 }
 
@@ -177,7 +177,7 @@ fn endpoints_that_are_busy_get_so_many_requests_each_until_a_minute_after() {
     };
     assert_eq!(served(&world, 0), 1_000, "nobody says how busy they are");
     assert_eq!(unmeasured(&world.snapshot, &world.table).count(), 1);
-    let memory = Usage { cpu_percent: None, memory_percent: Some(99) };
+    let memory = EndpointUsage { cpu_percent: None, memory_percent: Some(99) };
     world.table.usage.insert(parse("b/reviews"), memory);
     assert_eq!(unmeasured(&world.snapshot, &world.table).count(), 1, "the limit is of CPU");
     use_cpu(&mut world, 80);
@@ -202,13 +202,13 @@ fn endpoints_that_are_all_down_are_not_asked_to_say_how_busy_they_are() {
 fn limited_flow() -> impl Fn(bytes::Towards, usize, u64) -> bool {
     let limit = json!([{"requests": 10_000, "unit": "bytes", "per": "1s", "burst": 1}]);
     let (world, service) = (limited("g1@10.0.0.1:1", limit), parse("b/reviews"));
-    let caller = Caller { identity: None, cluster: parse("east"), address: None };
-    let flow = bytes::Datagrams::default();
+    let caller = CallerInfo { identity: None, cluster: parse("east"), address: None };
+    let flow = bytes::DatagramLimiter::default();
     move |towards, bytes, ms| {
         let operation = Operation { service: &service, backend: &service, http: None };
         let call = Call { caller: &caller, operation, headers: None };
         let now = world.now + Duration::from_millis(ms);
-        flow.pass(world.view(), &call, (bytes, towards), now)
+        flow.admit(world.view(), &call, (bytes, towards), now)
     }
 }
 

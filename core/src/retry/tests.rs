@@ -22,17 +22,17 @@ fn run(line: &str) -> String {
     let world = World::of(&format!(
         r#"treat b/s {{"retryBudget":{{"policy":"p","says":{{"burst":{burst}}}}}}}"#
     ));
-    let common = budget::Common::of_one_in(1);
+    let common = budget::DefaultRetryBudget::per_worker(1);
     let route: Option<HttpRetry> =
         option("retry=").map(|json| serde_json::from_str(json).expect("a retry"));
     let kind = match words[0] {
-        "flow" => Kind::Flow,
-        "mirror" => Kind::Mirror,
-        "inbound" => Kind::Inbound,
-        method => Kind::Request {
+        "flow" => RetryKind::Flow,
+        "mirror" => RetryKind::Mirror,
+        "inbound" => RetryKind::Inbound,
+        method => RetryKind::Request {
             is_idempotent: method == "GET",
             route: route.as_ref(),
-            budget: common.of(world.view(), &parse("b/s")),
+            budget: common.for_service(world.view(), &parse("b/s")),
         },
     };
     let mut retries = Retries::new(kind, 7);
@@ -57,25 +57,27 @@ fn handle(retries: &mut Retries<'_>, event: &str, can_replay: bool, now: &mut In
     let (target, cluster) = match target.split_once('/') {
         Some((cluster, gateway)) => {
             let peer = PeerId { cluster: parse(cluster), gateway: parse(gateway) };
-            (Tried::Gateway(peer), parse(cluster))
+            (TriedTarget::Gateway(peer), parse(cluster))
         }
-        None => (Tried::Endpoint(parse(target)), parse("east")),
+        None => (TriedTarget::Endpoint(parse(target)), parse("east")),
     };
     let mut codes = (1..=12).map(RefusalCode::from_number);
     let failure = match (failure, codes.find(|code| code.label() == failure)) {
-        (_, Some(code)) => Failure::Refused(code),
-        ("not_connected", _) => Failure::NotConnected,
-        ("silent", _) => Failure::NotAccepted,
-        ("reset", _) => Failure::Reset,
-        ("timed_out", _) => Failure::TimedOut,
-        ("gone", _) => Failure::TargetGone { has_answered: false },
-        ("gone_after_answers", _) => Failure::TargetGone { has_answered: true },
-        (status, _) if retries.retries_status(parse(status), *now) => Failure::Status,
+        (_, Some(code)) => AttemptFailure::Refused(code),
+        ("not_connected", _) => AttemptFailure::NotConnected,
+        ("silent", _) => AttemptFailure::NotAccepted,
+        ("reset", _) => AttemptFailure::Reset,
+        ("timed_out", _) => AttemptFailure::TimedOut,
+        ("gone", _) => AttemptFailure::TargetGone { has_responded: false },
+        ("gone_after_answers", _) => AttemptFailure::TargetGone { has_responded: true },
+        (status, _) if retries.retries_status(parse(status), *now) => AttemptFailure::Status,
         _ => return "the caller gets this response".into(),
     };
-    match retries.handle_failure(Attempt { target, cluster: &cluster, failure, can_replay }, *now) {
-        Decision::GiveUp(obstacle) => format!("give up, {obstacle}"),
-        Decision::Retry { backoff } => {
+    match retries
+        .handle_failure(FailedAttempt { target, cluster: &cluster, failure, can_replay }, *now)
+    {
+        RetryDecision::GiveUp(obstacle) => format!("give up, {obstacle}"),
+        RetryDecision::Retry { backoff } => {
             *now += backoff;
             let fast = if retries.fails_fast() { ", waiting for nobody" } else { "" };
             format!("retry after {} ms {}{fast}", backoff.as_millis(), without(retries))
@@ -84,10 +86,10 @@ fn handle(retries: &mut Retries<'_>, event: &str, can_replay: bool, now: &mut In
 }
 
 fn without(retries: &Retries<'_>) -> String {
-    let name = |tried: &Tried| match tried {
-        Tried::Endpoint(address) => address.to_string(),
-        Tried::Gateway(peer) => peer.to_string(),
-        Tried::Cluster(cluster) => format!("cluster {cluster}"),
+    let name = |tried: &TriedTarget| match tried {
+        TriedTarget::Endpoint(address) => address.to_string(),
+        TriedTarget::Gateway(peer) => peer.to_string(),
+        TriedTarget::Cluster(cluster) => format!("cluster {cluster}"),
     };
     format!("without [{}]", retries.excluded().iter().map(name).collect::<Vec<_>>().join(", "))
 }

@@ -5,20 +5,21 @@
 
 use std::time::Duration;
 
-use rialto_types::rollout::{Guard, Plan, Quantile};
-use rialto_types::traffic::Counts;
+use rialto_types::rollout::{Guard, Quantile, RolloutPlan};
+use rialto_types::traffic::TrafficCounts;
 
-use super::Seen;
+use super::CanaryMetrics;
 use crate::limits;
 
 /// The reason to roll back, if a guard is broken.
-pub(super) fn broken(plan: &Plan, seen: &Seen) -> Option<String> {
-    seen.rates.as_ref()?;
-    let recent = Some(&seen.recent).filter(|recent| recent.requests >= plan.requests);
-    let samples = || std::iter::once(&seen.canary).chain(recent);
+pub(super) fn violation(plan: &RolloutPlan, metrics: &CanaryMetrics) -> Option<String> {
+    metrics.rates.as_ref()?;
+    let recent = Some(&metrics.recent).filter(|recent| recent.requests >= plan.requests);
+    let samples = || std::iter::once(&metrics.canary).chain(recent);
     plan.guards.iter().find_map(|guard| {
         samples().find_map(|canary| {
-            let sample = Sample { canary, baseline: &seen.baseline, least: plan.requests };
+            let sample =
+                CanarySample { canary, baseline: &metrics.baseline, min_requests: plan.requests };
             let what = match *guard {
                 Guard::Errors { below_ppm } => sample.too_many_failures(below_ppm),
                 Guard::Latency { quantile, below } => sample.too_slow(quantile, below),
@@ -29,22 +30,27 @@ pub(super) fn broken(plan: &Plan, seen: &Seen) -> Option<String> {
 }
 
 /// Why the guards cannot say yet that the backend is healthy.
-pub(super) fn undecided(plan: &Plan, seen: &Seen) -> Option<String> {
-    let sample = Sample { canary: &seen.canary, baseline: &seen.baseline, least: plan.requests };
-    let (count, least) = (seen.canary.requests, plan.requests);
-    let waiting = sample.unanswered(limits::TRAFFIC_STEP);
-    if count < least {
+pub(super) fn undecided(plan: &RolloutPlan, metrics: &CanaryMetrics) -> Option<String> {
+    let sample = CanarySample {
+        canary: &metrics.canary,
+        baseline: &metrics.baseline,
+        min_requests: plan.requests,
+    };
+    let (count, min_requests) = (metrics.canary.requests, plan.requests);
+    let waiting = sample.pending(limits::TRAFFIC_STEP);
+    if count < min_requests {
         let waiting =
             if waiting > 0 { format!("; {waiting} have no response yet") } else { "".into() };
-        return Some(format!("too few requests to judge: {count} of {least}{waiting}"));
+        return Some(format!("too few requests to judge: {count} of {min_requests}{waiting}"));
     }
     plan.guards.iter().find_map(|guard| match *guard {
         Guard::Errors { below_ppm } => {
-            let failed = seen.canary.errors + sample.refused() + sample.client_errors() + waiting;
-            let could_break = sample.reaches(failed, count + waiting, below_ppm);
+            let failed =
+                metrics.canary.errors + sample.refused() + sample.client_errors() + waiting;
+            let could_break = sample.reaches_threshold(failed, count + waiting, below_ppm);
             could_break.then(|| format!("{waiting} requests have no response yet"))
         }
-        Guard::Latency { .. } => seen
+        Guard::Latency { .. } => metrics
             .canary
             .latency
             .is_empty()
@@ -53,16 +59,16 @@ pub(super) fn undecided(plan: &Plan, seen: &Seen) -> Option<String> {
 }
 
 /// Requests of the new backend, and those of the others to compare with.
-struct Sample<'a> {
-    canary: &'a Counts,
-    baseline: &'a Counts,
+struct CanarySample<'a> {
+    canary: &'a TrafficCounts,
+    baseline: &'a TrafficCounts,
     /// The requests that a step needs.
-    least: u64,
+    min_requests: u64,
 }
 
-impl Sample<'_> {
+impl CanarySample<'_> {
     fn too_many_failures(&self, below_ppm: u32) -> Option<String> {
-        let hanging = self.unanswered(limits::ROLLOUT_UNANSWERED_FAILS);
+        let hanging = self.pending(limits::ROLLOUT_RESPONSE_TIMEOUT);
         let causes = [
             (self.refused(), "refused or abandoned"),
             (self.client_errors(), "with more 4xx responses than other backends give"),
@@ -70,7 +76,7 @@ impl Sample<'_> {
         ];
         let failed = causes.iter().fold(self.canary.errors, |sum, (n, _)| sum.saturating_add(*n));
         let requests = self.canary.requests.saturating_add(hanging);
-        if !self.reaches(failed, requests, below_ppm) {
+        if !self.reaches_threshold(failed, requests, below_ppm) {
             return None;
         }
         let causes = causes.iter().filter(|(count, _)| *count > 0);
@@ -82,8 +88,8 @@ impl Sample<'_> {
 
     /// Failures count before there are enough requests if all that are missing could succeed and
     /// the guard would still be broken.
-    fn reaches(&self, failed: u64, requests: u64, below_ppm: u32) -> bool {
-        let limit = u128::from(below_ppm) * u128::from(requests.max(self.least));
+    fn reaches_threshold(&self, failed: u64, requests: u64, below_ppm: u32) -> bool {
+        let limit = u128::from(below_ppm) * u128::from(requests.max(self.min_requests));
         failed > 0 && u128::from(failed) * 1_000_000 >= limit
     }
 
@@ -92,7 +98,8 @@ impl Sample<'_> {
         let mut latency = self.canary.latency.clone();
         latency.merge(&self.canary.unanswered);
         let requests = self.canary.requests.saturating_add(self.canary.unanswered.count());
-        let found = latency.quantile_ms(quantile.share()).filter(|_| requests >= self.least)?;
+        let found =
+            latency.quantile_ms(quantile.share()).filter(|_| requests >= self.min_requests)?;
         let name = quantile.as_str();
         (found >= below.as_secs_f64() * 1_000.0)
             .then(|| format!("{name} is {found:.0} ms over {requests} requests"))
@@ -103,26 +110,30 @@ impl Sample<'_> {
         if self.baseline.refused == 0 {
             return self.canary.refused;
         }
-        let share = |counts: &Counts| Share { count: counts.refused, of: counts.requests };
+        let share =
+            |counts: &TrafficCounts| Proportion { count: counts.refused, total: counts.requests };
         share(self.canary).excess_over(share(self.baseline))
     }
 
     fn client_errors(&self) -> u64 {
-        let share = |counts: &Counts| Share { count: counts.client_errors, of: counts.requests };
+        let share = |counts: &TrafficCounts| Proportion {
+            count: counts.client_errors,
+            total: counts.requests,
+        };
         if self.baseline.requests > 0 {
             return share(self.canary).excess_over(share(self.baseline));
         }
         let of = self.canary.requests;
         let count = (of as f64 * limits::ROLLOUT_CLIENT_ERRORS_ASSUMED) as u64;
-        share(self.canary).excess_over(Share { count, of })
+        share(self.canary).excess_over(Proportion { count, total: of })
     }
 
     /// Requests that have waited at least so long, beyond those that the other backends let wait.
-    fn unanswered(&self, waited: Duration) -> u64 {
+    fn pending(&self, waited: Duration) -> u64 {
         let waiting = self.canary.unanswered.count_from(waited);
-        let share = |counts: &Counts| Share {
+        let share = |counts: &TrafficCounts| Proportion {
             count: counts.latency.count_from(waited) + counts.unanswered.count_from(waited),
-            of: counts.requests + counts.unanswered.count_from(waited),
+            total: counts.requests + counts.unanswered.count_from(waited),
         };
         if share(self.baseline).count == 0 {
             return waiting;
@@ -133,19 +144,19 @@ impl Sample<'_> {
 
 /// So many of so many requests.
 #[derive(Debug, Clone, Copy)]
-struct Share {
+struct Proportion {
     count: u64,
-    of: u64,
+    total: u64,
 }
 
-impl Share {
+impl Proportion {
     /// How many more there are than the baseline's share explains; 0 if chance may explain them
     /// (a z-test of two proportions).
     fn excess_over(self, baseline: Self) -> u64 {
-        if self.of == 0 || baseline.of == 0 {
+        if self.total == 0 || baseline.total == 0 {
             return 0;
         }
-        let (own, others) = (self.of as f64, baseline.of as f64);
+        let (own, others) = (self.total as f64, baseline.total as f64);
         let difference = self.count as f64 / own - baseline.count as f64 / others;
         let pooled = (self.count as f64 + baseline.count as f64) / (own + others);
         let variance = pooled * (1.0 - pooled) * (1.0 / own + 1.0 / others);

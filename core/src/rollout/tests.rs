@@ -1,12 +1,14 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
-use rialto_types::traffic::{Counts, Entry, Histogram, Key, Rates, Report};
+use rialto_types::traffic::{
+    Histogram, Rates, TrafficCounts, TrafficKey, TrafficRecord, TrafficReport,
+};
 
 use super::*;
-use crate::testing::session::Session;
+use crate::testing::session::StateFixture;
 use crate::testing::transcript;
-use crate::traffic::{Gateway, Rings, Sources, Window};
+use crate::traffic::{GatewayKey, MetricsStore, MetricsWindow, WindowSources};
 
 #[test]
 fn transcripts() {
@@ -19,8 +21,8 @@ fn transcripts() {
 /// A session with a leader that looks when it is told to, at figures that are made up.
 #[derive(Default)]
 struct Leader {
-    session: Session,
-    seen: Seen,
+    session: StateFixture,
+    seen: CanaryMetrics,
 }
 
 impl Leader {
@@ -31,17 +33,21 @@ impl Leader {
         match words[..] {
             ["look", service] => self.look(&service.parse().expect("a service")),
             ["seen", "nothing"] => {
-                self.seen = Seen::default();
+                self.seen = CanaryMetrics::default();
                 String::new()
             }
             ["seen", requests, errors, p99] => {
                 let number = |word: &str| word.parse().expect("a number");
                 let (requests, errors) = (number(requests), number(errors));
-                let mut canary = Counts { requests, errors, ..Counts::default() };
+                let mut canary = TrafficCounts { requests, errors, ..TrafficCounts::default() };
                 if let Ok(ms) = p99.parse() {
                     (0..requests).for_each(|_| canary.latency.add(Duration::from_millis(ms)));
                 }
-                self.seen = Seen { rates: Some(Rates::default()), canary, ..Seen::default() };
+                self.seen = CanaryMetrics {
+                    rates: Some(Rates::default()),
+                    canary,
+                    ..CanaryMetrics::default()
+                };
                 String::new()
             }
             ["canary", ..] => {
@@ -54,7 +60,7 @@ impl Leader {
                 String::new()
             }
             ["silent", gateway] => {
-                self.seen.silent = Some(format!("gateway {gateway} has not reported its traffic"));
+                self.seen.missing = Some(format!("gateway {gateway} has not reported its traffic"));
                 String::new()
             }
             _ => self.session.run(line),
@@ -64,14 +70,15 @@ impl Leader {
     fn look(&mut self, service: &ServiceName) -> String {
         let state = &self.session.state;
         let Some(rollout) = state.rollout(service) else { return "no rollout".into() };
-        if !rollout.phase.is_open() {
-            let shown = shown(state, service, rollout, &Seen::default(), self.session.now);
+        if !rollout.phase.is_active() {
+            let shown =
+                status(state, service, rollout, &CanaryMetrics::default(), self.session.now);
             return format!("{:?}: {}", shown.phase, shown.why);
         }
         let began = rollout.began;
-        match next(rollout, state.changed_by_hand(service), &self.seen, self.session.now) {
-            Next::Wait(why) => format!("waits: {why}"),
-            Next::Order(order) => {
+        match next(rollout, state.manual_change(service), &self.seen, self.session.now) {
+            NextAction::Wait(why) => format!("waits: {why}"),
+            NextAction::Propose(order) => {
                 let action =
                     crate::state::Action::SteerRollout { parent: service.clone(), began, order };
                 self.session.run(&format!("as rollout:{service}"));
@@ -90,8 +97,9 @@ fn some_time() -> Instant {
 }
 
 /// `REQUESTS [errors=N] [refused=N] [4xx=N] [took:TIME=N] [waiting:TIME=N]`; the others took 10 ms.
-fn counts(words: &[&str]) -> Counts {
-    let mut counts = Counts { requests: words[0].parse().expect("a number"), ..Counts::default() };
+fn counts(words: &[&str]) -> TrafficCounts {
+    let mut counts =
+        TrafficCounts { requests: words[0].parse().expect("a number"), ..TrafficCounts::default() };
     let add = |histogram: &mut Histogram, time: &str, count: u64| {
         (0..count).for_each(|_| histogram.add(duration::parse(time).expect("a time")));
     };
@@ -113,30 +121,37 @@ fn counts(words: &[&str]) -> Counts {
 
 /// A rollout of `books/reviews` to `reviews-v3`, and a gateway that reports every two seconds.
 struct Observed {
-    session: Session,
+    session: StateFixture,
     start: Instant,
-    rings: Rings,
+    rings: MetricsStore,
     seconds: u64,
-    watch: Watch,
+    watch: RolloutMonitor,
     expected: Vec<&'static str>,
 }
 
 impl Observed {
     fn new(plan: &str) -> Self {
-        let mut session = Session::default();
+        let mut session = StateFixture::default();
         session.run("bootstrap 1 demo");
         session.run("put Cluster east {}");
         session.run("report east 1.1 service books/reviews http:80 exported");
         session.run(&format!("rollout books/reviews reviews-v3 {plan}"));
         let start = some_time();
-        let rings = Rings::new(start);
-        Self { session, start, rings, seconds: 0, watch: Watch::default(), expected: vec!["gw"] }
+        let rings = MetricsStore::new(start);
+        Self {
+            session,
+            start,
+            rings,
+            seconds: 0,
+            watch: RolloutMonitor::default(),
+            expected: vec!["gw"],
+        }
     }
 
     /// Each interval has these counts, by backend. Gives what is seen at the end.
-    fn pass(&mut self, seconds: u64, backends: &[(&str, &str)]) -> Seen {
-        let entry = |(backend, words): &(&str, &str)| Entry {
-            key: Key {
+    fn pass(&mut self, seconds: u64, backends: &[(&str, &str)]) -> CanaryMetrics {
+        let entry = |(backend, words): &(&str, &str)| TrafficRecord {
+            key: TrafficKey {
                 service: service(),
                 backend: Some(format!("books/{backend}").parse().expect("a service")),
                 cluster: Some("west".parse().expect("a name")),
@@ -144,22 +159,30 @@ impl Observed {
             },
             counts: counts(&words.split(' ').collect::<Vec<_>>()),
         };
-        let gateway = |id: &str| Gateway {
+        let gateway = |id: &str| GatewayKey {
             cluster: "east".parse().expect("a name"),
             id: id.parse().expect("a name"),
         };
-        let mut seen = Seen::default();
+        let mut seen = CanaryMetrics::default();
         for _ in 0..seconds / 2 {
             self.seconds += 2;
             self.session.run("wait 2s");
             let entries = backends.iter().map(entry).collect();
             let end_ms = self.seconds * 1_000;
-            let report = Report { epoch: 1, end_ms, span_ms: 2_000, entries, ..Report::default() };
+            let report = TrafficReport {
+                epoch: 1,
+                end_ms,
+                span_ms: 2_000,
+                entries,
+                ..TrafficReport::default()
+            };
             let now = self.start + Duration::from_secs(self.seconds);
             self.rings.push(gateway("gw"), report, now).expect("in order");
-            let expected: BTreeSet<Gateway> = self.expected.iter().map(|id| gateway(id)).collect();
-            let sources = Sources { rings: &[&self.rings], expected, silent: Vec::new() };
-            let window = Window::merge(&sources, now);
+            let expected: BTreeSet<GatewayKey> =
+                self.expected.iter().map(|id| gateway(id)).collect();
+            let sources =
+                WindowSources { rings: &[&self.rings], expected, unreachable: Vec::new() };
+            let window = MetricsWindow::merge(&sources, now);
             let rollout = self.session.state.rollout(&service()).expect("it began");
             // Asking twice counts nothing twice.
             self.watch.observe(&service(), rollout, &window, self.session.now);
@@ -168,7 +191,7 @@ impl Observed {
         seen
     }
 
-    fn next(&self, seen: &Seen) -> Next {
+    fn next(&self, seen: &CanaryMetrics) -> NextAction {
         let rollout = self.session.state.rollout(&service()).expect("it began");
         next(rollout, None, seen, self.session.now)
     }
@@ -178,7 +201,7 @@ fn service() -> ServiceName {
     "books/reviews".parse().expect("a service")
 }
 
-fn requests(seen: &Seen) -> Option<u64> {
+fn requests(seen: &CanaryMetrics) -> Option<u64> {
     seen.rates.as_ref().map(|rates| rates.requests)
 }
 
@@ -192,13 +215,13 @@ fn only_requests_to_the_new_backend_since_the_step_began_count() {
     assert_eq!(requests(&observed.pass(10, &both[..1])), Some(100));
 
     let began = observed.session.state.rollout(&service()).expect("it began").began;
-    let order = Order::Step(2);
+    let order = RolloutTransition::Step(2);
     observed.session.apply(crate::state::Action::SteerRollout { parent: service(), began, order });
     let seen = observed.pass(6, &both);
     assert_eq!((requests(&seen), seen.baseline.requests), (Some(10), 200));
 
     observed.expected.push("gw-2");
-    let silent = observed.pass(2, &both).silent.expect("gw-2 says nothing");
+    let silent = observed.pass(2, &both).missing.expect("gw-2 says nothing");
     assert_eq!(silent, "gateway gw-2 of east has not reported its traffic");
 }
 
@@ -207,11 +230,11 @@ fn a_step_with_little_traffic_counts_beyond_five_minutes() {
     let mut observed = Observed::new("1,100 5m errors<1% p99<200ms");
     let mut seen = observed.pass(4, &[]);
     for _ in 0..100 {
-        assert!(matches!(observed.next(&seen), Next::Wait(_)));
+        assert!(matches!(observed.next(&seen), NextAction::Wait(_)));
         observed.pass(6, &[]);
         seen = observed.pass(2, &[("reviews-v3", "1")]);
     }
-    assert_eq!(observed.next(&seen), Next::Order(Order::Step(2)));
+    assert_eq!(observed.next(&seen), NextAction::Propose(RolloutTransition::Step(2)));
 }
 
 #[test]
@@ -221,7 +244,7 @@ fn a_long_step_does_not_dilute_a_new_failure() {
     observed.pass(300, &[("reviews-v3", "10")]);
     let seen = observed.pass(10, &[("reviews-v3", "10 errors=10")]);
     let why = "50 of 1500 requests failed, against `errors<1%`".into();
-    assert_eq!(observed.next(&seen), Next::Order(Order::GoBack { why }));
+    assert_eq!(observed.next(&seen), NextAction::Propose(RolloutTransition::GoBack { why }));
 }
 
 #[test]

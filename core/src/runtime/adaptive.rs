@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 use rialto_types::traffic::Histogram;
 
 #[derive(Debug, Clone, Default)]
-pub(crate) struct AdaptiveLimit(Arc<Counts>);
+pub(crate) struct AdaptiveLimit(Arc<AdaptiveState>);
 
 #[derive(Debug, Default)]
-struct Counts {
+struct AdaptiveState {
     /// Requests whose response has not begun.
     waiting: AtomicU32,
     /// How many of them are allowed; zero until something was measured.
@@ -24,22 +24,22 @@ struct Counts {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct SampleWindow {
     pub(crate) began: Option<Instant>,
-    pub(crate) answers: u32,
-    pub(crate) waited: Duration,
+    pub(crate) samples: u32,
+    pub(crate) total_latency: Duration,
     pub(crate) latencies: Histogram,
     /// The most requests that waited at once.
     pub(crate) peak: u32,
     /// When the limit was last lowered. Requests from before do not count.
-    pub(crate) lowered: Option<Instant>,
+    pub(crate) lowered_at: Option<Instant>,
     /// The latency of the service while no request queues at its endpoints.
-    pub(crate) usual: Duration,
+    pub(crate) baseline: Duration,
     /// During a probe with a lower limit: the latency before the probe.
-    pub(crate) trying: Option<Duration>,
-    pub(crate) tried: Option<Instant>,
+    pub(crate) pre_probe_latency: Option<Duration>,
+    pub(crate) probed_at: Option<Instant>,
     /// The windows in a row in which requests were refused.
-    pub(crate) refusing: u32,
+    pub(crate) rejecting_windows: u32,
     /// The latency of the fastest tenth of the responses while no request queues.
-    pub(crate) usual_fast: Duration,
+    pub(crate) baseline_p10: Duration,
     /// Set while the average latency is high although the fastest responses are as fast as usual.
     pub(crate) slowdown: Option<Slowdown>,
     /// Until then such a slowdown counts as overload, because its requests were piling up.
@@ -55,20 +55,20 @@ pub(crate) struct Slowdown {
 
 /// A request that counts as waiting for its response until this is dropped.
 #[derive(Debug)]
-pub(crate) struct AwaitedResponse {
+pub(crate) struct OutstandingRequest {
     limit: AdaptiveLimit,
     pub(crate) since: Instant,
 }
 
 impl AdaptiveLimit {
     /// Counts a request in, unless `max` are waiting.
-    pub(crate) fn acquire(&self, max: u32, now: Instant) -> Option<AwaitedResponse> {
-        let take = |held: u32| (held < max).then(|| held + 1);
+    pub(crate) fn acquire(&self, max: u32, now: Instant) -> Option<OutstandingRequest> {
+        let take = |count: u32| (count < max).then(|| count + 1);
         let taken = self.0.waiting.fetch_update(Relaxed, Relaxed, take);
         if taken.is_err() {
             self.0.refused.fetch_add(1, Relaxed);
         }
-        taken.is_ok().then(|| AwaitedResponse { limit: self.clone(), since: now })
+        taken.is_ok().then(|| OutstandingRequest { limit: self.clone(), since: now })
     }
 
     pub(crate) fn waiting(&self) -> u32 {
@@ -96,13 +96,13 @@ impl AdaptiveLimit {
     }
 }
 
-impl AwaitedResponse {
+impl OutstandingRequest {
     pub(crate) fn limit(&self) -> &AdaptiveLimit {
         &self.limit
     }
 }
 
-impl Drop for AwaitedResponse {
+impl Drop for OutstandingRequest {
     fn drop(&mut self) {
         self.limit.0.waiting.fetch_sub(1, Relaxed);
     }

@@ -12,7 +12,7 @@ pub(crate) struct ConcurrencyLimit(Arc<AtomicU32>);
 
 /// One call in flight, counted until this is dropped.
 #[derive(Debug)]
-pub(crate) struct Slot {
+pub(crate) struct ConcurrencySlot {
     limit: ConcurrencyLimit,
     /// Woken when the slot is free again.
     queue: Option<WaitQueue>,
@@ -20,13 +20,13 @@ pub(crate) struct Slot {
 
 impl ConcurrencyLimit {
     /// Takes a slot, unless `max` are taken.
-    pub(crate) fn acquire(&self, max: u32, queue: Option<&WaitQueue>) -> Option<Slot> {
+    pub(crate) fn acquire(&self, max: u32, queue: Option<&WaitQueue>) -> Option<ConcurrencySlot> {
         self.0.fetch_update(SeqCst, SeqCst, |taken| (taken < max).then(|| taken + 1)).ok()?;
-        Some(Slot { limit: self.clone(), queue: queue.cloned() })
+        Some(ConcurrencySlot { limit: self.clone(), queue: queue.cloned() })
     }
 }
 
-impl Drop for Slot {
+impl Drop for ConcurrencySlot {
     fn drop(&mut self) {
         self.limit.0.fetch_sub(1, SeqCst);
         self.queue.iter().for_each(WaitQueue::wake_first);
@@ -35,23 +35,23 @@ impl Drop for Slot {
 
 /// Requests that wait for a slot: by priority, and then in order of arrival.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct WaitQueue(Arc<Queue>);
+pub(crate) struct WaitQueue(Arc<WaitQueueInner>);
 
 #[derive(Debug, Default)]
-struct Queue {
+struct WaitQueueInner {
     /// The priority of the first request, or 0 if none waits. An empty queue costs no lock.
     first: AtomicU32,
     #[expect(clippy::disallowed_types, reason = "all workers of a gateway share one queue")]
-    waiters: std::sync::Mutex<Waiters>,
+    waiters: std::sync::Mutex<QueuedWakers>,
 }
 
 #[derive(Debug, Default)]
-struct Waiters {
+struct QueuedWakers {
     arrivals: u64,
-    by_position: BTreeMap<Position, Waker>,
+    by_position: BTreeMap<QueuePosition, Waker>,
 }
 
-type Position = (Reverse<u32>, u64);
+type QueuePosition = (Reverse<u32>, u64);
 
 impl WaitQueue {
     /// Whether a request of at least this priority waits. Priorities begin at 1.
@@ -72,7 +72,7 @@ impl WaitQueue {
         Some(QueueTicket { queue: self.clone(), position })
     }
 
-    fn change<T>(&self, change: impl FnOnce(&mut Waiters) -> T) -> T {
+    fn change<T>(&self, change: impl FnOnce(&mut QueuedWakers) -> T) -> T {
         let mut waiters = self.0.waiters.lock().unwrap_or_else(PoisonError::into_inner);
         let changed = change(&mut waiters);
         let first = waiters.by_position.keys().next();
@@ -93,7 +93,7 @@ impl WaitQueue {
 #[derive(Debug)]
 pub(crate) struct QueueTicket {
     queue: WaitQueue,
-    position: Position,
+    position: QueuePosition,
 }
 
 impl QueueTicket {

@@ -8,10 +8,10 @@ use crate::limits;
 
 /// The endpoints to which a service's calls went lately. Takes no memory until one is counted.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct EndpointStats(Arc<OnceLock<Table>>);
+pub(crate) struct EndpointStats(Arc<OnceLock<LoadTable>>);
 
 #[derive(Debug)]
-struct Table {
+struct LoadTable {
     began: Instant,
     loads: Box<[EndpointLoad]>,
 }
@@ -42,12 +42,12 @@ pub(crate) struct CountedCall {
 impl EndpointStats {
     /// What is counted under a key; `None` if nothing is.
     pub(crate) fn load(&self, key: u64) -> Option<&EndpointLoad> {
-        self.0.get()?.near(key).map(|(_, load)| load).find(|load| load.has(key))
+        self.0.get()?.probe(key).map(|(_, load)| load).find(|load| load.has(key))
     }
 
     /// Counts a call under a key.
     pub(crate) fn count(&self, key: u64, now: Instant) -> CountedCall {
-        let table = self.0.get_or_init(|| Table {
+        let table = self.0.get_or_init(|| LoadTable {
             began: now,
             loads: (0..limits::ENDPOINT_LOADS_MAX).map(|_| EndpointLoad::default()).collect(),
         });
@@ -71,31 +71,32 @@ impl EndpointStats {
     }
 }
 
-impl Table {
+impl LoadTable {
     fn time(&self, now: Instant) -> u64 {
         let time = now.saturating_duration_since(self.began).as_nanos();
         u64::try_from(time).unwrap_or(u64::MAX)
     }
 
-    fn near(&self, key: u64) -> impl Iterator<Item = (usize, &EndpointLoad)> {
+    fn probe(&self, key: u64) -> impl Iterator<Item = (usize, &EndpointLoad)> {
         let count = self.loads.len();
         let first = usize::try_from(key % count as u64).unwrap_or(0);
-        let near = (0..limits::ENDPOINT_LOAD_PROBES_MAX).map(move |step| (first + step) % count);
-        near.map(|index| (index, &self.loads[index]))
+        let indexes = (0..limits::ENDPOINT_LOAD_PROBES_MAX).map(move |step| (first + step) % count);
+        indexes.map(|index| (index, &self.loads[index]))
     }
 
     /// The key's own entry, or an unused one. If all nearby ones are in use, the first is shared.
     fn find(&self, key: u64, now: Instant) -> usize {
-        if let Some((own, _)) = self.near(key).find(|(_, load)| load.has(key)) {
+        if let Some((own, _)) = self.probe(key).find(|(_, load)| load.has(key)) {
             return own;
         }
-        let kept = u64::try_from(limits::ENDPOINT_LOAD_KEPT.as_nanos()).unwrap_or(u64::MAX);
+        let retention_ns = u64::try_from(limits::ENDPOINT_LOAD_KEPT.as_nanos()).unwrap_or(u64::MAX);
         let is_free = |load: &EndpointLoad| {
-            let is_old = || load.used_at.load(Relaxed).saturating_add(kept) < self.time(now);
+            let is_old =
+                || load.used_at.load(Relaxed).saturating_add(retention_ns) < self.time(now);
             load.in_flight() == 0 && (load.has(0) || is_old())
         };
-        let Some((index, free)) = self.near(key).find(|(_, load)| is_free(load)) else {
-            return self.near(key).next().map_or(0, |(first, _)| first);
+        let Some((index, free)) = self.probe(key).find(|(_, load)| is_free(load)) else {
+            return self.probe(key).next().map_or(0, |(first, _)| first);
         };
         free.key.store(key, Relaxed);
         free.total.store(0, Relaxed);

@@ -8,7 +8,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use rialto_types::local::Endpoint;
+use rialto_types::local::LocalEndpoint;
 use rialto_types::service::Transport;
 
 use crate::limits;
@@ -29,8 +29,8 @@ impl Default for RecentFailures {
 impl RecentFailures {
     pub fn record(&self, flow: u128, endpoint: SocketAddr) {
         let (cell, tag) = self.cell(flow);
-        let held = cell.load(Relaxed);
-        let earlier = if held >> FLOW_SHIFT == tag { (held << 16) & ENDPOINTS } else { 0 };
+        let bits = cell.load(Relaxed);
+        let earlier = if bits >> FLOW_SHIFT == tag { (bits << 16) & ENDPOINTS } else { 0 };
         cell.store(tag << FLOW_SHIFT | earlier | fingerprint(endpoint), Relaxed);
     }
 
@@ -38,15 +38,15 @@ impl RecentFailures {
     pub fn of<'a>(
         &self,
         flow: u128,
-        endpoints: impl FnOnce() -> &'a [Endpoint],
+        endpoints: impl FnOnce() -> &'a [LocalEndpoint],
         port: u16,
     ) -> Vec<SocketAddr> {
         let (cell, tag) = self.cell(flow);
-        let held = cell.load(Relaxed);
-        if held >> FLOW_SHIFT != tag {
+        let bits = cell.load(Relaxed);
+        if bits >> FLOW_SHIFT != tag {
             return Vec::new();
         }
-        let failed = [held & 0xffff, (held >> 16) & 0xffff, (held >> 32) & 0xffff];
+        let failed = [bits & 0xffff, (bits >> 16) & 0xffff, (bits >> 32) & 0xffff];
         let addresses = endpoints().iter().filter_map(|it| it.target(Transport::Tcp, port));
         addresses.filter(|address| failed.contains(&fingerprint(*address))).collect()
     }

@@ -55,8 +55,8 @@ impl RateLimiter {
 
     /// Whether the endpoints are busy, or were found so within that time.
     pub(crate) fn were_busy(&self, are_busy: bool, within: Duration, now: Instant) -> bool {
-        let passed = now.saturating_duration_since(*self.began.get_or_init(|| now));
-        let now_ms = u64::try_from(passed.as_millis()).unwrap_or(u64::MAX).saturating_add(1);
+        let elapsed = now.saturating_duration_since(*self.began.get_or_init(|| now));
+        let now_ms = u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX).saturating_add(1);
         if are_busy {
             self.busy_ms.store(now_ms, Relaxed);
             return true;
@@ -160,15 +160,15 @@ impl Buckets {
     fn find(&self, key: u64, now_ns: u64) -> &BucketCell {
         let count = self.cells.len();
         let first = usize::try_from(key % count as u64).unwrap_or(0);
-        let near = || (0..limits::RATE_PROBES_MAX).map(|step| &self.cells[(first + step) % count]);
-        if let Some(own) = near().find(|cell| cell.key.load(Relaxed) == key) {
+        let probe = || (0..limits::RATE_PROBES_MAX).map(|step| &self.cells[(first + step) % count]);
+        if let Some(own) = probe().find(|cell| cell.key.load(Relaxed) == key) {
             return own;
         }
         let is_full = |cell: &&BucketCell| cell.full_at.load(Relaxed) <= now_ns;
         let is_unused = |cell: &&BucketCell| {
             is_full(cell) && cell.share.load(Relaxed) == 0 && cell.demand_ns.load(Relaxed) == 0
         };
-        let free = near().find(is_unused).or_else(|| near().find(is_full));
+        let free = probe().find(is_unused).or_else(|| probe().find(is_full));
         let Some(free) = free else { return &self.cells[first] };
         free.key.store(key, Relaxed);
         free.share.store(0, Relaxed);
@@ -214,7 +214,7 @@ pub(crate) struct RateGate {
 
 impl RateGate {
     /// Spends one interval, unless more than `burst` is spent already.
-    pub(crate) fn pass(&self, interval: Duration, burst: Duration, now: Instant) -> bool {
+    pub(crate) fn try_acquire(&self, interval: Duration, burst: Duration, now: Instant) -> bool {
         let now = nanos_since(*self.began.get_or_init(|| now), now);
         let spend = |full_at: u64| {
             let full_at = full_at.max(now);

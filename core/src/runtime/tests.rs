@@ -37,7 +37,7 @@ fn a_rate_gate_allows_a_burst_and_then_its_rate() {
     let gate = RateGate::default();
     let now = World::new().now;
     let interval = Duration::from_millis(10);
-    let pass = |now| gate.pass(interval, 2 * interval, now);
+    let pass = |now| gate.try_acquire(interval, 2 * interval, now);
     assert_eq!([pass(now), pass(now), pass(now), pass(now)], [true, true, true, false]);
     let next = now + interval;
     assert_eq!([pass(next), pass(next)], [true, false]);

@@ -10,8 +10,8 @@ use rialto_types::route::{
 };
 
 use super::command::Put;
-use super::shift::{Proposal, check_weights, refused, weighted};
-use super::{Action, Refused, State};
+use super::shift::{ShiftProposal, check_weights, shift_error, with_weights};
+use super::{Action, ApplyError, State};
 
 impl State {
     /// The route that divides the calls with this header. It replaces another one for a header, and
@@ -21,36 +21,39 @@ impl State {
         parent: &ServiceName,
         weights: &BTreeMap<ResourceName, u32>,
         header: HeaderMatch,
-    ) -> Result<Proposal, Refused> {
+    ) -> Result<ShiftProposal, ApplyError> {
         check_weights(parent, weights)?;
         if header.kind != ValueMatchKind::Exact {
             let reason = "it compares the whole value of a header".into();
-            return Err(refused(parent, reason, "apply a route of your own for a pattern"));
+            return Err(shift_error(parent, reason, "apply a route of your own for a pattern"));
         }
         let mut route = self.route_for_header(parent)?;
         let key = route.key();
-        let held = self.get(&key).and_then(|document| document.metadata.resource_version);
-        let precondition = held.map_or(Precondition::IfNoneMatch, Precondition::IfMatch);
+        let rule = self.get(&key).and_then(|document| document.metadata.resource_version);
+        let precondition = rule.map_or(Precondition::IfNoneMatch, Precondition::IfMatch);
         let Spec::HttpRoute(spec) = &mut route.spec else {
-            let (reason, hint) = match held {
+            let (reason, hint) = match rule {
                 Some(_) => (format!("{key} routes it"), "an HTTPRoute in its place can do it"),
                 None => (
                     "it is not known to speak HTTP".into(),
                     "state the protocol of its port, or apply an HTTPRoute of your own",
                 ),
             };
-            return Err(refused(parent, reason, hint));
+            return Err(shift_error(parent, reason, hint));
         };
-        spec.rules.retain(|held| held.name.as_ref().is_none_or(|name| name.as_str() != BY_HEADER));
-        let mut everybody = spec.rules.iter().filter(|rule| rule.matches_everything());
-        let everybody = everybody.next().filter(|rule| !rule.redirects()).cloned();
-        let everybody = everybody.unwrap_or_default();
+        spec.rules.retain(|rule| rule.name.as_ref().is_none_or(|name| name.as_str() != BY_HEADER));
+        let mut catch_all = spec.rules.iter().filter(|rule| rule.matches_everything());
+        let catch_all = catch_all.next().filter(|rule| !rule.redirects()).cloned();
+        let catch_all = catch_all.unwrap_or_default();
         let rule = HttpRule {
             name: BY_HEADER.parse().ok(),
             matches: vec![HttpMatch { headers: vec![header], ..HttpMatch::default() }],
-            backend_refs: weighted(&everybody.backend_refs, self.shares(parent, weights)),
+            backend_refs: with_weights(
+                &catch_all.backend_refs,
+                self.resolve_backends(parent, weights),
+            ),
             // Whatever else becomes of everybody's calls becomes of these.
-            ..everybody
+            ..catch_all
         };
         spec.rules.insert(0, rule);
         // Gateway API ranks a path or a method above any header.
@@ -62,19 +65,19 @@ impl State {
         });
         let warnings = warnings.collect();
         let put = Put { resource: route, precondition, fresh_issuer: None };
-        Ok(Proposal { action: Action::Put(Box::new(put)), warnings })
+        Ok(ShiftProposal { action: Action::Put(Box::new(put)), warnings })
     }
 
     /// The service's HTTPRoute, or a new one. Routes of its TCP and UDP ports do not matter.
-    fn route_for_header(&self, parent: &ServiceName) -> Result<Resource, Refused> {
+    fn route_for_header(&self, parent: &ServiceName) -> Result<Resource, ApplyError> {
         let routes = self.routes_of(parent);
         let mut of_http = routes.iter().filter(|route| route.key().kind == Kind::HttpRoute);
         if let (Some(route), None) = (of_http.next(), of_http.next()) {
             return Ok((*route).clone());
         }
-        match self.route_of(parent)? {
+        match self.only_route(parent)? {
             Some(route) => Ok(route.clone()),
-            None => self.fresh_route(parent, vec![BackendRef::new(parent.name.clone(), 1)]),
+            None => self.default_route(parent, vec![BackendRef::new(parent.name.clone(), 1)]),
         }
     }
 }

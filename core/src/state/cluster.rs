@@ -10,27 +10,27 @@ use rialto_types::object::{Key, Kind, Resource, Spec};
 use rialto_types::report::ReportedService;
 use serde::{Deserialize, Serialize};
 
-use super::objects::Term;
-use super::rotation::{Authority, Rotation};
-use super::trust::Issuer;
-use super::{At, Done, Effect, Refused, State, cluster_key, service_key};
+use super::objects::Reference;
+use super::rotation::{CaRotation, DomainCas};
+use super::trust::SealedCa;
+use super::{ApplyContext, ApplyError, Effect, State, Success, cluster_key, service_key};
 
 /// What is kept of a cluster besides its object: its issuer and what its agent reported last.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub(super) struct Record {
-    pub(super) issuer: Issuer,
+pub(super) struct ClusterRecord {
+    pub(super) issuer: SealedCa,
     /// The agent's epoch and revision; `None` until it first reported.
     pub(super) position: Option<Revision>,
     /// Sorted, each once; `None` means that every namespace exists there.
     pub(super) namespaces: Option<Vec<Namespace>>,
     pub(super) gateways: Vec<GatewayAddress>,
-    pub(super) services: Map<ServiceName, Held>,
+    pub(super) services: Map<ServiceName, ServiceRecord>,
     /// `None` where the bridge gives the addresses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) virtual_ips: Option<Map<ServiceName, Vec<IpAddr>>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) rotation: Option<Rotation>,
+    pub(super) rotation: Option<CaRotation>,
     /// The join token of the agent that joined last, if that agent remembers it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) joined_by: Option<ResourceName>,
@@ -39,7 +39,7 @@ pub(super) struct Record {
 /// A service as one cluster has it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub(super) struct Held {
+pub(super) struct ServiceRecord {
     pub(super) service: ReportedService,
     /// Since when the cluster's own registry exports it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -51,8 +51,8 @@ pub(super) struct Held {
 pub struct ClusterView<'a> {
     pub name: &'a ClusterName,
     pub spec: &'a ClusterSpec,
-    pub issuer: &'a Issuer,
-    pub rotation: Option<&'a Rotation>,
+    pub issuer: &'a SealedCa,
+    pub rotation: Option<&'a CaRotation>,
     /// The join token of the agent that joined last, if that agent remembers it.
     pub joined_by: Option<&'a ResourceName>,
     /// Sorted, each once; `None` means that every namespace exists there.
@@ -64,8 +64,8 @@ pub struct ClusterView<'a> {
 }
 
 impl<'a> ClusterView<'a> {
-    pub fn authority(&self) -> Authority<'a> {
-        Authority { issuer: self.issuer, rotation: self.rotation }
+    pub fn authority(&self) -> DomainCas<'a> {
+        DomainCas { issuer: self.issuer, rotation: self.rotation }
     }
 
     pub fn has_namespace(&self, namespace: &Namespace) -> bool {
@@ -82,7 +82,7 @@ impl State {
             () => Format::FIRST,
         };
         let clusters = self.clusters.values().flat_map(|record| {
-            let services = record.services.values().map(|held| held.service.format());
+            let services = record.services.values().map(|current| current.service.format());
             record.gateways.iter().map(GatewayAddress::format).chain(services)
         });
         let objects = Kind::ROUTES
@@ -140,17 +140,17 @@ impl State {
         &mut self,
         cluster: &ClusterName,
         drained: bool,
-        at: At,
-    ) -> Result<Effect, Refused> {
+        at: ApplyContext,
+    ) -> Result<Effect, ApplyError> {
         let key = cluster_key(cluster);
-        let unknown = || Refused::ClusterUnknown { cluster: cluster.clone() };
-        let held = self.objects.get(&key).ok_or_else(unknown)?;
-        let Spec::Cluster(spec) = &held.spec else { return Err(unknown()) };
+        let unknown = || ApplyError::ClusterUnknown { cluster: cluster.clone() };
+        let current = self.objects.get(&key).ok_or_else(unknown)?;
+        let Spec::Cluster(spec) = &current.spec else { return Err(unknown()) };
         if spec.drained == drained {
             return Ok(self.unchanged(&key));
         }
         let spec = Spec::Cluster(ClusterSpec { drained, ..spec.clone() });
-        let metadata = held.metadata.clone();
+        let metadata = current.metadata.clone();
         let mut effect = self.write(Resource { metadata, spec }, at);
         effect.summary = format!("{} {key}", if drained { "drained" } else { "undrained" });
         Ok(effect)
@@ -160,10 +160,10 @@ impl State {
         &mut self,
         cluster: &ClusterName,
         token: Option<ResourceName>,
-    ) -> Result<Effect, Refused> {
-        let unknown = || Refused::ClusterUnknown { cluster: cluster.clone() };
+    ) -> Result<Effect, ApplyError> {
+        let unknown = || ApplyError::ClusterUnknown { cluster: cluster.clone() };
         self.clusters.get_mut(cluster).ok_or_else(unknown)?.joined_by = token;
-        Ok(Effect::new(Done::Accepted, String::new()))
+        Ok(Effect::new(Success::Accepted, String::new()))
     }
 
     /// A backup does not know the agents that joined after it.
@@ -174,13 +174,13 @@ impl State {
     }
 
     /// Addresses are for the life of a service, so a range with addresses in use stays.
-    pub(super) fn check_cluster(&self, key: &Key, spec: &ClusterSpec) -> Result<(), Refused> {
+    pub(super) fn check_cluster(&self, key: &Key, spec: &ClusterSpec) -> Result<(), ApplyError> {
         let name = super::cluster_name(&key.name);
-        let Some(held) = self.cluster_spec(&name) else { return Ok(()) };
+        let Some(current) = self.cluster_spec(&name) else { return Ok(()) };
         let in_use = self.vips.get(&name).is_some_and(|table| !table.is_empty());
-        let changed = if held.vip_range != spec.vip_range {
+        let changed = if current.vip_range != spec.vip_range {
             "spec.vipRange"
-        } else if held.vip_range6 != spec.vip_range6 {
+        } else if current.vip_range6 != spec.vip_range6 {
             "spec.vipRange6"
         } else {
             return Ok(());
@@ -190,22 +190,22 @@ impl State {
         }
         let reason = "services have virtual IPs in this range, and those are for life; make a new \
                       cluster with the new range instead";
-        Err(Refused::Field { key: key.clone(), field: changed.into(), reason: reason.into() })
+        Err(ApplyError::Field { key: key.clone(), field: changed.into(), reason: reason.into() })
     }
 
     pub(super) fn put_cluster(
         &mut self,
         resource: Resource,
-        fresh_issuer: Option<Issuer>,
-        at: At,
-    ) -> Result<Effect, Refused> {
+        fresh_issuer: Option<SealedCa>,
+        at: ApplyContext,
+    ) -> Result<Effect, ApplyError> {
         let name = super::cluster_name(&resource.metadata.name);
         let is_new = !self.clusters.contains_key(&name);
         if is_new {
-            let missing = Refused::IssuerMissing { cluster: name.clone() };
+            let missing = ApplyError::IssuerMissing { cluster: name.clone() };
             let issuer = fresh_issuer.ok_or(missing)?;
             self.check_seal(&issuer)?;
-            let record = Record {
+            let record = ClusterRecord {
                 issuer,
                 rotation: None,
                 joined_by: None,
@@ -230,11 +230,11 @@ impl State {
         &self,
         key: &Key,
         name: &ClusterName,
-    ) -> Result<(), Refused> {
-        let by = self.naming_cluster(name);
+    ) -> Result<(), ApplyError> {
+        let by = self.cluster_referrers(name);
         if !by.is_empty() {
             let hint = "take the cluster's name out of these objects first";
-            return Err(Refused::InUse { key: key.clone(), by, hint });
+            return Err(ApplyError::InUse { key: key.clone(), by, hint });
         }
         // A cluster that is gone for good cannot take its exports back; draining says so instead.
         let drained = self.cluster_spec(name).is_some_and(|spec| spec.drained);
@@ -245,7 +245,7 @@ impl State {
             return Ok(());
         }
         let hint = "the cluster still exports these; drain it first (`rialto drain CLUSTER`)";
-        Err(Refused::InUse { key: key.clone(), by, hint })
+        Err(ApplyError::InUse { key: key.clone(), by, hint })
     }
 
     pub(super) fn remove_cluster(&mut self, name: &ClusterName, effect: &mut Effect) {
@@ -253,11 +253,11 @@ impl State {
         self.gateway_ports.remove(name);
         let Some(removed) = self.clusters.remove(name) else { return };
         for service in removed.1.services.keys() {
-            self.forget_holder(service, name);
+            self.unindex_service(service, name);
             effect.touched.insert(service_key(service.clone()));
             effect.services.insert(service.clone());
         }
-        let naming = self.objects.naming(&Term::Cluster(name.clone())).map(Resource::key);
+        let naming = self.objects.referrers(&Reference::Cluster(name.clone())).map(Resource::key);
         let tokens: Vec<Key> = naming.filter(|key| key.kind == Kind::JoinToken).collect();
         for token in tokens {
             self.objects.remove(&token);

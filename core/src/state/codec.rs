@@ -8,13 +8,13 @@ use super::State;
 
 /// Why bytes are not a state.
 #[derive(Debug, thiserror::Error)]
-pub enum DecodeError {
+pub enum StateDecodeError {
     #[error("a state of no bytes")]
     Empty,
     #[error(
         "a state of format {0}, but this member reads up to format {own}; run the release that \
          wrote it, or a newer one",
-        own = Format::OWN.number()
+        own = Format::CURRENT.number()
     )]
     Newer(u8),
     #[error("a state that cannot be read")]
@@ -27,10 +27,10 @@ pub fn encode(state: &State) -> Vec<u8> {
     bytes
 }
 
-pub fn decode(bytes: &[u8]) -> Result<State, DecodeError> {
-    let (format, body) = bytes.split_first().ok_or(DecodeError::Empty)?;
-    Format::of_stored(*format).ok_or(DecodeError::Newer(*format))?;
-    let mut state: State = serde_json::from_slice(body).map_err(DecodeError::Body)?;
+pub fn decode(bytes: &[u8]) -> Result<State, StateDecodeError> {
+    let (format, body) = bytes.split_first().ok_or(StateDecodeError::Empty)?;
+    Format::from_stored(*format).ok_or(StateDecodeError::Newer(*format))?;
+    let mut state: State = serde_json::from_slice(body).map_err(StateDecodeError::Body)?;
     state.rebuild();
     Ok(state)
 }

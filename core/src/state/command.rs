@@ -11,14 +11,14 @@ use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, InstanceId, ResourceName, Revision, ServiceName, Timestamp};
 use rialto_types::object::{Key, Resource};
 use rialto_types::report::ReportChange;
-use rialto_types::rollout::Plan;
+use rialto_types::rollout::RolloutPlan;
 use rialto_types::route::BackendRef;
-use rialto_types::snapshot::HeldAddresses;
+use rialto_types::snapshot::AssignedAddresses;
 use serde::{Deserialize, Serialize};
 
-use super::rollout::Order;
+use super::rollout::RolloutTransition;
 use super::rotation;
-use super::trust::{Issuer, Member};
+use super::trust::{Member, SealedCa};
 
 /// One change, as it stands in the replicated log.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -67,7 +67,7 @@ pub enum Action {
         name: InstanceId,
     },
     /// The control plane begins anew from this state. Never proposed: who begins it has no others.
-    Refound(Refound),
+    Refound(Restore),
     /// From here on the members store up to this format, and releases before it do not start.
     FinishUpgrade {
         format: Format,
@@ -90,7 +90,7 @@ pub enum Action {
     BeginServiceRollout {
         parent: ServiceName,
         to: BackendRef,
-        plan: Plan,
+        plan: RolloutPlan,
         /// The longest that a step may last.
         #[serde(with = "duration")]
         deadline: Duration,
@@ -99,13 +99,13 @@ pub enum Action {
     BeginRollout {
         parent: ServiceName,
         to: BackendRef,
-        plan: Plan,
+        plan: RolloutPlan,
     },
     /// What becomes of the rollout that began at a revision.
     SteerRollout {
         parent: ServiceName,
         began: Revision,
-        order: Order,
+        order: RolloutTransition,
     },
     SetDrained {
         cluster: ClusterName,
@@ -126,19 +126,19 @@ pub enum Action {
     /// Gives services the addresses that the cluster's callers had before a restore.
     AdoptAddresses {
         cluster: ClusterName,
-        addresses: HeldAddresses,
+        addresses: AssignedAddresses,
     },
     /// One step in the rotation of a cluster's CA, or of the control plane's.
     Rotate {
         cluster: Option<ClusterName>,
-        order: rotation::Order,
+        order: rotation::RotationAction,
     },
     Reseal(rotation::Reseal),
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Refound {
+pub struct Restore {
     /// Later than every one that was used, so that nobody goes on with what came after the state.
     pub epoch: u64,
     /// The only member.
@@ -151,7 +151,7 @@ pub struct Bootstrap {
     pub epoch: u64,
     /// Tells this federation from every other.
     pub federation: String,
-    pub issuer: Issuer,
+    pub issuer: SealedCa,
     /// SHA-256 of the administrator's token, in hex.
     pub admin_token_hash: String,
     /// The founder's: there is no release before it to go back to.
@@ -173,7 +173,7 @@ pub struct Put {
     pub precondition: Precondition,
     /// Needed when a cluster is created: its trust anchor and the sealed key. Unused otherwise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub fresh_issuer: Option<Issuer>,
+    pub fresh_issuer: Option<SealedCa>,
 }
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -194,13 +194,13 @@ impl std::fmt::Debug for RedeemToken {
 
 /// Why bytes are not a command.
 #[derive(Debug, thiserror::Error)]
-pub enum DecodeError {
+pub enum CommandDecodeError {
     #[error("a command of no bytes")]
     Empty,
     #[error(
         "a command of format {0}, but this member reads up to format {own}; run the release that \
          wrote it, or a newer one",
-        own = Format::OWN.number()
+        own = Format::CURRENT.number()
     )]
     Newer(u8),
     #[error("a command that cannot be read")]
@@ -215,10 +215,10 @@ impl Command {
         bytes
     }
 
-    pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
-        let (format, body) = bytes.split_first().ok_or(DecodeError::Empty)?;
-        Format::of_stored(*format).ok_or(DecodeError::Newer(*format))?;
-        serde_json::from_slice(body).map_err(DecodeError::Body)
+    pub fn decode(bytes: &[u8]) -> Result<Self, CommandDecodeError> {
+        let (format, body) = bytes.split_first().ok_or(CommandDecodeError::Empty)?;
+        Format::from_stored(*format).ok_or(CommandDecodeError::Newer(*format))?;
+        serde_json::from_slice(body).map_err(CommandDecodeError::Body)
     }
 }
 
@@ -277,8 +277,8 @@ impl Action {
             Action::PutMember(member) => format!("put member {}", member.name),
             Action::ReplaceToken { .. } => "replace the administrator's token".into(),
             Action::RemoveMember { name } => format!("remove member {name}"),
-            Action::Refound(refound) => {
-                format!("begin anew with member {}", refound.member.name)
+            Action::Refound(restore) => {
+                format!("begin anew with member {}", restore.member.name)
             }
             Action::FinishUpgrade { .. } => "finish the upgrade".into(),
             Action::Revert { to } => format!("revert to {to}"),

@@ -5,7 +5,7 @@ use rialto_types::error::{Code, Problem};
 use rialto_types::fault::FaultRequest;
 use rialto_types::id::{ServiceName, Timestamp};
 use rialto_types::object::{Key, Kind, Metadata, Resource, Spec};
-use rialto_types::policy::{AccessSource, FaultOnDemand, TrafficPolicySpec};
+use rialto_types::policy::{AccessSource, FaultInjection, TrafficPolicySpec};
 
 use super::command::Put;
 use super::{Action, Precondition, State};
@@ -20,8 +20,8 @@ impl State {
         request: &FaultRequest,
         now: Timestamp,
     ) -> Result<Vec<Action>, Problem> {
-        let (key, faults) = (own_key(service)?, vec![fault(request, now)?]);
-        let bare = TrafficPolicySpec::of(&service.name);
+        let (key, faults) = (fault_policy_key(service)?, vec![fault(request, now)?]);
+        let bare = TrafficPolicySpec::for_service(&service.name);
         let (metadata, rest) = match self.resource(&key) {
             Some(Resource { metadata, spec: Spec::TrafficPolicy(spec) }) => {
                 if spec.target_refs != bare.target_refs {
@@ -33,24 +33,26 @@ impl State {
             _ => (Metadata::new(key.namespace.clone(), key.name.clone()), bare),
         };
         let mut actions = vec![put(metadata, TrafficPolicySpec { faults, ..rest })?];
-        for (other, spec) in self.with_faults(service).filter(|(other, _)| other.key() != key) {
+        for (other, spec) in self.fault_policies(service).filter(|(other, _)| other.key() != key) {
             if spec.faults.iter().any(|fault| now < fault.until) {
                 let text = format!("{} states faults of {service} already", other.key());
                 let hint = format!("`rialto fault {service} --stop` ends them");
                 return Err(Problem::new(Code::InUse, text).with_hint(hint));
             }
             // The oldest policy's faults count, even when they are over.
-            actions.insert(0, end(service, other, spec)?);
+            actions.insert(0, remove_faults(service, other, spec)?);
         }
         Ok(actions)
     }
 
     /// The writes after which the service has no faults.
     pub fn stop_faults(&self, service: &ServiceName) -> Result<Vec<Action>, Problem> {
-        self.with_faults(service).map(|(policy, spec)| end(service, policy, spec)).collect()
+        self.fault_policies(service)
+            .map(|(policy, spec)| remove_faults(service, policy, spec))
+            .collect()
     }
 
-    fn with_faults(
+    fn fault_policies(
         &self,
         service: &ServiceName,
     ) -> impl Iterator<Item = (&Resource, &TrafficPolicySpec)> {
@@ -63,7 +65,7 @@ impl State {
     }
 }
 
-fn own_key(service: &ServiceName) -> Result<Key, Problem> {
+fn fault_policy_key(service: &ServiceName) -> Result<Key, Problem> {
     let name = format!("fault-{}", service.name).parse().map_err(|_| {
         let text = format!("`fault-{}` is too long for the name of a policy", service.name);
         Problem::new(Code::Invalid, text).with_hint("apply a TrafficPolicy with `faults`")
@@ -71,7 +73,7 @@ fn own_key(service: &ServiceName) -> Result<Key, Problem> {
     Ok(Key { kind: Kind::TrafficPolicy, namespace: Some(service.namespace.clone()), name })
 }
 
-fn fault(request: &FaultRequest, now: Timestamp) -> Result<FaultOnDemand, Problem> {
+fn fault(request: &FaultRequest, now: Timestamp) -> Result<FaultInjection, Problem> {
     let FaultRequest { time, percent, from, delay, abort, reset, loss } = request.clone();
     if time.is_zero() || time > limits::FAULT_TIME_MAX {
         let (time, most) = (duration::format(time), duration::format(limits::FAULT_TIME_MAX));
@@ -83,11 +85,11 @@ fn fault(request: &FaultRequest, now: Timestamp) -> Result<FaultOnDemand, Proble
         true => Vec::new(),
         false => vec![AccessSource { identities: from, ..AccessSource::default() }],
     };
-    Ok(FaultOnDemand { until: now.plus(time), percent, from, delay, abort, reset, loss })
+    Ok(FaultInjection { until: now.plus(time), percent, from, delay, abort, reset, loss })
 }
 
 /// The policy goes, or stays without its faults if it does more.
-fn end(
+fn remove_faults(
     service: &ServiceName,
     policy: &Resource,
     spec: &TrafficPolicySpec,
@@ -98,14 +100,14 @@ fn end(
         return Err(Problem::new(Code::InUse, text).with_hint(format!("take {service} out of it")));
     }
     let rest = TrafficPolicySpec { faults: Vec::new(), ..spec.clone() };
-    if rest == TrafficPolicySpec::of(&service.name) {
-        return Ok(Action::Delete { key, precondition: as_read(&policy.metadata) });
+    if rest == TrafficPolicySpec::for_service(&service.name) {
+        return Ok(Action::Delete { key, precondition: if_unchanged(&policy.metadata) });
     }
     put(policy.metadata.clone(), rest)
 }
 
 fn put(metadata: Metadata, spec: TrafficPolicySpec) -> Result<Action, Problem> {
-    let precondition = as_read(&metadata);
+    let precondition = if_unchanged(&metadata);
     // By way of a document, which is checked like one that people wrote.
     let spec = Spec::TrafficPolicy(Box::new(spec));
     let document = Resource { metadata, spec }.to_document(None);
@@ -113,6 +115,6 @@ fn put(metadata: Metadata, spec: TrafficPolicySpec) -> Result<Action, Problem> {
     Ok(Action::Put(Box::new(Put { resource, precondition, fresh_issuer: None })))
 }
 
-fn as_read(metadata: &Metadata) -> Precondition {
+fn if_unchanged(metadata: &Metadata) -> Precondition {
     metadata.resource_version.map_or(Precondition::IfNoneMatch, Precondition::IfMatch)
 }

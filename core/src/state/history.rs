@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::limits;
-use rialto_types::api::{self, Change, HistoryEntry};
+use rialto_types::api::{self, HistoryEntry, ObjectChange};
 use rialto_types::id::Revision;
 use rialto_types::map::Map;
 use rialto_types::object::Key;
@@ -12,7 +12,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub(super) struct History {
+pub(super) struct HistoryLog {
     /// Changes of objects: what `revert` undoes.
     #[serde(with = "listed")]
     changes: Map<Revision, HistoryEntry>,
@@ -30,16 +30,16 @@ pub(super) struct History {
     journal_keys: usize,
 }
 
-impl History {
+impl HistoryLog {
     pub(super) fn record_change(&mut self, entry: HistoryEntry) {
         self.changes_bytes += bytes(&entry);
         self.changes.insert(entry.revision, entry);
         while self.changes.len() > limits::HISTORY_ENTRIES_MAX
             || self.changes_bytes > limits::HISTORY_BYTES_MAX
         {
-            let gone = pop_first(&mut self.changes).expect("above a bound");
-            self.changes_bytes -= bytes(&gone.1);
-            self.floor = gone.0;
+            let evicted = pop_first(&mut self.changes).expect("above a bound");
+            self.changes_bytes -= bytes(&evicted.1);
+            self.floor = evicted.0;
         }
     }
 
@@ -57,9 +57,9 @@ impl History {
         self.journal_keys += keys.len();
         self.journal.insert(revision, keys);
         while self.journal_keys > limits::JOURNAL_KEYS_MAX {
-            let gone = pop_first(&mut self.journal).expect("keys are counted");
-            self.journal_keys -= gone.1.len();
-            self.journal_floor = gone.0;
+            let evicted = pop_first(&mut self.journal).expect("keys are counted");
+            self.journal_keys -= evicted.1.len();
+            self.journal_floor = evicted.0;
         }
     }
 
@@ -78,7 +78,7 @@ impl History {
         let mut changes = self.changes.values().rev().peekable();
         let mut audit = self.audit.values().rev().peekable();
         std::iter::from_fn(move || match (changes.peek(), audit.peek()) {
-            (Some(change), Some(told)) if change.revision > told.revision => changes.next(),
+            (Some(change), Some(audited)) if change.revision > audited.revision => changes.next(),
             (_, Some(_)) => audit.next(),
             (_, None) => changes.next(),
         })
@@ -99,12 +99,12 @@ impl History {
     }
 
     /// What one revision changed; nothing, if it changed no object.
-    pub(super) fn changes_at(&self, revision: Revision) -> &[Change] {
+    pub(super) fn changes_at(&self, revision: Revision) -> &[ObjectChange] {
         self.changes.get(&revision).map_or(&[], |entry| &entry.changes)
     }
 
     /// Every object that changed after `revision`, as it was then.
-    pub(super) fn undo_to(&self, revision: Revision) -> BTreeMap<Key, &Change> {
+    pub(super) fn undo_to(&self, revision: Revision) -> BTreeMap<Key, &ObjectChange> {
         let later = self.changes.values().rev().take_while(|entry| entry.revision > revision);
         let changes = later.flat_map(|entry| entry.changes.iter());
         changes.map(|change| (change.key.clone(), change)).collect()

@@ -10,17 +10,17 @@ use std::num::NonZeroU16;
 
 use crate::limits;
 use rialto_types::id::{ClusterName, Timestamp};
-use rialto_types::import::{Conflict, Port, Protocol, Reason, Traits};
+use rialto_types::import::{Conflict, ConflictReason, ImportPort, ImportProperties, PortProtocol};
 use rialto_types::owner::Owner;
 use rialto_types::report::ReportedService;
-use rialto_types::service::{AppProtocol, PortNotCarried, ServicePort};
-use rialto_types::snapshot::{HeadlessEndpoint, UdpPort};
+use rialto_types::service::{AppProtocol, ServicePort, UnsupportedPort};
+use rialto_types::snapshot::{HeadlessEndpoint, UdpServicePort};
 
 mod traits;
 
 /// One cluster exports a service.
 #[derive(Debug, Clone)]
-pub(crate) struct Export<'a> {
+pub(crate) struct ClusterExport<'a> {
     pub(crate) cluster: &'a ClusterName,
     pub(crate) since: Timestamp,
     pub(crate) owner: Owner,
@@ -33,18 +33,18 @@ pub(crate) struct Definition {
     /// Those of TCP that gateways carry, by port number.
     pub(crate) ports: Vec<ServicePort>,
     /// The same of UDP, each with the clusters that serve it.
-    datagrams: BTreeMap<NonZeroU16, Vec<ClusterName>>,
+    udp_clusters: BTreeMap<NonZeroU16, Vec<ClusterName>>,
     pub(crate) headless: bool,
     /// The clusters that serve it, each with the ports that it serves.
     pub(crate) clusters: BTreeMap<ClusterName, Vec<u16>>,
     pub(crate) endpoints: Vec<HeadlessEndpoint>,
     /// All ports, in the order of the exports, and what else an import has.
-    pub(crate) traits: Traits,
+    pub(crate) traits: ImportProperties,
     /// The clusters that export it, each with all ports that it serves.
-    pub(crate) exporters: BTreeMap<ClusterName, Vec<Port>>,
+    pub(crate) exporters: BTreeMap<ClusterName, Vec<ImportPort>>,
     pub(crate) conflicts: Vec<Conflict>,
     /// Ports that not all clusters have: no trouble, but the API calls it a conflict.
-    pub(crate) unequal: Vec<Conflict>,
+    pub(crate) partial_ports: Vec<Conflict>,
 }
 
 impl Definition {
@@ -55,34 +55,36 @@ impl Definition {
     }
 
     /// Ports that lead nowhere; a headless service's pods are dialled without gateways.
-    pub(crate) fn not_carried(&self) -> Vec<PortNotCarried> {
-        let why = |port: &Port| {
-            let is_untold =
-                || port.protocol == Protocol::Udp && !self.datagrams.contains_key(&port.port);
-            let untold = "the agents that export it are older than gateways that carry UDP";
-            port.why_not_carried().or_else(|| is_untold().then_some(untold))
+    pub(crate) fn not_carried(&self) -> Vec<UnsupportedPort> {
+        let why = |port: &ImportPort| {
+            let is_unreported = || {
+                port.protocol == PortProtocol::Udp && !self.udp_clusters.contains_key(&port.port)
+            };
+            let old_agents = "the agents that export it are older than gateways that carry UDP";
+            port.unsupported_reason().or_else(|| is_unreported().then_some(old_agents))
         };
         let ports = self.traits.ports.iter().filter(|_| !self.headless);
-        ports.filter_map(|port| Some(PortNotCarried::new(port, why(port)?))).collect()
+        ports.filter_map(|port| Some(UnsupportedPort::new(port, why(port)?))).collect()
     }
 
     /// The UDP ports, each with the clusters that serve it. Those of a headless service are dialled
     /// without gateways.
-    pub(crate) fn udp_ports(&self) -> Vec<UdpPort> {
-        let udp_port = |port: &Port| {
+    pub(crate) fn udp_ports(&self) -> Vec<UdpServicePort> {
+        let udp_port = |port: &ImportPort| {
             let clusters = match self.headless {
                 true => self.exporters_of(port),
-                false => self.datagrams.get(&port.port)?.clone(),
+                false => self.udp_clusters.get(&port.port)?.clone(),
             };
-            Some(UdpPort { name: port.name.clone(), port: port.port, clusters })
+            Some(UdpServicePort { name: port.name.clone(), port: port.port, clusters })
         };
-        let ports = self.traits.ports.iter().filter(|port| port.protocol == Protocol::Udp);
+        let ports = self.traits.ports.iter().filter(|port| port.protocol == PortProtocol::Udp);
         ports.filter_map(udp_port).collect()
     }
 
-    fn exporters_of(&self, port: &Port) -> Vec<ClusterName> {
+    fn exporters_of(&self, port: &ImportPort) -> Vec<ClusterName> {
         let exporters = self.exporters.iter();
-        let serving = exporters.filter(|(_, served)| served.iter().any(|held| is_same(held, port)));
+        let serving =
+            exporters.filter(|(_, served)| served.iter().any(|existing| is_same(existing, port)));
         serving.map(|(cluster, _)| cluster.clone()).collect()
     }
 
@@ -94,9 +96,9 @@ impl Definition {
     }
 
     /// Their numbers.
-    pub(crate) fn numbers(&self) -> BTreeSet<u16> {
+    pub(crate) fn port_numbers(&self) -> BTreeSet<u16> {
         let tcp = self.ports.iter().map(|port| port.port);
-        tcp.chain(self.datagrams.keys().copied()).map(NonZeroU16::get).collect()
+        tcp.chain(self.udp_clusters.keys().copied()).map(NonZeroU16::get).collect()
     }
 
     pub(crate) fn conflict_texts(&self) -> Vec<String> {
@@ -104,48 +106,50 @@ impl Definition {
     }
 }
 
-pub(crate) fn merge(mut exports: Vec<Export<'_>>) -> Definition {
+pub(crate) fn merge(mut exports: Vec<ClusterExport<'_>>) -> Definition {
     exports.sort_by_key(|export| (export.since, export.cluster));
     exports.dedup_by_key(|export| export.cluster);
     let mut merged = Definition::default();
     let Some(oldest) = exports.first().cloned() else { return merged };
     merged.headless = oldest.service.headless.is_some();
     merged.traits = traits::merge(&exports, merged.headless, &mut merged.conflicts);
-    let mut accepted: Vec<(Port, &ClusterName)> = Vec::new();
+    let mut accepted: Vec<(ImportPort, &ClusterName)> = Vec::new();
     for export in &exports {
         let cluster = export.cluster;
         if export.service.headless.is_some() != merged.headless {
             let message = type_conflict(export, &oldest);
-            merged.conflicts.push(Conflict { reason: Reason::TypeConflict, message });
+            merged.conflicts.push(Conflict { reason: ConflictReason::TypeConflict, message });
         }
         let served = merged.exporters.entry(cluster.clone()).or_default();
         if merged.headless && export.service.headless.is_none() {
             continue;
         }
         for port in ports(export.service) {
-            match contradiction(&accepted, &port) {
-                Verdict::Same => served.push(port),
-                Verdict::New => {
+            match match_port(&accepted, &port) {
+                PortMatch::Same => served.push(port),
+                PortMatch::New => {
                     accepted.push((port.clone(), cluster));
                     served.push(port);
                 }
-                Verdict::Against(why) => {
+                PortMatch::Conflict(why) => {
                     let name = describe(&port);
                     let message = format!(
                         "cluster {cluster}: port {name} {why}; {cluster} gets no traffic on it"
                     );
-                    merged.conflicts.push(Conflict { reason: Reason::PortConflict, message });
+                    merged
+                        .conflicts
+                        .push(Conflict { reason: ConflictReason::PortConflict, message });
                 }
             }
         }
-        let carried = carried(export.service, served);
+        let proxied = proxied_ports(export.service, served);
         let (udp, tcp): (Vec<_>, Vec<_>) =
-            carried.into_iter().partition(|port| port.app_protocol == AppProtocol::Udp);
+            proxied.into_iter().partition(|port| port.app_protocol == AppProtocol::Udp);
         for port in udp {
-            merged.datagrams.entry(port.port).or_default().push(cluster.clone());
+            merged.udp_clusters.entry(port.port).or_default().push(cluster.clone());
         }
         for port in &tcp {
-            if !merged.ports.iter().any(|held| held.port == port.port) {
+            if !merged.ports.iter().any(|existing| existing.port == port.port) {
                 merged.ports.push((*port).clone());
             }
         }
@@ -155,96 +159,101 @@ pub(crate) fn merge(mut exports: Vec<Export<'_>>) -> Definition {
         merged.endpoints.extend(export.service.headless.iter().flatten().cloned());
     }
     merged.traits.ports = accepted.into_iter().map(|(port, _)| port).collect();
-    merged.unequal = unequal(&merged);
+    merged.partial_ports = partial_ports(&merged);
     merged.ports.sort_by_key(|port| port.port);
     merged.endpoints.sort();
     merged.endpoints.dedup();
     merged
 }
 
-fn unequal(merged: &Definition) -> Vec<Conflict> {
-    let conflict = |(cluster, served): (&ClusterName, &Vec<Port>)| {
-        let is_missing = |port: &&Port| !served.iter().any(|held| is_same(held, port));
+fn partial_ports(merged: &Definition) -> Vec<Conflict> {
+    let conflict = |(cluster, served): (&ClusterName, &Vec<ImportPort>)| {
+        let is_missing =
+            |port: &&ImportPort| !served.iter().any(|existing| is_same(existing, port));
         let missing: Vec<String> =
             merged.traits.ports.iter().filter(is_missing).map(describe).collect();
         let message = format!(
             "cluster {cluster}: does not serve {}, which lead to other clusters only",
             missing.join(", ")
         );
-        (!missing.is_empty()).then_some(Conflict { reason: Reason::PortConflict, message })
+        (!missing.is_empty()).then_some(Conflict { reason: ConflictReason::PortConflict, message })
     };
     merged.exporters.iter().filter_map(conflict).collect()
 }
 
 /// Of one number and protocol; names were compared before.
-fn is_same(one: &Port, other: &Port) -> bool {
+fn is_same(one: &ImportPort, other: &ImportPort) -> bool {
     (one.port, one.protocol) == (other.port, other.protocol)
 }
 
 /// All ports that an export states.
-fn ports(service: &ReportedService) -> Vec<Port> {
+fn ports(service: &ReportedService) -> Vec<ImportPort> {
     match &service.export {
         Some(export) => export.traits.ports.clone(),
-        None => service.ports.iter().map(Port::from).collect(),
+        None => service.ports.iter().map(ImportPort::from).collect(),
     }
 }
 
 /// Of what gateways carry of a service, that which is served.
-fn carried<'a>(service: &'a ReportedService, served: &[Port]) -> Vec<&'a ServicePort> {
-    let is_served = |carried: &&ServicePort| {
-        let protocol = Protocol::from(carried.app_protocol.transport());
-        served.iter().any(|port| port.protocol == protocol && port.port == carried.port)
+fn proxied_ports<'a>(service: &'a ReportedService, served: &[ImportPort]) -> Vec<&'a ServicePort> {
+    let is_served = |proxied: &&ServicePort| {
+        let protocol = PortProtocol::from(proxied.app_protocol.transport());
+        served.iter().any(|port| port.protocol == protocol && port.port == proxied.port)
     };
     service.ports.iter().filter(is_served).collect()
 }
 
-enum Verdict {
+enum PortMatch {
     Same,
     New,
-    Against(String),
+    Conflict(String),
 }
 
-fn contradiction(accepted: &[(Port, &ClusterName)], port: &Port) -> Verdict {
-    let by_name = accepted.iter().find(|(held, _)| port.name.is_some() && held.name == port.name);
-    if let Some((held, owner)) = by_name
-        && (held.port, held.protocol) != (port.port, port.protocol)
+fn match_port(accepted: &[(ImportPort, &ClusterName)], port: &ImportPort) -> PortMatch {
+    let by_name =
+        accepted.iter().find(|(existing, _)| port.name.is_some() && existing.name == port.name);
+    if let Some((existing, owner)) = by_name
+        && (existing.port, existing.protocol) != (port.port, port.protocol)
     {
-        let is = match held.protocol == port.protocol {
-            true => held.port.to_string(),
-            false => describe(held),
+        let is = match existing.protocol == port.protocol {
+            true => existing.port.to_string(),
+            false => describe(existing),
         };
-        return Verdict::Against(format!("is {is} in {owner}, whose export is older"));
+        return PortMatch::Conflict(format!("is {is} in {owner}, whose export is older"));
     }
-    let by_number =
-        accepted.iter().find(|(held, _)| (held.port, held.protocol) == (port.port, port.protocol));
-    let Some((held, owner)) = by_number else {
+    let by_number = accepted
+        .iter()
+        .find(|(existing, _)| (existing.port, existing.protocol) == (port.port, port.protocol));
+    let Some((existing, owner)) = by_number else {
         if accepted.len() >= limits::PORTS_PER_SERVICE_MAX {
             let max = limits::PORTS_PER_SERVICE_MAX;
-            return Verdict::Against(format!("is beyond the {max} ports that a service may have"));
+            return PortMatch::Conflict(format!(
+                "is beyond the {max} ports that a service may have"
+            ));
         }
-        return Verdict::New;
+        return PortMatch::New;
     };
     // A single port may go without a name, so an unnamed one fits by its number.
-    let names_differ = held.name.is_some() && port.name.is_some() && held.name != port.name;
-    if names_differ || !speaks_the_same(held, port) {
-        let held = describe(held);
-        return Verdict::Against(format!("is {held} in {owner}, whose export is older"));
+    let names_differ = existing.name.is_some() && port.name.is_some() && existing.name != port.name;
+    if names_differ || !is_same_app_protocol(existing, port) {
+        let existing = describe(existing);
+        return PortMatch::Conflict(format!("is {existing} in {owner}, whose export is older"));
     }
-    Verdict::Same
+    PortMatch::Same
 }
 
 /// Names of one protocol that gateways know are one name.
-fn speaks_the_same(one: &Port, other: &Port) -> bool {
-    let stated = |port: &Port| port.app_protocol.as_deref().map(AppProtocol::stated);
+fn is_same_app_protocol(one: &ImportPort, other: &ImportPort) -> bool {
+    let parsed = |port: &ImportPort| port.app_protocol.as_deref().map(AppProtocol::from_kubernetes);
     one.app_protocol == other.app_protocol
-        || stated(one).is_some_and(|known| known.is_http() && Some(known) == stated(other))
+        || parsed(one).is_some_and(|known| known.is_http() && Some(known) == parsed(other))
 }
 
 /// `NAME:PROTOCOL:NUMBER`, without the name where there is none.
-fn describe(port: &Port) -> String {
+fn describe(port: &ImportPort) -> String {
     let lower = port.protocol.as_str().to_lowercase();
     let protocol = match &port.app_protocol {
-        Some(app) if port.protocol == Protocol::Tcp => app.clone(),
+        Some(app) if port.protocol == PortProtocol::Tcp => app.clone(),
         Some(app) => format!("{lower}:{app}"),
         None => lower,
     };
@@ -254,7 +263,7 @@ fn describe(port: &Port) -> String {
     }
 }
 
-fn type_conflict(export: &Export<'_>, oldest: &Export<'_>) -> String {
+fn type_conflict(export: &ClusterExport<'_>, oldest: &ClusterExport<'_>) -> String {
     let (cluster, first) = (export.cluster, oldest.cluster);
     if oldest.service.headless.is_some() {
         format!(

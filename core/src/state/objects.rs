@@ -8,7 +8,7 @@ use rialto_types::map::Map;
 use rialto_types::object::{Key, Kind, Resource, Spec};
 use serde::{Deserialize, Serialize, Serializer};
 
-use super::policy::{clusters_named, services_named, workspaces_named};
+use super::policy::{cluster_refs, service_refs, workspace_refs};
 
 type Name = (Option<Namespace>, ResourceName);
 
@@ -19,12 +19,12 @@ pub(super) struct Objects {
     /// Every kind is here.
     by_kind: BTreeMap<Kind, Map<Name, Resource>>,
     /// Derived, so that no command goes through all objects.
-    by_term: Map<Term, Map<Key, ()>>,
+    by_term: Map<Reference, Map<Key, ()>>,
 }
 
 /// What objects are found by.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Term {
+pub(crate) enum Reference {
     /// When a join token expires.
     Expiry(Timestamp),
     /// Owned by a workspace.
@@ -46,21 +46,24 @@ impl Objects {
     }
 
     /// In the order of their keys.
-    pub(super) fn naming<'a>(
+    pub(super) fn referrers<'a>(
         &'a self,
-        term: &Term,
+        reference: &Reference,
     ) -> impl Iterator<Item = &'a Resource> + use<'a> {
-        let keys = self.by_term.get(term).into_iter().flat_map(|keys| keys.keys());
+        let keys = self.by_term.get(reference).into_iter().flat_map(|keys| keys.keys());
         keys.filter_map(|key| self.get(key))
     }
 
     /// The join tokens that expire first, each with the time.
     pub(super) fn expiring(&self) -> impl Iterator<Item = (Timestamp, &Key)> {
-        let terms = self.by_term.iter().map_while(|(term, keys)| match term {
-            Term::Expiry(at) => Some((*at, keys)),
-            Term::Namespace(_) | Term::Cluster(_) | Term::Workspace(_) | Term::Service(_) => None,
+        let references = self.by_term.iter().map_while(|(reference, keys)| match reference {
+            Reference::Expiry(at) => Some((*at, keys)),
+            Reference::Namespace(_)
+            | Reference::Cluster(_)
+            | Reference::Workspace(_)
+            | Reference::Service(_) => None,
         });
-        terms.flat_map(|(at, keys)| keys.keys().map(move |key| (at, key)))
+        references.flat_map(|(at, keys)| keys.keys().map(move |key| (at, key)))
     }
 
     pub(super) fn count(&self, kind: Kind) -> usize {
@@ -79,23 +82,23 @@ impl Objects {
 
     pub(super) fn insert(&mut self, resource: Resource) {
         let key = resource.key();
-        let fresh = terms(&resource);
+        let new = references(&resource);
         let name = (key.namespace.clone(), key.name.clone());
         let replaced = self.of_kind_mut(key.kind).insert(name, resource);
-        let held = replaced.map(|held| terms(&held.1)).unwrap_or_default();
-        for gone in held.difference(&fresh) {
-            self.forget(gone, &key);
+        let old = replaced.map(|old| references(&old.1)).unwrap_or_default();
+        for gone in old.difference(&new) {
+            self.unindex(gone, &key);
         }
-        for term in fresh.difference(&held) {
-            self.by_term.get_or_default(term).insert(key.clone(), ());
+        for reference in new.difference(&old) {
+            self.by_term.get_or_default(reference).insert(key.clone(), ());
         }
     }
 
     pub(super) fn remove(&mut self, key: &Key) -> Option<Arc<(Name, Resource)>> {
         let name = (key.namespace.clone(), key.name.clone());
         let removed = self.of_kind_mut(key.kind).remove(&name);
-        for term in removed.iter().flat_map(|removed| terms(&removed.1)) {
-            self.forget(&term, key);
+        for reference in removed.iter().flat_map(|removed| references(&removed.1)) {
+            self.unindex(&reference, key);
         }
         removed
     }
@@ -104,25 +107,25 @@ impl Objects {
         self.by_kind.get_mut(&kind).expect("every kind is here")
     }
 
-    fn forget(&mut self, term: &Term, key: &Key) {
-        let Some(keys) = self.by_term.get_mut(term) else { return };
+    fn unindex(&mut self, reference: &Reference, key: &Key) {
+        let Some(keys) = self.by_term.get_mut(reference) else { return };
         keys.remove(key);
         if keys.is_empty() {
-            self.by_term.remove(term);
+            self.by_term.remove(reference);
         }
     }
 }
 
-fn terms(resource: &Resource) -> BTreeSet<Term> {
+fn references(resource: &Resource) -> BTreeSet<Reference> {
     let Resource { metadata, spec } = resource;
-    let mut terms = BTreeSet::new();
+    let mut references = BTreeSet::new();
     match spec {
         Spec::Workspace(spec) => {
-            terms.extend(spec.namespaces.iter().cloned().map(Term::Namespace));
+            references.extend(spec.namespaces.iter().cloned().map(Reference::Namespace));
         }
         Spec::JoinToken(spec) => {
-            terms.insert(Term::Expiry(spec.expires_at));
-            terms.extend(spec.cluster.clone().map(Term::Cluster));
+            references.insert(Reference::Expiry(spec.expires_at));
+            references.extend(spec.cluster.clone().map(Reference::Cluster));
         }
         Spec::Cluster(_)
         | Spec::ServiceExport(_)
@@ -136,12 +139,13 @@ fn terms(resource: &Resource) -> BTreeSet<Term> {
         | Spec::TrafficPolicy(_) => {}
     }
     if let Some(namespace) = &metadata.namespace {
-        let services = services_named(spec, namespace).into_iter();
-        terms.extend(services.map(|(_, service)| Term::Service(service)));
+        let services = service_refs(spec, namespace).into_iter();
+        references.extend(services.map(|(_, service)| Reference::Service(service)));
     }
-    terms.extend(clusters_named(spec).into_iter().map(|(_, it)| Term::Cluster(it.clone())));
-    terms.extend(workspaces_named(spec).into_iter().map(|(_, it)| Term::Workspace(it.clone())));
-    terms
+    references.extend(cluster_refs(spec).into_iter().map(|(_, it)| Reference::Cluster(it.clone())));
+    references
+        .extend(workspace_refs(spec).into_iter().map(|(_, it)| Reference::Workspace(it.clone())));
+    references
 }
 
 impl Default for Objects {

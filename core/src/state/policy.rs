@@ -8,14 +8,18 @@ use rialto_types::object::{Key, Kind, Resource, Spec};
 use rialto_types::policy::{AccessSource, TargetRef, WorkspaceSpec};
 use rialto_types::route::{BackendRef, ParentRef};
 
-use super::objects::Term;
-use super::{Refused, State, cluster_name};
+use super::objects::Reference;
+use super::{ApplyError, State, cluster_name};
 use crate::limits;
 
 impl State {
-    pub(super) fn check_workspace(&self, key: &Key, spec: &WorkspaceSpec) -> Result<(), Refused> {
+    pub(super) fn check_workspace(
+        &self,
+        key: &Key,
+        spec: &WorkspaceSpec,
+    ) -> Result<(), ApplyError> {
         let owner = |namespace: &Namespace| {
-            let owners = self.objects.naming(&Term::Namespace(namespace.clone()));
+            let owners = self.objects.referrers(&Reference::Namespace(namespace.clone()));
             owners.map(|owner| &owner.metadata.name).filter(|name| **name != key.name).last()
         };
         let mut seen = BTreeSet::new();
@@ -23,29 +27,29 @@ impl State {
             let field = format!("spec.namespaces[{at}]");
             if !seen.insert(namespace) {
                 let reason = format!("`{namespace}` is named twice");
-                return Err(Refused::Field { key: key.clone(), field, reason });
+                return Err(ApplyError::Field { key: key.clone(), field, reason });
             }
             if let Some(workspace) = owner(namespace) {
                 let (key, namespace) = (key.clone(), namespace.clone());
                 let workspace = workspace.clone();
-                return Err(Refused::NamespaceTaken { key, namespace, workspace, field });
+                return Err(ApplyError::NamespaceTaken { key, namespace, workspace, field });
             }
         }
         Ok(())
     }
 
     /// Refuses to delete what other objects name, where its absence would silently change them.
-    pub(super) fn check_unused(&self, key: &Key) -> Result<(), Refused> {
+    pub(super) fn check_unused(&self, key: &Key) -> Result<(), ApplyError> {
         match key.kind {
             Kind::Cluster => self.check_cluster_unused(key, &cluster_name(&key.name)),
             Kind::Workspace => {
-                let policies = self.objects.naming(&Term::Workspace(key.name.clone()));
+                let policies = self.objects.referrers(&Reference::Workspace(key.name.clone()));
                 let by: Vec<String> = policies.map(|policy| policy.key().to_string()).collect();
                 if by.is_empty() {
                     return Ok(());
                 }
                 let hint = "take the workspace's name out of these policies first";
-                Err(Refused::InUse { key: key.clone(), by, hint })
+                Err(ApplyError::InUse { key: key.clone(), by, hint })
             }
             Kind::JoinToken
             | Kind::Service
@@ -62,52 +66,52 @@ impl State {
     }
 
     /// The objects that name a cluster. Join tokens go with their cluster and do not count.
-    pub(super) fn naming_cluster(&self, name: &ClusterName) -> Vec<String> {
-        let keys = self.objects.naming(&Term::Cluster(name.clone())).map(Resource::key);
+    pub(super) fn cluster_referrers(&self, name: &ClusterName) -> Vec<String> {
+        let keys = self.objects.referrers(&Reference::Cluster(name.clone())).map(Resource::key);
         keys.filter(|key| key.kind != Kind::JoinToken).map(|key| key.to_string()).collect()
     }
 
     /// `oddities` as text.
     pub(super) fn warnings(&self, resource: &Resource) -> Vec<String> {
-        let oddities = self.oddities(resource).into_iter();
-        oddities.map(|(field, what)| format!("`{field}`: {what}")).collect()
+        let warnings = self.field_warnings(resource).into_iter();
+        warnings.map(|(field, what)| format!("`{field}`: {what}")).collect()
     }
 
     /// What is odd but allowed about an object, each with its field: it names what does not exist
     /// (yet), or says what somebody else says too.
-    pub(crate) fn oddities(&self, resource: &Resource) -> Vec<(String, String)> {
+    pub(crate) fn field_warnings(&self, resource: &Resource) -> Vec<(String, String)> {
         let Some(namespace) = &resource.metadata.namespace else { return Vec::new() };
-        let mut odd = Vec::new();
-        for (field, service) in services_named(&resource.spec, namespace) {
+        let mut warnings = Vec::new();
+        for (field, service) in service_refs(&resource.spec, namespace) {
             if !self.holders.contains_key(&service) {
-                odd.push((field, format!("no cluster has a service {service}")));
+                warnings.push((field, format!("no cluster has a service {service}")));
             } else if !self.is_exported(&service) {
-                odd.push((field, format!("no cluster exports service {service}")));
+                warnings.push((field, format!("no cluster exports service {service}")));
             }
         }
-        for (field, cluster) in clusters_named(&resource.spec) {
+        for (field, cluster) in cluster_refs(&resource.spec) {
             if !self.clusters.contains_key(cluster) {
-                odd.push((field, format!("no cluster is named `{cluster}`")));
+                warnings.push((field, format!("no cluster is named `{cluster}`")));
             }
         }
-        for (field, workspace) in workspaces_named(&resource.spec) {
+        for (field, workspace) in workspace_refs(&resource.spec) {
             let key = Key { kind: Kind::Workspace, namespace: None, name: workspace.clone() };
             if self.objects.get(&key).is_none() {
-                odd.push((field, format!("no workspace is named `{workspace}`")));
+                warnings.push((field, format!("no workspace is named `{workspace}`")));
             }
         }
         if let Spec::ServiceExport(spec) = &resource.spec {
             let service = ServiceName::new(namespace.clone(), resource.metadata.name.clone());
             if !self.holders.contains_key(&service) {
                 let what = format!("no cluster has a service {service}");
-                odd.push(("metadata.name".into(), what));
+                warnings.push(("metadata.name".into(), what));
             }
             for cluster in self.exported_twice(&service, spec) {
                 let what = format!("cluster {cluster} exports {service} itself, too");
-                odd.push(("spec.clusters".into(), what));
+                warnings.push(("spec.clusters".into(), what));
             }
         }
-        odd
+        warnings
     }
 
     /// What is odd about the objects that stay when this one is gone.
@@ -119,15 +123,15 @@ impl State {
         if self.is_exported(&service) {
             return Vec::new();
         }
-        let naming = self.objects.naming(&Term::Service(service.clone()));
-        naming
+        let referrers = self.objects.referrers(&Reference::Service(service.clone()));
+        referrers
             .map(|resource| format!("{} names {service}, which nobody exports", resource.key()))
             .collect()
     }
 }
 
 /// Faults on demand end soon after they are written.
-pub(super) fn check_ends(resource: &Resource, now: Timestamp) -> Result<(), Refused> {
+pub(super) fn check_fault_expiry(resource: &Resource, now: Timestamp) -> Result<(), ApplyError> {
     let Spec::TrafficPolicy(spec) = &resource.spec else { return Ok(()) };
     let latest = now.plus(limits::FAULT_TIME_MAX);
     let Some(at) = spec.faults.iter().position(|fault| fault.until > latest) else {
@@ -135,10 +139,14 @@ pub(super) fn check_ends(resource: &Resource, now: Timestamp) -> Result<(), Refu
     };
     let most = duration::format(limits::FAULT_TIME_MAX);
     let reason = format!("{} is more than {most} ahead; it is {now}", spec.faults[at].until);
-    Err(Refused::Field { key: resource.key(), field: format!("spec.faults[{at}].until"), reason })
+    Err(ApplyError::Field {
+        key: resource.key(),
+        field: format!("spec.faults[{at}].until"),
+        reason,
+    })
 }
 
-pub(super) fn check_route(route: &Resource) -> Result<(), Refused> {
+pub(super) fn check_route(route: &Resource) -> Result<(), ApplyError> {
     let key = route.key();
     check_parents(&key, route.parents())?;
     for (at, backends) in route.spec.backends().into_iter().enumerate() {
@@ -146,23 +154,27 @@ pub(super) fn check_route(route: &Resource) -> Result<(), Refused> {
     }
     let mut mirrors = route.spec.mirrors().into_iter();
     if let Some((field, _)) = mirrors.find(|(_, it)| is_foreign(&key, it.namespace.as_ref())) {
-        return Err(foreign(&key, format!("{field}.namespace")));
+        return Err(cross_namespace_error(&key, format!("{field}.namespace")));
     }
     Ok(())
 }
 
-fn check_parents(key: &Key, parents: &[ParentRef]) -> Result<(), Refused> {
+fn check_parents(key: &Key, parents: &[ParentRef]) -> Result<(), ApplyError> {
     let mut parents = parents.iter().enumerate();
     match parents.find(|(_, parent)| is_foreign(key, parent.namespace.as_ref())) {
-        Some((at, _)) => Err(foreign(key, format!("spec.parentRefs[{at}].namespace"))),
+        Some((at, _)) => {
+            Err(cross_namespace_error(key, format!("spec.parentRefs[{at}].namespace")))
+        }
         None => Ok(()),
     }
 }
 
-fn check_backends(key: &Key, rule: &str, backends: &[BackendRef]) -> Result<(), Refused> {
+fn check_backends(key: &Key, rule: &str, backends: &[BackendRef]) -> Result<(), ApplyError> {
     let mut backends = backends.iter().enumerate();
     match backends.find(|(_, backend)| is_foreign(key, backend.namespace.as_ref())) {
-        Some((at, _)) => Err(foreign(key, format!("{rule}.backendRefs[{at}].namespace"))),
+        Some((at, _)) => {
+            Err(cross_namespace_error(key, format!("{rule}.backendRefs[{at}].namespace")))
+        }
         None => Ok(()),
     }
 }
@@ -171,13 +183,13 @@ fn is_foreign(key: &Key, namespace: Option<&Namespace>) -> bool {
     namespace.is_some() && namespace != key.namespace.as_ref()
 }
 
-fn foreign(key: &Key, field: String) -> Refused {
+fn cross_namespace_error(key: &Key, field: String) -> ApplyError {
     let reason = "is not the route's own namespace, and a route reaches no other".into();
-    Refused::Field { key: key.clone(), field, reason }
+    ApplyError::Field { key: key.clone(), field, reason }
 }
 
 /// The services that an object names, each with the field that does.
-pub(crate) fn services_named(spec: &Spec, namespace: &Namespace) -> Vec<(String, ServiceName)> {
+pub(crate) fn service_refs(spec: &Spec, namespace: &Namespace) -> Vec<(String, ServiceName)> {
     let parent = |(at, parent): (usize, &ParentRef)| {
         (format!("spec.parentRefs[{at}]"), parent.service(namespace))
     };
@@ -217,26 +229,26 @@ pub(crate) fn services_named(spec: &Spec, namespace: &Namespace) -> Vec<(String,
 }
 
 /// The clusters that an object names, each with the field that does.
-pub(super) fn clusters_named(spec: &Spec) -> Vec<(String, &ClusterName)> {
-    let listed = |field: &'static str, clusters| named(format!("spec.{field}"), clusters);
+pub(super) fn cluster_refs(spec: &Spec) -> Vec<(String, &ClusterName)> {
+    let listed = |field: &'static str, clusters| with_paths(format!("spec.{field}"), clusters);
     match spec {
         Spec::ServiceExport(spec) => listed("clusters", &spec.clusters),
         Spec::FailoverPolicy(spec) => listed("order", &spec.order),
         Spec::AccessPolicy(_) | Spec::TrafficPolicy(_) => {
             let sources = sources(spec).into_iter();
-            sources.flat_map(|(at, s)| named(format!("{at}.clusters"), &s.clusters)).collect()
+            sources.flat_map(|(at, s)| with_paths(format!("{at}.clusters"), &s.clusters)).collect()
         }
         Spec::HttpRoute(_)
         | Spec::GrpcRoute(_)
         | Spec::TcpRoute(_)
         | Spec::TlsRoute(_)
-        | Spec::UdpRoute(_) => shares(spec.backends()),
+        | Spec::UdpRoute(_) => backend_clusters(spec.backends()),
         Spec::Cluster(_) | Spec::JoinToken(_) | Spec::Workspace(_) => Vec::new(),
     }
 }
 
 /// The clusters that routes give a share.
-fn shares(rules: Vec<&[BackendRef]>) -> Vec<(String, &ClusterName)> {
+fn backend_clusters(rules: Vec<&[BackendRef]>) -> Vec<(String, &ClusterName)> {
     let backends = rules.into_iter().enumerate().flat_map(|(rule, backends)| {
         let backends = backends.iter().enumerate();
         backends.filter_map(move |(at, backend)| {
@@ -247,9 +259,9 @@ fn shares(rules: Vec<&[BackendRef]>) -> Vec<(String, &ClusterName)> {
     backends.collect()
 }
 
-pub(super) fn workspaces_named(spec: &Spec) -> Vec<(String, &ResourceName)> {
+pub(super) fn workspace_refs(spec: &Spec) -> Vec<(String, &ResourceName)> {
     let sources = sources(spec).into_iter();
-    sources.flat_map(|(at, s)| named(format!("{at}.workspaces"), &s.workspaces)).collect()
+    sources.flat_map(|(at, s)| with_paths(format!("{at}.workspaces"), &s.workspaces)).collect()
 }
 
 /// The callers whom a policy names, each with the field that does.
@@ -277,6 +289,6 @@ fn sources(spec: &Spec) -> Vec<(String, &AccessSource)> {
     }
 }
 
-fn named<T>(field: String, names: &[T]) -> Vec<(String, &T)> {
+fn with_paths<T>(field: String, names: &[T]) -> Vec<(String, &T)> {
     names.iter().enumerate().map(|(at, name)| (format!("{field}[{at}]"), name)).collect()
 }

@@ -10,12 +10,12 @@ use rialto_types::map::Map;
 use rialto_types::report::{ReportChange, ReportedService};
 use rialto_types::service::ServicePort;
 
-use super::cluster::{Held, Record};
-use super::refused::some_of;
-use super::{At, Done, Effect, Refused, State, cluster_key, service_key};
+use super::cluster::{ClusterRecord, ServiceRecord};
+use super::error::abbreviate;
+use super::{ApplyContext, ApplyError, Effect, State, Success, cluster_key, service_key};
 
 /// A report with its base resolved: what is new or differs, and what goes.
-struct Stated {
+struct ResolvedReport {
     /// Sorted, each once.
     namespaces: Option<Vec<Namespace>>,
     gateways: Vec<GatewayAddress>,
@@ -26,36 +26,40 @@ struct Stated {
 }
 
 impl State {
-    pub(super) fn apply_report(&mut self, report: ReportChange, at: At) -> Result<Effect, Refused> {
+    pub(super) fn apply_report(
+        &mut self,
+        report: ReportChange,
+        at: ApplyContext,
+    ) -> Result<Effect, ApplyError> {
         let cluster = report.cluster.clone();
-        let unknown = || Refused::ClusterUnknown { cluster: cluster.clone() };
+        let unknown = || ApplyError::ClusterUnknown { cluster: cluster.clone() };
         let record = self.clusters.get(&cluster).ok_or_else(unknown)?;
         check_position(record, &report)?;
         let position = Revision::new(report.epoch, report.revision);
-        let stated = resolve(record, report)?;
-        check(&cluster, record, &stated)?;
-        Ok(self.take_report(&cluster, stated, position, at))
+        let resolved = resolve(record, report)?;
+        check(&cluster, record, &resolved)?;
+        Ok(self.store_report(&cluster, resolved, position, at))
     }
 
-    fn take_report(
+    fn store_report(
         &mut self,
         cluster: &ClusterName,
-        stated: Stated,
+        resolved: ResolvedReport,
         position: Revision,
-        at: At,
+        at: ApplyContext,
     ) -> Effect {
         let record = self.clusters.get_mut(cluster).expect("checked by the caller");
         record.position = Some(position);
-        let mut effect = Effect::new(Done::Accepted, String::new());
-        if record.namespaces != stated.namespaces || record.gateways != stated.gateways {
-            record.namespaces = stated.namespaces;
-            record.gateways = stated.gateways;
+        let mut effect = Effect::new(Success::Accepted, String::new());
+        if record.namespaces != resolved.namespaces || record.gateways != resolved.gateways {
+            record.namespaces = resolved.namespaces;
+            record.gateways = resolved.gateways;
             effect.audited = true;
             effect.touched.insert(cluster_key(cluster));
         }
         let was_reported = record.virtual_ips.is_some();
-        let held = std::mem::replace(&mut record.virtual_ips, stated.virtual_ips);
-        let (before, after) = (held.unwrap_or_default(), record.virtual_ips.clone());
+        let current = std::mem::replace(&mut record.virtual_ips, resolved.virtual_ips);
+        let (before, after) = (current.unwrap_or_default(), record.virtual_ips.clone());
         let after = after.unwrap_or_default();
         let moved = after.since(&before).into_iter().map(|moved| moved.key);
         let shown = moved.filter(|service| self.holders.contains_key(*service));
@@ -71,21 +75,24 @@ impl State {
         }
         let record = self.clusters.get_mut(cluster).expect("checked by the caller");
         let (mut upserted, mut removed) = (Vec::new(), Vec::new());
-        for (service, said) in stated.upserts {
-            let held = record.services.get(&service);
-            if held.is_some_and(|held| held.service == said) {
+        for (service, reported) in resolved.upserts {
+            let current = record.services.get(&service);
+            if current.is_some_and(|current| current.service == reported) {
                 continue;
             }
             // Endpoints of headless services come and go all the time; that is not worth history.
-            effect.audited |= held.is_none_or(|held| !is_same_definition(&held.service, &said));
-            let since = held.and_then(|held| held.exported_since);
-            let stated = said.export.as_ref().map(|export| export.since);
-            let exported_since = said.exported.then(|| stated.or(since).unwrap_or(at.now));
-            record.services.insert(service.clone(), Held { service: said, exported_since });
+            effect.audited |=
+                current.is_none_or(|current| !is_same_definition(&current.service, &reported));
+            let since = current.and_then(|current| current.exported_since);
+            let resolved = reported.export.as_ref().map(|export| export.since);
+            let exported_since = reported.exported.then(|| resolved.or(since).unwrap_or(at.now));
+            record
+                .services
+                .insert(service.clone(), ServiceRecord { service: reported, exported_since });
             self.holders.get_or_default(&service).insert(cluster.clone());
             upserted.push(service);
         }
-        for service in stated.removals {
+        for service in resolved.removals {
             if record.services.remove(&service).is_some() {
                 effect.audited = true;
                 removed.push(service);
@@ -93,7 +100,7 @@ impl State {
         }
         effect.summary = summary(cluster, &upserted, &removed);
         for service in removed.iter() {
-            self.forget_holder(service, cluster);
+            self.unindex_service(service, cluster);
         }
         for service in upserted.into_iter().chain(removed) {
             effect.touched.insert(service_key(service.clone()));
@@ -103,26 +110,30 @@ impl State {
     }
 }
 
-fn is_same_definition(held: &ReportedService, said: &ReportedService) -> bool {
-    held.ports == said.ports
-        && held.labels == said.labels
-        && held.exported == said.exported
-        && held.export == said.export
-        && held.headless.is_some() == said.headless.is_some()
+fn is_same_definition(current: &ReportedService, reported: &ReportedService) -> bool {
+    current.ports == reported.ports
+        && current.labels == reported.labels
+        && current.exported == reported.exported
+        && current.export == reported.export
+        && current.headless.is_some() == reported.headless.is_some()
 }
 
-fn check_position(record: &Record, report: &ReportChange) -> Result<(), Refused> {
+fn check_position(record: &ClusterRecord, report: &ReportChange) -> Result<(), ApplyError> {
     let cluster = report.cluster.clone();
-    let stated = Revision::new(report.epoch, report.revision);
+    let position = Revision::new(report.epoch, report.revision);
     let base = report.base.map(|base| Revision::new(report.epoch, base));
     match (base, record.position) {
-        (Some(base), held) if held != Some(base) => Err(Refused::NeedsFull { cluster, base, held }),
-        (_, Some(held)) if stated < held => Err(Refused::ReportStale { cluster, stated, held }),
+        (Some(base), current) if current != Some(base) => {
+            Err(ApplyError::NeedsFull { cluster, base, held: current })
+        }
+        (_, Some(current)) if position < current => {
+            Err(ApplyError::ReportStale { cluster, stated: position, held: current })
+        }
         (Some(_) | None, _) => Ok(()),
     }
 }
 
-fn resolve(record: &Record, report: ReportChange) -> Result<Stated, Refused> {
+fn resolve(record: &ClusterRecord, report: ReportChange) -> Result<ResolvedReport, ApplyError> {
     let namespaces = report.namespaces.map(|namespaces| {
         let sorted: BTreeSet<Namespace> = namespaces.into_iter().collect();
         sorted.into_iter().collect()
@@ -130,8 +141,8 @@ fn resolve(record: &Record, report: ReportChange) -> Result<Stated, Refused> {
     let removals: BTreeSet<ServiceName> = match report.base {
         Some(_) => report.removed.into_iter().collect(),
         None => {
-            let held = record.services.keys();
-            held.filter(|name| !report.services.contains_key(*name)).cloned().collect()
+            let current = record.services.keys();
+            current.filter(|name| !report.services.contains_key(*name)).cloned().collect()
         }
     };
     if let Some(both) = report.services.keys().find(|name| removals.contains(*name)) {
@@ -139,8 +150,8 @@ fn resolve(record: &Record, report: ReportChange) -> Result<Stated, Refused> {
         return Err(invalid(&report.cluster, &format!("service {both}"), "removed", reason));
     }
     let virtual_ips = report.virtual_ips.map(|changes| {
-        let held = record.virtual_ips.clone().filter(|_| report.base.is_some());
-        let mut all = held.unwrap_or_default();
+        let current = record.virtual_ips.clone().filter(|_| report.base.is_some());
+        let mut all = current.unwrap_or_default();
         for (service, addresses) in changes {
             match addresses.is_empty() {
                 true => all.remove(&service),
@@ -150,34 +161,38 @@ fn resolve(record: &Record, report: ReportChange) -> Result<Stated, Refused> {
         all
     });
     let (gateways, upserts) = (report.gateways, report.services);
-    Ok(Stated { namespaces, gateways, upserts, removals, virtual_ips })
+    Ok(ResolvedReport { namespaces, gateways, upserts, removals, virtual_ips })
 }
 
-fn check(cluster: &ClusterName, record: &Record, stated: &Stated) -> Result<(), Refused> {
+fn check(
+    cluster: &ClusterName,
+    record: &ClusterRecord,
+    resolved: &ResolvedReport,
+) -> Result<(), ApplyError> {
     let quota = |what: &str, count, max| quota(cluster, what, count, max);
-    let is_held = |name: &&ServiceName| record.services.contains_key(*name);
-    let given_up = stated.removals.iter().filter(is_held).count();
-    let replaced = stated.upserts.keys().filter(is_held).count();
-    let count = record.services.len() - given_up - replaced + stated.upserts.len();
+    let is_stored = |name: &&ServiceName| record.services.contains_key(*name);
+    let removed = resolved.removals.iter().filter(is_stored).count();
+    let replaced = resolved.upserts.keys().filter(is_stored).count();
+    let count = record.services.len() - removed - replaced + resolved.upserts.len();
     quota("services", count, limits::SERVICES_PER_CLUSTER_MAX)?;
-    quota("gateways", stated.gateways.len(), limits::GATEWAYS_PER_CLUSTER_MAX)?;
-    let namespaces = stated.namespaces.as_ref().map_or(0, Vec::len);
+    quota("gateways", resolved.gateways.len(), limits::GATEWAYS_PER_CLUSTER_MAX)?;
+    let namespaces = resolved.namespaces.as_ref().map_or(0, Vec::len);
     quota("namespaces", namespaces, limits::NAMESPACES_PER_CLUSTER_MAX)?;
-    check_gateways(cluster, &stated.gateways)?;
-    if let Some(virtual_ips) = &stated.virtual_ips
+    check_gateways(cluster, &resolved.gateways)?;
+    if let Some(virtual_ips) = &resolved.virtual_ips
         && record.virtual_ips.as_ref() != Some(virtual_ips)
     {
         quota("virtual IPs", virtual_ips.len(), limits::SERVICES_PER_CLUSTER_MAX)?;
         check_virtual_ips(cluster, virtual_ips)?;
     }
-    if let Some(namespaces) = &stated.namespaces {
+    if let Some(namespaces) = &resolved.namespaces {
         // What stays fits the namespaces that were reported before.
-        let looks_at_all = record.namespaces.as_ref() != Some(namespaces);
+        let recheck_all = record.namespaces.as_ref() != Some(namespaces);
         let stays = |name: &&ServiceName| {
-            !stated.removals.contains(*name) && !stated.upserts.contains_key(*name)
+            !resolved.removals.contains(*name) && !resolved.upserts.contains_key(*name)
         };
-        let kept = record.services.keys().take_while(|_| looks_at_all).filter(stays);
-        let mut services = kept.chain(stated.upserts.keys());
+        let kept = record.services.keys().take_while(|_| recheck_all).filter(stays);
+        let mut services = kept.chain(resolved.upserts.keys());
         if let Some(service) =
             services.find(|name| namespaces.binary_search(&name.namespace).is_err())
         {
@@ -186,7 +201,7 @@ fn check(cluster: &ClusterName, record: &Record, stated: &Stated) -> Result<(), 
             return Err(invalid(cluster, &subject, "namespaces", reason));
         }
     }
-    stated.upserts.iter().try_for_each(|(name, service)| check_reported(cluster, name, service))
+    resolved.upserts.iter().try_for_each(|(name, service)| check_reported(cluster, name, service))
 }
 
 /// Whether a report may hold this service. An agent leaves out one that may not, because it would
@@ -195,7 +210,7 @@ pub fn check_reported(
     cluster: &ClusterName,
     name: &ServiceName,
     service: &ReportedService,
-) -> Result<(), Refused> {
+) -> Result<(), ApplyError> {
     let quota = |what: &str, count, max| quota(cluster, what, count, max);
     let ports = service.ports.len();
     quota(&format!("ports of service {name}"), ports, limits::PORTS_PER_SERVICE_MAX)?;
@@ -216,17 +231,17 @@ pub fn check_reported(
     check_service(cluster, name, service)
 }
 
-fn quota(cluster: &ClusterName, what: &str, count: usize, max: usize) -> Result<(), Refused> {
+fn quota(cluster: &ClusterName, what: &str, count: usize, max: usize) -> Result<(), ApplyError> {
     if count <= max {
         return Ok(());
     }
-    Err(Refused::ReportTooLarge { cluster: cluster.clone(), what: what.into(), count, max })
+    Err(ApplyError::ReportTooLarge { cluster: cluster.clone(), what: what.into(), count, max })
 }
 
 fn check_virtual_ips(
     cluster: &ClusterName,
     virtual_ips: &Map<ServiceName, Vec<IpAddr>>,
-) -> Result<(), Refused> {
+) -> Result<(), ApplyError> {
     let mut owners: BTreeMap<IpAddr, &ServiceName> = BTreeMap::new();
     for (service, addresses) in virtual_ips {
         for address in addresses {
@@ -245,7 +260,7 @@ fn check_virtual_ips(
     Ok(())
 }
 
-fn check_gateways(cluster: &ClusterName, gateways: &[GatewayAddress]) -> Result<(), Refused> {
+fn check_gateways(cluster: &ClusterName, gateways: &[GatewayAddress]) -> Result<(), ApplyError> {
     for (at, gateway) in gateways.iter().enumerate() {
         let earlier = &gateways[..at];
         if gateway.address.ip().is_unspecified() || gateway.address.port() == 0 {
@@ -260,12 +275,12 @@ fn check_gateways(cluster: &ClusterName, gateways: &[GatewayAddress]) -> Result<
             let reason = format!("{} is also the address of {}", gateway.address, other.id);
             return Err(invalid(cluster, &format!("gateway {}", gateway.id), "address", reason));
         }
-        let tcp = gateway.over_tcp();
+        let tcp = gateway.tcp_address();
         if tcp.ip().is_unspecified() || tcp.port() == 0 {
             let reason = format!("other clusters cannot dial {tcp}");
             return Err(invalid(cluster, &format!("gateway {}", gateway.id), "tcp", reason));
         }
-        if let Some(other) = earlier.iter().find(|other| other.over_tcp() == tcp) {
+        if let Some(other) = earlier.iter().find(|other| other.tcp_address() == tcp) {
             let reason = format!("{tcp} is also the address of {} over TCP", other.id);
             return Err(invalid(cluster, &format!("gateway {}", gateway.id), "tcp", reason));
         }
@@ -277,7 +292,7 @@ fn check_service(
     cluster: &ClusterName,
     name: &ServiceName,
     service: &ReportedService,
-) -> Result<(), Refused> {
+) -> Result<(), ApplyError> {
     let subject = format!("service {name}");
     for (at, port) in service.ports.iter().enumerate() {
         let earlier = &service.ports[..at];
@@ -307,18 +322,18 @@ fn check_service(
     Ok(())
 }
 
-fn invalid(cluster: &ClusterName, subject: &str, field: &str, reason: String) -> Refused {
+fn invalid(cluster: &ClusterName, subject: &str, field: &str, reason: String) -> ApplyError {
     let (subject, field) = (subject.into(), field.into());
-    Refused::ReportInvalid { cluster: cluster.clone(), subject, field, reason }
+    ApplyError::ReportInvalid { cluster: cluster.clone(), subject, field, reason }
 }
 
 fn summary(cluster: &ClusterName, upserted: &[ServiceName], removed: &[ServiceName]) -> String {
     match (upserted.is_empty(), removed.is_empty()) {
         (true, true) => format!("cluster {cluster} reported its gateways or namespaces"),
-        (false, true) => format!("cluster {cluster} reported {}", some_of(upserted)),
-        (true, false) => format!("cluster {cluster} gave up {}", some_of(removed)),
+        (false, true) => format!("cluster {cluster} reported {}", abbreviate(upserted)),
+        (true, false) => format!("cluster {cluster} gave up {}", abbreviate(removed)),
         (false, false) => {
-            let (upserted, removed) = (some_of(upserted), some_of(removed));
+            let (upserted, removed) = (abbreviate(upserted), abbreviate(removed));
             format!("cluster {cluster} reported {upserted} and gave up {removed}")
         }
     }

@@ -5,30 +5,31 @@
 
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, Revision, Timestamp};
-use rialto_types::snapshot::HeldAddresses;
+use rialto_types::snapshot::AssignedAddresses;
 
 use super::trust::Member;
 use super::vip::{self, PortKey};
-use super::{At, Done, Effect, Refused, State, service_key};
+use super::{ApplyContext, ApplyError, Effect, State, Success, service_key};
 use crate::limits;
 
 impl State {
     /// To be called after `Action::Refound`; `kept` is the last revision before it.
     pub fn reserve_lost_addresses(&mut self, kept: Revision) {
-        let draw = self.revision.epoch;
+        let seed = self.revision.epoch;
         for cluster in self.vips.keys().cloned().collect::<Vec<_>>() {
             let capacity = self.cluster_spec(&cluster).map_or(0, vip::capacity);
-            self.vips.get_mut(&cluster).expect("just listed").skip_ahead(capacity, draw);
+            self.vips.get_mut(&cluster).expect("just listed").skip_ahead(capacity, seed);
         }
         for table in self.gateway_ports.values_mut() {
-            table.skip_ahead(limits::GATEWAY_PORTS_MAX.into(), draw);
+            table.skip_ahead(limits::GATEWAY_PORTS_MAX.into(), seed);
         }
         self.restored_from = Some(kept).filter(|_| self.agreed >= Format::EIGHTH);
     }
 
     /// Whether a snapshot of this revision has changes that the state lost.
-    pub fn has_lost(&self, held: Revision) -> bool {
-        held.epoch < self.revision.epoch && self.restored_from.is_some_and(|kept| kept < held)
+    pub fn has_lost(&self, revision: Revision) -> bool {
+        revision.epoch < self.revision.epoch
+            && self.restored_from.is_some_and(|kept| kept < revision)
     }
 
     /// To be called after the `Action::Refound` of a recovery, with the nodes that it removed.
@@ -51,20 +52,20 @@ impl State {
     pub(super) fn adopt_addresses(
         &mut self,
         cluster: &ClusterName,
-        addresses: &HeldAddresses,
-        at: At,
-    ) -> Result<Effect, Refused> {
-        let unknown = || Refused::ClusterUnknown { cluster: cluster.clone() };
+        addresses: &AssignedAddresses,
+        at: ApplyContext,
+    ) -> Result<Effect, ApplyError> {
+        let unknown = || ApplyError::ClusterUnknown { cluster: cluster.clone() };
         let spec = self.cluster_spec(cluster).ok_or_else(unknown)?;
         let (network, capacity) = (spec.vip_range.network().to_bits(), vip::capacity(spec));
         let mut adopted = Vec::new();
-        for (service, held) in addresses {
+        for (service, in_use) in addresses {
             let mut is_changed = false;
-            let number = held.ip.and_then(|ip| ip.to_bits().checked_sub(network));
+            let number = in_use.ip.and_then(|ip| ip.to_bits().checked_sub(network));
             if let (Some(table), Some(number)) = (self.vips.get_mut(cluster), number) {
                 is_changed |= table.adopt(service, number.into(), capacity, at.now);
             }
-            for (port, target) in &held.ports {
+            for (port, target) in &in_use.ports {
                 let Some(table) = self.gateway_ports.get_mut(cluster) else { break };
                 let Some(offset) = target.checked_sub(limits::GATEWAY_PORT_FIRST) else { continue };
                 let (key, number) = (PortKey { service: service.clone(), port: *port }, offset + 1);
@@ -75,7 +76,7 @@ impl State {
         }
         let count = adopted.len();
         let summary = format!("kept the addresses of {count} services that {cluster} had");
-        let mut effect = Effect::new(Done::Accepted, summary);
+        let mut effect = Effect::new(Success::Accepted, summary);
         effect.audited = count > 0;
         let known = adopted.into_iter().filter(|service| self.holders.contains_key(*service));
         effect.touched.extend(known.cloned().map(service_key));

@@ -1,24 +1,24 @@
 //! Revert: a new revision in which every object is as it was at an earlier one. Undo: one change
 //! alone is taken back.
 
-use rialto_types::api::Change;
+use rialto_types::api::ObjectChange;
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::Revision;
 use rialto_types::object::{Document, Key, Kind, Resource, Spec};
 
 use super::command::Put;
-use super::{Action, At, Done, Effect, Precondition, Refused, State, object};
+use super::{Action, ApplyContext, ApplyError, Effect, Precondition, State, Success, object};
 
 impl State {
     /// Clusters are changed back but neither made nor unmade (an issuer's key is in no history),
     /// and join tokens stay as they are: a used one must not become fresh again.
-    pub(super) fn revert(&mut self, to: Revision, at: At) -> Result<Effect, Refused> {
+    pub(super) fn revert(&mut self, to: Revision, at: ApplyContext) -> Result<Effect, ApplyError> {
         let oldest = self.history.floor();
         if to < oldest {
-            return Err(Refused::RevisionGone { revision: to, oldest });
+            return Err(ApplyError::RevisionCompacted { revision: to, oldest });
         }
         if to > self.revision {
-            return Err(Refused::RevisionUnknown { revision: to, newest: self.revision });
+            return Err(ApplyError::RevisionUnknown { revision: to, newest: self.revision });
         }
         let undo: Vec<(Key, Option<Document>)> = self
             .history
@@ -27,15 +27,15 @@ impl State {
             .filter(|(key, _)| is_revertible(key))
             .map(|(key, change)| (key, change.before.clone()))
             .collect();
-        let mut total = Effect::new(Done::Accepted, format!("reverted to {to}"));
+        let mut total = Effect::new(Success::Accepted, format!("reverted to {to}"));
         for (key, before) in undo {
             match before {
                 None => self.revert_creation(&key, &mut total),
                 Some(before) => self.revert_change(key, before, &mut total, at),
             }
         }
-        let changes: Vec<Change> = total.changes.clone();
-        total.done = Done::Reverted(changes);
+        let changes: Vec<ObjectChange> = total.changes.clone();
+        total.success = Success::Reverted(changes);
         Ok(total)
     }
 
@@ -48,10 +48,10 @@ impl State {
             return;
         }
         let effect = self.remove(key);
-        total.absorb(effect);
+        total.merge(effect);
     }
 
-    fn revert_change(&mut self, key: Key, before: Document, total: &mut Effect, at: At) {
+    fn revert_change(&mut self, key: Key, before: Document, total: &mut Effect, at: ApplyContext) {
         let created_at = before.metadata.created_at;
         let resource = match before.into_resource() {
             Ok(mut resource) => {
@@ -63,19 +63,21 @@ impl State {
                 return;
             }
         };
-        let held = self.objects.get(&key);
-        let is_as_old = |held: &Resource| held.metadata.created_at == created_at;
-        if held.is_some_and(|held| is_as_old(held) && object::is_same_intent(held, &resource)) {
+        let current = self.objects.get(&key);
+        let is_as_old = |current: &Resource| current.metadata.created_at == created_at;
+        if current
+            .is_some_and(|current| is_as_old(current) && object::is_same_config(current, &resource))
+        {
             return;
         }
-        if held.is_none() && key.kind == Kind::Cluster {
+        if current.is_none() && key.kind == Kind::Cluster {
             total.warnings.push(format!("{key} is not made again: it must join anew"));
             return;
         }
         match self.check_against_clusters(&key, &resource.spec) {
             Ok(()) => {
                 let effect = self.write(resource, at);
-                total.absorb(effect);
+                total.merge(effect);
             }
             Err(refused) => {
                 total.warnings.push(format!("{key} stays as it is: {refused}"));
@@ -88,15 +90,15 @@ impl State {
     /// The write that takes back what `revision` changed, and nothing else: its object must be as
     /// that change left it. Every member knows such writes, whatever its release.
     pub fn undo(&self, revision: Revision) -> Result<Action, Problem> {
-        let change = self.lone_change(revision)?;
-        let held = self.objects.get(&change.key);
+        let change = self.single_change(revision)?;
+        let current = self.objects.get(&change.key);
         let left = change.after.clone().map(Document::into_resource).transpose()?;
-        let is_as_left = match (held, &left) {
-            (Some(held), Some(left)) => object::is_same_intent(held, left),
+        let is_unchanged = match (current, &left) {
+            (Some(current), Some(left)) => object::is_same_config(current, left),
             (None, None) => true,
             (Some(_), None) | (None, Some(_)) => false,
         };
-        if !is_as_left {
+        if !is_unchanged {
             let text = format!("{} was changed again after {revision}", change.key);
             let hint = format!(
                 "`rialto history` says by whom; undo that change first, or change {} by hand",
@@ -104,7 +106,7 @@ impl State {
             );
             return Err(Problem::new(Code::Conflict, text).with_hint(hint));
         }
-        let version = held.and_then(|held| held.metadata.resource_version);
+        let version = current.and_then(|current| current.metadata.resource_version);
         let precondition = version.map_or(Precondition::IfNoneMatch, Precondition::IfMatch);
         match change.before.clone() {
             Some(before) => {
@@ -116,13 +118,13 @@ impl State {
     }
 
     /// The one object that a revision changed, if that can be taken back.
-    fn lone_change(&self, revision: Revision) -> Result<&Change, Problem> {
+    fn single_change(&self, revision: Revision) -> Result<&ObjectChange, Problem> {
         let oldest = self.history.floor();
         if revision > self.revision {
-            return Err(Refused::RevisionUnknown { revision, newest: self.revision }.into());
+            return Err(ApplyError::RevisionUnknown { revision, newest: self.revision }.into());
         }
         if revision <= oldest {
-            return Err(Refused::RevisionGone { revision, oldest }.into());
+            return Err(ApplyError::RevisionCompacted { revision, oldest }.into());
         }
         let refuse =
             |text: String, hint: &str| Err(Problem::new(Code::NotSupported, text).with_hint(hint));
@@ -144,7 +146,7 @@ impl State {
 
     /// Objects fitted each other at that revision, so they do again; what clusters report and which
     /// addresses are in use is not set back.
-    fn check_against_clusters(&self, key: &Key, spec: &Spec) -> Result<(), Refused> {
+    fn check_against_clusters(&self, key: &Key, spec: &Spec) -> Result<(), ApplyError> {
         match spec {
             Spec::ServiceExport(spec) => self.check_agent_exports(key, &spec.clusters),
             Spec::Cluster(spec) => self.check_cluster(key, spec),
@@ -168,7 +170,7 @@ pub(super) fn is_revertible(key: &Key) -> bool {
 }
 
 impl Effect {
-    pub(super) fn absorb(&mut self, other: Effect) {
+    pub(super) fn merge(&mut self, other: Effect) {
         self.changes.extend(other.changes);
         self.touched.extend(other.touched);
         self.services.extend(other.services);

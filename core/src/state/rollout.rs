@@ -9,13 +9,13 @@ use std::time::Duration;
 use crate::limits;
 use rialto_types::id::{ClusterName, ResourceName, Revision, ServiceName, Timestamp};
 use rialto_types::object::{Document, Key, Resource};
-use rialto_types::rollout::{Phase, Plan, Steer};
+use rialto_types::rollout::{RolloutControl, RolloutPhase, RolloutPlan};
 use rialto_types::route::BackendRef;
 use serde::{Deserialize, Serialize};
 
-use self::service::Scope;
+use self::service::RolloutScope;
 use super::shift::has_parent;
-use super::{Action, At, Done, Effect, Refused, State};
+use super::{Action, ApplyContext, ApplyError, Effect, State, Success};
 
 /// Before the service's name: who does what a rollout does by itself.
 pub const ACTOR: &str = "rollout:";
@@ -23,10 +23,10 @@ pub const ACTOR: &str = "rollout:";
 /// What is kept of a service's last rollout.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Rollout {
+pub struct RolloutRecord {
     /// Who is to get the traffic.
     pub to: BackendRef,
-    pub plan: Plan,
+    pub plan: RolloutPlan,
     pub began: Revision,
     pub began_at: Timestamp,
     /// The backends and weights from before.
@@ -40,19 +40,19 @@ pub struct Rollout {
     pub step: u32,
     /// When the present step began; if it has ended, when it did.
     pub since: Timestamp,
-    pub phase: Phase,
+    pub phase: RolloutPhase,
     /// Why it ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub why: Option<String>,
     /// Absent from rollouts of formats before the eighth, which move one rule of `route`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    scope: Option<Scope>,
+    scope: Option<RolloutScope>,
 }
 
 /// What becomes of a rollout next.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub enum Order {
+pub enum RolloutTransition {
     /// The leader: this step begins.
     Step(u32),
     /// The leader: the last step held.
@@ -62,10 +62,10 @@ pub enum Order {
     /// The leader: somebody changed the weights by hand.
     GiveUp { why: String },
     /// A person.
-    Steer(Steer),
+    Steer(RolloutControl),
 }
 
-impl Rollout {
+impl RolloutRecord {
     /// The share of `to` at the present step.
     pub fn percent(&self) -> u8 {
         let step = usize::try_from(self.step).unwrap_or(usize::MAX);
@@ -77,7 +77,7 @@ impl Rollout {
     }
 
     pub fn weights_before(&self) -> BTreeMap<ResourceName, u32> {
-        shares(&self.before)
+        weights_by_name(&self.before)
     }
 
     /// The longest that a step may last.
@@ -92,23 +92,26 @@ impl Rollout {
     }
 
     /// The weights of a rule at the present step: the others divide the rest as they did before.
-    fn divided(&self, before: &[BackendRef]) -> Vec<BackendRef> {
+    fn step_weights(&self, before: &[BackendRef]) -> Vec<BackendRef> {
         let percent = u64::from(self.percent());
-        let others = before.iter().filter(|held| !is_same(held, &self.to));
+        let others = before.iter().filter(|backend| !is_same(backend, &self.to));
         let others: Vec<&BackendRef> = others.collect();
-        let whole: u64 = others.iter().map(|held| u64::from(held.weight)).sum();
-        let rest = others.iter().map(|held| u64::from(held.weight) * (100 - percent));
-        let weights = reduced(rest.chain([percent * whole]).collect());
+        let total: u64 = others.iter().map(|backend| u64::from(backend.weight)).sum();
+        let rest = others.iter().map(|backend| u64::from(backend.weight) * (100 - percent));
+        let weights = normalize_weights(rest.chain([percent * total]).collect());
         let backends = others.into_iter().chain([&self.to]);
-        backends.zip(weights).map(|(held, weight)| BackendRef { weight, ..held.clone() }).collect()
+        backends
+            .zip(weights)
+            .map(|(backend, weight)| BackendRef { weight, ..backend.clone() })
+            .collect()
     }
 }
 
 /// The same shares in small numbers, of a hundred where that is possible.
-fn reduced(mut weights: Vec<u64>) -> Vec<u32> {
+fn normalize_weights(mut weights: Vec<u64>) -> Vec<u32> {
     let divisor = weights.iter().fold(0, |one, other| greatest_common_divisor(one, *other)).max(1);
-    let whole = weights.iter().sum::<u64>() / divisor;
-    let factor = if whole > 0 && 100 % whole == 0 { 100 / whole } else { 1 };
+    let total = weights.iter().sum::<u64>() / divisor;
+    let factor = if total > 0 && 100 % total == 0 { 100 / total } else { 1 };
     weights.iter_mut().for_each(|weight| *weight = *weight / divisor * factor);
     let (most, max) =
         (weights.iter().copied().max().unwrap_or(0), u64::from(limits::ROUTE_WEIGHT_MAX));
@@ -128,24 +131,24 @@ fn is_same(one: &BackendRef, other: &BackendRef) -> bool {
     one.name == other.name && one.cluster == other.cluster
 }
 
-fn shares(backends: &[BackendRef]) -> BTreeMap<ResourceName, u32> {
+fn weights_by_name(backends: &[BackendRef]) -> BTreeMap<ResourceName, u32> {
     backends.iter().map(|backend| (backend.share_name(), backend.weight)).collect()
 }
 
 impl State {
-    pub fn rollout(&self, service: &ServiceName) -> Option<&Rollout> {
+    pub fn rollout(&self, service: &ServiceName) -> Option<&RolloutRecord> {
         self.rollouts.get(service)
     }
 
     /// Those that have ended and are remembered included.
-    pub fn rollouts(&self) -> impl Iterator<Item = (&ServiceName, &Rollout)> {
+    pub fn rollouts(&self) -> impl Iterator<Item = (&ServiceName, &RolloutRecord)> {
         self.rollouts.iter()
     }
 
     /// Who changed the weights since the last step, if somebody did.
-    pub fn changed_by_hand(&self, service: &ServiceName) -> Option<String> {
+    pub fn manual_change(&self, service: &ServiceName) -> Option<String> {
         let rollout = self.rollouts.get(service)?;
-        if self.is_as_left(service, rollout) {
+        if self.has_expected_weights(service, rollout) {
             return None;
         }
         let routes_it = |document: &Option<Document>| {
@@ -167,28 +170,38 @@ impl State {
     }
 
     /// What a person's word about a service's rollout is as a command.
-    pub fn steer(&self, service: &ServiceName, steer: Steer) -> Result<Action, Refused> {
-        let rollout = self.rollouts.get(service).ok_or_else(|| none_under_way(service))?;
+    pub fn steer(
+        &self,
+        service: &ServiceName,
+        steer: RolloutControl,
+    ) -> Result<Action, ApplyError> {
+        let rollout = self.rollouts.get(service).ok_or_else(|| no_active_rollout(service))?;
         let (parent, began) = (service.clone(), rollout.began);
-        Ok(Action::SteerRollout { parent, began, order: Order::Steer(steer) })
+        Ok(Action::SteerRollout { parent, began, order: RolloutTransition::Steer(steer) })
     }
 
-    fn is_as_left(&self, service: &ServiceName, rollout: &Rollout) -> bool {
+    fn has_expected_weights(&self, service: &ServiceName, rollout: &RolloutRecord) -> bool {
         if let Some(scope) = &rollout.scope {
             return self.has_step_weights(rollout, scope);
         }
-        let held = self.single_rule(service);
-        held.is_some_and(|held| serving(&held) == serving(&rollout.divided(&rollout.before)))
+        let current = self.single_rule(service);
+        current.is_some_and(|current| {
+            serving(&current) == serving(&rollout.step_weights(&rollout.before))
+        })
     }
 
-    fn check_new_rollout(&self, parent: &ServiceName, plan: &Plan) -> Result<(), Refused> {
-        if let Some((field, why)) = plan.fault() {
+    fn check_new_rollout(
+        &self,
+        parent: &ServiceName,
+        plan: &RolloutPlan,
+    ) -> Result<(), ApplyError> {
+        if let Some((field, why)) = plan.validation_error() {
             let hint = "`rialto shift --help` has examples";
-            return Err(refused(parent, format!("`{field}`: {why}"), hint));
+            return Err(shift_error(parent, format!("`{field}`: {why}"), hint));
         }
-        if self.rollouts.get(parent).is_some_and(|held| held.phase.is_open()) {
+        if self.rollouts.get(parent).is_some_and(|current| current.phase.is_active()) {
             let reason = "a rollout of it is under way".into();
-            return Err(refused(parent, reason, "`rialto rollout stop` ends it"));
+            return Err(shift_error(parent, reason, "`rialto rollout stop` ends it"));
         }
         Ok(())
     }
@@ -197,59 +210,65 @@ impl State {
         &mut self,
         parent: &ServiceName,
         to: BackendRef,
-        plan: Plan,
-        at: At,
-    ) -> Result<Effect, Refused> {
+        plan: RolloutPlan,
+        at: ApplyContext,
+    ) -> Result<Effect, ApplyError> {
         self.check_new_rollout(parent, &plan)?;
-        let makes_route = self.route_of(parent)?.is_none();
+        let makes_route = self.only_route(parent)?.is_none();
         let before = self.single_rule(parent).ok_or_else(|| self.why_not_shiftable(parent, at))?;
-        let mut rollout = Rollout::new(parent, to, plan, before, at);
+        let mut rollout = RolloutRecord::new(parent, to, plan, before, at);
         if !has_others(&rollout.before, &rollout.to) {
             return Err(nothing_to_move(parent, &rollout.to));
         }
         self.make_room_for_rollout(parent)?;
-        let mut effect = self.make_step(parent, &rollout, at)?;
-        let route = self.route_of(parent)?.map(Resource::key);
+        let mut effect = self.apply_step(parent, &rollout, at)?;
+        let route = self.only_route(parent)?.map(Resource::key);
         rollout.route = route.unwrap_or(rollout.route);
         rollout.made = makes_route.then_some(at.revision);
-        effect.summary = begins(parent, &rollout);
+        effect.summary = start_summary(parent, &rollout);
         self.rollouts.insert(parent.clone(), rollout);
         Ok(effect)
     }
 
     /// In the words of a shift, which is refused for the same.
-    fn why_not_shiftable(&self, parent: &ServiceName, at: At) -> Refused {
+    fn why_not_shiftable(&self, parent: &ServiceName, at: ApplyContext) -> ApplyError {
         let own = BackendRef::new(parent.name.clone(), 1);
-        let shifted =
-            self.clone().divide(parent, &shares(std::slice::from_ref(&own)), vec![own], at);
-        let fallback = || refused(parent, "it has no route".into(), "apply a route of your own");
+        let shifted = self.clone().split_traffic(
+            parent,
+            &weights_by_name(std::slice::from_ref(&own)),
+            vec![own],
+            at,
+        );
+        let fallback =
+            || shift_error(parent, "it has no route".into(), "apply a route of your own");
         shifted.err().unwrap_or_else(fallback)
     }
 
     /// An ordinary shift to the weights of the present step.
-    fn make_step(
+    fn apply_step(
         &mut self,
         parent: &ServiceName,
-        rollout: &Rollout,
-        at: At,
-    ) -> Result<Effect, Refused> {
+        rollout: &RolloutRecord,
+        at: ApplyContext,
+    ) -> Result<Effect, ApplyError> {
         if let Some(scope) = &rollout.scope {
             return Ok(self.rewrite_rules(scope.step(rollout), &[], &[], at).audited());
         }
-        let backends = rollout.divided(&rollout.before);
-        Ok(self.divide(parent, &shares(&backends), backends, at)?.audited())
+        let backends = rollout.step_weights(&rollout.before);
+        Ok(self.split_traffic(parent, &weights_by_name(&backends), backends, at)?.audited())
     }
 
     /// Forgets the one that ended first, if there are too many.
-    fn make_room_for_rollout(&mut self, parent: &ServiceName) -> Result<(), Refused> {
+    fn make_room_for_rollout(&mut self, parent: &ServiceName) -> Result<(), ApplyError> {
         if self.rollouts.len() < limits::ROLLOUTS_MAX || self.rollouts.contains_key(parent) {
             return Ok(());
         }
-        let ended = self.rollouts.iter().filter(|(_, held)| !held.phase.is_open());
-        let first = ended.min_by_key(|(_, held)| held.since).map(|(service, _)| service.clone());
+        let ended = self.rollouts.iter().filter(|(_, current)| !current.phase.is_active());
+        let first =
+            ended.min_by_key(|(_, current)| current.since).map(|(service, _)| service.clone());
         let Some(first) = first else {
             let reason = format!("{} rollouts are under way", limits::ROLLOUTS_MAX);
-            return Err(refused(parent, reason, "wait until some of them end"));
+            return Err(shift_error(parent, reason, "wait until some of them end"));
         };
         self.rollouts.remove(&first);
         Ok(())
@@ -259,96 +278,102 @@ impl State {
         &mut self,
         parent: &ServiceName,
         began: Revision,
-        order: Order,
-        at: At,
-    ) -> Result<Effect, Refused> {
-        let held = self.rollouts.get(parent).filter(|held| held.began == began);
-        let mut rollout = held.ok_or_else(|| none_under_way(parent))?.clone();
-        if !rollout.phase.is_open() {
-            return self.forget(parent, &rollout, &order);
+        order: RolloutTransition,
+        at: ApplyContext,
+    ) -> Result<Effect, ApplyError> {
+        let current = self.rollouts.get(parent).filter(|current| current.began == began);
+        let mut rollout = current.ok_or_else(|| no_active_rollout(parent))?.clone();
+        if !rollout.phase.is_active() {
+            return self.remove_finished(parent, &rollout, &order);
         }
-        let is_as_left = self.is_as_left(parent, &rollout);
-        let quiet = || Effect::new(Done::Accepted, String::new()).audited();
+        let is_unmodified = self.has_expected_weights(parent, &rollout);
+        let audit_only = || Effect::new(Success::Accepted, String::new()).audited();
         let (mut effect, what) = match order {
-            Order::Step(step) => {
+            RolloutTransition::Step(step) => {
                 let is_next = step == rollout.step + 1 && !rollout.is_last_step();
-                if !is_next || !is_as_left || rollout.phase != Phase::Running {
-                    return Err(overtaken(parent));
+                if !is_next || !is_unmodified || rollout.phase != RolloutPhase::Running {
+                    return Err(stale_transition(parent));
                 }
-                (rollout.step, rollout.since) = (step, at.stated);
+                (rollout.step, rollout.since) = (step, at.proposed_at);
                 // A route that people changed is theirs, and stays when the rollout goes back.
                 let is_ours = self.is_untouched(&rollout);
-                let effect = self.make_step(parent, &rollout, at)?;
+                let effect = self.apply_step(parent, &rollout, at)?;
                 rollout.made = is_ours.then_some(at.revision);
                 let what = format!("gets {}%", rollout.percent());
                 (effect, what)
             }
-            Order::Finish if !is_as_left || rollout.phase != Phase::Running => {
-                return Err(overtaken(parent));
+            RolloutTransition::Finish
+                if !is_unmodified || rollout.phase != RolloutPhase::Running =>
+            {
+                return Err(stale_transition(parent));
             }
-            Order::Finish => {
+            RolloutTransition::Finish => {
                 let unmoved = rollout.scope.iter().flat_map(|scope| &scope.unmoved);
                 let unmoved: String = unmoved.map(|what| format!("; not moved: {what}")).collect();
                 let why = format!("the last step held, {}%{unmoved}", rollout.percent());
-                (quiet(), rollout.end(Phase::Done, "is done", why, at))
+                (audit_only(), rollout.end(RolloutPhase::Done, "is done", why, at))
             }
-            Order::GoBack { .. } if !is_as_left => return Err(overtaken(parent)),
-            Order::GoBack { why } => {
-                let effect = self.go_back(parent, &rollout, at)?;
-                (effect, rollout.end(Phase::WentBack, "went back", why, at))
+            RolloutTransition::GoBack { .. } if !is_unmodified => {
+                return Err(stale_transition(parent));
             }
-            Order::GiveUp { why } => (quiet(), rollout.end(Phase::GivenUp, "is given up", why, at)),
-            Order::Steer(Steer::Pause) => {
-                rollout.phase = Phase::Paused;
-                (quiet(), "pauses".into())
+            RolloutTransition::GoBack { why } => {
+                let effect = self.roll_back(parent, &rollout, at)?;
+                (effect, rollout.end(RolloutPhase::WentBack, "went back", why, at))
             }
-            Order::Steer(Steer::Resume) => {
+            RolloutTransition::GiveUp { why } => {
+                (audit_only(), rollout.end(RolloutPhase::GivenUp, "is given up", why, at))
+            }
+            RolloutTransition::Steer(RolloutControl::Pause) => {
+                rollout.phase = RolloutPhase::Paused;
+                (audit_only(), "pauses".into())
+            }
+            RolloutTransition::Steer(RolloutControl::Resume) => {
                 rollout.resume(at);
-                (quiet(), "goes on".into())
+                (audit_only(), "goes on".into())
             }
-            Order::Steer(Steer::Stop) if is_as_left => {
-                let effect = self.go_back(parent, &rollout, at)?;
+            RolloutTransition::Steer(RolloutControl::Stop) if is_unmodified => {
+                let effect = self.roll_back(parent, &rollout, at)?;
                 let why = "the weights are those from before".into();
-                (effect, rollout.end(Phase::Stopped, "is stopped", why, at))
+                (effect, rollout.end(RolloutPhase::Stopped, "is stopped", why, at))
             }
-            Order::Steer(Steer::Stop | Steer::Keep) => {
+            RolloutTransition::Steer(RolloutControl::Stop | RolloutControl::Keep) => {
                 let why = "the weights stay as they are".into();
-                (quiet(), rollout.end(Phase::Stopped, "is stopped", why, at))
+                (audit_only(), rollout.end(RolloutPhase::Stopped, "is stopped", why, at))
             }
         };
-        effect.summary = told(parent, &rollout, &what);
+        effect.summary = history_summary(parent, &rollout, &what);
         self.rollouts.insert(parent.clone(), rollout);
         Ok(effect)
     }
 
     /// A rollout that has ended takes no other order.
-    fn forget(
+    fn remove_finished(
         &mut self,
         parent: &ServiceName,
-        ended: &Rollout,
-        order: &Order,
-    ) -> Result<Effect, Refused> {
-        if !matches!(order, Order::Steer(Steer::Stop | Steer::Keep)) {
-            return Err(none_under_way(parent));
+        ended: &RolloutRecord,
+        order: &RolloutTransition,
+    ) -> Result<Effect, ApplyError> {
+        if !matches!(order, RolloutTransition::Steer(RolloutControl::Stop | RolloutControl::Keep)) {
+            return Err(no_active_rollout(parent));
         }
         self.rollouts.remove(parent);
-        Ok(Effect::new(Done::Accepted, told(parent, ended, "is forgotten")).audited())
+        Ok(Effect::new(Success::Accepted, history_summary(parent, ended, "is forgotten")).audited())
     }
 
     /// Whether the rollout made its route, and nobody changed it since.
-    fn is_untouched(&self, rollout: &Rollout) -> bool {
-        let held = self.objects.get(&rollout.route);
-        let version = held.and_then(|held| held.metadata.resource_version);
+    fn is_untouched(&self, rollout: &RolloutRecord) -> bool {
+        let current = self.objects.get(&rollout.route);
+        let version = current.and_then(|current| current.metadata.resource_version);
         rollout.made.is_some() && version == rollout.made
     }
 
     /// A route that the rollout made, and nobody changed since, goes.
-    fn go_back(
+    fn roll_back(
         &mut self,
         parent: &ServiceName,
-        rollout: &Rollout,
-        at: At,
-    ) -> Result<Effect, Refused> {
+        rollout: &RolloutRecord,
+        at: ApplyContext,
+    ) -> Result<Effect, ApplyError> {
         if let Some(scope) = &rollout.scope {
             return Ok(self.restore_rules(parent, scope, at).audited());
         }
@@ -356,18 +381,18 @@ impl State {
             return Ok(self.remove(&rollout.route).audited());
         }
         let before = rollout.before.clone();
-        Ok(self.divide(parent, &shares(&before), before, at)?.audited())
+        Ok(self.split_traffic(parent, &weights_by_name(&before), before, at)?.audited())
     }
 }
 
-impl Rollout {
+impl RolloutRecord {
     /// At its first step.
     fn new(
         parent: &ServiceName,
         to: BackendRef,
-        plan: Plan,
+        plan: RolloutPlan,
         before: Vec<BackendRef>,
-        at: At,
+        at: ApplyContext,
     ) -> Self {
         Self {
             before,
@@ -376,27 +401,27 @@ impl Rollout {
             to,
             plan,
             began: at.revision,
-            began_at: at.stated,
+            began_at: at.proposed_at,
             step: 1,
-            since: at.stated,
-            phase: Phase::Running,
+            since: at.proposed_at,
+            phase: RolloutPhase::Running,
             why: None,
             scope: None,
         }
     }
 
-    fn resume(&mut self, at: At) {
-        if let (Phase::Paused, Some(scope)) = (self.phase, &mut self.scope) {
-            scope.resumed = Some(at.stated);
+    fn resume(&mut self, at: ApplyContext) {
+        if let (RolloutPhase::Paused, Some(scope)) = (self.phase, &mut self.scope) {
+            scope.resumed = Some(at.proposed_at);
         }
-        self.phase = Phase::Running;
+        self.phase = RolloutPhase::Running;
     }
 
     /// Gives what the history says of it.
-    fn end(&mut self, phase: Phase, what: &str, why: String, at: At) -> String {
-        let told = format!("{what}: {why}");
-        (self.phase, self.since, self.why) = (phase, at.stated, Some(why));
-        told
+    fn end(&mut self, phase: RolloutPhase, what: &str, why: String, at: ApplyContext) -> String {
+        let summary = format!("{what}: {why}");
+        (self.phase, self.since, self.why) = (phase, at.proposed_at, Some(why));
+        summary
     }
 }
 
@@ -411,32 +436,36 @@ fn serving(backends: &[BackendRef]) -> Vec<(&ResourceName, Option<&ClusterName>,
 
 /// Whether any backend but `to` gets traffic.
 fn has_others(backends: &[BackendRef], to: &BackendRef) -> bool {
-    backends.iter().any(|held| held.weight > 0 && !is_same(held, to))
+    backends.iter().any(|current| current.weight > 0 && !is_same(current, to))
 }
 
-fn nothing_to_move(parent: &ServiceName, to: &BackendRef) -> Refused {
+fn nothing_to_move(parent: &ServiceName, to: &BackendRef) -> ApplyError {
     let reason = format!("nobody but {} gets its traffic", to.share_name());
-    refused(parent, reason, "name the backend that is to take over")
+    shift_error(parent, reason, "name the backend that is to take over")
 }
 
-fn begins(parent: &ServiceName, rollout: &Rollout) -> String {
+fn start_summary(parent: &ServiceName, rollout: &RolloutRecord) -> String {
     let steps: Vec<String> = rollout.plan.steps.iter().map(|it| format!("{it}%")).collect();
-    told(parent, rollout, &format!("begins, by {}", steps.join(", ")))
+    history_summary(parent, rollout, &format!("begins, by {}", steps.join(", ")))
 }
 
-fn told(parent: &ServiceName, rollout: &Rollout, what: &str) -> String {
+fn history_summary(parent: &ServiceName, rollout: &RolloutRecord, what: &str) -> String {
     format!("rollout of {parent} to {} {what}", rollout.to.share_name())
 }
 
-fn none_under_way(parent: &ServiceName) -> Refused {
+fn no_active_rollout(parent: &ServiceName) -> ApplyError {
     let hint = "`rialto rollout` lists them";
-    refused(parent, "no such rollout of it is under way".into(), hint)
+    shift_error(parent, "no such rollout of it is under way".into(), hint)
 }
 
-fn overtaken(parent: &ServiceName) -> Refused {
-    refused(parent, "its rollout is no longer where it was".into(), "`rialto rollout` says where")
+fn stale_transition(parent: &ServiceName) -> ApplyError {
+    shift_error(
+        parent,
+        "its rollout is no longer where it was".into(),
+        "`rialto rollout` says where",
+    )
 }
 
-fn refused(parent: &ServiceName, reason: String, hint: &str) -> Refused {
-    Refused::Shift { parent: parent.to_string(), reason, hint: hint.into() }
+fn shift_error(parent: &ServiceName, reason: String, hint: &str) -> ApplyError {
+    ApplyError::Shift { parent: parent.to_string(), reason, hint: hint.into() }
 }

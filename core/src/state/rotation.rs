@@ -12,48 +12,48 @@ use rialto_types::id::{ClusterName, Revision};
 use rialto_types::rotation::RotationPhase;
 use serde::{Deserialize, Serialize};
 
-use super::trust::Issuer;
-use super::{At, Done, Effect, Refused, State, cluster_key};
+use super::trust::SealedCa;
+use super::{ApplyContext, ApplyError, Effect, State, Success, cluster_key};
 
 /// A rotation that is under way.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Rotation {
+pub struct CaRotation {
     pub phase: RotationPhase,
     /// The revision that began this phase.
     pub since: Revision,
     /// The CA that does not sign. While it is only requested, its certificate is empty.
-    pub other: Issuer,
+    pub other: SealedCa,
 }
 
 /// The CAs of one trust domain.
 #[derive(Debug, Clone, Copy)]
-pub struct Authority<'a> {
+pub struct DomainCas<'a> {
     /// The one that signs.
-    pub issuer: &'a Issuer,
-    pub rotation: Option<&'a Rotation>,
+    pub issuer: &'a SealedCa,
+    pub rotation: Option<&'a CaRotation>,
 }
 
-impl<'a> Authority<'a> {
+impl<'a> DomainCas<'a> {
     /// The signing CA first.
-    pub fn trusted(self) -> impl Iterator<Item = &'a Issuer> {
+    pub fn trusted(self) -> impl Iterator<Item = &'a SealedCa> {
         let rotation = self.rotation.filter(|it| it.phase != RotationPhase::Requested);
         [self.issuer].into_iter().chain(rotation.map(|it| &it.other))
     }
 
     /// Every CA that has a key.
-    pub fn all(self) -> impl Iterator<Item = &'a Issuer> {
+    pub fn all(self) -> impl Iterator<Item = &'a SealedCa> {
         [self.issuer].into_iter().chain(self.rotation.map(|it| &it.other))
     }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub enum Order {
+pub enum RotationAction {
     /// Keeps a key until its certificate is signed.
-    Request(Issuer),
+    Request(SealedCa),
     /// Begins to trust a new CA.
-    Distribute(Issuer),
+    Distribute(SealedCa),
     /// Ends the phase that began at this revision.
     Advance(Revision),
     Abort,
@@ -84,10 +84,10 @@ pub fn ca_name(cluster: Option<&ClusterName>) -> String {
 
 impl State {
     /// The CAs of a cluster, or of the control plane.
-    pub fn authority(&self, cluster: Option<&ClusterName>) -> Option<Authority<'_>> {
+    pub fn authority(&self, cluster: Option<&ClusterName>) -> Option<DomainCas<'_>> {
         match cluster {
             Some(name) => self.cluster(name).map(|view| view.authority()),
-            None => self.federation().map(|federation| Authority {
+            None => self.federation().map(|federation| DomainCas {
                 issuer: &federation.issuer,
                 rotation: federation.rotation.as_ref(),
             }),
@@ -95,7 +95,7 @@ impl State {
     }
 
     /// Those of the control plane, then those of each cluster.
-    pub fn authorities(&self) -> impl Iterator<Item = (Option<&ClusterName>, Authority<'_>)> {
+    pub fn authorities(&self) -> impl Iterator<Item = (Option<&ClusterName>, DomainCas<'_>)> {
         let own = self.authority(None).map(|authority| (None, authority));
         own.into_iter().chain(self.clusters().map(|view| (Some(view.name), view.authority())))
     }
@@ -105,67 +105,67 @@ impl State {
         self.federation()?.issuer.seal.as_deref()
     }
 
-    pub(super) fn check_seal(&self, issuer: &Issuer) -> Result<(), Refused> {
+    pub(super) fn check_seal(&self, issuer: &SealedCa) -> Result<(), ApplyError> {
         if issuer.seal.as_deref() == self.seal() {
             return Ok(());
         }
         let reason = "the sealing key was replaced at the same moment".into();
-        Err(Refused::Rotation { reason, hint: "run the command again" })
+        Err(ApplyError::Rotation { reason, hint: "run the command again" })
     }
 
     pub(super) fn rotate(
         &mut self,
         cluster: Option<&ClusterName>,
-        order: Order,
-        at: At,
-    ) -> Result<Effect, Refused> {
-        if let Order::Request(new) | Order::Distribute(new) = &order {
+        order: RotationAction,
+        at: ApplyContext,
+    ) -> Result<Effect, ApplyError> {
+        if let RotationAction::Request(new) | RotationAction::Distribute(new) = &order {
             self.check_seal(new)?;
         }
         let name = ca_name(cluster);
-        let held = self.authority(cluster).ok_or_else(|| match cluster {
-            Some(cluster) => Refused::ClusterUnknown { cluster: cluster.clone() },
-            None => Refused::Rotation { reason: format!("{name} does not exist"), hint: "wait" },
+        let cas = self.authority(cluster).ok_or_else(|| match cluster {
+            Some(cluster) => ApplyError::ClusterUnknown { cluster: cluster.clone() },
+            None => ApplyError::Rotation { reason: format!("{name} does not exist"), hint: "wait" },
         })?;
-        let Step { summary, issuer, other } = step(held, order, &name)?;
-        let rotation = other.map(|(phase, other)| Rotation { phase, since: at.revision, other });
+        let RotationResult { summary, issuer, other } = step(cas, order, &name)?;
+        let rotation = other.map(|(phase, other)| CaRotation { phase, since: at.revision, other });
         self.set_authority(cluster, issuer, rotation);
-        let mut effect = Effect::new(Done::Accepted, summary).audited();
+        let mut effect = Effect::new(Success::Accepted, summary).audited();
         effect.touched.extend(cluster.map(cluster_key));
         Ok(effect)
     }
 
-    pub(super) fn reseal(&mut self, reseal: Reseal) -> Result<Effect, Refused> {
-        let changed = |what: &str| Refused::Rotation {
+    pub(super) fn reseal(&mut self, reseal: Reseal) -> Result<Effect, ApplyError> {
+        let changed = |what: &str| ApplyError::Rotation {
             reason: format!("{what} changed while the sealing key was being replaced"),
             hint: "run the command again",
         };
         if !self.members().all(|member| reseal.members.contains(&member.raft_id)) {
             return Err(changed("the control plane's nodes"));
         }
-        let resealed = |issuer: &Issuer| {
+        let resealed = |issuer: &SealedCa| {
             let sealed_key = reseal.keys.get(&issuer.sealed_key).ok_or_else(|| changed("a CA"))?;
             let seal = Some(reseal.seal.clone());
-            Ok(Issuer { sealed_key: sealed_key.clone(), seal, ..issuer.clone() })
+            Ok(SealedCa { sealed_key: sealed_key.clone(), seal, ..issuer.clone() })
         };
         let mut all = Vec::new();
         for (cluster, authority) in self.authorities() {
             let rotation = authority.rotation.map(|rotation| {
-                resealed(&rotation.other).map(|other| Rotation { other, ..rotation.clone() })
+                resealed(&rotation.other).map(|other| CaRotation { other, ..rotation.clone() })
             });
             all.push((cluster.cloned(), resealed(authority.issuer)?, rotation.transpose()?));
         }
         for (cluster, issuer, rotation) in all {
             self.set_authority(cluster.as_ref(), issuer, rotation);
         }
-        Ok(Effect::new(Done::Accepted, "replaced the sealing key".into()).audited())
+        Ok(Effect::new(Success::Accepted, "replaced the sealing key".into()).audited())
     }
 
     fn set_authority(
         &mut self,
         cluster: Option<&ClusterName>,
-        issuer: Issuer,
-        rotation: Option<Rotation>,
+        issuer: SealedCa,
+        rotation: Option<CaRotation>,
     ) {
         let Some(cluster) = cluster else {
             let federation = self.federation.as_mut().expect("the caller found its CA");
@@ -179,55 +179,64 @@ impl State {
 }
 
 /// The CAs of a trust domain after an order.
-struct Step {
+struct RotationResult {
     summary: String,
-    issuer: Issuer,
-    other: Option<(RotationPhase, Issuer)>,
+    issuer: SealedCa,
+    other: Option<(RotationPhase, SealedCa)>,
 }
 
-fn step(held: Authority<'_>, order: Order, name: &str) -> Result<Step, Refused> {
+fn step(
+    cas: DomainCas<'_>,
+    order: RotationAction,
+    name: &str,
+) -> Result<RotationResult, ApplyError> {
     use RotationPhase::{Distributing, Renewing, Requested};
-    let current = held.issuer.clone();
-    let stays = |summary: String, other| Ok(Step { summary, issuer: current.clone(), other });
+    let current = cas.issuer.clone();
+    let keep_signer =
+        |summary: String, other| Ok(RotationResult { summary, issuer: current.clone(), other });
     let refuse =
-        |what: &str, hint| Err(Refused::Rotation { reason: format!("{name} {what}"), hint });
-    let Some(Rotation { phase, since, other }) = held.rotation.cloned() else {
+        |what: &str, hint| Err(ApplyError::Rotation { reason: format!("{name} {what}"), hint });
+    let Some(CaRotation { phase, since, other }) = cas.rotation.cloned() else {
         return match order {
-            Order::Request(new) => {
-                stays(format!("requested a successor for {name}"), Some((Requested, new)))
+            RotationAction::Request(new) => {
+                keep_signer(format!("requested a successor for {name}"), Some((Requested, new)))
             }
-            Order::Distribute(new) => {
-                stays(format!("began to rotate {name}"), Some((Distributing, new)))
+            RotationAction::Distribute(new) => {
+                keep_signer(format!("began to rotate {name}"), Some((Distributing, new)))
             }
-            Order::Advance(_) | Order::Abort => {
+            RotationAction::Advance(_) | RotationAction::Abort => {
                 refuse("is not being rotated", "`rialto rotate` begins a rotation")
             }
         };
     };
     match (phase, order) {
-        (Requested, Order::Distribute(new)) if new.sealed_key == other.sealed_key => {
-            stays(format!("began to rotate {name}"), Some((Distributing, new)))
+        (Requested, RotationAction::Distribute(new)) if new.sealed_key == other.sealed_key => {
+            keep_signer(format!("began to rotate {name}"), Some((Distributing, new)))
         }
-        (Requested | Distributing, Order::Abort) => {
-            stays(format!("aborted the rotation of {name}"), None)
+        (Requested | Distributing, RotationAction::Abort) => {
+            keep_signer(format!("aborted the rotation of {name}"), None)
         }
-        (Distributing, Order::Advance(began)) if began == since => {
+        (Distributing, RotationAction::Advance(began)) if began == since => {
             let summary = format!("switched {name} to its successor");
-            Ok(Step { summary, issuer: other, other: Some((Renewing, current.clone())) })
+            Ok(RotationResult { summary, issuer: other, other: Some((Renewing, current.clone())) })
         }
-        (Renewing, Order::Advance(began)) if began == since => {
-            stays(format!("finished the rotation of {name}"), None)
+        (Renewing, RotationAction::Advance(began)) if began == since => {
+            keep_signer(format!("finished the rotation of {name}"), None)
         }
-        (Requested, Order::Request(_) | Order::Distribute(_) | Order::Advance(_)) => refuse(
+        (
+            Requested,
+            RotationAction::Request(_) | RotationAction::Distribute(_) | RotationAction::Advance(_),
+        ) => refuse(
             "waits for a signed certificate",
             "pass it as `--certificate FILE`, or discard the request with `--abort`",
         ),
-        (Renewing, Order::Abort) => refuse(
+        (Renewing, RotationAction::Abort) => refuse(
             "has been replaced, and the new CA signs already",
             "finish this rotation, then rotate again",
         ),
-        (Distributing | Renewing, Order::Request(_) | Order::Distribute(_) | Order::Advance(_)) => {
-            refuse("is being rotated already", "`rialto rotate` continues that rotation")
-        }
+        (
+            Distributing | Renewing,
+            RotationAction::Request(_) | RotationAction::Distribute(_) | RotationAction::Advance(_),
+        ) => refuse("is being rotated already", "`rialto rotate` continues that rotation"),
     }
 }

@@ -10,8 +10,8 @@ use rialto_types::owner::Owner;
 use rialto_types::service::{ServiceExportSpec, ServiceInCluster, ServiceStatus, dns_name};
 use serde_json::Value;
 
-use super::merge::{Definition, Export, merge};
-use super::{Effect, Refused, State, service_key, vip};
+use super::merge::{ClusterExport, Definition, merge};
+use super::{ApplyError, Effect, State, service_key, vip};
 
 impl State {
     /// Everything that all clusters together say of a service, but for its health.
@@ -19,7 +19,7 @@ impl State {
         if !self.holders.contains_key(service) {
             return None;
         }
-        let (holders, definition) = self.held(service);
+        let (holders, definition) = self.clusters_and_definition(service);
         let exported = holders.values().any(Option::is_some);
         let clusters = holders.into_iter().map(|(cluster, exported_by)| {
             let exported = exported_by.is_some();
@@ -29,8 +29,8 @@ impl State {
         let mut conflicts = definition.conflict_texts();
         let mut virtual_ips = BTreeMap::new();
         for cluster in self.vips.keys() {
-            if self.is_starved(service, cluster) {
-                conflicts.push(starved(cluster));
+            if self.is_waiting_for_vip(service, cluster) {
+                conflicts.push(vip_exhausted_message(cluster));
             }
             let addresses = self.virtual_ips(service, cluster);
             if !addresses.is_empty() && exported && !definition.headless {
@@ -117,7 +117,7 @@ impl State {
 
     /// The clusters that have a service, each with who exports it there, and what their exports,
     /// or the holdings where nobody exports it, make of it together.
-    pub(crate) fn held(
+    pub(crate) fn clusters_and_definition(
         &self,
         service: &ServiceName,
     ) -> (BTreeMap<&ClusterName, Option<Owner>>, Definition) {
@@ -129,19 +129,19 @@ impl State {
             owners.insert(export.cluster, Some(export.owner.clone()));
         }
         let is_exported = !exports.is_empty();
-        (owners, merge(if is_exported { exports } else { self.holdings(service) }))
+        (owners, merge(if is_exported { exports } else { self.implied_exports(service) }))
     }
 
     pub(crate) fn definition(&self, service: &ServiceName) -> Definition {
         merge(self.exports(service))
     }
 
-    pub(crate) fn is_starved(&self, service: &ServiceName, cluster: &ClusterName) -> bool {
+    pub(crate) fn is_waiting_for_vip(&self, service: &ServiceName, cluster: &ClusterName) -> bool {
         let is_ours = self.reported_vips(cluster).is_none();
-        is_ours && self.vips.get(cluster).is_some_and(|table| table.is_starved(service))
+        is_ours && self.vips.get(cluster).is_some_and(|table| table.is_waiting(service))
     }
 
-    fn exports(&self, service: &ServiceName) -> Vec<Export<'_>> {
+    fn exports(&self, service: &ServiceName) -> Vec<ClusterExport<'_>> {
         let Some(holders) = self.holders.get(service) else { return Vec::new() };
         let object = self.objects.get(&export_key(service));
         let object = object.and_then(|resource| {
@@ -150,32 +150,32 @@ impl State {
         });
         let export = |cluster: &ClusterName| {
             let (cluster, record) = self.clusters.get_key_value(cluster)?;
-            let held = record.services.get(service)?;
+            let reported = record.services.get(service)?;
             let by_object = object.and_then(|(spec, since)| {
                 let named = spec.clusters.is_empty() || spec.clusters.contains(cluster);
                 named.then_some(since)
             });
-            let since = match (held.exported_since, by_object) {
+            let since = match (reported.exported_since, by_object) {
                 (Some(own), Some(object)) => own.min(object),
                 (since, None) | (None, since) => since?,
             };
-            let owner = match held.exported_since {
+            let owner = match reported.exported_since {
                 Some(_) => Owner::Agent(cluster.clone()),
                 None => Owner::Bridge,
             };
-            Some(Export { cluster, since, owner, service: &held.service })
+            Some(ClusterExport { cluster, since, owner, service: &reported.service })
         };
         holders.iter().filter_map(export).collect()
     }
 
     /// What the export of a service that nobody exports would be made of.
-    fn holdings(&self, service: &ServiceName) -> Vec<Export<'_>> {
+    fn implied_exports(&self, service: &ServiceName) -> Vec<ClusterExport<'_>> {
         let holders = self.holders.get(service).into_iter().flatten();
         let holding = |cluster: &ClusterName| {
             let (cluster, record) = self.clusters.get_key_value(cluster)?;
             let service = &record.services.get(service)?.service;
             let owner = Owner::Agent(cluster.clone());
-            Some(Export { cluster, since: Timestamp::default(), owner, service })
+            Some(ClusterExport { cluster, since: Timestamp::default(), owner, service })
         };
         holders.filter_map(holding).collect()
     }
@@ -186,7 +186,7 @@ impl State {
         &self,
         key: &Key,
         clusters: &[ClusterName],
-    ) -> Result<(), Refused> {
+    ) -> Result<(), ApplyError> {
         let (Kind::ServiceExport, Some(namespace)) = (key.kind, &key.namespace) else {
             return Ok(());
         };
@@ -194,7 +194,7 @@ impl State {
         let spec = ServiceExportSpec { clusters: clusters.to_vec() };
         let Some(cluster) = self.exported_twice(&service, &spec).next() else { return Ok(()) };
         let owner = Owner::Agent(cluster.clone());
-        Err(Refused::NotOwner { key: key.clone(), owner })
+        Err(ApplyError::NotOwner { key: key.clone(), owner })
     }
 
     /// The clusters for which an object exports what their own registry exports.
@@ -206,8 +206,8 @@ impl State {
         let holders = self.holders.get(service).into_iter().flatten();
         let named = holders.filter(|c| spec.clusters.is_empty() || spec.clusters.contains(c));
         named.filter(|cluster| {
-            let held = self.clusters.get(*cluster).and_then(|r| r.services.get(service));
-            held.is_some_and(|held| held.exported_since.is_some())
+            let reported = self.clusters.get(*cluster).and_then(|r| r.services.get(service));
+            reported.is_some_and(|reported| reported.exported_since.is_some())
         })
     }
 
@@ -221,7 +221,7 @@ impl State {
         }
     }
 
-    pub(super) fn forget_holder(&mut self, service: &ServiceName, cluster: &ClusterName) {
+    pub(super) fn unindex_service(&mut self, service: &ServiceName, cluster: &ClusterName) {
         let Some(holders) = self.holders.get_mut(service) else { return };
         holders.remove(cluster);
         if holders.is_empty() {
@@ -237,8 +237,8 @@ impl State {
         services: &BTreeSet<ServiceName>,
         now: Timestamp,
     ) -> impl Iterator<Item = ServiceName> + use<> {
-        let starved = self.vips.values().flat_map(|table| table.starved());
-        let due: BTreeSet<ServiceName> = services.iter().chain(starved).cloned().collect();
+        let waiting = self.vips.values().flat_map(|table| table.waiting());
+        let due: BTreeSet<ServiceName> = services.iter().chain(waiting).cloned().collect();
         if due.is_empty() {
             return BTreeSet::new().into_iter();
         }
@@ -249,7 +249,7 @@ impl State {
             let definition = self.definition(&service);
             let needs_one = !definition.clusters.is_empty() && !definition.headless;
             let is_defined = self.holders.contains_key(&service);
-            let ports = if needs_one { definition.numbers() } else { BTreeSet::new() };
+            let ports = if needs_one { definition.port_numbers() } else { BTreeSet::new() };
             for table in self.gateway_ports.values_mut() {
                 if table.set(&service, &ports, now) {
                     changed.insert(service.clone());
@@ -259,7 +259,7 @@ impl State {
                 let differs = if needs_one {
                     table.bind(&service, *capacity, now)
                 } else if is_defined {
-                    table.unstarve(&service)
+                    table.stop_waiting(&service)
                 } else {
                     table.release(&service, now)
                 };
@@ -272,7 +272,7 @@ impl State {
     }
 }
 
-pub(crate) fn starved(cluster: &ClusterName) -> String {
+pub(crate) fn vip_exhausted_message(cluster: &ClusterName) -> String {
     format!(
         "cluster {cluster} has no free virtual IP: give up services there, or join it anew with a \
          larger `spec.vipRange`"

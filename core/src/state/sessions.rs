@@ -6,12 +6,12 @@ use crate::limits;
 use rialto_types::id::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::{Done, Effect, State};
+use super::{Effect, State, Success};
 
 /// Which cookies are no longer good, though they have not expired.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub(super) struct Ended {
+pub(super) struct RevokedSessions {
     /// When each would have expired, by what tells it from every other. Kept until it must give
     /// way: members' clocks differ, so time alone makes none of them forgettable.
     sessions: BTreeMap<String, Timestamp>,
@@ -19,12 +19,12 @@ pub(super) struct Ended {
     until: Timestamp,
 }
 
-impl Ended {
+impl RevokedSessions {
     pub(super) fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 
-    fn has(&self, id: &str, expires: Timestamp) -> bool {
+    fn contains(&self, id: &str, expires: Timestamp) -> bool {
         expires <= self.until || self.sessions.contains_key(id)
     }
 
@@ -43,15 +43,15 @@ impl Ended {
 impl State {
     /// Whether a session that has not expired was ended by signing out.
     pub fn is_session_ended(&self, id: &str, expires: Timestamp) -> bool {
-        self.ended.has(id, expires)
+        self.ended.contains(id, expires)
     }
 
     pub(super) fn end_session(&mut self, id: String, expires: Timestamp) -> Effect {
-        if self.ended.has(&id, expires) {
-            return Effect::new(Done::Accepted, String::new());
+        if self.ended.contains(&id, expires) {
+            return Effect::new(Success::Accepted, String::new());
         }
         self.ended.insert(id, expires);
-        Effect::new(Done::Accepted, "signed out of the page".into()).audited()
+        Effect::new(Success::Accepted, "signed out of the page".into()).audited()
     }
 }
 

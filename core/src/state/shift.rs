@@ -12,10 +12,10 @@ use rialto_types::id::{ClusterName, ResourceName, ServiceName};
 use rialto_types::object::Resource;
 use rialto_types::route::BackendRef;
 
-use super::{Refused, State};
+use super::{ApplyError, State};
 
-pub use end::{Ending, Unshift, unshift};
-pub use service::Proposal;
+pub use end::{Unshift, UnshiftScope, unshift};
+pub use service::ShiftProposal;
 
 impl State {
     /// Whether a shift names clusters that export the service, and no service of such names.
@@ -37,7 +37,7 @@ impl State {
     }
 
     /// The backends that the names stand for: services, or this service in clusters.
-    pub(super) fn shares(
+    pub(super) fn resolve_backends(
         &self,
         parent: &ServiceName,
         weights: &BTreeMap<ResourceName, u32>,
@@ -56,7 +56,7 @@ impl State {
         &self,
         parent: &ServiceName,
         weights: &BTreeMap<ResourceName, u32>,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), ApplyError> {
         let serving = weights.iter().filter(|(_, weight)| **weight > 0).map(|(name, _)| name);
         let is_served = |name: &&ResourceName| {
             self.is_exported(&ServiceName::new(parent.namespace.clone(), (*name).clone()))
@@ -70,26 +70,26 @@ impl State {
         } else {
             "compare the name with `rialto get services`; `--force` shifts all the same"
         };
-        Err(refused(parent, reason, hint))
+        Err(shift_error(parent, reason, hint))
     }
 }
 
 pub(super) fn check_weights(
     parent: &ServiceName,
     weights: &BTreeMap<ResourceName, u32>,
-) -> Result<(), Refused> {
+) -> Result<(), ApplyError> {
     let hint = "give each backend a weight, as `reviews-v1=90 reviews-v3=10`";
     if weights.is_empty() || weights.len() > limits::ROUTE_BACKENDS_MAX {
         let max = limits::ROUTE_BACKENDS_MAX;
         let reason = format!("{} backends are named, expected 1 to {max}", weights.len());
-        return Err(refused(parent, reason, hint));
+        return Err(shift_error(parent, reason, hint));
     }
     if weights.values().all(|weight| *weight == 0) {
-        return Err(refused(parent, "every weight is 0: no backend would serve".into(), hint));
+        return Err(shift_error(parent, "every weight is 0: no backend would serve".into(), hint));
     }
     if let Some((name, weight)) = weights.iter().find(|(_, w)| **w > limits::ROUTE_WEIGHT_MAX) {
         let reason = format!("{name}={weight} is above {}", limits::ROUTE_WEIGHT_MAX);
-        return Err(refused(parent, reason, hint));
+        return Err(shift_error(parent, reason, hint));
     }
     Ok(())
 }
@@ -100,15 +100,16 @@ pub(super) fn has_parent(route: &Resource, parent: &ServiceName) -> bool {
 }
 
 /// The fresh shares; those of backends that are held keep what else is said of them.
-pub(super) fn weighted(held: &[BackendRef], fresh: Vec<BackendRef>) -> Vec<BackendRef> {
-    let fresh = fresh.into_iter().map(|fresh| {
-        let is_same = |held: &&BackendRef| held.name == fresh.name && held.cluster == fresh.cluster;
-        let held = held.iter().find(is_same).cloned();
-        held.map_or(fresh.clone(), |held| BackendRef { weight: fresh.weight, ..held })
+pub(super) fn with_weights(current: &[BackendRef], new: Vec<BackendRef>) -> Vec<BackendRef> {
+    let new = new.into_iter().map(|new| {
+        let is_same =
+            |current: &&BackendRef| current.name == new.name && current.cluster == new.cluster;
+        let current = current.iter().find(is_same).cloned();
+        current.map_or(new.clone(), |current| BackendRef { weight: new.weight, ..current })
     });
-    fresh.collect()
+    new.collect()
 }
 
-pub(super) fn refused(parent: &ServiceName, reason: String, hint: &str) -> Refused {
-    Refused::Shift { parent: parent.to_string(), reason, hint: hint.into() }
+pub(super) fn shift_error(parent: &ServiceName, reason: String, hint: &str) -> ApplyError {
+    ApplyError::Shift { parent: parent.to_string(), reason, hint: hint.into() }
 }

@@ -7,8 +7,8 @@ use rialto_types::format::Format;
 use rialto_types::object::Key;
 
 use super::*;
-use crate::testing::random::{self, What, steps};
-use crate::testing::session::Session;
+use crate::testing::random::{self, RandomOp, steps};
+use crate::testing::session::StateFixture;
 use crate::testing::transcript;
 
 pub(crate) mod canonical;
@@ -16,7 +16,7 @@ pub(crate) mod canonical;
 #[test]
 fn transcripts() {
     transcript::check("state", || {
-        let mut session = Session::default();
+        let mut session = StateFixture::default();
         move |line: &str| session.run(line)
     });
 }
@@ -38,7 +38,7 @@ proptest! {
 
     #[test]
     fn a_refused_command_changes_nothing_and_an_index_is_never_wrong(steps in steps()) {
-        let mut session = Session::default();
+        let mut session = StateFixture::default();
         for step in &steps {
             let before = session.state.clone();
             let applied = random::run(&mut session, step);
@@ -60,7 +60,7 @@ proptest! {
 
     #[test]
     fn a_copy_stays_as_it_was_whatever_is_applied(before in steps(), after in steps()) {
-        let mut session = Session::default();
+        let mut session = StateFixture::default();
         for step in &before {
             random::run(&mut session, step);
         }
@@ -74,7 +74,7 @@ proptest! {
 
     #[test]
     fn members_agree_whatever_the_history(steps in steps()) {
-        let (mut one, mut other) = (Session::default(), Session::default());
+        let (mut one, mut other) = (StateFixture::default(), StateFixture::default());
         for (at, step) in steps.iter().enumerate() {
             random::run(&mut one, step);
             random::run(&mut other, step);
@@ -87,7 +87,7 @@ proptest! {
 
     #[test]
     fn a_revert_gives_every_object_back(steps in steps(), back in 0usize..40) {
-        let mut session = Session::default();
+        let mut session = StateFixture::default();
         let mut past = vec![(session.state.revision(), intent(&session.state))];
         for step in &steps {
             random::run(&mut session, step);
@@ -115,7 +115,7 @@ proptest! {
 
     #[test]
     fn bytes_cut_short_are_refused(steps in steps(), cut in 1usize..100) {
-        let mut session = Session::default();
+        let mut session = StateFixture::default();
         for step in &steps {
             random::run(&mut session, step);
         }
@@ -126,9 +126,9 @@ proptest! {
 
 #[test]
 fn what_needs_no_newer_format_is_stored_in_the_first() {
-    let mut session = Session::default();
+    let mut session = StateFixture::default();
     session.run("put Cluster east {}");
-    let bytes_of = |session: &Session| codec::encode(&session.state);
+    let bytes_of = |session: &StateFixture| codec::encode(&session.state);
     session.run("report east 1.1 gateway g1 192.0.2.1:7443");
     assert_eq!(bytes_of(&session)[0], Format::FIRST.number());
     session.run("report east 1.2 gateway g1 192.0.2.1:7443 192.0.2.1:443");
@@ -140,7 +140,7 @@ fn what_needs_no_newer_format_is_stored_in_the_first() {
 /// Its history names them for long.
 #[test]
 fn a_state_that_ever_had_a_newer_kind_is_read_by_those_who_know_it() {
-    let mut session = Session::default();
+    let mut session = StateFixture::default();
     session.run("put Cluster east {}");
     session.run("report east 1.1 service books/reviews http:9080 exported");
     let target =
@@ -157,7 +157,7 @@ fn a_state_that_ever_had_a_newer_kind_is_read_by_those_who_know_it() {
 
 #[test]
 fn a_service_is_divided_between_the_clusters_that_have_it() {
-    let mut session = Session::default();
+    let mut session = StateFixture::default();
     for cluster in ["east", "west"] {
         session.run(&format!("put Cluster {cluster} {{}}"));
         session.run(&format!("report {cluster} 1.1 service books/reviews http:9080 exported"));
@@ -167,7 +167,7 @@ fn a_service_is_divided_between_the_clusters_that_have_it() {
     assert!(session.state.names_clusters(&parent, &named(["east", "west"])));
     assert!(!session.state.names_clusters(&parent, &named(["east", "reviews"])));
     session.run("shift-clusters books/reviews west=90 east=10");
-    let backends = session.state.shiftable(&parent).expect("one route");
+    let backends = session.state.default_backends(&parent).expect("one route");
     let told = backends.iter().map(|it| (it.share_name().to_string(), it.weight));
     assert_eq!(told.collect::<Vec<_>>(), [("east".into(), 10), ("west".into(), 90)]);
     assert_eq!(codec::encode(&session.state)[0], Format::FOURTH.number());
@@ -175,7 +175,7 @@ fn a_service_is_divided_between_the_clusters_that_have_it() {
 
 #[test]
 fn another_administrators_token_takes_the_place_of_the_first() {
-    let mut session = Session::default();
+    let mut session = StateFixture::default();
     session.run("bootstrap 1 acme");
     session.run("replace-token other");
     let held = session.state.federation().expect("bootstrapped");
@@ -192,12 +192,12 @@ fn a_newer_format_is_refused_and_says_so() {
     );
     let error = Command::decode(&[9]).expect_err("format 9 does not exist");
     assert!(error.to_string().starts_with("a command of format 9"), "{error}");
-    assert!(matches!(codec::decode(&[]), Err(codec::DecodeError::Empty)));
+    assert!(matches!(codec::decode(&[]), Err(codec::StateDecodeError::Empty)));
 }
 
 #[test]
 fn a_revision_that_is_no_longer_kept_is_gone() {
-    let mut session = Session::default();
+    let mut session = StateFixture::default();
     session.run(r#"put Cluster east {}"#);
     for at in 0..limits::HISTORY_ENTRIES_MAX {
         session.run(&format!(r#"put Cluster east {{"region": "r{at}"}}"#));
@@ -211,7 +211,7 @@ fn a_revision_that_is_no_longer_kept_is_gone() {
 
 #[test]
 fn refusals_do_not_push_out_what_revert_needs() {
-    let mut session = Session::default();
+    let mut session = StateFixture::default();
     session.run("put Cluster east {}");
     for _ in 0..2 * limits::AUDIT_ENTRIES_MAX {
         session.run("delete Workspace nothing");
@@ -222,7 +222,7 @@ fn refusals_do_not_push_out_what_revert_needs() {
 
 #[test]
 fn keys_of_issuers_are_shown_nowhere() {
-    let mut session = Session::default();
+    let mut session = StateFixture::default();
     session.run("bootstrap 1 demo");
     session.run("put Cluster east {}");
     session.run("drain east");
@@ -235,7 +235,7 @@ fn keys_of_issuers_are_shown_nowhere() {
 
 #[test]
 fn a_report_beyond_its_quota_is_refused() {
-    let mut session = Session::default();
+    let mut session = StateFixture::default();
     session.run("put Cluster east {}");
     let services =
         (0..=limits::SERVICES_PER_CLUSTER_MAX).map(|at| format!("service n/s{at} tcp:1"));
@@ -247,7 +247,7 @@ fn a_report_beyond_its_quota_is_refused() {
 
 #[test]
 fn a_reason_beyond_its_bound_is_refused_and_not_kept() {
-    let mut session = Session::default();
+    let mut session = StateFixture::default();
     session.run(&format!("because {}", "x".repeat(limits::REASON_BYTES_MAX + 1)));
     let answer = session.run("put Cluster east {}");
     assert!(answer.contains("the reason is 1025 bytes long"), "{answer}");
@@ -256,7 +256,7 @@ fn a_reason_beyond_its_bound_is_refused_and_not_kept() {
 
 #[test]
 fn a_preview_says_what_apply_would_and_changes_nothing() {
-    let mut session = Session::default();
+    let mut session = StateFixture::default();
     session.run("put Cluster east {}");
     let action = Action::SetDrained { cluster: "east".parse().expect("a name"), drained: true };
     let command = Command { now: session.now, actor: "t".into(), reason: None, action };
@@ -268,9 +268,9 @@ fn a_preview_says_what_apply_would_and_changes_nothing() {
 
 #[test]
 fn every_refusal_of_a_revert_becomes_a_problem_with_a_hint() {
-    let mut session = Session::default();
-    let what = What::Act(Box::new(Action::Revert { to: Revision::new(9, 9) }));
-    let applied = random::run(&mut session, &random::Step { wait_s: 0, what });
+    let mut session = StateFixture::default();
+    let what = RandomOp::Act(Box::new(Action::Revert { to: Revision::new(9, 9) }));
+    let applied = random::run(&mut session, &random::RandomStep { wait_s: 0, op: what });
     let problem = Problem::from(applied.outcome.expect_err("the future"));
     assert_eq!(problem.code, Code::BadQuery);
     assert!(problem.hint.is_some());

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::limits;
-use rialto_types::cluster::{JoinTokenSpec, Joiner};
+use rialto_types::cluster::{JoinRole, JoinTokenSpec};
 use rialto_types::format::Format;
 use rialto_types::id::{InstanceId, ResourceName, Timestamp};
 use rialto_types::object::{Key, Kind, Metadata, Resource, Spec};
@@ -16,13 +16,13 @@ use serde::{Deserialize, Serialize};
 use siphasher::sip128::SipHasher24;
 
 use super::command::{Bootstrap, RedeemToken};
-use super::rotation::Rotation;
-use super::{At, Done, Effect, Refused, State};
+use super::rotation::CaRotation;
+use super::{ApplyContext, ApplyError, Effect, State, Success};
 
 /// The issuer of a trust domain.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Issuer {
+pub struct SealedCa {
     /// The private key, sealed by the members' key file; base64.
     pub sealed_key: String,
     /// The certificate, the anchor of the trust domain; DER in base64.
@@ -32,7 +32,7 @@ pub struct Issuer {
     pub seal: Option<String>,
 }
 
-impl fmt::Debug for Issuer {
+impl fmt::Debug for SealedCa {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Issuer").finish_non_exhaustive()
     }
@@ -41,21 +41,21 @@ impl fmt::Debug for Issuer {
 /// What the first command of a federation fixes.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Federation {
+pub struct FederationRecord {
     pub id: String,
     /// The issuer of the control plane's own trust domain.
-    pub issuer: Issuer,
+    pub issuer: SealedCa,
     /// SHA-256 of the administrator's token, in hex.
     pub admin_token_hash: String,
     pub created_at: Timestamp,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub rotation: Option<Rotation>,
+    pub rotation: Option<CaRotation>,
     /// Stored when `issuer` changes for the first time, so that sessions keep their endpoints.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) session_secret: Option<SessionSecret>,
 }
 
-impl Federation {
+impl FederationRecord {
     /// Derived from the sealed key of the federation's first CA, which is random and the same on
     /// every control plane node.
     pub(crate) fn session_secret(&self) -> SessionSecret {
@@ -66,7 +66,7 @@ impl Federation {
     }
 }
 
-impl fmt::Debug for Federation {
+impl fmt::Debug for FederationRecord {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Federation").field("id", &self.id).finish_non_exhaustive()
     }
@@ -83,7 +83,7 @@ pub struct Member {
 }
 
 impl State {
-    pub fn federation(&self) -> Option<&Federation> {
+    pub fn federation(&self) -> Option<&FederationRecord> {
         self.federation.as_ref()
     }
 
@@ -97,12 +97,12 @@ impl State {
 
     /// The highest Raft id that a member has or had.
     pub fn last_raft_id(&self) -> u64 {
-        let held = self.members.last_key_value().map_or(0, |(id, _)| *id);
-        held.max(self.last_gone)
+        let current = self.members.last_key_value().map_or(0, |(id, _)| *id);
+        current.max(self.last_gone)
     }
 
     /// Whether the Raft id was a member's, and is nobody's any more.
-    pub fn is_gone(&self, raft_id: u64) -> bool {
+    pub fn is_retired(&self, raft_id: u64) -> bool {
         raft_id <= self.last_gone && !self.members.contains_key(&raft_id)
     }
 
@@ -113,30 +113,34 @@ impl State {
         name: &ResourceName,
         secret_hash: &str,
         now: Timestamp,
-    ) -> Result<&JoinTokenSpec, Refused> {
-        let unknown = || Refused::TokenUnknown { name: name.clone() };
+    ) -> Result<&JoinTokenSpec, ApplyError> {
+        let unknown = || ApplyError::TokenUnknown { name: name.clone() };
         let resource = self.objects.get(&token_key(name)).ok_or_else(unknown)?;
         let Spec::JoinToken(spec) = &resource.spec else { return Err(unknown()) };
         if spec.secret_hash != secret_hash {
             return Err(unknown());
         }
         if let Some(used_at) = spec.used_at {
-            return Err(Refused::TokenUsed { name: name.clone(), used_at });
+            return Err(ApplyError::TokenUsed { name: name.clone(), used_at });
         }
         if now >= spec.expires_at {
             let expires_at = spec.expires_at;
-            return Err(Refused::TokenExpired { name: name.clone(), expires_at });
+            return Err(ApplyError::TokenExpired { name: name.clone(), expires_at });
         }
         Ok(spec)
     }
 
-    pub(super) fn bootstrap(&mut self, bootstrap: Bootstrap, at: At) -> Result<Effect, Refused> {
+    pub(super) fn bootstrap(
+        &mut self,
+        bootstrap: Bootstrap,
+        at: ApplyContext,
+    ) -> Result<Effect, ApplyError> {
         if self.federation.is_some() {
-            return Err(Refused::BootstrappedBefore);
+            return Err(ApplyError::AlreadyBootstrapped);
         }
         let summary = format!("bootstrapped federation {}", bootstrap.federation);
         self.agreed = bootstrap.format;
-        self.federation = Some(Federation {
+        self.federation = Some(FederationRecord {
             id: bootstrap.federation,
             issuer: bootstrap.issuer,
             admin_token_hash: bootstrap.admin_token_hash,
@@ -144,7 +148,7 @@ impl State {
             rotation: None,
             session_secret: None,
         });
-        Ok(Effect::new(Done::Accepted, summary).audited())
+        Ok(Effect::new(Success::Accepted, summary).audited())
     }
 
     /// Sessions of the page end with the token: their keys are made of it.
@@ -153,105 +157,105 @@ impl State {
         if let Some(federation) = &mut self.federation {
             federation.admin_token_hash = admin_token_hash;
         }
-        Effect::new(Done::Accepted, "replaced the administrator's token".into()).audited()
+        Effect::new(Success::Accepted, "replaced the administrator's token".into()).audited()
     }
 
     /// Whether a member may be entered so, or changed to that: asked before a token is used up for
     /// it, and when it is written.
-    pub fn check_member(&self, member: &Member) -> Result<(), Refused> {
+    pub fn check_member(&self, member: &Member) -> Result<(), ApplyError> {
         let Member { raft_id, name, .. } = member;
-        if let Some(held) = self.members.values().find(|held| held.name == *name)
-            && held.raft_id != *raft_id
+        if let Some(current) = self.members.values().find(|current| current.name == *name)
+            && current.raft_id != *raft_id
         {
-            let (name, stated, held) = (name.clone(), *raft_id, held.raft_id);
-            return Err(Refused::MemberTaken { name, stated, held });
+            let (name, stated, current) = (name.clone(), *raft_id, current.raft_id);
+            return Err(ApplyError::MemberTaken { name, stated, held: current });
         }
         match self.members.get(raft_id) {
             // Two that join in one moment want the same id; the second one must not take it over.
-            Some(held) if held.name != *name => {
-                let (name, held) = (name.clone(), held.name.clone());
-                Err(Refused::RaftIdTaken { name, raft_id: *raft_id, held })
+            Some(current) if current.name != *name => {
+                let (name, current) = (name.clone(), current.name.clone());
+                Err(ApplyError::RaftIdTaken { name, raft_id: *raft_id, held: current })
             }
             Some(_) => Ok(()),
-            None if self.is_gone(*raft_id) => {
-                Err(Refused::RaftIdGone { name: name.clone(), raft_id: *raft_id })
+            None if self.is_retired(*raft_id) => {
+                Err(ApplyError::RaftIdRetired { name: name.clone(), raft_id: *raft_id })
             }
             None if self.members.len() >= limits::MEMBERS_MAX => {
-                Err(Refused::MembersMax { max: limits::MEMBERS_MAX })
+                Err(ApplyError::TooManyMembers { max: limits::MEMBERS_MAX })
             }
             None => Ok(()),
         }
     }
 
-    pub(super) fn put_member(&mut self, member: Member) -> Result<Effect, Refused> {
+    pub(super) fn put_member(&mut self, member: Member) -> Result<Effect, ApplyError> {
         self.check_member(&member)?;
-        let held = self.members.get(&member.raft_id);
-        if held == Some(&member) {
-            return Ok(Effect::new(Done::Accepted, String::new()));
+        let current = self.members.get(&member.raft_id);
+        if current == Some(&member) {
+            return Ok(Effect::new(Success::Accepted, String::new()));
         }
-        let is_new = held.is_none();
+        let is_new = current.is_none();
         let verb = if is_new { "added" } else { "moved" };
         let summary = format!("{verb} member {} at {}", member.name, member.address);
         self.members.insert(member.raft_id, member);
-        Ok(Effect::new(Done::Accepted, summary).audited())
+        Ok(Effect::new(Success::Accepted, summary).audited())
     }
 
-    pub(super) fn remove_member(&mut self, name: InstanceId) -> Result<Effect, Refused> {
-        let held = self.members.values().find(|held| held.name == name);
-        let raft_id = held.ok_or(Refused::MemberUnknown { name: name.clone() })?.raft_id;
+    pub(super) fn remove_member(&mut self, name: InstanceId) -> Result<Effect, ApplyError> {
+        let current = self.members.values().find(|current| current.name == name);
+        let raft_id = current.ok_or(ApplyError::MemberUnknown { name: name.clone() })?.raft_id;
         self.members.remove(&raft_id);
         self.last_gone = self.last_gone.max(raft_id);
-        Ok(Effect::new(Done::Accepted, format!("removed member {name}")).audited())
+        Ok(Effect::new(Success::Accepted, format!("removed member {name}")).audited())
     }
 
-    pub(super) fn refound(&mut self, member: Member) -> Effect {
+    pub(super) fn restore(&mut self, member: Member) -> Effect {
         // Older releases do not know who is gone. No log has this command, so that no other
         // release applies it with a format of its own.
         if self.stored_format() < Format::THIRD {
-            self.agreed = Format::OWN;
+            self.agreed = Format::CURRENT;
         }
         let others = self.members.keys().filter(|raft_id| **raft_id != member.raft_id);
         self.last_gone = others.fold(self.last_gone, |last, raft_id| last.max(*raft_id));
         self.forget_agents();
         let summary = format!("began anew with member {} alone", member.name);
         self.members = BTreeMap::from([(member.raft_id, member)]);
-        Effect::new(Done::Accepted, summary).audited()
+        Effect::new(Success::Accepted, summary).audited()
     }
 
     pub(super) fn create_token(
         &mut self,
         name: ResourceName,
         spec: JoinTokenSpec,
-        at: At,
-    ) -> Result<Effect, Refused> {
+        at: ApplyContext,
+    ) -> Result<Effect, ApplyError> {
         let key = token_key(&name);
         let field = |field: &str, reason: &str| {
             let (field, reason) = (field.into(), reason.into());
-            Err(Refused::Field { key: key.clone(), field, reason })
+            Err(ApplyError::Field { key: key.clone(), field, reason })
         };
         match (&spec.cluster, spec.role) {
-            (Some(_), Joiner::Member) => {
+            (Some(_), JoinRole::Member) => {
                 return field("spec.cluster", "a member of the control plane has no cluster");
             }
-            (None, Joiner::Agent) => {
+            (None, JoinRole::Agent) => {
                 return field("spec.cluster", "is required for this role");
             }
-            (Some(cluster), Joiner::Agent) if !self.clusters.contains_key(cluster) => {
-                return Err(Refused::ClusterUnknown { cluster: cluster.clone() });
+            (Some(cluster), JoinRole::Agent) if !self.clusters.contains_key(cluster) => {
+                return Err(ApplyError::ClusterUnknown { cluster: cluster.clone() });
             }
-            (Some(_), Joiner::Agent) | (None, Joiner::Member) => {}
+            (Some(_), JoinRole::Agent) | (None, JoinRole::Member) => {}
         }
         let (ttl_max, reason) = match self.agreed >= Format::EIGHTH {
             true => (limits::JOIN_TOKEN_TTL_LONG_MAX, "is more than 90 days away"),
             false => (limits::JOIN_TOKEN_TTL_MAX, "is more than a day away"),
         };
-        if spec.expires_at > at.stated.plus(ttl_max) {
+        if spec.expires_at > at.proposed_at.plus(ttl_max) {
             return field("spec.expiresAt", reason);
         }
         if self.objects.get(&key).is_some() {
-            return Err(Refused::AlreadyExists { key });
+            return Err(ApplyError::AlreadyExists { key });
         }
-        let forgotten = self.forget_tokens(at.stated);
+        let pruned = self.prune_tokens(at.proposed_at);
         self.check_quota(Kind::JoinToken)?;
         let whom = match &spec.cluster {
             Some(cluster) => format!("{} of {cluster}", spec.role),
@@ -263,23 +267,27 @@ impl State {
         };
         let mut effect = self.write(resource, at);
         effect.summary = format!("created JoinToken {name} for {whom}");
-        effect.touched.extend(forgotten);
+        effect.touched.extend(pruned);
         Ok(effect)
     }
 
-    pub(super) fn redeem_token(&mut self, redeem: RedeemToken, at: At) -> Result<Effect, Refused> {
-        let mut spec = self.check_token(&redeem.name, &redeem.secret_hash, at.stated)?.clone();
-        spec.used_at = Some(at.stated);
+    pub(super) fn redeem_token(
+        &mut self,
+        redeem: RedeemToken,
+        at: ApplyContext,
+    ) -> Result<Effect, ApplyError> {
+        let mut spec = self.check_token(&redeem.name, &redeem.secret_hash, at.proposed_at)?.clone();
+        spec.used_at = Some(at.proposed_at);
         let metadata = Metadata::new(None, redeem.name.clone());
         let mut effect = self.write(Resource { metadata, spec: Spec::JoinToken(spec.clone()) }, at);
         effect.summary = format!("redeemed JoinToken {} for {}", redeem.name, redeem.instance);
-        effect.done = Done::Redeemed(spec);
+        effect.success = Success::Redeemed(spec);
         Ok(effect)
     }
 
     /// Drops tokens that ended long ago. Until then they are kept, so that a late client learns
     /// whether its token was used or has expired.
-    fn forget_tokens(&mut self, now: Timestamp) -> Vec<Key> {
+    fn prune_tokens(&mut self, now: Timestamp) -> Vec<Key> {
         let tokens = self.objects.expiring();
         let ended = tokens.take_while(|(at, _)| at.plus(limits::JOIN_TOKEN_TTL_MAX) <= now);
         let gone: Vec<Key> = ended.map(|(_, key)| key.clone()).collect();

@@ -2,7 +2,7 @@
 
 use rialto_types::format::Format;
 
-use super::{Done, Effect, State};
+use super::{Effect, State, Success};
 
 impl State {
     /// The format from which there is no way back, whether or not anything uses it.
@@ -12,15 +12,15 @@ impl State {
 
     /// The format of the state's bytes. Releases that agreed on none show theirs by what is in use.
     pub fn stored_format(&self) -> Format {
-        if self.agreed == Format::OWN { self.agreed } else { self.agreed.max(self.format()) }
+        if self.agreed == Format::CURRENT { self.agreed } else { self.agreed.max(self.format()) }
     }
 
     pub(super) fn finish_upgrade(&mut self, format: Format) -> Effect {
         if format <= self.agreed {
-            return Effect::new(Done::Accepted, String::new());
+            return Effect::new(Success::Accepted, String::new());
         }
         self.agreed = format;
         let summary = format!("finished the upgrade to format {}", format.number());
-        Effect::new(Done::Accepted, summary).audited()
+        Effect::new(Success::Accepted, summary).audited()
     }
 }

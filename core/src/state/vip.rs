@@ -25,7 +25,7 @@ pub fn capacity(spec: &ClusterSpec) -> u64 {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[serde(bound(serialize = "K: Ord + Serialize", deserialize = "K: Ord + Deserialize<'de>"))]
-pub(super) struct Table<K> {
+pub(super) struct Allocator<K> {
     /// The number given last; the search for a free one starts after it.
     last: u64,
     bindings: Map<K, Binding>,
@@ -39,7 +39,7 @@ pub(super) struct Table<K> {
     resting: Map<(Timestamp, K), ()>,
 }
 
-impl<K> Default for Table<K> {
+impl<K> Default for Allocator<K> {
     fn default() -> Self {
         Self {
             last: 0,
@@ -60,7 +60,7 @@ struct Binding {
     released_at: Option<Timestamp>,
 }
 
-impl Table<ServiceName> {
+impl Allocator<ServiceName> {
     /// The addresses of a service, first IPv4.
     pub(super) fn addresses(&self, service: &ServiceName, spec: &ClusterSpec) -> Vec<IpAddr> {
         let Some(number) = self.number(service) else { return Vec::new() };
@@ -71,7 +71,7 @@ impl Table<ServiceName> {
     }
 }
 
-impl Table<PortKey> {
+impl Allocator<PortKey> {
     /// Where gateways listen for the ports of a service, by port.
     pub(super) fn gateway_ports(&self, service: &ServiceName) -> BTreeMap<u16, u16> {
         let bound = self.ports(service).filter(|(_, it)| it.released_at.is_none());
@@ -89,12 +89,12 @@ impl Table<PortKey> {
         wanted: &BTreeSet<u16>,
         now: Timestamp,
     ) -> bool {
-        let held = self.ports(service).map(|(key, _)| key.clone());
-        let starved = self.starved.range(PortKey::range(service)).cloned();
-        let given_up: BTreeSet<PortKey> =
-            held.chain(starved).filter(|key| !wanted.contains(&key.port)).collect();
+        let bound = self.ports(service).map(|(key, _)| key.clone());
+        let waiting = self.starved.range(PortKey::range(service)).cloned();
+        let unwanted: BTreeSet<PortKey> =
+            bound.chain(waiting).filter(|key| !wanted.contains(&key.port)).collect();
         let mut changed = false;
-        for key in given_up {
+        for key in unwanted {
             changed |= self.release(&key, now);
         }
         for port in wanted {
@@ -142,7 +142,7 @@ impl TryFrom<String> for PortKey {
     }
 }
 
-impl<K: Ord + Clone> Table<K> {
+impl<K: Ord + Clone> Allocator<K> {
     fn number(&self, key: &K) -> Option<u64> {
         let binding = self.bindings.get(key)?;
         binding.released_at.is_none().then_some(binding.number)
@@ -157,11 +157,11 @@ impl<K: Ord + Clone> Table<K> {
         self.bindings.is_empty()
     }
 
-    pub(super) fn is_starved(&self, key: &K) -> bool {
+    pub(super) fn is_waiting(&self, key: &K) -> bool {
         self.starved.contains(key)
     }
 
-    pub(super) fn starved(&self) -> impl Iterator<Item = &K> {
+    pub(super) fn waiting(&self) -> impl Iterator<Item = &K> {
         self.starved.iter()
     }
 
@@ -172,7 +172,7 @@ impl<K: Ord + Clone> Table<K> {
             self.resting.remove(&(since, key.clone()));
             return true;
         }
-        self.end_rests(now);
+        self.expire_quarantine(now);
         let Some(number) = self.free_number(capacity) else {
             return self.starved.insert(key.clone());
         };
@@ -185,10 +185,10 @@ impl<K: Ord + Clone> Table<K> {
 
     /// Lets the service's number rest: no cluster has the service any more.
     pub(super) fn release(&mut self, key: &K, now: Timestamp) -> bool {
-        let was_starved = self.starved.remove(key);
-        let Some(binding) = self.bindings.get_mut(key) else { return was_starved };
+        let was_waiting = self.starved.remove(key);
+        let Some(binding) = self.bindings.get_mut(key) else { return was_waiting };
         if binding.released_at.is_some() {
-            return was_starved;
+            return was_waiting;
         }
         binding.released_at = Some(now);
         self.resting.insert((now, key.clone()), ());
@@ -197,8 +197,8 @@ impl<K: Ord + Clone> Table<K> {
 
     /// Continues to give numbers far from where it left off: the next ones may have been given to
     /// services that a restored state does not know. `draw` makes two restores differ.
-    pub(super) fn skip_ahead(&mut self, capacity: u64, draw: u64) {
-        let spread = draw.wrapping_mul(0x9e37_79b9_7f4a_7c15) % (capacity / 4).max(1);
+    pub(super) fn skip_ahead(&mut self, capacity: u64, seed: u64) {
+        let spread = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) % (capacity / 4).max(1);
         self.last = (self.last + capacity / 2 + spread) % capacity.max(1);
     }
 
@@ -222,20 +222,20 @@ impl<K: Ord + Clone> Table<K> {
     }
 
     /// The service needs no address, but keeps the one that it may have.
-    pub(super) fn unstarve(&mut self, key: &K) -> bool {
+    pub(super) fn stop_waiting(&mut self, key: &K) -> bool {
         self.starved.remove(key)
     }
 
     pub(super) fn rebuild(&mut self) {
         self.used = self.bindings.values().map(|binding| (binding.number, ())).collect();
-        let resting = self
+        let quarantined = self
             .bindings
             .iter()
             .filter_map(|(key, binding)| Some(((binding.released_at?, key.clone()), ())));
-        self.resting = resting.collect();
+        self.resting = quarantined.collect();
     }
 
-    fn end_rests(&mut self, now: Timestamp) {
+    fn expire_quarantine(&mut self, now: Timestamp) {
         loop {
             let first = self.resting.keys().next().cloned();
             let ended = first.filter(|(since, _)| since.plus(limits::VIP_QUARANTINE) <= now);

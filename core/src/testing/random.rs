@@ -7,14 +7,14 @@ use proptest::prelude::*;
 use rialto_types::id::{ClusterName, Revision, ServiceName};
 use rialto_types::object::{Document, Kind, Resource};
 use rialto_types::report::{ReportChange, ReportedService};
-use rialto_types::rollout::Plan;
+use rialto_types::rollout::RolloutPlan;
 use rialto_types::route::BackendRef;
 use rialto_types::snapshot::HeadlessEndpoint;
 use serde_json::{Value, json};
 
-use super::session::{self, Session};
+use super::session::{self, StateFixture};
 use crate::state::command::Put;
-use crate::state::{Action, Applied, Precondition};
+use crate::state::{Action, ApplyResult, Precondition};
 
 const CLUSTERS: [&str; 3] = ["east", "west", "vms"];
 const NAMES: [&str; 3] = ["a", "b", "c"];
@@ -22,13 +22,13 @@ const PORTS: [&str; 4] = ["web:http:80", "web:http:81", "web:tcp:80", "db:tcp:81
 
 /// One step: how long before it, and what happens.
 #[derive(Debug, Clone)]
-pub(crate) struct Step {
+pub(crate) struct RandomStep {
     pub(crate) wait_s: u64,
-    pub(crate) what: What,
+    pub(crate) op: RandomOp,
 }
 
 #[derive(Debug, Clone)]
-pub(crate) enum What {
+pub(crate) enum RandomOp {
     Act(Box<Action>),
     /// A full report; the session numbers it.
     Report(usize, BTreeMap<ServiceName, ReportedService>),
@@ -36,14 +36,14 @@ pub(crate) enum What {
     Revert(u64),
 }
 
-pub(crate) fn steps() -> impl Strategy<Value = Vec<Step>> {
-    let step = (0u64..400, what()).prop_map(|(wait_s, what)| Step { wait_s, what });
+pub(crate) fn steps() -> impl Strategy<Value = Vec<RandomStep>> {
+    let step = (0u64..400, op()).prop_map(|(wait_s, op)| RandomStep { wait_s, op });
     prop::collection::vec(step, 0..40)
 }
 
-fn what() -> impl Strategy<Value = What> {
+fn op() -> impl Strategy<Value = RandomOp> {
     prop_oneof![
-        4 => (0usize..3, reported()).prop_map(|(cluster, services)| What::Report(cluster, services)),
+        4 => (0usize..3, reported()).prop_map(|(cluster, services)| RandomOp::Report(cluster, services)),
         2 => (0usize..3, 0usize..3).prop_map(|(cluster, spec)| {
             let spec = [json!({}), json!({"region": "eu"}), json!({"drained": true})][spec].clone();
             put(Kind::Cluster, CLUSTERS[cluster], spec)
@@ -62,7 +62,7 @@ fn what() -> impl Strategy<Value = What> {
             act(Action::BeginRollout {
                 parent: service(NAMES[parent]),
                 to: BackendRef::new(NAMES[to].parse().expect("a name"), 1),
-                plan: Plan {
+                plan: RolloutPlan {
                     steps: vec![percent, 100],
                     every: Duration::from_secs(60),
                     guards: Vec::new(),
@@ -74,7 +74,7 @@ fn what() -> impl Strategy<Value = What> {
             let cluster = CLUSTERS[cluster].parse().expect("a cluster");
             act(Action::SetDrained { cluster, drained })
         }),
-        1 => (0u64..12).prop_map(What::Revert),
+        1 => (0u64..12).prop_map(RandomOp::Revert),
     ]
 }
 
@@ -98,7 +98,7 @@ fn reported() -> impl Strategy<Value = BTreeMap<ServiceName, ReportedService>> {
     })
 }
 
-fn object() -> impl Strategy<Value = What> {
+fn object() -> impl Strategy<Value = RandomOp> {
     let reference = |name: usize| json!({"group": "multicluster.x-k8s.io", "kind": "ServiceImport", "name": NAMES[name]});
     let picks = (0usize..8, 0usize..3, 0usize..3, 0usize..3, any::<bool>());
     picks.prop_map(move |(kind, name, x, y, flag)| {
@@ -139,11 +139,11 @@ fn object() -> impl Strategy<Value = What> {
     })
 }
 
-fn act(action: Action) -> What {
-    What::Act(Box::new(action))
+fn act(action: Action) -> RandomOp {
+    RandomOp::Act(Box::new(action))
 }
 
-fn put(kind: Kind, name: &str, spec: Value) -> What {
+fn put(kind: Kind, name: &str, spec: Value) -> RandomOp {
     let (_, resource) = resource(kind, name, spec);
     act(put_of(resource.expect("a written kind")))
 }
@@ -178,11 +178,11 @@ fn service(name: &str) -> ServiceName {
 }
 
 /// Runs one step; the agents' numbering follows the log's.
-pub(crate) fn run(session: &mut Session, step: &Step) -> Applied {
+pub(crate) fn run(session: &mut StateFixture, step: &RandomStep) -> ApplyResult {
     session.now = session.now.plus(std::time::Duration::from_secs(step.wait_s));
-    let action = match &step.what {
-        What::Act(action) => (**action).clone(),
-        What::Report(cluster, services) => {
+    let action = match &step.op {
+        RandomOp::Act(action) => (**action).clone(),
+        RandomOp::Report(cluster, services) => {
             let cluster: ClusterName = CLUSTERS[*cluster].parse().expect("a cluster");
             let mut services = services.clone();
             for headless in services.values_mut().filter_map(|s| s.headless.as_mut()) {
@@ -199,7 +199,7 @@ pub(crate) fn run(session: &mut Session, step: &Step) -> Applied {
             let revision = session.state.applied_index();
             Action::ApplyReport(Box::new(report(cluster, None, revision, services)))
         }
-        What::Revert(back) => {
+        RandomOp::Revert(back) => {
             let Revision { epoch, index } = session.state.revision();
             Action::Revert { to: Revision::new(epoch, index.saturating_sub(*back)) }
         }

@@ -9,23 +9,23 @@ use rialto_types::duration;
 use rialto_types::error::Problem;
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, Namespace, ResourceName, ServiceName, Timestamp};
-use rialto_types::import::{Port, Traits};
+use rialto_types::import::{ImportPort, ImportProperties};
 use rialto_types::object::{Document, Key, Kind};
 use rialto_types::report::{ReportChange, ReportedExport, ReportedService};
-use rialto_types::rollout::{Plan, Steer};
+use rialto_types::rollout::{RolloutControl, RolloutPlan};
 use rialto_types::route::{BackendRef, HeaderMatch, ValueMatchKind};
 use rialto_types::service::{AppProtocol, ServicePort, ServiceStatus};
 use rialto_types::snapshot::HeadlessEndpoint;
 use serde_json::Value;
 
-use crate::state::command::{Bootstrap, Put, RedeemToken, Refound};
-use crate::state::shift::Proposal;
-use crate::state::told::Told;
-use crate::state::trust::{Issuer, Member};
-use crate::state::{Action, Applied, Command, Precondition, State, codec};
+use crate::state::command::{Bootstrap, Put, RedeemToken, Restore};
+use crate::state::display::DisplayProblem;
+use crate::state::shift::ShiftProposal;
+use crate::state::trust::{Member, SealedCa};
+use crate::state::{Action, ApplyResult, Command, Precondition, State, codec};
 
 /// A state and the hand that writes to it. Time stands at 1970-01-01 until `wait` moves it.
-pub(crate) struct Session {
+pub(crate) struct StateFixture {
     pub(crate) state: State,
     pub(crate) now: Timestamp,
     index: u64,
@@ -33,7 +33,7 @@ pub(crate) struct Session {
     reason: Option<String>,
 }
 
-impl Default for Session {
+impl Default for StateFixture {
     fn default() -> Self {
         Self {
             state: State::default(),
@@ -45,8 +45,8 @@ impl Default for Session {
     }
 }
 
-impl Session {
-    pub(crate) fn apply(&mut self, action: Action) -> Applied {
+impl StateFixture {
+    pub(crate) fn apply(&mut self, action: Action) -> ApplyResult {
         self.index += 1;
         let mut actor = self.actor.clone();
         if let Action::ApplyReport(report) = &action {
@@ -58,9 +58,9 @@ impl Session {
     }
 
     pub(crate) fn run(&mut self, line: &str) -> String {
-        let (verb, rest) = line.split_once(' ').unwrap_or((line, ""));
+        let (command_name, rest) = line.split_once(' ').unwrap_or((line, ""));
         let words: Vec<&str> = rest.split_whitespace().collect();
-        match verb {
+        match command_name {
             "wait" => {
                 self.now = self.now.plus(time(words[0]));
                 format!("it is {}", self.now)
@@ -96,14 +96,14 @@ impl Session {
             "problems" => self.problems(words[0]),
             "told" => {
                 let resource = self.state.resource(&key(&words)).expect("it exists");
-                told(&crate::compile::problems::of(&self.state, resource))
+                format_problems(&crate::compile::problems::of(&self.state, resource))
             }
             "raft-ids" => self.raft_ids(&words),
             "check-shift" => {
                 let parent = words[0].parse().expect("a service");
                 match self.state.check_shift(&parent, &weights(&words[1..])) {
                     Ok(()) => "may be shifted".into(),
-                    Err(refused) => Told(&Problem::from(refused)).to_string(),
+                    Err(refused) => DisplayProblem(&Problem::from(refused)).to_string(),
                 }
             }
             "shift-by-header" => {
@@ -113,25 +113,25 @@ impl Session {
                 let parent = words[0].parse().expect("a service");
                 match self.state.propose_shift_by_header(&parent, &weights(&words[2..]), header) {
                     Ok(proposal) => self.propose(proposal),
-                    Err(refused) => Told(&Problem::from(refused)).to_string(),
+                    Err(refused) => DisplayProblem(&Problem::from(refused)).to_string(),
                 }
             }
-            "shift" | "rollout" => self.move_traffic(verb, &words),
+            "shift" | "rollout" => self.move_traffic(command_name, &words),
             "steer" => {
-                let steer = Steer::ALL.into_iter().find(|it| it.as_str() == words[1]);
+                let steer = RolloutControl::ALL.into_iter().find(|it| it.as_str() == words[1]);
                 let service = words[0].parse().expect("a service");
                 match self.state.steer(&service, steer.expect("a word for rollouts")) {
                     Ok(action) => self.apply(action).to_string(),
-                    Err(refused) => Told(&Problem::from(refused)).to_string(),
+                    Err(refused) => DisplayProblem(&Problem::from(refused)).to_string(),
                 }
             }
             "fault" => self.fault(rest),
             "undo" => match self.state.undo(words[0].parse().expect("a revision")) {
                 Ok(action) => self.apply(action).to_string(),
-                Err(problem) => Told(&problem).to_string(),
+                Err(problem) => DisplayProblem(&problem).to_string(),
             },
             _ => {
-                let action = action(verb, rest, &words, self.now);
+                let action = action(command_name, rest, &words, self.now);
                 let applied = self.apply(action);
                 applied.to_string()
             }
@@ -139,15 +139,15 @@ impl Session {
     }
 
     /// `shift SERVICE NAME=WEIGHT...`, or `rollout SERVICE TO STEPS EVERY [within=TIME] GUARD...`.
-    fn move_traffic(&mut self, verb: &str, words: &[&str]) -> String {
+    fn move_traffic(&mut self, command_name: &str, words: &[&str]) -> String {
         let parent = words[0].parse().expect("a service");
         let stored = self.state.stored_format();
-        if verb == "shift" {
+        if command_name == "shift" {
             return self.propose(self.state.propose_shift(&parent, &weights(&words[1..]), stored));
         }
         let deadline = words.get(4).and_then(|word| word.strip_prefix("within=")).map(time);
         let guards = &words[4 + usize::from(deadline.is_some())..];
-        let plan = Plan {
+        let plan = RolloutPlan {
             steps: words[2].split(',').map(|step| step.parse().expect("a percent")).collect(),
             every: time(words[3]),
             guards: guards.iter().map(|text| text.parse().expect("a guard")).collect(),
@@ -156,7 +156,7 @@ impl Session {
         self.propose(self.state.propose_rollout(&parent, backend(words[1]), plan, deadline, stored))
     }
 
-    fn propose(&mut self, Proposal { action, warnings }: Proposal) -> String {
+    fn propose(&mut self, ShiftProposal { action, warnings }: ShiftProposal) -> String {
         let mut applied = self.apply(action);
         if applied.outcome.is_ok() {
             applied.warnings.extend(warnings);
@@ -183,17 +183,17 @@ impl Session {
 
     /// `SERVICE stop`, or `SERVICE` and a request in JSON.
     fn fault(&mut self, rest: &str) -> String {
-        let (service, wish) = rest.split_once(' ').expect("a service and a wish");
+        let (service, argument) = rest.split_once(' ').expect("a service and a wish");
         let service = service.parse().expect("a service");
-        let request = || serde_json::from_str(wish).expect("a request");
-        let actions = match wish {
+        let request = || serde_json::from_str(argument).expect("a request");
+        let actions = match argument {
             "stop" => self.state.stop_faults(&service),
             _ => self.state.start_fault(&service, &request(), self.now),
         };
         let applied = |action| self.apply(action).to_string().trim_end().to_owned() + "\n";
         match actions {
             Ok(actions) => actions.into_iter().map(applied).collect(),
-            Err(problem) => Told(&problem).to_string(),
+            Err(problem) => DisplayProblem(&problem).to_string(),
         }
     }
 
@@ -267,31 +267,31 @@ impl Session {
     }
 
     fn raft_ids(&self, ids: &[&str]) -> String {
-        let told = |id: &&str| match id.parse().expect("a Raft id") {
+        let describe = |id: &&str| match id.parse().expect("a Raft id") {
             held if self.state.member(held).is_some() => format!("{held} is a member's"),
-            gone if self.state.is_gone(gone) => format!("{gone} is gone"),
+            gone if self.state.is_retired(gone) => format!("{gone} is gone"),
             free => format!("{free} is free"),
         };
-        ids.iter().map(told).collect::<Vec<_>>().join(", ")
+        ids.iter().map(describe).collect::<Vec<_>>().join(", ")
     }
 
     fn problems(&self, cluster: &str) -> String {
-        told(&crate::compile::compile(&self.state, &cluster.parse().expect("name")).1)
+        format_problems(&crate::compile::compile(&self.state, &cluster.parse().expect("name")).1)
     }
 }
 
-fn action(verb: &str, rest: &str, words: &[&str], now: Timestamp) -> Action {
-    match verb {
+fn action(command_name: &str, rest: &str, words: &[&str], now: Timestamp) -> Action {
+    match command_name {
         "bootstrap" => Action::Bootstrap(Bootstrap {
             epoch: words[0].parse().expect("an epoch"),
             federation: words[1].into(),
             issuer: issuer("rialto"),
             admin_token_hash: "hash".into(),
-            format: words.get(2).map_or(Format::OWN, |number| {
+            format: words.get(2).map_or(Format::CURRENT, |number| {
                 Format::from(number.parse::<u32>().expect("a format"))
             }),
         }),
-        "finish-upgrade" => Action::FinishUpgrade { format: Format::OWN },
+        "finish-upgrade" => Action::FinishUpgrade { format: Format::CURRENT },
         "put" => put(rest),
         "delete" => Action::Delete { key: key(words), precondition: precondition(&words[2..]) },
         "token" => Action::CreateToken {
@@ -313,7 +313,7 @@ fn action(verb: &str, rest: &str, words: &[&str], now: Timestamp) -> Action {
         "member" => Action::PutMember(member(words)),
         "replace-token" => Action::ReplaceToken { admin_token_hash: words[0].into() },
         "remove-member" => Action::RemoveMember { name: words[0].parse().expect("a name") },
-        "begin-anew" => Action::Refound(Refound {
+        "begin-anew" => Action::Refound(Restore {
             epoch: words[0].parse().expect("an epoch"),
             member: member(&words[1..]),
         }),
@@ -324,17 +324,17 @@ fn action(verb: &str, rest: &str, words: &[&str], now: Timestamp) -> Action {
         },
         "drain" | "undrain" => Action::SetDrained {
             cluster: words[0].parse().expect("a cluster"),
-            drained: verb == "drain",
+            drained: command_name == "drain",
         },
         other => panic!("`{other}` is not a command of these transcripts"),
     }
 }
 
-fn told(problems: &[Problem]) -> String {
+fn format_problems(problems: &[Problem]) -> String {
     if problems.is_empty() {
         return "none".into();
     }
-    problems.iter().map(|found| Told(found).to_string()).collect()
+    problems.iter().map(|found| DisplayProblem(found).to_string()).collect()
 }
 
 /// `SERVICE` or `SERVICE@CLUSTER`
@@ -494,7 +494,10 @@ fn reported(cluster: &ClusterName, words: &[&str]) -> ReportedService {
 /// `policy=TEXT`, `distribution=TEXT`.
 fn object_of(ports: &[ServicePort], words: &[&str]) -> ReportedExport {
     let mut since = Timestamp::default();
-    let mut traits = Traits { ports: ports.iter().map(Port::from).collect(), ..Traits::default() };
+    let mut traits = ImportProperties {
+        ports: ports.iter().map(ImportPort::from).collect(),
+        ..ImportProperties::default()
+    };
     for word in words {
         let (name, value) = word.split_once('=').expect("NAME=VALUE");
         let pair = || value.split_once(':').map(|(key, value)| (key.into(), value.into()));
@@ -503,7 +506,7 @@ fn object_of(ports: &[ServicePort], words: &[&str]) -> ReportedExport {
             "since" => since = Timestamp::from_unix_ms(1_000 * number(value)),
             "port" => traits.ports.push(stated_port(value)),
             "affinity" => traits.client_affinity_s = value.parse().ok(),
-            "family" => traits.ip_families.push(word_of(value)),
+            "family" => traits.ip_families.push(parse_enum(value)),
             "label" => traits.labels.extend([pair()]),
             "annotation" => traits.annotations.extend([pair()]),
             "policy" => traits.internal_traffic_policy = Some(value.into()),
@@ -514,23 +517,23 @@ fn object_of(ports: &[ServicePort], words: &[&str]) -> ReportedExport {
     ReportedExport { since, traits }
 }
 
-fn stated_port(text: &str) -> Port {
+fn stated_port(text: &str) -> ImportPort {
     let parts: Vec<&str> = text.split(':').collect();
     let (name, protocol, number, app) = match parts[..] {
         [name, protocol, number] => (name, protocol, number, None),
         [name, protocol, number, app] => (name, protocol, number, Some(app.to_owned())),
         _ => panic!("`{text}` is not NAME:PROTOCOL:NUMBER[:APP]"),
     };
-    Port {
+    ImportPort {
         name: Some(name.parse().expect("a port name")),
-        protocol: word_of(protocol),
+        protocol: parse_enum(protocol),
         port: number.parse().expect("a port"),
         app_protocol: app,
     }
 }
 
 /// A word of the vocabulary, such as `UDP`.
-fn word_of<T: serde::de::DeserializeOwned>(text: &str) -> T {
+fn parse_enum<T: serde::de::DeserializeOwned>(text: &str) -> T {
     serde_json::from_value(text.into()).expect("a word of the vocabulary")
 }
 
@@ -574,8 +577,8 @@ fn precondition(flags: &[&str]) -> Precondition {
     }
 }
 
-pub(crate) fn issuer(domain: &str) -> Issuer {
-    Issuer {
+pub(crate) fn issuer(domain: &str) -> SealedCa {
+    SealedCa {
         sealed_key: format!("sealed-{domain}"),
         certificate: format!("anchor-of-{domain}"),
         seal: None,

@@ -3,32 +3,34 @@
 use std::sync::Arc;
 
 use rialto_types::api::{MemberRole, MemberStatus};
-use rialto_types::cluster::{Contact, ContactState, SubscriberStatus};
-use rialto_types::finding::{Examined, Finding, FindingLevel};
+use rialto_types::cluster::{ComponentContact, ContactState, SubscriberStatus};
+use rialto_types::finding::{AgentDiagnostics, Finding, FindingLevel};
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::report::HealthSummary;
-use rialto_types::traffic::{Gap, LinkRates, Rates};
+use rialto_types::traffic::{LinkRates, Rates, ReportingGap};
 use rialto_types::view::changes::ChangeLine;
 use rialto_types::view::clusters::{self, ClusterCard};
-use rialto_types::view::service::Reason;
+use rialto_types::view::service::HealthReason;
 use rialto_types::view::services::ServiceRow;
-use rialto_types::view::{Proportions, Ref, changes, service, services, topology};
+use rialto_types::view::{LevelCounts, Ref, changes, service, services, topology};
 
-use super::session::Session;
-use crate::heard::AgentReport;
-use crate::view::figures::Flow;
-use crate::view::{self, Catalog, Cluster, Figures, Heard, Picture, Since};
+use super::session::StateFixture;
+use crate::liveness::AgentReport;
+use crate::view::stats::FlowStats;
+use crate::view::{
+    self, Catalog, ClusterPageQuery, FederationView, LevelHistory, ViewLiveness, ViewMetrics,
+};
 
 /// A federation and what one member hears of it.
 #[derive(Default)]
-pub(crate) struct Show {
-    session: Session,
-    heard: Heard,
-    figures: Figures,
-    since: Since,
+pub(crate) struct ViewFixture {
+    session: StateFixture,
+    liveness: ViewLiveness,
+    metrics: ViewMetrics,
+    since: LevelHistory,
 }
 
-impl Show {
+impl ViewFixture {
     /// Does or asks what the line says; what is not about views is the state's own language.
     pub(crate) fn run(&mut self, line: &str) -> String {
         let words: Vec<&str> = line.split_whitespace().collect();
@@ -40,7 +42,7 @@ impl Show {
             }
             ["flow", from, ref rest @ ..] => self.flow(from, rest),
             ["link", from, to, ref rest @ ..] => self.link(from, to, rest),
-            ["calm"] => self.figures = Figures::default(),
+            ["calm"] => self.metrics = ViewMetrics::default(),
             ["finds", cluster, level, ref rest @ ..] => self.finds(cluster, level, &rest.join(" ")),
             ["look"] => {
                 let picture = self.picture();
@@ -63,9 +65,9 @@ impl Show {
         String::new()
     }
 
-    fn picture(&self) -> Picture {
+    fn picture(&self) -> FederationView {
         let catalog = Arc::new(Catalog::new(&self.session.state, &Catalog::default()));
-        Picture::new(catalog, self.heard.clone(), self.figures.clone(), self.session.now)
+        FederationView::new(catalog, self.liveness.clone(), self.metrics.clone(), self.session.now)
     }
 
     fn member(&mut self, name: &str, role: &str) {
@@ -75,19 +77,19 @@ impl Show {
             _ => (MemberRole::Unknown, ContactState::Unknown),
         };
         let id = name.parse().expect("a name");
-        self.heard.members.retain(|member| member.id != id);
+        self.liveness.members.retain(|member| member.id != id);
         let address = format!("{name}:7600");
         let (term, applied, lag) = (None, None, None);
-        self.heard.members.push(MemberStatus { id, address, role, state, term, applied, lag });
+        self.liveness.members.push(MemberStatus { id, address, role, state, term, applied, lag });
     }
 
     /// `agent CLUSTER connected|silent=SECONDS|unknown [NS/NAME:PORT=HEALTHY/TOTAL]...`
     fn agent(&mut self, cluster: &str, state: &str, health: &[&str]) {
         let cluster: ClusterName = cluster.parse().expect("a cluster");
         let contact = contact(state);
-        let held = self.heard.agents.iter().position(|agent| agent.cluster == cluster);
-        let held = held.map(|at| self.heard.agents.remove(at));
-        let examined = held.as_ref().and_then(|held| held.examined.clone());
+        let previous = self.liveness.agents.iter().position(|agent| agent.cluster == cluster);
+        let previous = previous.map(|at| self.liveness.agents.remove(at));
+        let examined = previous.as_ref().and_then(|previous| previous.examined.clone());
         let summary = |word: &&str| {
             let (port, counts) = word.split_once('=').expect("PORT=HEALTHY/TOTAL");
             let (service, port) = port.split_once(':').expect("SERVICE:PORT");
@@ -99,19 +101,25 @@ impl Show {
                 total: total.parse().expect("a count"),
             }
         };
-        let health = match (health.is_empty(), held) {
-            (true, Some(held)) => held.health,
+        let health = match (health.is_empty(), previous) {
+            (true, Some(previous)) => previous.health,
             _ => health.iter().map(summary).collect(),
         };
         let health_age_ms = contact.age_ms;
-        self.heard.agents.push(AgentReport { cluster, contact, health, health_age_ms, examined });
+        self.liveness.agents.push(AgentReport {
+            cluster,
+            contact,
+            health,
+            health_age_ms,
+            examined,
+        });
     }
 
     /// `finds CLUSTER LEVEL ABOUT: TEXT: FIX`, or `finds CLUSTER clock MILLISECONDS`
     fn finds(&mut self, cluster: &str, level: &str, text: &str) {
-        let mut agents = self.heard.agents.iter_mut();
+        let mut agents = self.liveness.agents.iter_mut();
         let agent = agents.find(|agent| agent.cluster.as_str() == cluster).expect("an agent");
-        let examined = agent.examined.get_or_insert_with(|| Examined {
+        let examined = agent.examined.get_or_insert_with(|| AgentDiagnostics {
             version: "0.1.0".into(),
             clock_ahead_ms: 0,
             age_ms: 1000,
@@ -138,8 +146,8 @@ impl Show {
     /// `gateway CLUSTER ID connected|silent=SECONDS|unknown [REVISION] [refused]`
     fn gateway(&mut self, cluster: &str, id: &str, state: &str, rest: &[&str]) {
         let id = id.parse().expect("an id");
-        self.heard.subscribers.retain(|part| part.id != id || part.cluster.as_str() != cluster);
-        self.heard.subscribers.push(SubscriberStatus {
+        self.liveness.subscribers.retain(|part| part.id != id || part.cluster.as_str() != cluster);
+        self.liveness.subscribers.push(SubscriberStatus {
             cluster: cluster.parse().expect("a cluster"),
             role: rialto_types::id::Role::Gateway,
             id,
@@ -174,18 +182,18 @@ impl Show {
                 ..Rates::default()
             }
         });
-        self.figures.dialled.insert(service.clone(), rates.clone());
+        self.metrics.called.insert(service.clone(), rates.clone());
         if let Some(rates) = rates.as_ref().filter(|_| to.as_ref() != Some(&from)) {
-            *self.figures.remote.entry(service.clone()).or_default() += rates.requests_per_second;
+            *self.metrics.remote.entry(service.clone()).or_default() += rates.requests_per_second;
         }
-        self.figures.flows.push(Flow { from, caller, service, to, rates });
+        self.metrics.flows.push(FlowStats { from, caller, service, to, rates });
     }
 
     /// `link FROM TO CONNECTIONS ROUND-TRIP-MS LOST-PERCENT AGE-SECONDS`
     fn link(&mut self, from: &str, to: &str, rest: &[&str]) {
         let [connections, trip, lost, age] = rest[..] else { panic!("a link") };
         let number = |text: &str| text.parse::<f64>().expect("a number");
-        self.figures.links.push(LinkRates {
+        self.metrics.links.push(LinkRates {
             from: from.parse().expect("a cluster"),
             from_gateway: "gw-1".parse().expect("an id"),
             to: to.parse().expect("a cluster"),
@@ -227,9 +235,9 @@ impl Show {
 
     fn cluster(&self, name: &str, query: &str) -> String {
         let name = name.parse().expect("a cluster");
-        let query: clusters::Query = parse(query);
-        let asked = Cluster { name: &name, anchor_fingerprint: None, over: query.over };
-        match self.picture().cluster(&self.session.state, asked) {
+        let query: clusters::ClustersQuery = parse(query);
+        let request = ClusterPageQuery { name: &name, anchor_fingerprint: None, over: query.over };
+        match self.picture().cluster(&self.session.state, request) {
             Ok(page) => {
                 let rows: String = page.services.iter().map(row).collect();
                 let links: String = page.links.iter().map(link).collect();
@@ -244,7 +252,7 @@ impl Show {
     }
 
     fn services(&self, query: &str) -> String {
-        let query: services::Query = parse(query);
+        let query: services::ServicesQuery = parse(query);
         match self.picture().services(&query) {
             Ok(found) => {
                 let mut text: String = found.items.iter().map(row).collect();
@@ -264,17 +272,18 @@ impl Show {
     }
 
     fn service(&self, name: &str, query: &str) -> String {
-        let (name, query) = (name.parse().expect("a service"), parse::<service::Query>(query));
+        let (name, query) =
+            (name.parse().expect("a service"), parse::<service::ServicePageQuery>(query));
         let page = match self.picture().service(&self.session.state, &self.since, &name, &query) {
             Ok(page) => page,
             Err(problem) => return problem.to_string(),
         };
         let mut text = format!("{}{}\n", row(&page.row), page.dns_name);
         let long = |ms: Option<u64>| ms.map(|ms| format!(", for {} s", ms / 1000));
-        for Reason { cluster, level, text: told, since_ms, why } in page.reasons {
+        for HealthReason { cluster, level, text: message, since_ms, why } in page.reasons {
             let (level, since) = (level.as_str(), long(since_ms).unwrap_or_default());
             let why = why.unwrap_or_else(|| "nobody says why".into());
-            text += &format!("{level} in {cluster}: {told}{since}: {why}\n");
+            text += &format!("{level} in {cluster}: {message}{since}: {why}\n");
         }
         for route in page.routes {
             let source = route.source.unwrap_or_else(|| "no route".into());
@@ -311,7 +320,7 @@ impl Show {
     }
 
     fn topology(&self, query: &str) -> String {
-        let map = match self.picture().topology(&parse::<topology::Query>(query)) {
+        let map = match self.picture().topology(&parse::<topology::TopologyQuery>(query)) {
             Ok(map) => map,
             Err(problem) => return problem.to_string(),
         };
@@ -334,8 +343,8 @@ impl Show {
     }
 
     fn changes(&self, query: &str) -> String {
-        let query: changes::Query = parse(query);
-        let diff = |change: &rialto_types::api::Change| format!("{}\n", change.key);
+        let query: changes::ChangesQuery = parse(query);
+        let diff = |change: &rialto_types::api::ObjectChange| format!("{}\n", change.key);
         match view::changes(&self.session.state, &query, self.session.now, diff) {
             Ok(found) => {
                 let mut text = String::new();
@@ -359,14 +368,16 @@ impl Show {
     }
 }
 
-fn contact(state: &str) -> Contact {
+fn contact(state: &str) -> ComponentContact {
     let seconds = |text: &str| text.parse::<u64>().expect("seconds") * 1000;
     match state.split_once('=') {
-        Some((_, age)) => Contact { state: ContactState::Silent, age_ms: Some(seconds(age)) },
-        None if state == "connected" => {
-            Contact { state: ContactState::Connected, age_ms: Some(1000) }
+        Some((_, age)) => {
+            ComponentContact { state: ContactState::Silent, age_ms: Some(seconds(age)) }
         }
-        None => Contact { state: ContactState::Unknown, age_ms: None },
+        None if state == "connected" => {
+            ComponentContact { state: ContactState::Connected, age_ms: Some(1000) }
+        }
+        None => ComponentContact { state: ContactState::Unknown, age_ms: None },
     }
 }
 
@@ -381,8 +392,8 @@ fn parse<T: serde::de::DeserializeOwned>(query: &str) -> T {
     serde_json::from_value(object.into()).unwrap_or_else(|error| panic!("{error}: {query}"))
 }
 
-fn proportions(proportions: &Proportions) -> String {
-    let Proportions { healthy, degraded, failing, idle, unknown, draining } = proportions;
+fn proportions(proportions: &LevelCounts) -> String {
+    let LevelCounts { healthy, degraded, failing, idle, unknown, draining } = proportions;
     let counts = [
         (healthy, "healthy"),
         (degraded, "degraded"),
@@ -391,8 +402,8 @@ fn proportions(proportions: &Proportions) -> String {
         (unknown, "unknown"),
         (draining, "draining"),
     ];
-    let told = counts.iter().filter(|(count, _)| **count > 0);
-    told.map(|(count, word)| format!("{count} {word}")).collect::<Vec<_>>().join(", ")
+    let nonzero = counts.iter().filter(|(count, _)| **count > 0);
+    nonzero.map(|(count, word)| format!("{count} {word}")).collect::<Vec<_>>().join(", ")
 }
 
 fn row(row: &ServiceRow) -> String {
@@ -427,7 +438,7 @@ fn finding(finding: &Finding) -> String {
     format!("{:?} {}: {}{fix}\n", finding.level, finding.about, finding.text)
 }
 
-fn link(link: &topology::Link) -> String {
+fn link(link: &topology::ClusterLink) -> String {
     let rates = link.rates.as_ref().map(|r| format!(", {:.1}/s", r.requests_per_second));
     let (from, to, level) = (&link.from, &link.to, link.level.as_str());
     format!("{from} to {to} {level}: {}{}\n", link.text, rates.unwrap_or_default())
@@ -444,6 +455,6 @@ fn subject(subject: &Ref) -> String {
     format!("{} {namespace}{}", subject.kind, subject.name)
 }
 
-fn gaps(gaps: &[Gap]) -> String {
+fn gaps(gaps: &[ReportingGap]) -> String {
     gaps.iter().map(|gap| format!("gap: {}\n", gap.text)).collect()
 }

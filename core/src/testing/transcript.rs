@@ -7,26 +7,26 @@
 
 use std::path::{Path, PathBuf};
 
-const LINE: &str = "----------------------------------------------------------------";
+const SEPARATOR: &str = "----------------------------------------------------------------";
 
 /// Runs every transcript in `testdata/FOLDER`. `start` begins a file: it gives the function that
 /// answers one command.
 #[expect(clippy::disallowed_methods, reason = "tests read their data and may rewrite it")]
-pub(crate) fn check<F: FnMut(&str) -> String>(folder: &str, start: impl Fn() -> F) {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata").join(folder);
-    let entries = std::fs::read_dir(&folder).expect("the folder of transcripts exists");
+pub(crate) fn check<F: FnMut(&str) -> String>(dir: &str, start: impl Fn() -> F) {
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata").join(dir);
+    let entries = std::fs::read_dir(&dir).expect("the folder of transcripts exists");
     let paths = entries.map(|entry| entry.expect("a readable folder").path());
     let mut paths: Vec<PathBuf> =
         paths.filter(|path| path.extension().is_some_and(|e| e == "txt")).collect();
     paths.sort();
-    assert!(!paths.is_empty(), "no transcript in {}", folder.display());
+    assert!(!paths.is_empty(), "no transcript in {}", dir.display());
     let update = std::env::var_os("UPDATE_EXPECT").is_some_and(|value| value == "1");
     let mut wrong = Vec::new();
     for path in paths {
         let found = std::fs::read_to_string(&path).expect("a readable transcript");
-        let (commands, _) = found.split_once(LINE).unwrap_or((&found, ""));
+        let (commands, _) = found.split_once(SEPARATOR).unwrap_or((&found, ""));
         let commands = commands.trim_end();
-        let expected = format!("{commands}\n{LINE}\n{}", answer(commands, start()));
+        let expected = format!("{commands}\n{SEPARATOR}\n{}", run_commands(commands, start()));
         if found == expected {
             continue;
         }
@@ -44,33 +44,36 @@ pub(crate) fn check<F: FnMut(&str) -> String>(folder: &str, start: impl Fn() -> 
 }
 
 /// A command as it is written, and joined to one line.
-struct Written {
+struct TranscriptCommand {
     lines: Vec<String>,
     joined: String,
 }
 
-fn answer(commands: &str, mut run: impl FnMut(&str) -> String) -> String {
-    let mut whole: Vec<Written> = Vec::new();
+fn run_commands(commands: &str, mut run: impl FnMut(&str) -> String) -> String {
+    let mut parsed: Vec<TranscriptCommand> = Vec::new();
     for line in commands.lines().filter(|line| !line.trim().is_empty() && !line.starts_with('#')) {
-        match whole.last_mut() {
+        match parsed.last_mut() {
             Some(last) if line.starts_with(' ') => {
                 last.joined.push(' ');
                 last.joined.push_str(line.trim());
                 last.lines.push(line.trim_end().into());
             }
-            _ => whole.push(Written { lines: vec![line.into()], joined: line.trim_end().into() }),
+            _ => parsed.push(TranscriptCommand {
+                lines: vec![line.into()],
+                joined: line.trim_end().into(),
+            }),
         }
     }
     let mut text = String::new();
-    for command in whole {
+    for command in parsed {
         for line in &command.lines {
             text.push_str(&format!("> {line}\n"));
         }
-        let said = run(&command.joined);
-        for line in said.lines() {
+        let output = run(&command.joined);
+        for line in output.lines() {
             text.push_str(&format!("{line}\n"));
         }
-        if !said.is_empty() {
+        if !output.is_empty() {
             text.push('\n');
         }
     }

@@ -1,8 +1,8 @@
 //! A made-up federation as one gateway sees it, for transcripts: a few words per line build it, the
 //! other words ask it.
 
-mod ask;
 mod balance;
+mod query;
 mod words;
 
 use std::collections::BTreeMap;
@@ -13,21 +13,21 @@ use crate::limits;
 use rialto_types::cluster::{GatewayAddress, trust_domain};
 use rialto_types::duration;
 use rialto_types::id::{ClusterName, Revision, ServiceName};
-use rialto_types::local::{Caller, Endpoint, EndpointHealth, LocalTable};
-use rialto_types::policy::{AccessOperation, Action, Ejection};
+use rialto_types::local::{EndpointHealth, LocalCaller, LocalEndpoint, LocalTable};
+use rialto_types::policy::{AccessAction, AccessOperation, OutlierDetection};
 use rialto_types::report::{DeadPort, HealthSummary};
 use rialto_types::route::{
     HeaderMatch, HttpMatch, PathMatch, PathMatchKind, Patterns, ValueMatchKind,
 };
 use rialto_types::service::{ServicePort, Transport};
 use rialto_types::snapshot::{
-    Access, AccessEntry, ClusterEntry, CompiledPolicy, CompiledRule, CompiledSource, Entry,
-    FailoverEntry, HeadlessEndpoint, NamesEntry, RouteEntry, RouteRule, ServiceEntry, Snapshot,
-    Stated, TrafficEntry, WeightedBackend,
+    Access, AccessEntry, ClusterEntry, CompiledPolicy, CompiledRule, CompiledSource, FailoverEntry,
+    FromPolicy, HeadlessEndpoint, NamesEntry, RouteEntry, RouteRule, ServiceEntry, Snapshot,
+    SnapshotEntry, TrafficEntry, WeightedBackend,
 };
 
-use crate::health::check::Check;
-use crate::health::{Event, Health, Outcome, Path, PeerRef};
+use crate::health::check::ActiveHealthCheck;
+use crate::health::{EndpointOutcome, Health, HealthEvent, PathStats, PeerRef};
 use crate::runtime::{GatewayView, Runtime};
 use words::Words;
 
@@ -36,8 +36,8 @@ pub(crate) struct World {
     pub(crate) table: LocalTable,
     pub(crate) health: Health,
     pub(crate) runtime: Runtime,
-    check: Option<Check>,
-    balance: balance::Held,
+    check: Option<ActiveHealthCheck>,
+    balance: balance::BalanceState,
     start: Instant,
     pub(crate) now: Instant,
 }
@@ -55,7 +55,7 @@ impl World {
             usage: BTreeMap::new(),
         };
         let snapshot = Snapshot::from_entries(Revision::new(1, 7), []);
-        let (health, balance) = (Health::default(), balance::Held::default());
+        let (health, balance) = (Health::default(), balance::BalanceState::default());
         let runtime = Runtime::default();
         Self { snapshot, table, health, runtime, check: None, balance, start, now: start }
     }
@@ -85,30 +85,30 @@ impl World {
             "balance" => self.balance(&mut words),
             "capacity" => self.capacity(&mut words),
             "treat" => self.treat(&mut words),
-            "table" => self.take_table(),
+            "table" => self.apply_table(),
             "at" => self.now = self.start + duration(words.next()),
             "summary" => self.summary(&mut words),
             "dead" => self.dead(&mut words),
             "peer" => self.peer(&mut words),
             "outcome" => self.outcome(&mut words),
-            other => return self.ask(other, &mut words),
+            other => return self.query(other, &mut words),
         }
         words.end();
-        self.follow_snapshot();
+        self.sync_runtime();
         String::new()
     }
 
     /// Changes the snapshot, as a gateway takes it in.
-    pub(crate) fn insert(&mut self, entry: Entry) {
+    pub(crate) fn insert(&mut self, entry: SnapshotEntry) {
         self.snapshot.insert(entry);
-        self.follow_snapshot();
+        self.sync_runtime();
     }
 
     pub(crate) fn view(&self) -> GatewayView<'_> {
         GatewayView { snapshot: &self.snapshot, local: &self.table, runtime: &self.runtime }
     }
 
-    fn follow_snapshot(&mut self) {
+    fn sync_runtime(&mut self) {
         self.runtime = self.runtime.for_snapshot(&self.snapshot);
         self.health.handle_runtime(self.runtime.clone());
     }
@@ -119,7 +119,7 @@ impl World {
         let namespaces = words.option("namespaces");
         let namespaces = namespaces.map(|list| list.split(',').map(parse).collect());
         let cluster = self.table.cluster.clone();
-        self.snapshot.insert(Entry::Names(NamesEntry { cluster, namespaces }));
+        self.snapshot.insert(SnapshotEntry::Names(NamesEntry { cluster, namespaces }));
     }
 
     /// `cluster NAME [region=R] [gateways=ID@ADDRESS,...] [drained]`
@@ -129,7 +129,7 @@ impl World {
             let (id, address) = text.split_once('@').expect("ID@ADDRESS");
             GatewayAddress { id: parse(id), address: parse(address), tcp: None }
         });
-        self.snapshot.insert(Entry::Cluster(ClusterEntry {
+        self.snapshot.insert(SnapshotEntry::Cluster(ClusterEntry {
             trust_domain: trust_domain(&name),
             anchors: Vec::new(),
             gateways: gateways.collect(),
@@ -151,7 +151,7 @@ impl World {
             None => (parse(text), all.clone()),
         });
         let factor = words.option("factor").map(parse);
-        self.snapshot.insert(Entry::Service(ServiceEntry {
+        self.snapshot.insert(SnapshotEntry::Service(ServiceEntry {
             name,
             clusters: clusters.collect(),
             ports,
@@ -194,19 +194,19 @@ impl World {
             (false, false) => EndpointHealth::Unknown,
         };
         let hostname = words.option("host").map(parse);
-        let held = self.table.services.entry(service).or_default();
-        let others = held.iter().filter(|endpoint| endpoint.address != address).cloned();
-        let own = Endpoint { address, ports, udp_ports, health, hostname };
-        let mut endpoints: Vec<Endpoint> = others.chain([own]).collect();
+        let stored = self.table.services.entry(service).or_default();
+        let others = stored.iter().filter(|endpoint| endpoint.address != address).cloned();
+        let own = LocalEndpoint { address, ports, udp_ports, health, hostname };
+        let mut endpoints: Vec<LocalEndpoint> = others.chain([own]).collect();
         endpoints.sort();
-        *held = endpoints.into();
+        *stored = endpoints.into();
     }
 
     /// `caller ADDRESS NAMESPACE/ACCOUNT`
     fn caller(&mut self, words: &mut Words<'_>) {
         let address = parse(words.next());
         let (namespace, account) = words.next().split_once('/').expect("NAMESPACE/ACCOUNT");
-        let caller = Caller { namespace: parse(namespace), account: parse(account) };
+        let caller = LocalCaller { namespace: parse(namespace), account: parse(account) };
         Arc::make_mut(&mut self.table.callers).insert(address, caller);
     }
 
@@ -266,8 +266,8 @@ impl World {
     fn access(&mut self, words: &mut Words<'_>) {
         let service: ServiceName = parse(words.next());
         let action = match words.next() {
-            "allow" => Action::Allow,
-            "deny" => Action::Deny,
+            "allow" => AccessAction::Allow,
+            "deny" => AccessAction::Deny,
             "unreadable" => {
                 self.snapshot.access.insert(service, Access::Unreadable);
                 return;
@@ -296,8 +296,8 @@ impl World {
     /// `ejects NS/NAME [errors=N] [breaks=N] [for=T] [percent=N] [success=N] [latency=T]
     /// [sample=N]`, after the service's endpoints
     fn ejects(&mut self, words: &mut Words<'_>) {
-        let usual = Ejection::DEFAULT;
-        let says = Ejection {
+        let usual = OutlierDetection::DEFAULT;
+        let says = OutlierDetection {
             errors: words.option("errors").map_or(usual.errors, parse),
             breaks: words.option("breaks").map_or(usual.breaks, parse),
             success_percent: words.option("success").map(parse),
@@ -306,9 +306,9 @@ impl World {
             duration: words.option("for").map_or(usual.duration, duration),
             max_percent: words.option("percent").map_or(usual.max_percent, parse),
         };
-        let ejection = Some(Stated { policy: parse("ejects"), says });
+        let ejection = Some(FromPolicy { policy: parse("ejects"), says });
         let entry = TrafficEntry { ejection, ..TrafficEntry::new(parse(words.next())) };
-        self.snapshot.insert(Entry::Traffic(Box::new(entry)));
+        self.snapshot.insert(SnapshotEntry::Traffic(Box::new(entry)));
         self.health.handle_policies(&self.snapshot, &self.table);
     }
 
@@ -318,7 +318,7 @@ impl World {
         let (service, port) = (parse(words.next()), parse(words.next()));
         let (healthy, total) = words.next().split_once('/').expect("HEALTHY/TOTAL");
         let summary = HealthSummary { service, port, healthy: parse(healthy), total: parse(total) };
-        let event = Event::Summaries { cluster: &cluster, summaries: &[summary] };
+        let event = HealthEvent::Summaries { cluster: &cluster, summaries: &[summary] };
         self.health.observe(event, self.now);
     }
 
@@ -329,7 +329,7 @@ impl World {
             .next_if_any()
             .map(|service| DeadPort { service: parse(service), port: parse(words.next()) });
         let ports: Vec<DeadPort> = port.into_iter().collect();
-        self.health.observe(Event::DeadPorts { cluster: &cluster, ports: &ports }, self.now);
+        self.health.observe(HealthEvent::DeadPorts { cluster: &cluster, ports: &ports }, self.now);
     }
 
     /// `peer CLUSTER GATEWAY connected|heard|lost|draining [rtt=T] [pto=T]`
@@ -339,12 +339,12 @@ impl World {
         let what = words.next();
         let rtt = words.option("rtt").map_or(Duration::from_millis(20), duration);
         let pto = words.option("pto").map_or(3 * rtt, duration);
-        let path = Path { rtt, pto };
+        let path = PathStats { rtt, pto };
         let event = match what {
-            "connected" => Event::PeerConnected { peer, path },
-            "heard" => Event::PeerHeard { peer, path },
-            "lost" => Event::PeerLost { peer },
-            "draining" => Event::PeerDraining { peer },
+            "connected" => HealthEvent::PeerConnected { peer, path },
+            "heard" => HealthEvent::PeerSeen { peer, path },
+            "lost" => HealthEvent::PeerLost { peer },
+            "draining" => HealthEvent::PeerDraining { peer },
             other => panic!("`{other}` is no event of a peer"),
         };
         self.health.observe(event, self.now);
@@ -355,18 +355,18 @@ impl World {
         let transport = if words.flag("udp") { Transport::Udp } else { Transport::Tcp };
         let address = parse(words.next());
         let outcome = match words.next() {
-            "ok" => Outcome::Success,
-            "5xx" => Outcome::ServerError,
-            "refused" => Outcome::ConnectFailure,
-            "reset" => Outcome::Reset,
+            "ok" => EndpointOutcome::Success,
+            "5xx" => EndpointOutcome::ServerError,
+            "refused" => EndpointOutcome::ConnectFailure,
+            "reset" => EndpointOutcome::Reset,
             other => panic!("`{other}` is no outcome"),
         };
         let took = words.option("took").map(duration);
         for _ in 0..words.option("times").map_or(1, parse) {
             if let Some(took) = took {
-                self.health.observe(Event::Answered { address, took }, self.now);
+                self.health.observe(HealthEvent::Latency { address, took }, self.now);
             }
-            self.health.observe(Event::Endpoint { transport, address, outcome }, self.now);
+            self.health.observe(HealthEvent::Endpoint { transport, address, outcome }, self.now);
         }
     }
 }

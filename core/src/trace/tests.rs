@@ -8,7 +8,7 @@ const SPAN: u64 = 0xaa;
 #[test]
 fn transcripts() {
     transcript::check("trace", || {
-        let mut share = Share { millionths: 0 };
+        let mut share = SampleRate { millionths: 0 };
         move |line| {
             let (verb, rest) = line.split_once(' ').expect("a verb and its argument");
             if verb == "share" {
@@ -23,7 +23,7 @@ fn transcripts() {
     });
 }
 
-fn told(fields: &[(&str, &str)], share: Share) -> String {
+fn told(fields: &[(&str, &str)], share: SampleRate) -> String {
     let context = read(fields, share, 9);
     let begins = if context.parent.is_none() { "begins" } else { "goes on" };
     let followed = if context.is_sampled { "followed" } else { "followed if it fails" };
@@ -36,20 +36,20 @@ fn told(fields: &[(&str, &str)], share: Share) -> String {
     lines + &written.replace('\r', "")
 }
 
-fn read(fields: &[(&str, &str)], share: Share, draw: u128) -> Context {
+fn read(fields: &[(&str, &str)], share: SampleRate, draw: u128) -> TraceContext {
     let fields = fields.iter().map(|(name, value)| (name.as_bytes(), value.as_bytes()));
-    Context::of(fields, share, draw)
+    TraceContext::extract(fields, share, draw)
 }
 
 #[test]
 fn a_share_is_kept_and_the_same_for_all_who_look() {
-    let share = Share::try_from(0.25).expect("a share");
+    let share = SampleRate::try_from(0.25).expect("a share");
     assert_eq!(f64::from(share), 0.25);
     let step = u128::from(u64::MAX / 1_000);
-    let has = (1..=1_000).filter(|at| share.has(at * step)).count();
+    let has = (1..=1_000).filter(|at| share.samples(at * step)).count();
     assert_eq!(has, 250);
     for wrong in [-0.1, 1.1, f64::NAN] {
-        assert!(Share::try_from(wrong).is_err());
+        assert!(SampleRate::try_from(wrong).is_err());
     }
 }
 
@@ -70,14 +70,14 @@ proptest! {
     ) {
         let came: Vec<(&str, &str)> =
             fields.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
-        let share = Share::try_from(share).expect("a share");
+        let share = SampleRate::try_from(share).expect("a share");
         let context = read(&came, share, draw);
         let mut written = String::new();
         context.write(SPAN, context.parent, &mut written);
         let added = written.lines().map(|line| line.split_once(": ").expect("a field"));
         let kept = came.iter().copied().filter(|(name, _)| !context.replaces(name.as_bytes()));
         let sent: Vec<(&str, &str)> = kept.chain(added).collect();
-        let next = read(&sent, Share { millionths: 0 }, 1);
+        let next = read(&sent, SampleRate { millionths: 0 }, 1);
         prop_assert_eq!(next.trace, context.trace);
         prop_assert_eq!(next.parent, Some(SPAN));
         prop_assert_eq!(next.is_sampled, context.is_sampled);

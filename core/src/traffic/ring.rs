@@ -6,34 +6,36 @@ use std::time::{Duration, Instant};
 
 use crate::limits;
 use rialto_types::error::Code;
-use rialto_types::traffic::{BUCKETS, Counts, Entry, Histogram, Key, Link, Report};
+use rialto_types::traffic::{
+    BUCKETS, Histogram, LinkReport, TrafficCounts, TrafficKey, TrafficRecord, TrafficReport,
+};
 
-use super::Gateway;
+use super::GatewayKey;
 
 /// What is kept of one gateway is looked at this far back.
-pub(super) const PAST: Duration =
+pub(super) const RETENTION: Duration =
     Duration::from_millis(limits::TRAFFIC_STEP.as_millis() as u64 * limits::TRAFFIC_STEPS as u64);
 
 /// The figures of all gateways that report to one member.
 #[derive(Debug, Clone)]
-pub struct Rings {
+pub struct MetricsStore {
     pub(super) origin: Instant,
-    pub(super) rings: BTreeMap<Gateway, Ring>,
-    keys: BTreeSet<Arc<Key>>,
+    pub(super) rings: BTreeMap<GatewayKey, IntervalRing>,
+    keys: BTreeSet<Arc<TrafficKey>>,
     position: u64,
     swept: Instant,
 }
 
 /// One gateway's intervals, oldest first.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Ring {
+pub(super) struct IntervalRing {
     pub(super) intervals: VecDeque<Arc<Interval>>,
     entries: usize,
 }
 
 /// Where the zero of a gateway's clock lies on ours, by epoch.
 #[derive(Debug, Default)]
-pub(super) struct Zeros(BTreeMap<u64, Instant>);
+pub(super) struct ClockOrigins(BTreeMap<u64, Instant>);
 
 /// One report in the form in which it is kept.
 #[derive(Debug)]
@@ -42,17 +44,17 @@ pub(super) struct Interval {
     pub(super) epoch: u64,
     pub(super) end: Duration,
     /// Where the zero of the gateway's clock lies on ours if this report came without delay.
-    zero: Instant,
+    clock_origin: Instant,
     pub(super) span: Duration,
-    pub(super) entries: Box<[Kept]>,
-    pub(super) links: Box<[Link]>,
+    pub(super) entries: Box<[SparseCounts]>,
+    pub(super) links: Box<[LinkReport]>,
 }
 
 /// Counts without the empty buckets, which most are.
 #[derive(Debug)]
-pub(super) struct Kept {
+pub(super) struct SparseCounts {
     /// `None` for the rest that the gateway summed up.
-    pub(super) key: Option<Arc<Key>>,
+    pub(super) key: Option<Arc<TrafficKey>>,
     pub(super) requests: u64,
     pub(super) errors: u64,
     pub(super) refused: u64,
@@ -66,17 +68,17 @@ pub(super) struct Kept {
 
 /// A report as one member tells another: with an age, because clocks differ.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Told {
-    pub gateway: Gateway,
+pub struct ForwardedReport {
+    pub gateway: GatewayKey,
     /// How long ago the interval ended.
     pub age: Duration,
-    pub report: Report,
+    pub report: TrafficReport,
 }
 
 /// Some of what came after a position.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Page {
-    pub told: Vec<Told>,
+pub struct ReportPage {
+    pub reports: Vec<ForwardedReport>,
     /// Where to go on.
     pub position: u64,
     /// Whether there is more.
@@ -85,40 +87,49 @@ pub struct Page {
 
 /// Why a report was not kept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum Refused {
+pub enum ReportRejected {
     #[error("the report does not follow the gateway's last one")]
     OutOfOrder,
     #[error("the member keeps the figures of {} gateways already", limits::TRAFFIC_GATEWAYS_MAX)]
     TooManyGateways,
 }
 
-impl Rings {
+impl MetricsStore {
     pub fn new(now: Instant) -> Self {
         Self { origin: now, rings: BTreeMap::new(), keys: BTreeSet::new(), position: 0, swept: now }
     }
 
     /// Takes a report that came at `now`.
-    pub fn push(&mut self, gateway: Gateway, report: Report, now: Instant) -> Result<(), Refused> {
+    pub fn push(
+        &mut self,
+        gateway: GatewayKey,
+        report: TrafficReport,
+        now: Instant,
+    ) -> Result<(), ReportRejected> {
         self.insert(gateway, report, now, now)
     }
 
     /// Takes what another member told.
-    pub fn take(&mut self, told: Told, now: Instant) -> Result<(), Refused> {
-        let ended = now.checked_sub(told.age).unwrap_or(now);
-        self.insert(told.gateway, told.report, ended, now)
+    pub fn push_forwarded(
+        &mut self,
+        forwarded: ForwardedReport,
+        now: Instant,
+    ) -> Result<(), ReportRejected> {
+        let ended = now.checked_sub(forwarded.age).unwrap_or(now);
+        self.insert(forwarded.gateway, forwarded.report, ended, now)
     }
 
     /// What came after `position`, in the order in which it came, up to about so many bytes.
-    pub fn since(&self, position: u64, bytes_max: usize, now: Instant) -> Page {
+    pub fn since(&self, position: u64, bytes_max: usize, now: Instant) -> ReportPage {
         let newer = self.rings.iter().flat_map(|(gateway, ring)| {
-            let zeros = ring.zeros();
+            let origins = ring.clock_origins();
             let newer = ring.intervals.iter().rev();
             let newer = newer.take_while(|interval| interval.position > position);
-            newer.map(move |held| (held.position, gateway, zeros.end_of(held), held))
+            newer.map(move |stored| (stored.position, gateway, origins.end_of(stored), stored))
         });
         let mut newer: Vec<_> = newer.collect();
         newer.sort_unstable_by_key(|(position, ..)| *position);
-        let mut page = Page { told: Vec::new(), position, more: false };
+        let mut page = ReportPage { reports: Vec::new(), position, more: false };
         let mut bytes = 0;
         for (position, gateway, end, interval) in newer {
             if bytes >= bytes_max {
@@ -129,7 +140,7 @@ impl Rings {
             page.position = position;
             let age = end.map(|end| now.saturating_duration_since(end)).unwrap_or_default();
             let (gateway, report) = (gateway.clone(), interval.to_report());
-            page.told.push(Told { gateway, age, report });
+            page.reports.push(ForwardedReport { gateway, age, report });
         }
         if !page.more {
             page.position = self.position;
@@ -140,16 +151,16 @@ impl Rings {
     /// `ended`: a moment at which the interval was over.
     fn insert(
         &mut self,
-        gateway: Gateway,
-        report: Report,
+        gateway: GatewayKey,
+        report: TrafficReport,
         ended: Instant,
         now: Instant,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), ReportRejected> {
         if now.saturating_duration_since(self.swept) >= limits::TRAFFIC_STEP {
             self.sweep(now);
         }
         if !self.rings.contains_key(&gateway) && self.rings.len() >= limits::TRAFFIC_GATEWAYS_MAX {
-            return Err(Refused::TooManyGateways);
+            return Err(ReportRejected::TooManyGateways);
         }
         let ring = self.rings.entry(gateway).or_default();
         let zero = ring.admit(report.epoch, Duration::from_millis(report.end_ms), ended)?;
@@ -158,7 +169,7 @@ impl Rings {
         while ring.entries > limits::TRAFFIC_RING_ENTRIES_MAX {
             ring.pop();
         }
-        self.bound();
+        self.enforce_limit();
         Ok(())
     }
 
@@ -166,9 +177,11 @@ impl Rings {
     fn sweep(&mut self, now: Instant) {
         self.swept = now;
         for ring in self.rings.values_mut() {
-            let zeros = ring.zeros();
+            let origins = ring.clock_origins();
             let is_past = |interval: &Interval| {
-                zeros.end_of(interval).is_none_or(|end| now.saturating_duration_since(end) > PAST)
+                origins
+                    .end_of(interval)
+                    .is_none_or(|end| now.saturating_duration_since(end) > RETENTION)
             };
             while ring.intervals.front().is_some_and(|oldest| is_past(oldest)) {
                 ring.pop();
@@ -178,7 +191,7 @@ impl Rings {
         self.keys.retain(|key| Arc::strong_count(key) > 1);
     }
 
-    fn bound(&mut self) {
+    fn enforce_limit(&mut self) {
         let mut total: usize = self.rings.values().map(|ring| ring.entries).sum();
         while total > limits::TRAFFIC_MEMBER_ENTRIES_MAX {
             let Some(fullest) = self.rings.values_mut().max_by_key(|ring| ring.entries) else {
@@ -189,19 +202,19 @@ impl Rings {
     }
 }
 
-impl Ring {
+impl IntervalRing {
     /// Checks that an interval that ends at `end` of the gateway's clock follows what is held, and
     /// says where that clock's zero is if the interval was over only at `ended`.
-    fn admit(&self, epoch: u64, end: Duration, ended: Instant) -> Result<Instant, Refused> {
+    fn admit(&self, epoch: u64, end: Duration, ended: Instant) -> Result<Instant, ReportRejected> {
         let follows = match self.intervals.back() {
             Some(last) if last.epoch == epoch => last.end < end,
-            Some(_) => self.intervals.iter().all(|held| held.epoch != epoch),
+            Some(_) => self.intervals.iter().all(|stored| stored.epoch != epoch),
             None => true,
         };
         if !follows {
-            return Err(Refused::OutOfOrder);
+            return Err(ReportRejected::OutOfOrder);
         }
-        ended.checked_sub(end).ok_or(Refused::OutOfOrder)
+        ended.checked_sub(end).ok_or(ReportRejected::OutOfOrder)
     }
 
     fn push(&mut self, interval: Interval) {
@@ -218,26 +231,31 @@ impl Ring {
 
     /// Of each numbering the least delayed report shows its clock best. Only those that are held
     /// are asked: over days two clocks drift apart.
-    pub(super) fn zeros(&self) -> Zeros {
-        let mut zeros = Zeros::default();
+    pub(super) fn clock_origins(&self) -> ClockOrigins {
+        let mut origins = ClockOrigins::default();
         for interval in &self.intervals {
-            let zero = zeros.0.entry(interval.epoch).or_insert(interval.zero);
-            *zero = interval.zero.min(*zero);
+            let zero = origins.0.entry(interval.epoch).or_insert(interval.clock_origin);
+            *zero = interval.clock_origin.min(*zero);
         }
-        zeros
+        origins
     }
 }
 
-impl Zeros {
+impl ClockOrigins {
     pub(super) fn end_of(&self, interval: &Interval) -> Option<Instant> {
         self.0.get(&interval.epoch)?.checked_add(interval.end)
     }
 }
 
 impl Interval {
-    fn new(report: Report, position: u64, zero: Instant, keys: &mut BTreeSet<Arc<Key>>) -> Self {
-        let mut entries: Vec<Kept> = Vec::with_capacity(report.entries.len() + 1);
-        for Entry { key, counts } in report.entries {
+    fn new(
+        report: TrafficReport,
+        position: u64,
+        zero: Instant,
+        keys: &mut BTreeSet<Arc<TrafficKey>>,
+    ) -> Self {
+        let mut entries: Vec<SparseCounts> = Vec::with_capacity(report.entries.len() + 1);
+        for TrafficRecord { key, counts } in report.entries {
             let key = match keys.get(&key) {
                 Some(known) => Arc::clone(known),
                 None => {
@@ -246,36 +264,38 @@ impl Interval {
                     key
                 }
             };
-            entries.push(Kept::new(Some(key), &counts));
+            entries.push(SparseCounts::new(Some(key), &counts));
         }
         if !report.other.is_empty() {
-            entries.push(Kept::new(None, &report.other));
+            entries.push(SparseCounts::new(None, &report.other));
         }
         Self {
             position,
             epoch: report.epoch,
             end: Duration::from_millis(report.end_ms),
-            zero,
+            clock_origin: zero,
             span: Duration::from_millis(report.span_ms),
             entries: entries.into(),
             links: report.links.into(),
         }
     }
 
-    fn to_report(&self) -> Report {
-        let mut report = Report {
+    fn to_report(&self) -> TrafficReport {
+        let mut report = TrafficReport {
             epoch: self.epoch,
             end_ms: millis(self.end),
             span_ms: millis(self.span),
             links: self.links.to_vec(),
-            ..Report::default()
+            ..TrafficReport::default()
         };
-        for kept in &self.entries {
-            match &kept.key {
+        for entry in &self.entries {
+            match &entry.key {
                 Some(key) => {
-                    report.entries.push(Entry { key: (**key).clone(), counts: kept.counts() });
+                    report
+                        .entries
+                        .push(TrafficRecord { key: (**key).clone(), counts: entry.counts() });
                 }
-                None => report.other = kept.counts(),
+                None => report.other = entry.counts(),
             }
         }
         report
@@ -287,8 +307,8 @@ impl Interval {
     }
 }
 
-impl Kept {
-    fn new(key: Option<Arc<Key>>, counts: &Counts) -> Self {
+impl SparseCounts {
+    fn new(key: Option<Arc<TrafficKey>>, counts: &TrafficCounts) -> Self {
         Self {
             key,
             requests: counts.requests,
@@ -303,8 +323,8 @@ impl Kept {
         }
     }
 
-    pub(super) fn counts(&self) -> Counts {
-        Counts {
+    pub(super) fn counts(&self) -> TrafficCounts {
+        TrafficCounts {
             requests: self.requests,
             errors: self.errors,
             refused: self.refused,

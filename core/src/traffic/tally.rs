@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use rialto_types::traffic::{BUCKETS, Rates, quantile_ms};
 
-use super::ring::Kept;
+use super::ring::SparseCounts;
 
 /// What was counted, of one gateway or step. Weighted: an interval may lie in two steps.
 #[derive(Debug, Clone)]
-pub(super) struct Tally {
+pub(super) struct CountTotals {
     requests: f64,
     errors: f64,
     refused: f64,
@@ -16,19 +16,19 @@ pub(super) struct Tally {
     latency: [f64; BUCKETS],
 }
 
-impl Default for Tally {
+impl Default for CountTotals {
     fn default() -> Self {
         Self { requests: 0.0, errors: 0.0, refused: 0.0, bytes: 0.0, latency: [0.0; BUCKETS] }
     }
 }
 
-impl Tally {
-    pub(super) fn add(&mut self, kept: &Kept) {
-        self.requests += kept.requests as f64;
-        self.errors += kept.errors as f64;
-        self.refused += kept.refused as f64;
-        self.bytes += kept.bytes_from_client as f64 + kept.bytes_to_client as f64;
-        for (bucket, count) in &kept.latency {
+impl CountTotals {
+    pub(super) fn add(&mut self, counts: &SparseCounts) {
+        self.requests += counts.requests as f64;
+        self.errors += counts.errors as f64;
+        self.refused += counts.refused as f64;
+        self.bytes += counts.bytes_from_client as f64 + counts.bytes_to_client as f64;
+        for (bucket, count) in &counts.latency {
             self.latency[usize::from(*bucket)] += *count as f64;
         }
     }
@@ -50,31 +50,31 @@ impl Tally {
 
 /// Rates of several gateways, each of which counted for a time of its own.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Sum {
-    counted: Tally,
+pub(super) struct RateSum {
+    counted: CountTotals,
     requests_per_second: f64,
     errors_per_second: f64,
     refused_per_second: f64,
     bytes_per_second: f64,
 }
 
-impl Sum {
+impl RateSum {
     /// Adds what one gateway counted in the time that its reports cover.
-    pub(super) fn add(&mut self, tally: &Tally, covered: Duration) {
+    pub(super) fn add(&mut self, totals: &CountTotals, covered: Duration) {
         let seconds = covered.as_secs_f64();
         if seconds <= 0.0 {
             return;
         }
-        self.counted.requests += tally.requests;
-        self.counted.errors += tally.errors;
-        self.counted.refused += tally.refused;
-        for (sum, count) in self.counted.latency.iter_mut().zip(tally.latency) {
+        self.counted.requests += totals.requests;
+        self.counted.errors += totals.errors;
+        self.counted.refused += totals.refused;
+        for (sum, count) in self.counted.latency.iter_mut().zip(totals.latency) {
             *sum += count;
         }
-        self.requests_per_second += tally.requests / seconds;
-        self.errors_per_second += tally.errors / seconds;
-        self.refused_per_second += tally.refused / seconds;
-        self.bytes_per_second += tally.bytes / seconds;
+        self.requests_per_second += totals.requests / seconds;
+        self.errors_per_second += totals.errors / seconds;
+        self.refused_per_second += totals.refused / seconds;
+        self.bytes_per_second += totals.bytes / seconds;
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -87,13 +87,13 @@ impl Sum {
             if counted.requests > 0.0 { counted.errors / counted.requests } else { 0.0 };
         let quantile = |share| quantile_ms(&counted.latency, share).map(to_thousandths);
         Rates {
-            requests: whole(counted.requests),
-            errors: whole(counted.errors),
-            refused: whole(counted.refused),
+            requests: to_count(counted.requests),
+            errors: to_count(counted.errors),
+            refused: to_count(counted.refused),
             requests_per_second: to_thousandths(self.requests_per_second),
             errors_per_second: to_thousandths(self.errors_per_second),
             refused_per_second: to_thousandths(self.refused_per_second),
-            error_share: share(error_share),
+            error_share: round_ratio(error_share),
             bytes_per_second: self.bytes_per_second.round(),
             p50_ms: quantile(0.50),
             p95_ms: quantile(0.95),
@@ -108,11 +108,11 @@ pub(super) fn to_thousandths(value: f64) -> f64 {
 }
 
 /// To a thousandth of a percent.
-pub(super) fn share(value: f64) -> f64 {
+pub(super) fn round_ratio(value: f64) -> f64 {
     (value * 1e5).round() / 1e5
 }
 
 /// Counts are whole below 2^53, above which nobody counts requests.
-fn whole(sum: f64) -> u64 {
+fn to_count(sum: f64) -> u64 {
     sum.round() as u64
 }

@@ -5,8 +5,9 @@ use crate::limits;
 use proptest::prelude::*;
 use rialto_types::error::Code;
 use rialto_types::traffic::{
-    Carried, Carrier, CarrierReason, Counts, Entry, Gap, Histogram, Key, Link, Past, PastQuery,
-    Query, Report, Series,
+    Histogram, LinkReport, ReportingGap, Series, TrafficCounts, TrafficHistory,
+    TrafficHistoryQuery, TrafficKey, TrafficQuery, TrafficRecord, TrafficReport, TransportChoice,
+    TransportReason, TunnelTransport,
 };
 
 use super::*;
@@ -18,18 +19,18 @@ fn some_time() -> Instant {
     Instant::now()
 }
 
-fn gateway(text: &str) -> Gateway {
+fn gateway(text: &str) -> GatewayKey {
     let (cluster, id) = text.split_once('/').expect("CLUSTER/ID");
-    Gateway { cluster: cluster.parse().expect("valid"), id: id.parse().expect("valid") }
+    GatewayKey { cluster: cluster.parse().expect("valid"), id: id.parse().expect("valid") }
 }
 
 fn service(name: &str) -> ServiceName {
     format!("books/{name}").parse().expect("valid")
 }
 
-fn key(name: &str, to: &str) -> Key {
+fn key(name: &str, to: &str) -> TrafficKey {
     let service = service(name);
-    Key {
+    TrafficKey {
         backend: Some(service.clone()),
         service,
         cluster: Some(to.parse().expect("valid")),
@@ -37,23 +38,29 @@ fn key(name: &str, to: &str) -> Key {
     }
 }
 
-fn counts(requests: u64, errors: u64) -> Counts {
+fn counts(requests: u64, errors: u64) -> TrafficCounts {
     let mut latency = Histogram::default();
     for _ in 0..requests {
         latency.add(Duration::from_millis(10));
     }
-    Counts { requests, errors, latency, bytes_to_client: 100 * requests, ..Counts::default() }
+    TrafficCounts {
+        requests,
+        errors,
+        latency,
+        bytes_to_client: 100 * requests,
+        ..TrafficCounts::default()
+    }
 }
 
 /// The report of the `number`th interval of a gateway that began to count at `epoch`.
-fn report(epoch: u64, number: u32, entries: Vec<(Key, Counts)>) -> Report {
-    let entries = entries.into_iter().map(|(key, counts)| Entry { key, counts }).collect();
-    Report {
+fn report(epoch: u64, number: u32, entries: Vec<(TrafficKey, TrafficCounts)>) -> TrafficReport {
+    let entries = entries.into_iter().map(|(key, counts)| TrafficRecord { key, counts }).collect();
+    TrafficReport {
         epoch,
         end_ms: u64::from(number) * 2_000,
         span_ms: 2_000,
         entries,
-        ..Report::default()
+        ..TrafficReport::default()
     }
 }
 
@@ -61,16 +68,16 @@ fn report(epoch: u64, number: u32, entries: Vec<(Key, Counts)>) -> Report {
 struct World {
     start: Instant,
     step: u32,
-    rings: Rings,
-    expected: BTreeSet<Gateway>,
-    silent: Vec<Silent>,
+    rings: MetricsStore,
+    expected: BTreeSet<GatewayKey>,
+    silent: Vec<UnreachableNode>,
 }
 
 impl World {
     fn new(expected: &[&str]) -> Self {
         let start = some_time();
         let expected = expected.iter().map(|text| gateway(text)).collect();
-        Self { start, step: 0, rings: Rings::new(start), expected, silent: Vec::new() }
+        Self { start, step: 0, rings: MetricsStore::new(start), expected, silent: Vec::new() }
     }
 
     fn now(&self) -> Instant {
@@ -91,10 +98,13 @@ impl World {
         }
     }
 
-    fn window(&self) -> Window {
+    fn window(&self) -> MetricsWindow {
         let rings = [&self.rings];
         let (expected, silent) = (self.expected.clone(), self.silent.clone());
-        Window::merge(&Sources { rings: &rings, expected, silent }, self.now())
+        MetricsWindow::merge(
+            &WindowSources { rings: &rings, expected, unreachable: silent },
+            self.now(),
+        )
     }
 }
 
@@ -108,7 +118,7 @@ fn newest(series: &Series, count: usize) -> String {
     text.collect::<Vec<_>>().join(" ")
 }
 
-fn texts(gaps: &[Gap]) -> Vec<&str> {
+fn texts(gaps: &[ReportingGap]) -> Vec<&str> {
     gaps.iter().map(|gap| gap.text.as_str()).collect()
 }
 
@@ -119,7 +129,7 @@ fn what_two_gateways_count_is_summed() {
         world.pass(&[("east/one", 10, 1), ("east/two", 30, 0)]);
     }
     let window = world.window();
-    let rates = window.rates(limits::TRAFFIC_RATES_OVER, |_| true).expect("known");
+    let rates = window.rates(limits::TRAFFIC_WINDOW_DEFAULT, |_| true).expect("known");
     assert_eq!((rates.requests, rates.errors), (15 * 40, 15));
     assert!((rates.requests_per_second - 20.0).abs() < 1e-9);
     assert!((rates.error_share - 1.0 / 40.0).abs() < 1e-9);
@@ -132,14 +142,14 @@ fn what_two_gateways_count_is_summed() {
 #[test]
 fn refusals_are_told_by_reason_and_only_of_who_reports_at_present() {
     let mut world = World::new(&["east/one", "north/one"]);
-    let refused = |denied, malformed| Counts {
+    let refused = |denied, malformed| TrafficCounts {
         requests: denied + malformed,
         refused: denied + malformed,
         refused_by: BTreeMap::from([
             (Code::AccessDenied, denied),
             (Code::RequestMalformed, malformed),
         ]),
-        ..Counts::default()
+        ..TrafficCounts::default()
     };
     for step in 1..=20 {
         world.step += 1;
@@ -152,7 +162,7 @@ fn refusals_are_told_by_reason_and_only_of_who_reports_at_present() {
             world.rings.push(gateway("north/one"), north, world.now()).expect("in order");
         }
     }
-    let over = limits::TRAFFIC_RATES_OVER;
+    let over = limits::TRAFFIC_WINDOW_DEFAULT;
     let all = world.window().refusals_by(over, |flow| Some(flow.from.to_string()));
     let told: Vec<_> = all.into_iter().map(|((from, code), sums)| (from, code, sums)).collect();
     let expect = [
@@ -165,7 +175,7 @@ fn refusals_are_told_by_reason_and_only_of_who_reports_at_present() {
     }
     // What one member holds, another gets whole.
     let page = world.rings.since(0, usize::MAX, world.now());
-    let first = page.told[0].report.entries[0].counts.clone();
+    let first = page.reports[0].report.entries[0].counts.clone();
     assert_eq!(first, refused(4, 2));
 }
 
@@ -193,16 +203,16 @@ fn a_gateway_that_falls_silent_is_a_gap_and_not_zero() {
         world.pass(&[("north/one", 0, 0)]);
     }
     let window = world.window();
-    assert_eq!(window.rates(limits::TRAFFIC_RATES_OVER, |_| true), None);
-    let all = window.rates_by(limits::TRAFFIC_RATES_OVER, |flow| Some(flow.from.clone()));
+    assert_eq!(window.rates(limits::TRAFFIC_WINDOW_DEFAULT, |_| true), None);
+    let all = window.rates_by(limits::TRAFFIC_WINDOW_DEFAULT, |flow| Some(flow.from.clone()));
     assert_eq!(all.into_iter().collect::<Vec<_>>(), [("east".parse().expect("valid"), None)]);
     assert_eq!(newest(&window.series(|_| true), 7), "5.0 5.0 - - - - -");
     let gap = "gateway one of east has not reported its traffic for 10 s";
     assert_eq!(texts(window.gaps()), [gap]);
     assert_eq!(window.gaps()[0].silent_ms, Some(10_000));
     // What only north could carry is known to be nothing.
-    let north = |flow: &Flow<'_>| flow.from.as_str() == "north";
-    let rates = window.rates(limits::TRAFFIC_RATES_OVER, north).expect("north reports");
+    let north = |flow: &FlowSelector<'_>| flow.from.as_str() == "north";
+    let rates = window.rates(limits::TRAFFIC_WINDOW_DEFAULT, north).expect("north reports");
     assert_eq!(rates.requests, 0);
     assert_eq!(newest(&window.series(north), 2), "0.0 0.0");
 }
@@ -243,9 +253,9 @@ fn a_gateway_that_was_removed_is_no_gap() {
 fn nobody_heard_is_nothing_known() {
     let mut world = World::new(&["east/one"]);
     let since = Some(Duration::from_secs(9));
-    world.silent = vec![Silent { member: "b".parse().expect("valid"), since }];
+    world.silent = vec![UnreachableNode { member: "b".parse().expect("valid"), since }];
     let window = world.window();
-    assert_eq!(window.rates(limits::TRAFFIC_RATES_OVER, |_| true), None);
+    assert_eq!(window.rates(limits::TRAFFIC_WINDOW_DEFAULT, |_| true), None);
     assert!(window.series(|_| true).requests_per_second.iter().all(Option::is_none));
     let gaps = [
         "member b has not answered for 9 s: what only it hears is missing",
@@ -270,7 +280,7 @@ fn a_restart_is_a_gap_between_two_numberings() {
     assert_eq!(newest(&window.series(|_| true), 10), "- 5.0 5.0 5.0 - - - 2.0 2.0 2.0");
     let late = report(1, 9, Vec::new());
     let refused = world.rings.push(gateway("east/one"), late, world.now());
-    assert_eq!(refused, Err(Refused::OutOfOrder));
+    assert_eq!(refused, Err(ReportRejected::OutOfOrder));
 }
 
 #[test]
@@ -281,7 +291,7 @@ fn a_report_twice_or_late_is_refused() {
     for number in [1, 2] {
         let again = report(1, number, Vec::new());
         let refused = world.rings.push(gateway("east/one"), again, world.now());
-        assert_eq!(refused, Err(Refused::OutOfOrder));
+        assert_eq!(refused, Err(ReportRejected::OutOfOrder));
     }
 }
 
@@ -292,7 +302,7 @@ fn five_minutes_are_kept_and_no_more() {
         world.pass(&[("east/one", 2, 0)]);
     }
     let page = world.rings.since(0, usize::MAX, world.now());
-    assert!((150..=152).contains(&page.told.len()), "{}", page.told.len());
+    assert!((150..=152).contains(&page.reports.len()), "{}", page.reports.len());
     let series = world.window().series(|_| true);
     assert_eq!(series.requests_per_second.len(), limits::TRAFFIC_STEPS);
     assert!(series.requests_per_second.iter().all(|value| *value == Some(1.0)));
@@ -301,7 +311,7 @@ fn five_minutes_are_kept_and_no_more() {
 #[test]
 fn beyond_the_bound_the_past_grows_shorter() {
     let start = some_time();
-    let mut rings = Rings::new(start);
+    let mut rings = MetricsStore::new(start);
     let mut now = start;
     for number in 1..=150 {
         now = start + STEP * number;
@@ -309,8 +319,8 @@ fn beyond_the_bound_the_past_grows_shorter() {
         rings.push(gateway("east/one"), report(1, number, entries.collect()), now).expect("taken");
     }
     let page = rings.since(0, usize::MAX, now);
-    assert_eq!(page.told.len(), limits::TRAFFIC_RING_ENTRIES_MAX / 1_024);
-    assert_eq!(page.told.last().map(|told| told.report.end_ms), Some(300_000));
+    assert_eq!(page.reports.len(), limits::TRAFFIC_RING_ENTRIES_MAX / 1_024);
+    assert_eq!(page.reports.last().map(|told| told.report.end_ms), Some(300_000));
 }
 
 #[test]
@@ -319,7 +329,7 @@ fn a_clock_that_runs_slow_for_hours_makes_nobody_silent() {
     for number in 1..=10_000_u64 {
         world.step += 1;
         // A thousandth too slow: ten of these 20,000 seconds are lost by the end.
-        let slow = Report { end_ms: number * 1_998, ..report(1, 0, Vec::new()) };
+        let slow = TrafficReport { end_ms: number * 1_998, ..report(1, 0, Vec::new()) };
         world.rings.push(gateway("east/one"), slow, world.now()).expect("in order");
     }
     let window = world.window();
@@ -330,21 +340,25 @@ fn a_clock_that_runs_slow_for_hours_makes_nobody_silent() {
 #[test]
 fn links_tell_round_trip_and_loss() {
     let mut world = World::new(&["east/one"]);
-    let link = |sent, lost, connections| Link {
+    let link = |sent, lost, connections| LinkReport {
         cluster: "west".parse().expect("valid"),
         gateway: "far".parse().expect("valid"),
         connections,
         round_trip_us: 42_000,
         packets_sent: sent,
         packets_lost: lost,
-        carried: Some(Carried { by: Carrier::Tcp, because: CarrierReason::UdpBlocked }),
+        carried: Some(TransportChoice {
+            by: TunnelTransport::Tcp,
+            because: TransportReason::UdpBlocked,
+        }),
     };
     for (sent, lost) in [(100, 0), (300, 4)] {
         world.step += 1;
-        let report = Report { links: vec![link(sent, lost, 2)], ..report(1, world.step, vec![]) };
+        let report =
+            TrafficReport { links: vec![link(sent, lost, 2)], ..report(1, world.step, vec![]) };
         world.rings.push(gateway("east/one"), report, world.now()).expect("in order");
     }
-    let links = world.window().links(limits::TRAFFIC_RATES_OVER);
+    let links = world.window().links(limits::TRAFFIC_WINDOW_DEFAULT);
     let [link] = &links[..] else { panic!("{links:?}") };
     assert_eq!((link.to.as_str(), link.to_gateway.as_str()), ("west", "far"));
     assert_eq!((link.round_trip_ms, link.loss_share), (Some(42.0), Some(0.01)));
@@ -367,8 +381,8 @@ fn an_answer_has_the_busiest_first_and_what_is_unknown_before() {
             vec![(key("details", "east"), counts(2, 0)), (key("reviews", "west"), counts(8, 2))];
         push(&mut world, "east/one", entries);
     }
-    let flows = |query: &Query| {
-        let answer = world.window().answer(query, limits::TRAFFIC_RATES_OVER);
+    let flows = |query: &TrafficQuery| {
+        let answer = world.window().query(query, limits::TRAFFIC_WINDOW_DEFAULT);
         let flows = answer.flows.iter().map(|flow| {
             let service = flow.service.as_ref().map(|service| service.name.to_string());
             let to = flow.to.as_ref().map(ToString::to_string);
@@ -378,16 +392,16 @@ fn an_answer_has_the_busiest_first_and_what_is_unknown_before() {
         flows.collect::<Vec<_>>()
     };
     assert_eq!(
-        flows(&Query::default()),
+        flows(&TrafficQuery::default()),
         [
             r#"north Some("ratings") Some("north") None"#,
             r#"east Some("reviews") Some("west") Some((40, 10))"#,
             r#"east Some("details") Some("east") Some((10, 0))"#,
         ]
     );
-    let west = Query { to: Some("west".parse().expect("valid")), ..Query::default() };
+    let west = TrafficQuery { to: Some("west".parse().expect("valid")), ..TrafficQuery::default() };
     assert_eq!(flows(&west), [r#"east Some("reviews") Some("west") Some((40, 10))"#]);
-    let details = Query { service: Some(service("details")), ..Query::default() };
+    let details = TrafficQuery { service: Some(service("details")), ..TrafficQuery::default() };
     assert_eq!(flows(&details), [r#"east Some("details") Some("east") Some((10, 0))"#]);
 }
 
@@ -396,7 +410,7 @@ proptest! {
     #[test]
     fn delays_on_the_way_move_nothing(delays in prop::collection::vec(0u64..1_900, 40)) {
         let start = some_time();
-        let mut rings = Rings::new(start);
+        let mut rings = MetricsStore::new(start);
         let mut now = start;
         for (number, delay) in (1..).zip(&delays) {
             let delay = if number == 1 { 0 } else { *delay };
@@ -404,12 +418,12 @@ proptest! {
             let entries = vec![(key("reviews", "west"), counts(10, 0))];
             rings.push(gateway("east/one"), report(1, number, entries), now).expect("in order");
         }
-        let sources = Sources {
+        let sources = WindowSources {
             rings: &[&rings],
             expected: BTreeSet::from([gateway("east/one")]),
-            silent: Vec::new(),
+            unreachable: Vec::new(),
         };
-        let series = Window::merge(&sources, now).series(|_| true);
+        let series = MetricsWindow::merge(&sources, now).series(|_| true);
         prop_assert_eq!(newest(&series, 38), vec!["5.0"; 38].join(" "));
     }
 
@@ -420,9 +434,9 @@ proptest! {
         bytes_max in 1usize..20_000,
     ) {
         let start = some_time();
-        let mut alone = Rings::new(start);
-        let mut members = [Rings::new(start), Rings::new(start)];
-        let mut mirrors = [Rings::new(start), Rings::new(start)];
+        let mut alone = MetricsStore::new(start);
+        let mut members = [MetricsStore::new(start), MetricsStore::new(start)];
+        let mut mirrors = [MetricsStore::new(start), MetricsStore::new(start)];
         let mut positions = [0, 0];
         let mut now = start;
         for (number, home) in (1..).zip(&homes) {
@@ -437,17 +451,17 @@ proptest! {
                     let page = members[index].since(positions[index], bytes_max, now);
                     positions[index] = page.position;
                     more = page.more;
-                    for told in page.told {
-                        mirrors[index].take(told, now).expect("in order");
+                    for told in page.reports {
+                        mirrors[index].push_forwarded(told, now).expect("in order");
                     }
                 }
             }
         }
         let expected = BTreeSet::from([gateway("east/one")]);
-        let window = |rings: &[&Rings]| {
-            let sources = Sources { rings, expected: expected.clone(), silent: Vec::new() };
-            let window = Window::merge(&sources, now);
-            (window.series(|_| true), window.rates(limits::TRAFFIC_RATES_OVER, |_| true))
+        let window = |rings: &[&MetricsStore]| {
+            let sources = WindowSources { rings, expected: expected.clone(), unreachable: Vec::new() };
+            let window = MetricsWindow::merge(&sources, now);
+            (window.series(|_| true), window.rates(limits::TRAFFIC_WINDOW_DEFAULT, |_| true))
         };
         let [one, two] = &mirrors;
         prop_assert_eq!(window(&[one, two]), window(&[&alone]));
@@ -462,7 +476,7 @@ proptest! {
         requests in prop::collection::vec(0u64..50, 20),
     ) {
         let start = some_time();
-        let mut rings = Rings::new(start);
+        let mut rings = MetricsStore::new(start);
         let mut now = start;
         // Idle intervals on both sides: no request lies in a step that is not wholly covered.
         let all = [&[0, 0][..], &requests, &[0, 0]].concat();
@@ -471,8 +485,8 @@ proptest! {
             let entries = vec![(key("reviews", "west"), counts(*requests, 0))];
             rings.push(gateway("east/one"), report(1, number, entries), now).expect("in order");
         }
-        let sources = Sources { rings: &[&rings], expected: BTreeSet::new(), silent: Vec::new() };
-        let series = Window::merge(&sources, now).series(|_| true);
+        let sources = WindowSources { rings: &[&rings], expected: BTreeSet::new(), unreachable: Vec::new() };
+        let series = MetricsWindow::merge(&sources, now).series(|_| true);
         let sum: f64 = series.requests_per_second.iter().flatten().map(|rate| rate * 2.0).sum();
         let true_sum: u64 = requests.iter().sum();
         // Each of the 150 rates is told to a thousandth.
@@ -483,9 +497,9 @@ proptest! {
 #[test]
 fn earlier_times_are_asked_in_equal_steps_and_gaps_stay_gaps() {
     let over = Duration::from_secs(3600);
-    let query = PastQuery { service: Some(service("reviews")), to: None, over };
+    let query = TrafficHistoryQuery { service: Some(service("reviews")), to: None, over };
     let now_ms = 1_700_000_012_345;
-    let questions = Questions::new(&query, now_ms);
+    let questions = RangeQueries::new(&query, now_ms);
     assert_eq!(
         questions.errors,
         "sum(rate(rialto_gateway_requests_total{service=\"books/reviews\",result=\"error\"}[180s]))"
@@ -494,7 +508,7 @@ fn earlier_times_are_asked_in_equal_steps_and_gaps_stay_gaps() {
 
     let time = |steps: u64| (questions.start + steps * questions.step) as f64;
     let requests = [(time(0), 5.0), (time(2), f64::NAN), (time(119), 7.0), (time(120), 9.0)];
-    let Past { over_ms, series } = questions.answer([&requests, &[], &[]], now_ms);
+    let TrafficHistory { over_ms, series } = questions.to_series([&requests, &[], &[]], now_ms);
     assert_eq!((over_ms, series.step_ms), (3_600_000, 30_000));
     assert_eq!(series.requests_per_second.len(), 120);
     let known = |it: &[Option<f64>]| it.iter().flatten().copied().collect::<Vec<f64>>();

@@ -1,19 +1,19 @@
 use super::*;
 use crate::state::codec;
-use crate::testing::session::Session;
+use crate::testing::session::StateFixture;
 
 #[test]
 fn a_federation_of_this_release_has_nothing_to_finish() {
-    let mut session = Session::default();
+    let mut session = StateFixture::default();
     session.run("bootstrap 1 acme");
-    let told = standing(&session.state, session.state.stored_format(), members("a b!"));
-    assert_eq!((told.finished, told.stored, told.warnings.len()), (true, Format::OWN, 0));
+    let told = status(&session.state, session.state.stored_format(), members("a b!"));
+    assert_eq!((told.finished, told.stored, told.warnings.len()), (true, Format::CURRENT, 0));
     assert_eq!(session.state.format(), Format::FIRST, "older gateways lack nothing");
 }
 
 #[test]
 fn an_earlier_federation_stays_at_what_it_uses_until_it_is_finished_once() {
-    let mut session = Session::default();
+    let mut session = StateFixture::default();
     session.run("put Cluster east {}");
     session.run("report east 1.1 gateway g1 192.0.2.1:7443 192.0.2.1:443");
     assert_eq!(session.state.stored_format(), Format::GATEWAY_TCP);
@@ -25,7 +25,7 @@ fn an_earlier_federation_stays_at_what_it_uses_until_it_is_finished_once() {
     session.run("restart");
     session.run("finish-upgrade");
     assert_eq!(session.state.revision(), revision);
-    assert_eq!(codec::encode(&session.state)[0], Format::OWN.number());
+    assert_eq!(codec::encode(&session.state)[0], Format::CURRENT.number());
     assert_eq!(check_write(&newer(), session.state.stored_format()), Ok(()));
 }
 
@@ -45,16 +45,16 @@ fn a_repair_waits_for_older_members_and_not_for_silent_ones() {
     let refused = asked(Format::FIRST, "a b- c!").expect_err("b would pass over it");
     assert!(refused.detail.ends_with(": b runs an earlier release"), "{refused}");
     let Repair { first, warnings } = asked(Format::FIRST, "a b c!").expect("c may be lost");
-    assert_eq!(first, Some(Action::FinishUpgrade { format: Format::OWN }));
+    assert_eq!(first, Some(Action::FinishUpgrade { format: Format::CURRENT }));
     let silent = "c does not answer: start it with this release only, or remove it";
-    assert_eq!(warnings, [WAY_BACK_CLOSES, silent]);
+    assert_eq!(warnings, [NO_DOWNGRADE_WARNING, silent]);
 }
 
 #[test]
 fn a_member_that_still_runs_an_earlier_release_afterwards_is_named() {
-    let mut session = Session::default();
+    let mut session = StateFixture::default();
     session.run("finish-upgrade");
-    let told = standing(&session.state, Format::OWN, members("a b- c!")).warnings;
+    let told = status(&session.state, Format::CURRENT, members("a b- c!")).warnings;
     assert!(matches!(&told[..], [one] if one.starts_with("b runs an earlier")), "{told:?}");
 }
 
@@ -69,7 +69,7 @@ fn members(words: &str) -> Vec<MemberFormat> {
         reads: match word.chars().last() {
             Some('!') => None,
             Some('-') => Some(Format::FIRST),
-            _ => Some(Format::OWN),
+            _ => Some(Format::CURRENT),
         },
     };
     words.split(' ').map(member).collect()

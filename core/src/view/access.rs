@@ -2,7 +2,7 @@
 
 use rialto_types::id::ServiceName;
 use rialto_types::object::Kind;
-use rialto_types::policy::{AccessOperation, Action};
+use rialto_types::policy::{AccessAction, AccessOperation};
 use rialto_types::snapshot::{Access, CompiledPolicy, CompiledRule, CompiledSource, Snapshot};
 use rialto_types::view::Ref;
 use rialto_types::view::service::{AccessView, PolicyView};
@@ -17,7 +17,7 @@ pub(super) fn access(snapshot: &Snapshot, service: &ServiceName) -> AccessView {
         }
     };
     let has = |action| policies.iter().any(|policy| policy.action == action);
-    let text = match (has(Action::Allow), has(Action::Deny)) {
+    let text = match (has(AccessAction::Allow), has(AccessAction::Deny)) {
         (false, false) => "every workload of the federation may call it",
         (false, true) => "every workload may call it, but for what a DENY rule fits",
         (true, false) => "only what an ALLOW rule fits may call it",
@@ -34,7 +34,7 @@ pub(super) fn access(snapshot: &Snapshot, service: &ServiceName) -> AccessView {
         rules: policy.rules.iter().map(rule).collect(),
     };
     AccessView {
-        open: !has(Action::Allow),
+        open: !has(AccessAction::Allow),
         policies: policies.iter().map(view).collect(),
         text: text.into(),
     }

@@ -6,35 +6,39 @@ use rialto_types::command;
 use rialto_types::finding::Finding;
 use rialto_types::id::{ClusterName, ServiceName, Timestamp};
 use rialto_types::object::{Key, Kind};
-use rialto_types::view::clusters::{ClusterCard, PartLine};
+use rialto_types::view::clusters::{ClusterCard, ComponentLine};
 use rialto_types::view::overview::Attention;
 use rialto_types::view::services::ServiceRow;
 use rialto_types::view::{Level, Ref};
 
 use super::level::{is_connected, urgency};
-use super::services::{most, name};
-use super::{Picture, Since};
+use super::services::{descending, name};
+use super::{FederationView, LevelHistory};
 
-impl Picture {
+impl FederationView {
     /// The urgent first, of equals what touches more services and more traffic.
-    pub(super) fn attention(&self, since: &Since) -> Vec<Attention> {
+    pub(super) fn attention(&self, since: &LevelHistory) -> Vec<Attention> {
         let mut items: Vec<Attention> = self.member_items();
         for (cluster, card) in &self.cards {
             items.extend(self.cluster_item(cluster, card, since));
-            items.extend(part_items(cluster, card));
-            let faults = self.faults(cluster).into_iter();
-            items.extend(faults.map(|fault| fault_item(cluster, fault)));
+            items.extend(component_items(cluster, card));
+            let faults = self.problems(cluster).into_iter();
+            items.extend(faults.map(|fault| finding_item(cluster, fault)));
         }
-        items.extend(self.parted().into_iter().map(|(near, far)| self.parted_item(near, far)));
-        let wanting = self
+        items.extend(
+            self.disconnected_pairs()
+                .into_iter()
+                .map(|(left, right)| self.disconnected_item(left, right)),
+        );
+        let unhealthy = self
             .rows
             .values()
             .filter(|row| matches!(row.level, Level::Failing | Level::Degraded | Level::Unknown));
-        items.extend(wanting.map(|row| self.service_item(row, since)));
+        items.extend(unhealthy.map(|row| self.service_item(row, since)));
         items.sort_by(|a, b| {
             let urgencies = urgency(b.level).cmp(&urgency(a.level));
             let services = b.services.cmp(&a.services);
-            let requests = most(a.requests_per_second, b.requests_per_second);
+            let requests = descending(a.requests_per_second, b.requests_per_second);
             urgencies.then(services).then(requests).then_with(|| a.subject.cmp(&b.subject))
         });
         items
@@ -49,13 +53,13 @@ impl Picture {
         };
         let service = ServiceName::new(namespace, name);
         let cells = self.rows.get(&service).into_iter().flat_map(|row| &row.clusters);
-        let told = cells
-            .filter(|cell| cell.text.is_some())
-            .filter_map(|cell| Some(format!("{}: {}", cell.name, self.why(&service, &cell.name)?)));
-        told.collect()
+        let reasons = cells.filter(|cell| cell.text.is_some()).filter_map(|cell| {
+            Some(format!("{}: {}", cell.name, self.unhealthy_reason(&service, &cell.name)?))
+        });
+        reasons.collect()
     }
 
-    fn service_item(&self, row: &ServiceRow, since: &Since) -> Attention {
+    fn service_item(&self, row: &ServiceRow, since: &LevelHistory) -> Attention {
         let service = name(row);
         let since = since.service(&service);
         Attention {
@@ -76,9 +80,9 @@ impl Picture {
         &self,
         cluster: &ClusterName,
         card: &ClusterCard,
-        since: &Since,
+        since: &LevelHistory,
     ) -> Option<Attention> {
-        let (level, text) = self.own.get(cluster)?;
+        let (level, text) = self.component_health.get(cluster)?;
         if matches!(level, Level::Healthy | Level::Idle) {
             return None;
         }
@@ -104,34 +108,34 @@ impl Picture {
         })
     }
 
-    fn parted_item(&self, near: &ClusterName, far: &ClusterName) -> Attention {
+    fn disconnected_item(&self, left: &ClusterName, right: &ClusterName) -> Attention {
         let gateways = |cluster: &ClusterName| {
             let gateways = self.catalog.clusters.get(cluster).map(|cluster| &cluster.gateways);
             let address = |gateway: &GatewayAddress| gateway.address.to_string();
             gateways.into_iter().flatten().map(address).collect::<Vec<_>>().join(", ")
         };
-        let (at_near, at_far) = (gateways(near), gateways(far));
-        let subject = Ref::part("Link", &format!("{near}/{far}"), None);
+        let (at_left, at_right) = (gateways(left), gateways(right));
+        let subject = Ref::component("Link", &format!("{left}/{right}"), None);
         let detail = "no gateway of one is connected to one of the other".into();
         Attention {
             fix: Some(format!(
-                "let UDP or TCP pass, one way at least: {near} is at {at_near}, {far} at {at_far}"
+                "let UDP or TCP pass, one way at least: {left} is at {at_left}, {right} at {at_right}"
             )),
             command: Some(command::CHECK.into()),
-            ..item(Level::Degraded, subject, format!("{near} and {far}"), detail)
+            ..item(Level::Degraded, subject, format!("{left} and {right}"), detail)
         }
     }
 
     fn member_items(&self) -> Vec<Attention> {
-        let members = &self.heard.members;
+        let members = &self.liveness.members;
         let member_item = |name: &str, level, title: String, detail: &str, fix: String| Attention {
             fix: Some(fix),
             command: Some("rialto status".into()),
-            ..item(level, Ref::part("Member", name, None), title, detail.into())
+            ..item(level, Ref::component("Member", name, None), title, detail.into())
         };
-        let silent = members.iter().filter(|member| !is_member_heard(member));
+        let unreachable = members.iter().filter(|member| !is_member_connected(member));
         let detail = "does not answer: what only it hears is missing here";
-        let mut items: Vec<Attention> = silent
+        let mut items: Vec<Attention> = unreachable
             .map(|member| {
                 let MemberStatus { id, address, .. } = member;
                 let fix = format!("is `rialto bridge` running there? is {address} open?");
@@ -170,10 +174,10 @@ fn item(level: Level, subject: Ref, title: String, detail: String) -> Attention 
 }
 
 /// Gateways and DNS proxies that are silent or refuse what they are sent.
-fn part_items(cluster: &ClusterName, card: &ClusterCard) -> Vec<Attention> {
+fn component_items(cluster: &ClusterName, card: &ClusterCard) -> Vec<Attention> {
     let lines = card.gateways.iter().map(|line| ("Gateway", "gateway", line));
     let lines = lines.chain(card.dns.iter().map(|line| ("DnsProxy", "DNS proxy", line)));
-    let part = |(kind, word, line): (&str, &str, &PartLine)| {
+    let part = |(kind, word, line): (&str, &str, &ComponentLine)| {
         let is_silent = line.contact.state == ContactState::Silent;
         // One of several gateways is a loss of reserve: the cluster's own item says more.
         let level = if is_silent { Level::Degraded } else { line.level };
@@ -182,7 +186,7 @@ fn part_items(cluster: &ClusterName, card: &ClusterCard) -> Vec<Attention> {
             true => format!("is `rialto {role}` of {cluster} running, and can it dial the bridge?"),
             false => format!("bring {id} to the version of the bridge, or undo the change"),
         };
-        let subject = Ref::part(kind, id.as_str(), Some(cluster));
+        let subject = Ref::component(kind, id.as_str(), Some(cluster));
         Attention {
             since_ms: line.contact.age_ms.filter(|_| is_silent),
             fix: Some(fix),
@@ -190,14 +194,14 @@ fn part_items(cluster: &ClusterName, card: &ClusterCard) -> Vec<Attention> {
             ..item(level, subject, format!("{word} {cluster}/{id}"), line.text.clone())
         }
     };
-    let wanting =
+    let unhealthy =
         lines.filter(|(_, _, line)| matches!(line.level, Level::Failing | Level::Degraded));
-    wanting.map(part).collect()
+    unhealthy.map(part).collect()
 }
 
 /// What a part knows to be wrong about itself, while it still serves.
-fn fault_item(cluster: &ClusterName, fault: Finding) -> Attention {
-    let subject = Ref::part("Agent", &fault.about, Some(cluster));
+fn finding_item(cluster: &ClusterName, fault: Finding) -> Attention {
+    let subject = Ref::component("Agent", &fault.about, Some(cluster));
     let title = format!("{} of {cluster}", fault.about);
     Attention { fix: fault.fix, ..item(Level::Degraded, subject, title, fault.text) }
 }
@@ -206,6 +210,6 @@ pub(super) fn has_leader(members: &[MemberStatus]) -> bool {
     members.iter().any(|member| member.role == MemberRole::Leader)
 }
 
-pub(super) fn is_member_heard(member: &MemberStatus) -> bool {
+pub(super) fn is_member_connected(member: &MemberStatus) -> bool {
     member.state == ContactState::Connected
 }

@@ -6,61 +6,81 @@ use crate::limits;
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, ServiceName, SpiffeId};
 use rialto_types::traffic::Rates;
-use rialto_types::view::service::{CallerLine, Query, RefusalLine, ServiceFlow, ServiceTraffic};
+use rialto_types::view::service::{
+    CallerLine, RefusalLine, ServiceFlow, ServicePageQuery, ServiceTraffic,
+};
 
-use super::Picture;
-use super::figures::is_about;
-use super::services::most;
+use super::FederationView;
+use super::services::descending;
+use super::stats::involves;
 use super::text;
-use crate::traffic::Flow;
+use crate::traffic::FlowSelector;
 
-impl Picture {
-    pub(super) fn service_traffic(&self, service: &ServiceName, query: &Query) -> ServiceTraffic {
+impl FederationView {
+    pub(super) fn service_traffic(
+        &self,
+        service: &ServiceName,
+        query: &ServicePageQuery,
+    ) -> ServiceTraffic {
         let over = over(query);
         let over_ms = u64::try_from(over.as_millis()).unwrap_or(u64::MAX);
-        let Some(window) = &self.figures.window else {
+        let Some(window) = &self.stats.window else {
             return ServiceTraffic { over_ms, ..ServiceTraffic::default() };
         };
-        let of = |flow: &Flow<'_>| is_asked(flow, service, query);
-        let pairs =
-            window.rates_by(over, |flow| of(flow).then(|| (flow.from.clone(), flow.to.cloned())));
+        let filter = |flow: &FlowSelector<'_>| matches_query(flow, service, query);
+        let pairs = window
+            .rates_by(over, |flow| filter(flow).then(|| (flow.from.clone(), flow.to.cloned())));
         let flow = |((from, to), rates)| ServiceFlow { from, to, rates };
         let mut flows: Vec<ServiceFlow> = pairs.into_iter().map(flow).collect();
-        flows.sort_by(|a, b| most(requests(&a.rates), requests(&b.rates)));
-        let series = window.series(of);
+        flows.sort_by(|a, b| descending(requests(&a.rates), requests(&b.rates)));
+        let series = window.series(filter);
         let series = query.over.map_or(series.clone(), |over| series.last(over));
-        ServiceTraffic { now: window.rates(over, of), over_ms, series, flows }
+        ServiceTraffic { now: window.rates(over, filter), over_ms, series, flows }
     }
 
-    pub(super) fn callers(&self, service: &ServiceName, query: &Query) -> Vec<CallerLine> {
-        let Some(window) = &self.figures.window else { return Vec::new() };
+    pub(super) fn callers(
+        &self,
+        service: &ServiceName,
+        query: &ServicePageQuery,
+    ) -> Vec<CallerLine> {
+        let Some(window) = &self.stats.window else { return Vec::new() };
         let all = window.rates_by(over(query), |flow| {
             let key = || (flow.caller.cloned(), flow.from.clone(), flow.to.cloned());
-            is_asked(flow, service, query).then(key)
+            matches_query(flow, service, query).then(key)
         });
-        let line = |((identity, cluster, destination), rates): (Key, Option<Rates>)| CallerLine {
-            text: caller_text(identity.as_ref(), &cluster, destination.as_ref(), rates.as_ref()),
-            identity,
-            cluster,
-            destination,
-            rates,
-        };
+        let line =
+            |((identity, cluster, destination), rates): (CallerKey, Option<Rates>)| CallerLine {
+                text: caller_text(
+                    identity.as_ref(),
+                    &cluster,
+                    destination.as_ref(),
+                    rates.as_ref(),
+                ),
+                identity,
+                cluster,
+                destination,
+                rates,
+            };
         let mut lines: Vec<CallerLine> = all.into_iter().map(line).collect();
-        lines.sort_by(|a, b| most(requests(&a.rates), requests(&b.rates)));
+        lines.sort_by(|a, b| descending(requests(&a.rates), requests(&b.rates)));
         lines.truncate(limits::VIEW_CALLERS_MAX);
         lines
     }
 }
 
-impl Picture {
+impl FederationView {
     /// What callers were refused, and why.
-    pub(super) fn refusals(&self, service: &ServiceName, query: &Query) -> Vec<RefusalLine> {
-        let Some(window) = &self.figures.window else { return Vec::new() };
+    pub(super) fn refusals(
+        &self,
+        service: &ServiceName,
+        query: &ServicePageQuery,
+    ) -> Vec<RefusalLine> {
+        let Some(window) = &self.stats.window else { return Vec::new() };
         let all = window.refusals_by(over(query), |flow| {
-            is_asked(flow, service, query).then(|| (flow.caller.cloned(), flow.from.clone()))
+            matches_query(flow, service, query).then(|| (flow.caller.cloned(), flow.from.clone()))
         });
         let line = |(((identity, cluster), code), (count, per_second))| RefusalLine {
-            text: format!("{} in {cluster}", who(Option::as_ref(&identity))),
+            text: format!("{} in {cluster}", caller_name(Option::as_ref(&identity))),
             identity,
             cluster,
             code,
@@ -76,14 +96,14 @@ impl Picture {
 }
 
 /// The time that rates are of.
-fn over(query: &Query) -> Duration {
-    query.over.unwrap_or(limits::TRAFFIC_RATES_OVER)
+fn over(query: &ServicePageQuery) -> Duration {
+    query.over.unwrap_or(limits::TRAFFIC_WINDOW_DEFAULT)
 }
 
-type Key = (Option<SpiffeId>, ClusterName, Option<ClusterName>);
+type CallerKey = (Option<SpiffeId>, ClusterName, Option<ClusterName>);
 
-fn is_asked(flow: &Flow<'_>, service: &ServiceName, query: &Query) -> bool {
-    is_about(flow, service) && query.cluster.as_ref().is_none_or(|from| from == flow.from)
+fn matches_query(flow: &FlowSelector<'_>, service: &ServiceName, query: &ServicePageQuery) -> bool {
+    involves(flow, service) && query.cluster.as_ref().is_none_or(|from| from == flow.from)
 }
 
 fn requests(rates: &Option<Rates>) -> Option<f64> {
@@ -96,13 +116,13 @@ fn caller_text(
     destination: Option<&ClusterName>,
     rates: Option<&Rates>,
 ) -> String {
-    let who = who(identity);
+    let who = caller_name(identity);
     let to = match destination {
         Some(destination) if destination == cluster => "served at home".into(),
         Some(destination) => format!("served in {destination}"),
         None => "served by nobody".into(),
     };
-    let figures = rates.map_or("figures unknown".into(), |rates| {
+    let stats = rates.map_or("figures unknown".into(), |rates| {
         let errors = match (rates.errors, rates.refused) {
             (0, 0) => String::new(),
             (0, refused) => format!(", {refused} refused"),
@@ -110,10 +130,10 @@ fn caller_text(
         };
         format!("{:.1} requests per second{errors}", rates.requests_per_second)
     });
-    format!("{who} in {cluster}, {to}: {figures}")
+    format!("{who} in {cluster}, {to}: {stats}")
 }
 
-fn who(identity: Option<&SpiffeId>) -> String {
+fn caller_name(identity: Option<&SpiffeId>) -> String {
     match (identity.and_then(SpiffeId::as_workload), identity) {
         (Some((namespace, account)), _) => format!("{namespace}/{account}"),
         (None, Some(identity)) => identity.to_string(),

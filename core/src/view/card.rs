@@ -1,64 +1,64 @@
 //! A cluster at a glance: its agent, its gateways, what it serves.
 
-use rialto_types::cluster::{Contact, ContactState, SubscriberStatus};
+use rialto_types::cluster::{ComponentContact, ContactState, SubscriberStatus};
 use rialto_types::id::{ClusterName, Revision, Role};
 use rialto_types::traffic::Rates;
-use rialto_types::view::clusters::{ClusterCard, PartLine};
-use rialto_types::view::{Level, Proportions};
+use rialto_types::view::clusters::{ClusterCard, ComponentLine};
+use rialto_types::view::{Level, LevelCounts};
 
 use super::catalog;
-use super::level::{Calls, is_connected, of_failing, silence};
+use super::level::{CallCounts, contact_text, group_level, is_connected};
 use super::text;
 
 /// What a card is made of.
-pub(super) struct Parts<'a> {
+pub(super) struct CardInput<'a> {
     pub(super) name: &'a ClusterName,
-    pub(super) cluster: &'a catalog::Cluster,
-    pub(super) agent: Option<&'a Contact>,
+    pub(super) cluster: &'a catalog::CatalogCluster,
+    pub(super) agent: Option<&'a ComponentContact>,
     pub(super) subscribers: Vec<&'a SubscriberStatus>,
-    pub(super) services: Proportions,
+    pub(super) services: LevelCounts,
     pub(super) rates: Option<Rates>,
     pub(super) revision: Revision,
     /// What its agent found to be broken.
-    pub(super) faults: Vec<String>,
+    pub(super) failures: Vec<String>,
 }
 
 /// A level, and why in a few words.
-pub(super) type Judged = (Level, String);
+pub(super) type Assessment = (Level, String);
 
 /// The card, and how the cluster is whatever its services do.
-pub(super) fn card(parts: Parts<'_>) -> (ClusterCard, Judged) {
-    let unknown = Contact { state: ContactState::Unknown, age_ms: None };
-    let agent = parts.agent.cloned().unwrap_or(unknown);
-    let lines = |role| lines(&parts, role);
+pub(super) fn card(input: CardInput<'_>) -> (ClusterCard, Assessment) {
+    let unknown = ComponentContact { state: ContactState::Unknown, age_ms: None };
+    let agent = input.agent.cloned().unwrap_or(unknown);
+    let lines = |role| lines(&input, role);
     let (gateways, dns) = (lines(Role::Gateway), lines(Role::Dns));
-    let own = judge(&parts, &agent, &gateways);
-    let (level, text) = with_services(own.clone(), &parts);
+    let own = assess(&input, &agent, &gateways);
+    let (level, text) = with_services(own.clone(), &input);
     let card = ClusterCard {
-        name: parts.name.clone(),
+        name: input.name.clone(),
         level,
         text,
-        region: parts.cluster.region.clone(),
-        drained: parts.cluster.is_drained,
+        region: input.cluster.region.clone(),
+        drained: input.cluster.is_drained,
         agent,
         gateways,
         dns,
-        services: parts.services,
-        rates: parts.rates,
+        services: input.services,
+        rates: input.rates,
     };
     (card, own)
 }
 
 /// No cluster is healthy in which services fail, or which knows of a fault.
-fn with_services(own: Judged, parts: &Parts<'_>) -> Judged {
-    let services = &parts.services;
-    let failing = of_failing(services).map(|level| {
+fn with_services(own: Assessment, input: &CardInput<'_>) -> Assessment {
+    let services = &input.services;
+    let failing = group_level(services).map(|level| {
         let all = text::count(services.total() as usize, "service", "services");
-        (level, format!("{} of {all} failing", text::grouped(services.failing as usize)))
+        (level, format!("{} of {all} failing", text::with_commas(services.failing as usize)))
     });
-    let calls = || Calls::of(parts.rates.as_ref()).trouble();
+    let calls = || CallCounts::of(input.rates.as_ref()).problem();
     let faults = || {
-        let faults = parts.faults.join(", ");
+        let faults = input.failures.join(", ");
         (!faults.is_empty()).then(|| (Level::Degraded, format!("its agent found faults: {faults}")))
     };
     if own.0 != Level::Healthy {
@@ -68,78 +68,84 @@ fn with_services(own: Judged, parts: &Parts<'_>) -> Judged {
 }
 
 /// The parts of a role: those that subscribe, and gateways that the agent reports and nobody hears.
-fn lines(parts: &Parts<'_>, role: Role) -> Vec<PartLine> {
-    let subscribed = parts.subscribers.iter().filter(|subscriber| subscriber.role == role);
-    let mut lines: Vec<PartLine> = subscribed.map(|subscriber| line(parts, subscriber)).collect();
+fn lines(input: &CardInput<'_>, role: Role) -> Vec<ComponentLine> {
+    let subscribed = input.subscribers.iter().filter(|subscriber| subscriber.role == role);
+    let mut lines: Vec<ComponentLine> =
+        subscribed.map(|subscriber| line(input, subscriber)).collect();
     if role == Role::Gateway {
-        for gateway in &parts.cluster.gateways {
+        for gateway in &input.cluster.gateways {
             if lines.iter().any(|line| line.id == gateway.id) {
                 continue;
             }
-            let unheard = SubscriberStatus {
-                cluster: parts.name.clone(),
+            let never_seen = SubscriberStatus {
+                cluster: input.name.clone(),
                 role,
                 id: gateway.id.clone(),
-                contact: Contact { state: ContactState::Unknown, age_ms: None },
+                contact: ComponentContact { state: ContactState::Unknown, age_ms: None },
                 acked: None,
                 refused: None,
                 version: None,
                 format: None,
             };
-            lines.push(line(parts, &unheard));
+            lines.push(line(input, &never_seen));
         }
         lines.sort_by(|a, b| a.id.cmp(&b.id));
     }
     lines
 }
 
-fn line(parts: &Parts<'_>, subscriber: &SubscriberStatus) -> PartLine {
+fn line(input: &CardInput<'_>, subscriber: &SubscriberStatus) -> ComponentLine {
     let SubscriberStatus { role, id, contact, acked, refused, .. } = subscriber;
     let (level, text) = match contact.state {
         ContactState::Unknown => (Level::Unknown, "not heard yet".to_string()),
-        ContactState::Silent => (Level::Failing, silence(contact)),
+        ContactState::Silent => (Level::Failing, contact_text(contact)),
         ContactState::Connected => match (refused, acked) {
             (Some(reason), _) => (Level::Degraded, format!("refused a newer revision: {reason}")),
             (None, Some(revision)) => (Level::Healthy, format!("serves revision {revision}")),
             (None, None) => (Level::Unknown, "has acknowledged nothing yet".into()),
         },
     };
-    let address = parts.cluster.gateways.iter().find(|gateway| gateway.id == *id);
-    PartLine {
+    let address = input.cluster.gateways.iter().find(|gateway| gateway.id == *id);
+    ComponentLine {
         id: id.clone(),
         role: *role,
         level,
         text,
         contact: contact.clone(),
         acked: *acked,
-        behind: acked.is_some_and(|acked| acked < parts.revision),
+        behind: acked.is_some_and(|acked| acked < input.revision),
         refused: refused.clone(),
         address: address.map(|gateway| gateway.address.to_string()),
     }
 }
 
-fn judge(parts: &Parts<'_>, agent: &Contact, gateways: &[PartLine]) -> Judged {
+fn assess(
+    input: &CardInput<'_>,
+    agent: &ComponentContact,
+    gateways: &[ComponentLine],
+) -> Assessment {
     let live = gateways.iter().filter(|line| is_connected(&line.contact)).count();
     let has_agent = is_connected(agent);
-    if !parts.cluster.has_joined && !has_agent && gateways.is_empty() {
+    if !input.cluster.has_joined && !has_agent && gateways.is_empty() {
         return (Level::Unknown, "waiting for its agent to join".into());
     }
     if !has_agent && live == 0 {
-        let heard = if agent.age_ms.is_some() { silence(agent) } else { "not heard yet".into() };
+        let last_seen =
+            if agent.age_ms.is_some() { contact_text(agent) } else { "not heard yet".into() };
         let level = if agent.age_ms.is_some() { Level::Failing } else { Level::Unknown };
-        return (level, format!("nothing of it is heard: its agent is {heard}"));
+        return (level, format!("nothing of it is heard: its agent is {last_seen}"));
     }
-    if parts.cluster.is_drained {
+    if input.cluster.is_drained {
         return (Level::Draining, "drained: it serves only what lives nowhere else".into());
     }
-    if parts.cluster.exports > 0 && live == 0 {
+    if input.cluster.exports > 0 && live == 0 {
         return (
             Level::Failing,
             "no gateway of it is heard: nobody can call what it exports".into(),
         );
     }
     if !has_agent {
-        let silence = silence(agent);
+        let silence = contact_text(agent);
         return (Level::Degraded, format!("its agent is {silence}: health is as last heard"));
     }
     if live < gateways.len() {

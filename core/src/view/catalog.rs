@@ -8,30 +8,30 @@ use rialto_types::map::Map;
 use rialto_types::owner::Owner;
 use rialto_types::service::ServicePort;
 
-use crate::compile::Common;
-use crate::state::{State, Term};
+use crate::compile::Compilation;
+use crate::state::{Reference, State};
 
 /// All services and clusters, without their health.
 #[derive(Debug, Default)]
 pub struct Catalog {
     pub(super) revision: Revision,
-    pub(super) services: Map<ServiceName, Service>,
-    pub(super) clusters: BTreeMap<ClusterName, Cluster>,
+    pub(super) services: Map<ServiceName, CatalogService>,
+    pub(super) clusters: BTreeMap<ClusterName, CatalogCluster>,
     /// For questions about one service.
-    pub(super) common: Common,
+    pub(super) compiled: Compilation,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Service {
+pub(super) struct CatalogService {
     pub(super) workspace: Option<ResourceName>,
     pub(super) ports: Vec<ServicePort>,
     /// The clusters that have it.
-    pub(super) clusters: BTreeMap<ClusterName, Holding>,
+    pub(super) clusters: BTreeMap<ClusterName, ServicePresence>,
     pub(super) conflicts: Vec<String>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Holding {
+pub(super) struct ServicePresence {
     /// `None` if the cluster does not export it.
     pub(super) exported_by: Option<Owner>,
     /// The ports that it serves, as all clusters agree.
@@ -39,7 +39,7 @@ pub(super) struct Holding {
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Cluster {
+pub(super) struct CatalogCluster {
     pub(super) region: Option<String>,
     pub(super) is_drained: bool,
     pub(super) gateways: Vec<GatewayAddress>,
@@ -51,11 +51,11 @@ pub(super) struct Cluster {
 impl Catalog {
     /// Takes over from `before`, of any other revision, what did not change since.
     pub fn new(state: &State, before: &Self) -> Self {
-        let differences = state.since(before.common.state());
+        let diff = state.diff(before.compiled.state());
         let mut services = before.services.clone();
-        let changed: BTreeSet<ServiceName> = match differences.owners {
+        let changed: BTreeSet<ServiceName> = match diff.owners {
             true => state.services().chain(before.services.keys()).cloned().collect(),
-            false => differences.services,
+            false => diff.services,
         };
         for name in changed {
             match service(state, &name) {
@@ -64,7 +64,7 @@ impl Catalog {
             };
         }
         let clusters = state.clusters().map(|view| {
-            let cluster = Cluster {
+            let cluster = CatalogCluster {
                 region: view.spec.region.clone(),
                 is_drained: view.spec.drained,
                 gateways: view.gateways.to_vec(),
@@ -73,16 +73,16 @@ impl Catalog {
             };
             (view.name.clone(), cluster)
         });
-        let mut clusters: BTreeMap<ClusterName, Cluster> = clusters.collect();
-        for (cluster, holding) in services.values().flat_map(|service| &service.clusters) {
+        let mut clusters: BTreeMap<ClusterName, CatalogCluster> = clusters.collect();
+        for (cluster, presence) in services.values().flat_map(|service| &service.clusters) {
             if let Some(cluster) =
-                clusters.get_mut(cluster).filter(|_| holding.exported_by.is_some())
+                clusters.get_mut(cluster).filter(|_| presence.exported_by.is_some())
             {
                 cluster.exports += 1;
             }
         }
-        let common = Common::new(state, &before.common);
-        Self { revision: state.revision(), services, clusters, common }
+        let compiled = Compilation::new(state, &before.compiled);
+        Self { revision: state.revision(), services, clusters, compiled }
     }
 
     pub fn revision(&self) -> Revision {
@@ -91,22 +91,22 @@ impl Catalog {
 }
 
 /// `None` if no cluster has it.
-fn service(state: &State, name: &ServiceName) -> Option<Service> {
-    let (owners, definition) = state.held(name);
+fn service(state: &State, name: &ServiceName) -> Option<CatalogService> {
+    let (owners, definition) = state.clusters_and_definition(name);
     if owners.is_empty() {
         return None;
     }
     let udp = definition.udp_ports();
-    let holdings = owners.into_iter().map(|(cluster, exported_by)| {
+    let presences = owners.into_iter().map(|(cluster, exported_by)| {
         let mut ports = definition.clusters.get(cluster).cloned().unwrap_or_default();
         let served = udp.iter().filter(|port| port.clusters.contains(cluster));
         ports.extend(served.map(|port| port.port.get()));
-        (cluster.clone(), Holding { exported_by, ports })
+        (cluster.clone(), ServicePresence { exported_by, ports })
     });
-    let owner = state.naming(&Term::Namespace(name.namespace.clone())).last();
-    Some(Service {
+    let owner = state.referrers(&Reference::Namespace(name.namespace.clone())).last();
+    Some(CatalogService {
         workspace: owner.map(|workspace| workspace.metadata.name.clone()),
-        clusters: holdings.collect(),
+        clusters: presences.collect(),
         conflicts: definition.conflict_texts(),
         ports: definition.all_ports(),
     })

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::limits;
-use rialto_types::api::{Change, HistoryEntry};
+use rialto_types::api::{HistoryEntry, ObjectChange};
 use rialto_types::command;
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::{Revision, Timestamp};
 use rialto_types::object::{Document, Kind};
 use rialto_types::view::Ref;
-use rialto_types::view::changes::{By, ChangeLine, Changes, Query, Undo};
+use rialto_types::view::changes::{ActorFilter, ChangeLine, ChangesQuery, ChangesView, Undo};
 use serde_json::Value;
 
 use crate::state::State;
@@ -17,10 +17,10 @@ use crate::state::State;
 /// A part of the history. `diff` makes the text of one object's change.
 pub fn changes(
     state: &State,
-    query: &Query,
+    query: &ChangesQuery,
     now: Timestamp,
-    diff: impl Fn(&Change) -> String,
-) -> Result<Changes, Problem> {
+    diff: impl Fn(&ObjectChange) -> String,
+) -> Result<ChangesView, Problem> {
     let limit = query.limit.unwrap_or(limits::VIEW_CHANGES_DEFAULT);
     if !(1..=limits::VIEW_CHANGES_MAX).contains(&limit) {
         let problem = Problem::new(Code::BadQuery, format!("`limit` is {limit}"));
@@ -28,24 +28,24 @@ pub fn changes(
         return Err(problem.with_field("limit").with_expected(expected));
     }
     let subject = query.subject.as_deref().map(parse_subject).transpose()?;
-    let fits = |entry: &&HistoryEntry| {
+    let matches = |entry: &&HistoryEntry| {
         query.before.is_none_or(|before| entry.revision < before)
             && query.after.is_none_or(|after| entry.revision > after)
-            && (query.by == By::All || entry.is_by_people())
+            && (query.by == ActorFilter::All || entry.is_user_initiated())
             && subject.as_ref().is_none_or(|subject| subjects(entry).contains(subject))
     };
-    let mut entries = state.entries().filter(fits).take(limit + 1);
+    let mut entries = state.entries().filter(matches).take(limit + 1);
     let mut items = Vec::new();
     while items.len() < limit
         && let Some(entry) = entries.next()
     {
         let text: String = entry.changes.iter().map(&diff).collect();
-        let diff = (!text.is_empty()).then(|| bounded(text));
+        let diff = (!text.is_empty()).then(|| truncate_diff(text));
         items.push(ChangeLine { diff, ..line(state, entry, now) });
     }
     let more = entries.next().is_some();
     let (oldest, revision) = (state.oldest_revision(), state.revision());
-    Ok(Changes { items, more, oldest, revision })
+    Ok(ChangesView { items, more, oldest, revision })
 }
 
 /// The newest lines that `wanted` takes, without diffs.
@@ -91,7 +91,7 @@ pub(super) fn line(state: &State, entry: &HistoryEntry, now: Timestamp) -> Chang
         time: *time,
         age_ms: u64::try_from(time.age(now).as_millis()).unwrap_or(u64::MAX),
         actor: actor.clone(),
-        automatic: !entry.is_by_people(),
+        automatic: !entry.is_user_initiated(),
         reason: reason.clone(),
         summary: summary.clone(),
         refused: refused.clone(),
@@ -115,13 +115,13 @@ pub(super) fn subjects(entry: &HistoryEntry) -> BTreeSet<Ref> {
     for change in &entry.changes {
         subjects.insert(Ref::from(&change.key));
         for document in change.before.iter().chain(&change.after) {
-            name_services(document, change.key.kind, &mut subjects);
+            add_service_refs(document, change.key.kind, &mut subjects);
         }
     }
     subjects
 }
 
-fn name_services(document: &Document, kind: Kind, subjects: &mut BTreeSet<Ref>) {
+fn add_service_refs(document: &Document, kind: Kind, subjects: &mut BTreeSet<Ref>) {
     let Some(namespace) = &document.metadata.namespace else { return };
     let mut add = |name: &str| {
         let (kind, namespace) = (Kind::Service.to_string(), Some(namespace.clone()));
@@ -163,7 +163,7 @@ fn not_a_subject(text: &str) -> Problem {
 }
 
 /// A diff that is too long for a page ends with a line that says so.
-fn bounded(mut diff: String) -> String {
+fn truncate_diff(mut diff: String) -> String {
     if diff.len() <= limits::VIEW_DIFF_BYTES_MAX {
         return diff;
     }

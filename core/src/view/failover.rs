@@ -6,11 +6,11 @@ use rialto_types::snapshot::{ServiceEntry, Snapshot};
 use rialto_types::view::Level;
 use rialto_types::view::service::{FailoverFrom, FailoverStep};
 
-use super::Picture;
-use crate::choose::{Placed, order};
-use crate::health::Counts;
+use super::FederationView;
+use crate::choose::{RankedCluster, order};
+use crate::health::HealthCounts;
 
-impl Picture {
+impl FederationView {
     /// As workloads of `from` are served, by the first port of the service.
     pub(super) fn failover(
         &self,
@@ -24,27 +24,27 @@ impl Picture {
             return FailoverFrom { from: from.clone(), order: Vec::new() };
         };
         let known = |cluster: &ClusterName| {
-            if !self.is_agent_heard(cluster) {
+            if !self.is_agent_connected(cluster) {
                 return None;
             }
             let (healthy, total, _) = self.endpoints(&entry.name, cluster, port)?;
-            Some(Counts { usable: healthy.min(total), total })
+            Some(HealthCounts { usable: healthy.min(total), total })
         };
-        let placed = order(snapshot, entry, from, (transport, port), known);
-        let step = |placed: Placed<'_>| FailoverStep {
-            cluster: placed.cluster.clone(),
-            level: self.level_in(&entry.name, &placed),
-            why: why(&placed, from, entry),
-            share: placed.share,
+        let ranked = order(snapshot, entry, from, (transport, port), known);
+        let step = |ranked: RankedCluster<'_>| FailoverStep {
+            cluster: ranked.cluster.clone(),
+            level: self.level_in(&entry.name, &ranked),
+            why: why(&ranked, from, entry),
+            share: ranked.share,
         };
-        FailoverFrom { from: from.clone(), order: placed.into_iter().map(step).collect() }
+        FailoverFrom { from: from.clone(), order: ranked.into_iter().map(step).collect() }
     }
 
-    fn level_in(&self, service: &ServiceName, placed: &Placed<'_>) -> Level {
+    fn level_in(&self, service: &ServiceName, ranked: &RankedCluster<'_>) -> Level {
         let row = self.rows.get(service);
         let cell =
-            row.and_then(|row| row.clusters.iter().find(|cell| cell.name == *placed.cluster));
-        match (placed.is_drained, cell) {
+            row.and_then(|row| row.clusters.iter().find(|cell| cell.name == *ranked.cluster));
+        match (ranked.is_drained, cell) {
             (true, _) => Level::Draining,
             (false, None) => Level::Unknown,
             (false, Some(cell)) => cell.level,
@@ -52,18 +52,18 @@ impl Picture {
     }
 }
 
-fn why(placed: &Placed<'_>, from: &ClusterName, entry: &ServiceEntry) -> String {
-    let named = entry.failover.order.iter().position(|named| named == placed.cluster);
+fn why(ranked: &RankedCluster<'_>, from: &ClusterName, entry: &ServiceEntry) -> String {
+    let named = entry.failover.order.iter().position(|named| named == ranked.cluster);
     let place = match (&entry.failover.policy, named) {
         (Some(policy), Some(at)) => format!("number {} of FailoverPolicy {policy}", at + 1),
-        _ if placed.cluster == from => "the caller's own cluster".into(),
-        _ if placed.is_near => "of the caller's region".into(),
+        _ if ranked.cluster == from => "the caller's own cluster".into(),
+        _ if ranked.is_same_region => "of the caller's region".into(),
         _ => "one of the others".into(),
     };
-    let state = match (placed.is_drained, placed.counts) {
+    let state = match (ranked.is_drained, ranked.counts) {
         (true, _) => "drained: only what no other can serve".into(),
         (false, None) => "nothing is heard of its endpoints".into(),
-        (false, Some(Counts { usable, total })) => format!("{usable} of {total} endpoints"),
+        (false, Some(HealthCounts { usable, total })) => format!("{usable} of {total} endpoints"),
     };
     format!("{place}, {state}")
 }

@@ -10,20 +10,20 @@ use rialto_types::view::service::FaultLine;
 use super::access::source;
 
 pub(super) fn faults(snapshot: &Snapshot, service: &ServiceName, now: Timestamp) -> Vec<FaultLine> {
-    let stated = snapshot.traffic.get(service).and_then(|entry| entry.faults.as_ref());
-    let Some(stated) = stated else { return Vec::new() };
+    let section = snapshot.traffic.get(service).and_then(|entry| entry.faults.as_ref());
+    let Some(section) = section else { return Vec::new() };
     let line = |fault: &FaultEntry| FaultLine {
         text: text(fault),
         policy: Ref {
             kind: Kind::TrafficPolicy.to_string(),
             namespace: Some(service.namespace.clone()),
-            name: stated.policy.to_string(),
+            name: section.policy.to_string(),
             cluster: None,
         },
         until: fault.until,
         left_ms: fault.until.unix_ms - now.unix_ms,
     };
-    stated.says.iter().filter(|fault| now < fault.until).map(line).collect()
+    section.says.iter().filter(|fault| now < fault.until).map(line).collect()
 }
 
 fn text(fault: &FaultEntry) -> String {

@@ -3,76 +3,81 @@
 use std::time::Duration;
 
 use crate::limits;
-use rialto_types::finding::{Examined, Finding, FindingLevel};
+use rialto_types::finding::{AgentDiagnostics, Finding, FindingLevel};
 use rialto_types::id::{ClusterName, ServiceName};
 
-use super::{Picture, text};
-use crate::heard::AgentReport;
+use super::{FederationView, text};
+use crate::liveness::AgentReport;
 
 /// What an agent found to be broken, and not only worth a look.
-pub(super) fn broken(agent: &AgentReport) -> Vec<String> {
-    let findings = examined(agent).map(|examined| examined.findings).unwrap_or_default();
-    let is_broken = |finding: &Finding| finding.level == FindingLevel::Failed;
-    let broken = findings.into_iter().filter(|found| is_broken(found) && !is_of_service(found));
-    broken.map(|finding| finding.about).collect()
+pub(super) fn failed_subjects(agent: &AgentReport) -> Vec<String> {
+    let findings = diagnosis(agent).map(|examined| examined.findings).unwrap_or_default();
+    let is_failed = |finding: &Finding| finding.level == FindingLevel::Failed;
+    let failed = findings.into_iter().filter(|found| is_failed(found) && !is_about_service(found));
+    failed.map(|finding| finding.about).collect()
 }
 
 /// All that was looked at, with the clock, the worst first.
-fn examined(agent: &AgentReport) -> Option<Examined> {
-    let mut examined = agent.examined.clone()?;
-    examined.findings.extend(clock(examined.clock_ahead_ms));
-    examined.findings.sort_by_key(|finding| match finding.level {
+fn diagnosis(agent: &AgentReport) -> Option<AgentDiagnostics> {
+    let mut diagnosis = agent.examined.clone()?;
+    diagnosis.findings.extend(clock_skew(diagnosis.clock_ahead_ms));
+    diagnosis.findings.sort_by_key(|finding| match finding.level {
         FindingLevel::Failed => 0,
         FindingLevel::Warning => 1,
         FindingLevel::Unknown => 2,
         FindingLevel::Good => 3,
     });
-    Some(examined)
+    Some(diagnosis)
 }
 
-impl Picture {
-    pub(super) fn examined(&self, cluster: &ClusterName) -> Option<Examined> {
-        examined(self.agent(cluster)?)
+impl FederationView {
+    pub(super) fn diagnosis(&self, cluster: &ClusterName) -> Option<AgentDiagnostics> {
+        diagnosis(self.agent(cluster)?)
     }
 
     /// What a person has to put right.
-    pub(super) fn faults(&self, cluster: &ClusterName) -> Vec<Finding> {
-        let findings = self.examined(cluster).map(|examined| examined.findings);
+    pub(super) fn problems(&self, cluster: &ClusterName) -> Vec<Finding> {
+        let findings = self.diagnosis(cluster).map(|diagnosis| diagnosis.findings);
         let mut findings = findings.unwrap_or_default();
         let is_bad = |level| matches!(level, FindingLevel::Failed | FindingLevel::Warning);
-        findings.retain(|finding| is_bad(finding.level) && !is_of_service(finding));
+        findings.retain(|finding| is_bad(finding.level) && !is_about_service(finding));
         findings
     }
 
     /// What the checks of a service's endpoints got, with their addresses.
-    pub(super) fn why(&self, service: &ServiceName, cluster: &ClusterName) -> Option<&str> {
-        let examined = self.agent(cluster)?.examined.as_ref()?;
-        let about = format!("{OF_SERVICE}{service}");
-        let found = examined.findings.iter().find(|finding| finding.about == about)?;
+    pub(super) fn unhealthy_reason(
+        &self,
+        service: &ServiceName,
+        cluster: &ClusterName,
+    ) -> Option<&str> {
+        let diagnosis = self.agent(cluster)?.examined.as_ref()?;
+        let about = format!("{SERVICE_PREFIX}{service}");
+        let found = diagnosis.findings.iter().find(|finding| finding.about == about)?;
         Some(&found.text)
     }
 }
 
 /// How agents begin a finding about a service's endpoints.
-const OF_SERVICE: &str = "service ";
+const SERVICE_PREFIX: &str = "service ";
 
 /// Endpoints that fail belong to their service.
-fn is_of_service(finding: &Finding) -> bool {
-    finding.about.starts_with(OF_SERVICE)
+fn is_about_service(finding: &Finding) -> bool {
+    finding.about.starts_with(SERVICE_PREFIX)
 }
 
 /// How far an agent's clock is off, if that matters.
-pub fn clock(ahead_ms: i64) -> Option<Finding> {
-    let off = Duration::from_millis(ahead_ms.unsigned_abs());
-    let level = match off {
-        off if off > limits::CLOCK_SKEW_MAX => FindingLevel::Failed,
-        off if off > limits::CLOCK_SKEW_WARNING => FindingLevel::Warning,
+pub fn clock_skew(ahead_ms: i64) -> Option<Finding> {
+    let skew = Duration::from_millis(ahead_ms.unsigned_abs());
+    let level = match skew {
+        skew if skew > limits::CLOCK_SKEW_MAX => FindingLevel::Failed,
+        skew if skew > limits::CLOCK_SKEW_WARNING => FindingLevel::Warning,
         _ => return None,
     };
-    let way = if ahead_ms > 0 { "ahead of" } else { "behind" };
-    let off = text::age(ahead_ms.unsigned_abs());
+    let direction = if ahead_ms > 0 { "ahead of" } else { "behind" };
+    let skew = text::age(ahead_ms.unsigned_abs());
     let max = limits::CLOCK_SKEW_MAX.as_secs() / 60;
     let fix = format!("synchronise clocks: certificates are not renewed beyond {max} minutes");
-    let finding = Finding::new("clock", level, format!("the agent's is {off} {way} the bridge's"));
+    let finding =
+        Finding::new("clock", level, format!("the agent's is {skew} {direction} the bridge's"));
     Some(finding.with_fix(fix))
 }

@@ -7,70 +7,70 @@ use rialto_types::cluster::SubscriberStatus;
 use rialto_types::id::{ClusterName, Role, ServiceName};
 use rialto_types::traffic::{LinkRates, Rates};
 use rialto_types::view::Level;
-use rialto_types::view::topology::{GatewayLink, Link};
+use rialto_types::view::topology::{ClusterLink, GatewayLink};
 
-use super::figures::add_rates;
-use super::level::{Calls, is_connected};
-use super::{Picture, text};
+use super::level::{CallCounts, is_connected};
+use super::stats::add_rates;
+use super::{FederationView, text};
 
 /// From one cluster to another.
-type Way<'a> = (&'a ClusterName, &'a ClusterName);
+type ClusterPair<'a> = (&'a ClusterName, &'a ClusterName);
 
 /// What workloads of one cluster call in another.
 #[derive(Debug, Default)]
-struct Carried<'a> {
+struct LinkTraffic<'a> {
     rates: Option<Rates>,
-    services: BTreeMap<&'a ServiceName, Calls>,
+    services: BTreeMap<&'a ServiceName, CallCounts>,
 }
 
-impl Picture {
+impl FederationView {
     /// From each cluster to each other, as the gateways of both measure it. They keep connections
     /// to all that they know of: a way that those who report do not name has none.
-    pub(super) fn links(&self) -> Vec<Link> {
+    pub(super) fn links(&self) -> Vec<ClusterLink> {
         let reporting = self.reporting();
         let with_gateways = self.catalog.clusters.iter().filter(|(_, of)| !of.gateways.is_empty());
         let names: Vec<&ClusterName> = with_gateways.map(|(name, _)| name).collect();
-        let mut ways: BTreeMap<Way<'_>, Vec<&LinkRates>> = BTreeMap::new();
+        let mut pairs: BTreeMap<ClusterPair<'_>, Vec<&LinkRates>> = BTreeMap::new();
         for from in &names {
             let others = names.iter().filter(|to| *to != from);
-            ways.extend(others.map(|to| ((*from, *to), Vec::new())));
+            pairs.extend(others.map(|to| ((*from, *to), Vec::new())));
         }
-        for link in &self.figures.links {
-            ways.entry((&link.from, &link.to)).or_default().push(link);
+        for link in &self.stats.links {
+            pairs.entry((&link.from, &link.to)).or_default().push(link);
         }
-        let mut carried: BTreeMap<Way<'_>, Carried<'_>> = BTreeMap::new();
-        for flow in &self.figures.flows {
+        let mut traffic: BTreeMap<ClusterPair<'_>, LinkTraffic<'_>> = BTreeMap::new();
+        for flow in &self.stats.flows {
             if let (Some(to), Some(rates)) = (&flow.to, &flow.rates) {
-                let carried = carried.entry((&flow.from, to)).or_default();
-                add_rates(carried.rates.get_or_insert_default(), rates);
-                carried.services.entry(&flow.service).or_default().add(Calls::of(Some(rates)));
+                let traffic = traffic.entry((&flow.from, to)).or_default();
+                add_rates(traffic.rates.get_or_insert_default(), rates);
+                traffic.services.entry(&flow.service).or_default().add(CallCounts::of(Some(rates)));
             }
         }
-        let links = ways.into_iter().map(|(way, gateways)| {
-            let carried = carried.remove(&way).unwrap_or_default();
-            link(way, &gateways, carried, reporting.contains(way.0))
+        let links = pairs.into_iter().map(|(pair, gateways)| {
+            let traffic = traffic.remove(&pair).unwrap_or_default();
+            link(pair, &gateways, traffic, reporting.contains(pair.0))
         });
         links.collect()
     }
 
     /// Pairs of clusters whose gateways are heard, and do not hear each other.
-    pub(super) fn parted(&self) -> Vec<Way<'_>> {
-        let links = self.figures.links.iter().filter(|link| link.connections > 0);
-        let joined: BTreeSet<Way<'_>> =
+    pub(super) fn disconnected_pairs(&self) -> Vec<ClusterPair<'_>> {
+        let links = self.stats.links.iter().filter(|link| link.connections > 0);
+        let connected: BTreeSet<ClusterPair<'_>> =
             links.flat_map(|link| [(&link.from, &link.to), (&link.to, &link.from)]).collect();
         let reporting = self.reporting();
-        let pairs = reporting.iter().flat_map(|near| {
-            let others = reporting.iter().filter(move |far| near < far);
-            others.map(move |far| (*near, *far))
+        let pairs = reporting.iter().flat_map(|left| {
+            let others = reporting.iter().filter(move |right| left < right);
+            others.map(move |right| (*left, *right))
         });
-        pairs.filter(|pair| !joined.contains(pair)).collect()
+        pairs.filter(|pair| !connected.contains(pair)).collect()
     }
 
     /// Clusters with a gateway that is heard and tells what it carries.
     fn reporting(&self) -> BTreeSet<&ClusterName> {
-        let tells = |part: &&SubscriberStatus| {
+        let is_reporting = |part: &&SubscriberStatus| {
             let cluster = self.catalog.clusters.get(&part.cluster);
-            let is_missed = self.figures.gaps.iter().any(|gap| {
+            let is_missed = self.stats.gaps.iter().any(|gap| {
                 gap.cluster.as_ref() == Some(&part.cluster)
                     && gap.gateway.as_ref() == Some(&part.id)
             });
@@ -79,11 +79,16 @@ impl Picture {
                 && cluster.is_some_and(|cluster| cluster.gateways.iter().any(|g| g.id == part.id))
                 && !is_missed
         };
-        self.heard.subscribers.iter().filter(tells).map(|part| &part.cluster).collect()
+        self.liveness.subscribers.iter().filter(is_reporting).map(|part| &part.cluster).collect()
     }
 }
 
-fn link(way: Way<'_>, gateways: &[&LinkRates], carried: Carried<'_>, is_reported: bool) -> Link {
+fn link(
+    pair: ClusterPair<'_>,
+    gateways: &[&LinkRates],
+    traffic: LinkTraffic<'_>,
+    is_reported: bool,
+) -> ClusterLink {
     let is_fresh =
         |link: &LinkRates| u128::from(link.age_ms) < limits::VIEW_LINK_AGE_MAX.as_millis();
     let fresh = || gateways.iter().filter(|link| link.connections > 0 && is_fresh(link));
@@ -101,11 +106,11 @@ fn link(way: Way<'_>, gateways: &[&LinkRates], carried: Carried<'_>, is_reported
     } else {
         let trip = round_trip_ms.map(|trip| format!("{trip:.1} ms")).unwrap_or_default();
         let loss = loss_share.filter(|loss| *loss >= limits::VIEW_DEGRADED_LOSS_SHARE);
-        match (loss, carried.trouble()) {
+        match (loss, traffic.problem()) {
             (Some(loss), _) => {
                 (Level::Degraded, format!("{trip}, {} of packets lost", text::percent(loss)))
             }
-            (None, Some((level, told))) => (level, format!("{trip}, {told}")),
+            (None, Some((level, errors))) => (level, format!("{trip}, {errors}")),
             (None, None) => (Level::Healthy, trip),
         }
     };
@@ -117,31 +122,32 @@ fn link(way: Way<'_>, gateways: &[&LinkRates], carried: Carried<'_>, is_reported
         loss_share: link.loss_share,
         age_ms: link.age_ms,
     });
-    Link {
-        from: way.0.clone(),
-        to: way.1.clone(),
+    ClusterLink {
+        from: pair.0.clone(),
+        to: pair.1.clone(),
         level,
         text,
         round_trip_ms,
         loss_share,
-        rates: carried.rates,
+        rates: traffic.rates,
         gateways: gateways.collect(),
     }
 }
 
-impl Carried<'_> {
+impl LinkTraffic<'_> {
     /// Packets may pass while the calls that they carry fail.
-    fn trouble(&self) -> Option<(Level, String)> {
-        let judged = self.services.iter().filter_map(|(service, calls)| {
-            let (level, _) = calls.trouble()?;
+    fn problem(&self) -> Option<(Level, String)> {
+        let failing = self.services.iter().filter_map(|(service, calls)| {
+            let (level, _) = calls.problem()?;
             Some((level, service.to_string()))
         });
-        let (levels, names): (Vec<Level>, Vec<String>) = judged.unzip();
+        let (levels, names): (Vec<Level>, Vec<String>) = failing.unzip();
         let is_all = names.len() == self.services.len();
         let level = match is_all && levels.iter().all(|level| *level == Level::Failing) {
             true => Level::Failing,
             false => Level::Degraded,
         };
-        (!names.is_empty()).then(|| (level, format!("calls to {} fail", text::few(&names, 2))))
+        (!names.is_empty())
+            .then(|| (level, format!("calls to {} fail", text::abbreviate(&names, 2))))
     }
 }

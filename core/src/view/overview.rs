@@ -3,25 +3,25 @@
 use crate::limits;
 use rialto_types::api::HistoryEntry;
 use rialto_types::error::Problem;
-use rialto_types::traffic::check_over;
+use rialto_types::traffic::check_window;
 use rialto_types::view::Level;
 use rialto_types::view::clusters::ClusterCard;
-use rialto_types::view::overview::{Overview, OverviewTraffic, Query};
+use rialto_types::view::overview::{Overview, OverviewQuery, OverviewTraffic};
 
-use super::attention::{has_leader, is_member_heard};
-use super::figures::share;
-use super::level::{is_connected, silence, urgency};
-use super::{Picture, Since, changes, text};
+use super::attention::{has_leader, is_member_connected};
+use super::level::{contact_text, is_connected, urgency};
+use super::stats::share;
+use super::{FederationView, LevelHistory, changes, text};
 use crate::state::State;
 
-impl Picture {
+impl FederationView {
     pub fn overview(
         &self,
         state: &State,
-        since: &Since,
-        query: &Query,
+        since: &LevelHistory,
+        query: &OverviewQuery,
     ) -> Result<Overview, Problem> {
-        let traffic = self.traffic_of_all(query)?;
+        let traffic = self.total_traffic(query)?;
         let cards = self.over(query.over)?.cards.clone();
         let mut attention = self.attention(since);
         let omitted = attention.len().saturating_sub(limits::VIEW_ATTENTION_MAX);
@@ -32,11 +32,15 @@ impl Picture {
             item.last_change = changed.remove(&item.subject);
             item.why = self.reasons_of(&item.subject);
         }
-        let last =
-            changes::newest(state, limits::VIEW_LAST_CHANGES, self.now, HistoryEntry::is_by_people);
+        let last = changes::newest(
+            state,
+            limits::VIEW_LAST_CHANGES,
+            self.now,
+            HistoryEntry::is_user_initiated,
+        );
         Ok(Overview {
             revision: self.revision(),
-            sentence: self.sentence(),
+            sentence: self.headline(),
             level: self.overall_level(),
             since: since.overall(),
             since_ms: since.overall().map(|since| self.age_ms(since)),
@@ -47,17 +51,17 @@ impl Picture {
             checks: Vec::new(),
             traffic,
             changes: last,
-            members: self.heard.members.clone(),
+            members: self.liveness.members.clone(),
             gaps: self.gaps(),
         })
     }
 
     /// Of the time asked for; by default what every picture holds.
-    fn traffic_of_all(&self, query: &Query) -> Result<OverviewTraffic, Problem> {
-        let figures = &self.figures;
-        let over = check_over(query.over.unwrap_or(limits::TRAFFIC_RATES_OVER))?;
+    fn total_traffic(&self, query: &OverviewQuery) -> Result<OverviewTraffic, Problem> {
+        let stats = &self.stats;
+        let over = check_window(query.over.unwrap_or(limits::TRAFFIC_WINDOW_DEFAULT))?;
         let over_ms = u64::try_from(over.as_millis()).unwrap_or(u64::MAX);
-        Ok(match (query.over, &figures.window) {
+        Ok(match (query.over, &stats.window) {
             (Some(over), Some(window)) => {
                 let now = window.rates(over, |_| true);
                 let leaving = window.rates(over, |flow| flow.to.is_some_and(|to| to != flow.from));
@@ -65,14 +69,14 @@ impl Picture {
                 let remote_share = parts.and_then(|(leaving, all)| {
                     share(leaving.requests_per_second, all.requests_per_second)
                 });
-                let series = figures.series.clone().last(over);
+                let series = stats.series.clone().last(over);
                 OverviewTraffic { now, over_ms, series, remote_share }
             }
             (None, _) | (_, None) => OverviewTraffic {
-                now: figures.total.clone(),
+                now: stats.total.clone(),
                 over_ms,
-                series: figures.series.clone(),
-                remote_share: figures.remote_share_of_all(),
+                series: stats.series.clone(),
+                remote_share: stats.remote_share_of_all(),
             },
         })
     }
@@ -83,7 +87,7 @@ impl Picture {
         if self.cards.is_empty() {
             return Level::Idle;
         }
-        if !has_leader(&self.heard.members) {
+        if !has_leader(&self.liveness.members) {
             return Level::Failing;
         }
         let services = self.rows.values().map(|row| row.level);
@@ -93,12 +97,16 @@ impl Picture {
             .chain(clusters)
             .filter(|level| !matches!(level, Level::Idle | Level::Draining));
         let worst = levels.max_by_key(|level| urgency(*level)).unwrap_or(Level::Healthy);
-        let is_short = self.heard.members.iter().any(|member| !is_member_heard(member));
-        let is_short = is_short || !self.parted().is_empty();
-        if is_short && urgency(worst) < urgency(Level::Degraded) { Level::Degraded } else { worst }
+        let is_impaired = self.liveness.members.iter().any(|member| !is_member_connected(member));
+        let is_impaired = is_impaired || !self.disconnected_pairs().is_empty();
+        if is_impaired && urgency(worst) < urgency(Level::Degraded) {
+            Level::Degraded
+        } else {
+            worst
+        }
     }
 
-    fn sentence(&self) -> String {
+    fn headline(&self) -> String {
         if self.cards.is_empty() {
             return "No cluster has joined yet".into();
         }
@@ -112,12 +120,12 @@ impl Picture {
             (services.degraded, "degraded"),
             (services.unknown, "unknown"),
         ];
-        let told: Vec<String> = counts
+        let unhealthy: Vec<String> = counts
             .iter()
             .filter(|(count, _)| *count > 0)
-            .map(|(count, word)| format!("{} {word}", text::grouped(*count as usize)))
+            .map(|(count, word)| format!("{} {word}", text::with_commas(*count as usize)))
             .collect();
-        if told.is_empty() {
+        if unhealthy.is_empty() {
             let clusters = text::count(self.cards.len(), "cluster", "clusters");
             parts.push(match exported {
                 0 => format!("No service is exported yet in {clusters}"),
@@ -125,34 +133,36 @@ impl Picture {
                 _ => format!("All {all} healthy in {clusters}"),
             });
         } else {
-            parts.push(format!("{} of {all}", told.join(", ")));
+            parts.push(format!("{} of {all}", unhealthy.join(", ")));
         }
-        parts.extend(self.sentence_of_clusters());
-        parts.extend(self.sentence_of_members());
+        parts.extend(self.clusters_headline());
+        parts.extend(self.members_headline());
         parts.join("; ")
     }
 
-    fn sentence_of_clusters(&self) -> Vec<String> {
+    fn clusters_headline(&self) -> Vec<String> {
         let mut parts = Vec::new();
         for (name, card) in &self.cards {
-            let told = parts.len();
+            let len_before = parts.len();
             if !is_connected(&card.agent) && card.agent.age_ms.is_some() {
-                parts.push(format!("{name}'s agent {}", silence(&card.agent)));
+                parts.push(format!("{name}'s agent {}", contact_text(&card.agent)));
             }
             for line in card.gateways.iter().filter(|line| line.level == Level::Failing) {
                 parts.push(format!("gateway {name}/{} {}", line.id, line.text));
             }
             let is_bad = matches!(card.level, Level::Failing | Level::Degraded);
             let is_of_services = card.services.failing + card.services.degraded > 0;
-            if parts.len() == told && is_bad && !is_of_services {
+            if parts.len() == len_before && is_bad && !is_of_services {
                 parts.push(format!("{name}: {}", card.text));
             }
         }
-        let parted = self.parted().into_iter();
-        parts.extend(parted.map(|(near, far)| format!("{near} and {far} are not connected")));
-        let never_heard =
+        let disconnected = self.disconnected_pairs().into_iter();
+        parts.extend(
+            disconnected.map(|(left, right)| format!("{left} and {right} are not connected")),
+        );
+        let never_seen =
             |card: &&ClusterCard| !is_connected(&card.agent) && card.agent.age_ms.is_none();
-        let waiting = self.cards.values().filter(never_heard);
+        let waiting = self.cards.values().filter(never_seen);
         let waiting: Vec<String> = waiting.map(|card| card.name.to_string()).collect();
         if !waiting.is_empty() {
             parts.push(format!("waiting for the agent of {}", waiting.join(", ")));
@@ -160,7 +170,7 @@ impl Picture {
         let drained = self.cards.values().filter(|card| card.drained);
         let drained: Vec<String> = drained.map(|card| card.name.to_string()).collect();
         if !drained.is_empty() {
-            parts.push(format!("{} drained", text::few(&drained, 3)));
+            parts.push(format!("{} drained", text::abbreviate(&drained, 3)));
         }
         let omitted = parts.len().saturating_sub(limits::VIEW_SENTENCE_PARTS_MAX);
         parts.truncate(limits::VIEW_SENTENCE_PARTS_MAX);
@@ -170,13 +180,13 @@ impl Picture {
         parts
     }
 
-    fn sentence_of_members(&self) -> Option<String> {
-        let members = &self.heard.members;
+    fn members_headline(&self) -> Option<String> {
+        let members = &self.liveness.members;
         if !has_leader(members) {
             return Some("the control plane has no leader: nothing can be changed".into());
         }
-        let silent = members.iter().filter(|member| !is_member_heard(member)).count();
+        let unreachable = members.iter().filter(|member| !is_member_connected(member)).count();
         let all = text::count(members.len(), "member", "members");
-        (silent > 0).then(|| format!("{silent} of {all} of the control plane not heard"))
+        (unreachable > 0).then(|| format!("{unreachable} of {all} of the control plane not heard"))
     }
 }

@@ -11,8 +11,8 @@ use rialto_types::route::{BackendRef, HttpMatch, PathMatchKind, ValueMatchKind};
 use rialto_types::service::ServiceStatus;
 use rialto_types::snapshot::{RouteRule, ServiceEntry, Snapshot, WeightedBackend};
 use rialto_types::view::service::{
-    BackendView, EndpointsLine, FailoverView, Query, Reason, RouteView, ServicePage, ShiftBackend,
-    ShiftView, VirtualIps,
+    BackendView, ClusterVirtualIps, EndpointsLine, FailoverView, HealthReason, RouteView,
+    ServicePage, ServicePageQuery, ShiftBackend, ShiftView,
 };
 use rialto_types::view::services::ServiceInClusterCell;
 use rialto_types::view::{Level, Ref};
@@ -20,28 +20,28 @@ use rialto_types::view::{Level, Ref};
 use super::access::access;
 use super::cluster::unknown_cluster;
 use super::faults::faults;
-use super::level::{Calls, Cell};
-use super::{Picture, Since, changes};
-use crate::compile::Common;
+use super::level::{CallCounts, ClusterCell};
+use super::{FederationView, LevelHistory, changes};
+use crate::compile::Compilation;
 use crate::state::State;
 
-impl Picture {
+impl FederationView {
     pub fn service(
         &self,
         state: &State,
-        since: &Since,
+        since: &LevelHistory,
         service: &ServiceName,
-        query: &Query,
+        query: &ServicePageQuery,
     ) -> Result<ServicePage, Problem> {
         let unknown = || {
             Problem::new(Code::NotFound, format!("no cluster has a service {service}"))
                 .with_hint("compare the name with `rialto get services`")
         };
-        let picture = self.over(query.over)?;
-        let row = picture.rows.get(service).ok_or_else(unknown)?;
+        let federation = self.over(query.over)?;
+        let row = federation.rows.get(service).ok_or_else(unknown)?;
         let status = state.service_status(service).ok_or_else(unknown)?;
-        let viewers = viewers(state, service, query)?;
-        let snapshot = match viewers.first() {
+        let caller_clusters = caller_clusters(state, service, query)?;
+        let snapshot = match caller_clusters.first() {
             Some(viewer) => self.snapshot(state, viewer, service),
             None => Snapshot::default(),
         };
@@ -49,7 +49,7 @@ impl Picture {
         let subject = Ref::service(service);
         let of_service = |entry: &_| changes::touches(entry, &subject);
         let virtual_ips = status.virtual_ips.iter();
-        let virtual_ips = virtual_ips.map(|(cluster, addresses)| VirtualIps {
+        let virtual_ips = virtual_ips.map(|(cluster, addresses)| ClusterVirtualIps {
             cluster: cluster.clone(),
             addresses: addresses.clone(),
         });
@@ -60,11 +60,11 @@ impl Picture {
             dns_name: status.dns_name.clone(),
             virtual_ips: virtual_ips.collect(),
             endpoints: self.endpoint_lines(service, &status),
-            routes: picture.routes(&snapshot, service, entry),
-            shift: state.shiftable(service).map(|backends| {
-                shift(service, &backends, self.dividing(state, service, &backends))
+            routes: federation.routes(&snapshot, service, entry),
+            shift: state.default_backends(service).map(|backends| {
+                shift(service, &backends, self.cluster_weights(state, service, &backends))
             }),
-            failover: self.failovers(&snapshot, entry, &viewers),
+            failover: self.failovers(&snapshot, entry, &caller_clusters),
             faults: faults(&snapshot, service, self.now),
             callers: self.callers(service, query),
             refusals: self.refusals(service, query),
@@ -79,46 +79,46 @@ impl Picture {
     }
 
     /// The clusters in which it is not well, and what their agents found.
-    fn reasons(&self, since: &Since, service: &ServiceName) -> Vec<Reason> {
+    fn reasons(&self, since: &LevelHistory, service: &ServiceName) -> Vec<HealthReason> {
         let cells = self.rows.get(service).into_iter().flat_map(|row| &row.clusters);
         let reason = |cell: &ServiceInClusterCell| {
             let since = since.service_in(service, &cell.name);
-            Some(Reason {
+            Some(HealthReason {
                 cluster: cell.name.clone(),
                 level: cell.level,
                 text: cell.text.clone()?,
                 since_ms: since.map(|since| self.age_ms(since)),
-                why: self.why(service, &cell.name).map(Into::into),
+                why: self.unhealthy_reason(service, &cell.name).map(Into::into),
             })
         };
         cells.filter_map(reason).collect()
     }
 
     /// The clusters that export it with their weights, if a shift may name them.
-    fn dividing(
+    fn cluster_weights(
         &self,
         state: &State,
         service: &ServiceName,
         backends: &[BackendRef],
     ) -> BTreeMap<ResourceName, u32> {
-        let is_divided = is_by_cluster(backends);
-        let held = |name: &ResourceName| backends.iter().find(|one| one.share_name() == *name);
+        let is_split = is_by_cluster(backends);
+        let current = |name: &ResourceName| backends.iter().find(|one| one.share_name() == *name);
         let cells = self.rows.get(service).into_iter().flat_map(|row| &row.clusters);
         let exporters = cells.filter(|cell| cell.exported);
         let weights = exporters.filter_map(|cell| {
             let name: ResourceName = cell.name.as_str().parse().ok()?;
-            let weight = if is_divided { held(&name).map_or(0, |held| held.weight) } else { 1 };
+            let weight =
+                if is_split { current(&name).map_or(0, |current| current.weight) } else { 1 };
             Some((name, weight))
         });
         let weights: BTreeMap<ResourceName, u32> = weights.collect();
-        let can_divide =
-            (weights.len() > 1 || is_divided) && state.names_clusters(service, &weights);
-        if can_divide { weights } else { BTreeMap::new() }
+        let can_split = (weights.len() > 1 || is_split) && state.names_clusters(service, &weights);
+        if can_split { weights } else { BTreeMap::new() }
     }
 
     /// What a cluster's gateways have of one service, as the state is now.
     fn snapshot(&self, state: &State, viewer: &ClusterName, service: &ServiceName) -> Snapshot {
-        let entries = Common::new(state, &self.catalog.common).about(viewer, service);
+        let entries = Compilation::new(state, &self.catalog.compiled).entries_for(viewer, service);
         Snapshot::from_entries(state.revision(), entries)
     }
 
@@ -126,27 +126,27 @@ impl Picture {
         // Health is told by number, for TCP and UDP together.
         let ports: BTreeSet<u16> = status.ports.iter().map(|port| port.port.get()).collect();
         let mut lines = Vec::new();
-        for (cluster, held) in &status.clusters {
+        for (cluster, in_cluster) in &status.clusters {
             let cluster_of = self.catalog.clusters.get(cluster);
             for &port in &ports {
-                let told = self.endpoints(service, cluster, port);
-                let cell = Cell {
+                let reported = self.endpoints(service, cluster, port);
+                let cell = ClusterCell {
                     cluster,
-                    is_exported: held.exported,
+                    is_exported: in_cluster.exported,
                     is_drained: cluster_of.is_some_and(|cluster| cluster.is_drained),
-                    is_heard: self.is_agent_heard(cluster),
-                    endpoints: told.map(|(healthy, total, _)| (healthy, total)),
-                    calls: Calls::default(),
+                    is_agent_connected: self.is_agent_connected(cluster),
+                    endpoints: reported.map(|(healthy, total, _)| (healthy, total)),
+                    calls: CallCounts::default(),
                 };
                 lines.push(EndpointsLine {
                     cluster: cluster.clone(),
                     port,
                     level: cell.level(),
-                    healthy: told.map(|(healthy, ..)| healthy),
-                    total: told.map(|(_, total, _)| total),
-                    age_ms: told.map(|(.., age)| age),
-                    exported: held.exported,
-                    exported_by: held.exported_by.clone(),
+                    healthy: reported.map(|(healthy, ..)| healthy),
+                    total: reported.map(|(_, total, _)| total),
+                    age_ms: reported.map(|(.., age)| age),
+                    exported: in_cluster.exported,
+                    exported_by: in_cluster.exported_by.clone(),
                 });
             }
         }
@@ -192,7 +192,7 @@ impl Picture {
             weight: backend.weight,
             share: share(backend.weight, total),
             level: self.rows.get(&backend.service).map_or(Level::Unknown, |row| row.level),
-            rates: self.figures.of_service(&backend.service),
+            rates: self.stats.of_service(&backend.service),
         };
         backends.iter().map(view).collect()
     }
@@ -201,7 +201,7 @@ impl Picture {
         &self,
         snapshot: &Snapshot,
         entry: Option<&ServiceEntry>,
-        viewers: &[ClusterName],
+        caller_clusters: &[ClusterName],
     ) -> FailoverView {
         let Some(entry) = entry else {
             return FailoverView { policy: None, per_cluster: Vec::new() };
@@ -212,21 +212,21 @@ impl Picture {
             name: policy.to_string(),
             cluster: None,
         });
-        let per_cluster = viewers.iter().map(|from| self.failover(snapshot, entry, from));
+        let per_cluster = caller_clusters.iter().map(|from| self.failover(snapshot, entry, from));
         FailoverView { policy, per_cluster: per_cluster.collect() }
     }
 }
 
 /// The clusters whose workloads can call the service, or the one that is asked for.
-fn viewers(
+fn caller_clusters(
     state: &State,
     service: &ServiceName,
-    query: &Query,
+    query: &ServicePageQuery,
 ) -> Result<Vec<ClusterName>, Problem> {
-    if let Some(asked) = &query.cluster {
-        let view = state.cluster(asked).ok_or_else(|| unknown_cluster(asked))?;
+    if let Some(name) = &query.cluster {
+        let view = state.cluster(name).ok_or_else(|| unknown_cluster(name))?;
         let can_call = view.has_namespace(&service.namespace);
-        return Ok(if can_call { vec![asked.clone()] } else { Vec::new() });
+        return Ok(if can_call { vec![name.clone()] } else { Vec::new() });
     }
     let all = state.clusters().filter(|cluster| cluster.has_namespace(&service.namespace));
     Ok(all.map(|cluster| cluster.name.clone()).collect())
@@ -239,9 +239,9 @@ fn shift(
 ) -> ShiftView {
     let weights: BTreeMap<_, _> =
         backends.iter().map(|backend| (backend.share_name(), backend.weight)).collect();
-    let held = backends.iter().map(|backend| (backend.share_name(), backend.weight));
+    let current = backends.iter().map(|backend| (backend.share_name(), backend.weight));
     ShiftView {
-        backends: shares(held.collect()),
+        backends: shares(current.collect()),
         by_cluster: is_by_cluster(backends),
         clusters: shares(clusters.into_iter().collect()),
         command: command::shift(service, &weights, None, None),

@@ -6,15 +6,15 @@ use std::collections::BTreeMap;
 use crate::limits;
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::{ClusterName, ResourceName, ServiceName};
-use rialto_types::view::services::{Facet, Facets, Query, ServiceRow, Services, Sort};
-use rialto_types::view::{Proportions, WorkspaceFilter};
+use rialto_types::view::services::{Facet, Facets, ServiceRow, ServicesQuery, ServicesView, Sort};
+use rialto_types::view::{LevelCounts, WorkspaceFilter};
 
+use super::federation::FederationView;
 use super::level::urgency;
-use super::picture::Picture;
 use super::text::has_words;
 
-impl Picture {
-    pub fn services(&self, query: &Query) -> Result<Services, Problem> {
+impl FederationView {
+    pub fn services(&self, query: &ServicesQuery) -> Result<ServicesView, Problem> {
         let limit = query.limit.unwrap_or(limits::REST_PAGE_DEFAULT);
         if !(1..=limits::REST_PAGE_MAX).contains(&limit) {
             let problem = Problem::new(Code::BadQuery, format!("`limit` is {limit}"));
@@ -22,28 +22,29 @@ impl Picture {
             return Err(problem.with_field("limit").with_expected(expected));
         }
         check_search(&query.search)?;
-        let picture = self.over(query.over)?;
+        let federation = self.over(query.over)?;
         let found: Vec<&ServiceRow> =
-            picture.rows.values().filter(|row| finds(row, &query.search)).collect();
+            federation.rows.values().filter(|row| matches_search(row, &query.search)).collect();
         let facets = facets(&found, query);
-        let mut fitting = found;
-        fitting.retain(|row| fits_cluster(row, query) && fits_workspace(row, query));
-        fitting.retain(|row| fits_level(row, query));
-        sort(&mut fitting, query.sort);
+        let mut matching = found;
+        matching.retain(|row| matches_cluster(row, query) && matches_workspace(row, query));
+        matching.retain(|row| matches_level(row, query));
+        sort(&mut matching, query.sort);
         let start = match &query.continue_token {
             None => 0,
-            Some(token) => place_after(&fitting, token)?,
+            Some(token) => index_after(&matching, token)?,
         };
-        let end = fitting.len().min(start + limit);
-        let items: Vec<ServiceRow> = fitting[start..end].iter().map(|row| (*row).clone()).collect();
-        let last = items.last().filter(|_| end < fitting.len());
-        Ok(Services {
+        let end = matching.len().min(start + limit);
+        let items: Vec<ServiceRow> =
+            matching[start..end].iter().map(|row| (*row).clone()).collect();
+        let last = items.last().filter(|_| end < matching.len());
+        Ok(ServicesView {
             continue_token: last.map(|row| name(row).to_string()),
             total: count(self.rows.len()),
-            matched: count(fitting.len()),
+            matched: count(matching.len()),
             items,
             facets,
-            over_ms: picture.figures.over_ms(),
+            over_ms: federation.stats.over_ms(),
             revision: self.revision(),
             gaps: self.gaps(),
         })
@@ -60,7 +61,7 @@ pub(super) fn check_search(search: &str) -> Result<(), Problem> {
     Err(problem.with_field("search").with_expected(expected))
 }
 
-pub(super) fn finds(row: &ServiceRow, search: &str) -> bool {
+pub(super) fn matches_search(row: &ServiceRow, search: &str) -> bool {
     if search.is_empty() {
         return true;
     }
@@ -73,27 +74,27 @@ pub(super) fn finds(row: &ServiceRow, search: &str) -> bool {
     has_words(&text, search)
 }
 
-fn fits_cluster(row: &ServiceRow, query: &Query) -> bool {
+fn matches_cluster(row: &ServiceRow, query: &ServicesQuery) -> bool {
     let has = |cluster: &ClusterName| row.clusters.iter().any(|cell| cell.name == *cluster);
     query.cluster.as_ref().is_none_or(has)
 }
 
-fn fits_workspace(row: &ServiceRow, query: &Query) -> bool {
-    query.workspace.as_ref().is_none_or(|filter| filter.fits(row.workspace.as_ref()))
+fn matches_workspace(row: &ServiceRow, query: &ServicesQuery) -> bool {
+    query.workspace.as_ref().is_none_or(|filter| filter.matches(row.workspace.as_ref()))
 }
 
-fn fits_level(row: &ServiceRow, query: &Query) -> bool {
+fn matches_level(row: &ServiceRow, query: &ServicesQuery) -> bool {
     query.health.is_none_or(|level| row.level == level)
 }
 
 /// Each facet leaves its own filter out, so that it says what choosing another would bring.
-fn facets(found: &[&ServiceRow], query: &Query) -> Facets {
+fn facets(found: &[&ServiceRow], query: &ServicesQuery) -> Facets {
     let (mut clusters, mut workspaces) = (BTreeMap::new(), BTreeMap::new());
-    let mut levels = Proportions::default();
+    let mut levels = LevelCounts::default();
     for row in found {
-        let cluster = fits_cluster(row, query);
-        let workspace = fits_workspace(row, query);
-        let level = fits_level(row, query);
+        let cluster = matches_cluster(row, query);
+        let workspace = matches_workspace(row, query);
+        let level = matches_level(row, query);
         if workspace && level {
             for cell in &row.clusters {
                 *clusters.entry(cell.name.to_string()).or_insert(0) += 1;
@@ -118,8 +119,8 @@ fn facets(found: &[&ServiceRow], query: &Query) -> Facets {
 fn sort(rows: &mut [&ServiceRow], by: Sort) {
     match by {
         Sort::Name => {}
-        Sort::Errors => rows.sort_by(|a, b| most(errors(a), errors(b))),
-        Sort::Requests => rows.sort_by(|a, b| most(requests(a), requests(b))),
+        Sort::Errors => rows.sort_by(|a, b| descending(errors(a), errors(b))),
+        Sort::Requests => rows.sort_by(|a, b| descending(requests(a), requests(b))),
         Sort::Health => rows.sort_by_key(|row| std::cmp::Reverse(urgency(row.level))),
     }
 }
@@ -133,7 +134,7 @@ fn requests(row: &ServiceRow) -> Option<f64> {
 }
 
 /// The most first, the unknown last.
-pub(super) fn most(a: Option<f64>, b: Option<f64>) -> Ordering {
+pub(super) fn descending(a: Option<f64>, b: Option<f64>) -> Ordering {
     match (a, b) {
         (Some(a), Some(b)) => b.total_cmp(&a),
         (Some(_), None) => Ordering::Less,
@@ -142,7 +143,7 @@ pub(super) fn most(a: Option<f64>, b: Option<f64>) -> Ordering {
     }
 }
 
-fn place_after(rows: &[&ServiceRow], token: &str) -> Result<usize, Problem> {
+fn index_after(rows: &[&ServiceRow], token: &str) -> Result<usize, Problem> {
     let last: Option<ServiceName> = token.parse().ok();
     let place = last.and_then(|last| rows.iter().position(|row| name(row) == last));
     place.map(|place| place + 1).ok_or_else(|| {

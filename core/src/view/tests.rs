@@ -1,9 +1,9 @@
-use crate::testing::show::Show;
+use crate::testing::show::ViewFixture;
 
 #[test]
 fn transcripts() {
     crate::testing::transcript::check("view", || {
-        let mut show = Show::default();
+        let mut show = ViewFixture::default();
         move |line: &str| show.run(line)
     });
 }

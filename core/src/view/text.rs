@@ -4,11 +4,11 @@ use rialto_types::service::ServicePort;
 
 /// `1 service`, `2 services`.
 pub(super) fn count(number: usize, one: &str, many: &str) -> String {
-    format!("{} {}", grouped(number), if number == 1 { one } else { many })
+    format!("{} {}", with_commas(number), if number == 1 { one } else { many })
 }
 
 /// `2,000`
-pub(super) fn grouped(number: usize) -> String {
+pub(super) fn with_commas(number: usize) -> String {
     let digits = number.to_string();
     let mut text = String::new();
     for (at, digit) in digits.chars().enumerate() {
@@ -46,7 +46,7 @@ pub(super) fn ports(ports: &[ServicePort]) -> String {
 }
 
 /// The first few of many, and how many more there are.
-pub(super) fn few(items: &[String], shown_max: usize) -> String {
+pub(super) fn abbreviate(items: &[String], shown_max: usize) -> String {
     let shown = items.iter().take(shown_max).cloned().collect::<Vec<_>>().join(", ");
     match items.len().saturating_sub(shown_max) {
         0 => shown,

@@ -8,21 +8,21 @@ use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::traffic::Rates;
 use rialto_types::view::services::ServiceRow;
 use rialto_types::view::topology::{
-    Grouping, NodeKind, Query, Topology, TopologyCluster, TopologyEdge, TopologyNode,
+    Grouping, NodeKind, Topology, TopologyCluster, TopologyEdge, TopologyNode, TopologyQuery,
 };
-use rialto_types::view::{Level, Proportions};
+use rialto_types::view::{Level, LevelCounts};
 
-use super::figures::{Flow, add_rates};
-use super::level::{Calls, of_failing};
-use super::picture::prevailing;
-use super::services::{check_search, finds, most, name};
-use super::{Picture, text};
+use super::federation::most_common_level;
+use super::level::{CallCounts, group_level};
+use super::services::{check_search, descending, matches_search, name};
+use super::stats::{FlowStats, add_rates};
+use super::{FederationView, text};
 
 /// The nodes at both ends of an edge.
-type Ends = (String, String);
+type EdgeKey = (String, String);
 
 /// Their clusters, and the rates of all flows between them.
-type Sum = (ClusterName, ClusterName, Option<Rates>);
+type EdgeTotals = (ClusterName, ClusterName, Option<Rates>);
 
 /// How services become nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,12 +31,12 @@ enum Zoom {
     Workspaces,
 }
 
-impl Picture {
-    pub fn topology(&self, query: &Query) -> Result<Topology, Problem> {
+impl FederationView {
+    pub fn topology(&self, query: &TopologyQuery) -> Result<Topology, Problem> {
         check_search(&query.search)?;
-        let picture = self.over(query.over)?;
+        let federation = self.over(query.over)?;
         let matched: Vec<&ServiceRow> =
-            picture.rows.values().filter(|row| fits(row, query)).collect();
+            federation.rows.values().filter(|row| matches_query(row, query)).collect();
         let zoom = match query.group {
             Grouping::Workspace => Zoom::Workspaces,
             Grouping::None => Zoom::Services,
@@ -50,28 +50,33 @@ impl Picture {
             Zoom::Workspaces => usize::MAX,
         };
         let shown = &matched[..matched.len().min(shown_max)];
-        let clusters = picture.areas(shown, zoom, query);
+        let clusters = federation.topology_clusters(shown, zoom, query);
         let groups = clusters.iter().flat_map(|cluster| &cluster.nodes);
         let groups: BTreeSet<&String> = groups.map(|node| &node.label).collect();
-        let sentence = sentence(groups.len(), shown.len(), matched.len(), self.rows.len(), zoom);
-        let (edges, edges_omitted) = picture.edges(&clusters, zoom);
+        let sentence = caption(groups.len(), shown.len(), matched.len(), self.rows.len(), zoom);
+        let (edges, edges_omitted) = federation.edges(&clusters, zoom);
         Ok(Topology {
             grouped: zoom == Zoom::Workspaces,
             sentence,
             clusters,
             edges,
             edges_omitted,
-            links: picture.links(),
-            over_ms: picture.figures.over_ms(),
+            links: federation.links(),
+            over_ms: federation.stats.over_ms(),
             revision: self.revision(),
             gaps: self.gaps(),
         })
     }
 
     /// Every cluster, the empty ones too, with its part of the services.
-    fn areas(&self, shown: &[&ServiceRow], zoom: Zoom, query: &Query) -> Vec<TopologyCluster> {
+    fn topology_clusters(
+        &self,
+        shown: &[&ServiceRow],
+        zoom: Zoom,
+        query: &TopologyQuery,
+    ) -> Vec<TopologyCluster> {
         let mut nodes: BTreeMap<&ClusterName, BTreeMap<String, TopologyNode>> = BTreeMap::new();
-        let mut proportions: BTreeMap<&ClusterName, Proportions> = BTreeMap::new();
+        let mut proportions: BTreeMap<&ClusterName, LevelCounts> = BTreeMap::new();
         for row in shown {
             for cell in &row.clusters {
                 if query.cluster.as_ref().is_some_and(|only| *only != cell.name) {
@@ -92,8 +97,8 @@ impl Picture {
         let area = |card: &rialto_types::view::clusters::ClusterCard| {
             let of_cluster = nodes.remove(&card.name).unwrap_or_default().into_values();
             let finished = of_cluster.map(|node| TopologyNode {
-                level: level_of_all(&node.services),
-                rates: rates.get(&node.id).cloned().unwrap_or_else(|| self.figures.of_nobody()),
+                level: node_level(&node.services),
+                rates: rates.get(&node.id).cloned().unwrap_or_else(|| self.stats.idle_rates()),
                 ..node
             });
             TopologyCluster {
@@ -110,7 +115,7 @@ impl Picture {
     /// What is served at each node. Quantiles of several flows cannot be summed and stay away.
     fn rates_by_node(&self, zoom: Zoom) -> BTreeMap<String, Option<Rates>> {
         let mut rates: BTreeMap<String, Option<Rates>> = BTreeMap::new();
-        for flow in &self.figures.flows {
+        for flow in &self.stats.flows {
             let Some(to) = &flow.to else { continue };
             let Some(row) = self.rows.get(&flow.service) else { continue };
             let of_node = rates.entry(node_id(to, row, zoom)).or_default();
@@ -126,8 +131,8 @@ impl Picture {
         let areas: BTreeSet<&ClusterName> = clusters.iter().map(|area| &area.name).collect();
         let nodes = clusters.iter().flat_map(|area| &area.nodes);
         let nodes: BTreeSet<&str> = nodes.map(|node| node.id.as_str()).collect();
-        let mut sums: BTreeMap<Ends, Sum> = BTreeMap::new();
-        for flow in &self.figures.flows {
+        let mut sums: BTreeMap<EdgeKey, EdgeTotals> = BTreeMap::new();
+        for flow in &self.stats.flows {
             let Some((to_cluster, to)) = self.destination(flow, zoom) else { continue };
             let from = self.origin(flow, zoom, &nodes);
             if !nodes.contains(to.as_str()) || !areas.contains(&flow.from) {
@@ -139,26 +144,27 @@ impl Picture {
                 add_rates(sum.2.get_or_insert_default(), rates);
             }
         }
-        let edge = |((from, to), (from_cluster, to_cluster, rates)): (Ends, Sum)| TopologyEdge {
-            level: edge_level(rates.as_ref()),
-            text: edge_text(rates.as_ref()),
-            from,
-            to,
-            from_cluster,
-            to_cluster,
-            rates,
-        };
+        let edge =
+            |((from, to), (from_cluster, to_cluster, rates)): (EdgeKey, EdgeTotals)| TopologyEdge {
+                level: edge_level(rates.as_ref()),
+                text: edge_text(rates.as_ref()),
+                from,
+                to,
+                from_cluster,
+                to_cluster,
+                rates,
+            };
         let mut edges: Vec<TopologyEdge> = sums.into_iter().map(edge).collect();
         let requests =
             |edge: &TopologyEdge| edge.rates.as_ref().map(|rates| rates.requests_per_second);
-        edges.sort_by(|a, b| most(requests(a), requests(b)));
+        edges.sort_by(|a, b| descending(requests(a), requests(b)));
         let omitted = edges.len().saturating_sub(limits::VIEW_TOPOLOGY_EDGES_MAX);
         edges.truncate(limits::VIEW_TOPOLOGY_EDGES_MAX);
         (edges, u32::try_from(omitted).unwrap_or(u32::MAX))
     }
 
     /// The node that served; what nobody served fails at the first cluster that should have.
-    fn destination(&self, flow: &Flow, zoom: Zoom) -> Option<(ClusterName, String)> {
+    fn destination(&self, flow: &FlowStats, zoom: Zoom) -> Option<(ClusterName, String)> {
         let row = self.rows.get(&flow.service)?;
         let exporter = || row.clusters.iter().find(|cell| cell.exported).map(|cell| &cell.name);
         let to = flow.to.as_ref().or_else(exporter)?;
@@ -166,7 +172,7 @@ impl Picture {
     }
 
     /// The node of the caller's own service: an account often has the name of its service.
-    fn origin(&self, flow: &Flow, zoom: Zoom, nodes: &BTreeSet<&str>) -> String {
+    fn origin(&self, flow: &FlowStats, zoom: Zoom, nodes: &BTreeSet<&str>) -> String {
         let workload = flow.caller.as_ref().and_then(|caller| caller.as_workload());
         let service = workload.and_then(|(namespace, account)| {
             Some(ServiceName::new(namespace, account.as_str().parse().ok()?))
@@ -178,17 +184,17 @@ impl Picture {
     }
 }
 
-fn fits(row: &ServiceRow, query: &Query) -> bool {
+fn matches_query(row: &ServiceRow, query: &TopologyQuery) -> bool {
     let has = |cluster: &ClusterName| row.clusters.iter().any(|cell| cell.name == *cluster);
-    let in_workspace = query.workspace.as_ref().is_none_or(|w| w.fits(row.workspace.as_ref()));
+    let in_workspace = query.workspace.as_ref().is_none_or(|w| w.matches(row.workspace.as_ref()));
     let has_level = |level| row.level == level || row.clusters.iter().any(|c| c.level == level);
     query.cluster.as_ref().is_none_or(has)
         && in_workspace
         && query.level.is_none_or(has_level)
-        && finds(row, &query.search)
+        && matches_search(row, &query.search)
 }
 
-fn sentence(groups: usize, shown: usize, matched: usize, all: usize, zoom: Zoom) -> String {
+fn caption(groups: usize, shown: usize, matched: usize, all: usize, zoom: Zoom) -> String {
     let matched_text = text::count(matched, "service", "services");
     let mut sentence = match zoom {
         Zoom::Workspaces => {
@@ -197,21 +203,21 @@ fn sentence(groups: usize, shown: usize, matched: usize, all: usize, zoom: Zoom)
         Zoom::Services if shown < matched => {
             format!(
                 "the first {} of {matched_text}: search or filter for less",
-                text::grouped(shown)
+                text::with_commas(shown)
             )
         }
         Zoom::Services => matched_text,
     };
     if matched < all {
-        sentence.push_str(&format!(", out of {}", text::grouped(all)));
+        sentence.push_str(&format!(", out of {}", text::with_commas(all)));
     }
     sentence
 }
 
 /// That of most services, but not healthy while one fails.
-fn level_of_all(services: &Proportions) -> Level {
-    let most = prevailing(services);
-    of_failing(services).filter(|_| most == Level::Healthy).unwrap_or(most)
+fn node_level(services: &LevelCounts) -> Level {
+    let most = most_common_level(services);
+    group_level(services).filter(|_| most == Level::Healthy).unwrap_or(most)
 }
 
 fn node_id(cluster: &ClusterName, row: &ServiceRow, zoom: Zoom) -> String {
@@ -243,7 +249,7 @@ fn node(id: String, row: &ServiceRow, zoom: Zoom) -> TopologyNode {
         name,
         workspace: row.workspace.clone(),
         level: Level::Unknown,
-        services: Proportions::default(),
+        services: LevelCounts::default(),
         rates: None,
     }
 }
@@ -251,7 +257,7 @@ fn node(id: String, row: &ServiceRow, zoom: Zoom) -> TopologyNode {
 fn edge_level(rates: Option<&Rates>) -> Level {
     match rates {
         None => Level::Unknown,
-        some => Calls::of(some).trouble().map_or(Level::Healthy, |(level, _)| level),
+        some => CallCounts::of(some).problem().map_or(Level::Healthy, |(level, _)| level),
     }
 }
 

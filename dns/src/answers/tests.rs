@@ -1,4 +1,4 @@
-use rialto_core::answer::Routed;
+use rialto_core::answer::RoutedFamilies;
 use rialto_types::id::{ClusterName, Revision};
 use rialto_types::snapshot::Snapshot;
 
@@ -6,26 +6,26 @@ use super::*;
 use crate::convert;
 use crate::testing::{query, snapshot};
 
-fn asked(name: &str, kind: u16) -> Query {
+fn asked(name: &str, kind: u16) -> DnsQuery {
     convert::read(&query(name, kind)).expect("a good query")
 }
 
 /// How many records a client gets; `None` if the name is not ours or not known yet.
-fn records(answers: &mut Answers, names: &Names, query: &Query) -> Option<u16> {
-    let Found::Ours(found) = answers.find(names, query) else { return None };
+fn records(answers: &mut AnswerCache, names: &DnsZone, query: &DnsQuery) -> Option<u16> {
+    let ZoneLookup::InZone(found) = answers.find(names, query) else { return None };
     let reply = found.reply(query, 65_535, 0);
     Some(packet::header(&reply).expect("a header").counts[1])
 }
 
 #[test]
 fn what_changes_shows_at_once() {
-    let (names, mut answers) = (Names::default(), Answers::default());
+    let (names, mut answers) = (DnsZone::default(), AnswerCache::default());
     let (address, headless) = (
         asked("details.books.svc.clusterset.local", 28),
         asked("names.books.svc.clusterset.local", 1),
     );
-    assert!(matches!(answers.find(&names, &address), Found::NotYet));
-    assert!(matches!(answers.find(&names, &asked("example.com", 1)), Found::NotOurs));
+    assert!(matches!(answers.find(&names, &address), ZoneLookup::NotReady));
+    assert!(matches!(answers.find(&names, &asked("example.com", 1)), ZoneLookup::OutOfZone));
     names.set_snapshot(Arc::new(snapshot()));
     assert_eq!(records(&mut answers, &names, &address), Some(1));
     assert_eq!(records(&mut answers, &names, &headless), Some(2));
@@ -36,7 +36,7 @@ fn what_changes_shows_at_once() {
     );
     assert_eq!(answers.answers.len(), 2, "the same question");
 
-    names.set_routed(Routed::Ipv4Only);
+    names.set_routed(RoutedFamilies::Ipv4Only);
     assert_eq!(records(&mut answers, &names, &address), Some(0));
     // The own cluster's endpoints are all gone.
     let cluster: ClusterName = "east".parse().expect("a cluster name");
@@ -56,7 +56,7 @@ fn what_changes_shows_at_once() {
 
 #[test]
 fn what_is_kept_is_bounded() {
-    let (names, mut answers) = (Names::default(), Answers::default());
+    let (names, mut answers) = (DnsZone::default(), AnswerCache::default());
     names.set_snapshot(Arc::new(snapshot()));
     // Strangers' inventions are answered and forgotten.
     for number in 0..100 {

@@ -1,7 +1,7 @@
 use super::*;
 use crate::testing::{packet as packet_of, query, query_edns, question, record};
 
-fn read_good(bytes: &[u8]) -> Query {
+fn read_good(bytes: &[u8]) -> DnsQuery {
     read(bytes).expect("a good query")
 }
 

@@ -1,5 +1,5 @@
 use hickory_server::proto::op::Message;
-use rialto_core::answer::{Answer, Data, Group, Record, Soa};
+use rialto_core::answer::{DnsAnswer, DnsRecord, RecordData, RecordGroup, Soa};
 
 use super::*;
 use crate::convert;
@@ -7,13 +7,13 @@ use crate::testing::{query, query_edns};
 
 const NAME: &str = "Db.books.svc.clusterset.local";
 
-fn record(name: &str, data: Data) -> Record {
-    Record { name: name.into(), ttl_s: 5, data }
+fn record(name: &str, data: RecordData) -> DnsRecord {
+    DnsRecord { name: name.into(), ttl_s: 5, data }
 }
 
-fn reply(bytes: &[u8], answer: &Answer, limit: usize, draw: u64) -> (Vec<u8>, Message) {
+fn reply(bytes: &[u8], answer: &DnsAnswer, limit: usize, draw: u64) -> (Vec<u8>, Message) {
     let query = convert::read(bytes).expect("a good query");
-    let encoded = Encoded::new(answer, query.name()).expect("ours");
+    let encoded = EncodedAnswer::new(answer, query.name()).expect("ours");
     let reply = encoded.reply(&query, limit, draw);
     let message = Message::from_vec(&reply).expect("a message");
     (reply, message)
@@ -36,21 +36,21 @@ fn records_keep_their_values() {
     };
     let of = |data| record("db.books.svc.clusterset.local.", data);
     let target: std::sync::Arc<str> = "db-1.east.db.books.svc.clusterset.local.".into();
-    let group = Group {
+    let group = RecordGroup {
         answers: vec![
-            of(Data::A([246, 0, 0, 1].into())),
-            of(Data::Aaaa(std::net::Ipv6Addr::LOCALHOST)),
-            of(Data::Srv { priority: 1, weight: 2, port: 3, target: target.clone() }),
-            of(Data::Txt("1.0.0".into())),
-            of(Data::Ptr(target.clone())),
+            of(RecordData::A([246, 0, 0, 1].into())),
+            of(RecordData::Aaaa(std::net::Ipv6Addr::LOCALHOST)),
+            of(RecordData::Srv { priority: 1, weight: 2, port: 3, target: target.clone() }),
+            of(RecordData::Txt("1.0.0".into())),
+            of(RecordData::Ptr(target.clone())),
         ],
-        extra: vec![
-            record(&target, Data::A([10, 0, 0, 1].into())),
-            record("clusterset.local.", Data::Soa(soa)),
-            record("example.com.", Data::Txt("x".repeat(300))),
+        additional: vec![
+            record(&target, RecordData::A([10, 0, 0, 1].into())),
+            record("clusterset.local.", RecordData::Soa(soa)),
+            record("example.com.", RecordData::Txt("x".repeat(300))),
         ],
     };
-    let (bytes, message) = reply(&query(NAME, 33), &Answer::Records(vec![group]), 1_232, 0);
+    let (bytes, message) = reply(&query(NAME, 33), &DnsAnswer::Records(vec![group]), 1_232, 0);
     let own = "Db.books.svc.clusterset.local.";
     assert_eq!(
         texts(&message.answers),
@@ -82,9 +82,13 @@ fn records_keep_their_values() {
 fn a_label_s_bytes_are_no_border() {
     // One label of four bytes, the last three of which could be one of two.
     let name = "x\u{2}oo";
-    let answer = Group { answers: vec![record("oo.", Data::Txt("y".into()))], extra: vec![] };
+    let answer = RecordGroup {
+        answers: vec![record("oo.", RecordData::Txt("y".into()))],
+        additional: vec![],
+    };
     let query = convert::read(&query(name, 16)).expect("a good query");
-    let encoded = Encoded::new(&Answer::Records(vec![answer]), query.name()).expect("ours");
+    let encoded =
+        EncodedAnswer::new(&DnsAnswer::Records(vec![answer]), query.name()).expect("ours");
     let message = Message::from_vec(&encoded.reply(&query, 512, 0)).expect("a message");
     assert_eq!(texts(&message.answers), ["oo. 5 IN TXT y"]);
 }
@@ -92,18 +96,18 @@ fn a_label_s_bytes_are_no_border() {
 /// As many records as fit, whole, in turn; addresses beside them only if all of them do.
 #[test]
 fn what_does_not_fit_is_left_out() {
-    let groups = |extra: bool| -> Vec<Group> {
+    let groups = |extra: bool| -> Vec<RecordGroup> {
         let group = |number: u8| {
             let target: std::sync::Arc<str> =
                 format!("db-{number}.east.db.books.svc.clusterset.local.").into();
-            let address = record(&target, Data::A([10, 0, 0, number].into()));
-            let data = Data::Srv { priority: 0, weight: 100, port: 1, target };
+            let address = record(&target, RecordData::A([10, 0, 0, number].into()));
+            let data = RecordData::Srv { priority: 0, weight: 100, port: 1, target };
             let answers = vec![record("db.books.svc.clusterset.local.", data)];
-            Group { answers, extra: if extra { vec![address] } else { Vec::new() } }
+            RecordGroup { answers, additional: if extra { vec![address] } else { Vec::new() } }
         };
         (1..=20).map(group).collect()
     };
-    let (with, without) = (Answer::Records(groups(true)), Answer::Records(groups(false)));
+    let (with, without) = (DnsAnswer::Records(groups(true)), DnsAnswer::Records(groups(false)));
     for (answer, limit, draw, counts, is_truncated, first) in [
         (&with, 65_535, 0, [20, 20], false, "db-1."),
         (&with, 65_535, 19, [20, 20], false, "db-20."),

@@ -10,18 +10,18 @@ use std::time::{Duration, Instant};
 
 use crate::limits;
 
-use super::{Bytes, Key};
+use super::{QueryKey, ResponseBytes};
 use crate::packet::{self, Layout, code};
 
 #[derive(Debug, Default)]
 pub(crate) struct Cache {
-    young: HashMap<Key, Entry>,
-    old: HashMap<Key, Entry>,
+    young: HashMap<QueryKey, CachedResponse>,
+    old: HashMap<QueryKey, CachedResponse>,
 }
 
 #[derive(Debug, Clone)]
-struct Entry {
-    answer: Bytes,
+struct CachedResponse {
+    answer: ResponseBytes,
     layout: Arc<Layout>,
     stored: Instant,
     expires: Instant,
@@ -29,7 +29,7 @@ struct Entry {
 
 impl Cache {
     /// The answer with times to live as they are at `now`.
-    pub(crate) fn get(&mut self, key: &Key, now: Instant) -> Option<Bytes> {
+    pub(crate) fn get(&mut self, key: &QueryKey, now: Instant) -> Option<ResponseBytes> {
         let entry = match self.young.get(key) {
             Some(entry) => entry.clone(),
             None => {
@@ -57,7 +57,7 @@ impl Cache {
     }
 
     /// Keeps an answer, if it may be kept.
-    pub(super) fn insert(&mut self, key: Key, answer: &Bytes, now: Instant) {
+    pub(super) fn insert(&mut self, key: QueryKey, answer: &ResponseBytes, now: Instant) {
         if answer.len() > limits::DNS_CACHE_ENTRY_BYTES_MAX {
             return;
         }
@@ -67,10 +67,10 @@ impl Cache {
             return;
         }
         let (answer, layout) = (Arc::clone(answer), Arc::new(layout));
-        self.put(key, Entry { answer, layout, stored: now, expires: now + lifetime });
+        self.put(key, CachedResponse { answer, layout, stored: now, expires: now + lifetime });
     }
 
-    fn put(&mut self, key: Key, entry: Entry) {
+    fn put(&mut self, key: QueryKey, entry: CachedResponse) {
         if self.young.len() >= limits::DNS_CACHE_ENTRIES_MAX / 2 {
             self.old = std::mem::take(&mut self.young);
         }
@@ -87,7 +87,7 @@ impl Cache {
 fn lifetime(answer: &[u8], layout: &Layout) -> Option<Duration> {
     let header = packet::header(answer)?;
     let is_positive = header.code == code::NO_ERROR && header.counts[1] > 0;
-    let is_negative = header.code == code::NO_SUCH_NAME || header.code == code::NO_ERROR;
+    let is_negative = header.code == code::NXDOMAIN || header.code == code::NO_ERROR;
     let seconds = |ttl: u32| Duration::from_secs(ttl.into());
     if header.is_truncated {
         None

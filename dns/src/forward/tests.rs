@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 use super::*;
 use crate::convert;
 use crate::testing::{packet as packet_of, query, record, server};
-use crate::tls::{Certificate, CertificateFiles};
+use crate::tls::{CertificateFiles, DotCertificate};
 
 const CLIENT: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
 
@@ -17,7 +17,7 @@ fn forwarder(upstreams: &[SocketAddr]) -> Forwarder {
     Forwarder::new(upstreams.iter().copied().map(Upstream::from).collect(), Arc::default())
 }
 
-fn asked(name: &str) -> Query {
+fn asked(name: &str) -> DnsQuery {
     convert::read(&query(name, 1)).expect("a good query")
 }
 
@@ -106,7 +106,7 @@ async fn forgeries_are_not_taken() {
         let flood = move |bytes: &[u8]| vec![forge(bytes); limits::DNS_FORGERIES_MAX];
         let (address, task) = upstream(flood).await;
         let failed = self::forwarder(&[address]).resolve(&asked("example.com"), CLIENT).await;
-        assert_eq!(failed, Err(Failure::Upstream), "{what}");
+        assert_eq!(failed, Err(ForwardError::Upstream), "{what}");
         task.abort();
     }
 }
@@ -167,7 +167,7 @@ async fn silence_ends_in_time() {
     let forwarder = forwarder(&[silent; limits::DNS_UPSTREAMS_MAX]);
     let start = tokio::time::Instant::now();
     let failed = forwarder.resolve(&asked("example.com"), CLIENT).await;
-    assert_eq!(failed, Err(Failure::Upstream));
+    assert_eq!(failed, Err(ForwardError::Upstream));
     assert!(start.elapsed() <= Duration::from_secs(5), "clients wait 5 s");
 }
 
@@ -188,7 +188,7 @@ async fn equal_queries_are_asked_once_and_loops_end() {
     assert!(answers.iter().all(Result::is_ok));
     task.abort();
     assert_eq!(count.load(Ordering::Relaxed), 1);
-    assert!(lock(&forwarder.under_way).is_empty());
+    assert!(lock(&forwarder.in_flight).is_empty());
 }
 
 #[tokio::test]
@@ -202,9 +202,9 @@ async fn a_leader_that_leaves_has_an_heir() {
     assert!(futures::poll!(&mut follower).is_pending());
     drop(leader);
     assert!(futures::poll!(&mut follower).is_pending());
-    assert_eq!(lock(&forwarder.under_way).len(), 1, "the follower leads");
+    assert_eq!(lock(&forwarder.in_flight).len(), 1, "the follower leads");
     drop(follower);
-    assert!(lock(&forwarder.under_way).is_empty());
+    assert!(lock(&forwarder.in_flight).is_empty());
     task.abort();
 }
 
@@ -219,7 +219,7 @@ async fn one_client_cannot_take_all_places() {
     for one in &mut waiting {
         assert!(futures::poll!(one).is_pending());
     }
-    assert_eq!(forwarder.resolve(&query, CLIENT).await, Err(Failure::CrowdedSource));
+    assert_eq!(forwarder.resolve(&query, CLIENT).await, Err(ForwardError::SourceOverloaded));
     let other = [10, 0, 0, 1].into();
     assert!(futures::poll!(Box::pin(forwarder.resolve(&query, other))).is_pending());
     task.abort();
@@ -228,7 +228,7 @@ async fn one_client_cannot_take_all_places() {
 #[tokio::test]
 async fn upstreams_that_are_found_later_are_asked() {
     let forwarder = forwarder(&[]);
-    assert_eq!(forwarder.resolve(&asked("a.b"), CLIENT).await, Err(Failure::NoUpstream));
+    assert_eq!(forwarder.resolve(&asked("a.b"), CLIENT).await, Err(ForwardError::NoUpstream));
     let (address, task) = upstream(|bytes| vec![answer_to(bytes, 0x8180)]).await;
     forwarder.set_upstreams(vec![address.into()]);
     assert!(forwarder.resolve(&asked("a.b"), CLIENT).await.is_ok());
@@ -249,7 +249,7 @@ async fn a_resolver_is_asked_over_tls_by_its_name_and_again_when_it_was_away() {
     let mut roots = rustls::RootCertStore::empty();
     roots.add(made.cert.der().clone()).expect("an anchor");
 
-    let tls = Certificate::Files(files).acceptor();
+    let tls = DotCertificate::Files(files).acceptor();
     let serve = async |address: &str| {
         let listener = TcpListener::bind(address).await.expect("a listener");
         let (address, stop) =
@@ -260,7 +260,7 @@ async fn a_resolver_is_asked_over_tls_by_its_name_and_again_when_it_was_away() {
     let (address, stop, serving) = serve("127.0.0.1:0").await;
     let upstreams = |name: &str| vec![format!("{address}#{name}").parse().expect("a resolver")];
     let mut forwarder = Forwarder::new(upstreams("dns.test"), Arc::default());
-    forwarder.secure = Secure::trusting(roots);
+    forwarder.tls = DotClient::trusting(roots);
 
     let records = async |name: &str| {
         let answer = forwarder.resolve(&asked(name), CLIENT).await?;
@@ -269,12 +269,12 @@ async fn a_resolver_is_asked_over_tls_by_its_name_and_again_when_it_was_away() {
     assert_eq!(records("details.books.svc.clusterset.local").await, Ok(1));
     stop.cancel();
     serving.await.expect("no panic").expect("a good end");
-    assert_eq!(records("four.books.svc.clusterset.local").await, Err(Failure::Upstream));
+    assert_eq!(records("four.books.svc.clusterset.local").await, Err(ForwardError::Upstream));
     let (_, stop, serving) = serve(&address.to_string()).await;
     assert_eq!(records("big.books.svc.clusterset.local").await, Ok(1));
 
     forwarder.set_upstreams(upstreams("another.test"));
-    assert_eq!(records("db.books.svc.clusterset.local").await, Err(Failure::Upstream));
+    assert_eq!(records("db.books.svc.clusterset.local").await, Err(ForwardError::Upstream));
     stop.cancel();
     serving.await.expect("no panic").expect("a good end");
 }

@@ -9,9 +9,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::{Instant, timeout_at};
 
-use super::secure::Secure;
+use super::tls::DotClient;
 use crate::config::Upstream;
-use crate::convert::{Query, upstream_query};
+use crate::convert::{DnsQuery, upstream_query};
 use crate::metrics::Metrics;
 use crate::packet;
 
@@ -36,29 +36,29 @@ impl Error {
 }
 
 /// The upstream's answer, whole and to this question.
-pub(crate) async fn ask(
+pub(crate) async fn exchange(
     upstream: &Upstream,
-    secure: &Secure,
-    query: &Query,
+    tls: &DotClient,
+    query: &DnsQuery,
     metrics: &Metrics,
 ) -> Result<Vec<u8>, Error> {
     let deadline = Instant::now() + limits::DNS_FORWARD_TIMEOUT;
     let answer = async {
         if let Some(name) = &upstream.name {
-            return secure.ask(upstream, name, query).await;
+            return tls.query(upstream, name, query).await;
         }
-        match by_udp(upstream.address, query, metrics).await? {
+        match exchange_udp(upstream.address, query, metrics).await? {
             Some(answer) => Ok(answer),
-            None => by_tcp(upstream.address, query).await,
+            None => exchange_tcp(upstream.address, query).await,
         }
     };
     timeout_at(deadline, answer).await.map_err(|_| Error::Timeout)?
 }
 
 /// `None` says that TCP is needed.
-async fn by_udp(
+async fn exchange_udp(
     upstream: SocketAddr,
-    query: &Query,
+    query: &DnsQuery,
     metrics: &Metrics,
 ) -> Result<Option<Vec<u8>>, Error> {
     let any: IpAddr = match upstream {
@@ -76,7 +76,7 @@ async fn by_udp(
     loop {
         let length = socket.recv(&mut buffer).await.map_err(Error::Connection)?;
         let bytes = &buffer[..length];
-        if !is_answer_to(bytes, id, query) {
+        if !is_response_to(bytes, id, query) {
             metrics.forgeries.inc();
             forgeries += 1;
             if forgeries >= limits::DNS_FORGERIES_MAX {
@@ -93,7 +93,7 @@ async fn by_udp(
     }
 }
 
-async fn by_tcp(upstream: SocketAddr, query: &Query) -> Result<Vec<u8>, Error> {
+async fn exchange_tcp(upstream: SocketAddr, query: &DnsQuery) -> Result<Vec<u8>, Error> {
     let mut stream = TcpStream::connect(upstream).await.map_err(Error::Connection)?;
     let id = rand::random();
     let message = upstream_query(id, query);
@@ -103,14 +103,14 @@ async fn by_tcp(upstream: SocketAddr, query: &Query) -> Result<Vec<u8>, Error> {
     let length = stream.read_u16().await.map_err(Error::Connection)?;
     let mut bytes = vec![0; length.into()];
     stream.read_exact(&mut bytes).await.map_err(Error::Connection)?;
-    let is_whole = packet::layout(&bytes).is_some();
-    if is_whole && is_answer_to(&bytes, id, query) { Ok(bytes) } else { Err(Error::Malformed) }
+    let is_complete = packet::layout(&bytes).is_some();
+    if is_complete && is_response_to(&bytes, id, query) { Ok(bytes) } else { Err(Error::Malformed) }
 }
 
 /// Whether a message answers this query, as far as can be told without its records.
-pub(super) fn is_answer_to(bytes: &[u8], id: u16, query: &Query) -> bool {
+pub(super) fn is_response_to(bytes: &[u8], id: u16, query: &DnsQuery) -> bool {
     let Some(header) = packet::header(bytes) else { return false };
-    if header.id != id || !header.is_answer || header.operation != 0 || header.counts[0] != 1 {
+    if header.id != id || !header.is_response || header.opcode != 0 || header.counts[0] != 1 {
         return false;
     }
     let Some(question) = packet::question(bytes) else { return false };

@@ -15,7 +15,7 @@ use nix::sys::socket::{
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
 
 #[derive(Debug)]
-pub(crate) struct Datagrams {
+pub(crate) struct DnsUdpSocket {
     socket: UdpSocket,
     /// Whether it has every address of the machine.
     is_wildcard: bool,
@@ -23,14 +23,14 @@ pub(crate) struct Datagrams {
 
 /// The way back to a client.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Way {
+pub(crate) struct ReturnPath {
     pub(crate) client: SocketAddr,
     /// The address that was asked, where the socket has several: an answer from another one is
     /// dropped (RFC 2181, 4.1).
-    asked: Option<IpAddr>,
+    local: Option<IpAddr>,
 }
 
-impl Datagrams {
+impl DnsUdpSocket {
     pub(crate) fn bind(address: SocketAddr, count: usize) -> io::Result<Vec<Self>> {
         // Without sharing first: another resolver that allows it would take a part of the queries
         // unnoticed.
@@ -47,7 +47,7 @@ impl Datagrams {
         } else if is_wildcard {
             setsockopt(&socket, sockopt::Ipv6RecvPacketInfo, &true)?;
         }
-        super::make_room(&socket)?;
+        super::grow_receive_buffer(&socket)?;
         socket.bind(&address.into())?;
         Ok(Self { socket: socket.into(), is_wildcard })
     }
@@ -57,7 +57,7 @@ impl Datagrams {
     }
 
     /// Warns if the kernel granted less room than was asked for.
-    pub(crate) fn tell_room(&self) -> io::Result<()> {
+    pub(crate) fn check_receive_buffer(&self) -> io::Result<()> {
         let wanted = limits::DNS_SOCKET_BYTES;
         // The kernel reports twice what was asked for, because it counts its own overhead.
         let granted = SockRef::from(&self.socket).recv_buffer_size()? / 2;
@@ -72,19 +72,19 @@ impl Datagrams {
         Ok(())
     }
 
-    pub(crate) fn send(&self, bytes: &[u8], way: &Way) {
-        let sent = match way.asked {
-            None => self.socket.send_to(bytes, way.client),
-            Some(asked) => self.send_from(asked, bytes, way.client),
+    pub(crate) fn send(&self, bytes: &[u8], path: &ReturnPath) {
+        let sent = match path.local {
+            None => self.socket.send_to(bytes, path.client),
+            Some(local) => self.send_from(local, bytes, path.client),
         };
         if let Err(error) = sent {
             tracing::debug!(%error, "an answer could not be sent");
         }
     }
 
-    fn send_from(&self, asked: IpAddr, bytes: &[u8], client: SocketAddr) -> io::Result<usize> {
+    fn send_from(&self, local: IpAddr, bytes: &[u8], client: SocketAddr) -> io::Result<usize> {
         let (v4, v6);
-        let from = match asked {
+        let from = match local {
             IpAddr::V4(ip) => {
                 let address = in_addr { s_addr: u32::from_ne_bytes(ip.octets()) };
                 let any = in_addr { s_addr: 0 };
@@ -112,15 +112,15 @@ impl Datagrams {
 /// Room for the queries of one system call. It belongs to one socket: the kernel notes in it how
 /// long addresses are.
 #[derive(Debug)]
-pub(crate) struct Batch {
+pub(crate) struct ReceiveBatch {
     headers: MultiHeaders<SockaddrStorage>,
     buffer: Vec<u8>,
 }
 
-impl Batch {
-    pub(crate) fn new(datagrams: &Datagrams) -> Self {
+impl ReceiveBatch {
+    pub(crate) fn new(udp: &DnsUdpSocket) -> Self {
         let count = limits::DNS_BATCH;
-        let space = datagrams.is_wildcard.then(|| match datagrams.address() {
+        let space = udp.is_wildcard.then(|| match udp.address() {
             Ok(SocketAddr::V4(_)) => cmsg_space!(in_pktinfo),
             Ok(SocketAddr::V6(_)) | Err(_) => cmsg_space!(in6_pktinfo),
         });
@@ -131,20 +131,20 @@ impl Batch {
     /// Waits for a query, and hands it on with all that have come.
     pub(crate) fn receive(
         &mut self,
-        datagrams: &Datagrams,
-        mut each: impl FnMut(&[u8], Way),
+        udp: &DnsUdpSocket,
+        mut each: impl FnMut(&[u8], ReturnPath),
     ) -> io::Result<()> {
         let parts = self.buffer.chunks_exact_mut(limits::DNS_QUERY_BYTES_MAX);
         let mut parts: Vec<[IoSliceMut<'_>; 1]> =
             parts.map(|part| [IoSliceMut::new(part)]).collect();
-        let (socket, flags) = (datagrams.socket.as_raw_fd(), MsgFlags::MSG_WAITFORONE);
+        let (socket, flags) = (udp.socket.as_raw_fd(), MsgFlags::MSG_WAITFORONE);
         for query in recvmmsg(socket, &mut self.headers, parts.iter_mut(), flags, None)? {
             let Some(client) = query.address.as_ref().and_then(address) else { continue };
-            let asked = match datagrams.is_wildcard {
-                true => query.cmsgs()?.find_map(asked),
+            let local = match udp.is_wildcard {
+                true => query.cmsgs()?.find_map(local_address),
                 false => None,
             };
-            each(query.iovs().next().unwrap_or_default(), Way { client, asked });
+            each(query.iovs().next().unwrap_or_default(), ReturnPath { client, local });
         }
         Ok(())
     }
@@ -155,7 +155,7 @@ fn address(raw: &SockaddrStorage) -> Option<SocketAddr> {
     v4.or_else(|| raw.as_sockaddr_in6().map(|raw| SocketAddrV6::from(*raw).into()))
 }
 
-fn asked(message: ControlMessageOwned) -> Option<IpAddr> {
+fn local_address(message: ControlMessageOwned) -> Option<IpAddr> {
     if let ControlMessageOwned::Ipv4PacketInfo(info) = message {
         return Some(IpAddr::from(info.ipi_spec_dst.s_addr.to_ne_bytes()));
     }

@@ -20,29 +20,38 @@ fd5269616c746f000000000000000000 40 00000000000000000000000000000000 00 \
 #[test]
 fn the_kernel_s_routes_say_which_addresses_are_the_machine_s() {
     let address: Ipv6Addr = "fd52:6961:6c74:6f00::7".parse().expect("an address");
-    let judge = |routes: &[&str]| judge(address, &own_ranges(&routes.concat()));
+    let judge = |routes: &[&str]| check_route(address, &local_ranges(&routes.concat()));
     assert_eq!(judge(&[LOOPBACK, OWN, VIRTUAL]), None);
     // Two machines without the route: one has an IPv6 network, and one would not miss it.
-    assert_eq!(judge(&[LOOPBACK, OWN]), Some(Unrouted { address, is_missed: true }));
-    assert_eq!(judge(&[LOOPBACK]), Some(Unrouted { address, is_missed: false }));
-    assert_eq!(judge(&["", "nonsense\n"]), Some(Unrouted { address, is_missed: false }));
+    assert_eq!(judge(&[LOOPBACK, OWN]), Some(Unrouted { address, host_has_ipv6: true }));
+    assert_eq!(judge(&[LOOPBACK]), Some(Unrouted { address, host_has_ipv6: false }));
+    assert_eq!(judge(&["", "nonsense\n"]), Some(Unrouted { address, host_has_ipv6: false }));
 }
 
 #[test]
 fn people_are_told_what_to_do() {
     let id: InstanceId = "one".parse().expect("an id");
     let address = "fd52:6961:6c74:6f00::7".parse().expect("an address");
-    let unrouted = |is_missed| Some(Unrouted { address, is_missed });
+    let unrouted = |is_missed| Some(Unrouted { address, host_has_ipv6: is_missed });
     let found = |resolvers, unrouted| {
-        let found =
-            findings(&id, &Seen { resolvers, unrouted, unreached: None, silent: Vec::new() });
+        let found = findings(
+            &id,
+            &HostStatus { resolvers, unrouted, unrouted_v4: None, unreachable: Vec::new() },
+        );
         found.into_iter().map(|f| (f.about, f.fix.unwrap_or_default())).collect::<Vec<_>>()
     };
     assert_eq!(found(Some(vec![SocketAddr::from(([192, 0, 2, 1], 53))]), unrouted(false)), []);
     assert_eq!(found(None, None), []);
     let unreached = Some(Ipv4Addr::new(246, 0, 0, 7));
-    let told =
-        findings(&id, &Seen { resolvers: None, unrouted: None, unreached, silent: Vec::new() });
+    let told = findings(
+        &id,
+        &HostStatus {
+            resolvers: None,
+            unrouted: None,
+            unrouted_v4: unreached,
+            unreachable: Vec::new(),
+        },
+    );
     let fix = told[0].fix.as_deref().expect("what to do");
     assert!(fix.contains("ip route replace local 246.0.0.0/16 dev lo"), "{fix}");
     let both = found(Some(Vec::new()), unrouted(true));
@@ -54,7 +63,12 @@ fn people_are_told_what_to_do() {
 fn resolvers_that_do_not_answer_are_named() {
     let silent = ["192.0.2.53:53", "192.0.2.54:53"];
     let silent = silent.map(|it| Upstream::from(it.parse::<SocketAddr>().expect("an address")));
-    let seen = Seen { resolvers: None, unrouted: None, unreached: None, silent: silent.into() };
+    let seen = HostStatus {
+        resolvers: None,
+        unrouted: None,
+        unrouted_v4: None,
+        unreachable: silent.into(),
+    };
     let found = findings(&"dns-1".parse().expect("an id"), &seen);
     let [Finding { level: FindingLevel::Failed, text, .. }] = &found[..] else {
         panic!("{found:?}")

@@ -38,7 +38,8 @@ fn a_file_that_names_only_the_proxy_does_not_lose_the_others() {
     let path = |name: &str| folder.path().join(name);
     let put = |name: &str, text: &str| std::fs::write(path(name), text).expect("a file");
     let own = addresses(["127.0.0.1:53"]);
-    let places = Places::of(vec![path("system"), path("platform")], folder.path(), own);
+    let places =
+        ResolverDiscovery::with_files(vec![path("system"), path("platform")], folder.path(), own);
     assert_eq!(places.find(), [], "there is nobody but this proxy");
 
     put("system", "nameserver 192.0.2.1\nnameserver fe80::1%7\n");
@@ -60,7 +61,8 @@ fn a_file_that_names_only_the_proxy_does_not_lose_the_others() {
 fn without_a_file_the_machine_itself_is_asked() {
     let folder = tempfile::tempdir().expect("a folder");
     let own = addresses(["192.0.2.9:53"]);
-    let places = Places::of(vec![folder.path().join("none")], folder.path(), own);
+    let places =
+        ResolverDiscovery::with_files(vec![folder.path().join("none")], folder.path(), own);
     assert_eq!(places.find(), addresses(["127.0.0.1:53"]));
 }
 

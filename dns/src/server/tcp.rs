@@ -23,10 +23,10 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
-use super::{Reaction, Server, TCP_BYTES_MAX, Transport};
-use crate::sources::Sources;
+use super::{DnsServer, DnsTransport, QueryAction, TCP_BYTES_MAX};
+use crate::sources::SourceLimiter;
 
-impl Server {
+impl DnsServer {
     /// Serves one TCP listener until `stop`, by TLS if there is something to accept it with.
     pub(crate) async fn serve_tcp(
         self: Arc<Self>,
@@ -34,8 +34,8 @@ impl Server {
         tls: Option<TlsAcceptor>,
         stop: CancellationToken,
     ) -> io::Result<()> {
-        let places = Arc::new(Semaphore::new(limits::DNS_TCP_CONNECTIONS_MAX));
-        let sources = Sources::new(limits::DNS_TCP_CONNECTIONS_PER_SOURCE_MAX);
+        let permits = Arc::new(Semaphore::new(limits::DNS_TCP_CONNECTIONS_MAX));
+        let sources = SourceLimiter::new(limits::DNS_TCP_CONNECTIONS_PER_SOURCE_MAX);
         let mut connections = JoinSet::new();
         loop {
             let accepted = tokio::select! {
@@ -52,15 +52,16 @@ impl Server {
                     continue;
                 }
             };
-            let place = places.clone().try_acquire_owned().ok();
-            let Some((place, source_place)) = place.zip(sources.take(client.ip().to_canonical()))
+            let permit = permits.clone().try_acquire_owned().ok();
+            let Some((permit, source_permit)) =
+                permit.zip(sources.try_acquire(client.ip().to_canonical()))
             else {
                 self.metrics.count_refused("tcp-crowded");
                 continue;
             };
             let (server, tls, stop) = (self.clone(), tls.clone(), stop.clone());
             connections.spawn(async move {
-                let _places = (place, source_place);
+                let _permits = (permit, source_permit);
                 let served = tokio::select! {
                     () = stop.cancelled() => return,
                     served = server.serve_client(stream, client, tls) => served,
@@ -83,42 +84,42 @@ impl Server {
         // Answers to pipelined queries must not wait for the acknowledgement of earlier ones.
         stream.set_nodelay(true)?;
         match tls {
-            None => self.converse(stream, client).await,
+            None => self.serve_stream(stream, client).await,
             Some(tls) => {
                 let accepted = timeout(limits::DNS_TCP_IDLE, tls.accept(stream)).await?;
-                self.converse(accepted?, client).await
+                self.serve_stream(accepted?, client).await
             }
         }
     }
 
-    async fn converse(
+    async fn serve_stream(
         self: Arc<Self>,
         stream: impl AsyncRead + AsyncWrite + Unpin + Send + Sync + 'static,
         client: SocketAddr,
     ) -> io::Result<()> {
         let source = client.ip().to_canonical();
         // One of ours beside those that wait.
-        let room = limits::DNS_TCP_WAITING_MAX + 1;
+        let capacity = limits::DNS_TCP_WAITING_MAX + 1;
         let stream = AsyncIoTokioAsStd(stream);
-        let (stream, answers) = Messages::from_stream_with_buffer_size(stream, client, room);
-        let mut answers = Answers { handle: answers, client };
+        let (stream, responses) = Messages::from_stream_with_buffer_size(stream, client, capacity);
+        let mut responses = DnsResponseSender { handle: responses, client };
         let mut queries = TimeoutStream::new(stream, limits::DNS_TCP_IDLE);
         let mut waiting = JoinSet::new();
         // A query comes when all answers that were ready have gone.
         while let Some(query) = queries.next().await {
             while waiting.try_join_next().is_some() {}
-            match self.react(query?.bytes(), source, Transport::Tcp) {
-                Reaction::Silence => return Ok(()),
-                Reaction::Reply(answer) => answers.send(answer)?,
-                Reaction::Forward(query) => {
+            match self.handle(query?.bytes(), source, DnsTransport::Tcp) {
+                QueryAction::Ignore => return Ok(()),
+                QueryAction::Reply(answer) => responses.send(answer)?,
+                QueryAction::Forward(query) => {
                     if waiting.len() >= limits::DNS_TCP_WAITING_MAX {
                         waiting.join_next().await;
                     }
-                    let (server, mut answers) = (self.clone(), answers.clone());
+                    let (server, mut responses) = (self.clone(), responses.clone());
                     waiting.spawn(async move {
                         let answer = server.forward(&query, source, TCP_BYTES_MAX).await;
                         // Nobody is left to hear it otherwise.
-                        let _ = answers.send(answer);
+                        let _ = responses.send(answer);
                     });
                 }
             }
@@ -134,12 +135,12 @@ impl Server {
 
 /// The way back to one client.
 #[derive(Clone)]
-struct Answers {
+struct DnsResponseSender {
     handle: BufDnsStreamHandle,
     client: SocketAddr,
 }
 
-impl Answers {
+impl DnsResponseSender {
     fn send(&mut self, answer: Vec<u8>) -> io::Result<()> {
         self.handle.send(SerialMessage::new(answer, self.client)).map_err(io::Error::other)
     }

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::*;
 use crate::limits;
-use crate::listen::{Listener, make_room};
+use crate::listen::{DnsListener, grow_receive_buffer};
 use crate::packet;
 use crate::testing::{
     name, opt, packet, query, query_edns, question, record, server, server_of, snapshot,
@@ -25,15 +25,15 @@ const AAAA: u16 = 28;
 const SRV: u16 = 33;
 
 /// A reaction in words: `silence`, `forward`, or the answer's code, flags and counts.
-fn words(reaction: &Reaction) -> String {
+fn words(reaction: &QueryAction) -> String {
     let bytes = match reaction {
-        Reaction::Silence => return "silence".into(),
-        Reaction::Forward(_) => return "forward".into(),
-        Reaction::Reply(bytes) => bytes,
+        QueryAction::Ignore => return "silence".into(),
+        QueryAction::Forward(_) => return "forward".into(),
+        QueryAction::Reply(bytes) => bytes,
     };
     let header = packet::header(bytes).expect("an answer has a header");
     assert_eq!(header.id, 0xabcd, "the answer to another query");
-    assert!(header.is_answer);
+    assert!(header.is_response);
     let codes = ["NOERROR", "FORMERR", "SERVFAIL", "NXDOMAIN", "NOTIMP", "REFUSED"];
     let mut code = codes[usize::from(header.code)].to_owned();
     let [_, answers, authorities, additionals] = header.counts;
@@ -54,7 +54,7 @@ fn words(reaction: &Reaction) -> String {
 }
 
 fn reaction(bytes: &[u8]) -> String {
-    words(&server(&[]).react(bytes, LOOPBACK, Transport::Udp))
+    words(&server(&[]).handle(bytes, LOOPBACK, DnsTransport::Udp))
 }
 
 fn ours(kind: u16) -> Vec<u8> {
@@ -267,18 +267,19 @@ fn strangers_are_refused() {
         ("100.64.0.1", "NOERROR aa 1 0 0"),
     ] {
         let source = source.parse().expect("an address");
-        let reaction = server.react(&query(OURS, A), source, Transport::Udp);
+        let reaction = server.handle(&query(OURS, A), source, DnsTransport::Udp);
         assert_eq!(words(&reaction), expected, "{source}");
     }
     let stranger = "192.0.2.1".parse().expect("an address");
     let answer = with(0x8180, [1, 0, 0, 0], &[]);
-    assert_eq!(words(&server.react(&answer, stranger, Transport::Udp)), "silence");
-    assert_eq!(words(&server.react(&[7; 5], stranger, Transport::Udp)), "silence");
-    let forwarded = server.react(&query("example.com", A), stranger, Transport::Tcp);
+    assert_eq!(words(&server.handle(&answer, stranger, DnsTransport::Udp)), "silence");
+    assert_eq!(words(&server.handle(&[7; 5], stranger, DnsTransport::Udp)), "silence");
+    let forwarded = server.handle(&query("example.com", A), stranger, DnsTransport::Tcp);
     assert_eq!(words(&forwarded), "REFUSED 0 0 0");
     assert_eq!(server.metrics.refused("client"), 6);
     // Without its question CoreDNS takes the answer for a broken one.
-    let Reaction::Reply(refused) = server.react(&query(OURS, A), stranger, Transport::Udp) else {
+    let QueryAction::Reply(refused) = server.handle(&query(OURS, A), stranger, DnsTransport::Udp)
+    else {
         panic!("no answer")
     };
     assert_eq!(refused[packet::HEADER..], ours(A)[..]);
@@ -290,18 +291,24 @@ fn sizes_are_right_each_time() {
     let db = "db.books.svc.clusterset.local";
     let big = "big.books.svc.clusterset.local";
     for (what, bytes, transport, expected, limit) in [
-        ("plain", query(db, A), Transport::Udp, "NOERROR aa tc 29 0 0", 512),
-        ("512", query_edns(db, A, 512), Transport::Udp, "NOERROR aa tc 28 0 1", 512),
-        ("100 is 512", query_edns(OURS, A, 100), Transport::Udp, "NOERROR aa 1 0 1", 512),
-        ("1,232", query_edns(db, A, 1_232), Transport::Udp, "NOERROR aa 60 0 1", 1_232),
-        ("4,096", query_edns(db, A, 4_096), Transport::Udp, "NOERROR aa 60 0 1", 1_232),
-        ("many ports", query_edns(big, SRV, 4_096), Transport::Udp, "NOERROR aa tc 0 0 1", 1_232),
-        ("TCP", query(db, A), Transport::Tcp, "NOERROR aa 60 0 0", 65_535),
-        ("TCP, ports", query(big, SRV), Transport::Tcp, "NOERROR aa 40 0 1", 65_535),
+        ("plain", query(db, A), DnsTransport::Udp, "NOERROR aa tc 29 0 0", 512),
+        ("512", query_edns(db, A, 512), DnsTransport::Udp, "NOERROR aa tc 28 0 1", 512),
+        ("100 is 512", query_edns(OURS, A, 100), DnsTransport::Udp, "NOERROR aa 1 0 1", 512),
+        ("1,232", query_edns(db, A, 1_232), DnsTransport::Udp, "NOERROR aa 60 0 1", 1_232),
+        ("4,096", query_edns(db, A, 4_096), DnsTransport::Udp, "NOERROR aa 60 0 1", 1_232),
+        (
+            "many ports",
+            query_edns(big, SRV, 4_096),
+            DnsTransport::Udp,
+            "NOERROR aa tc 0 0 1",
+            1_232,
+        ),
+        ("TCP", query(db, A), DnsTransport::Tcp, "NOERROR aa 60 0 0", 65_535),
+        ("TCP, ports", query(big, SRV), DnsTransport::Tcp, "NOERROR aa 40 0 1", 65_535),
     ] {
-        let reaction = server.react(&bytes, LOOPBACK, transport);
+        let reaction = server.handle(&bytes, LOOPBACK, transport);
         assert_eq!(words(&reaction), expected, "{what}");
-        let Reaction::Reply(bytes) = reaction else { panic!("{what}") };
+        let QueryAction::Reply(bytes) = reaction else { panic!("{what}") };
         assert!(bytes.len() <= limit, "{what}: {} bytes", bytes.len());
     }
 }
@@ -309,7 +316,8 @@ fn sizes_are_right_each_time() {
 #[test]
 fn the_client_s_case_comes_back() {
     let text = "dEtAiLs.bOoKs.SVC.clusterSET.local";
-    let Reaction::Reply(bytes) = server(&[]).react(&query(text, A), LOOPBACK, Transport::Udp)
+    let QueryAction::Reply(bytes) =
+        server(&[]).handle(&query(text, A), LOOPBACK, DnsTransport::Udp)
     else {
         panic!("no answer")
     };
@@ -320,9 +328,9 @@ fn the_client_s_case_comes_back() {
 #[test]
 fn without_a_snapshot_our_names_fail_and_others_go_on() {
     let server = server_of(Arc::default(), &[]);
-    let ours = server.react(&query(OURS, A), LOOPBACK, Transport::Udp);
+    let ours = server.handle(&query(OURS, A), LOOPBACK, DnsTransport::Udp);
     assert_eq!(words(&ours), "SERVFAIL 0 0 0");
-    let other = server.react(&query("example.com", A), LOOPBACK, Transport::Udp);
+    let other = server.handle(&query("example.com", A), LOOPBACK, DnsTransport::Udp);
     assert_eq!(words(&other), "forward");
 }
 
@@ -354,9 +362,9 @@ proptest! {
 
 /// No panic, no amplification of what is not understood, and an answer is the query's.
 fn check_any(bytes: &[u8]) {
-    static SERVER: LazyLock<Arc<Server>> = LazyLock::new(|| server(&[]));
-    let reaction = SERVER.react(bytes, LOOPBACK, Transport::Udp);
-    if let Reaction::Reply(answer) = reaction {
+    static SERVER: LazyLock<Arc<DnsServer>> = LazyLock::new(|| server(&[]));
+    let reaction = SERVER.handle(bytes, LOOPBACK, DnsTransport::Udp);
+    if let QueryAction::Reply(answer) = reaction {
         assert_eq!(answer[..2], bytes[..2]);
         assert!(answer[2] & 0x80 != 0);
         assert!(answer.len() <= usize::from(limits::DNS_UDP_BYTES_MAX));
@@ -375,10 +383,10 @@ struct Running {
 
 impl Running {
     async fn start(upstreams: &[SocketAddr]) -> Self {
-        let names = Arc::new(Names::default());
+        let names = Arc::new(DnsZone::default());
         names.set_snapshot(Arc::new(snapshot()));
         let any = "127.0.0.1:0".parse().expect("an address");
-        let Listener { address, udp, tcp } = Listener::bind(any).await.expect("both sockets");
+        let DnsListener { address, udp, tcp } = DnsListener::bind(any).await.expect("both sockets");
         let server = server_of(names, upstreams);
         let stop = CancellationToken::new();
         let mut tasks = JoinSet::new();
@@ -499,7 +507,7 @@ async fn dead_upstreams_do_not_hold_our_names() {
 async fn a_burst_of_queries_is_answered_to_the_last() {
     let running = Running::start(&[]).await;
     let client = std::net::UdpSocket::bind("127.0.0.1:0").expect("a socket");
-    make_room(&client).expect("a socket option");
+    grow_receive_buffer(&client).expect("a socket option");
     // Without privileges the kernel may grant less, and a thousand need their 800 KB.
     let room = socket2::SockRef::from(&client).recv_buffer_size().expect("a socket option");
     let burst = u16::try_from(room / 1024).unwrap_or(u16::MAX).min(1_000);

@@ -9,31 +9,31 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::{Reaction, Server, Transport};
-use crate::answers::Answers;
-use crate::listen::{Batch, Datagrams};
+use super::{DnsServer, DnsTransport, QueryAction};
+use crate::answers::AnswerCache;
+use crate::listen::{DnsUdpSocket, ReceiveBatch};
 
 /// Where queries wait for an upstream.
-struct Waiting {
+struct ForwardTasks {
     runtime: Handle,
     tasks: TaskTracker,
 }
 
-impl Server {
+impl DnsServer {
     /// Serves one socket until `stop`.
     pub(crate) async fn serve_udp(
         self: Arc<Self>,
-        socket: Arc<Datagrams>,
+        socket: Arc<DnsUdpSocket>,
         stop: CancellationToken,
     ) -> std::io::Result<()> {
         let tasks = TaskTracker::new();
-        let waiting = Waiting { runtime: Handle::current(), tasks: tasks.clone() };
+        let forwards = ForwardTasks { runtime: Handle::current(), tasks: tasks.clone() };
         let (ending, mut ended) = oneshot::channel::<()>();
         let (reading, stopping) = (socket.clone(), stop.clone());
         std::thread::Builder::new().name("dns-udp".into()).spawn(move || {
             // Dropped at the thread's end, also by a panic.
             let _ending = ending;
-            self.answer_all(&reading, &waiting, &stopping);
+            self.receive_loop(&reading, &forwards, &stopping);
         })?;
         tokio::select! {
             // First: the thread ends by the same word.
@@ -52,27 +52,27 @@ impl Server {
         Ok(())
     }
 
-    fn answer_all(
+    fn receive_loop(
         self: &Arc<Self>,
-        socket: &Arc<Datagrams>,
-        waiting: &Waiting,
+        socket: &Arc<DnsUdpSocket>,
+        forwards: &ForwardTasks,
         stop: &CancellationToken,
     ) {
-        let (mut batch, mut answers) = (Batch::new(socket), Answers::default());
+        let (mut batch, mut answers) = (ReceiveBatch::new(socket), AnswerCache::default());
         while !stop.is_cancelled() {
-            let received = batch.receive(socket, |bytes, way| {
-                let source = way.client.ip();
-                match self.react_with(&mut answers, bytes, source, Transport::Udp) {
-                    Reaction::Silence => {}
-                    Reaction::Reply(bytes) => socket.send(&bytes, &way),
-                    Reaction::Forward(query) => {
+            let received = batch.receive(socket, |bytes, path| {
+                let source = path.client.ip();
+                match self.handle_with(&mut answers, bytes, source, DnsTransport::Udp) {
+                    QueryAction::Ignore => {}
+                    QueryAction::Reply(bytes) => socket.send(&bytes, &path),
+                    QueryAction::Forward(query) => {
                         let (server, socket) = (self.clone(), socket.clone());
                         let task = async move {
                             let limit = query.udp_limit();
                             let bytes = server.forward(&query, source, limit).await;
-                            socket.send(&bytes, &way);
+                            socket.send(&bytes, &path);
                         };
-                        waiting.tasks.spawn_on(task, &waiting.runtime);
+                        forwards.tasks.spawn_on(task, &forwards.runtime);
                     }
                 }
             });

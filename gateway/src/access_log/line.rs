@@ -6,20 +6,20 @@ use std::io::Write;
 use rialto_types::id::{ClusterName, InstanceId, ServiceName, SpiffeId, Timestamp};
 use rialto_types::service::Transport;
 
-use super::{HttpRecord, Record, Side};
+use super::{AccessRecord, HttpRecord, Side};
 
 /// The present second as text: most records of a busy gateway share it with the one before.
 #[derive(Debug, Default)]
-pub(super) struct Clock {
+pub(super) struct TimestampCache {
     second: u64,
     text: String,
 }
 
-impl Clock {
+impl TimestampCache {
     const MS: u64 = 1_000;
 
     /// Up to the full second, with its point.
-    fn second_of(&mut self, time: Timestamp) -> &str {
+    fn format_second(&mut self, time: Timestamp) -> &str {
         let second = time.unix_ms / Self::MS;
         if self.text.is_empty() || self.second != second {
             self.second = second;
@@ -30,11 +30,11 @@ impl Clock {
     }
 }
 
-pub(super) fn write(record: &Record<'_>, clock: &mut Clock, out: &mut Vec<u8>) {
-    let mut line = Object::begin(out);
+pub(super) fn write(record: &AccessRecord<'_>, timestamps: &mut TimestampCache, out: &mut Vec<u8>) {
+    let mut line = ObjectWriter::begin(out);
     line.key("time").push(b'"');
-    line.out.extend_from_slice(clock.second_of(record.time).as_bytes());
-    let ms = record.time.unix_ms % Clock::MS;
+    line.out.extend_from_slice(timestamps.format_second(record.time).as_bytes());
+    let ms = record.time.unix_ms % TimestampCache::MS;
     for place in [100, 10, 1] {
         line.out.push(digit(ms / place % 10));
     }
@@ -75,7 +75,7 @@ pub(super) fn write(record: &Record<'_>, clock: &mut Clock, out: &mut Vec<u8>) {
 }
 
 fn write_http(http: &HttpRecord<'_>, out: &mut Vec<u8>) {
-    let mut object = Object::begin(out);
+    let mut object = ObjectWriter::begin(out);
     object.text("method", Some(http.method));
     object.text("path", Some(http.path));
     match http.status {
@@ -90,15 +90,15 @@ fn write_http(http: &HttpRecord<'_>, out: &mut Vec<u8>) {
 }
 
 /// An object that is being written.
-struct Object<'a> {
+struct ObjectWriter<'a> {
     out: &'a mut Vec<u8>,
     /// What goes before the next key.
-    mark: u8,
+    separator: u8,
 }
 
-impl<'a> Object<'a> {
+impl<'a> ObjectWriter<'a> {
     fn begin(out: &'a mut Vec<u8>) -> Self {
-        Self { out, mark: b'{' }
+        Self { out, separator: b'{' }
     }
 
     fn end(self) {
@@ -106,7 +106,7 @@ impl<'a> Object<'a> {
     }
 
     fn key(&mut self, key: &str) -> &mut Vec<u8> {
-        self.out.push(std::mem::replace(&mut self.mark, b','));
+        self.out.push(std::mem::replace(&mut self.separator, b','));
         self.out.push(b'"');
         self.out.extend_from_slice(key.as_bytes());
         self.out.extend_from_slice(b"\":");

@@ -40,7 +40,7 @@ proptest! {
         let [duration_us, bytes_from_client, bytes_to_client] = numbers;
         record.time = Timestamp::from_unix_ms(ms);
         let http = HttpRecord { method: "PUT", path: &path, status: None, traceparent: Some(&path), grpc_status: Some(14) };
-        let record = Record {
+        let record = AccessRecord {
             flow,
             duration_us,
             bytes_from_client,
@@ -49,7 +49,7 @@ proptest! {
             ..record
         };
         let mut out = Vec::new();
-        line::write(&record, &mut line::Clock::default(), &mut out);
+        line::write(&record, &mut line::TimestampCache::default(), &mut out);
         let line: serde_json::Value = serde_json::from_slice(&out).expect("JSON");
         prop_assert_eq!(&line["time"], &record.time.to_string());
         prop_assert_eq!(&line["flow"], &format!("{flow:032x}"));
@@ -80,7 +80,7 @@ fn what_a_slow_output_cannot_take_is_dropped_and_counted() {
 
 #[test]
 fn a_log_that_is_off_keeps_nothing() {
-    let log = AccessLog::off();
+    let log = AccessLog::disabled();
     let (caller, cluster, service) = names();
     log.write(&record(&caller, &cluster, &service));
     assert_eq!(log.buffer.borrow().len(), 0);
@@ -132,8 +132,8 @@ fn record<'a>(
     caller: &'a SpiffeId,
     cluster: &'a ClusterName,
     service: &'a ServiceName,
-) -> Record<'a> {
-    Record {
+) -> AccessRecord<'a> {
+    AccessRecord {
         time: Timestamp::from_unix_ms(1_700_000_000_007),
         side: Side::Near,
         flow: 42,

@@ -4,58 +4,69 @@ use std::net::SocketAddr;
 use std::pin::pin;
 use std::time::Instant;
 
-use rialto_core::admission::Tokens;
+use rialto_core::admission::RateLimitCharge;
 use rialto_core::refusal::{RefusalCode, Rejection};
-use rialto_core::retry::{Attempt, Decision, Kind, Retries, Tried};
+use rialto_core::retry::{FailedAttempt, Retries, RetryDecision, RetryKind, TriedTarget};
 use rialto_types::service::Transport;
 
-use super::permit::{Admitted, Applicant};
-use super::{Failed, Protocol, RequestView, Stopped, ToEndpoint, as_call};
-use crate::observe::Flow;
-use crate::shared::{Shared, Tables};
-use crate::tunnel::header::Open;
+use super::permit::{AdmissionRequest, CheckedPermit};
+use super::{AttemptError, CallAbort, CallProtocol, EndpointAttempt, RequestView, as_call};
+use crate::observe::FlowInfo;
+use crate::shared::{Tables, WorkerState};
+use crate::tunnel::header::OpenHeader;
 
 /// A call from a peer gateway.
 pub(crate) struct Inbound<'a> {
-    pub(crate) shared: &'a Shared,
-    pub(crate) flow: &'a mut Flow,
-    pub(crate) open: &'a Open,
+    pub(crate) shared: &'a WorkerState,
+    pub(crate) flow: &'a mut FlowInfo,
+    pub(crate) open: &'a OpenHeader,
     pub(crate) request: Option<RequestView<'a>>,
 }
 
 impl Inbound<'_> {
-    pub(crate) async fn run<P: Protocol>(self, protocol: &mut P) -> Result<P::Done, Stopped> {
+    pub(crate) async fn run<P: CallProtocol>(self, protocol: &mut P) -> Result<P::Done, CallAbort> {
         let Self { shared, flow, open, request } = self;
         let transport = open.mode.transport();
         let port = open.target().1;
         // The source gateway keeps the deadline of a request that waits.
         let call = &as_call(flow, request);
-        let admitted = Applicant { shared, call, transport }.admit(protocol, Tokens::Due, None);
-        let Admitted { permit, checked, .. } = admitted.await?;
+        let admission = AdmissionRequest { shared, call, transport }.admit(
+            protocol,
+            RateLimitCharge::Due,
+            None,
+        );
+        let CheckedPermit { permit, checked, .. } = admission.await?;
         // The low bits of a UDP flow's id stand for its client, which so returns to its endpoint.
         let draw = match transport {
             Transport::Tcp => rand::random(),
             Transport::Udp => u64::try_from(open.flow & u128::from(u64::MAX)).expect("64 bits"),
         };
-        let mut retries = Retries::new(Kind::Inbound, draw);
+        let mut retries = Retries::new(RetryKind::Inbound, draw);
         loop {
             let tables = shared.tables();
             let address = choose(shared, &tables, open, &retries, draw)?;
-            flow.tries_endpoint(&tables, port, address);
+            flow.start_endpoint_attempt(&tables, port, address);
             let call = &as_call(flow, request);
-            let attempt =
-                ToEndpoint { address, port, flow, permit: &permit, tables: &tables, plan: None };
-            let applicant = Applicant { shared, call, transport };
+            let attempt = EndpointAttempt {
+                address,
+                port,
+                flow,
+                permit: &permit,
+                tables: &tables,
+                retry: None,
+            };
+            let admission = AdmissionRequest { shared, call, transport };
             let served = pin!(protocol.to_endpoint(&attempt));
-            let served = applicant.while_permitted(checked, port, served).await?;
-            let Failed { failure, reason, rejection, can_replay } = match served {
+            let served = admission.while_permitted(checked, port, served).await?;
+            let AttemptError { failure, reason, rejection, can_replay } = match served {
                 Ok(done) => return Ok(done),
                 Err(failed) => failed,
             };
-            let target = Tried::Endpoint(address);
-            let attempt = Attempt { target, cluster: &tables.local.cluster, failure, can_replay };
-            if let Decision::GiveUp(_) = retries.handle_failure(attempt, Instant::now()) {
-                return Err(Stopped::Rejected(rejection.unwrap_or_else(|| none_connected(open))));
+            let target = TriedTarget::Endpoint(address);
+            let attempt =
+                FailedAttempt { target, cluster: &tables.local.cluster, failure, can_replay };
+            if let RetryDecision::GiveUp(_) = retries.handle_failure(attempt, Instant::now()) {
+                return Err(CallAbort::Rejected(rejection.unwrap_or_else(|| connect_failed(open))));
             }
             shared.count_retry(reason);
         }
@@ -65,19 +76,19 @@ impl Inbound<'_> {
 /// A retry that the source gateway sends avoids the endpoints at which the request has failed,
 /// as long as there is another.
 fn choose(
-    shared: &Shared,
+    shared: &WorkerState,
     tables: &Tables,
-    open: &Open,
+    open: &OpenHeader,
     retries: &Retries<'_>,
     draw: u64,
-) -> Result<SocketAddr, Stopped> {
+) -> Result<SocketAddr, CallAbort> {
     let excluded = retries.excluded();
     let (backend, port) = open.target();
     let endpoints = || tables.local.services.get(backend).map_or(&[][..], |held| &**held);
     let failed = tables.runtime.failures().of(open.flow, endpoints, port);
     if !failed.is_empty() {
-        let failed = failed.into_iter().map(Tried::Endpoint);
-        let avoided: Vec<Tried> = excluded.iter().cloned().chain(failed).collect();
+        let failed = failed.into_iter().map(TriedTarget::Endpoint);
+        let avoided: Vec<TriedTarget> = excluded.iter().cloned().chain(failed).collect();
         if let Ok(address) = shared.choose_endpoint(tables, open, &avoided, draw) {
             return Ok(address);
         }
@@ -85,15 +96,15 @@ fn choose(
     shared.choose_endpoint(tables, open, excluded, draw).map_err(|refusal| {
         let code = RefusalCode::of(refusal.code);
         let is_first = excluded.is_empty();
-        Stopped::Rejected(if is_first {
+        CallAbort::Rejected(if is_first {
             Rejection::of_code(code, refusal.text)
         } else {
-            none_connected(open)
+            connect_failed(open)
         })
     })
 }
 
-fn none_connected(open: &Open) -> Rejection {
+fn connect_failed(open: &OpenHeader) -> Rejection {
     let (backend, port) = open.target();
     let text = format!("no endpoint of `{backend}` port {port} took the connection");
     Rejection::of_code(RefusalCode::ConnectFailed, text)

@@ -6,117 +6,138 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
-use rialto_core::admission::{self, Tokens};
-use rialto_core::fault::{self, Drawn, End};
+use rialto_core::admission::{self, RateLimitCharge};
+use rialto_core::fault::{self, FaultAction, InjectedFault};
 use rialto_core::refusal::{RefusalCode, Rejection};
-use rialto_core::retry::{Attempt, Decision, Failure, Obstacle, Retries, Tried};
+use rialto_core::retry::{
+    AttemptFailure, FailedAttempt, GiveUpReason, Retries, RetryDecision, TriedTarget,
+};
 use rialto_types::error::{Chain, Code};
 use rialto_types::service::Transport;
 use rialto_wire::identity;
 use tokio::time::{Instant, sleep};
 
-use super::permit::{Admitted, Applicant, hold};
-use super::{Failed, Hold, Protocol, RequestView, Stopped, ToEndpoint, as_call};
+use super::permit::{AdmissionRequest, CheckedPermit, hold};
+use super::{
+    AttemptError, CallAbort, CallProtocol, EndpointAttempt, HoldReason, RequestView, as_call,
+};
 use crate::limits;
-use crate::observe::Flow;
-use crate::shared::{Ask, Chosen, Shared, Tables, Target};
-use crate::tunnel::header::{self, Answer, Open};
-use crate::tunnel::pool::{Opened, PeerId};
-use crate::tunnel::{Connection, RecvStream};
+use crate::observe::FlowInfo;
+use crate::shared::{CallTarget, SelectedTarget, Tables, TargetQuery, WorkerState};
+use crate::tunnel::header::{self, OpenHeader, OpenResponse};
+use crate::tunnel::pool::{OpenedStream, PeerId};
+use crate::tunnel::{RecvStream, TunnelConnection};
 
 /// What a protocol supplies to the outbound loop besides [`Protocol`].
-pub(crate) trait Forward: Protocol {
+pub(crate) trait PeerProtocol: CallProtocol {
     /// Sends the call to a peer gateway and carries it to its end.
-    async fn to_peer(&mut self, attempt: &ToPeer<'_>) -> Result<Self::Done, Failed>;
+    async fn to_peer(&mut self, attempt: &PeerAttempt<'_>) -> Result<Self::Done, AttemptError>;
 }
 
 /// A call of a local workload.
 pub(crate) struct Outbound<'a> {
-    pub(crate) shared: &'a Shared,
-    pub(crate) flow: &'a mut Flow,
-    pub(crate) ask: Ask<'a>,
+    pub(crate) shared: &'a WorkerState,
+    pub(crate) flow: &'a mut FlowInfo,
+    pub(crate) query: TargetQuery<'a>,
     pub(crate) request: Option<RequestView<'a>>,
     /// The tables whose route has already changed the request: its backend must come from the
     /// same. Other calls go by the current ones at each attempt, and so does admission.
     pub(crate) routed_by: Option<&'a Rc<Tables>>,
     /// The call's own limit, beside its route's timeout.
-    pub(crate) time_max: Option<Duration>,
+    pub(crate) timeout: Option<Duration>,
     pub(crate) retries: Retries<'a>,
 }
 
 /// What an attempt has to know of those that may follow it.
 #[derive(Clone, Copy)]
-pub(crate) struct Plan<'a> {
+pub(crate) struct RetryContext<'a> {
     pub(crate) retries: &'a Retries<'a>,
     /// When the call must have ended, if it is a request.
     pub(crate) deadline: Option<Instant>,
 }
 
 /// An attempt at a peer gateway.
-pub(crate) struct ToPeer<'a> {
-    pub(crate) shared: &'a Shared,
+pub(crate) struct PeerAttempt<'a> {
+    pub(crate) shared: &'a WorkerState,
     pub(crate) peer: &'a PeerId,
-    pub(crate) chosen: &'a Chosen,
-    pub(crate) flow: &'a Flow,
+    pub(crate) chosen: &'a SelectedTarget,
+    pub(crate) flow: &'a FlowInfo,
     pub(crate) tables: &'a Tables,
-    pub(crate) plan: Plan<'a>,
-    ask: &'a Ask<'a>,
+    pub(crate) retry: RetryContext<'a>,
+    query: &'a TargetQuery<'a>,
 }
 
 /// What lasts from one attempt to the next.
-struct Progress {
+struct OutboundState {
     deadline: Option<Instant>,
     /// Kept while attempts stay in the own cluster.
-    admitted: Option<Admitted>,
-    tokens: Tokens,
+    admitted: Option<CheckedPermit>,
+    tokens: RateLimitCharge,
     /// What the caller gets if no other target is left.
-    last: Option<Rejection>,
+    last_error: Option<Rejection>,
 }
 
 impl Outbound<'_> {
-    pub(crate) async fn run<P: Forward>(mut self, protocol: &mut P) -> Result<P::Done, Stopped> {
-        let mut progress =
-            Progress { deadline: None, admitted: None, tokens: Tokens::Due, last: None };
+    pub(crate) async fn run<P: PeerProtocol>(
+        mut self,
+        protocol: &mut P,
+    ) -> Result<P::Done, CallAbort> {
+        let mut state = OutboundState {
+            deadline: None,
+            admitted: None,
+            tokens: RateLimitCharge::Due,
+            last_error: None,
+        };
         let mut is_first = true;
         loop {
             let tables = self.tables(is_first);
-            let chosen = self.choose(&tables, &mut progress).await?;
+            let chosen = self.choose(&tables, &mut state).await?;
             if std::mem::take(&mut is_first) {
-                self.begin(protocol, &tables, &chosen, &mut progress).await?;
+                self.begin(protocol, &tables, &chosen, &mut state).await?;
             }
             let result = match &chosen.target {
-                Target::Local(address) => {
-                    let is_stale = self.admit(protocol, &mut progress).await;
+                CallTarget::Local(address) => {
+                    let is_stale = self.admit(protocol, &mut state).await;
                     match is_stale {
                         Ok(true) => continue,
                         Ok(false) => {
-                            self.try_endpoint(protocol, &tables, (*address, chosen.port), &progress)
+                            self.try_endpoint(protocol, &tables, (*address, chosen.port), &state)
                                 .await?
                         }
                         // Another cluster may have room.
-                        Err(Stopped::Rejected(rejection))
+                        Err(CallAbort::Rejected(rejection))
                             if rejection.refusal == RefusalCode::AtCapacity =>
                         {
-                            Err(Failed::with(Failure::Refused(rejection.refusal), rejection))
+                            Err(AttemptError::with_rejection(
+                                AttemptFailure::Refused(rejection.refusal),
+                                rejection,
+                            ))
                         }
                         Err(stopped) => return Err(stopped),
                     }
                 }
-                Target::Remote(peer) => {
-                    progress.admitted = None;
-                    self.flow.tries_peer(peer);
+                CallTarget::Remote(peer) => {
+                    state.admitted = None;
+                    self.flow.start_peer_attempt(peer);
                     self.await_response();
                     self.explain_in_trace(&tables);
-                    let Self { shared, flow, ask, retries, .. } = &self;
-                    let plan = Plan { retries, deadline: progress.deadline };
-                    let attempt =
-                        ToPeer { shared, peer, chosen: &chosen, flow, tables: &tables, plan, ask };
+                    let Self { shared, flow, query, retries, .. } = &self;
+                    let retry = RetryContext { retries, deadline: state.deadline };
+                    let attempt = PeerAttempt {
+                        shared,
+                        peer,
+                        chosen: &chosen,
+                        flow,
+                        tables: &tables,
+                        retry,
+                        query,
+                    };
                     protocol.to_peer(&attempt).await
                 }
             };
             match result {
                 Ok(done) => return Ok(done),
-                Err(failed) => self.back_off(failed, &tables, &chosen, &mut progress).await?,
+                Err(failed) => self.back_off(failed, &tables, &chosen, &mut state).await?,
             }
         }
     }
@@ -135,33 +156,35 @@ impl Outbound<'_> {
     async fn choose(
         &mut self,
         tables: &Tables,
-        progress: &mut Progress,
-    ) -> Result<Chosen, Stopped> {
-        match self.shared.choose_patiently(tables, &self.ask, &mut self.retries).await {
+        state: &mut OutboundState,
+    ) -> Result<SelectedTarget, CallAbort> {
+        match self.shared.choose_or_wait(tables, &self.query, &mut self.retries).await {
             Ok(chosen) => {
                 if self.flow.backend.as_ref() != Some(&chosen.backend) {
                     // A permit holds for one backend.
-                    progress.admitted = None;
-                    progress.tokens = Tokens::Due;
+                    state.admitted = None;
+                    state.tokens = RateLimitCharge::Due;
                     self.flow.backend = Some(chosen.backend.clone());
                 }
                 self.flow.route.clone_from(&chosen.route);
                 Ok(chosen)
             }
             Err(refusal) => {
-                self.flow.backend = Shared::wanted(tables, &self.ask);
+                self.flow.backend = WorkerState::intended_backend(tables, &self.query);
                 let has_tried = self.retries.tried().next().is_some();
                 let reason = if has_tried { "all_tried" } else { "no_choice" };
                 // How the last attempt failed says more than that nobody is left.
-                let last = progress.last.take();
+                let last = state.last_error.take();
                 let rejection = last.unwrap_or_else(|| Rejection::of(refusal, reason));
-                Err(Stopped::Rejected(self.denied_anyway(tables, &rejection).unwrap_or(rejection)))
+                Err(CallAbort::Rejected(
+                    self.access_denial(tables, &rejection).unwrap_or(rejection),
+                ))
             }
         }
     }
 
     /// A caller without access is told so, whether or not the service has a healthy endpoint.
-    fn denied_anyway(&self, tables: &Tables, rejection: &Rejection) -> Option<Rejection> {
+    fn access_denial(&self, tables: &Tables, rejection: &Rejection) -> Option<Rejection> {
         let call = as_call(self.flow, self.request);
         let is_unavailable = rejection.code == Code::NoHealthyEndpoint;
         let denial = is_unavailable.then(|| admission::check_access(&tables.snapshot, &call).err());
@@ -171,88 +194,93 @@ impl Outbound<'_> {
     /// Sets the deadline and injects a fault, once for all attempts.
     async fn begin(
         &mut self,
-        protocol: &mut impl Protocol,
+        protocol: &mut impl CallProtocol,
         tables: &Tables,
-        chosen: &Chosen,
-        progress: &mut Progress,
-    ) -> Result<(), Stopped> {
-        let time_max = chosen.timeout.into_iter().chain(self.time_max).min();
-        let mut deadline = time_max.map(|time_max| self.flow.started() + time_max);
-        progress.deadline = deadline.filter(|_| self.request.is_some());
-        if let Some(Drawn { delay, end }) = self.draw_fault(tables, chosen) {
+        chosen: &SelectedTarget,
+        state: &mut OutboundState,
+    ) -> Result<(), CallAbort> {
+        let timeout = chosen.timeout.into_iter().chain(self.timeout).min();
+        let mut deadline = timeout.map(|timeout| self.flow.started() + timeout);
+        state.deadline = deadline.filter(|_| self.request.is_some());
+        if let Some(InjectedFault { delay, action: end }) = self.sample_fault(tables, chosen) {
             if !delay.is_zero() {
-                let why = if end == Some(End::Lost) { Hold::Loss } else { Hold::Delay };
-                match Box::pin(hold(protocol, why, progress.deadline, sleep(delay))).await {
+                let reason = if end == Some(FaultAction::Lost) {
+                    HoldReason::Loss
+                } else {
+                    HoldReason::Delay
+                };
+                match Box::pin(hold(protocol, reason, state.deadline, sleep(delay))).await {
                     // That is the fault's doing, and counts as a failure.
-                    Err(Stopped::CallerLeft) => return Err(Stopped::FaultReset),
-                    held => held?,
+                    Err(CallAbort::CallerClosed) => return Err(CallAbort::FaultReset),
+                    result => result?,
                 }
             }
             match end {
                 None => {}
-                Some(End::Reset | End::Lost) => return Err(Stopped::FaultReset),
-                Some(End::Answer { status, text }) => {
-                    return Err(Stopped::FaultResponse { status, text });
+                Some(FaultAction::Reset | FaultAction::Lost) => return Err(CallAbort::FaultReset),
+                Some(FaultAction::Abort { status, text }) => {
+                    return Err(CallAbort::FaultResponse { status, text });
                 }
             }
             // A connection's time to open begins after the delay.
-            deadline = progress.deadline.or(deadline.map(|deadline| deadline + delay));
+            deadline = state.deadline.or(deadline.map(|deadline| deadline + delay));
         }
         self.retries.handle_deadline(deadline.map(Instant::into_std));
         Ok(())
     }
 
     /// Datagrams meet their faults one by one instead.
-    fn draw_fault(&self, tables: &Tables, chosen: &Chosen) -> Option<Drawn> {
+    fn sample_fault(&self, tables: &Tables, chosen: &SelectedTarget) -> Option<InjectedFault> {
         let snapshot = &tables.snapshot;
-        if snapshot.traffic.is_empty() || self.ask.flow.transport() == Transport::Udp {
+        if snapshot.traffic.is_empty() || self.query.flow.transport() == Transport::Udp {
             return None;
         }
         let caller = self.flow.caller();
         let now = identity::now();
-        fault::drawn(snapshot, self.ask.service, &chosen.backend, caller, now, rand::random())
+        fault::sample(snapshot, self.query.service, &chosen.backend, caller, now, rand::random())
     }
 
     /// Gets a permit unless the call has one. Returns whether that took so long that the choice
     /// has to be made again.
     async fn admit(
         &self,
-        protocol: &mut impl Protocol,
-        progress: &mut Progress,
-    ) -> Result<bool, Stopped> {
-        if progress.admitted.is_some() {
+        protocol: &mut impl CallProtocol,
+        state: &mut OutboundState,
+    ) -> Result<bool, CallAbort> {
+        if state.admitted.is_some() {
             return Ok(false);
         }
         let call = &as_call(self.flow, self.request);
-        let applicant =
-            Applicant { shared: self.shared, call, transport: self.ask.flow.transport() };
-        let admitted = applicant.admit(protocol, progress.tokens, progress.deadline).await?;
-        progress.tokens = Tokens::Paid;
-        Ok(progress.admitted.insert(admitted).has_waited)
+        let request =
+            AdmissionRequest { shared: self.shared, call, transport: self.query.flow.transport() };
+        let admitted = request.admit(protocol, state.tokens, state.deadline).await?;
+        state.tokens = RateLimitCharge::Paid;
+        Ok(state.admitted.insert(admitted).has_waited)
     }
 
-    async fn try_endpoint<P: Protocol>(
+    async fn try_endpoint<P: CallProtocol>(
         &mut self,
         protocol: &mut P,
         tables: &Tables,
         (address, port): (SocketAddr, u16),
-        progress: &Progress,
-    ) -> Result<Result<P::Done, Failed>, Stopped> {
-        let Admitted { permit, checked, .. } = progress.admitted.as_ref().expect("admitted before");
-        self.flow.tries_endpoint(tables, port, address);
+        state: &OutboundState,
+    ) -> Result<Result<P::Done, AttemptError>, CallAbort> {
+        let CheckedPermit { permit, checked, .. } =
+            state.admitted.as_ref().expect("admitted before");
+        self.flow.start_endpoint_attempt(tables, port, address);
         self.await_response();
         self.explain_in_trace(tables);
-        let plan = Some(Plan { retries: &self.retries, deadline: progress.deadline });
-        let attempt = ToEndpoint { address, port, flow: self.flow, permit, tables, plan };
+        let retry = Some(RetryContext { retries: &self.retries, deadline: state.deadline });
+        let attempt = EndpointAttempt { address, port, flow: self.flow, permit, tables, retry };
         let call = &as_call(self.flow, self.request);
-        let applicant =
-            Applicant { shared: self.shared, call, transport: self.ask.flow.transport() };
+        let request =
+            AdmissionRequest { shared: self.shared, call, transport: self.query.flow.transport() };
         let served = pin!(protocol.to_endpoint(&attempt));
-        applicant.while_permitted(*checked, port, served).await
+        request.while_permitted(*checked, port, served).await
     }
 
     fn await_response(&self) {
-        if matches!(self.ask.flow, rialto_core::choose::Flow::Http(_)) {
+        if matches!(self.query.flow, rialto_core::choose::FlowKind::Http(_)) {
             self.flow.await_response(self.shared.traffic());
         }
     }
@@ -260,7 +288,7 @@ impl Outbound<'_> {
     fn explain_in_trace(&self, tables: &Tables) {
         self.flow.with_trace(|trace| {
             if trace.is_sampled() {
-                trace.explain(self.shared.reasons(tables, &self.ask, self.retries.excluded()));
+                trace.explain(self.shared.reasons(tables, &self.query, self.retries.excluded()));
             }
         });
     }
@@ -268,109 +296,113 @@ impl Outbound<'_> {
     /// Returns when the next attempt is due, or says why there is none.
     async fn back_off(
         &mut self,
-        failed: Failed,
+        failed: AttemptError,
         tables: &Tables,
-        chosen: &Chosen,
-        progress: &mut Progress,
-    ) -> Result<(), Stopped> {
-        let Failed { failure, reason, rejection, can_replay } = failed;
-        let rejection = rejection.map(|it| admission::name_caller(it, self.flow.caller()));
-        progress.last = rejection.or(progress.last.take());
+        chosen: &SelectedTarget,
+        state: &mut OutboundState,
+    ) -> Result<(), CallAbort> {
+        let AttemptError { failure, reason, rejection, can_replay } = failed;
+        let rejection = rejection.map(|it| admission::add_caller_address(it, self.flow.caller()));
+        state.last_error = rejection.or(state.last_error.take());
         let cluster = match &chosen.target {
-            Target::Local(_) => &tables.local.cluster,
-            Target::Remote(peer) => &peer.cluster,
+            CallTarget::Local(_) => &tables.local.cluster,
+            CallTarget::Remote(peer) => &peer.cluster,
         };
-        let attempt = Attempt { target: chosen.target.as_tried(), cluster, failure, can_replay };
+        let attempt =
+            FailedAttempt { target: chosen.target.as_tried(), cluster, failure, can_replay };
         match self.retries.handle_failure(attempt, Instant::now().into_std()) {
-            Decision::Retry { backoff } => {
+            RetryDecision::Retry { backoff } => {
                 self.shared.count_retry(reason);
                 if !backoff.is_zero() {
                     Box::pin(sleep(backoff)).await;
                 }
                 Ok(())
             }
-            Decision::GiveUp(obstacle) => {
+            RetryDecision::GiveUp(obstacle) => {
                 tracing::debug!(%obstacle, reason, "call not retried");
-                let last = progress.last.take();
-                Err(Stopped::Rejected(last.unwrap_or_else(|| self.unreachable(obstacle))))
+                let last = state.last_error.take();
+                Err(CallAbort::Rejected(last.unwrap_or_else(|| self.unreachable(obstacle))))
             }
         }
     }
 
     /// No attempt has reached anybody who could say more.
-    fn unreachable(&self, obstacle: Obstacle) -> Rejection {
+    fn unreachable(&self, obstacle: GiveUpReason) -> Rejection {
         let text = format!(
             "no endpoint or gateway of `{}` could be connected, and {obstacle}; `rialto explain` \
              shows their state",
-            self.ask.service
+            self.query.service
         );
-        let is_late = obstacle == Obstacle::Deadline && self.request.is_some();
+        let is_late = obstacle == GiveUpReason::Deadline && self.request.is_some();
         let code = if is_late { Code::UpstreamTimeout } else { Code::NoHealthyEndpoint };
         let reason = if self.request.is_some() { "all_tried" } else { "attempts_used_up" };
         Rejection::new(code, reason, text)
     }
 }
 
-impl ToPeer<'_> {
+impl PeerAttempt<'_> {
     /// Opens a stream to the peer and writes the header.
-    pub(crate) async fn open(&self, header: &Open) -> Result<Opened, Failed> {
+    pub(crate) async fn open(&self, header: &OpenHeader) -> Result<OpenedStream, AttemptError> {
         self.shared.open(self.peer, header).await.map_err(|error| {
             tracing::debug!(peer = %self.peer, error = %Chain(&error), "stream not opened");
-            Failed::new(Failure::NotConnected, "not_connected")
+            AttemptError::new(AttemptFailure::NotConnected, "not_connected")
         })
     }
 
     /// The peer has not answered in its time. Returns whether the call should go elsewhere; if
     /// nobody else can serve it, the peer may only be slow.
-    pub(crate) fn leaves_silence(&self) -> bool {
+    pub(crate) fn on_accept_timeout(&self) -> bool {
         // Other calls need not wait as this one did.
         self.shared.suspect(self.peer);
-        let retries = self.plan.retries;
-        let silent = Tried::Gateway(self.peer.clone());
-        let tried: Vec<Tried> = retries.tried().cloned().chain([silent]).collect();
-        retries.may_leave_silence() && self.shared.choose(self.tables, self.ask, &tried).is_ok()
+        let retries = self.retry.retries;
+        let peer = TriedTarget::Gateway(self.peer.clone());
+        let tried: Vec<TriedTarget> = retries.tried().cloned().chain([peer]).collect();
+        retries.may_abandon_gateway() && self.shared.choose(self.tables, self.query, &tried).is_ok()
     }
 
     /// Waits until the peer accepts a connection or a flow of datagrams.
     pub(crate) async fn accepted(
         &self,
         recv: &mut RecvStream,
-        connection: &Connection,
-    ) -> Result<(), Failed> {
-        let silence = async {
-            let asked = Instant::now();
+        connection: &TunnelConnection,
+    ) -> Result<(), AttemptError> {
+        let timed_out = async {
+            let started = Instant::now();
             loop {
-                connection.unanswered().await;
-                if self.leaves_silence() || asked.elapsed() >= limits::FLOW_OPEN_TIME_MAX {
+                connection.response_overdue().await;
+                if self.on_accept_timeout() || started.elapsed() >= limits::FLOW_OPEN_TIME_MAX {
                     return;
                 }
             }
         };
-        let answer = tokio::select! {
+        let reply = tokio::select! {
             biased;
-            answer = header::read_answer(recv) => answer,
-            () = silence => return Err(silent()),
+            reply = header::read_response(recv) => reply,
+            () = timed_out => return Err(peer_timed_out()),
         };
-        match answer {
-            Ok(Answer::Accepted | Answer::Kept) => Ok(()),
-            Ok(Answer::Refused(refusal)) => {
+        match reply {
+            Ok(OpenResponse::Accepted | OpenResponse::Reusable) => Ok(()),
+            Ok(OpenResponse::Refused(refusal)) => {
                 tracing::debug!(peer = %self.peer, %refusal, "call refused by peer gateway");
-                Err(Failed::refused(refusal))
+                Err(AttemptError::refused(refusal))
             }
             Err(error) => {
                 let error = Chain(&error);
                 tracing::debug!(peer = %self.peer, %error, "stream broke before its answer");
-                Err(Failed::new(Failure::NotAccepted, "broken"))
+                Err(AttemptError::new(AttemptFailure::NotAccepted, "broken"))
             }
         }
     }
 }
 
 /// A peer gateway neither accepted nor refused in time.
-pub(crate) fn silent() -> Failed {
+pub(crate) fn peer_timed_out() -> AttemptError {
     let text = "a gateway of the service's cluster was silent, and the request may have been \
                 processed; is that cluster in reach?";
-    Failed::with(Failure::NotAccepted, Rejection::new(Code::UpstreamTimeout, "silence", text))
+    AttemptError::with_rejection(
+        AttemptFailure::NotAccepted,
+        Rejection::new(Code::UpstreamTimeout, "silence", text),
+    )
 }
 
 /// The destination gateway has reset a call that a configuration change forbids.

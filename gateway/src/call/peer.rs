@@ -1,49 +1,57 @@
 //! What a stream of a peer gateway must pass before it is served: room, time, and a caller that the
 //! peer may speak for.
 
-use rialto_core::authorize::{self, Caller};
+use rialto_core::authorize::{self, CallerInfo};
 use rialto_core::choose;
 use rialto_core::refusal::Rejection;
 
 use crate::metrics::{Side, SideReason};
-use crate::observe::Flow;
-use crate::shared::{FlowGuard, Shared, Tables};
-use crate::tunnel::header::{Answer, Open, Refusal, RefusalCode};
+use crate::observe::FlowInfo;
+use crate::shared::{FlowGuard, Tables, WorkerState};
+use crate::tunnel::header::{OpenHeader, OpenResponse, RefusalCode, StreamRefusal};
 use crate::tunnel::pool::PeerId;
 use crate::tunnel::{RecvStream, ResetCode, SendStream};
 
 /// A stream whose header was read and whose caller is believed.
-pub(crate) struct Admitted {
+pub(crate) struct AdmittedStream {
     pub(crate) guard: FlowGuard,
-    pub(crate) open: Open,
-    pub(crate) caller: Caller,
+    pub(crate) open: OpenHeader,
+    pub(crate) caller: CallerInfo,
 }
 
-pub(crate) fn admit(shared: &Shared, peer: &PeerId, open: Open) -> Result<Admitted, Refusal> {
-    let guard = enter(shared)?;
+pub(crate) fn admit(
+    shared: &WorkerState,
+    peer: &PeerId,
+    open: OpenHeader,
+) -> Result<AdmittedStream, StreamRefusal> {
+    let guard = acquire_flow(shared)?;
     let tables = shared.tables();
-    if !tables.local.is_told() {
+    if !tables.local.is_from_agent() {
         // Another gateway of this cluster may know its endpoints.
         let text = "the gateway has just started and knows no endpoints yet";
-        return Err(Refusal::new(RefusalCode::Overloaded, text));
+        return Err(StreamRefusal::new(RefusalCode::Overloaded, text));
     }
-    let caller = believe(&tables, peer, &open)?;
-    Ok(Admitted { guard, open, caller })
+    let caller = verify_caller(&tables, peer, &open)?;
+    Ok(AdmittedStream { guard, open, caller })
 }
 
 /// Counts a peer's flow in, if there is room and time for it.
-pub(crate) fn enter(shared: &Shared) -> Result<FlowGuard, Refusal> {
+pub(crate) fn acquire_flow(shared: &WorkerState) -> Result<FlowGuard, StreamRefusal> {
     if shared.is_draining() {
-        return Err(Refusal::new(RefusalCode::Draining, "the gateway is stopping"));
+        return Err(StreamRefusal::new(RefusalCode::Draining, "the gateway is stopping"));
     }
-    let too_many = || Refusal::new(RefusalCode::Overloaded, "too many flows are open");
-    shared.enter(Side::Far).ok_or_else(too_many)
+    let too_many = || StreamRefusal::new(RefusalCode::Overloaded, "too many flows are open");
+    shared.track_flow(Side::Far).ok_or_else(too_many)
 }
 
 /// The caller, if the peer may speak for it.
-pub(crate) fn believe(tables: &Tables, peer: &PeerId, open: &Open) -> Result<Caller, Refusal> {
-    let stated = open.caller.clone();
-    authorize::check_caller(&tables.snapshot, &peer.cluster, stated).map_err(|refusal| {
+pub(crate) fn verify_caller(
+    tables: &Tables,
+    peer: &PeerId,
+    open: &OpenHeader,
+) -> Result<CallerInfo, StreamRefusal> {
+    let claimed = open.caller.clone();
+    authorize::check_caller(&tables.snapshot, &peer.cluster, claimed).map_err(|refusal| {
         // A gateway with a good certificate lies: somebody has to look at that cluster.
         tracing::warn!(%peer, reason = %refusal, "caller stated by a peer is not believed");
         convert(&refusal)
@@ -51,17 +59,17 @@ pub(crate) fn believe(tables: &Tables, peer: &PeerId, open: &Open) -> Result<Cal
 }
 
 /// A decision of `core`, as it is told to the peer.
-fn convert(refusal: &choose::Refusal) -> Refusal {
-    Refusal::new(RefusalCode::of(refusal.code), refusal.text.clone())
+fn convert(refusal: &choose::CallError) -> StreamRefusal {
+    StreamRefusal::new(RefusalCode::of(refusal.code), refusal.text.clone())
 }
 
 /// Counts and answers what is refused before it is a flow.
-pub(crate) async fn turn_away(
-    shared: &Shared,
+pub(crate) async fn refuse_stream(
+    shared: &WorkerState,
     peer: &PeerId,
     send: &mut SendStream,
     recv: &mut RecvStream,
-    refusal: Refusal,
+    refusal: StreamRefusal,
 ) {
     let labels = SideReason { side: Side::Far, reason: refusal.code.label() };
     shared.metrics().refusals.get_or_create(&labels).inc();
@@ -71,7 +79,7 @@ pub(crate) async fn turn_away(
 
 /// The same for a connection or a flow of datagrams, which counts it.
 pub(crate) async fn refuse_flow(
-    flow: &mut Flow,
+    flow: &mut FlowInfo,
     send: &mut SendStream,
     recv: &mut RecvStream,
     rejection: Rejection,
@@ -81,11 +89,11 @@ pub(crate) async fn refuse_flow(
 }
 
 /// Answers that nothing was delivered.
-async fn refuse(send: &mut SendStream, recv: &mut RecvStream, refusal: Refusal) {
+async fn refuse(send: &mut SendStream, recv: &mut RecvStream, refusal: StreamRefusal) {
     recv.stop(ResetCode::Cancelled);
-    let answer = Answer::Refused(refusal).encode();
+    let reply = OpenResponse::Refused(refusal).encode();
     // Who no longer listens needs no answer.
-    if send.write_chunk(answer).await.is_ok() {
+    if send.write_chunk(reply).await.is_ok() {
         let _ = send.finish();
     }
 }

@@ -5,18 +5,18 @@ use std::pin::Pin;
 use std::task::Poll;
 use std::time::Instant;
 
-use rialto_core::admission::{self, Admission, Permit, Tokens, Wait};
+use rialto_core::admission::{self, Admission, Permit, QueuedRequest, RateLimitCharge};
 use rialto_core::authorize::Call;
 use rialto_core::refusal::Rejection;
 use rialto_core::runtime::GatewayView;
 use rialto_types::service::Transport;
 use tokio::time::{sleep, sleep_until};
 
-use super::{Hold, Protocol, Stopped};
-use crate::shared::Shared;
+use super::{CallAbort, CallProtocol, HoldReason};
+use crate::shared::WorkerState;
 
 /// A permit, with the snapshot under which it was last checked.
-pub(super) struct Admitted {
+pub(super) struct CheckedPermit {
     pub(super) permit: Permit,
     pub(super) checked: u64,
     /// Whether it waited in a queue, during which endpoints may have changed.
@@ -25,33 +25,34 @@ pub(super) struct Admitted {
 
 /// What is asked for admission.
 #[derive(Clone, Copy)]
-pub(super) struct Applicant<'a> {
-    pub(super) shared: &'a Shared,
+pub(super) struct AdmissionRequest<'a> {
+    pub(super) shared: &'a WorkerState,
     pub(super) call: &'a Call<'a>,
     pub(super) transport: Transport,
 }
 
-impl Applicant<'_> {
+impl AdmissionRequest<'_> {
     /// Asks by the current snapshot, and waits in a queue if it says so.
     pub(super) async fn admit(
         self,
-        protocol: &mut impl Protocol,
-        tokens: Tokens,
+        protocol: &mut impl CallProtocol,
+        tokens: RateLimitCharge,
         deadline: Option<tokio::time::Instant>,
-    ) -> Result<Admitted, Stopped> {
+    ) -> Result<CheckedPermit, CallAbort> {
         let Self { shared, call, transport } = self;
         let now = Instant::now();
-        let admission = shared.look(|it| admission::admit(it.view(), call, transport, tokens, now));
+        let admission =
+            shared.with_tables(|it| admission::admit(it.view(), call, transport, tokens, now));
         // Not the current count: an export that is removed during the wait must be noticed.
         let checked = shared.snapshots().count();
         match admission {
-            Admission::Permit(permit) => Ok(Admitted { permit, checked, has_waited: false }),
-            Admission::Refused(rejection) => Err(Stopped::Rejected(rejection)),
+            Admission::Permit(permit) => Ok(CheckedPermit { permit, checked, has_waited: false }),
+            Admission::Refused(rejection) => Err(CallAbort::Rejected(rejection)),
             Admission::Wait(wait) => {
                 // On the heap, so that calls that never wait have no room for timers.
-                let held = hold(protocol, Hold::Queue, deadline, self.wait(wait));
-                let permit = Box::pin(held).await?.map_err(Stopped::Rejected)?;
-                Ok(Admitted { permit, checked, has_waited: true })
+                let queued = hold(protocol, HoldReason::Queue, deadline, self.wait(wait));
+                let permit = Box::pin(queued).await?.map_err(CallAbort::Rejected)?;
+                Ok(CheckedPermit { permit, checked, has_waited: true })
             }
         }
     }
@@ -62,25 +63,25 @@ impl Applicant<'_> {
         checked: u64,
         port: u16,
         attempt: Pin<&mut F>,
-    ) -> impl Future<Output = Result<F::Output, Stopped>> {
+    ) -> impl Future<Output = Result<F::Output, CallAbort>> {
         let recheck =
             move |view: GatewayView<'_>| admission::recheck(view, self.call, self.transport, port);
         until_revoked(self.shared, checked, recheck, attempt)
     }
 
-    async fn wait(self, mut wait: Box<Wait>) -> Result<Permit, Rejection> {
-        let expiry = sleep(wait.time_max());
+    async fn wait(self, mut wait: Box<QueuedRequest>) -> Result<Permit, Rejection> {
+        let expiry = sleep(wait.timeout());
         let snapshots = self.shared.snapshots();
         let mut watch = snapshots.watch(snapshots.count());
-        let turn = poll_fn(|context| {
+        let acquire = poll_fn(|context| {
             // A new snapshot may have room for the request, or deny it.
             while watch.poll_changed(context).is_ready() {}
             let waker = context.waker();
-            self.shared.look(|it| wait.poll(it.view(), self.call, waker, Instant::now()))
+            self.shared.with_tables(|it| wait.poll(it.view(), self.call, waker, Instant::now()))
         });
         tokio::select! {
             biased;
-            admitted = turn => admitted,
+            admitted = acquire => admitted,
             () = expiry => Err(wait.expire()),
         }
     }
@@ -89,18 +90,18 @@ impl Applicant<'_> {
 /// Runs `work` until it ends, or until a snapshot after the one with the count `checked` fails the
 /// check. `work` is large, so it stays where its caller has pinned it.
 pub(crate) fn until_revoked<F: Future>(
-    shared: &Shared,
+    shared: &WorkerState,
     checked: u64,
     check: impl Fn(GatewayView<'_>) -> Result<(), Rejection>,
     mut work: Pin<&mut F>,
-) -> impl Future<Output = Result<F::Output, Stopped>> {
+) -> impl Future<Output = Result<F::Output, CallAbort>> {
     let mut watch = shared.snapshots().watch(checked);
     poll_fn(move |context| {
         while watch.poll_changed(context).is_ready() {
-            if let Err(rejection) = shared.look(|tables| check(tables.view())) {
+            if let Err(rejection) = shared.with_tables(|tables| check(tables.view())) {
                 tracing::debug!(reason = %rejection.text, "a configuration change closed a call");
                 let rejection = Rejection { reason: "revoked", ..rejection };
-                return Poll::Ready(Err(Stopped::Revoked(rejection)));
+                return Poll::Ready(Err(CallAbort::Revoked(rejection)));
             }
         }
         work.as_mut().poll(context).map(Ok)
@@ -109,21 +110,21 @@ pub(crate) fn until_revoked<F: Future>(
 
 /// Holds a call back until `until` resolves, its caller leaves, or its deadline passes.
 pub(super) async fn hold<T>(
-    protocol: &mut impl Protocol,
-    why: Hold,
+    protocol: &mut impl CallProtocol,
+    why: HoldReason,
     deadline: Option<tokio::time::Instant>,
     until: impl Future<Output = T>,
-) -> Result<T, Stopped> {
+) -> Result<T, CallAbort> {
     let end = deadline.unwrap_or_else(tokio::time::Instant::now);
     tokio::select! {
         biased;
         stopped = protocol.hold(why) => Err(stopped),
         () = sleep_until(end), if deadline.is_some() => {
-            let reason = if why == Hold::Queue { "pending" } else { "fault" };
+            let reason = if why == HoldReason::Queue { "pending" } else { "fault" };
             let text = "a TrafficPolicy has the request wait longer than its route or caller \
                         allows; `rialto describe service` shows it";
             let code = rialto_types::error::Code::UpstreamTimeout;
-            Err(Stopped::Rejected(Rejection::new(code, reason, text)))
+            Err(CallAbort::Rejected(Rejection::new(code, reason, text)))
         }
         done = until => Ok(done),
     }

@@ -11,6 +11,6 @@ mod probe {
 /// If `core` exported `authorize`, the name would be ambiguous here and this would not compile.
 #[test]
 fn the_gateway_cannot_call_authorize() {
-    let _: Option<Caller> = None;
+    let _: Option<CallerInfo> = None;
     assert_eq!(authorize(), "the probe");
 }

@@ -11,7 +11,7 @@ use crate::limits;
 /// Limits for both HTTP versions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-pub struct Http {
+pub struct HttpConfig {
     /// From the first byte of a request to the end of its headers.
     #[serde(with = "duration")]
     pub header_time_max: Duration,
@@ -23,14 +23,14 @@ pub struct Http {
     pub connect_time_max: Duration,
     /// Interim (1xx) responses before the final response.
     pub interim_responses_max: u32,
-    pub http1: Http1,
-    pub http2: Http2,
+    pub http1: Http1Config,
+    pub http2: Http2Config,
 }
 
 /// Limits for messages from clients and endpoints that speak HTTP/1.1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-pub struct Http1 {
+pub struct Http1Config {
     /// Size of a message's headers, and of its trailers.
     pub header_bytes_max: u32,
     pub header_count_max: u32,
@@ -51,7 +51,7 @@ pub struct Http1 {
 /// Limits for clients and endpoints that speak HTTP/2.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-pub struct Http2 {
+pub struct Http2Config {
     /// Size of a message's headers, and of its trailers.
     pub header_bytes_max: u32,
     pub header_count_max: u32,
@@ -69,20 +69,20 @@ pub struct Http2 {
     pub ping_time_max: Duration,
 }
 
-impl Default for Http {
+impl Default for HttpConfig {
     fn default() -> Self {
         Self {
             header_time_max: limits::HTTP_HEAD_TIMEOUT,
             idle_time_max: limits::HTTP_CLIENT_IDLE,
             connect_time_max: limits::ENDPOINT_CONNECT_TIME_MAX,
             interim_responses_max: limits::HTTP_INTERIM_RESPONSES_MAX,
-            http1: Http1::default(),
-            http2: Http2::default(),
+            http1: Http1Config::default(),
+            http2: Http2Config::default(),
         }
     }
 }
 
-impl Default for Http1 {
+impl Default for Http1Config {
     fn default() -> Self {
         Self {
             header_bytes_max: limits::HTTP1_HEADER_BYTES_MAX,
@@ -90,12 +90,12 @@ impl Default for Http1 {
             body_idle_time_max: limits::HTTP1_BODY_IDLE_TIME_MAX,
             half_close_time_max: limits::HTTP1_HALF_CLOSE_TIME_MAX,
             linger_time_max: limits::HTTP1_LINGER_TIME_MAX,
-            endpoint_idle_time_max: limits::HTTP_ORIGIN_IDLE,
+            endpoint_idle_time_max: limits::HTTP_UPSTREAM_IDLE,
         }
     }
 }
 
-impl Default for Http2 {
+impl Default for Http2Config {
     fn default() -> Self {
         Self {
             header_bytes_max: limits::HTTP2_HEADER_BYTES_MAX,
@@ -103,7 +103,7 @@ impl Default for Http2 {
             streams_max: limits::HTTP2_STREAMS_MAX,
             stream_window_bytes: limits::HTTP2_STREAM_WINDOW_BYTES,
             resets_per_second_max: limits::HTTP2_RESETS_PER_SECOND_MAX,
-            ping_interval: limits::HTTP2_PING_EVERY,
+            ping_interval: limits::HTTP2_PING_INTERVAL,
             ping_time_max: limits::HTTP2_PING_TIME_MAX,
         }
     }
@@ -123,7 +123,7 @@ pub enum InvalidLimit {
     ConnectionWindow,
 }
 
-impl Http {
+impl HttpConfig {
     pub(super) fn check(&self) -> Result<(), InvalidLimit> {
         const BYTES: RangeInclusive<u32> = 1024..=16 << 20;
         // A header map of the `http` crate holds 24,576 names.

@@ -16,7 +16,7 @@ fn parse(text: &str) -> Config {
 fn the_least_configuration_has_defaults_for_the_rest() {
     let config = parse(LEAST);
     config.check().expect("is usable");
-    assert_eq!(config.capture, Capture::Bind);
+    assert_eq!(config.capture, CaptureMode::Bind);
     assert_eq!(config.access_log, AccessLogTarget::Stdout);
     assert_eq!(config.tunnel.mtu_max, limits::TUNNEL_MTU_MAX);
     assert!(config.admin.ip().is_loopback());
@@ -55,7 +55,7 @@ fn http_limits_are_set_one_by_one_and_checked() {
     let config = with("{idleTimeMax: 10m, http2: {streamsMax: 100}}");
     config.check().expect("is usable");
     assert_eq!(config.http.idle_time_max, Duration::from_secs(600));
-    assert_eq!(config.http.http2, Http2 { streams_max: 100, ..Http2::default() });
+    assert_eq!(config.http.http2, Http2Config { streams_max: 100, ..Http2Config::default() });
     for (http, error) in [
         ("{http1: {headerBytesMax: 1}}", "http.http1.headerBytesMax is 1; it must be from 1024"),
         ("{http2: {pingInterval: 0s}}", "http.http2.pingInterval must be longer than 0s"),

@@ -8,9 +8,9 @@ use crate::limits;
 use futures::Stream;
 use rialto_types::cluster::GatewayAddress;
 use rialto_types::id::{Revision, ServiceName, SpiffeId};
-use rialto_types::local::{Endpoint, EndpointHealth};
+use rialto_types::local::{EndpointHealth, LocalEndpoint};
 use rialto_types::service::{AppProtocol, ServicePort};
-use rialto_types::snapshot::{ClusterEntry, Entry, FailoverEntry, ServiceEntry};
+use rialto_types::snapshot::{ClusterEntry, FailoverEntry, ServiceEntry, SnapshotEntry};
 use rialto_wire::grpc::control_server::{Control as ControlService, ControlServer};
 use rialto_wire::grpc::local_join_server::{LocalJoin, LocalJoinServer};
 use rialto_wire::grpc::local_server::{Local, LocalServer};
@@ -18,7 +18,7 @@ use rialto_wire::grpc::{
     self, AgentMessage, AgentReply, Anchor, BridgeMessage, Credentials, Delta, FirstRequest,
     IssueRequest, LocalCredentials, LocalMessage, LocalReply, SubscriberMessage,
 };
-use rialto_wire::identity::{self, Clients, Expected, Issuer, KeyRequest};
+use rialto_wire::identity::{self, ClientAuth, ExpectedPeer, Issuer, KeyRequest};
 use rialto_wire::transport;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -27,7 +27,7 @@ use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::*;
-use crate::config::{AccessLogTarget, Capture, Tunnel};
+use crate::config::{AccessLogTarget, CaptureMode, TunnelConfig};
 
 const PORT: u16 = 9080;
 
@@ -87,17 +87,17 @@ async fn start(folder: &Path) -> (Running, CancellationToken) {
         agent_socket: Some(folder.join("agent.sock")),
         agent: None,
         udp: crate::config::UdpLimits::default(),
-        tunnel: Tunnel {
+        tunnel: TunnelConfig {
             listen: (Ipv4Addr::LOCALHOST, 0).into(),
             advertise: None,
-            carriers: crate::tunnel::Carriers::Auto,
+            carriers: crate::tunnel::TransportMode::Auto,
             advertise_tcp: None,
             mtu_max: limits::TUNNEL_MTU_MAX,
             send_window_bytes: limits::TUNNEL_SEND_WINDOW_BYTES,
         },
         workers: Some(2),
-        capture: Capture::Bind,
-        http: crate::config::Http::default(),
+        capture: CaptureMode::Bind,
+        http: crate::config::HttpConfig::default(),
         admin: (Ipv4Addr::LOCALHOST, 0).into(),
         access_log: AccessLogTarget::File(folder.join("access.log")),
         otlp: None,
@@ -195,12 +195,12 @@ impl World {
             bundle.insert(issuer.domain(), issuer.certificate()).expect("an anchor");
         }
         let identity = |issuer: &Issuer, role| {
-            let id = SpiffeId::part(issuer.domain(), role, &"one".parse().expect("valid"));
+            let id = SpiffeId::component(issuer.domain(), role, &"one".parse().expect("valid"));
             let request = KeyRequest::new().expect("a key");
             let chain = sign(issuer, request.csr(), &id);
             Identity::new(request.into_svid(chain).expect("fits"), bundle.clone())
         };
-        let gateways = || Clients::Required(Expected::Role(Role::Gateway));
+        let gateways = || ClientAuth::Required(ExpectedPeer::Role(Role::Gateway));
         let stop = CancellationToken::new();
         let mut tasks = JoinSet::new();
 
@@ -250,8 +250,8 @@ fn delta(east: &ClusterName, vip: Ipv4Addr) -> Delta {
         app_protocol: AppProtocol::Tcp,
     };
     let entries = [
-        Entry::Cluster(cluster_entry(east, Vec::new())),
-        Entry::Service(ServiceEntry {
+        SnapshotEntry::Cluster(cluster_entry(east, Vec::new())),
+        SnapshotEntry::Service(ServiceEntry {
             name: service(),
             ports: vec![port],
             clusters: [(east.clone(), vec![PORT])].into(),
@@ -276,7 +276,7 @@ fn delta(east: &ClusterName, vip: Ipv4Addr) -> Delta {
 }
 
 fn table(cluster: ClusterName, origin: SocketAddr) -> LocalTable {
-    let endpoint = Endpoint {
+    let endpoint = LocalEndpoint {
         address: origin.ip(),
         ports: [(PORT, origin.port())].into(),
         udp_ports: Default::default(),
@@ -356,7 +356,7 @@ impl LocalJoin for Agent {
     ) -> Result<Response<LocalCredentials>, Status> {
         let request = request.into_inner();
         let id = request.id.parse().map_err(|_| Status::invalid_argument("id"))?;
-        let id = SpiffeId::part(self.issuer.domain(), Role::Gateway, &id);
+        let id = SpiffeId::component(self.issuer.domain(), Role::Gateway, &id);
         let chain = sign(&self.issuer, &request.certificate_request, &id);
         let credentials = Credentials {
             spiffe_id: id.to_string(),

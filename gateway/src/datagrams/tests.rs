@@ -11,9 +11,9 @@ fn bound(address: &str) -> io::Result<UdpSocket> {
 
 #[tokio::test]
 async fn datagrams_keep_their_borders_and_empty_ones_pass() -> io::Result<()> {
-    let batches = Batches::new()?;
+    let batches = UdpBatcher::new()?;
     let (one, other) = (bound("127.0.0.1:0")?, bound("127.0.0.1:0")?);
-    let peer = Peer { address: other.local_addr()?, own: None };
+    let peer = UdpPeer { address: other.local_addr()?, local_ip: None };
     let sent: Vec<Bytes> = [1_200, 1_200, 1_200, 7, 9_000, 0, 3, 1_200]
         .into_iter()
         .zip(1..)
@@ -25,7 +25,7 @@ async fn datagrams_keep_their_borders_and_empty_ones_pass() -> io::Result<()> {
         poll_fn(|context| {
             batches.poll_receive(&other, context, |from, datagram| {
                 assert_eq!(from.address.port(), one.local_addr().expect("bound").port());
-                assert_eq!(from.own, Some(IpAddr::from([127, 0, 0, 1])));
+                assert_eq!(from.local_ip, Some(IpAddr::from([127, 0, 0, 1])));
                 received.push(datagram);
             })
         })

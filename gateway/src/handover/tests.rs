@@ -9,13 +9,13 @@ const LONG: Duration = Duration::from_secs(600);
 
 #[tokio::test(start_paused = true)]
 async fn it_listens_until_no_slice_names_it_and_connections_have_stopped() {
-    let (routing, arrivals) = (watch::Sender::new(Routing::Moving), Arrivals::default());
+    let (routing, arrivals) = (watch::Sender::new(Routing::Moving), ArrivalFlag::default());
     let mut waiting = pin!(wait(routing.subscribe(), &arrivals));
     assert!(timeout(LONG, &mut waiting).await.is_err(), "slices still name it");
     routing.send_replace(Routing::Moved);
     for _ in 0..10 {
         assert!(timeout(limits::HANDOVER_QUIET / 2, &mut waiting).await.is_err());
-        arrivals.note();
+        arrivals.set();
     }
     assert!(timeout(limits::HANDOVER_QUIET * 3, waiting).await.is_ok());
 }
@@ -24,7 +24,7 @@ async fn it_listens_until_no_slice_names_it_and_connections_have_stopped() {
 async fn it_waits_for_no_successor_and_not_long_for_an_agent() {
     let waited = async |routing| {
         let (routing, began) = (watch::Sender::new(routing), Instant::now());
-        wait(routing.subscribe(), &Arrivals::default()).await;
+        wait(routing.subscribe(), &ArrivalFlag::default()).await;
         began.elapsed()
     };
     assert_eq!(waited(Routing::Alone).await, Duration::ZERO);

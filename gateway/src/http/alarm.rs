@@ -13,13 +13,13 @@ use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, Sleep};
 
 #[derive(Debug)]
-pub(crate) struct Alarm<'a> {
+pub(crate) struct LazyAlarm<'a> {
     timer: Pin<&'a mut Sleep>,
     /// The task that the timer will wake, so that it need not be polled until it expires.
     registered: Option<Waker>,
 }
 
-impl<'a> Alarm<'a> {
+impl<'a> LazyAlarm<'a> {
     /// To be pinned by whoever waits.
     pub(crate) fn timer() -> Sleep {
         tokio::time::sleep(limits::HTTP_CLIENT_IDLE)
@@ -29,9 +29,9 @@ impl<'a> Alarm<'a> {
         Self { timer, registered: None }
     }
 
-    pub(crate) fn poll_until(&mut self, end: Instant, context: &mut Context<'_>) -> Poll<()> {
-        if end < self.timer.deadline() {
-            self.timer.as_mut().reset(end);
+    pub(crate) fn poll_until(&mut self, deadline: Instant, context: &mut Context<'_>) -> Poll<()> {
+        if deadline < self.timer.deadline() {
+            self.timer.as_mut().reset(deadline);
         } else if !self.timer.is_elapsed()
             && self.registered.as_ref().is_some_and(|it| it.will_wake(context.waker()))
         {
@@ -44,31 +44,31 @@ impl<'a> Alarm<'a> {
                 self.registered = Some(context.waker().clone());
                 return Poll::Pending;
             }
-            if Instant::now() >= end {
+            if Instant::now() >= deadline {
                 return Poll::Ready(());
             }
-            self.timer.as_mut().reset(end);
+            self.timer.as_mut().reset(deadline);
         }
     }
 
     /// `None` if `work` takes longer than `time_max`. Work that is ready at once costs no timer.
-    pub(crate) fn within<F: Future>(
+    pub(crate) fn timeout<F: Future>(
         &mut self,
         time_max: Duration,
         mut work: Pin<&mut F>,
     ) -> impl Future<Output = Option<F::Output>> {
-        let mut end = None;
+        let mut deadline = None;
         poll_fn(move |context| match work.as_mut().poll(context) {
             Poll::Ready(output) => Poll::Ready(Some(output)),
             Poll::Pending => {
-                let end = *end.get_or_insert_with(|| Instant::now() + time_max);
-                self.poll_until(end, context).map(|()| None)
+                let deadline = *deadline.get_or_insert_with(|| Instant::now() + time_max);
+                self.poll_until(deadline, context).map(|()| None)
             }
         })
     }
 
-    pub(crate) async fn until(&mut self, end: Instant) {
-        poll_fn(|context| self.poll_until(end, context)).await;
+    pub(crate) async fn sleep_until(&mut self, deadline: Instant) {
+        poll_fn(|context| self.poll_until(deadline, context)).await;
     }
 }
 

@@ -12,17 +12,17 @@ use crate::limits;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::chunks::Chunks;
-use super::defect::Defect;
-use super::frames::{self, Part};
+use super::error::CodecError;
+use super::frames::{self, FramePart};
 use super::head::{Framing, HeaderLimits};
-use super::hop::write_field;
+use super::hop::write_header;
 use crate::grpc::parse_status;
 
 mod trailers;
 
 /// What the other side gets of a body that is in chunks or in frames.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Output {
+pub(crate) enum BodyOutput {
     /// The chunks or frames as they came, verified.
     AsReceived,
     /// The data without framing and trailers.
@@ -33,9 +33,9 @@ pub(crate) enum Output {
 
 /// Follows one content to its end.
 #[derive(Debug)]
-pub(crate) struct Body {
-    state: State,
-    output: Output,
+pub(crate) struct BodyDecoder {
+    state: BodyState,
+    output: BodyOutput,
     is_response: bool,
     /// Complete as soon as the `content-length` is reached, without waiting for trailers.
     ends_at_length: bool,
@@ -44,11 +44,11 @@ pub(crate) struct Body {
     grpc_status: Option<u16>,
     reset_code: Option<u32>,
     extension_bytes: usize,
-    content_bytes: u64,
+    body_bytes: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum State {
+enum BodyState {
     Length(u64),
     UntilClose,
     ChunkSize {
@@ -58,29 +58,29 @@ enum State {
     ChunkExtension {
         size: u64,
     },
-    ChunkSizeReturn {
+    ChunkSizeLf {
         size: u64,
     },
     ChunkData(u64),
-    ChunkDataEnd,
-    ChunkDataReturn,
+    ChunkDataCr,
+    ChunkDataLf,
     /// Between the last chunk and the empty line that ends the trailer section.
     Trailers,
-    Frames(frames::Reader),
+    Frames(frames::FrameDecoder),
     Complete,
 }
 
-const NEXT_CHUNK: State = State::ChunkSize { size: 0, digits: 0 };
+const NEXT_CHUNK: BodyState = BodyState::ChunkSize { size: 0, digits: 0 };
 
-impl Body {
+impl BodyDecoder {
     /// The body of a request, within the default limits.
-    pub(crate) fn new(framing: Framing, output: Output) -> Self {
+    pub(crate) fn new(framing: Framing, output: BodyOutput) -> Self {
         let state = match framing {
-            Framing::None | Framing::Length(0) => State::Complete,
-            Framing::Length(length) => State::Length(length),
+            Framing::None | Framing::Length(0) => BodyState::Complete,
+            Framing::Length(length) => BodyState::Length(length),
             Framing::Chunked => NEXT_CHUNK,
-            Framing::UntilClose => State::UntilClose,
-            Framing::Frames(length) => State::Frames(frames::Reader::new(length)),
+            Framing::UntilClose => BodyState::UntilClose,
+            Framing::Frames(length) => BodyState::Frames(frames::FrameDecoder::new(length)),
         };
         let mut body = Self {
             state,
@@ -92,44 +92,48 @@ impl Body {
             grpc_status: None,
             reset_code: None,
             extension_bytes: 0,
-            content_bytes: 0,
+            body_bytes: 0,
         };
         body.limit_trailers(&HeaderLimits::default());
         body
     }
 
     /// The body of a response. It may end with a reset, and no policy depends on its trailers.
-    pub(crate) fn of_response(framing: Framing, output: Output, limits: &HeaderLimits) -> Self {
+    pub(crate) fn for_response(
+        framing: Framing,
+        output: BodyOutput,
+        limits: &HeaderLimits,
+    ) -> Self {
         let mut body = Self { is_response: true, ..Self::new(framing, output) };
         body.limit_trailers(limits);
         body
     }
 
     /// A body of either direction that has been verified before.
-    pub(crate) fn verified(framing: Framing, output: Output) -> Self {
-        Self::of_response(framing, output, &HeaderLimits::NONE)
+    pub(crate) fn verified(framing: Framing, output: BodyOutput) -> Self {
+        Self::for_response(framing, output, &HeaderLimits::NONE)
     }
 
     pub(crate) fn limit_trailers(&mut self, limits: &HeaderLimits) {
-        let is_neutral = matches!(self.state, State::Frames(_));
+        let is_neutral = matches!(self.state, BodyState::Frames(_));
         self.trailer_bytes_max = if is_neutral { limits.http2.bytes } else { limits.http1.bytes };
     }
 
     /// For an HTTP/1.1 client, which takes a response for complete when it has the stated length.
     pub(crate) fn end_at_length(&mut self) {
         self.ends_at_length = true;
-        if matches!(self.state, State::Frames(reader) if reader.is_at_length()) {
-            self.state = State::Complete;
+        if matches!(self.state, BodyState::Frames(reader) if reader.is_at_length()) {
+            self.state = BodyState::Complete;
         }
     }
 
     pub(crate) fn is_complete(&self) -> bool {
-        self.state == State::Complete
+        self.state == BodyState::Complete
     }
 
     /// The trailers, once the content is complete, where only data was passed on.
     pub(crate) fn trailers(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
-        trailers::fields(&self.trailers)
+        trailers::entries(&self.trailers)
     }
 
     /// What the trailers say of a call of gRPC.
@@ -143,8 +147,8 @@ impl Body {
     }
 
     /// Bytes passed on so far. The framing of the neutral form does not count.
-    pub(crate) fn content_bytes(&self) -> u64 {
-        self.content_bytes
+    pub(crate) fn body_bytes(&self) -> u64 {
+        self.body_bytes
     }
 
     /// Takes content from the front of `input`, until that is empty or the content is complete, and
@@ -152,60 +156,61 @@ impl Body {
     ///
     /// Trailers for an HTTP/1.1 reader are held back until all of them are verified, so that it
     /// never sees a part of a section that is refused.
-    pub(crate) fn take(&mut self, input: &mut Bytes, out: &mut Chunks) -> Result<(), Defect> {
+    pub(crate) fn decode(&mut self, input: &mut Bytes, out: &mut Chunks) -> Result<(), CodecError> {
         while !input.is_empty() {
             let piece = match self.state {
-                State::Complete => break,
-                State::Frames(reader) => return self.take_frames(reader, input, out),
-                State::UntilClose => std::mem::take(input),
-                State::Length(remaining) => {
-                    let (part, left) = cut(input, remaining);
-                    self.state = if left == 0 { State::Complete } else { State::Length(left) };
+                BodyState::Complete => break,
+                BodyState::Frames(reader) => return self.decode_frames(reader, input, out),
+                BodyState::UntilClose => std::mem::take(input),
+                BodyState::Length(remaining) => {
+                    let (part, left) = split_chunk(input, remaining);
+                    self.state =
+                        if left == 0 { BodyState::Complete } else { BodyState::Length(left) };
                     part
                 }
-                State::Trailers => self.take_trailers(input)?,
-                State::ChunkSize { .. }
-                | State::ChunkExtension { .. }
-                | State::ChunkSizeReturn { .. }
-                | State::ChunkData(_)
-                | State::ChunkDataEnd
-                | State::ChunkDataReturn => match self.output {
-                    Output::AsReceived | Output::Chunked => self.take_chunks(input)?,
-                    Output::DataOnly => self.take_data(input)?,
+                BodyState::Trailers => self.decode_trailers(input)?,
+                BodyState::ChunkSize { .. }
+                | BodyState::ChunkExtension { .. }
+                | BodyState::ChunkSizeLf { .. }
+                | BodyState::ChunkData(_)
+                | BodyState::ChunkDataCr
+                | BodyState::ChunkDataLf => match self.output {
+                    BodyOutput::AsReceived | BodyOutput::Chunked => self.decode_chunks(input)?,
+                    BodyOutput::DataOnly => self.decode_data(input)?,
                 },
             };
-            self.content_bytes += piece.len() as u64;
+            self.body_bytes += piece.len() as u64;
             out.push(piece);
         }
         Ok(())
     }
 
     /// The sender has closed its side. Only content that ends so is whole then.
-    pub(crate) fn end(&mut self) -> Result<(), Defect> {
+    pub(crate) fn on_eof(&mut self) -> Result<(), CodecError> {
         match self.state {
-            State::Complete => Ok(()),
-            State::UntilClose => {
-                self.state = State::Complete;
+            BodyState::Complete => Ok(()),
+            BodyState::UntilClose => {
+                self.state = BodyState::Complete;
                 Ok(())
             }
-            State::Length(_)
-            | State::ChunkSize { .. }
-            | State::ChunkExtension { .. }
-            | State::ChunkSizeReturn { .. }
-            | State::ChunkData(_)
-            | State::ChunkDataEnd
-            | State::ChunkDataReturn
-            | State::Trailers
-            | State::Frames(_) => Err(Defect::Truncated),
+            BodyState::Length(_)
+            | BodyState::ChunkSize { .. }
+            | BodyState::ChunkExtension { .. }
+            | BodyState::ChunkSizeLf { .. }
+            | BodyState::ChunkData(_)
+            | BodyState::ChunkDataCr
+            | BodyState::ChunkDataLf
+            | BodyState::Trailers
+            | BodyState::Frames(_) => Err(CodecError::Truncated),
         }
     }
 
-    fn take_frames(
+    fn decode_frames(
         &mut self,
-        mut reader: frames::Reader,
+        mut reader: frames::FrameDecoder,
         input: &mut Bytes,
         out: &mut Chunks,
-    ) -> Result<(), Defect> {
+    ) -> Result<(), CodecError> {
         let mut position = 0;
         let mut is_complete = false;
         while position < input.len() && !is_complete {
@@ -213,46 +218,46 @@ impl Body {
             let range = position..position + count;
             position += count;
             match part {
-                Part::Framing => {}
-                Part::Data => {
-                    self.content_bytes += count as u64;
+                FramePart::Framing => {}
+                FramePart::Data => {
+                    self.body_bytes += count as u64;
                     match self.output {
-                        Output::AsReceived => {}
-                        Output::DataOnly => out.push(input.slice(range)),
-                        Output::Chunked => push_chunk(input.slice(range), out),
+                        BodyOutput::AsReceived => {}
+                        BodyOutput::DataOnly => out.push(input.slice(range)),
+                        BodyOutput::Chunked => push_chunk(input.slice(range), out),
                     }
                 }
-                Part::Trailers if self.trailers.len() + count > self.trailer_bytes_max => {
-                    return Err(Defect::Http2TrailerTooLarge);
+                FramePart::Trailers if self.trailers.len() + count > self.trailer_bytes_max => {
+                    return Err(CodecError::Http2TrailerTooLarge);
                 }
-                Part::Trailers => self.trailers.put_slice(&input[range]),
+                FramePart::Trailers => self.trailers.put_slice(&input[range]),
             }
             is_complete = reader.is_complete() || (self.ends_at_length && reader.is_at_length());
         }
-        self.state = State::Frames(reader);
+        self.state = BodyState::Frames(reader);
         if is_complete {
             self.end_frames(reader.reset_code(), out)?;
         }
         match self.output {
-            Output::AsReceived if position == input.len() => out.push(std::mem::take(input)),
-            Output::AsReceived => out.push(input.split_to(position)),
-            Output::DataOnly | Output::Chunked => input.advance(position),
+            BodyOutput::AsReceived if position == input.len() => out.push(std::mem::take(input)),
+            BodyOutput::AsReceived => out.push(input.split_to(position)),
+            BodyOutput::DataOnly | BodyOutput::Chunked => input.advance(position),
         }
         Ok(())
     }
 
-    fn end_frames(&mut self, reset_code: Option<u32>, out: &mut Chunks) -> Result<(), Defect> {
+    fn end_frames(&mut self, reset_code: Option<u32>, out: &mut Chunks) -> Result<(), CodecError> {
         if reset_code.is_some() && !self.is_response {
-            return Err(Defect::Truncated);
+            return Err(CodecError::Truncated);
         }
         trailers::check_neutral(&self.trailers)?;
         self.complete();
         self.reset_code = reset_code;
-        if self.output == Output::Chunked && reset_code.is_none() {
+        if self.output == BodyOutput::Chunked && reset_code.is_none() {
             let mut last = BytesMut::from(&b"0\r\n"[..]);
             for (name, value) in self.trailers() {
-                if !trailers::belongs_in_head(name) {
-                    write_field(name, value, &mut last);
+                if !trailers::is_header_only(name) {
+                    write_header(name, value, &mut last);
                 }
             }
             last.put_slice(b"\r\n");
@@ -262,15 +267,15 @@ impl Body {
     }
 
     fn complete(&mut self) {
-        self.state = State::Complete;
+        self.state = BodyState::Complete;
         let status = self.trailers().find(|(name, _)| name.eq_ignore_ascii_case(b"grpc-status"));
         self.grpc_status = status.and_then(|(_, value)| parse_status(value));
     }
 
-    fn take_chunks(&mut self, input: &mut Bytes) -> Result<Bytes, Defect> {
+    fn decode_chunks(&mut self, input: &mut Bytes) -> Result<Bytes, CodecError> {
         let mut position = 0;
-        while position < input.len() && self.state != State::Trailers {
-            if let State::ChunkData(remaining) = self.state {
+        while position < input.len() && self.state != BodyState::Trailers {
+            if let BodyState::ChunkData(remaining) = self.state {
                 let (length, left) = split_length(input.len() - position, remaining);
                 position += length;
                 self.state = after_data(left);
@@ -280,19 +285,19 @@ impl Body {
             }
         }
         // Nearly every content ends without trailers: its last bytes stay in one piece.
-        if self.state == State::Trailers && input[position..].starts_with(b"\r\n") {
+        if self.state == BodyState::Trailers && input[position..].starts_with(b"\r\n") {
             position += 2;
-            self.state = State::Complete;
+            self.state = BodyState::Complete;
         }
         Ok(input.split_to(position))
     }
 
-    fn take_data(&mut self, input: &mut Bytes) -> Result<Bytes, Defect> {
+    fn decode_data(&mut self, input: &mut Bytes) -> Result<Bytes, CodecError> {
         let mut position = 0;
-        while position < input.len() && self.state != State::Trailers {
-            if let State::ChunkData(remaining) = self.state {
+        while position < input.len() && self.state != BodyState::Trailers {
+            if let BodyState::ChunkData(remaining) = self.state {
                 input.advance(position);
-                let (part, left) = cut(input, remaining);
+                let (part, left) = split_chunk(input, remaining);
                 self.state = after_data(left);
                 return Ok(part);
             }
@@ -305,47 +310,52 @@ impl Body {
 
     /// One byte of the lines between the data. Sizes are plain hexadecimal digits, directly
     /// followed by CR LF or an extension; extensions are passed on unread, within limits.
-    fn step(&mut self, byte: u8) -> Result<(), Defect> {
+    fn step(&mut self, byte: u8) -> Result<(), CodecError> {
         self.state = match (self.state, byte) {
-            (State::ChunkSize { size, digits: 1.. }, b'\r') => State::ChunkSizeReturn { size },
-            (State::ChunkSize { size, digits: 1.. }, b';') => State::ChunkExtension { size },
-            (State::ChunkSize { size, digits }, byte) => next_digit(size, digits, byte)?,
-            (State::ChunkExtension { size }, b'\r') => State::ChunkSizeReturn { size },
-            (State::ChunkExtension { size }, b'\t' | b' '..=b'~') => {
+            (BodyState::ChunkSize { size, digits: 1.. }, b'\r') => BodyState::ChunkSizeLf { size },
+            (BodyState::ChunkSize { size, digits: 1.. }, b';') => {
+                BodyState::ChunkExtension { size }
+            }
+            (BodyState::ChunkSize { size, digits }, byte) => next_digit(size, digits, byte)?,
+            (BodyState::ChunkExtension { size }, b'\r') => BodyState::ChunkSizeLf { size },
+            (BodyState::ChunkExtension { size }, b'\t' | b' '..=b'~') => {
                 self.extension_bytes += 1;
                 if self.extension_bytes > limits::HTTP_CHUNK_EXTENSION_BYTES_MAX {
-                    return Err(Defect::ChunkExtension);
+                    return Err(CodecError::ChunkExtension);
                 }
-                State::ChunkExtension { size }
+                BodyState::ChunkExtension { size }
             }
-            (State::ChunkExtension { .. }, _) => return Err(Defect::ChunkExtension),
-            (State::ChunkSizeReturn { size: 0 }, b'\n') => State::Trailers,
-            (State::ChunkSizeReturn { size }, b'\n') => {
+            (BodyState::ChunkExtension { .. }, _) => return Err(CodecError::ChunkExtension),
+            (BodyState::ChunkSizeLf { size: 0 }, b'\n') => BodyState::Trailers,
+            (BodyState::ChunkSizeLf { size }, b'\n') => {
                 let data_bytes = usize::try_from(size).unwrap_or(usize::MAX);
                 self.extension_bytes = self.extension_bytes.saturating_sub(data_bytes);
-                State::ChunkData(size)
+                BodyState::ChunkData(size)
             }
-            (State::ChunkDataEnd, b'\r') => State::ChunkDataReturn,
-            (State::ChunkDataReturn, b'\n') => NEXT_CHUNK,
-            (State::ChunkSizeReturn { .. } | State::ChunkDataEnd | State::ChunkDataReturn, _) => {
-                return Err(Defect::ChunkEnd);
+            (BodyState::ChunkDataCr, b'\r') => BodyState::ChunkDataLf,
+            (BodyState::ChunkDataLf, b'\n') => NEXT_CHUNK,
+            (
+                BodyState::ChunkSizeLf { .. } | BodyState::ChunkDataCr | BodyState::ChunkDataLf,
+                _,
+            ) => {
+                return Err(CodecError::ChunkEnd);
             }
             (
-                State::Length(_)
-                | State::UntilClose
-                | State::ChunkData(_)
-                | State::Trailers
-                | State::Frames(_)
-                | State::Complete,
+                BodyState::Length(_)
+                | BodyState::UntilClose
+                | BodyState::ChunkData(_)
+                | BodyState::Trailers
+                | BodyState::Frames(_)
+                | BodyState::Complete,
                 _,
             ) => unreachable!("these states take whole slices, not single bytes"),
         };
         Ok(())
     }
 
-    fn take_trailers(&mut self, input: &mut Bytes) -> Result<Bytes, Defect> {
+    fn decode_trailers(&mut self, input: &mut Bytes) -> Result<Bytes, CodecError> {
         let is_forbidden =
-            if self.is_response { trailers::affects_framing } else { trailers::belongs_in_head };
+            if self.is_response { trailers::affects_framing } else { trailers::is_header_only };
         let mut taken = 0;
         for &byte in input.iter() {
             taken += 1;
@@ -355,11 +365,11 @@ impl Body {
                 break;
             }
             if self.trailers.len() >= self.trailer_bytes_max {
-                return Err(Defect::TrailerTooLarge);
+                return Err(CodecError::TrailerTooLarge);
             }
         }
         input.advance(taken);
-        if self.state == State::Complete && self.output != Output::DataOnly {
+        if self.state == BodyState::Complete && self.output != BodyOutput::DataOnly {
             return Ok(self.trailers.split().freeze());
         }
         Ok(Bytes::new())
@@ -374,20 +384,20 @@ fn push_chunk(data: Bytes, out: &mut Chunks) {
     out.push(Bytes::from_static(b"\r\n"));
 }
 
-fn next_digit(size: u64, digits: u8, byte: u8) -> Result<State, Defect> {
+fn next_digit(size: u64, digits: u8, byte: u8) -> Result<BodyState, CodecError> {
     const DIGITS_MAX: u8 = 15;
-    let digit = char::from(byte).to_digit(16).ok_or(Defect::ChunkSize)?;
+    let digit = char::from(byte).to_digit(16).ok_or(CodecError::ChunkSize)?;
     if digits == DIGITS_MAX {
-        return Err(Defect::ChunkSize);
+        return Err(CodecError::ChunkSize);
     }
-    Ok(State::ChunkSize { size: size * 16 + u64::from(digit), digits: digits + 1 })
+    Ok(BodyState::ChunkSize { size: size * 16 + u64::from(digit), digits: digits + 1 })
 }
 
-fn after_data(left: u64) -> State {
-    if left == 0 { State::ChunkDataEnd } else { State::ChunkData(left) }
+fn after_data(left: u64) -> BodyState {
+    if left == 0 { BodyState::ChunkDataCr } else { BodyState::ChunkData(left) }
 }
 
-fn cut(input: &mut Bytes, remaining: u64) -> (Bytes, u64) {
+fn split_chunk(input: &mut Bytes, remaining: u64) -> (Bytes, u64) {
     let (length, left) = split_length(input.len(), remaining);
     (input.split_to(length), left)
 }

@@ -7,16 +7,16 @@ use bytes::{Buf, Bytes};
 
 /// Most messages are a head and one or two pieces of content. A queue on the heap for each
 /// direction of each request would be a large part of what the allocator has to do.
-pub(super) const CHUNKS_IN_PLACE: usize = 4;
+pub(super) const INLINE_CHUNKS: usize = 4;
 
 #[derive(Debug, Default)]
 pub(crate) struct Chunks {
     /// The first chunks, from `start` on.
-    few: [Bytes; CHUNKS_IN_PLACE],
+    inline: [Bytes; INLINE_CHUNKS],
     start: usize,
-    few_count: usize,
+    inline_len: usize,
     /// What comes behind them.
-    more: VecDeque<Bytes>,
+    overflow: VecDeque<Bytes>,
     bytes: usize,
 }
 
@@ -26,12 +26,12 @@ impl Chunks {
             return;
         }
         self.bytes += chunk.len();
-        let end = self.start + self.few_count;
-        if end < CHUNKS_IN_PLACE && self.more.is_empty() {
-            self.few[end] = chunk;
-            self.few_count += 1;
+        let end = self.start + self.inline_len;
+        if end < INLINE_CHUNKS && self.overflow.is_empty() {
+            self.inline[end] = chunk;
+            self.inline_len += 1;
         } else {
-            self.more.push_back(chunk);
+            self.overflow.push_back(chunk);
         }
     }
 
@@ -43,24 +43,24 @@ impl Chunks {
         if self.start > 0 {
             self.start -= 1;
         } else {
-            if self.few_count == CHUNKS_IN_PLACE {
-                self.few_count -= 1;
-                self.more.push_front(std::mem::take(&mut self.few[self.few_count]));
+            if self.inline_len == INLINE_CHUNKS {
+                self.inline_len -= 1;
+                self.overflow.push_front(std::mem::take(&mut self.inline[self.inline_len]));
             }
-            self.few.rotate_right(1);
+            self.inline.rotate_right(1);
         }
-        self.few[self.start] = chunk;
-        self.few_count += 1;
+        self.inline[self.start] = chunk;
+        self.inline_len += 1;
     }
 
     pub(crate) fn pop(&mut self) -> Option<Bytes> {
-        let chunk = if self.few_count > 0 {
-            let chunk = std::mem::take(&mut self.few[self.start]);
-            self.few_count -= 1;
-            self.start = if self.few_count > 0 { self.start + 1 } else { 0 };
+        let chunk = if self.inline_len > 0 {
+            let chunk = std::mem::take(&mut self.inline[self.start]);
+            self.inline_len -= 1;
+            self.start = if self.inline_len > 0 { self.start + 1 } else { 0 };
             chunk
         } else {
-            self.more.pop_front()?
+            self.overflow.pop_front()?
         };
         self.bytes -= chunk.len();
         Some(chunk)
@@ -68,14 +68,14 @@ impl Chunks {
 
     /// The last chunk.
     pub(crate) fn pop_back(&mut self) -> Option<Bytes> {
-        let chunk = match self.more.pop_back() {
+        let chunk = match self.overflow.pop_back() {
             Some(chunk) => chunk,
             None => {
-                self.few_count = self.few_count.checked_sub(1)?;
-                std::mem::take(&mut self.few[self.start + self.few_count])
+                self.inline_len = self.inline_len.checked_sub(1)?;
+                std::mem::take(&mut self.inline[self.start + self.inline_len])
             }
         };
-        if self.few_count == 0 {
+        if self.inline_len == 0 {
             self.start = 0;
         }
         self.bytes -= chunk.len();
@@ -87,21 +87,21 @@ impl Chunks {
     }
 
     /// All chunks in two pieces, to be taken out; call `clear` then.
-    pub(crate) fn parts(&mut self) -> (&mut [Bytes], &mut [Bytes]) {
-        let few = &mut self.few[self.start..self.start + self.few_count];
-        (few, self.more.make_contiguous())
+    pub(crate) fn as_mut_slices(&mut self) -> (&mut [Bytes], &mut [Bytes]) {
+        let inline = &mut self.inline[self.start..self.start + self.inline_len];
+        (inline, self.overflow.make_contiguous())
     }
 
     pub(crate) fn clear(&mut self) {
-        self.few[self.start..self.start + self.few_count].fill_with(Bytes::new);
-        self.more.clear();
+        self.inline[self.start..self.start + self.inline_len].fill_with(Bytes::new);
+        self.overflow.clear();
         self.start = 0;
-        self.few_count = 0;
+        self.inline_len = 0;
         self.bytes = 0;
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Bytes> {
-        self.few[self.start..self.start + self.few_count].iter().chain(&self.more)
+        self.inline[self.start..self.start + self.inline_len].iter().chain(&self.overflow)
     }
 }
 

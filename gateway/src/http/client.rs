@@ -10,58 +10,58 @@ use std::net::IpAddr;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use rialto_core::authorize::{self, Caller};
+use rialto_core::authorize::{self, CallerInfo};
 use rialto_types::error::Code;
 use rialto_types::id::ServiceName;
 use tokio::time::timeout;
 
-use super::alarm::Alarm;
-use super::answer::Answer;
+use super::alarm::LazyAlarm;
 use super::chunks::Chunks;
-use super::exchange::{Gap, Request, RequestLimits, Response, Terms};
+use super::exchange::{ExchangeOptions, ProxyRequest, RequestLimits, Response, Truncation};
 use super::head::{Framing, RequestHead};
 use super::hop::ClientConnection;
-use super::kept::Lane;
-use super::side::{Sink, Source};
-use super::{Http, Status, traced};
+use super::local_response::LocalResponse;
+use super::stream_pool::StreamPool;
+use super::transport::{ChunkSink, ChunkSource};
+use super::{HttpContext, ResponseStatus, propagation};
 use crate::access_log::HttpRecord;
 use crate::grpc;
 use crate::limits;
-use crate::observe::Flow;
-use crate::shared::{Shared, Tables};
+use crate::observe::FlowInfo;
+use crate::shared::{Tables, WorkerState};
 
 mod attempt;
-mod changes;
 mod fallback;
+mod filters;
 mod mirror;
 mod routed;
 
-use attempt::{Ended, Ends};
-use routed::Routed;
+use attempt::{RequestAbort, RequestIo};
+use routed::RoutedRequest;
 
 /// How a client's connection ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Ending {
+pub(super) enum CloseMode {
     /// Between two requests, or behind the last.
-    InOrder,
+    Clean,
     /// With an answer, whole or visibly not, that must not be lost although the client may still
     /// be sending.
-    AfterAnswer,
+    Linger,
     /// Inside an answer that the client would take for whole.
-    Broken,
+    Reset,
 }
 
-impl Ending {
+impl CloseMode {
     /// Behind a whole answer to `head`.
-    fn after(head: &RequestHead, is_consumed: bool) -> Self {
+    fn after_response(head: &RequestHead, is_consumed: bool) -> Self {
         // Who asked for the end sends no more.
-        if is_consumed && !head.is_persistent() { Self::InOrder } else { Self::AfterAnswer }
+        if is_consumed && !head.is_persistent() { Self::Clean } else { Self::Linger }
     }
 }
 
 /// A local workload that dialled a service's port.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Dialler<'a> {
+pub(super) struct ClientInfo<'a> {
     pub(super) address: IpAddr,
     pub(super) service: &'a ServiceName,
     pub(super) port: u16,
@@ -70,144 +70,152 @@ pub(super) struct Dialler<'a> {
 }
 
 /// The same, with where its requests come from and their answers go.
-pub(super) struct Client<'a, R, W> {
-    http: &'a Rc<Http>,
+pub(super) struct ClientHandler<'a, R, W> {
+    http: &'a Rc<HttpContext>,
     /// As they were at the last request.
     tables: Rc<Tables>,
     /// Who they say that this is.
-    caller: Caller,
-    dialler: Dialler<'a>,
+    caller: CallerInfo,
+    downstream: ClientInfo<'a>,
     pub(super) source: R,
     pub(super) sink: W,
     /// The last that a request took to a peer gateway.
-    lane: Option<Rc<Lane>>,
+    pool: Option<Rc<StreamPool>>,
     pub(super) limits: RequestLimits,
 }
 
-impl<'a, R: Source, W: Sink> Client<'a, R, W> {
-    pub(super) fn new(http: &'a Rc<Http>, dialler: Dialler<'a>, source: R, sink: W) -> Self {
+impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
+    pub(super) fn new(
+        http: &'a Rc<HttpContext>,
+        downstream: ClientInfo<'a>,
+        source: R,
+        sink: W,
+    ) -> Self {
         let tables = http.shared.tables();
-        let caller = authorize::local_caller(&tables.snapshot, &tables.local, dialler.address);
+        let caller = authorize::local_caller(&tables.snapshot, &tables.local, downstream.address);
         let limits = http.limits.get();
-        Self { http, tables, caller, dialler, source, sink, lane: None, limits }
+        Self { http, tables, caller, downstream, source, sink, pool: None, limits }
     }
 
-    pub(super) fn shared(&self) -> &'a Shared {
+    pub(super) fn shared(&self) -> &'a WorkerState {
         &self.http.shared
     }
 
     /// A head that cannot be read ends the connection: nobody knows where the next one begins.
-    pub(super) async fn refuse_head(&mut self, answer: &Answer) -> Ending {
-        let (_, mut flow) = self.flow(None);
-        flow.fail(answer.code, answer.reason);
-        let is_sent = self.write(answer.encode(ClientConnection::Closes, None)).await;
-        let record = HttpRecord { status: Some(answer.status), ..HttpRecord::default() };
+    pub(super) async fn reject_head(&mut self, reply: &LocalResponse) -> CloseMode {
+        let (_, mut flow) = self.start_flow(None);
+        flow.fail(reply.code, reply.reason);
+        let is_sent = self.write(reply.encode(ClientConnection::Close, None)).await;
+        let record = HttpRecord { status: Some(reply.status), ..HttpRecord::default() };
         flow.end_http(record, &self.http.shared);
-        if is_sent { Ending::AfterAnswer } else { Ending::Broken }
+        if is_sent { CloseMode::Linger } else { CloseMode::Reset }
     }
 
     /// `None` if another request may follow.
     pub(super) async fn serve_request(
         &mut self,
         head: &RequestHead,
-        alarm: &mut Alarm<'_>,
-    ) -> Option<Ending> {
-        let (tables, mut flow) = self.flow(Some(head));
+        alarm: &mut LazyAlarm<'_>,
+    ) -> Option<CloseMode> {
+        let (tables, mut flow) = self.start_flow(Some(head));
         let http = self.http;
-        let may_stay = head.is_persistent() && !http.shared.is_draining();
-        let (result, is_consumed) = match Routed::new(http, &tables, self.dialler, head) {
+        let keep_alive = head.is_persistent() && !http.shared.is_draining();
+        let (result, is_consumed) = match RoutedRequest::new(http, &tables, self.downstream, head) {
             // A body that nobody reads would be taken for the next request.
-            Err(ended) => (Err(ended), head.framing() == Framing::None),
+            Err(error) => (Err(error), head.framing() == Framing::None),
             Ok((routed, bytes)) => {
-                let mut request = Request::new(&mut self.source, bytes, routed.head().framing());
-                traced::tell(&flow, &mut request);
-                let mut terms = Terms::of(routed.head(), self.limits);
-                terms.client_stays = may_stay;
-                terms.client_version = head.version();
-                terms.shared = Some(&http.shared);
-                let Self { sink: client, lane, .. } = self;
-                let mut ends = Ends { request: &mut request, client, alarm, lane };
-                let result = routed.send(&mut flow, terms, &mut ends).await;
-                flow.bytes.from_client = request.content_bytes();
+                let mut request =
+                    ProxyRequest::new(&mut self.source, bytes, routed.head().framing());
+                propagation::inject(&flow, &mut request);
+                let mut options = ExchangeOptions::new(routed.head(), self.limits);
+                options.keep_alive = keep_alive;
+                options.client_version = head.version();
+                options.shared = Some(&http.shared);
+                let Self { sink: client, pool, .. } = self;
+                let mut io = RequestIo { request: &mut request, client, alarm, pool };
+                let result = routed.send(&mut flow, options, &mut io).await;
+                flow.bytes.from_client = request.body_bytes();
                 (result, request.is_consumed())
             }
         };
-        let (ending, status) =
-            self.conclude(result, head, (may_stay, is_consumed), &mut flow).await;
-        flow.end_http(record_of(head, status), &http.shared);
-        ending
+        let (close, status) =
+            self.finish_request(result, head, (keep_alive, is_consumed), &mut flow).await;
+        flow.end_http(http_record(head, status), &http.shared);
+        close
     }
 
     /// Tells the client how it ended, unless that has reached it; what becomes of its connection.
-    async fn conclude(
+    async fn finish_request(
         &mut self,
-        placed: Result<Response, Ended>,
-        asked: &RequestHead,
-        (may_stay, is_consumed): (bool, bool),
-        flow: &mut Flow,
-    ) -> (Option<Ending>, Status) {
-        let stays = may_stay && is_consumed;
-        let connection = if stays { ClientConnection::Stays } else { ClientConnection::Closes };
-        let after = |is_sent| match (is_sent, stays) {
+        result: Result<Response, RequestAbort>,
+        head: &RequestHead,
+        (keep_alive, is_consumed): (bool, bool),
+        flow: &mut FlowInfo,
+    ) -> (Option<CloseMode>, ResponseStatus) {
+        let is_reusable = keep_alive && is_consumed;
+        let connection =
+            if is_reusable { ClientConnection::KeepAlive } else { ClientConnection::Close };
+        let after = |is_sent| match (is_sent, is_reusable) {
             (true, true) => None,
-            (true, false) => Some(Ending::AfterAnswer),
-            (false, _) => Some(Ending::Broken),
+            (true, false) => Some(CloseMode::Linger),
+            (false, _) => Some(CloseMode::Reset),
         };
-        match placed {
+        match result {
             Ok(response) => {
-                flow.bytes.to_client = response.content_bytes;
-                let stays = response.client_stays && is_consumed;
-                let status = Status { http: Some(response.status), grpc: response.grpc_status };
-                ((!stays).then(|| Ending::after(asked, is_consumed)), status)
+                flow.bytes.to_client = response.body_bytes;
+                let is_reusable = response.keep_alive && is_consumed;
+                let status =
+                    ResponseStatus { http: Some(response.status), grpc: response.grpc_status };
+                ((!is_reusable).then(|| CloseMode::after_response(head, is_consumed)), status)
             }
-            Err(Ended::Answer(answer)) => {
-                flow.fail(answer.code, answer.reason);
-                let is_sent = self.write(answer.encode(connection, Some(asked))).await;
-                (after(is_sent), answer.status.into())
+            Err(RequestAbort::Local(reply)) => {
+                flow.fail(reply.code, reply.reason);
+                let is_sent = self.write(reply.encode(connection, Some(head))).await;
+                (after(is_sent), reply.status.into())
             }
-            Err(Ended::Own(own)) => {
-                (after(self.write(own.encode(connection)).await), own.status.into())
+            Err(RequestAbort::Route(reply)) => {
+                (after(self.write(reply.encode(connection)).await), reply.status.into())
             }
-            Err(Ended::Revoked(rejection)) => {
+            Err(RequestAbort::Revoked(rejection)) => {
                 flow.fail(rejection.code, rejection.reason);
-                (Some(Ending::Broken), Status::default())
+                (Some(CloseMode::Reset), ResponseStatus::default())
             }
-            Err(Ended::Interrupted { status, gap }) => {
+            Err(RequestAbort::Interrupted { status, truncation }) => {
                 flow.fail(Code::UpstreamFailed, "interrupted");
-                let ending = match gap {
-                    Gap::Shows => Ending::AfterAnswer,
-                    Gap::NeedsReset => Ending::Broken,
+                let close = match truncation {
+                    Truncation::Detectable => CloseMode::Linger,
+                    Truncation::NeedsReset => CloseMode::Reset,
                 };
-                (Some(ending), status.into())
+                (Some(close), status.into())
             }
-            Err(Ended::Reset) => {
+            Err(RequestAbort::Reset) => {
                 flow.fail(Code::FaultOnDemand, "fault");
-                (Some(Ending::Broken), Status::default())
+                (Some(CloseMode::Reset), ResponseStatus::default())
             }
-            Err(Ended::ClientGone) => {
+            Err(RequestAbort::ClientGone) => {
                 // A gRPC client cancels its call when the deadline passes.
                 let elapsed = flow.started().elapsed() + limits::DEADLINE_SKEW;
-                if asked.time_max().is_some_and(|time_max| elapsed >= time_max) {
+                if head.grpc_timeout().is_some_and(|time_max| elapsed >= time_max) {
                     flow.fail(Code::UpstreamTimeout, "timed_out");
                 }
                 flow.abandon();
-                (Some(Ending::Broken), Status::default())
+                (Some(CloseMode::Reset), ResponseStatus::default())
             }
         }
     }
 
     /// The next request, and by what it is decided.
-    fn flow(&mut self, head: Option<&RequestHead>) -> (Rc<Tables>, Flow) {
+    fn start_flow(&mut self, head: Option<&RequestHead>) -> (Rc<Tables>, FlowInfo) {
         let tables = self.http.shared.tables();
         if !tables.is_same(&self.tables) {
             self.caller =
-                authorize::local_caller(&tables.snapshot, &tables.local, self.dialler.address);
+                authorize::local_caller(&tables.snapshot, &tables.local, self.downstream.address);
             self.tables = Rc::clone(&tables);
         }
-        let Dialler { address, service, port, .. } = self.dialler;
+        let ClientInfo { address, service, port, .. } = self.downstream;
         let caller = self.caller.clone();
-        let mut flow = Flow::near(caller, address, service.clone(), port, rand::random());
-        traced::begin(&self.http.shared, &mut flow, head);
+        let mut flow = FlowInfo::outbound(caller, address, service.clone(), port, rand::random());
+        propagation::begin(&self.http.shared, &mut flow, head);
         (tables, flow)
     }
 
@@ -220,7 +228,7 @@ impl<'a, R: Source, W: Sink> Client<'a, R, W> {
     }
 }
 
-pub(super) fn record_of(head: &RequestHead, status: Status) -> HttpRecord<'_> {
+pub(super) fn http_record(head: &RequestHead, status: ResponseStatus) -> HttpRecord<'_> {
     let refused = status.http.filter(|http| *http != 200 && head.is_grpc());
     HttpRecord {
         method: head.method(),

@@ -16,7 +16,7 @@ use tokio::net::tcp::WriteHalf;
 use tokio::time::timeout;
 
 use super::chunks::Chunks;
-use super::side::{Sink, send_all};
+use super::transport::{ChunkSink, send_all};
 
 /// Ready when the peer has sent a FIN or a reset, whether or not data is unread. Sockets are not
 /// registered for priority data, so only the closed state wakes this interest.
@@ -25,14 +25,14 @@ const READ_CLOSED: Interest = Interest::PRIORITY;
 #[derive(Debug)]
 pub(super) struct ClientSink<'a> {
     half: WriteHalf<'a>,
-    position: Position,
+    position: WritePosition,
     fin: Fin,
     half_close_time_max: Duration,
 }
 
 /// Where the next write starts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Position {
+enum WritePosition {
     BeforeHead,
     /// The first byte of the head was sent as a probe.
     AfterProbe,
@@ -49,17 +49,17 @@ enum Fin {
 
 impl<'a> ClientSink<'a> {
     pub(super) fn new(half: WriteHalf<'a>, half_close_time_max: Duration) -> Self {
-        Self { half, position: Position::BeforeHead, fin: Fin::NotSeen, half_close_time_max }
+        Self { half, position: WritePosition::BeforeHead, fin: Fin::NotSeen, half_close_time_max }
     }
 
     /// The next write starts a response.
     pub(super) fn expect_response(&mut self) {
-        self.position = Position::BeforeHead;
+        self.position = WritePosition::BeforeHead;
     }
 
     fn probe(&mut self) -> io::Result<()> {
         match self.half.try_write(b"H") {
-            Ok(_) => self.position = Position::AfterProbe,
+            Ok(_) => self.position = WritePosition::AfterProbe,
             // An earlier response is still being sent, which has the same effect.
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
             Err(error) => return Err(error),
@@ -69,16 +69,18 @@ impl<'a> ClientSink<'a> {
     }
 }
 
-impl Sink for ClientSink<'_> {
+impl ChunkSink for ClientSink<'_> {
     async fn write(&mut self, chunks: &mut Chunks) -> io::Result<()> {
         if chunks.is_empty() {
             return Ok(());
         }
-        let is_interim = self.position != Position::InResponse && is_interim_head(chunks.chunk());
-        if self.position == Position::AfterProbe {
+        let is_interim =
+            self.position != WritePosition::InResponse && is_interim_head(chunks.chunk());
+        if self.position == WritePosition::AfterProbe {
             chunks.advance(1);
         }
-        self.position = if is_interim { Position::BeforeHead } else { Position::InResponse };
+        self.position =
+            if is_interim { WritePosition::BeforeHead } else { WritePosition::InResponse };
         if self.fin == Fin::Seen {
             self.fin = Fin::Probed;
         }
@@ -88,11 +90,11 @@ impl Sink for ClientSink<'_> {
     /// The head has said that the connection closes.
     fn finish(&mut self) {}
 
-    async fn end(&mut self) -> io::Result<()> {
+    async fn shutdown(&mut self) -> io::Result<()> {
         self.half.shutdown().await
     }
 
-    fn is_abandoned(&mut self) -> bool {
+    fn is_closed(&mut self) -> bool {
         let interest = match self.fin {
             Fin::Probed => Interest::ERROR,
             Fin::NotSeen | Fin::Seen => READ_CLOSED | Interest::ERROR,
@@ -106,16 +108,19 @@ impl Sink for ClientSink<'_> {
             let _ = self.half.ready(READ_CLOSED).await;
             self.fin = Fin::Seen;
         }
-        if self.fin == Fin::Seen && self.position == Position::BeforeHead && self.probe().is_err() {
+        if self.fin == Fin::Seen
+            && self.position == WritePosition::BeforeHead
+            && self.probe().is_err()
+        {
             return;
         }
         let time_max = (self.fin == Fin::Seen).then_some(self.half_close_time_max);
-        Box::pin(reset(self.half.as_ref(), time_max)).await;
+        Box::pin(wait_for_reset(self.half.as_ref(), time_max)).await;
     }
 }
 
 /// Waits for the client's reset, or for `time_max` where nothing could be sent to provoke one.
-async fn reset(stream: &TcpStream, time_max: Option<Duration>) {
+async fn wait_for_reset(stream: &TcpStream, time_max: Option<Duration>) {
     let reset = stream.ready(Interest::ERROR).map(drop);
     let Some(time_max) = time_max else { return reset.await };
     if timeout(time_max, reset).await.is_err() {

@@ -3,49 +3,50 @@
 
 use std::time::{Duration, Instant};
 
-use rialto_core::detect::{self, Spoken};
-use rialto_core::health::Event;
+use rialto_core::detect::{self, UpstreamProtocol};
+use rialto_core::health::HealthEvent;
 use rialto_core::outcome::{Cause, Outcome};
 use rialto_types::error::Chain;
 
-use super::alarm::Alarm;
-use super::exchange::{Failure, Request, Response, Terms};
+use super::alarm::LazyAlarm;
+use super::exchange::{ExchangeError, ExchangeOptions, ProxyRequest, Response};
 use super::head::RequestHead;
-use super::origin::{self, Connection};
-use super::side::{Sink, Source};
-use super::{Http, policy};
-use crate::call::{self, ToEndpoint};
+use super::transport::{ChunkSink, ChunkSource};
+use super::upstream::{self, UpstreamConnection};
+use super::{HttpContext, policy};
+use crate::call::{self, EndpointAttempt};
 use crate::limits;
 use crate::observe::Observer;
 use crate::throttle::Throttle;
 
 /// A request with the endpoint that it is to reach.
 pub(super) struct EndpointCall<'a> {
-    http: &'a Http,
-    attempt: &'a ToEndpoint<'a>,
+    http: &'a HttpContext,
+    attempt: &'a EndpointAttempt<'a>,
     head: &'a RequestHead,
-    spoken: Spoken,
+    upstream: UpstreamProtocol,
 }
 
 impl<'a> EndpointCall<'a> {
     /// `is_http2` says whether the client sent it so, on a port that does not translate.
     pub(super) fn new(
-        http: &'a Http,
-        attempt: &'a ToEndpoint<'a>,
+        http: &'a HttpContext,
+        attempt: &'a EndpointAttempt<'a>,
         head: &'a RequestHead,
         is_http2: bool,
     ) -> Self {
         let backend = attempt.flow.as_call().operation.backend;
-        let sent = origin::sent(head, is_http2);
-        let spoken = detect::spoken(&attempt.tables.snapshot, backend, attempt.port, sent);
-        Self { http, attempt, head, spoken }
+        let sent = upstream::client_protocol(head, is_http2);
+        let spoken =
+            detect::upstream_protocol(&attempt.tables.snapshot, backend, attempt.port, sent);
+        Self { http, attempt, head, upstream: spoken }
     }
 
     /// A connection from the pool, or a new one.
-    pub(super) async fn connect(&self, time_max: Duration) -> Option<Connection> {
+    pub(super) async fn connect(&self, time_max: Duration) -> Option<UpstreamConnection> {
         let address = self.attempt.address;
         let connected =
-            self.http.origins.connect(address, self.spoken.protocol, self.head, time_max);
+            self.http.upstreams.connect(address, self.upstream.protocol, self.head, time_max);
         let connected = connected.await.inspect_err(|error| {
             tracing::debug!(endpoint = %address, error = %Chain(error), "endpoint not connected");
             self.observe(Outcome::Failed(Cause::ConnectFailure));
@@ -56,52 +57,58 @@ impl<'a> EndpointCall<'a> {
     /// Sends the request and relays its response.
     pub(super) async fn exchange(
         &self,
-        connection: Connection,
-        request: &mut Request<'_, impl Source>,
-        client: &mut impl Sink,
-        terms: &Terms<'_>,
-        alarm: &mut Alarm<'_>,
-    ) -> Result<Response, Failure> {
+        connection: UpstreamConnection,
+        request: &mut ProxyRequest<'_, impl ChunkSource>,
+        client: &mut impl ChunkSink,
+        options: &ExchangeOptions<'_>,
+        alarm: &mut LazyAlarm<'_>,
+    ) -> Result<Response, ExchangeError> {
         let Self { http, attempt, head, .. } = *self;
         let shared = &http.shared;
-        let observer = attempt.flow.observer(Some(attempt.permit.awaited()));
+        let observer = attempt.flow.observer(Some(attempt.permit.adaptive()));
         let call = call::as_call(attempt.flow, Some(policy::view(head)));
-        let terms = Terms {
+        let options = ExchangeOptions {
             observer: Some(&observer),
-            idle_max: attempt.permit.idle_max(),
+            idle_max: attempt.permit.idle_timeout(),
             throttle: Some(&Throttle { shared, call }),
-            ..*terms
+            ..*options
         };
-        let asked = (head, request);
+        let message = (head, request);
         let scratch = shared.scratch();
-        let served =
-            origin::serve(&http.origins, connection, asked, client, (&terms, alarm), scratch);
+        let served = upstream::serve(
+            &http.upstreams,
+            connection,
+            message,
+            client,
+            (&options, alarm),
+            scratch,
+        );
         let result = served.await;
-        if result != Err(Failure::NotSent) {
-            self.learn(&observer, &result, &terms);
+        if result != Err(ExchangeError::NotSent) {
+            self.report_outcome(&observer, &result, &options);
         }
         result
     }
 
     /// Tells load balancing, the adaptive limit and outlier detection how the attempt went.
-    fn learn(
+    fn report_outcome(
         &self,
         observer: &Observer<'_>,
-        result: &Result<Response, Failure>,
-        terms: &Terms<'_>,
+        result: &Result<Response, ExchangeError>,
+        options: &ExchangeOptions<'_>,
     ) {
-        let ToEndpoint { address, flow, tables, .. } = *self.attempt;
+        let EndpointAttempt { address, flow, tables, .. } = *self.attempt;
         let shared = &self.http.shared;
         let now = Instant::now();
-        let outcome = self.outcome(result, terms, now);
-        observer.ended(outcome, now);
+        let outcome = self.outcome(result, options, now);
+        observer.on_end(outcome, now);
         if let Some(took) = flow.timing().waited(now) {
             let mut health = shared.health().borrow_mut();
-            health.observe(Event::Answered { address, took }, now);
+            health.observe(HealthEvent::Latency { address, took }, now);
             if let Some((_, at)) = flow.timing().response()
-                && !matches!(outcome, Some(Outcome::Failed(Cause::Unanswered { .. })))
+                && !matches!(outcome, Some(Outcome::Failed(Cause::NoResponse { .. })))
             {
-                health.observe(Event::Responded { address, took }, at);
+                health.observe(HealthEvent::Responded { address, took }, at);
             }
         }
         let is_success = |it: &Response| it.status < 400 && it.grpc_status.unwrap_or(0) == 0;
@@ -110,45 +117,47 @@ impl<'a> EndpointCall<'a> {
         }
         match outcome {
             Some(outcome) => self.observe(outcome),
-            None => shared.tell_notices(),
+            None => shared.dispatch_notices(),
         }
     }
 
     /// `None` if the attempt shows nothing of the endpoint.
     fn outcome(
         &self,
-        result: &Result<Response, Failure>,
-        terms: &Terms<'_>,
+        result: &Result<Response, ExchangeError>,
+        options: &ExchangeOptions<'_>,
         now: Instant,
     ) -> Option<Outcome> {
         let timing = self.attempt.flow.timing();
         let outcome = match result {
-            Ok(response) => Outcome::of_response(response.status, response.grpc_status),
-            Err(Failure::Left(status)) => Outcome::of_response(*status, None),
-            Err(Failure::Unanswered | Failure::BadResponse(_)) if self.spoken.is_guess => {
+            Ok(response) => Outcome::from_response(response.status, response.grpc_status),
+            Err(ExchangeError::RetriableStatus(status)) => Outcome::from_response(*status, None),
+            Err(ExchangeError::NoResponse | ExchangeError::BadResponse(_))
+                if self.upstream.is_guess =>
+            {
                 return None;
             }
             Err(
-                Failure::Unanswered
-                | Failure::TimedOut
-                | Failure::BadResponse(_)
-                | Failure::Interrupted { .. },
+                ExchangeError::NoResponse
+                | ExchangeError::TimedOut
+                | ExchangeError::BadResponse(_)
+                | ExchangeError::Interrupted { .. },
             ) => Outcome::Failed(Cause::BrokenResponse),
-            Err(Failure::ClientGone) if timing.response().is_none() => {
-                return Some(Outcome::of_abandoned(timing.waited(now)?));
+            Err(ExchangeError::ClientGone) if timing.response().is_none() => {
+                return Some(Outcome::from_abandoned(timing.waited(now)?));
             }
             Err(
-                Failure::Refused(_)
-                | Failure::Silent
-                | Failure::NotSent
-                | Failure::NotAccepted
-                | Failure::BadRequest(_)
-                | Failure::SlowRequest
-                | Failure::ClientGone,
+                ExchangeError::Refused(_)
+                | ExchangeError::AcceptTimedOut
+                | ExchangeError::NotSent
+                | ExchangeError::NotAccepted
+                | ExchangeError::BadRequest(_)
+                | ExchangeError::SlowRequest
+                | ExchangeError::ClientGone,
             ) => return None,
         };
         let is_over = |end: tokio::time::Instant| end.into_std() <= now + limits::DEADLINE_SKEW;
-        if self.head.time_max().is_none() || !terms.deadline.is_some_and(is_over) {
+        if self.head.grpc_timeout().is_none() || !options.deadline.is_some_and(is_over) {
             return Some(outcome);
         }
         Some(outcome.past_callers_deadline(timing.waited(now).unwrap_or_default()))
@@ -156,7 +165,7 @@ impl<'a> EndpointCall<'a> {
 
     fn observe(&self, outcome: Outcome) {
         let shared = &self.http.shared;
-        shared.observe(Event::Call { address: self.attempt.address, outcome });
-        shared.tell_notices();
+        shared.observe(HealthEvent::Call { address: self.attempt.address, outcome });
+        shared.dispatch_notices();
     }
 }

@@ -13,7 +13,7 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::chunks::Chunks;
-use super::defect::Defect;
+use super::error::CodecError;
 use crate::limits;
 
 const DATA: u8 = 0;
@@ -23,7 +23,7 @@ const HEADER_BYTES: usize = 5;
 
 /// What a [`Reader`] found at the front of its input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Part {
+pub(crate) enum FramePart {
     /// Bytes that only frame others.
     Framing,
     Data,
@@ -32,14 +32,14 @@ pub(crate) enum Part {
 
 /// Finds the parts of a body, however its bytes are split into chunks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Reader {
-    state: State,
+pub(crate) struct FrameDecoder {
+    state: FrameState,
     /// What the `content-length` still promises.
     length_left: Option<u64>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum State {
+enum FrameState {
     Header { value: u64, seen: usize },
     Data { left: usize },
     Trailers { left: usize },
@@ -48,83 +48,86 @@ enum State {
     Reset(u32),
 }
 
-const NEXT_FRAME: State = State::Header { value: 0, seen: 0 };
+const NEXT_FRAME: FrameState = FrameState::Header { value: 0, seen: 0 };
 
-impl Reader {
+impl FrameDecoder {
     pub(crate) fn new(content_length: Option<u64>) -> Self {
         Self { state: NEXT_FRAME, length_left: content_length }
     }
 
     pub(crate) fn is_complete(&self) -> bool {
-        matches!(self.state, State::Ended | State::Reset(_))
+        matches!(self.state, FrameState::Ended | FrameState::Reset(_))
     }
 
     /// Whether all the data that the `content-length` announced has been read.
     pub(crate) fn is_at_length(&self) -> bool {
-        self.length_left == Some(0) && !matches!(self.state, State::Data { .. })
+        self.length_left == Some(0) && !matches!(self.state, FrameState::Data { .. })
     }
 
     /// The error code, if the body ended with a reset.
     pub(crate) fn reset_code(&self) -> Option<u32> {
-        if let State::Reset(code) = self.state { Some(code) } else { None }
+        if let FrameState::Reset(code) = self.state { Some(code) } else { None }
     }
 
     /// Classifies the first bytes of `input`, which must not be empty, and returns how many.
-    pub(crate) fn next(&mut self, input: &[u8]) -> Result<(Part, usize), Defect> {
+    pub(crate) fn next(&mut self, input: &[u8]) -> Result<(FramePart, usize), CodecError> {
         match self.state {
-            State::Data { left } => {
+            FrameState::Data { left } => {
                 let count = left.min(input.len());
-                self.state =
-                    if count == left { NEXT_FRAME } else { State::Data { left: left - count } };
-                Ok((Part::Data, count))
+                self.state = if count == left {
+                    NEXT_FRAME
+                } else {
+                    FrameState::Data { left: left - count }
+                };
+                Ok((FramePart::Data, count))
             }
-            State::Trailers { left } => {
+            FrameState::Trailers { left } => {
                 let count = left.min(input.len());
                 self.state = trailers_or_end(left - count);
-                Ok((Part::Trailers, count))
+                Ok((FramePart::Trailers, count))
             }
-            State::Header { value, seen } => {
+            FrameState::Header { value, seen } => {
                 let count = input.len().min(HEADER_BYTES - seen);
                 let value = input[..count].iter().fold(value, |all, it| all << 8 | u64::from(*it));
                 self.state = match seen + count {
                     HEADER_BYTES => self.begin_frame(value)?,
-                    seen => State::Header { value, seen },
+                    seen => FrameState::Header { value, seen },
                 };
-                Ok((Part::Framing, count))
+                Ok((FramePart::Framing, count))
             }
-            State::ResetCode { code, seen } => {
+            FrameState::ResetCode { code, seen } => {
                 let code = code << 8 | u32::from(input[0]);
                 self.state = match seen + 1 {
-                    4 => State::Reset(code),
-                    seen => State::ResetCode { code, seen },
+                    4 => FrameState::Reset(code),
+                    seen => FrameState::ResetCode { code, seen },
                 };
-                Ok((Part::Framing, 1))
+                Ok((FramePart::Framing, 1))
             }
-            State::Ended | State::Reset(_) => Ok((Part::Framing, 0)),
+            FrameState::Ended | FrameState::Reset(_) => Ok((FramePart::Framing, 0)),
         }
     }
 
     /// The length is enforced here because an HTTP/1.1 end would read any excess as a new message.
-    fn begin_frame(&mut self, header: u64) -> Result<State, Defect> {
+    fn begin_frame(&mut self, header: u64) -> Result<FrameState, CodecError> {
         let [_, _, _, kind, length @ ..] = header.to_be_bytes();
         let length = u32::from_be_bytes(length);
         match kind {
             DATA if length > 0 => {
                 if let Some(left) = &mut self.length_left {
-                    *left = left.checked_sub(length.into()).ok_or(Defect::LengthMismatch)?;
+                    *left = left.checked_sub(length.into()).ok_or(CodecError::LengthMismatch)?;
                 }
-                Ok(State::Data { left: length as usize })
+                Ok(FrameState::Data { left: length as usize })
             }
-            END if self.length_left.is_some_and(|left| left > 0) => Err(Defect::LengthMismatch),
+            END if self.length_left.is_some_and(|left| left > 0) => Err(CodecError::LengthMismatch),
             END => Ok(trailers_or_end(length as usize)),
-            RESET if length == 4 => Ok(State::ResetCode { code: 0, seen: 0 }),
-            _ => Err(Defect::Frame),
+            RESET if length == 4 => Ok(FrameState::ResetCode { code: 0, seen: 0 }),
+            _ => Err(CodecError::Frame),
         }
     }
 }
 
-fn trailers_or_end(left: usize) -> State {
-    if left == 0 { State::Ended } else { State::Trailers { left } }
+fn trailers_or_end(left: usize) -> FrameState {
+    if left == 0 { FrameState::Ended } else { FrameState::Trailers { left } }
 }
 
 /// A queue of chunks that is written as frames.
@@ -132,7 +135,7 @@ fn trailers_or_end(left: usize) -> State {
 /// Small pieces of data are copied together into one frame. Kept as they are, each would hold on to
 /// the whole buffer that it was read into.
 #[derive(Debug, Default)]
-pub(crate) struct Writer {
+pub(crate) struct FrameEncoder {
     chunks: Chunks,
     /// Follows `chunks`.
     tail: BytesMut,
@@ -140,7 +143,7 @@ pub(crate) struct Writer {
     is_tail_open: bool,
 }
 
-impl Writer {
+impl FrameEncoder {
     pub(crate) fn data(&mut self, data: Bytes) {
         if data.len() > limits::READ_COPIED_BYTES_MAX {
             self.close_tail();
@@ -178,7 +181,7 @@ impl Writer {
         let start = self.tail.len();
         put_header(END, 0, &mut self.tail);
         for (name, value) in trailers {
-            super::hop::write_field(name, value, &mut self.tail);
+            super::hop::write_header(name, value, &mut self.tail);
         }
         let length = self.tail.len() - start - HEADER_BYTES;
         put_header(END, length, &mut &mut self.tail[start..start + HEADER_BYTES]);

@@ -2,46 +2,46 @@
 
 use bytes::Bytes;
 
-use super::body::{Body, Output};
+use super::body::{BodyDecoder, BodyOutput};
 use super::chunks::Chunks;
-use super::collect::Collector;
-use super::defect::Defect;
+use super::error::CodecError;
 use super::head::{RequestHead, ResponseHead};
+use super::head_reader::HeadReader;
 
 /// The first byte says where the rest is cut: what is read must not depend on it.
 pub fn messages(bytes: &[u8]) {
-    let Some((&cut, message)) = bytes.split_first() else { return };
-    let (first, second) = message.split_at(usize::from(cut).min(message.len()));
+    let Some((&split, message)) = bytes.split_first() else { return };
+    let (first, second) = message.split_at(usize::from(split).min(message.len()));
     assert_eq!(request(&[first, second]), request(&[message]));
     assert_eq!(response(&[first, second]), response(&[message]));
 }
 
-fn request(pieces: &[&[u8]]) -> Result<Vec<u8>, Defect> {
-    read(pieces, Collector::for_request().or_neutral(), |head| {
-        Ok(Body::new(RequestHead::parse(head)?.framing(), Output::AsReceived))
+fn request(pieces: &[&[u8]]) -> Result<Vec<u8>, CodecError> {
+    read(pieces, HeadReader::for_request().allow_neutral(), |head| {
+        Ok(BodyDecoder::new(RequestHead::parse(head)?.framing(), BodyOutput::AsReceived))
     })
 }
 
-fn response(pieces: &[&[u8]]) -> Result<Vec<u8>, Defect> {
-    read(pieces, Collector::for_response().or_neutral(), |head| {
-        Ok(Body::new(ResponseHead::parse(head)?.framing(false), Output::DataOnly))
+fn response(pieces: &[&[u8]]) -> Result<Vec<u8>, CodecError> {
+    read(pieces, HeadReader::for_response().allow_neutral(), |head| {
+        Ok(BodyDecoder::new(ResponseHead::parse(head)?.framing(false), BodyOutput::DataOnly))
     })
 }
 
 /// What is passed on of the content.
 fn read(
     pieces: &[&[u8]],
-    mut collector: Collector,
-    begin: impl Fn(Bytes) -> Result<Body, Defect>,
-) -> Result<Vec<u8>, Defect> {
-    let (mut body, mut passed) = (None, Chunks::default());
+    mut reader: HeadReader,
+    begin: impl Fn(Bytes) -> Result<BodyDecoder, CodecError>,
+) -> Result<Vec<u8>, CodecError> {
+    let (mut body, mut forwarded) = (None, Chunks::default());
     for piece in pieces {
         let mut rest = Bytes::copy_from_slice(piece);
         if body.is_none() {
-            body = collector.push(&mut rest)?.map(&begin).transpose()?;
+            body = reader.push(&mut rest)?.map(&begin).transpose()?;
         }
         let Some(body) = &mut body else { continue };
-        body.take(&mut rest, &mut passed)?;
+        body.decode(&mut rest, &mut forwarded)?;
     }
-    Ok(std::iter::from_fn(|| passed.pop()).flatten().collect())
+    Ok(std::iter::from_fn(|| forwarded.pop()).flatten().collect())
 }

@@ -5,26 +5,26 @@ use std::mem::MaybeUninit;
 
 use bytes::{Bytes, BytesMut};
 
-use super::defect::Defect;
+use super::error::CodecError;
 use crate::{config, limits};
 
-mod fields;
+mod headers;
 pub(crate) mod neutral;
 mod request;
 mod response;
 
-pub(crate) use fields::{FieldKind, Fields, WEBSOCKET, classify, is_token};
+pub(crate) use headers::{HeaderKind, HeaderList, WEBSOCKET, classify, is_token};
 pub(crate) use request::RequestHead;
 pub(crate) use response::ResponseHead;
 
 /// Positions in the bytes of a head; its size is bounded far below `u32::MAX`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct Span {
+pub(crate) struct ByteRange {
     start: u32,
     end: u32,
 }
 
-impl Span {
+impl ByteRange {
     /// `part` must be a slice of `whole`, or empty.
     fn of(part: &[u8], whole: &[u8]) -> Self {
         if part.is_empty() {
@@ -42,15 +42,15 @@ impl Span {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Version {
+pub(crate) enum HttpVersion {
     Http10,
     Http11,
     /// The message is in the neutral form.
     Http2,
 }
 
-impl Version {
-    fn of(minor: Option<u8>) -> Self {
+impl HttpVersion {
+    fn from_minor(minor: Option<u8>) -> Self {
         if minor == Some(0) { Self::Http10 } else { Self::Http11 }
     }
 }
@@ -116,19 +116,19 @@ impl HeaderLimits {
     };
 
     /// Checks the size of an HTTP/2 message's head, and the number of its headers.
-    pub(crate) fn check_http2(&self, bytes: usize, count: usize) -> Result<(), Defect> {
+    pub(crate) fn check_http2(&self, bytes: usize, count: usize) -> Result<(), CodecError> {
         if bytes > self.http2.bytes {
-            return Err(Defect::Http2HeadTooLarge);
+            return Err(CodecError::Http2HeadTooLarge);
         }
         if count > self.http2.count {
-            return Err(Defect::Http2TooManyFields);
+            return Err(CodecError::Http2TooManyHeaders);
         }
         Ok(())
     }
 }
 
-impl From<&config::Http> for HeaderLimits {
-    fn from(config::Http { http1, http2, .. }: &config::Http) -> Self {
+impl From<&config::HttpConfig> for HeaderLimits {
+    fn from(config::HttpConfig { http1, http2, .. }: &config::HttpConfig) -> Self {
         let limit =
             |bytes: u32, count: u32| HeaderLimit { bytes: bytes as usize, count: count as usize };
         Self {
@@ -140,7 +140,7 @@ impl From<&config::Http> for HeaderLimits {
 
 impl Default for HeaderLimits {
     fn default() -> Self {
-        Self::from(&config::Http::default())
+        Self::from(&config::HttpConfig::default())
     }
 }
 
@@ -149,11 +149,11 @@ type HeaderSlot<'a> = MaybeUninit<httparse::Header<'a>>;
 /// Calls `parse` with room for the headers of `head`: on the stack, unless there are too many.
 fn with_header_slots<'a, T>(
     head: &'a [u8],
-    parse: impl Fn(&mut [HeaderSlot<'a>]) -> Result<T, Defect>,
-) -> Result<T, Defect> {
-    let mut few = [const { MaybeUninit::uninit() }; limits::HTTP1_HEADER_COUNT_MAX as usize];
-    match parse(&mut few) {
-        Err(Defect::TooManyFields) => {
+    parse: impl Fn(&mut [HeaderSlot<'a>]) -> Result<T, CodecError>,
+) -> Result<T, CodecError> {
+    let mut slots = [const { MaybeUninit::uninit() }; limits::HTTP1_HEADER_COUNT_MAX as usize];
+    match parse(&mut slots) {
+        Err(CodecError::TooManyHeaders) => {
             parse(&mut vec![MaybeUninit::uninit(); head.split(|byte| *byte == b'\n').count()])
         }
         parsed => parsed,

@@ -14,14 +14,16 @@ use bytes::{BufMut, BytesMut};
 use rialto_types::route::HeaderModifier;
 
 use super::head::neutral::Flags;
-use super::head::{FieldKind, Fields, Framing, RequestHead, ResponseHead, Version, classify};
+use super::head::{
+    Framing, HeaderKind, HeaderList, HttpVersion, RequestHead, ResponseHead, classify,
+};
 
 /// What a route makes of a request.
 #[derive(Debug, Default)]
 pub(crate) struct RequestChanges<'a> {
     pub(crate) path: Option<String>,
     pub(crate) host: Option<&'a str>,
-    pub(crate) fields: Option<&'a HeaderModifier>,
+    pub(crate) headers: Option<&'a HeaderModifier>,
 }
 
 /// Writes the request in the form that it came in, with its target in origin form. `default_host`
@@ -35,7 +37,7 @@ pub(crate) fn write_request(
     const ADDED_BYTES_MAX: usize = 64;
     out.reserve(request.size() + default_host.len() + ADDED_BYTES_MAX);
     let path = changes.path.as_deref().unwrap_or(request.path());
-    let is_neutral = request.version() == Version::Http2;
+    let is_neutral = request.version() == HttpVersion::Http2;
     if is_neutral {
         Flags { has_body: request.framing() != Framing::None, is_last: false }.write(out);
         write_method_and_target(request, path, out);
@@ -45,22 +47,22 @@ pub(crate) fn write_request(
         out.put_slice(b" HTTP/1.1\r\n");
     }
     if let Some(host) = changes.host {
-        write_field(b"host", host.as_bytes(), out);
+        write_header(b"host", host.as_bytes(), out);
     } else if request.host().is_none() {
-        write_field(b"host", default_host, out);
+        write_header(b"host", default_host, out);
     }
-    if let Some(protocol) = request.switch() {
-        write_switch(protocol, out);
+    if let Some(protocol) = request.upgrade() {
+        write_upgrade(protocol, out);
     }
     let expects_continue = request.expects_continue();
-    write_fields(request.fields(), changes.fields, out, |kind, _| match kind {
-        FieldKind::Host => changes.host.is_none(),
-        FieldKind::EndToEnd
-        | FieldKind::ContentLength
-        | FieldKind::TransferEncoding
-        | FieldKind::TraceParent => true,
-        FieldKind::Expect => expects_continue || is_neutral,
-        FieldKind::HopByHop | FieldKind::Connection | FieldKind::Upgrade => false,
+    write_headers(request.headers(), changes.headers, out, |kind, _| match kind {
+        HeaderKind::Host => changes.host.is_none(),
+        HeaderKind::EndToEnd
+        | HeaderKind::ContentLength
+        | HeaderKind::TransferEncoding
+        | HeaderKind::TraceParent => true,
+        HeaderKind::Expect => expects_continue || is_neutral,
+        HeaderKind::HopByHop | HeaderKind::Connection | HeaderKind::Upgrade => false,
     });
 }
 
@@ -70,24 +72,24 @@ pub(crate) fn write_request_as_http1(request: &RequestHead, framing: Framing, ou
     write_method_and_target(request, request.path(), out);
     out.put_slice(b" HTTP/1.1\r\n");
     if framing == Framing::Chunked {
-        write_field(b"transfer-encoding", b"chunked", out);
+        write_header(b"transfer-encoding", b"chunked", out);
     }
-    write_fields(request.fields(), None, out, |kind, name| match kind {
-        FieldKind::ContentLength => framing != Framing::Chunked,
-        FieldKind::Expect => request.expects_continue(),
-        FieldKind::EndToEnd => classify(name) == FieldKind::EndToEnd,
-        FieldKind::Host | FieldKind::TraceParent => true,
-        FieldKind::TransferEncoding
-        | FieldKind::HopByHop
-        | FieldKind::Connection
-        | FieldKind::Upgrade => false,
+    write_headers(request.headers(), None, out, |kind, name| match kind {
+        HeaderKind::ContentLength => framing != Framing::Chunked,
+        HeaderKind::Expect => request.expects_continue(),
+        HeaderKind::EndToEnd => classify(name) == HeaderKind::EndToEnd,
+        HeaderKind::Host | HeaderKind::TraceParent => true,
+        HeaderKind::TransferEncoding
+        | HeaderKind::HopByHop
+        | HeaderKind::Connection
+        | HeaderKind::Upgrade => false,
     });
 }
 
 /// How HTTP/1.1 frames a body that is framed as `framing`. Trailers need chunks there.
-pub(crate) fn http1_framing(framing: Framing, fields: &Fields) -> Framing {
+pub(crate) fn http1_framing(framing: Framing, headers: &HeaderList) -> Framing {
     match framing {
-        Framing::Frames(Some(length)) if !fields.expects_trailers() => Framing::Length(length),
+        Framing::Frames(Some(length)) if !headers.expects_trailers() => Framing::Length(length),
         Framing::Frames(_) => Framing::Chunked,
         Framing::None | Framing::Length(_) | Framing::Chunked | Framing::UntilClose => framing,
     }
@@ -104,24 +106,24 @@ fn write_method_and_target(request: &RequestHead, path: &str, out: &mut BytesMut
 }
 
 /// The offer and its acceptance alike.
-fn write_switch(protocol: &[u8], out: &mut BytesMut) {
-    write_field(b"connection", b"upgrade", out);
-    write_field(b"upgrade", protocol, out);
+fn write_upgrade(protocol: &[u8], out: &mut BytesMut) {
+    write_header(b"connection", b"upgrade", out);
+    write_header(b"upgrade", protocol, out);
 }
 
 /// What the client's connection does behind this response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ClientConnection {
-    Stays,
-    Closes,
+    KeepAlive,
+    Close,
 }
 
 impl ClientConnection {
     /// The line of the head that says so.
-    pub(crate) fn field(self) -> &'static str {
+    pub(crate) fn header(self) -> &'static str {
         match self {
-            Self::Stays => "",
-            Self::Closes => "connection: close\r\n",
+            Self::KeepAlive => "",
+            Self::Close => "connection: close\r\n",
         }
     }
 }
@@ -140,7 +142,7 @@ pub(crate) fn write_neutral_response(
     }
     put_decimal(response.status(), out);
     out.put_slice(b"\r\n");
-    write_fields(response.fields(), changes, out, |_, _| true);
+    write_headers(response.headers(), changes, out, |_, _| true);
 }
 
 /// Writes the response in HTTP/1.1 for a client that gets content framed as `framing`.
@@ -158,50 +160,50 @@ pub(crate) fn write_response(
     out.put_u8(b' ');
     out.put_slice(response.reason());
     out.put_slice(b"\r\n");
-    if let Some(protocol) = response.switch() {
-        write_switch(protocol, out);
-    } else if connection == ClientConnection::Closes && !response.is_interim() {
-        write_field(b"connection", b"close", out);
+    if let Some(protocol) = response.upgrade() {
+        write_upgrade(protocol, out);
+    } else if connection == ClientConnection::Close && !response.is_interim() {
+        write_header(b"connection", b"close", out);
     }
-    let states_length = response.status() >= 200 && response.status() != 204;
-    let states_coding = states_length && framing != Framing::UntilClose;
-    let is_neutral = response.version() == Version::Http2;
-    let mut keeps_length = states_length;
-    if is_neutral && states_length {
+    let allows_length = response.status() >= 200 && response.status() != 204;
+    let allows_coding = allows_length && framing != Framing::UntilClose;
+    let is_neutral = response.version() == HttpVersion::Http2;
+    let mut keeps_length = allows_length;
+    if is_neutral && allows_length {
         keeps_length = matches!(framing, Framing::None | Framing::Length(1..));
         if framing == Framing::Chunked {
-            write_field(b"transfer-encoding", b"chunked", out);
+            write_header(b"transfer-encoding", b"chunked", out);
         } else if framing == Framing::Length(0) {
-            write_field(b"content-length", b"0", out);
+            write_header(b"content-length", b"0", out);
         }
     }
-    write_fields(response.fields(), changes, out, |kind, name| match kind {
-        FieldKind::EndToEnd => !is_neutral || classify(name) == FieldKind::EndToEnd,
-        FieldKind::Host | FieldKind::Expect | FieldKind::TraceParent => true,
-        FieldKind::ContentLength => keeps_length,
-        FieldKind::TransferEncoding => states_coding,
-        FieldKind::HopByHop | FieldKind::Connection | FieldKind::Upgrade => false,
+    write_headers(response.headers(), changes, out, |kind, name| match kind {
+        HeaderKind::EndToEnd => !is_neutral || classify(name) == HeaderKind::EndToEnd,
+        HeaderKind::Host | HeaderKind::Expect | HeaderKind::TraceParent => true,
+        HeaderKind::ContentLength => keeps_length,
+        HeaderKind::TransferEncoding => allows_coding,
+        HeaderKind::HopByHop | HeaderKind::Connection | HeaderKind::Upgrade => false,
     });
 }
 
-fn write_fields(
-    fields: &Fields,
+fn write_headers(
+    headers: &HeaderList,
     changes: Option<&HeaderModifier>,
     out: &mut BytesMut,
-    is_forwarded: impl Fn(FieldKind, &[u8]) -> bool,
+    is_forwarded: impl Fn(HeaderKind, &[u8]) -> bool,
 ) {
-    for (kind, name, value) in fields.iter() {
+    for (kind, name, value) in headers.iter() {
         if is_forwarded(kind, name) && !changes.is_some_and(|changes| changes.replaces(name)) {
-            write_field(name, value, out);
+            write_header(name, value, out);
         }
     }
-    for field in changes.into_iter().flat_map(HeaderModifier::written) {
-        write_field(field.name.as_bytes(), field.value.as_bytes(), out);
+    for header in changes.into_iter().flat_map(HeaderModifier::written) {
+        write_header(header.name.as_bytes(), header.value.as_bytes(), out);
     }
     out.put_slice(b"\r\n");
 }
 
-pub(crate) fn write_field(name: &[u8], value: &[u8], out: &mut BytesMut) {
+pub(crate) fn write_header(name: &[u8], value: &[u8], out: &mut BytesMut) {
     out.put_slice(name);
     out.put_slice(b": ");
     out.put_slice(value);

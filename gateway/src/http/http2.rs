@@ -13,13 +13,13 @@ use std::io;
 mod convert;
 mod keep_alive;
 mod message;
-pub(crate) mod near;
-pub(crate) mod origin;
 mod response;
+pub(crate) mod server;
 mod settings;
 mod socket;
+pub(crate) mod upstream;
 mod window;
 
-fn broken(error: h2::Error) -> io::Error {
+fn io_error(error: h2::Error) -> io::Error {
     io::Error::other(error)
 }

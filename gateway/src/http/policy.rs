@@ -13,8 +13,8 @@ pub(super) fn view(head: &RequestHead) -> RequestView<'_> {
 
 impl Headers for RequestHead {
     fn value(&self, wanted: &str) -> Option<&[u8]> {
-        let mut fields = self.fields().end_to_end();
-        fields.find(|(name, _)| name.eq_ignore_ascii_case(wanted)).map(|(_, value)| value)
+        let mut headers = self.headers().end_to_end();
+        headers.find(|(name, _)| name.eq_ignore_ascii_case(wanted)).map(|(_, value)| value)
     }
 }
 
@@ -28,6 +28,6 @@ pub(super) fn http_request<'a>(
         path: head.path(),
         query: head.query(),
         headers,
-        method_override: head.fields().method_override(),
+        method_override: head.headers().method_override(),
     }
 }

@@ -8,7 +8,7 @@ use crate::memory::{MemoryBudget, Reservation};
 
 /// The content of a request so far, bounded.
 #[derive(Debug, Default)]
-pub(crate) struct Replay {
+pub(crate) struct ReplayBuffer {
     chunks: Vec<Bytes>,
     bytes: usize,
     discarded: bool,
@@ -16,7 +16,7 @@ pub(crate) struct Replay {
     excess: Option<Reservation>,
 }
 
-impl Replay {
+impl ReplayBuffer {
     /// Remembers a chunk, or gives up on sending again if it does not fit.
     pub(crate) fn record(&mut self, chunk: &Bytes) {
         if self.discarded {
@@ -60,16 +60,16 @@ impl Replay {
     }
 
     /// Whether everything is kept, and within the usual limit.
-    pub(crate) fn is_whole(&self) -> bool {
+    pub(crate) fn can_replay(&self) -> bool {
         !self.discarded && self.bytes <= limits::REPLAY_BYTES_MAX
     }
 }
 
 /// Whether a request may be sent again if its connection closes at the same moment.
-pub(super) fn can_repeat(request: &RequestHead) -> bool {
+pub(super) fn is_replayable(request: &RequestHead) -> bool {
     let length = request.framing().length();
-    let fits = length.is_some_and(|bytes| bytes <= limits::REPLAY_BYTES_MAX as u64);
-    fits && request.is_idempotent()
+    let is_small = length.is_some_and(|bytes| bytes <= limits::REPLAY_BYTES_MAX as u64);
+    is_small && request.is_idempotent()
 }
 
 #[cfg(test)]

@@ -7,12 +7,12 @@
 use std::borrow::Cow;
 
 use rialto_core::choose::affinity::EndpointId;
-use rialto_core::choose::{ServedBy, Session};
+use rialto_core::choose::{ServedBy, StickySession};
 use rialto_types::route::{HeaderField, HeaderModifier};
 
 use super::head::ResponseHead;
-use crate::call::ToEndpoint;
-use crate::call::outbound::ToPeer;
+use crate::call::EndpointAttempt;
+use crate::call::outbound::PeerAttempt;
 
 const ENDPOINT_HEADER: &str = "rialto-endpoint";
 
@@ -23,14 +23,14 @@ pub(crate) enum SessionHeaders<'a> {
     NameEndpoint(EndpointId),
     /// At the source gateway. `session` is `None` for other requests with an affinity key, whose
     /// responses name their endpoint too.
-    Issue { session: Option<&'a Session<'a>>, dialled_port: u16, served: ServedBy<'a> },
+    Issue { session: Option<&'a StickySession<'a>>, service_port: u16, served: ServedBy<'a> },
 }
 
 impl<'a> SessionHeaders<'a> {
     pub(super) fn for_endpoint(
-        session: &'a Session<'a>,
-        dialled_port: u16,
-        attempt: &ToEndpoint<'a>,
+        session: &'a StickySession<'a>,
+        service_port: u16,
+        attempt: &EndpointAttempt<'a>,
     ) -> Self {
         let served = ServedBy {
             backend: attempt.flow.as_call().operation.backend,
@@ -38,19 +38,19 @@ impl<'a> SessionHeaders<'a> {
             cluster: &attempt.tables.local.cluster,
             endpoint: Some(EndpointId::of(attempt.address)),
         };
-        Self::Issue { session: Some(session), dialled_port, served }
+        Self::Issue { session: Some(session), service_port, served }
     }
 
     pub(super) fn for_peer(
-        session: Option<&'a Session<'a>>,
-        dialled_port: u16,
-        attempt: &ToPeer<'a>,
+        session: Option<&'a StickySession<'a>>,
+        service_port: u16,
+        attempt: &PeerAttempt<'a>,
     ) -> Option<Self> {
-        let ToPeer { chosen, peer, .. } = *attempt;
+        let PeerAttempt { chosen, peer, .. } = *attempt;
         let cluster = &peer.cluster;
         let served =
             ServedBy { backend: &chosen.backend, port: chosen.port, cluster, endpoint: None };
-        chosen.affinity.map(|_| Self::Issue { session, dialled_port, served })
+        chosen.affinity.map(|_| Self::Issue { session, service_port, served })
     }
 
     fn apply(&self, response: &ResponseHead, changes: &mut HeaderModifier) {
@@ -59,11 +59,11 @@ impl<'a> SessionHeaders<'a> {
                 let value = format!("{:x}", endpoint.number());
                 changes.set.push(HeaderField { name: ENDPOINT_HEADER.into(), value });
             }
-            Self::Issue { session, dialled_port, served } => {
+            Self::Issue { session, service_port, served } => {
                 changes.remove.push(ENDPOINT_HEADER.into());
                 let Some(session) = session else { return };
                 let endpoint = served.endpoint.or_else(|| named_endpoint(response));
-                session.pinned_to(&ServedBy { endpoint, ..served }, dialled_port).change(changes);
+                session.pinned_to(&ServedBy { endpoint, ..served }, service_port).apply(changes);
             }
         }
     }
@@ -82,7 +82,7 @@ pub(super) fn response_changes<'a>(
 }
 
 fn named_endpoint(response: &ResponseHead) -> Option<EndpointId> {
-    let (_, value) = response.fields().end_to_end().find(|(name, _)| *name == ENDPOINT_HEADER)?;
+    let (_, value) = response.headers().end_to_end().find(|(name, _)| *name == ENDPOINT_HEADER)?;
     let number = u64::from_str_radix(std::str::from_utf8(value).ok()?, 16).ok()?;
     Some(EndpointId::from_number(number))
 }

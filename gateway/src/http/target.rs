@@ -4,11 +4,11 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::defect::Defect;
+use super::error::CodecError;
 
 /// The parts of a request target, borrowed from the head.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Target<'a> {
+pub(crate) struct RequestTarget<'a> {
     /// From an absolute-form target.
     pub(crate) authority: Option<&'a [u8]>,
     /// Starts with `/`, or is `*`, or is empty: an absolute form may leave out the path.
@@ -18,12 +18,12 @@ pub(crate) struct Target<'a> {
 }
 
 /// Takes origin-form, absolute-form with `http`, and `*` for OPTIONS.
-pub(crate) fn parse<'a>(method: &[u8], target: &'a [u8]) -> Result<Target<'a>, Defect> {
+pub(crate) fn parse<'a>(method: &[u8], target: &'a [u8]) -> Result<RequestTarget<'a>, CodecError> {
     if target == b"*" {
         if method != b"OPTIONS" {
-            return Err(Defect::Target);
+            return Err(CodecError::Target);
         }
-        return Ok(Target { authority: None, path: target, query: None });
+        return Ok(RequestTarget { authority: None, path: target, query: None });
     }
     let (authority, rest) = if target.starts_with(b"/") {
         (None, target)
@@ -37,16 +37,16 @@ pub(crate) fn parse<'a>(method: &[u8], target: &'a [u8]) -> Result<Target<'a>, D
     };
     let query_is_plain = query.is_none_or(|query| query.iter().all(|&byte| is_query_byte(byte)));
     if !query_is_plain || !path.iter().all(|&byte| is_path_byte(byte)) {
-        return Err(Defect::TargetCharacter);
+        return Err(CodecError::TargetCharacter);
     }
-    Ok(Target { authority, path, query })
+    Ok(RequestTarget { authority, path, query })
 }
 
-fn split_authority(target: &[u8]) -> Result<(&[u8], &[u8]), Defect> {
+fn split_authority(target: &[u8]) -> Result<(&[u8], &[u8]), CodecError> {
     const SCHEME: &[u8] = b"http://";
-    let scheme = target.get(..SCHEME.len()).ok_or(Defect::Target)?;
+    let scheme = target.get(..SCHEME.len()).ok_or(CodecError::Target)?;
     if !scheme.eq_ignore_ascii_case(SCHEME) {
-        return Err(Defect::Target);
+        return Err(CodecError::Target);
     }
     let rest = &target[SCHEME.len()..];
     let end = rest.iter().position(|byte| matches!(byte, b'/' | b'?')).unwrap_or(rest.len());
@@ -55,13 +55,14 @@ fn split_authority(target: &[u8]) -> Result<(&[u8], &[u8]), Defect> {
 }
 
 /// Host is `NAME`, `NAME:PORT`, `ADDRESS:PORT` or `[ADDRESS]:PORT`; never empty, never with a user.
-pub(crate) fn check_host(host: &[u8]) -> Result<(), Defect> {
+pub(crate) fn check_host(host: &[u8]) -> Result<(), CodecError> {
     let (name, port) = match host {
         [b'[', inside @ ..] => {
-            let close = inside.iter().position(|&byte| byte == b']').ok_or(Defect::HostInvalid)?;
+            let close =
+                inside.iter().position(|&byte| byte == b']').ok_or(CodecError::HostInvalid)?;
             let address = &inside[..close];
             if !address.iter().all(|byte| byte.is_ascii_hexdigit() || matches!(byte, b':' | b'.')) {
-                return Err(Defect::HostInvalid);
+                return Err(CodecError::HostInvalid);
             }
             (address, &inside[close + 1..])
         }
@@ -69,7 +70,7 @@ pub(crate) fn check_host(host: &[u8]) -> Result<(), Defect> {
             let colon = plain.iter().position(|&byte| byte == b':').unwrap_or(plain.len());
             let name = &plain[..colon];
             if !name.iter().all(|byte| byte.is_ascii_alphanumeric() || b"-._~".contains(byte)) {
-                return Err(Defect::HostInvalid);
+                return Err(CodecError::HostInvalid);
             }
             (name, &plain[colon..])
         }
@@ -80,7 +81,7 @@ pub(crate) fn check_host(host: &[u8]) -> Result<(), Defect> {
         _ => false,
     };
     if name.is_empty() || !port_is_number {
-        return Err(Defect::HostInvalid);
+        return Err(CodecError::HostInvalid);
     }
     Ok(())
 }

@@ -88,7 +88,7 @@ async fn a_stream_to_another_cluster_serves_one_request_after_another() {
                 tokio::task::yield_now().await;
             }
         }
-        let open = &world.gateways["west"].worker.shared().common(Side::Far).open;
+        let open = &world.gateways["west"].worker.shared().counters(Side::Far).open;
         while open.get() != 0 {
             tokio::task::yield_now().await;
         }
@@ -209,7 +209,7 @@ async fn requests_are_counted_near_the_caller_by_how_they_ended() {
             tokio::task::yield_now().await;
             entries.extend(report("east").entries);
         }
-        let mut all = rialto_types::traffic::Counts::default();
+        let mut all = rialto_types::traffic::TrafficCounts::default();
         for entry in &entries {
             assert_eq!(entry.key.service.to_string(), "books/reviews");
             assert_eq!(entry.key.backend.as_ref(), Some(&entry.key.service));

@@ -19,7 +19,7 @@ async fn accepted_connections_have_the_options_of_their_listener() {
 
 #[test]
 fn this_machine_is_known_by_one_of_its_addresses() {
-    let caller = rialto_types::local::Caller {
+    let caller = rialto_types::local::LocalCaller {
         namespace: "books".parse().expect("a label"),
         account: "productpage".parse().expect("a name"),
     };
@@ -35,15 +35,15 @@ fn this_machine_is_known_by_one_of_its_addresses() {
             .into(),
         usage: BTreeMap::new(),
     };
-    assert_eq!(own_address(&table), None);
+    assert_eq!(host_address(&table), None);
     std::sync::Arc::make_mut(&mut table.callers).insert(own, caller);
-    assert_eq!(own_address(&table), Some(own));
+    assert_eq!(host_address(&table), Some(own));
 }
 
 #[test]
 fn a_caller_that_has_the_virtual_ip_as_its_source_is_this_machine() {
     let [own, other, dialled] = [[10, 0, 0, 1], [10, 0, 0, 2], [246, 0, 0, 5]].map(IpAddr::from);
-    let callers = Callers::default();
+    let callers = HostAddress::default();
     assert_eq!(callers.source(dialled, dialled), dialled, "the registry does not name it");
     callers.0.set(Some(own));
     assert_eq!(callers.source(dialled, dialled), own);
@@ -53,7 +53,7 @@ fn a_caller_that_has_the_virtual_ip_as_its_source_is_this_machine() {
 #[test]
 fn an_address_that_somebody_else_has_is_told_with_what_to_do() {
     assert_eq!(findings(&BTreeMap::new()), []);
-    let door = |port| Door {
+    let door = |port| ListenAddress {
         transport: Transport::Tcp,
         address: SocketAddr::from(([246, 0, 0, 5], port)),
     };
@@ -90,7 +90,7 @@ async fn the_port_of_an_import_is_open_to_pods_of_either_family() {
     let mut snapshot = Snapshot::default();
     snapshot.services.insert(service.clone(), entry);
     drop(probe);
-    let wanted = wanted(&snapshot, Capture::Ports);
+    let wanted = desired_listeners(&snapshot, CaptureMode::Ports);
     assert!(wanted.values().all(|leads| *leads == (service.clone(), 9080)), "{wanted:?}");
     let listeners: Vec<_> =
         wanted.keys().map(|address| listen(address.address).expect("both fit")).collect();

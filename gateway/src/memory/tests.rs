@@ -5,7 +5,7 @@ fn a_reservation_is_charged_until_it_is_dropped() {
     let budget = MemoryBudget::new(1_000);
     let mut first = budget.reserve(300);
     let second = budget.reserve(900);
-    assert_eq!(budget.usage(), Usage { limit: 1_000, used: 1_200 });
+    assert_eq!(budget.usage(), MemoryUsage { limit: 1_000, used: 1_200 });
     first.resize(50);
     drop(second);
     assert_eq!(budget.usage().used, 50);

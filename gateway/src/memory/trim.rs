@@ -6,7 +6,7 @@
 use crate::limits;
 
 /// Runs for ever. Trims while the process is noticeably larger than it has been.
-pub(crate) async fn keep_trimming() {
+pub(crate) async fn trim_periodically() {
     configure();
     let mut lowest = usize::MAX;
     loop {

@@ -3,14 +3,14 @@ use futures::FutureExt;
 use super::*;
 
 /// Reads once from a socket on which these bytes have arrived.
-fn read(scratch: &Scratch, mut arrived: &[u8], bytes_max: usize) -> Bytes {
+fn read(scratch: &ScratchBuffer, mut arrived: &[u8], bytes_max: usize) -> Bytes {
     let read = scratch.read(&mut arrived, bytes_max).now_or_never();
     read.expect("nothing to wait for").expect("a slice does not fail")
 }
 
 #[test]
 fn what_was_read_stays_whatever_is_read_after_it() {
-    let scratch = Scratch::default();
+    let scratch = ScratchBuffer::default();
     let sizes = [1, limits::READ_COPIED_BYTES_MAX, limits::READ_COPIED_BYTES_MAX + 1, 40_000, 7];
     let sent: Vec<Vec<u8>> = (1..).zip(sizes).map(|(byte, size)| vec![byte; size]).collect();
     let got: Vec<Bytes> = sent.iter().map(|bytes| read(&scratch, bytes, 64 * 1024)).collect();
@@ -19,7 +19,7 @@ fn what_was_read_stays_whatever_is_read_after_it() {
 
 #[test]
 fn no_more_is_read_than_was_asked_for_and_an_end_is_empty() {
-    let scratch = Scratch::default();
+    let scratch = ScratchBuffer::default();
     assert_eq!(read(&scratch, &[1; 100], 60).len(), 60);
     assert_eq!(read(&scratch, &[1; 50_000], 20_000).len(), 20_000);
     assert!(read(&scratch, &[], 60).is_empty());
@@ -28,7 +28,7 @@ fn no_more_is_read_than_was_asked_for_and_an_end_is_empty() {
 #[test]
 fn a_large_read_is_charged_until_it_is_dropped_and_holds_little_more_than_its_data() {
     let budget = MemoryBudget::default();
-    let scratch = Scratch::new(budget.clone());
+    let scratch = ScratchBuffer::new(budget.clone());
     for size in [10_000, 40_000, 64 * 1024] {
         let chunk = read(&scratch, &vec![1; size], 64 * 1024);
         assert!((size..=2 * size).contains(&budget.usage().used), "{size}: {budget:?}");
@@ -41,5 +41,5 @@ fn a_large_read_is_charged_until_it_is_dropped_and_holds_little_more_than_its_da
 fn reads_are_small_while_the_budget_is_used_up() {
     let budget = MemoryBudget::default();
     let _all = budget.reserve(budget.usage().limit);
-    assert_eq!(read(&Scratch::new(budget), &[1; 50_000], 64 * 1024).len(), 4 * 1024);
+    assert_eq!(read(&ScratchBuffer::new(budget), &[1; 50_000], 64 * 1024).len(), 4 * 1024);
 }

@@ -14,35 +14,35 @@ use tokio::net::TcpStream;
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::time::sleep;
 
-use crate::scratch::Scratch;
+use crate::scratch::ScratchBuffer;
 use crate::socket::{poll_send, reset};
 use crate::throttle::Throttle;
 use crate::tunnel::{CHUNKS_PER_READ, RecvStream, ResetCode, SendStream, StreamError};
 
 mod resets;
 
-use resets::{End, Owner, failure_of, reset_of, unless_sender_left};
+use resets::{RelaySocket, WrapError, socket_error, stream_reset, unless_sender_reset};
 
 /// Payload bytes, as seen from the socket that is named first.
 #[derive(Debug, Default)]
-pub(crate) struct Counts<'a> {
-    pub(crate) read: Passed<'a>,
-    pub(crate) written: Passed<'a>,
+pub(crate) struct RelayMeter<'a> {
+    pub(crate) read: ByteCounter<'a>,
+    pub(crate) written: ByteCounter<'a>,
     /// After how long without a byte the flow ends.
     pub(crate) idle_max: Option<Duration>,
     /// Only next to the endpoint.
     pub(crate) throttle: Option<Throttle<'a>>,
 }
 
-impl Counts<'_> {
+impl RelayMeter<'_> {
     fn throttle(&self) -> Option<&Throttle<'_>> {
-        self.throttle.as_ref().filter(|throttle| throttle.is_on())
+        self.throttle.as_ref().filter(|throttle| throttle.is_limited())
     }
 
     /// Takes of `chunk` what may pass next, and counts it for a direction.
-    async fn next_of(&self, chunk: &mut Bytes, direction: &Passed<'_>) -> Bytes {
+    async fn next_piece(&self, chunk: &mut Bytes, direction: &ByteCounter<'_>) -> Bytes {
         let piece = match self.throttle() {
-            Some(throttle) => chunk.split_to(throttle.wait(throttle.book(chunk.len())).await),
+            Some(throttle) => chunk.split_to(throttle.wait(throttle.reserve(chunk.len())).await),
             None => std::mem::take(chunk),
         };
         direction.add(piece.len());
@@ -50,14 +50,14 @@ impl Counts<'_> {
     }
 
     /// Resolves once nothing has passed for so long, or for up to twice as long.
-    async fn quiet(&self) -> Broken {
+    async fn idle_timeout(&self) -> TcpRelayError {
         let Some(idle_max) = self.idle_max else { return std::future::pending().await };
-        let passed = || self.read.total() + self.written.total();
+        let total = || self.read.total() + self.written.total();
         loop {
-            let before = passed();
+            let before = total();
             sleep(idle_max).await;
-            if passed() == before {
-                return Broken::Idle;
+            if total() == before {
+                return TcpRelayError::Idle;
             }
         }
     }
@@ -65,15 +65,15 @@ impl Counts<'_> {
 
 /// Bytes of one direction, counted as they pass: a flow may live for days.
 #[derive(Debug, Default)]
-pub(crate) struct Passed<'a> {
+pub(crate) struct ByteCounter<'a> {
     total: Cell<u64>,
     /// Whoever else counts them.
-    also: Option<&'a Cell<u64>>,
+    external: Option<&'a Cell<u64>>,
 }
 
-impl<'a> Passed<'a> {
-    pub(crate) fn told_to(also: &'a Cell<u64>) -> Self {
-        Self { total: Cell::new(0), also: Some(also) }
+impl<'a> ByteCounter<'a> {
+    pub(crate) fn reporting_to(external: &'a Cell<u64>) -> Self {
+        Self { total: Cell::new(0), external: Some(external) }
     }
 
     pub(crate) fn total(&self) -> u64 {
@@ -83,15 +83,15 @@ impl<'a> Passed<'a> {
     fn add(&self, bytes: usize) {
         let bytes = bytes as u64;
         self.total.set(self.total.get() + bytes);
-        if let Some(also) = self.also {
-            also.set(also.get() + bytes);
+        if let Some(external) = self.external {
+            external.set(external.get() + bytes);
         }
     }
 }
 
 /// Why a flow ended before both directions had.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Broken {
+pub(crate) enum TcpRelayError {
     #[error("the client's connection broke")]
     Client(#[source] io::Error),
     #[error("the endpoint's connection broke")]
@@ -102,7 +102,7 @@ pub(crate) enum Broken {
     Idle,
 }
 
-impl Broken {
+impl TcpRelayError {
     /// The counter's label.
     pub(crate) fn label(&self) -> &'static str {
         match self {
@@ -123,25 +123,25 @@ impl Broken {
 }
 
 /// Between a socket and a tunnel stream.
-pub(crate) async fn through(
-    scratch: &Scratch,
-    (socket, owner): (&mut TcpStream, Owner),
+pub(crate) async fn relay_tunnel(
+    scratch: &ScratchBuffer,
+    (socket, owner): (&mut TcpStream, WrapError),
     send: &mut SendStream,
     recv: &mut RecvStream,
-    counts: &Counts<'_>,
-) -> Result<(), Broken> {
+    meter: &RelayMeter<'_>,
+) -> Result<(), TcpRelayError> {
     let (socket_ended, tunnel_ended) = (Cell::new(false), Cell::new(false));
-    let end = &End::new(owner, send.round_trip());
+    let end = &RelaySocket::new(owner, send.round_trip());
     let (mut read, mut write) = socket.split();
     let both = async {
         tokio::try_join!(
             async {
-                to_tunnel(scratch, (&mut read, end), send, counts).await?;
+                to_tunnel(scratch, (&mut read, end), send, meter).await?;
                 socket_ended.set(true);
-                Ok::<_, Broken>(())
+                Ok::<_, TcpRelayError>(())
             },
             async {
-                to_socket(recv, (&mut write, end), counts).await?;
+                to_socket(recv, (&mut write, end), meter).await?;
                 tunnel_ended.set(true);
                 Ok(())
             },
@@ -150,53 +150,53 @@ pub(crate) async fn through(
     let outcome = tokio::select! {
         biased;
         ended = both => ended.map(drop),
-        idle = counts.quiet(), if counts.idle_max.is_some() => Err(idle),
+        idle = meter.idle_timeout(), if meter.idle_max.is_some() => Err(idle),
     };
-    let Err(broken) = outcome else { return Ok(()) };
+    let Err(error) = outcome else { return Ok(()) };
     // What ended in order was handed over whole and must still arrive.
     if !socket_ended.get() {
-        send.reset(broken.code());
+        send.reset(error.code());
     }
     if !tunnel_ended.get() {
-        recv.stop(broken.code());
+        recv.stop(error.code());
         reset(socket);
     }
-    Err(broken)
+    Err(error)
 }
 
 /// Between two sockets.
-pub(crate) async fn between(
-    scratch: &Scratch,
+pub(crate) async fn relay_sockets(
+    scratch: &ScratchBuffer,
     client: &mut TcpStream,
     endpoint: &mut TcpStream,
-    counts: &Counts<'_>,
-) -> Result<(), Broken> {
+    meter: &RelayMeter<'_>,
+) -> Result<(), TcpRelayError> {
     let (client_read, client_write) = client.split();
     let (endpoint_read, endpoint_write) = endpoint.split();
-    let of_client = &End::new(Broken::Client, Duration::ZERO);
-    let of_endpoint = &End::new(Broken::Endpoint, Duration::ZERO);
+    let client_end = &RelaySocket::new(TcpRelayError::Client, Duration::ZERO);
+    let endpoint_end = &RelaySocket::new(TcpRelayError::Endpoint, Duration::ZERO);
     let both = async {
         tokio::try_join!(
-            pass(
+            copy_socket(
                 scratch,
-                (client_read, of_client),
-                (endpoint_write, of_endpoint),
-                counts,
-                &counts.read
+                (client_read, client_end),
+                (endpoint_write, endpoint_end),
+                meter,
+                &meter.read
             ),
-            pass(
+            copy_socket(
                 scratch,
-                (endpoint_read, of_endpoint),
-                (client_write, of_client),
-                counts,
-                &counts.written
+                (endpoint_read, endpoint_end),
+                (client_write, client_end),
+                meter,
+                &meter.written
             ),
         )
     };
     let outcome = tokio::select! {
         biased;
         ended = both => ended.map(drop),
-        idle = counts.quiet(), if counts.idle_max.is_some() => Err(idle),
+        idle = meter.idle_timeout(), if meter.idle_max.is_some() => Err(idle),
     };
     if outcome.is_err() {
         reset(client);
@@ -206,51 +206,51 @@ pub(crate) async fn between(
 }
 
 async fn to_tunnel(
-    scratch: &Scratch,
-    (socket, end): (&mut ReadHalf<'_>, &End),
+    scratch: &ScratchBuffer,
+    (socket, end): (&mut ReadHalf<'_>, &RelaySocket),
     send: &mut SendStream,
-    counts: &Counts<'_>,
-) -> Result<(), Broken> {
+    meter: &RelayMeter<'_>,
+) -> Result<(), TcpRelayError> {
     loop {
         let mut chunk = end.read(scratch, socket).await?;
         if chunk.is_empty() {
-            return send.finish().map_err(Broken::Tunnel);
+            return send.finish().map_err(TcpRelayError::Tunnel);
         }
         while !chunk.is_empty() {
-            let piece = counts.next_of(&mut chunk, &counts.read).await;
+            let piece = meter.next_piece(&mut chunk, &meter.read).await;
             let written = pin!(send.write_chunk(piece));
-            let written = unless_sender_left(written, || failure_of(socket.as_ref())).await;
-            written.map_err(end.owner)?.map_err(Broken::Tunnel)?;
+            let written = unless_sender_reset(written, || socket_error(socket.as_ref())).await;
+            written.map_err(end.wrap_error)?.map_err(TcpRelayError::Tunnel)?;
         }
     }
 }
 
 async fn to_socket(
     recv: &mut RecvStream,
-    (socket, end): (&mut WriteHalf<'_>, &End),
-    counts: &Counts<'_>,
-) -> Result<(), Broken> {
+    (socket, end): (&mut WriteHalf<'_>, &RelaySocket),
+    meter: &RelayMeter<'_>,
+) -> Result<(), TcpRelayError> {
     // Most flows wait most of the time, with little; there is more room where they come in bulk.
-    let mut room = vec![Bytes::new(); 4];
-    while let Some(taken) = recv.read_chunks(&mut room).await.map_err(Broken::Tunnel)? {
-        let chunks = &mut room[..taken];
-        if counts.throttle().is_some() {
+    let mut batch = vec![Bytes::new(); 4];
+    while let Some(count) = recv.read_chunks(&mut batch).await.map_err(TcpRelayError::Tunnel)? {
+        let chunks = &mut batch[..count];
+        if meter.throttle().is_some() {
             let mut all = Bytes::from(chunks.concat());
             chunks.fill(Bytes::new());
             while !all.is_empty() {
-                let piece = counts.next_of(&mut all, &counts.written).await;
+                let piece = meter.next_piece(&mut all, &meter.written).await;
                 let written = pin!(socket.write_all(&piece));
-                let written = unless_sender_left(written, || reset_of(recv)).await;
-                end.check_write(written.map_err(Broken::Tunnel)?).await?;
+                let written = unless_sender_reset(written, || stream_reset(recv)).await;
+                end.check_write(written.map_err(TcpRelayError::Tunnel)?).await?;
             }
         } else {
-            counts.written.add(chunks.iter().map(Bytes::len).sum());
+            meter.written.add(chunks.iter().map(Bytes::len).sum());
             let written = pin!(write_all(socket.as_ref(), chunks));
-            let written = unless_sender_left(written, || reset_of(recv)).await;
-            end.check_write(written.map_err(Broken::Tunnel)?).await?;
+            let written = unless_sender_reset(written, || stream_reset(recv)).await;
+            end.check_write(written.map_err(TcpRelayError::Tunnel)?).await?;
         }
-        if taken == room.len() && taken < CHUNKS_PER_READ {
-            room.resize(2 * taken, Bytes::new());
+        if count == batch.len() && count < CHUNKS_PER_READ {
+            batch.resize(2 * count, Bytes::new());
         }
     }
     end.check_write(socket.shutdown().await).await
@@ -275,23 +275,23 @@ async fn write_all(socket: &TcpStream, mut chunks: &mut [Bytes]) -> io::Result<(
     Ok(())
 }
 
-async fn pass(
-    scratch: &Scratch,
-    (mut from, sender): (ReadHalf<'_>, &End),
-    (mut to, reader): (WriteHalf<'_>, &End),
-    counts: &Counts<'_>,
-    direction: &Passed<'_>,
-) -> Result<(), Broken> {
+async fn copy_socket(
+    scratch: &ScratchBuffer,
+    (mut from, sender): (ReadHalf<'_>, &RelaySocket),
+    (mut to, reader): (WriteHalf<'_>, &RelaySocket),
+    meter: &RelayMeter<'_>,
+    direction: &ByteCounter<'_>,
+) -> Result<(), TcpRelayError> {
     loop {
         let mut chunk = sender.read(scratch, &mut from).await?;
         if chunk.is_empty() {
             return reader.check_write(to.shutdown().await).await;
         }
         while !chunk.is_empty() {
-            let piece = counts.next_of(&mut chunk, direction).await;
+            let piece = meter.next_piece(&mut chunk, direction).await;
             let written = pin!(to.write_all(&piece));
-            let written = unless_sender_left(written, || failure_of(from.as_ref())).await;
-            reader.check_write(written.map_err(sender.owner)?).await?;
+            let written = unless_sender_reset(written, || socket_error(from.as_ref())).await;
+            reader.check_write(written.map_err(sender.wrap_error)?).await?;
         }
     }
 }

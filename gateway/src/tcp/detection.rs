@@ -11,7 +11,7 @@ use rialto_types::id::ServiceName;
 use tokio::net::TcpStream;
 
 use crate::limits;
-use crate::shared::Shared;
+use crate::shared::WorkerState;
 use crate::socket::peek_until;
 use crate::tunnel::RecvStream;
 
@@ -25,7 +25,7 @@ pub(crate) struct Detection {
 }
 
 /// Where the server's bytes come from.
-pub(super) enum Server<'a> {
+pub(super) enum ServerStream<'a> {
     Endpoint(&'a TcpStream),
     Peer(&'a mut RecvStream),
 }
@@ -40,7 +40,7 @@ impl Detection {
     }
 
     /// Counts a connection that bypasses the port's request rules, and logs the first one.
-    pub(crate) fn report_uninspected(&self, shared: &Shared, reason: &'static str) {
+    pub(crate) fn report_uninspected(&self, shared: &WorkerState, reason: &'static str) {
         shared.metrics().uninspected_connections.inc();
         if !self.has_warned.replace(true) {
             tracing::warn!(
@@ -57,9 +57,9 @@ impl Detection {
     /// the connection was refused as TCP: a request on it may still be allowed.
     pub(super) async fn may_be_http(
         &self,
-        shared: &Shared,
+        shared: &WorkerState,
         client: &TcpStream,
-        server: Option<Server<'_>>,
+        server: Option<ServerStream<'_>>,
     ) -> bool {
         let Some(server) = server else { return !self.server_speaks_first() };
         let is_http = tokio::select! {
@@ -83,15 +83,15 @@ pub(crate) const NOT_HTTP: &str = "it does not start with HTTP in clear text";
 /// `None` if the client closes its side before that is known.
 pub(crate) async fn client_sends_http(client: &TcpStream) -> Option<bool> {
     let is_full = |first: &[u8]| (first.len() == limits::DETECT_BYTES_MAX).then_some(true);
-    let judge = |first: &[u8]| detect::is_http(first).or(is_full(first));
-    peek_until(client, limits::DETECT_BYTES_MAX, judge).await.ok().flatten()
+    let classify = |first: &[u8]| detect::is_http(first).or(is_full(first));
+    peek_until(client, limits::DETECT_BYTES_MAX, classify).await.ok().flatten()
 }
 
-impl Server<'_> {
+impl ServerStream<'_> {
     /// HTTP servers may speak first, too: a 408 response, or the settings frame of HTTP/2. `None`
     /// if the server closes without a word.
     async fn sends_http(self) -> Option<bool> {
-        let judge = |first: &[u8]| {
+        let classify = |first: &[u8]| {
             let is_settings = matches!(first, [0, 0, _, 4, 0, 0, 0, 0, 0, ..]);
             (!first.is_empty()).then(|| is_settings || first.starts_with(b"HTTP/"))
         };
@@ -99,11 +99,11 @@ impl Server<'_> {
             Self::Endpoint(endpoint) => {
                 let mut first = [0; 16];
                 let count = endpoint.peek(&mut first).await.ok()?;
-                judge(&first[..count])
+                classify(&first[..count])
             }
             Self::Peer(recv) => {
                 let first = recv.read_chunk().await.ok()??;
-                let is_http = judge(&first);
+                let is_http = classify(&first);
                 recv.unread(first);
                 is_http
             }

@@ -20,7 +20,7 @@ const POSTGRES_AGREED: u8 = b'S';
 
 /// How a client began.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Asked {
+pub(super) struct TlsPreread {
     /// `None` for a client that names nobody, speaks no TLS, or says nothing for too long: a server
     /// may have to speak first.
     pub(super) name: Option<String>,
@@ -28,36 +28,38 @@ pub(super) struct Asked {
     is_postgres: bool,
 }
 
-impl Asked {
+impl TlsPreread {
     pub(super) async fn read(stream: &mut TcpStream) -> Self {
-        let mut asked = Self::default();
+        let mut hello = Self::default();
         let read = async {
             let mut first = [0; POSTGRES_REQUEST.len()];
             let count = stream.peek(&mut first).await?;
             if first[..count] == POSTGRES_REQUEST {
                 stream.read_exact(&mut first).await?;
                 stream.write_all(&[POSTGRES_AGREED]).await?;
-                asked.is_postgres = true;
+                hello.is_postgres = true;
             }
-            asked.name = peek_until(stream, limits::SERVER_NAME_BYTES_MAX, find).await?.flatten();
+            hello.name = peek_until(stream, limits::SERVER_NAME_BYTES_MAX, parse_server_name)
+                .await?
+                .flatten();
             io::Result::Ok(())
         };
         // What breaks here breaks the flow soon.
         let _ = timeout(limits::SERVER_NAME_TIME_MAX, read).await;
-        asked
+        hello
     }
 
     /// Has the endpoint begin as its client did.
-    pub(super) async fn repeat(&self, endpoint: &mut TcpStream) -> io::Result<()> {
+    pub(super) async fn replay(&self, endpoint: &mut TcpStream) -> io::Result<()> {
         if !self.is_postgres {
             return Ok(());
         }
         endpoint.write_all(&POSTGRES_REQUEST).await?;
-        check(endpoint.read_u8().await?)
+        check_postgres_reply(endpoint.read_u8().await?)
     }
 
     /// The same through a peer gateway.
-    pub(super) async fn repeat_through(
+    pub(super) async fn replay_to_peer(
         &self,
         send: &mut SendStream,
         recv: &mut RecvStream,
@@ -66,21 +68,21 @@ impl Asked {
             return Ok(());
         }
         send.write_chunk(Bytes::from_static(&POSTGRES_REQUEST)).await.map_err(io::Error::other)?;
-        let answer = recv.read_chunk().await.map_err(io::Error::other)?;
-        let mut answer = answer.ok_or(io::ErrorKind::UnexpectedEof)?;
-        check(answer.try_get_u8().map_err(io::Error::other)?)?;
-        recv.unread(answer);
+        let reply = recv.read_chunk().await.map_err(io::Error::other)?;
+        let mut reply = reply.ok_or(io::ErrorKind::UnexpectedEof)?;
+        check_postgres_reply(reply.try_get_u8().map_err(io::Error::other)?)?;
+        recv.unread(reply);
         Ok(())
     }
 }
 
-fn check(answer: u8) -> io::Result<()> {
+fn check_postgres_reply(reply: u8) -> io::Result<()> {
     let refused = || io::Error::other("the server of PostgreSQL refuses TLS");
-    if answer == POSTGRES_AGREED { Ok(()) } else { Err(refused()) }
+    if reply == POSTGRES_AGREED { Ok(()) } else { Err(refused()) }
 }
 
 /// `None` as long as the greeting is not whole; then the name in it, if there is one.
-fn find(mut first: &[u8]) -> Option<Option<String>> {
+fn parse_server_name(mut first: &[u8]) -> Option<Option<String>> {
     let mut acceptor = Acceptor::default();
     // A greeting may have several records, of which each call reads some.
     while !first.is_empty() {

@@ -7,7 +7,7 @@ use rialto_types::id::{ClusterName, SpiffeId};
 use rialto_types::service::Transport;
 use rialto_wire::otlp::{self, Attributes, Value};
 
-use crate::access_log::{HttpRecord, Record};
+use crate::access_log::{AccessRecord, HttpRecord};
 use crate::grpc;
 use crate::metrics::Side;
 use crate::tunnel::pool::PeerId;
@@ -32,10 +32,10 @@ pub(crate) fn of_endpoint(cluster: &ClusterName, endpoint: SocketAddr) -> Attrib
 }
 
 /// Of few values: paths are not among them.
-pub(super) fn name(record: &Record<'_>, call: Option<&str>) -> String {
+pub(super) fn name(record: &AccessRecord<'_>, rpc: Option<&str>) -> String {
     let method = || record.http.as_ref().and_then(|http| known(http.method));
-    match call {
-        Some(call) => otlp::cut(call).to_owned(),
+    match rpc {
+        Some(rpc) => otlp::truncate(rpc).to_owned(),
         None => format!("{} {}", method().unwrap_or("HTTP"), record.service),
     }
 }
@@ -46,25 +46,25 @@ fn known(method: &str) -> Option<&str> {
 
 /// Why the request failed as its service or the gateway has it. What the client did wrong is no
 /// failure of a service.
-pub(super) fn failure(record: &Record<'_>) -> Option<String> {
+pub(super) fn failure(record: &AccessRecord<'_>) -> Option<String> {
     if let Some(code) = record.code {
         let text = || format!("{code} {}", record.reason.unwrap_or_default());
         return (code.status() >= 500).then(text);
     }
     let http = record.http.as_ref()?;
     let status = http.status.filter(|status| *status >= 500).map(|status| status.to_string());
-    let call = http.grpc_status.filter(|status| rialto_core::outcome::is_grpc_failure(*status));
-    status.or_else(|| call.map(|status| grpc::name(status).to_owned()))
+    let rpc = http.grpc_status.filter(|status| rialto_core::outcome::is_grpc_failure(*status));
+    status.or_else(|| rpc.map(|status| grpc::name(status).to_owned()))
 }
 
 pub(super) fn of_request(
-    record: &Record<'_>,
+    record: &AccessRecord<'_>,
     host: Option<&str>,
-    call: Option<&str>,
+    rpc: Option<&str>,
 ) -> Attributes {
     let mut out = of_flow(record);
     if let Some(http) = &record.http {
-        of_http(http, call, &mut out);
+        of_http(http, rpc, &mut out);
     }
     if let Some(host) = host {
         out.push(("server.address", host_name(host).into()));
@@ -86,7 +86,7 @@ fn host_name(host: &str) -> &str {
 }
 
 /// What a line of the access log says, but for time and HTTP.
-fn of_flow(record: &Record<'_>) -> Attributes {
+fn of_flow(record: &AccessRecord<'_>) -> Attributes {
     let side = match record.side {
         Side::Near => "near",
         Side::Far => "far",
@@ -119,7 +119,7 @@ fn of_flow(record: &Record<'_>) -> Attributes {
     out
 }
 
-fn of_http(http: &HttpRecord<'_>, call: Option<&str>, out: &mut Attributes) {
+fn of_http(http: &HttpRecord<'_>, rpc: Option<&str>, out: &mut Attributes) {
     if http.method.is_empty() {
         return;
     }
@@ -133,9 +133,9 @@ fn of_http(http: &HttpRecord<'_>, call: Option<&str>, out: &mut Attributes) {
     out.push(("url.scheme", "http".into()));
     out.push(("url.path", http.path.into()));
     out.extend(http.status.map(|status| ("http.response.status_code", status.into())));
-    if let Some(call) = call {
+    if let Some(rpc) = rpc {
         out.push(("rpc.system.name", "grpc".into()));
-        out.push(("rpc.method", call.into()));
+        out.push(("rpc.method", rpc.into()));
     }
     let status = http.grpc_status.map(|status| grpc::name(status).into());
     out.extend(status.map(|status| ("rpc.response.status_code", status)));
@@ -143,14 +143,14 @@ fn of_http(http: &HttpRecord<'_>, call: Option<&str>, out: &mut Attributes) {
 
 /// What an attempt has of its request.
 pub(super) fn of_attempt(
-    record: &Record<'_>,
-    (host, call): (Option<&str>, Option<&str>),
+    record: &AccessRecord<'_>,
+    (host, rpc): (Option<&str>, Option<&str>),
     status: Option<u16>,
 ) -> Attributes {
     let mut out: Attributes = Vec::new();
     if let Some(http) = &record.http {
         // The answer of this attempt, not that of the last.
-        of_http(&HttpRecord { status, grpc_status: None, ..*http }, call, &mut out);
+        of_http(&HttpRecord { status, grpc_status: None, ..*http }, rpc, &mut out);
     }
     if let Some(host) = host {
         out.push(("server.address", host_name(host).into()));

@@ -6,7 +6,7 @@ use rialto_types::service::Transport;
 use rialto_wire::otlp::Value;
 
 use super::*;
-use crate::access_log::{HttpRecord, collected, line_of};
+use crate::access_log::{HttpRecord, line_of, otlp_sink};
 use crate::metrics::Side;
 
 /// Who searches traces and logs by a name finds the same in both.
@@ -16,7 +16,7 @@ fn the_access_log_by_otlp_calls_things_as_spans_do() {
     let cluster: ClusterName = "east".parse().expect("valid");
     let gateway: InstanceId = "g1".parse().expect("valid");
     let service: ServiceName = "books/reviews".parse().expect("valid");
-    let record = Record {
+    let record = AccessRecord {
         time: Timestamp::from_unix_ms(1_700_000_000_007),
         side: Side::Near,
         flow: 42,
@@ -45,7 +45,7 @@ fn the_access_log_by_otlp_calls_things_as_spans_do() {
         bytes_from_client: 0,
         bytes_to_client: 24,
     };
-    let log = collected::record(&line_of(&record)).expect("a line of ours");
+    let log = otlp_sink::record(&line_of(&record)).expect("a line of ours");
     assert_eq!(log.context, Some((0xff, 0xaa)));
     assert_eq!(log.text, "GET /reviews/1 503");
     assert_eq!(log.unix_ns, 1_700_000_000_007_000_000);

@@ -4,16 +4,17 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry as Place;
 
 use crate::limits;
-use rialto_types::traffic::{Counts, Entry, Key, Link, Report};
+use rialto_types::traffic::{LinkReport, TrafficCounts, TrafficKey, TrafficRecord, TrafficReport};
 
 /// The interval is the first report's, which follows on that worker's last one without a gap.
-pub(crate) fn merge(reports: Vec<Report>) -> Report {
+pub(crate) fn merge(reports: Vec<TrafficReport>) -> TrafficReport {
     let mut reports = reports.into_iter();
     let mut merged = reports.next().unwrap_or_default();
-    let of_entry = |entry: Entry| (entry.key, entry.counts);
-    let of_link = |link: Link| ((link.cluster.clone(), link.gateway.clone()), link);
-    let mut entries: BTreeMap<Key, Counts> = merged.entries.drain(..).map(of_entry).collect();
-    let mut links: BTreeMap<_, Link> = merged.links.drain(..).map(of_link).collect();
+    let of_entry = |entry: TrafficRecord| (entry.key, entry.counts);
+    let of_link = |link: LinkReport| ((link.cluster.clone(), link.gateway.clone()), link);
+    let mut entries: BTreeMap<TrafficKey, TrafficCounts> =
+        merged.entries.drain(..).map(of_entry).collect();
+    let mut links: BTreeMap<_, LinkReport> = merged.links.drain(..).map(of_link).collect();
     for report in reports {
         merged.other.merge(&report.other);
         for (key, counts) in report.entries.into_iter().map(of_entry) {
@@ -26,7 +27,8 @@ pub(crate) fn merge(reports: Vec<Report>) -> Report {
             }
         }
     }
-    merged.entries = entries.into_iter().map(|(key, counts)| Entry { key, counts }).collect();
+    merged.entries =
+        entries.into_iter().map(|(key, counts)| TrafficRecord { key, counts }).collect();
     if merged.entries.len() > limits::TRAFFIC_ENTRIES_MAX {
         // Those with most requests keep their names.
         merged.entries.sort_by_key(|entry| std::cmp::Reverse(entry.counts.requests));
@@ -38,7 +40,7 @@ pub(crate) fn merge(reports: Vec<Report>) -> Report {
     merged
 }
 
-fn add(known: &mut Link, more: &Link) {
+fn add(known: &mut LinkReport, more: &LinkReport) {
     known.connections = known.connections.saturating_add(more.connections);
     known.round_trip_us = known.round_trip_us.min(more.round_trip_us);
     known.packets_sent = known.packets_sent.saturating_add(more.packets_sent);

@@ -4,18 +4,18 @@ use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
 
 use crate::limits;
-use rialto_types::traffic::Report;
+use rialto_types::traffic::TrafficReport;
 use tokio::sync::Notify;
 
 /// Bounded; the oldest report gives way, and is a gap.
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
-    reports: Mutex<VecDeque<Report>>,
+    reports: Mutex<VecDeque<TrafficReport>>,
     filled: Notify,
 }
 
 impl Outbox {
-    pub(crate) fn put(&self, report: Report) {
+    pub(crate) fn put(&self, report: TrafficReport) {
         let mut reports = self.reports.lock().unwrap_or_else(PoisonError::into_inner);
         if reports.len() >= limits::TRAFFIC_REPORTS_WAITING_MAX {
             reports.pop_front();
@@ -25,7 +25,7 @@ impl Outbox {
     }
 
     /// The oldest report, once there is one. A future that is dropped takes none.
-    pub(crate) async fn take(&self) -> Report {
+    pub(crate) async fn take(&self) -> TrafficReport {
         loop {
             let filled = self.filled.notified();
             let oldest = self.reports.lock().unwrap_or_else(PoisonError::into_inner).pop_front();

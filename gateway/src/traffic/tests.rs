@@ -1,11 +1,11 @@
 use crate::limits;
 use rialto_types::id::InstanceId;
 use rialto_types::snapshot::Snapshot;
-use rialto_types::traffic::{Carried, Carrier, CarrierReason};
+use rialto_types::traffic::{TransportChoice, TransportReason, TunnelTransport};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::*;
-use crate::tunnel::{CarrierKind, ConnectionStats};
+use crate::tunnel::{ConnectionStats, TransportKind};
 
 fn service(name: &str) -> ServiceName {
     format!("books/{name}").parse().expect("valid")
@@ -15,32 +15,37 @@ fn west() -> ClusterName {
     "west".parse().expect("valid")
 }
 
-fn count(traffic: &Traffic, name: &str, ended: Ended, latency_ms: u64) -> Rc<Counter> {
+fn count(
+    traffic: &TrafficCounters,
+    name: &str,
+    ended: CallResult,
+    latency_ms: u64,
+) -> Rc<TrafficCounter> {
     let caller = "spiffe://east.rialto/ns/books/sa/console".parse().expect("an identity");
     let (service, cluster) = (service(name), west());
-    let between = Between {
+    let between = TrafficKeyRef {
         service: &service,
         backend: Some(&service),
         cluster: Some(&cluster),
         caller: Some(&caller),
     };
     let counter = traffic.counter(&between);
-    counter.request_ended(ended, Duration::from_millis(latency_ms));
-    counter.passed(1, 10);
+    counter.record_request(ended, Duration::from_millis(latency_ms));
+    counter.add_bytes(1, 10);
     counter
 }
 
-fn report(traffic: &Traffic, after: Duration) -> Report {
+fn report(traffic: &TrafficCounters, after: Duration) -> TrafficReport {
     traffic.report(&[], &Totals::default(), traffic.began + after)
 }
 
 /// Service, requests, errors, refused, bytes to the client; sorted.
-fn rows(report: &Report) -> Vec<(String, u64, u64, u64, u64)> {
+fn rows(report: &TrafficReport) -> Vec<(String, u64, u64, u64, u64)> {
     let mut rows: Vec<_> = report
         .entries
         .iter()
-        .map(|Entry { key, counts }| {
-            let Counts { requests, errors, refused, bytes_to_client, .. } = *counts;
+        .map(|TrafficRecord { key, counts }| {
+            let TrafficCounts { requests, errors, refused, bytes_to_client, .. } = *counts;
             (key.service.name.to_string(), requests, errors, refused, bytes_to_client)
         })
         .collect();
@@ -50,10 +55,10 @@ fn rows(report: &Report) -> Vec<(String, u64, u64, u64, u64)> {
 
 #[test]
 fn a_report_has_what_came_since_the_last_one() {
-    let traffic = Traffic::new();
-    count(&traffic, "reviews", Ended::Served, 3);
-    count(&traffic, "reviews", Ended::Failed, 3);
-    count(&traffic, "details", Ended::Refused(Code::AccessDenied), 3);
+    let traffic = TrafficCounters::new();
+    count(&traffic, "reviews", CallResult::Served, 3);
+    count(&traffic, "reviews", CallResult::Failed, 3);
+    count(&traffic, "details", CallResult::Refused(Code::AccessDenied), 3);
     let first = report(&traffic, Duration::from_secs(2));
     let expect = [("details".to_owned(), 1, 0, 1, 10), ("reviews".to_owned(), 2, 1, 0, 20)];
     assert_eq!(rows(&first), expect);
@@ -62,9 +67,9 @@ fn a_report_has_what_came_since_the_last_one() {
     assert_eq!(reviews.counts.latency.count(), 2);
     let details = first.entries.iter().find(|entry| entry.counts.refused == 1).expect("there");
     assert_eq!(details.counts.refused_by, BTreeMap::from([(Code::AccessDenied, 1)]));
-    assert_eq!(Report::parse(&first.to_json()).expect("valid"), first);
+    assert_eq!(TrafficReport::parse(&first.to_json()).expect("valid"), first);
 
-    count(&traffic, "reviews", Ended::Served, 3);
+    count(&traffic, "reviews", CallResult::Served, 3);
     let second = report(&traffic, Duration::from_millis(4_700));
     assert_eq!(rows(&second), [("reviews".to_owned(), 1, 0, 0, 10)]);
     assert_eq!((second.end_ms, second.span_ms), (4_700, 2_700));
@@ -74,13 +79,13 @@ fn a_report_has_what_came_since_the_last_one() {
 
 #[test]
 fn the_same_traffic_has_the_same_counter() {
-    let traffic = Traffic::new();
+    let traffic = TrafficCounters::new();
     let service = service("reviews");
-    let between = Between { service: &service, backend: None, cluster: None, caller: None };
+    let between = TrafficKeyRef { service: &service, backend: None, cluster: None, caller: None };
     let one = traffic.counter(&between);
     assert!(Rc::ptr_eq(&one, &traffic.counter(&between)));
     let cluster = west();
-    let other = Between { cluster: Some(&cluster), ..between };
+    let other = TrafficKeyRef { cluster: Some(&cluster), ..between };
     assert!(!Rc::ptr_eq(&one, &traffic.counter(&other)));
     // A flow that holds it may go on counting.
     report(&traffic, Duration::from_secs(2));
@@ -89,41 +94,50 @@ fn the_same_traffic_has_the_same_counter() {
 
 #[test]
 fn beyond_the_bound_traffic_is_summed_up() {
-    let traffic = Traffic::new();
+    let traffic = TrafficCounters::new();
     for number in 0..limits::TRAFFIC_ENTRIES_MAX + 3 {
-        count(&traffic, &format!("s{number}"), Ended::Served, 3);
+        count(&traffic, &format!("s{number}"), CallResult::Served, 3);
     }
     let report = report(&traffic, Duration::from_secs(2));
     assert_eq!(report.entries.len(), limits::TRAFFIC_ENTRIES_MAX);
     assert_eq!((report.other.requests, report.other.bytes_to_client), (3, 30));
-    Report::parse(&report.to_json()).expect("within the bounds of a report");
+    TrafficReport::parse(&report.to_json()).expect("within the bounds of a report");
 }
 
 #[test]
 fn codes_of_the_callers_side_are_no_errors() {
     for code in [Code::AccessDenied, Code::NotExported, Code::RequestMalformed] {
-        assert_eq!(Ended::of(Outcome::of_error(code)), Ended::Refused(code), "{code}");
+        assert_eq!(
+            CallResult::from_outcome(Outcome::from_error(code)),
+            CallResult::Refused(code),
+            "{code}"
+        );
     }
     for code in [Code::NoHealthyEndpoint, Code::UpstreamFailed, Code::UpstreamTimeout] {
-        assert_eq!(Ended::of(Outcome::of_error(code)), Ended::Failed, "{code}");
+        assert_eq!(
+            CallResult::from_outcome(Outcome::from_error(code)),
+            CallResult::Failed,
+            "{code}"
+        );
     }
 }
 
 #[test]
 fn links_have_the_packets_of_the_interval() {
-    const LONG: Carried = Carried { by: Carrier::Quic, because: CarrierReason::LongPath };
-    let traffic = Traffic::new();
+    const LONG: TransportChoice =
+        TransportChoice { by: TunnelTransport::Quic, because: TransportReason::LongPath };
+    let traffic = TrafficCounters::new();
     let (one, two) = (ConnectionId::next(), ConnectionId::next());
-    let connection = |connection, round_trip_ms, packets_sent, packets_lost| MemberReport {
+    let connection = |connection, round_trip_ms, packets_sent, packets_lost| ConnectionReport {
         peer: PeerId { cluster: west(), gateway: "far".parse().expect("valid") },
         connection,
-        carrier: CarrierKind::Quic,
+        transport: TransportKind::Quic,
         preferred: LONG,
         address: ([127, 0, 0, 1], 1).into(),
         dialled: true,
         retired: false,
         streams: 0,
-        silence: Duration::ZERO,
+        idle_time: Duration::ZERO,
         stats: ConnectionStats {
             round_trip: Duration::from_millis(round_trip_ms),
             packets_sent,
@@ -131,11 +145,11 @@ fn links_have_the_packets_of_the_interval() {
             ..ConnectionStats::default()
         },
     };
-    let links = |connections: &[MemberReport], seconds| {
+    let links = |connections: &[ConnectionReport], seconds| {
         let now = traffic.began + Duration::from_secs(seconds);
         traffic.report(connections, &Totals::default(), now).links
     };
-    let link = |connections, round_trip_us, packets_sent, packets_lost| Link {
+    let link = |connections, round_trip_us, packets_sent, packets_lost| LinkReport {
         cluster: west(),
         gateway: InstanceId::try_from("far".to_owned()).expect("valid"),
         connections,
@@ -153,16 +167,19 @@ fn links_have_the_packets_of_the_interval() {
 
 #[test]
 fn totals_show_counters_and_a_histogram() {
-    let traffic = Traffic::new();
+    let traffic = TrafficCounters::new();
     let totals = std::sync::Arc::new(Totals::default());
     let owners = serde_json::json!({ "owners": { "workspaces": { "books": "shop" } } });
     let owners = serde_json::from_value(owners).expect("an entry");
     let snapshot = Snapshot::from_entries(Default::default(), [owners]);
     totals.set_callers(&"east".parse().expect("a name"), &snapshot);
-    count(&traffic, "reviews", Ended::Served, 3);
-    count(&traffic, "ledger", Ended::Refused(Code::AccessDenied), 1);
-    let failed = count(&traffic, "reviews", Ended::Failed, 90);
-    failed.traced(Ended::Failed, Traced { id: 0xabc, took: Duration::from_millis(90) });
+    count(&traffic, "reviews", CallResult::Served, 3);
+    count(&traffic, "ledger", CallResult::Refused(Code::AccessDenied), 1);
+    let failed = count(&traffic, "reviews", CallResult::Failed, 90);
+    failed.set_exemplar(
+        CallResult::Failed,
+        TraceExemplar { id: 0xabc, latency: Duration::from_millis(90) },
+    );
     for seconds in [2, 4] {
         traffic.report(&[], &totals, traffic.began + Duration::from_secs(seconds));
     }
@@ -194,9 +211,9 @@ fn totals_show_counters_and_a_histogram() {
 
 #[test]
 fn metrics_have_a_bounded_number_of_series() {
-    let (traffic, totals) = (Traffic::new(), Totals::default());
+    let (traffic, totals) = (TrafficCounters::new(), Totals::default());
     for number in 0..limits::TRAFFIC_METRICS_MAX + 5 {
-        count(&traffic, &format!("s{number}"), Ended::Served, 3);
+        count(&traffic, &format!("s{number}"), CallResult::Served, 3);
     }
     traffic.report(&[], &totals, traffic.began + Duration::from_secs(2));
     assert_eq!(totals.series(), limits::TRAFFIC_METRICS_MAX + 1, "the rest is one more");
@@ -205,7 +222,7 @@ fn metrics_have_a_bounded_number_of_series() {
 #[tokio::test]
 async fn reports_wait_for_the_bridge_and_the_oldest_gives_way() {
     let outbox = Rc::new(Outbox::default());
-    let numbered = |end_ms| Report { end_ms, ..Report::default() };
+    let numbered = |end_ms| TrafficReport { end_ms, ..TrafficReport::default() };
     for number in 0..limits::TRAFFIC_REPORTS_WAITING_MAX as u64 + 2 {
         outbox.put(numbered(number));
     }
@@ -227,18 +244,18 @@ async fn reports_wait_for_the_bridge_and_the_oldest_gives_way() {
 
 #[test]
 fn requests_without_a_response_are_reported_with_their_age_until_they_get_one() {
-    let traffic = Traffic::new();
-    let counter = count(&traffic, "reviews", Ended::Served, 1);
+    let traffic = TrafficCounters::new();
+    let counter = count(&traffic, "reviews", CallResult::Served, 1);
     let waiting_for = |at_s: u64, age_s: u64| {
         let entries = report(&traffic, Duration::from_secs(at_s)).entries;
         let age = Duration::from_secs(age_s);
         entries.iter().map(|entry| entry.counts.unanswered.count_from(age)).sum::<u64>()
     };
-    let [first, second, quick] = [(); 3].map(|()| Unanswered::new(Rc::clone(&counter)));
+    let [first, second, quick] = [(); 3].map(|()| PendingRequestGuard::new(Rc::clone(&counter)));
     drop(quick);
     assert_eq!(waiting_for(2, 0), 0, "they may have just begun");
     assert_eq!(waiting_for(4, 2), 2);
-    let later = Unanswered::new(Rc::clone(&counter));
+    let later = PendingRequestGuard::new(Rc::clone(&counter));
     drop(first);
     assert_eq!(waiting_for(40, 30), 1);
     assert_eq!(waiting_for(42, 2), 2);

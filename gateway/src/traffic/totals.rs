@@ -15,29 +15,29 @@ use prometheus_client::registry::Unit;
 use rialto_core::authorize;
 use rialto_types::id::{ClusterName, Namespace, ResourceName};
 use rialto_types::snapshot::Snapshot;
-use rialto_types::traffic::{Counts, Histogram, Key, Link};
+use rialto_types::traffic::{Histogram, LinkReport, TrafficCounts, TrafficKey};
 
-use super::{Ended, Taken, Traced};
+use super::{CallResult, CounterDelta, TraceExemplar};
 
 /// By service, backend, destination and the caller's workspace. The caller itself is left out:
 /// callers come and go, and each would be a series for ever.
 #[derive(Debug, Default)]
 pub struct Totals {
-    callers: Mutex<Callers>,
-    by_labels: Mutex<BTreeMap<Labels, Total>>,
-    carriers: Mutex<Vec<LabelsCarrier>>,
+    callers: Mutex<CallerWorkspaces>,
+    by_labels: Mutex<BTreeMap<TrafficLabels, Total>>,
+    transports: Mutex<Vec<PeerTransportLabels>>,
 }
 
 /// The own cluster, and whose its workloads are.
 #[derive(Debug, Default)]
-struct Callers {
+struct CallerWorkspaces {
     cluster: String,
     owners: BTreeMap<Namespace, ResourceName>,
 }
 
 /// By what new flows to a peer gateway are carried, and why.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct LabelsCarrier {
+struct PeerTransportLabels {
     cluster: String,
     gateway: String,
     carrier: &'static str,
@@ -45,7 +45,7 @@ struct LabelsCarrier {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, EncodeLabelSet)]
-struct Labels {
+struct TrafficLabels {
     service: String,
     backend: String,
     cluster: String,
@@ -55,44 +55,44 @@ struct Labels {
 
 /// By which a trace is found.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct LabelsTrace {
+struct ExemplarLabels {
     trace_id: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct LabelsResult {
+struct TrafficResultLabels {
     #[prometheus(flatten)]
-    labels: Labels,
+    labels: TrafficLabels,
     result: &'static str,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct LabelsCode {
+struct TrafficCodeLabels {
     #[prometheus(flatten)]
-    labels: Labels,
+    labels: TrafficLabels,
     code: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct LabelsDirection {
+struct TrafficDirectionLabels {
     #[prometheus(flatten)]
-    labels: Labels,
+    labels: TrafficLabels,
     direction: &'static str,
 }
 
 #[derive(Debug, Default)]
 struct Total {
-    counts: Counts,
+    counts: TrafficCounts,
     latency_sum: Duration,
     /// An example of each result, with the seconds that it took. It is no counter: the library
     /// makes exemplars of nothing else.
-    examples: [Example; Ended::COUNT],
+    exemplars: [ExemplarSlot; CallResult::COUNT],
 }
 
-type Example = CounterWithExemplar<LabelsTrace, f64, AtomicU64>;
+type ExemplarSlot = CounterWithExemplar<ExemplarLabels, f64, AtomicU64>;
 
-impl Labels {
-    fn of(key: &Key, callers: &Callers) -> Self {
+impl TrafficLabels {
+    fn of(key: &TrafficKey, callers: &CallerWorkspaces) -> Self {
         let text = |name: Option<String>| name.unwrap_or_default();
         let namespace = key.caller.as_ref().and_then(authorize::namespace_of);
         let owner = namespace.and_then(|namespace| callers.owners.get(namespace));
@@ -106,7 +106,7 @@ impl Labels {
     }
 
     /// What found no place.
-    fn other(callers: &Callers) -> Self {
+    fn other(callers: &CallerWorkspaces) -> Self {
         Self {
             service: "other".into(),
             backend: String::new(),
@@ -121,51 +121,52 @@ impl Totals {
     /// Whose callers are counted from here on.
     pub(crate) fn set_callers(&self, cluster: &ClusterName, snapshot: &Snapshot) {
         let owners = snapshot.owners.as_ref().map(|entry| entry.workspaces.clone());
-        let callers = Callers { cluster: cluster.to_string(), owners: owners.unwrap_or_default() };
+        let callers =
+            CallerWorkspaces { cluster: cluster.to_string(), owners: owners.unwrap_or_default() };
         *self.callers.lock().unwrap_or_else(PoisonError::into_inner) = callers;
     }
 
-    pub(super) fn add(&self, key: Option<&Key>, taken: &Taken) {
-        let Taken { counts, latency_sum, traced } = taken;
+    pub(super) fn add(&self, key: Option<&TrafficKey>, delta: &CounterDelta) {
+        let CounterDelta { counts, latency_sum, exemplars: traced } = delta;
         if counts.is_empty() {
             return;
         }
         let callers = self.callers.lock().unwrap_or_else(PoisonError::into_inner);
         let mut by_labels = self.by_labels.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut labels =
-            key.map_or_else(|| Labels::other(&callers), |key| Labels::of(key, &callers));
+        let mut labels = key
+            .map_or_else(|| TrafficLabels::other(&callers), |key| TrafficLabels::of(key, &callers));
         if by_labels.len() >= limits::TRAFFIC_METRICS_MAX && !by_labels.contains_key(&labels) {
-            labels = Labels::other(&callers);
+            labels = TrafficLabels::other(&callers);
         }
         let total = by_labels.entry(labels).or_default();
         total.counts.merge(counts);
         total.latency_sum = total.latency_sum.saturating_add(*latency_sum);
-        for (example, traced) in total.examples.iter_mut().zip(traced) {
-            let Some(Traced { id, took }) = traced else { continue };
-            *example = Example::default();
-            let labels = LabelsTrace { trace_id: format!("{id:032x}") };
-            example.inc_by(took.as_secs_f64(), Some(labels), None);
+        for (slot, traced) in total.exemplars.iter_mut().zip(traced) {
+            let Some(TraceExemplar { id, latency }) = traced else { continue };
+            *slot = ExemplarSlot::default();
+            let labels = ExemplarLabels { trace_id: format!("{id:032x}") };
+            slot.inc_by(latency.as_secs_f64(), Some(labels), None);
         }
     }
 
-    pub(super) fn set_links(&self, links: &[Link]) {
+    pub(super) fn set_links(&self, links: &[LinkReport]) {
         let labels = links.iter().filter_map(|link| {
             let carried = link.carried?;
-            Some(LabelsCarrier {
+            Some(PeerTransportLabels {
                 cluster: link.cluster.to_string(),
                 gateway: link.gateway.to_string(),
-                carrier: carried.by.text(),
-                reason: carried.because.text(),
+                carrier: carried.by.as_str(),
+                reason: carried.because.as_str(),
             })
         });
-        *self.carriers.lock().unwrap_or_else(PoisonError::into_inner) = labels.collect();
+        *self.transports.lock().unwrap_or_else(PoisonError::into_inner) = labels.collect();
     }
 
-    fn encode_carriers(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+    fn encode_transports(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
         let help = "1 for what carries new flows to a peer gateway, and why";
         let mut metric =
             encoder.encode_descriptor("peer_carrier", help, None, MetricType::Gauge)?;
-        for labels in self.carriers.lock().unwrap_or_else(PoisonError::into_inner).iter() {
+        for labels in self.transports.lock().unwrap_or_else(PoisonError::into_inner).iter() {
             metric.encode_family(labels)?.encode_gauge(&1u32)?;
         }
         Ok(())
@@ -193,7 +194,7 @@ fn buckets(latency: &Histogram) -> Vec<(f64, u64)> {
 }
 
 fn encode_refused(
-    totals: &BTreeMap<Labels, Total>,
+    totals: &BTreeMap<TrafficLabels, Total>,
     encoder: &mut DescriptorEncoder<'_>,
 ) -> fmt::Result {
     let help = "requests and flows of local callers that were refused, by code";
@@ -201,7 +202,7 @@ fn encode_refused(
         encoder.encode_descriptor("requests_refused", help, None, MetricType::Counter)?;
     for (labels, total) in totals {
         for (code, count) in &total.counts.refused_by {
-            let labels = LabelsCode { labels: labels.clone(), code: code.to_string() };
+            let labels = TrafficCodeLabels { labels: labels.clone(), code: code.to_string() };
             metric.encode_family(&labels)?.encode_counter::<NoLabelSet, _, u64>(count, None)?;
         }
     }
@@ -209,16 +210,16 @@ fn encode_refused(
 }
 
 fn encode_bytes(
-    totals: &BTreeMap<Labels, Total>,
+    totals: &BTreeMap<TrafficLabels, Total>,
     encoder: &mut DescriptorEncoder<'_>,
 ) -> fmt::Result {
     let help = "payload of the requests and flows of local callers";
     let mut metric = encoder.encode_descriptor("request_bytes", help, None, MetricType::Counter)?;
     for (labels, Total { counts, .. }) in totals {
-        let ways =
+        let directions =
             [("to_service", counts.bytes_from_client), ("to_caller", counts.bytes_to_client)];
-        for (direction, bytes) in ways {
-            let labels = LabelsDirection { labels: labels.clone(), direction };
+        for (direction, bytes) in directions {
+            let labels = TrafficDirectionLabels { labels: labels.clone(), direction };
             metric.encode_family(&labels)?.encode_counter::<NoLabelSet, _, u64>(&bytes, None)?;
         }
     }
@@ -227,20 +228,20 @@ fn encode_bytes(
 
 impl Collector for Totals {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-        self.encode_carriers(&mut encoder)?;
+        self.encode_transports(&mut encoder)?;
         let by_labels = self.by_labels.lock().unwrap_or_else(PoisonError::into_inner);
         encode_refused(&by_labels, &mut encoder)?;
         encode_bytes(&by_labels, &mut encoder)?;
         let help = "requests and TCP flows of local callers that ended";
         let mut requests =
             encoder.encode_descriptor("requests", help, None, MetricType::Counter)?;
-        for (labels, Total { counts, examples, .. }) in by_labels.iter() {
+        for (labels, Total { counts, exemplars, .. }) in by_labels.iter() {
             let served = counts.requests.saturating_sub(counts.errors + counts.refused);
             let results = [("ok", served), ("error", counts.errors), ("refused", counts.refused)];
-            for ((result, count), example) in results.into_iter().zip(examples) {
-                let labels = LabelsResult { labels: labels.clone(), result };
-                let (_, example) = example.get();
-                requests.encode_family(&labels)?.encode_counter(&count, example.as_ref())?;
+            for ((result, count), exemplar) in results.into_iter().zip(exemplars) {
+                let labels = TrafficResultLabels { labels: labels.clone(), result };
+                let (_, exemplar) = exemplar.get();
+                requests.encode_family(&labels)?.encode_counter(&count, exemplar.as_ref())?;
             }
         }
         let help = "from a local caller's request to the end of its answer";

@@ -14,14 +14,14 @@
 
 use std::time::Instant;
 
-use rialto_core::memory::{Path, ReceiveWindow, SendCredit, Usage};
+use rialto_core::memory::{MemoryUsage, PathRtt, ReceiveWindow, SendCredit};
 
 use crate::limits;
 use crate::memory::{MemoryBudget, Reservation};
 
 /// The version of the tunnel protocol, which the TLS handshake negotiates (ALPN).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Version {
+pub enum TunnelVersion {
     /// Large windows that the protocol fixes.
     V1,
     /// Small initial windows, and all kinds of credit updates.
@@ -30,30 +30,30 @@ pub enum Version {
 }
 
 /// The ALPN names of one transport, the preferred version first.
-pub(super) struct Protocols(pub(super) [(Version, &'static [u8]); 2]);
+pub(super) struct AlpnProtocols(pub(super) [(TunnelVersion, &'static [u8]); 2]);
 
-impl Protocols {
-    pub(super) fn up_to(&self, version_max: Version) -> Vec<Vec<u8>> {
+impl AlpnProtocols {
+    pub(super) fn up_to(&self, version_max: TunnelVersion) -> Vec<Vec<u8>> {
         let offered = self.0.iter().filter(|(version, _)| *version <= version_max);
         offered.map(|(_, name)| name.to_vec()).collect()
     }
 
-    pub(super) fn version_of(&self, negotiated: &[u8]) -> Option<Version> {
+    pub(super) fn version_of(&self, negotiated: &[u8]) -> Option<TunnelVersion> {
         self.0.iter().find(|(_, name)| *name == negotiated).map(|(version, _)| *version)
     }
 }
 
 /// A change of credit. The updates of spare credit name no stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Update {
-    pub(super) kind: Kind,
+pub(super) struct CreditUpdate {
+    pub(super) kind: CreditKind,
     pub(super) stream: u64,
     pub(super) bytes: u32,
 }
 
 /// The numbers are the wire form on both transports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum CreditKind {
     Grant = 4,
     Borrow = 9,
     Return = 10,
@@ -61,7 +61,7 @@ pub(super) enum Kind {
     ReturnSpare = 12,
 }
 
-impl Kind {
+impl CreditKind {
     pub(super) fn from_number(number: u8) -> Option<Self> {
         let all = [Self::Grant, Self::Borrow, Self::Return, Self::GrantSpare, Self::ReturnSpare];
         all.into_iter().find(|kind| *kind as u8 == number)
@@ -70,19 +70,19 @@ impl Kind {
 
 /// The peer used spare credit that it did not have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Overdrawn;
+pub(super) struct CreditExceeded;
 
 /// The flow control of one connection.
 #[derive(Debug)]
 pub(super) struct FlowControl {
-    version: Version,
+    version: TunnelVersion,
     /// The windows of all streams, and `spare_granted`.
     reservation: Reservation,
-    path: Path,
+    path: PathRtt,
     /// What our streams may borrow, and what the peer's may.
     spare: usize,
     spare_granted: usize,
-    updates: Vec<Update>,
+    updates: Vec<CreditUpdate>,
     next_sweep: Option<Instant>,
     idle_sweeps: u32,
 }
@@ -117,11 +117,11 @@ impl StreamCredit {
 }
 
 impl FlowControl {
-    pub(super) fn new(version: Version, budget: &MemoryBudget) -> Self {
+    pub(super) fn new(version: TunnelVersion, budget: &MemoryBudget) -> Self {
         Self {
             version,
             reservation: budget.reserve(0),
-            path: Path::default(),
+            path: PathRtt::default(),
             spare: 0,
             spare_granted: 0,
             updates: Vec::new(),
@@ -130,15 +130,15 @@ impl FlowControl {
         }
     }
 
-    pub(super) fn version(&self) -> Version {
+    pub(super) fn version(&self) -> TunnelVersion {
         self.version
     }
 
-    pub(super) fn usage(&self) -> Usage {
+    pub(super) fn usage(&self) -> MemoryUsage {
         self.reservation.usage()
     }
 
-    pub(super) fn set_path(&mut self, path: Path) {
+    pub(super) fn set_path(&mut self, path: PathRtt) {
         self.path = path;
     }
 
@@ -147,7 +147,7 @@ impl FlowControl {
     }
 
     /// What is to be sent to the peer.
-    pub(super) fn take_updates(&mut self) -> impl Iterator<Item = Update> {
+    pub(super) fn take_updates(&mut self) -> impl Iterator<Item = CreditUpdate> {
         self.updates.drain(..)
     }
 
@@ -161,14 +161,14 @@ impl FlowControl {
     pub(super) fn borrow(&mut self, id: u64, stream: &mut StreamCredit, wanted: usize) {
         let loan = stream.send.borrow(wanted, self.spare);
         self.spare -= loan;
-        self.push(Kind::Borrow, id, loan);
+        self.push(CreditKind::Borrow, id, loan);
     }
 
     /// The reader is back for more, so it has passed on what it took before.
     pub(super) fn handle_reader(&mut self, id: u64, stream: &mut StreamCredit) {
         if stream.window.consume(std::mem::take(&mut stream.taken)) && !stream.is_closed {
             let grant = stream.window.update(self.path, self.usage(), Instant::now());
-            self.push(Kind::Grant, id, grant);
+            self.push(CreditKind::Grant, id, grant);
             self.charge(stream);
         }
     }
@@ -187,26 +187,27 @@ impl FlowControl {
     /// Takes an update from the peer; `stream` is absent if it has ended here.
     pub(super) fn handle(
         &mut self,
-        update: Update,
+        update: CreditUpdate,
         stream: Option<&mut StreamCredit>,
-    ) -> Result<(), Overdrawn> {
+    ) -> Result<(), CreditExceeded> {
         let bytes = update.bytes as usize;
-        if matches!(update.kind, Kind::Borrow | Kind::ReturnSpare) {
-            self.set_spare_granted(self.spare_granted.checked_sub(bytes).ok_or(Overdrawn)?);
+        if matches!(update.kind, CreditKind::Borrow | CreditKind::ReturnSpare) {
+            self.set_spare_granted(self.spare_granted.checked_sub(bytes).ok_or(CreditExceeded)?);
         }
         match (update.kind, stream) {
-            (Kind::Grant, Some(stream)) => stream.send.handle_grant(bytes),
-            (Kind::Borrow, Some(stream)) => {
+            (CreditKind::Grant, Some(stream)) => stream.send.handle_grant(bytes),
+            (CreditKind::Borrow, Some(stream)) => {
                 stream.window.handle_borrowed(bytes);
                 self.charge(stream);
                 self.refill_spare();
             }
-            (Kind::Return, Some(stream)) => {
+            (CreditKind::Return, Some(stream)) => {
                 stream.window.handle_returned(bytes);
                 self.charge(stream);
             }
-            (Kind::GrantSpare, _) => self.spare = self.spare.saturating_add(bytes),
-            (Kind::ReturnSpare, _) | (Kind::Grant | Kind::Borrow | Kind::Return, None) => {}
+            (CreditKind::GrantSpare, _) => self.spare = self.spare.saturating_add(bytes),
+            (CreditKind::ReturnSpare, _)
+            | (CreditKind::Grant | CreditKind::Borrow | CreditKind::Return, None) => {}
         }
         Ok(())
     }
@@ -219,12 +220,12 @@ impl FlowControl {
         has_flows: bool,
         now: Instant,
     ) {
-        if self.version == Version::V1 || self.next_sweep.is_some_and(|next| now < next) {
+        if self.version == TunnelVersion::V1 || self.next_sweep.is_some_and(|next| now < next) {
             return;
         }
         self.next_sweep = Some(now + limits::CREDIT_SWEEP_INTERVAL);
         for (id, stream) in streams {
-            self.push(Kind::Return, id, stream.send.release_unused());
+            self.push(CreditKind::Return, id, stream.send.release_unused());
         }
         if has_flows {
             self.handle_opened();
@@ -232,14 +233,14 @@ impl FlowControl {
             self.idle_sweeps += 1;
         } else {
             let spare = std::mem::take(&mut self.spare);
-            self.push(Kind::ReturnSpare, 0, spare);
+            self.push(CreditKind::ReturnSpare, 0, spare);
         }
     }
 
     fn refill_spare(&mut self) {
         let wanted = self.path.spare_credit(self.spare_granted, self.usage());
-        if self.version > Version::V1 && self.spare_granted < wanted / 4 * 3 {
-            self.push(Kind::GrantSpare, 0, wanted - self.spare_granted);
+        if self.version > TunnelVersion::V1 && self.spare_granted < wanted / 4 * 3 {
+            self.push(CreditKind::GrantSpare, 0, wanted - self.spare_granted);
             self.set_spare_granted(wanted);
         }
     }
@@ -255,11 +256,11 @@ impl FlowControl {
         stream.reserved = bytes;
     }
 
-    fn push(&mut self, kind: Kind, stream: u64, bytes: usize) {
+    fn push(&mut self, kind: CreditKind, stream: u64, bytes: usize) {
         if bytes > 0 {
             // Only a peer that grants absurd amounts can have more returned to it than this.
             let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
-            self.updates.push(Update { kind, stream, bytes });
+            self.updates.push(CreditUpdate { kind, stream, bytes });
         }
     }
 }

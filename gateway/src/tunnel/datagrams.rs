@@ -14,12 +14,12 @@ const LENGTH_BYTES: usize = 2;
 pub(crate) struct DatagramSender {
     stream: SendStream,
     /// What the stream has taken in part.
-    begun: Bytes,
+    partial: Bytes,
 }
 
 impl DatagramSender {
     pub(crate) fn new(stream: SendStream) -> Self {
-        Self { stream, begun: Bytes::new() }
+        Self { stream, partial: Bytes::new() }
     }
 
     /// Hands the datagrams over. Those that the stream has no room for are dropped, as a network
@@ -29,13 +29,13 @@ impl DatagramSender {
         context: &mut Context<'_>,
         datagrams: &[Bytes],
     ) -> Result<(), StreamError> {
-        let is_beside = |datagram: &&Bytes| !self.stream.send_beside(datagram);
-        let left: Vec<&Bytes> = datagrams.iter().filter(is_beside).collect();
+        let needs_stream = |datagram: &&Bytes| !self.stream.send_datagram(datagram);
+        let left: Vec<&Bytes> = datagrams.iter().filter(needs_stream).collect();
         for datagram in left {
             if self.poll_flush(context)?.is_pending() {
                 break;
             }
-            self.begun = framed(std::slice::from_ref(datagram));
+            self.partial = framed(std::slice::from_ref(datagram));
         }
         self.poll_flush(context).map(|_| ())
     }
@@ -51,16 +51,16 @@ impl DatagramSender {
         &mut self,
         context: &mut Context<'_>,
     ) -> Result<Poll<()>, StreamError> {
-        while !self.begun.is_empty() {
-            let mut chunks = [std::mem::take(&mut self.begun)];
+        while !self.partial.is_empty() {
+            let mut chunks = [std::mem::take(&mut self.partial)];
             let poll = self.stream.poll_write_chunks(context, &mut chunks);
             let [rest] = chunks;
             match poll {
                 Poll::Ready(Ok(written)) if written.chunks > 0 => {}
-                Poll::Ready(Ok(_)) => self.begun = rest,
+                Poll::Ready(Ok(_)) => self.partial = rest,
                 Poll::Ready(Err(error)) => return Err(error),
                 Poll::Pending => {
-                    self.begun = rest;
+                    self.partial = rest;
                     return Ok(Poll::Pending);
                 }
             }
@@ -79,12 +79,12 @@ impl DatagramSender {
 pub(crate) struct DatagramReceiver {
     stream: RecvStream,
     /// What came on the stream and is not whole.
-    begun: BytesMut,
+    partial: BytesMut,
 }
 
 impl DatagramReceiver {
     pub(crate) fn new(stream: RecvStream) -> Self {
-        Self { stream, begun: BytesMut::new() }
+        Self { stream, partial: BytesMut::new() }
     }
 
     /// Takes what has come; `false` once the peer has stated the end.
@@ -93,18 +93,18 @@ impl DatagramReceiver {
         context: &mut Context<'_>,
         into: &mut Vec<Bytes>,
     ) -> Poll<Result<bool, StreamError>> {
-        let held = into.len();
+        let len_before = into.len();
         loop {
             let mut chunk = [Bytes::new()];
             match self.stream.poll_read_chunks(context, &mut chunk) {
                 Poll::Ready(Ok(Some(_))) => {
-                    self.begun.extend_from_slice(&chunk[0]);
-                    while let Some(datagram) = whole(&mut self.begun) {
+                    self.partial.extend_from_slice(&chunk[0]);
+                    while let Some(datagram) = split_frame(&mut self.partial) {
                         into.push(datagram);
                     }
                 }
                 Poll::Ready(Ok(None)) => {
-                    self.stream.take_beside(into);
+                    self.stream.take_datagrams(into);
                     return Poll::Ready(Ok(false));
                 }
                 Poll::Ready(Err(error)) => return Poll::Ready(Err(error)),
@@ -112,8 +112,8 @@ impl DatagramReceiver {
             }
         }
         // After the look at the stream, so that what comes from now on wakes the task.
-        self.stream.take_beside(into);
-        if into.len() > held { Poll::Ready(Ok(true)) } else { Poll::Pending }
+        self.stream.take_datagrams(into);
+        if into.len() > len_before { Poll::Ready(Ok(true)) } else { Poll::Pending }
     }
 }
 
@@ -128,7 +128,7 @@ fn framed(datagrams: &[Bytes]) -> Bytes {
 }
 
 /// Takes a whole datagram off the front.
-fn whole(bytes: &mut BytesMut) -> Option<Bytes> {
+fn split_frame(bytes: &mut BytesMut) -> Option<Bytes> {
     let length = usize::from(u16::from_be_bytes(*bytes.first_chunk::<LENGTH_BYTES>()?));
     if bytes.len() < LENGTH_BYTES + length {
         return None;

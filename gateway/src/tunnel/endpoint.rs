@@ -3,14 +3,14 @@
 use std::io;
 use std::net::SocketAddr;
 
-use super::quic::{BindError, DialError, Tls};
-use super::{CarrierKind, Connection, ConnectionLost, quic, tls};
+use super::quic::{BindError, DialError, TunnelTls};
+use super::{ConnectionLost, TransportKind, TunnelConnection, quic, tls};
 use crate::limits;
 
 /// Which carriers a gateway has.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Carriers {
+pub enum TransportMode {
     /// Both, each where it serves better.
     #[default]
     Auto,
@@ -20,46 +20,46 @@ pub enum Carriers {
 
 /// What may be set about the tunnel.
 #[derive(Debug, Clone)]
-pub struct Settings {
-    pub carriers: Carriers,
-    pub quic: quic::Settings,
+pub struct TunnelOptions {
+    pub transports: TransportMode,
+    pub quic: quic::QuicOptions,
 }
 
-impl Settings {
+impl TunnelOptions {
     pub fn new(listen: SocketAddr) -> Self {
-        Self { carriers: Carriers::default(), quic: quic::Settings::new(listen) }
+        Self { transports: TransportMode::default(), quic: quic::QuicOptions::new(listen) }
     }
 
     /// The same for one of several workers.
-    pub fn at(&self, seat: quic::Seat) -> Self {
-        let quic = quic::Settings { seat: Some(seat), ..self.quic.clone() };
+    pub fn for_worker(&self, socket: quic::WorkerSocket) -> Self {
+        let quic = quic::QuicOptions { socket: Some(socket), ..self.quic.clone() };
         Self { quic, ..self.clone() }
     }
 }
 
 /// The tunnel's sockets: UDP and TCP on one address and port.
 #[derive(Debug)]
-pub struct Endpoint {
-    quic: Option<quic::Endpoint>,
-    tls: Option<tls::Endpoint>,
+pub struct TunnelEndpoint {
+    quic: Option<quic::QuicEndpoint>,
+    tls: Option<tls::TlsEndpoint>,
 }
 
-impl Endpoint {
+impl TunnelEndpoint {
     /// Must be called on the runtime that will drive the endpoint. Without the TCP port the gateway
     /// goes on by QUIC alone, as it did before there was another carrier.
-    pub fn bind(settings: &Settings, tls: &Tls) -> Result<Self, BindError> {
-        let failed = |source| BindError::Socket { address: settings.quic.listen, source };
-        let seat = match &settings.quic.seat {
-            Some(seat) => seat.clone(),
-            None => bind_seats(settings, 1).map_err(failed)?.remove(0),
+    pub fn bind(options: &TunnelOptions, tls: &TunnelTls) -> Result<Self, BindError> {
+        let failed = |source| BindError::Socket { address: options.quic.listen, source };
+        let socket = match &options.quic.socket {
+            Some(socket) => socket.clone(),
+            None => bind_worker_sockets(options, 1).map_err(failed)?.remove(0),
         };
-        let listen = seat.local_address().map_err(failed)?;
-        let by_tls = || tls::Endpoint::bind(listen, &settings.quic, tls);
-        if settings.carriers == Carriers::Tcp {
+        let listen = socket.local_address().map_err(failed)?;
+        let by_tls = || tls::TlsEndpoint::bind(listen, &options.quic, tls);
+        if options.transports == TransportMode::Tcp {
             return Ok(Self { quic: None, tls: Some(by_tls().map_err(failed)?) });
         }
-        let quic = Some(quic::Endpoint::bind(&settings.at(seat).quic, tls)?);
-        if settings.carriers == Carriers::Quic {
+        let quic = Some(quic::QuicEndpoint::bind(&options.for_worker(socket).quic, tls)?);
+        if options.transports == TransportMode::Quic {
             return Ok(Self { quic, tls: None });
         }
         let tls = by_tls().inspect_err(|error| {
@@ -82,46 +82,47 @@ impl Endpoint {
 
     /// How many connections to keep to each peer gateway.
     pub fn peer_connections(&self) -> usize {
-        self.quic.as_ref().map_or(limits::PEER_CONNECTIONS, quic::Endpoint::peer_connections)
+        self.quic.as_ref().map_or(limits::PEER_CONNECTIONS, quic::QuicEndpoint::peer_connections)
     }
 
-    pub fn has(&self, carrier: CarrierKind) -> bool {
-        match carrier {
-            CarrierKind::Quic => self.quic.is_some(),
-            CarrierKind::Tcp => self.tls.is_some(),
+    pub fn supports(&self, transport: TransportKind) -> bool {
+        match transport {
+            TransportKind::Quic => self.quic.is_some(),
+            TransportKind::Tcp => self.tls.is_some(),
         }
     }
 
     pub async fn dial(
         &self,
-        carrier: CarrierKind,
+        transport: TransportKind,
         address: SocketAddr,
         server_name: &str,
-    ) -> Result<Connection, DialError> {
-        let absent = || DialError::Start { address, reason: format!("{carrier} is switched off") };
-        match carrier {
-            CarrierKind::Quic => {
+    ) -> Result<TunnelConnection, DialError> {
+        let absent =
+            || DialError::Start { address, reason: format!("{transport} is switched off") };
+        match transport {
+            TransportKind::Quic => {
                 self.quic.as_ref().ok_or_else(absent)?.dial(address, server_name).await
             }
-            CarrierKind::Tcp => {
+            TransportKind::Tcp => {
                 self.tls.as_ref().ok_or_else(absent)?.dial(address, server_name).await
             }
         }
     }
 
     /// The next peer that dials; `None` once the endpoint is closed.
-    pub async fn accept(&self) -> Option<Incoming> {
+    pub async fn accept(&self) -> Option<TunnelIncoming> {
         let by_quic = async {
             match &self.quic {
                 Some(quic) => {
-                    quic.accept().await.map(|incoming| Incoming::Quic(Box::new(incoming)))
+                    quic.accept().await.map(|incoming| TunnelIncoming::Quic(Box::new(incoming)))
                 }
                 None => std::future::pending().await,
             }
         };
         let by_tls = async {
             match &self.tls {
-                Some(tls) => Incoming::Tls(tls.accept().await),
+                Some(tls) => TunnelIncoming::Tls(tls.accept().await),
                 None => std::future::pending().await,
             }
         };
@@ -133,8 +134,8 @@ impl Endpoint {
 
     /// Accepts nobody from here on. Standing connections are untouched.
     pub fn stop_accepting(&self) {
-        self.quic.iter().for_each(quic::Endpoint::stop_accepting);
-        self.tls.iter().for_each(tls::Endpoint::stop_accepting);
+        self.quic.iter().for_each(quic::QuicEndpoint::stop_accepting);
+        self.tls.iter().for_each(tls::TlsEndpoint::stop_accepting);
     }
 
     /// Cuts what is left and waits until the peers have been told.
@@ -155,26 +156,29 @@ impl Endpoint {
 
 /// A place for each worker at the tunnel's address. A port that the system chooses is one that is
 /// free for TCP, too.
-pub fn bind_seats(settings: &Settings, workers: usize) -> io::Result<Vec<quic::Seat>> {
-    let listen = settings.quic.listen;
+pub fn bind_worker_sockets(
+    options: &TunnelOptions,
+    workers: usize,
+) -> io::Result<Vec<quic::WorkerSocket>> {
+    let listen = options.quic.listen;
     let mut attempts = if listen.port() == 0 { limits::TUNNEL_PORT_ATTEMPTS_MAX } else { 1 };
     loop {
         attempts -= 1;
-        let seats = quic::bind_seats(listen, workers)?;
-        if attempts == 0 || tls::is_free(seats[0].local_address()?) {
-            return Ok(seats);
+        let sockets = quic::bind_worker_sockets(listen, workers)?;
+        if attempts == 0 || tls::is_free(sockets[0].local_address()?) {
+            return Ok(sockets);
         }
     }
 }
 
 /// A peer that knocks and has proved nothing yet.
 #[derive(Debug)]
-pub enum Incoming {
-    Quic(Box<quic::Incoming>),
-    Tls(tls::Incoming),
+pub enum TunnelIncoming {
+    Quic(Box<quic::QuicIncoming>),
+    Tls(tls::TlsIncoming),
 }
 
-impl Incoming {
+impl TunnelIncoming {
     pub fn remote_address(&self) -> SocketAddr {
         match self {
             Self::Quic(incoming) => incoming.remote_address(),
@@ -192,9 +196,9 @@ impl Incoming {
     }
 
     /// Asks the peer to come again with proof of its address; costs us no state.
-    pub fn ask_for_validation(self) {
+    pub fn request_validation(self) {
         match self {
-            Self::Quic(incoming) => incoming.ask_for_validation(),
+            Self::Quic(incoming) => incoming.request_validation(),
             Self::Tls(_) => {}
         }
     }
@@ -206,7 +210,7 @@ impl Incoming {
         }
     }
 
-    pub async fn handshake(self) -> Result<Connection, ConnectionLost> {
+    pub async fn handshake(self) -> Result<TunnelConnection, ConnectionLost> {
         match self {
             Self::Quic(incoming) => incoming.handshake().await,
             Self::Tls(incoming) => incoming.handshake().await,

@@ -115,23 +115,23 @@ pub enum ConnectionLost {
         "nothing was received for {} ms; look at the path and at the peer's health",
         .0.as_millis()
     )]
-    Silent(Duration),
+    IdleTimeout(Duration),
     #[error("peer closed the connection: {0}")]
     ClosedByPeer(String),
     #[error("this gateway closed the connection")]
-    ClosedHere,
+    ClosedLocally,
     #[error("the carrier failed: {0}")]
-    Carrier(String),
+    Transport(String),
 }
 
 impl ConnectionLost {
     /// The value of the `reason` label in metrics.
     pub fn label(&self) -> &'static str {
         match self {
-            Self::Silent(_) => "silent",
+            Self::IdleTimeout(_) => "silent",
             Self::ClosedByPeer(_) => "closed_by_peer",
-            Self::ClosedHere => "closed_here",
-            Self::Carrier(_) => "carrier",
+            Self::ClosedLocally => "closed_here",
+            Self::Transport(_) => "carrier",
         }
     }
 }

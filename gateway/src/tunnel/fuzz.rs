@@ -5,8 +5,8 @@ use bytes::BytesMut;
 use super::{header, message, tls};
 
 pub fn frames(bytes: &[u8]) {
-    header::read_any(bytes);
-    tls::read_any(bytes);
+    header::fuzz_decode(bytes);
+    tls::fuzz_decode(bytes);
     let mut messages = BytesMut::from(bytes);
     while let Ok(Some(_)) = message::decode(&mut messages) {}
 }

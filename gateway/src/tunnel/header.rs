@@ -18,35 +18,35 @@ use rialto_types::service::Transport;
 
 use super::{RecvStream, StreamError};
 
+mod migration;
 mod next;
 mod refusal;
-mod rest;
 
-pub use next::{Next, read_next};
-pub use refusal::Refusal;
-pub use rest::Rest;
+pub use migration::MigrationHeader;
+pub use next::{NextRequestHeader, read_next};
+pub use refusal::StreamRefusal;
 pub use rialto_core::refusal::RefusalCode;
 
 const KIND_OPEN: u8 = 1;
 const KIND_ACCEPTED: u8 = 2;
 const KIND_REFUSED: u8 = 3;
 const KIND_NEXT: u8 = 4;
-const KIND_REST: u8 = 5;
+const KIND_MIGRATION: u8 = 5;
 
 /// Bytes before the fields.
 const PREFIX_BYTES: usize = 3;
 const FIELD_PREFIX_BYTES: usize = 3;
 
 /// The top bit of a field's type: whoever does not know the field must refuse.
-const MUST: u8 = 0x80;
+const CRITICAL: u8 = 0x80;
 
-const FIELD_MODE: u8 = 1 | MUST;
-const FIELD_SERVICE: u8 = 2 | MUST;
-const FIELD_PORT: u8 = 3 | MUST;
-const FIELD_BACKEND: u8 = 4 | MUST;
-const FIELD_CALLER: u8 = 5 | MUST;
-const FIELD_HOPS: u8 = 6 | MUST;
-const FIELD_OFFSET: u8 = 7 | MUST;
+const FIELD_MODE: u8 = 1 | CRITICAL;
+const FIELD_SERVICE: u8 = 2 | CRITICAL;
+const FIELD_PORT: u8 = 3 | CRITICAL;
+const FIELD_BACKEND: u8 = 4 | CRITICAL;
+const FIELD_CALLER: u8 = 5 | CRITICAL;
+const FIELD_HOPS: u8 = 6 | CRITICAL;
+const FIELD_OFFSET: u8 = 7 | CRITICAL;
 const FIELD_FLOW: u8 = 8;
 const FIELD_TRACE: u8 = 9;
 const FIELD_DEADLINE: u8 = 10;
@@ -54,43 +54,43 @@ const FIELD_AFFINITY: u8 = 11;
 const FIELD_KEEP: u8 = 12;
 const FIELD_HTTP2: u8 = 13;
 
-const FIELD_CODE: u8 = 1 | MUST;
+const FIELD_CODE: u8 = 1 | CRITICAL;
 const FIELD_REASON: u8 = 2;
-const FIELD_KEPT: u8 = 3;
+const FIELD_REUSABLE: u8 = 3;
 const FIELD_RETRY_AFTER: u8 = 4;
 
 /// What flows on the stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Mode {
+pub enum StreamMode {
     /// Bytes, both ways, until both ends have ended.
     Tcp,
     /// One HTTP/1.1 request and its response.
     Http,
     /// The same, and another one behind it, if the far gateway says with its answer that it can.
-    HttpKept,
+    HttpReusable,
     /// The same of a client that speaks HTTP/2.
-    Http2Kept,
+    Http2Reusable,
     /// Datagrams, both ways, until one end has ended: `length u16 | payload` each, but for those
     /// that the connection carries beside the stream.
     Udp,
 }
 
-impl Mode {
+impl StreamMode {
     fn number(self) -> u8 {
         match self {
             Self::Tcp => 1,
-            Self::Http | Self::HttpKept | Self::Http2Kept => 2,
+            Self::Http | Self::HttpReusable | Self::Http2Reusable => 2,
             Self::Udp => 3,
         }
     }
 
-    pub(crate) fn is_kept(self) -> bool {
-        matches!(self, Self::HttpKept | Self::Http2Kept)
+    pub(crate) fn is_reusable(self) -> bool {
+        matches!(self, Self::HttpReusable | Self::Http2Reusable)
     }
 
     pub(crate) fn transport(self) -> Transport {
         match self {
-            Self::Tcp | Self::Http | Self::HttpKept | Self::Http2Kept => Transport::Tcp,
+            Self::Tcp | Self::Http | Self::HttpReusable | Self::Http2Reusable => Transport::Tcp,
             Self::Udp => Transport::Udp,
         }
     }
@@ -105,8 +105,8 @@ pub struct Backend {
 
 /// The request to open a flow.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Open {
-    pub mode: Mode,
+pub struct OpenHeader {
+    pub mode: StreamMode,
     /// What the caller dialled.
     pub service: ServiceName,
     pub port: u16,
@@ -129,7 +129,7 @@ pub struct Open {
     pub affinity: Option<u64>,
 }
 
-impl Open {
+impl OpenHeader {
     /// Where the flow goes: the backend, or what was dialled.
     pub fn target(&self) -> (&ServiceName, u16) {
         match &self.backend {
@@ -139,7 +139,7 @@ impl Open {
     }
 
     pub fn encode(&self) -> Bytes {
-        let mut writer = Writer::new(KIND_OPEN);
+        let mut writer = FieldWriter::new(KIND_OPEN);
         writer.field(FIELD_MODE, &[self.mode.number()]);
         writer.field(FIELD_SERVICE, self.service.to_string().as_bytes());
         writer.field(FIELD_PORT, &self.port.to_be_bytes());
@@ -165,10 +165,10 @@ impl Open {
         if let Some(affinity) = self.affinity {
             writer.field(FIELD_AFFINITY, &affinity.to_be_bytes());
         }
-        if self.mode.is_kept() {
+        if self.mode.is_reusable() {
             writer.field(FIELD_KEEP, &[]);
         }
-        if self.mode == Mode::Http2Kept {
+        if self.mode == StreamMode::Http2Reusable {
             writer.field(FIELD_HTTP2, &[]);
         }
         writer.finish()
@@ -181,11 +181,11 @@ impl Open {
         let (mut backend, mut caller, mut trace) = (None, None, None);
         let (mut deadline_ms, mut affinity) = (None, None);
         let (mut hops, mut flow, mut offset) = (0, 0, 0);
-        let (mut is_kept, mut is_http2) = (false, false);
+        let (mut is_reusable, mut is_http2) = (false, false);
         while let Some((field, value)) = next_field(&mut fields, &mut seen)? {
             match field {
                 FIELD_MODE => mode = Some(parse_mode(u8_value("mode", value)?)?),
-                FIELD_KEEP => is_kept = true,
+                FIELD_KEEP => is_reusable = true,
                 FIELD_HTTP2 => is_http2 = true,
                 FIELD_SERVICE => service = Some(name_value("service", value)?),
                 FIELD_PORT => port = Some(port_value("port", value)?),
@@ -199,7 +199,7 @@ impl Open {
                     deadline_ms = Some(u32::from_be_bytes(exact("deadline", value)?));
                 }
                 FIELD_AFFINITY => affinity = Some(u64::from_be_bytes(exact("affinity", value)?)),
-                unknown if unknown & MUST != 0 => return Err(Error::NotUnderstood(unknown)),
+                unknown if unknown & CRITICAL != 0 => return Err(Error::NotUnderstood(unknown)),
                 _ => {}
             }
         }
@@ -208,10 +208,12 @@ impl Open {
         }
         Ok(Self {
             mode: match mode.ok_or(Error::Missing("mode"))? {
-                mode @ (Mode::Tcp | Mode::Udp) => mode,
-                _ if is_kept && is_http2 => Mode::Http2Kept,
-                _ if is_kept => Mode::HttpKept,
-                Mode::Http | Mode::HttpKept | Mode::Http2Kept => Mode::Http,
+                mode @ (StreamMode::Tcp | StreamMode::Udp) => mode,
+                _ if is_reusable && is_http2 => StreamMode::Http2Reusable,
+                _ if is_reusable => StreamMode::HttpReusable,
+                StreamMode::Http | StreamMode::HttpReusable | StreamMode::Http2Reusable => {
+                    StreamMode::Http
+                }
             },
             service: service.ok_or(Error::Missing("service"))?,
             port: port.ok_or(Error::Missing("port"))?,
@@ -229,21 +231,21 @@ impl Open {
 
 /// What the far gateway answers before any payload.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Answer {
+pub enum OpenResponse {
     /// The endpoint is connected; payload flows from here on.
     Accepted,
     /// The same, and once the response is whole the stream takes the next request.
-    Kept,
-    Refused(Refusal),
+    Reusable,
+    Refused(StreamRefusal),
 }
 
-impl Answer {
+impl OpenResponse {
     pub fn encode(&self) -> Bytes {
         match self {
             Self::Accepted => Bytes::from_static(&[KIND_ACCEPTED, 0, 0]),
-            Self::Kept => Bytes::from_static(&[KIND_ACCEPTED, 0, 3, FIELD_KEPT, 0, 0]),
+            Self::Reusable => Bytes::from_static(&[KIND_ACCEPTED, 0, 3, FIELD_REUSABLE, 0, 0]),
             Self::Refused(refusal) => {
-                let mut writer = Writer::new(KIND_REFUSED);
+                let mut writer = FieldWriter::new(KIND_REFUSED);
                 writer.field(FIELD_CODE, &refusal.code.number().to_be_bytes());
                 writer.field(FIELD_REASON, truncate(&refusal.reason).as_bytes());
                 if let Some(milliseconds) = refusal.retry_after_ms {
@@ -256,7 +258,7 @@ impl Answer {
 
     fn decode(kind: u8, mut fields: &[u8]) -> Result<Self, Error> {
         let mut seen = 0u128;
-        let (mut code, mut reason, mut is_kept) = (None, String::new(), false);
+        let (mut code, mut reason, mut is_reusable) = (None, String::new(), false);
         let mut retry_after_ms = None;
         while let Some((field, value)) = next_field(&mut fields, &mut seen)? {
             match field {
@@ -269,16 +271,16 @@ impl Answer {
                 FIELD_RETRY_AFTER if kind == KIND_REFUSED => {
                     retry_after_ms = Some(u32::from_be_bytes(exact("retry after", value)?));
                 }
-                FIELD_KEPT if kind == KIND_ACCEPTED => is_kept = true,
-                unknown if unknown & MUST != 0 => return Err(Error::NotUnderstood(unknown)),
+                FIELD_REUSABLE if kind == KIND_ACCEPTED => is_reusable = true,
+                unknown if unknown & CRITICAL != 0 => return Err(Error::NotUnderstood(unknown)),
                 _ => {}
             }
         }
         if kind == KIND_ACCEPTED {
-            return Ok(if is_kept { Self::Kept } else { Self::Accepted });
+            return Ok(if is_reusable { Self::Reusable } else { Self::Accepted });
         }
         let code = RefusalCode::from_number(code.ok_or(Error::Missing("code"))?);
-        Ok(Self::Refused(Refusal { code, reason, retry_after_ms }))
+        Ok(Self::Refused(StreamRefusal { code, reason, retry_after_ms }))
     }
 }
 
@@ -323,7 +325,7 @@ pub enum Error {
 
 impl Error {
     /// What the peer is told.
-    pub fn refusal(&self) -> Refusal {
+    pub fn refusal(&self) -> StreamRefusal {
         let code = match self {
             Self::NotUnderstood(_) | Self::Mode(_) => RefusalCode::NotUnderstood,
             Self::TooManyHops(_) => RefusalCode::Loop,
@@ -339,13 +341,13 @@ impl Error {
             | Self::PortZero(_)
             | Self::Trace => RefusalCode::BadHeader,
         };
-        Refusal::new(code, self.to_string())
+        StreamRefusal::new(code, self.to_string())
     }
 }
 
 /// Why no header was read from a stream.
 #[derive(Debug, Clone, thiserror::Error)]
-pub enum ReadError {
+pub enum HeaderReadError {
     #[error("the stream broke before its header was complete")]
     Stream(#[source] StreamError),
     #[error("the stream's header is not valid")]
@@ -354,60 +356,60 @@ pub enum ReadError {
 
 /// What a peer opens a stream for.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Start {
-    Flow(Open),
-    Rest(Rest),
+pub enum FirstHeader {
+    Flow(OpenHeader),
+    Migration(MigrationHeader),
 }
 
 /// Reads the first header; what follows it stays in the stream.
-pub async fn read_start(stream: &mut RecvStream) -> Result<Start, ReadError> {
+pub async fn read_first(stream: &mut RecvStream) -> Result<FirstHeader, HeaderReadError> {
     let (kind, fields) = read_frame(stream).await?;
     let start = match kind {
-        KIND_OPEN => Open::decode(&fields).map(Start::Flow),
-        KIND_REST => Rest::decode(&fields).map(Start::Rest),
+        KIND_OPEN => OpenHeader::decode(&fields).map(FirstHeader::Flow),
+        KIND_MIGRATION => MigrationHeader::decode(&fields).map(FirstHeader::Migration),
         other => Err(Error::Kind(other)),
     };
-    start.map_err(ReadError::Header)
+    start.map_err(HeaderReadError::Header)
 }
 
 /// Reads the answer; what follows it stays in the stream.
-pub async fn read_answer(stream: &mut RecvStream) -> Result<Answer, ReadError> {
+pub async fn read_response(stream: &mut RecvStream) -> Result<OpenResponse, HeaderReadError> {
     let (kind, fields) = read_frame(stream).await?;
     if kind != KIND_ACCEPTED && kind != KIND_REFUSED {
-        return Err(ReadError::Header(Error::Kind(kind)));
+        return Err(HeaderReadError::Header(Error::Kind(kind)));
     }
-    Answer::decode(kind, &fields).map_err(ReadError::Header)
+    OpenResponse::decode(kind, &fields).map_err(HeaderReadError::Header)
 }
 
 /// What was read of an unfinished header stays in the stream: the caller may give up waiting and
 /// come back.
-async fn read_frame(stream: &mut RecvStream) -> Result<(u8, Bytes), ReadError> {
+async fn read_frame(stream: &mut RecvStream) -> Result<(u8, Bytes), HeaderReadError> {
     loop {
-        let waiting = &mut stream.unread;
-        if let Some((kind, length)) = decode_prefix(waiting).map_err(ReadError::Header)?
-            && waiting.len() >= PREFIX_BYTES + length
+        let buffered = &mut stream.unread;
+        if let Some((kind, length)) = decode_prefix(buffered).map_err(HeaderReadError::Header)?
+            && buffered.len() >= PREFIX_BYTES + length
         {
-            waiting.advance(PREFIX_BYTES);
-            return Ok((kind, waiting.split_to(length)));
+            buffered.advance(PREFIX_BYTES);
+            return Ok((kind, buffered.split_to(length)));
         }
-        match stream.gather().await {
+        match stream.fill_buffer().await {
             Ok(true) => {}
-            Ok(false) => return Err(ReadError::Header(Error::Truncated)),
-            Err(error) => return Err(ReadError::Stream(error)),
+            Ok(false) => return Err(HeaderReadError::Header(Error::Truncated)),
+            Err(error) => return Err(HeaderReadError::Stream(error)),
         }
     }
 }
 
 /// Any bytes as a header: what is understood means the same when it is written again.
-pub(super) fn read_any(bytes: &[u8]) {
+pub(super) fn fuzz_decode(bytes: &[u8]) {
     let Ok(Some((kind, length))) = decode_prefix(bytes) else { return };
     let fields = &bytes[PREFIX_BYTES..];
     let fields = &fields[..length.min(fields.len())];
-    if let Ok(open) = Open::decode(fields) {
-        assert_eq!(Open::decode(&open.encode()[PREFIX_BYTES..]), Ok(open));
+    if let Ok(open) = OpenHeader::decode(fields) {
+        assert_eq!(OpenHeader::decode(&open.encode()[PREFIX_BYTES..]), Ok(open));
     }
-    if let Ok(answer) = Answer::decode(kind, fields) {
-        assert_eq!(Answer::decode(kind, &answer.encode()[PREFIX_BYTES..]), Ok(answer));
+    if let Ok(response) = OpenResponse::decode(kind, fields) {
+        assert_eq!(OpenResponse::decode(kind, &response.encode()[PREFIX_BYTES..]), Ok(response));
     }
 }
 
@@ -436,7 +438,7 @@ fn next_field<'a>(bytes: &mut &'a [u8], seen: &mut u128) -> Result<Option<(u8, &
     if bytes.len() < length {
         return Err(Error::FieldTruncated);
     }
-    let bit = 1u128 << (field & !MUST);
+    let bit = 1u128 << (field & !CRITICAL);
     if *seen & bit != 0 {
         return Err(Error::Duplicate(field));
     }
@@ -472,11 +474,11 @@ where
     text_value(field, value)?.parse().map_err(|source| Error::Name(field, source))
 }
 
-fn parse_mode(number: u8) -> Result<Mode, Error> {
+fn parse_mode(number: u8) -> Result<StreamMode, Error> {
     match number {
-        1 => Ok(Mode::Tcp),
-        2 => Ok(Mode::Http),
-        3 => Ok(Mode::Udp),
+        1 => Ok(StreamMode::Tcp),
+        2 => Ok(StreamMode::Http),
+        3 => Ok(StreamMode::Udp),
         other => Err(Error::Mode(other)),
     }
 }
@@ -507,11 +509,11 @@ fn truncate(text: &str) -> &str {
     &text[..end]
 }
 
-struct Writer {
+struct FieldWriter {
     bytes: BytesMut,
 }
 
-impl Writer {
+impl FieldWriter {
     fn new(kind: u8) -> Self {
         let mut bytes = BytesMut::with_capacity(256);
         bytes.put_u8(kind);

@@ -3,22 +3,22 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use super::moves::Moves;
+use super::migration::Migrations;
 
 /// What a connection carries at the moment: the pool's measure for where a new flow goes.
 #[derive(Debug, Default)]
-pub struct Load {
+pub struct ConnectionLoad {
     halves: AtomicUsize,
     halves_peak: AtomicUsize,
     blocked: AtomicUsize,
     bulk: AtomicUsize,
     /// How its flows go on over other connections.
-    pub(super) moves: Moves,
+    pub(super) migrations: Migrations,
     retired: AtomicBool,
     changed: tokio::sync::Notify,
 }
 
-impl Load {
+impl ConnectionLoad {
     /// Stream halves that are open, ours and the peer's.
     pub fn halves(&self) -> usize {
         self.halves.load(Ordering::Relaxed)
@@ -71,25 +71,25 @@ impl Load {
         }
     }
 
-    pub(super) fn open_half(self: &Arc<Self>) -> Half {
+    pub(super) fn open_half(self: &Arc<Self>) -> HalfGuard {
         let halves = self.halves.fetch_add(1, Ordering::Relaxed) + 1;
         if halves > self.halves_peak() {
             self.halves_peak.store(halves, Ordering::Relaxed);
         }
-        Half { load: Arc::clone(self), blocked: false, bulk: false }
+        HalfGuard { load: Arc::clone(self), blocked: false, bulk: false }
     }
 }
 
 /// Counts one open stream half for as long as it lives.
 #[derive(Debug)]
-pub(super) struct Half {
-    load: Arc<Load>,
+pub(super) struct HalfGuard {
+    load: Arc<ConnectionLoad>,
     blocked: bool,
     bulk: bool,
 }
 
-impl Half {
-    pub(super) fn load(&self) -> &Arc<Load> {
+impl HalfGuard {
+    pub(super) fn load(&self) -> &Arc<ConnectionLoad> {
         &self.load
     }
 
@@ -103,9 +103,9 @@ impl Half {
     }
 }
 
-fn set(state: &mut bool, now: bool, count: &AtomicUsize) -> bool {
-    let before = std::mem::replace(state, now);
-    match (before, now) {
+fn set(state: &mut bool, value: bool, count: &AtomicUsize) -> bool {
+    let before = std::mem::replace(state, value);
+    match (before, value) {
         (false, true) => {
             count.fetch_add(1, Ordering::Relaxed);
         }
@@ -117,7 +117,7 @@ fn set(state: &mut bool, now: bool, count: &AtomicUsize) -> bool {
     before
 }
 
-impl Drop for Half {
+impl Drop for HalfGuard {
     fn drop(&mut self) {
         self.set_blocked(false);
         self.set_bulk(false);

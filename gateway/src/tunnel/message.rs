@@ -22,7 +22,7 @@ pub enum PeerMessage {
         format: Format,
         /// Absent from a sender that cannot follow a flow from one connection to another.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        place: Option<Place>,
+        place: Option<ConnectionOwner>,
     },
     /// How many endpoints of each service port are fit in the sender's cluster. The whole list
     /// each time, so that a lost connection leaves nothing half-known.
@@ -41,7 +41,7 @@ pub enum PeerMessage {
 
 /// What the sender of a greeting has at this end of the connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Place {
+pub struct ConnectionOwner {
     /// Flows move between connections of one worker.
     pub worker: u64,
     pub connection: ConnectionId,
@@ -80,12 +80,12 @@ fn encode(message: &PeerMessage) -> Result<Bytes, Error> {
 
 /// Takes messages off a control stream.
 #[derive(Debug)]
-pub struct Reader {
+pub struct ControlReader {
     stream: RecvStream,
     buffer: BytesMut,
 }
 
-impl Reader {
+impl ControlReader {
     pub fn new(stream: RecvStream) -> Self {
         Self { stream, buffer: BytesMut::new() }
     }

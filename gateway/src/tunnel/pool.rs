@@ -23,28 +23,28 @@ use rialto_types::cluster::trust_domain;
 use rialto_types::format::Format;
 use rialto_types::id::InstanceId;
 use rialto_types::report::{DeadPort, HealthSummary};
-use rialto_types::traffic::Carried;
+use rialto_types::traffic::TransportChoice;
 use rustls::pki_types::CertificateDer;
 use tokio::sync::futures::Notified;
 use tokio::sync::{Notify, Semaphore, mpsc};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::message::{self, PeerMessage, Place};
-use super::moves::Wish;
+use super::message::{self, ConnectionOwner, PeerMessage};
+use super::migration::MigrationRequest;
 use super::quic::DialError;
 use super::{
-    CarrierKind, Connection, ConnectionId, ConnectionLost, ConnectionStats, Endpoint, Incoming,
-    RecvStream, SendStream,
+    ConnectionId, ConnectionLost, ConnectionStats, RecvStream, SendStream, TransportKind,
+    TunnelConnection, TunnelEndpoint, TunnelIncoming,
 };
 
 mod connection;
-mod moving;
 mod preference;
+mod rebalance;
 mod slot;
 
-use preference::{Path, Preference};
-use slot::Slot;
+use preference::{PathSample, TransportPreference};
+use slot::DialSlot;
 
 pub use rialto_core::choose::PeerId;
 
@@ -54,7 +54,7 @@ pub type Authenticate = dyn Fn(&[CertificateDer<'static>]) -> Result<PeerId, Str
 /// What happens on the connections. Handed to the owner at once, so the owner must not block.
 #[derive(Debug)]
 #[expect(clippy::large_enum_variant, reason = "handed on at once, for which a box costs more")]
-pub enum Event {
+pub enum PoolEvent {
     Up {
         peer: PeerId,
         connection: ConnectionId,
@@ -86,7 +86,7 @@ pub enum Event {
         peer: PeerId,
         services: Vec<HealthSummary>,
     },
-    Dead {
+    DeadPorts {
         peer: PeerId,
         ports: Vec<DeadPort>,
     },
@@ -107,11 +107,11 @@ pub enum Error {
     #[error("peer's certificate is refused: {0}")]
     Identity(String),
     #[error("peer is `{found}`, but `{expected}` was dialled; is its address right?")]
-    OtherPeer { expected: PeerId, found: PeerId },
+    WrongPeer { expected: PeerId, found: PeerId },
     #[error("peer did not greet")]
-    Greeting(#[source] message::Error),
+    Hello(#[source] message::Error),
     #[error("peer's first message is not a greeting")]
-    NoGreeting,
+    NoHello,
     #[error("peer already has {0} connections")]
     TooMany(usize),
     #[error("too many handshakes are under way")]
@@ -126,8 +126,8 @@ impl Error {
             Self::TimedOut(_) => "timed_out",
             Self::Handshake(_) => "handshake",
             Self::Identity(_) => "identity",
-            Self::OtherPeer { .. } => "other_peer",
-            Self::Greeting(_) | Self::NoGreeting => "greeting",
+            Self::WrongPeer { .. } => "other_peer",
+            Self::Hello(_) | Self::NoHello => "greeting",
             Self::TooMany(_) => "too_many_connections",
             Self::TooManyHandshakes => "too_many_handshakes",
         }
@@ -148,105 +148,105 @@ pub enum OpenError {
 
 /// A stream just opened to a peer, and the connection that carries it.
 #[derive(Debug)]
-pub struct Opened {
+pub struct OpenedStream {
     pub send: SendStream,
     pub recv: RecvStream,
-    pub connection: Connection,
+    pub connection: TunnelConnection,
 }
 
 /// A connection as metrics and the debug page show it.
 #[derive(Debug, Clone)]
-pub struct MemberReport {
+pub struct ConnectionReport {
     pub peer: PeerId,
     pub connection: ConnectionId,
-    pub carrier: CarrierKind,
+    pub transport: TransportKind,
     /// By what new flows to this peer are carried, and why.
-    pub preferred: Carried,
+    pub preferred: TransportChoice,
     pub address: SocketAddr,
     pub dialled: bool,
     pub retired: bool,
     pub streams: usize,
-    pub silence: Duration,
+    pub idle_time: Duration,
     pub stats: ConnectionStats,
 }
 
-const CARRIERS: [CarrierKind; 2] = [CarrierKind::Quic, CarrierKind::Tcp];
+const TRANSPORTS: [TransportKind; 2] = [TransportKind::Quic, TransportKind::Tcp];
 
 /// Handle on the pool; clones are handles on the same one.
 #[derive(Clone)]
-pub struct Pool {
-    shared: Rc<Shared>,
+pub struct TunnelPool {
+    inner: Rc<TunnelPoolInner>,
 }
 
-struct Shared {
-    endpoint: Endpoint,
+struct TunnelPoolInner {
+    endpoint: TunnelEndpoint,
     gateway: InstanceId,
     authenticate: Box<Authenticate>,
-    owner: Box<dyn Fn(Event)>,
-    peers: RefCell<BTreeMap<PeerId, Peer>>,
+    on_event: Box<dyn Fn(PoolEvent)>,
+    peers: RefCell<BTreeMap<PeerId, PeerState>>,
     /// The newest summary, for connections that come up later.
     summary: RefCell<Vec<HealthSummary>>,
-    dead: RefCell<Vec<DeadPort>>,
+    dead_ports: RefCell<Vec<DeadPort>>,
     draining: Cell<bool>,
     /// Whether any member may be a suspect, so that flows need not look.
-    suspicion: Cell<bool>,
+    has_suspects: Cell<bool>,
     /// A connection came up or could not be dialled, or a peer told of its endpoints.
-    news: Notify,
+    changed: Notify,
     handshakes: Semaphore,
     /// A number of its own, by which peers know which connections come together here.
-    worker: u64,
-    wishes: mpsc::Sender<Wish>,
+    worker_id: u64,
+    migrations: mpsc::Sender<MigrationRequest>,
     tasks: RefCell<JoinSet<()>>,
 }
 
-struct Peer {
+struct PeerState {
     /// Where it is dialled; absent for a peer that only dials us.
     address: Option<SocketAddr>,
-    slots: Vec<Slot>,
-    members: Vec<Member>,
+    slots: Vec<DialSlot>,
+    connections: Vec<PeerConnection>,
     draining: bool,
     /// Until when flows wait for it to be dialled; absent once that has ended.
-    awaited: Option<Instant>,
+    dial_deadline: Option<Instant>,
     /// Whether it was lost, and is not only new.
     is_lost: bool,
-    preference: Preference,
+    preference: TransportPreference,
 }
 
-impl Peer {
-    fn new(carrier: CarrierKind) -> Self {
+impl PeerState {
+    fn new(transport: TransportKind) -> Self {
         Self {
             address: None,
             slots: Vec::new(),
-            members: Vec::new(),
+            connections: Vec::new(),
             draining: false,
-            awaited: None,
+            dial_deadline: None,
             is_lost: false,
-            preference: Preference::new(carrier),
+            preference: TransportPreference::new(transport),
         }
     }
 }
 
-impl Peer {
+impl PeerState {
     /// Until when it is worth to wait for it.
-    fn awaited(&self, now: Instant) -> Option<Instant> {
-        if self.address.is_none() || self.members.iter().any(Member::is_usable) {
+    fn wait_deadline(&self, now: Instant) -> Option<Instant> {
+        if self.address.is_none() || self.connections.iter().any(PeerConnection::is_usable) {
             return None;
         }
-        if self.members.iter().any(|member| member.connection.is_closed()) {
+        if self.connections.iter().any(|entry| entry.connection.is_closed()) {
             // Its task has not yet come to say so.
             return Some(now + limits::DIAL_WAIT_MAX);
         }
-        self.awaited.filter(|until| now < *until)
+        self.dial_deadline.filter(|until| now < *until)
     }
 }
 
-struct Member {
-    connection: Connection,
+struct PeerConnection {
+    connection: TunnelConnection,
     dialled: bool,
     /// What the peer reads.
     format: Format,
     /// What the peer calls it, if flows may move.
-    place: Option<Place>,
+    remote: Option<ConnectionOwner>,
     outbox: mpsc::Sender<PeerMessage>,
     /// Bytes received when a flow met silence here; more than that clears the suspicion.
     suspected_at: Option<u64>,
@@ -254,7 +254,7 @@ struct Member {
     packets: (u64, u64),
 }
 
-impl Member {
+impl PeerConnection {
     fn is_usable(&self) -> bool {
         !self.connection.is_closed() && !self.connection.load().is_retired()
     }
@@ -276,204 +276,204 @@ impl Member {
     }
 }
 
-impl fmt::Debug for Pool {
+impl fmt::Debug for TunnelPool {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Pool").field("members", &self.members()).finish_non_exhaustive()
+        f.debug_struct("Pool").field("members", &self.connections()).finish_non_exhaustive()
     }
 }
 
-impl Pool {
+impl TunnelPool {
     /// Whether all peers that are connected read that.
-    pub fn all_read(&self, format: Format) -> bool {
-        let peers = self.shared.peers.borrow();
-        let mut members = peers.values().flat_map(|peer| &peer.members);
-        format == Format::FIRST || members.all(|member| member.format >= format)
+    pub fn all_support(&self, format: Format) -> bool {
+        let peers = self.inner.peers.borrow();
+        let mut entries = peers.values().flat_map(|peer| &peer.connections);
+        format == Format::FIRST || entries.all(|entry| entry.format >= format)
     }
 
     /// Whether a peer that is connected reads that.
-    pub fn reads(&self, peer: &PeerId, format: Format) -> bool {
-        let peers = self.shared.peers.borrow();
-        let mut members = peers.get(peer).into_iter().flat_map(|peer| &peer.members);
-        members.all(|member| member.format >= format)
+    pub fn supports(&self, peer: &PeerId, format: Format) -> bool {
+        let peers = self.inner.peers.borrow();
+        let mut entries = peers.get(peer).into_iter().flat_map(|peer| &peer.connections);
+        entries.all(|entry| entry.format >= format)
     }
 
     /// Starts to accept. Must be called inside the worker's `LocalSet`; ends with `close`.
     pub fn start(
-        endpoint: Endpoint,
+        endpoint: TunnelEndpoint,
         gateway: InstanceId,
         authenticate: Box<Authenticate>,
-        owner: Box<dyn Fn(Event)>,
+        on_event: Box<dyn Fn(PoolEvent)>,
     ) -> Self {
-        let (wishes, wished) = mpsc::channel(limits::MOVES_WAITING_MAX);
+        let (migrations, requests) = mpsc::channel(limits::MIGRATIONS_PENDING_MAX);
         let pool = Self {
-            shared: Rc::new(Shared {
+            inner: Rc::new(TunnelPoolInner {
                 endpoint,
                 gateway,
                 authenticate,
-                owner,
+                on_event,
                 peers: RefCell::default(),
                 summary: RefCell::default(),
-                dead: RefCell::default(),
+                dead_ports: RefCell::default(),
                 draining: Cell::new(false),
-                suspicion: Cell::new(false),
-                news: Notify::new(),
+                has_suspects: Cell::new(false),
+                changed: Notify::new(),
                 handshakes: Semaphore::new(limits::TUNNEL_HANDSHAKES_MAX),
-                worker: rand::random(),
-                wishes,
+                worker_id: rand::random(),
+                migrations,
                 tasks: RefCell::default(),
             }),
         };
         pool.spawn(pool.clone().accept());
-        pool.spawn(pool.clone().keep_moving(wished));
-        if CARRIERS.into_iter().all(|carrier| pool.endpoint().has(carrier)) {
-            pool.spawn(pool.clone().keep_looking());
+        pool.spawn(pool.clone().run_migrations(requests));
+        if TRANSPORTS.into_iter().all(|transport| pool.endpoint().supports(transport)) {
+            pool.spawn(pool.clone().run_transport_checks());
         }
         pool
     }
 
-    pub fn endpoint(&self) -> &Endpoint {
-        &self.shared.endpoint
+    pub fn endpoint(&self) -> &TunnelEndpoint {
+        &self.inner.endpoint
     }
 
-    fn new_peer(&self) -> Peer {
-        let has_quic = self.endpoint().has(CarrierKind::Quic);
-        Peer::new(if has_quic { CarrierKind::Quic } else { CarrierKind::Tcp })
+    fn new_peer(&self) -> PeerState {
+        let has_quic = self.endpoint().supports(TransportKind::Quic);
+        PeerState::new(if has_quic { TransportKind::Quic } else { TransportKind::Tcp })
     }
 
     /// Dials those that are new, leaves alone those that are as before, retires the others.
     pub fn set_peers(&self, wanted: &BTreeMap<PeerId, SocketAddr>) {
-        let mut peers = self.shared.peers.borrow_mut();
+        let mut peers = self.inner.peers.borrow_mut();
         for (id, peer) in peers.iter_mut() {
             if peer.address.is_some() && peer.address.as_ref() != wanted.get(id) {
                 peer.address = None;
                 peer.slots.drain(..).for_each(|slot| slot.task.abort());
-                peer.members.iter().filter(|m| m.dialled).for_each(Member::retire);
+                peer.connections.iter().filter(|m| m.dialled).for_each(PeerConnection::retire);
             }
         }
         for (id, &address) in wanted {
             let peer = peers.entry(id.clone()).or_insert_with(|| self.new_peer());
             if peer.address.is_none() {
                 peer.address = Some(address);
-                peer.awaited = Some(Instant::now() + limits::DIAL_WAIT_MAX);
-                peer.slots = (0..self.shared.endpoint.peer_connections())
+                peer.dial_deadline = Some(Instant::now() + limits::DIAL_WAIT_MAX);
+                peer.slots = (0..self.inner.endpoint.peer_connections())
                     .map(|number| self.start_slot(number, id.clone(), address))
                     .collect();
             }
         }
-        peers.retain(|_, peer| peer.address.is_some() || !peer.members.is_empty());
+        peers.retain(|_, peer| peer.address.is_some() || !peer.connections.is_empty());
     }
 
     /// Peers of which every connection met silence and was not heard since, or that were lost and
     /// are dialled anew.
     pub fn suspects(&self) -> Vec<PeerId> {
-        if !self.shared.suspicion.get() {
+        if !self.inner.has_suspects.get() {
             return Vec::new();
         }
         let now = Instant::now();
-        let peers = self.shared.peers.borrow();
-        let is_suspect = |peer: &Peer| {
-            let mut usable = peer.members.iter().filter(|member| member.is_usable()).peekable();
+        let peers = self.inner.peers.borrow();
+        let is_suspect = |peer: &PeerState| {
+            let mut usable = peer.connections.iter().filter(|entry| entry.is_usable()).peekable();
             match usable.peek() {
-                Some(_) => usable.all(Member::is_suspect),
-                None => peer.is_lost && peer.awaited(now).is_some(),
+                Some(_) => usable.all(PeerConnection::is_suspect),
+                None => peer.is_lost && peer.wait_deadline(now).is_some(),
             }
         };
         let suspects: Vec<_> =
             peers.iter().filter(|(_, peer)| is_suspect(peer)).map(|(id, _)| id.clone()).collect();
-        self.shared.suspicion.set(!suspects.is_empty());
+        self.inner.has_suspects.set(!suspects.is_empty());
         suspects
     }
 
     /// Until when a flow for this peer should wait because it is dialled.
-    pub fn awaited(&self, peer: &PeerId) -> Option<Instant> {
-        self.shared.peers.borrow().get(peer)?.awaited(Instant::now())
+    pub fn wait_deadline(&self, peer: &PeerId) -> Option<Instant> {
+        self.inner.peers.borrow().get(peer)?.wait_deadline(Instant::now())
     }
 
     /// The same for any peer that was lost.
-    pub fn awaits_lost(&self) -> Option<Instant> {
-        let (now, peers) = (Instant::now(), self.shared.peers.borrow());
-        peers.values().filter(|peer| peer.is_lost).filter_map(|peer| peer.awaited(now)).max()
+    pub fn reconnect_deadline(&self) -> Option<Instant> {
+        let (now, peers) = (Instant::now(), self.inner.peers.borrow());
+        peers.values().filter(|peer| peer.is_lost).filter_map(|peer| peer.wait_deadline(now)).max()
     }
 
     /// Resolves when something is heard of any peer that may change a choice, from the call on.
-    pub fn news(&self) -> Notified<'_> {
-        self.shared.news.notified()
+    pub fn changed(&self) -> Notified<'_> {
+        self.inner.changed.notified()
     }
 
     fn end_dial(&self, peer: &PeerId) {
-        if let Some(peer) = self.shared.peers.borrow_mut().get_mut(peer) {
-            peer.awaited = None;
+        if let Some(peer) = self.inner.peers.borrow_mut().get_mut(peer) {
+            peer.dial_deadline = None;
         }
-        self.shared.news.notify_waiters();
+        self.inner.changed.notify_waiters();
     }
 
     /// Whether a connection of the peer can take a flow.
     pub fn is_connected(&self, peer: &PeerId) -> bool {
-        self.shared.peers.borrow().get(peer).and_then(best).is_some()
+        self.inner.peers.borrow().get(peer).and_then(best).is_some()
     }
 
     /// Opens a stream to one gateway. Write its header at once.
-    pub async fn open(&self, peer: &PeerId) -> Result<Opened, OpenError> {
+    pub async fn open(&self, peer: &PeerId) -> Result<OpenedStream, OpenError> {
         let connection = {
-            let peers = self.shared.peers.borrow();
+            let peers = self.inner.peers.borrow();
             let best = peers.get(peer).and_then(best);
-            best.map(|member| member.connection.clone())
+            best.map(|entry| entry.connection.clone())
         };
         let connection = connection.ok_or_else(|| OpenError::NotConnected(peer.clone()))?;
         match connection.open().await {
-            Ok((send, recv)) => Ok(Opened { send, recv, connection }),
+            Ok((send, recv)) => Ok(OpenedStream { send, recv, connection }),
             Err(source) => Err(OpenError::Lost { peer: peer.clone(), source }),
         }
     }
 
     /// A flow met silence: prefer others until something is received from the peer.
     pub fn suspect(&self, peer: &PeerId) {
-        if let Some(peer) = self.shared.peers.borrow_mut().get_mut(peer) {
-            self.shared.suspicion.set(true);
-            for member in &mut peer.members {
-                member.suspected_at = Some(member.connection.stats().bytes_received);
-                member.connection.ask_for_answer();
+        if let Some(peer) = self.inner.peers.borrow_mut().get_mut(peer) {
+            self.inner.has_suspects.set(true);
+            for entry in &mut peer.connections {
+                entry.suspected_at = Some(entry.connection.stats().bytes_received);
+                entry.connection.ping();
             }
         }
     }
 
     /// Tells every peer how this cluster's services are, now and as connections come up.
     pub fn publish_summary(&self, services: Vec<HealthSummary>, dead: Vec<DeadPort>) {
-        self.shared.summary.replace(services);
-        let is_told = dead.is_empty() && self.shared.dead.borrow().is_empty();
-        self.shared.dead.replace(dead);
-        let peers = self.shared.peers.borrow();
-        for member in peers.values().flat_map(|peer| &peer.members) {
-            member.send(self.summary_message());
-            if !is_told {
-                member.send(self.dead_message());
+        self.inner.summary.replace(services);
+        let still_none_dead = dead.is_empty() && self.inner.dead_ports.borrow().is_empty();
+        self.inner.dead_ports.replace(dead);
+        let peers = self.inner.peers.borrow();
+        for entry in peers.values().flat_map(|peer| &peer.connections) {
+            entry.send(self.summary_message());
+            if !still_none_dead {
+                entry.send(self.dead_message());
             }
         }
     }
 
     /// New certificates: dial anew, and have the peers dial anew, before the old connections end.
     pub fn renew(&self) {
-        let peers = self.shared.peers.borrow();
+        let peers = self.inner.peers.borrow();
         for peer in peers.values() {
-            peer.slots.iter().for_each(|slot| slot.wishes.renew.notify_one());
-            peer.members.iter().filter(|m| !m.dialled).for_each(Member::retire);
+            peer.slots.iter().for_each(|slot| slot.signals.renew.notify_one());
+            peer.connections.iter().filter(|m| !m.dialled).for_each(PeerConnection::retire);
         }
     }
 
     /// Cuts the connections for whose peer certificates `is_over` holds.
-    pub fn cut(&self, reason: &str, is_over: impl Fn(&[CertificateDer<'static>]) -> bool) {
-        for member in self.shared.peers.borrow().values().flat_map(|peer| &peer.members) {
-            if is_over(member.connection.peer_certificates()) {
-                member.connection.close(reason);
+    pub fn close_if(&self, reason: &str, is_revoked: impl Fn(&[CertificateDer<'static>]) -> bool) {
+        for entry in self.inner.peers.borrow().values().flat_map(|peer| &peer.connections) {
+            if is_revoked(entry.connection.peer_certificates()) {
+                entry.connection.close(reason);
             }
         }
     }
 
     /// Cuts all connections of each peer that has none with a valid certificate. Old connections of
     /// a peer that has renewed keep their flows.
-    pub fn cut_expired(&self, has_expired: impl Fn(&[CertificateDer<'static>]) -> bool) {
-        for peer in self.shared.peers.borrow().values() {
-            let connections = peer.members.iter().map(|member| &member.connection);
+    pub fn close_expired(&self, has_expired: impl Fn(&[CertificateDer<'static>]) -> bool) {
+        for peer in self.inner.peers.borrow().values() {
+            let connections = peer.connections.iter().map(|entry| &entry.connection);
             let open = connections.filter(|connection| !connection.is_closed());
             if open.clone().all(|connection| has_expired(connection.peer_certificates())) {
                 open.for_each(|connection| connection.close("the peer's certificate expired"));
@@ -481,87 +481,89 @@ impl Pool {
         }
     }
 
-    pub fn members(&self) -> Vec<MemberReport> {
-        let peers = self.shared.peers.borrow();
-        let report = |id: &PeerId, peer: &Peer, member: &Member| MemberReport {
+    pub fn connections(&self) -> Vec<ConnectionReport> {
+        let peers = self.inner.peers.borrow();
+        let report = |id: &PeerId, peer: &PeerState, entry: &PeerConnection| ConnectionReport {
             peer: id.clone(),
-            connection: member.connection.id(),
-            carrier: member.connection.carrier(),
-            preferred: peer.preference.told(),
-            address: member.connection.remote_address(),
-            dialled: member.dialled,
-            retired: member.connection.load().is_retired(),
-            streams: member.connection.load().halves().div_ceil(2),
-            silence: member.connection.silence(),
-            stats: member.connection.stats(),
+            connection: entry.connection.id(),
+            transport: entry.connection.transport(),
+            preferred: peer.preference.report(),
+            address: entry.connection.remote_address(),
+            dialled: entry.dialled,
+            retired: entry.connection.load().is_retired(),
+            streams: entry.connection.load().halves().div_ceil(2),
+            idle_time: entry.connection.idle_time(),
+            stats: entry.connection.stats(),
         };
         peers
             .iter()
-            .flat_map(|(id, peer)| peer.members.iter().map(move |member| report(id, peer, member)))
+            .flat_map(|(id, peer)| {
+                peer.connections.iter().map(move |entry| report(id, peer, entry))
+            })
             .collect()
     }
 
     /// Adds to an explanation by what the gateways that it names are reached, and why.
-    pub fn explain_carriers(&self, steps: &mut [ExplainStep]) {
-        let told: BTreeMap<String, Carried> = self
-            .members()
+    pub fn explain_transports(&self, steps: &mut [ExplainStep]) {
+        let transports: BTreeMap<String, TransportChoice> = self
+            .connections()
             .into_iter()
-            .map(|member| {
-                (format!("{} at {}: ", member.peer.gateway, member.address), member.preferred)
+            .map(|entry| {
+                (format!("{} at {}: ", entry.peer.gateway, entry.address), entry.preferred)
             })
             .collect();
-        for (start, carried) in told {
-            let named = steps.iter_mut().filter(|step| step.text.starts_with(&start));
+        for (prefix, carried) in transports {
+            let named = steps.iter_mut().filter(|step| step.text.starts_with(&prefix));
             named.for_each(|step| step.text.push_str(&format!(", by {carried}")));
         }
     }
 
     /// Tells every peer, now and as connections come up, to open no more streams to this gateway.
     pub fn announce_draining(&self) {
-        self.shared.draining.set(true);
-        for member in self.shared.peers.borrow().values().flat_map(|peer| &peer.members) {
-            member.send(PeerMessage::Draining);
+        self.inner.draining.set(true);
+        for entry in self.inner.peers.borrow().values().flat_map(|peer| &peer.connections) {
+            entry.send(PeerMessage::Draining);
         }
     }
 
     /// Takes no new connection, opens no new stream, and waits until every flow has ended.
     pub async fn drain(&self) {
         self.announce_draining();
-        self.shared.endpoint.stop_accepting();
-        let connections: Vec<Connection> = {
-            let mut peers = self.shared.peers.borrow_mut();
+        self.inner.endpoint.stop_accepting();
+        let connections: Vec<TunnelConnection> = {
+            let mut peers = self.inner.peers.borrow_mut();
             for peer in peers.values_mut() {
                 peer.slots.drain(..).for_each(|slot| slot.task.abort());
             }
-            let members = peers.values().flat_map(|peer| &peer.members);
-            members.map(|member| member.connection.clone()).collect()
+            let entries = peers.values().flat_map(|peer| &peer.connections);
+            entries.map(|entry| entry.connection.clone()).collect()
         };
         connections.iter().for_each(|connection| connection.load().retire());
-        futures::future::join_all(connections.iter().map(Connection::drained)).await;
+        futures::future::join_all(connections.iter().map(TunnelConnection::drained)).await;
     }
 
     /// Ends everything at once. Call `drain` first, with a bound on its time.
     pub async fn close(&self, reason: &str) {
-        let mut tasks = self.shared.tasks.take();
+        let mut tasks = self.inner.tasks.take();
         tasks.shutdown().await;
-        self.shared.peers.borrow_mut().clear();
-        self.shared.endpoint.close(reason).await;
+        self.inner.peers.borrow_mut().clear();
+        self.inner.endpoint.close(reason).await;
     }
 
     fn summary_message(&self) -> PeerMessage {
-        PeerMessage::Summary { services: self.shared.summary.borrow().clone() }
+        PeerMessage::Summary { services: self.inner.summary.borrow().clone() }
     }
 
     fn dead_message(&self) -> PeerMessage {
-        PeerMessage::Dead { ports: self.shared.dead.borrow().clone() }
+        PeerMessage::Dead { ports: self.inner.dead_ports.borrow().clone() }
     }
 
-    fn tell(&self, event: Event) {
-        (self.shared.owner)(event);
+    fn emit(&self, event: PoolEvent) {
+        (self.inner.on_event)(event);
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + 'static) -> AbortHandle {
-        let mut tasks = self.shared.tasks.borrow_mut();
+        let mut tasks = self.inner.tasks.borrow_mut();
         while let Some(ended) = tasks.try_join_next() {
             if let Err(error) = ended
                 && error.is_panic()
@@ -574,18 +576,21 @@ impl Pool {
 }
 
 /// The connection of a peer that a new flow should take.
-fn best(peer: &Peer) -> Option<&Member> {
-    let usable = peer.members.iter().filter(|member| member.is_usable());
-    usable.min_by_key(|member| rank(member, peer.preference.carrier()))
+fn best(peer: &PeerState) -> Option<&PeerConnection> {
+    let usable = peer.connections.iter().filter(|entry| entry.is_usable());
+    usable.min_by_key(|entry| rank(entry, peer.preference.transport()))
 }
 
 /// Most new flows are small, so they stay away from bulk.
-fn rank(member: &Member, preferred: CarrierKind) -> (bool, bool, bool, usize, usize, usize) {
-    let load = member.connection.load();
-    let is_other = member.connection.carrier() != preferred;
+fn rank(
+    entry: &PeerConnection,
+    preferred: TransportKind,
+) -> (bool, bool, bool, usize, usize, usize) {
+    let load = entry.connection.load();
+    let is_other = entry.connection.transport() != preferred;
     // It may be at its limit of streams, where a new flow waits for the end of another.
     let is_full = load.halves() >= limits::TUNNEL_STREAMS_MAX as usize;
-    (member.is_suspect(), is_full, is_other, load.bulk(), load.blocked(), load.halves())
+    (entry.is_suspect(), is_full, is_other, load.bulk(), load.blocked(), load.halves())
 }
 
 #[cfg(test)]

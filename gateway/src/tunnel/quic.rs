@@ -11,41 +11,41 @@ use crate::limits;
 use quinn_proto::{ConnectionError, Dir, StreamId, VarInt};
 use rustls::pki_types::CertificateDer;
 
-use super::{ConnectionId, ConnectionLost, ConnectionStats, Load};
+use super::{ConnectionId, ConnectionLoad, ConnectionLost, ConnectionStats};
 
-mod alarm;
+mod batching;
 mod congestion;
 mod deadlines;
 mod driver;
+mod duplicate;
 mod endpoint;
-mod gather;
-mod link;
+mod liveness;
+mod options;
 mod ports;
 mod reorder;
-mod repeat;
 mod secret;
-mod settings;
 mod socket;
+mod state;
 mod steer;
 mod stray;
 mod stream;
+mod timer;
 mod wait;
-mod watch;
 mod windows;
 
-use link::Held;
+use state::ConnectionGuard;
 
-pub use endpoint::{BindError, DialError, Incoming, Tls};
-pub use ports::Endpoint;
-pub use secret::Secret;
-pub use settings::Settings;
-pub use steer::{Seat, bind_seats};
-pub use stray::Strays;
-pub(super) use stream::{RecvStream, SendStream};
+pub use endpoint::{BindError, DialError, QuicIncoming, TunnelTls};
+pub use options::QuicOptions;
+pub use ports::QuicEndpoint;
+pub use secret::ResetSecret;
+pub use steer::{WorkerSocket, bind_worker_sockets};
+pub use stray::StrayDatagrams;
+pub(super) use stream::{QuicRecvStream, QuicSendStream};
 
 /// Application close codes of a connection.
 const CLOSE_NORMAL: VarInt = VarInt::from_u32(0);
-const CLOSE_SILENT: VarInt = VarInt::from_u32(1);
+const CLOSE_IDLE: VarInt = VarInt::from_u32(1);
 const CLOSE_PROTOCOL: VarInt = VarInt::from_u32(2);
 
 /// RFC 9000 18.2: the default of `max_ack_delay`, part of the probe timeout.
@@ -53,22 +53,22 @@ const ACK_DELAY_MAX: Duration = Duration::from_millis(25);
 
 /// One QUIC connection and its load.
 #[derive(Debug)]
-pub struct Connection {
+pub struct QuicConnection {
     id: ConnectionId,
-    link: Held,
+    shared: ConnectionGuard,
     peer_certificates: Vec<CertificateDer<'static>>,
-    load: Arc<Load>,
+    load: Arc<ConnectionLoad>,
 }
 
-impl Connection {
-    fn start(link: Held) -> super::Connection {
-        let identity = link.lock().connection.crypto_session().peer_identity();
+impl QuicConnection {
+    fn start(shared: ConnectionGuard) -> super::TunnelConnection {
+        let identity = shared.lock().connection.crypto_session().peer_identity();
         let peer_certificates = identity
             .and_then(|identity| identity.downcast::<Vec<CertificateDer<'static>>>().ok())
             .map(|certificates| *certificates)
             .unwrap_or_default();
         let (id, load) = (ConnectionId::next(), Arc::default());
-        super::Connection::quic(Arc::new(Self { id, link, peer_certificates, load }))
+        super::TunnelConnection::quic(Arc::new(Self { id, shared, peer_certificates, load }))
     }
 
     pub(super) fn id(&self) -> ConnectionId {
@@ -80,69 +80,69 @@ impl Connection {
     }
 
     pub(super) fn remote_address(&self) -> SocketAddr {
-        self.link.lock().connection.remote_address()
+        self.shared.lock().connection.remote_address()
     }
 
-    pub(super) fn load(&self) -> &Load {
+    pub(super) fn load(&self) -> &ConnectionLoad {
         &self.load
     }
 
     pub(super) async fn open(
         self: &Arc<Self>,
     ) -> Result<(super::SendStream, super::RecvStream), ConnectionLost> {
-        Ok(self.wrap(self.link.open(Dir::Bi).await?))
+        Ok(self.wrap(self.shared.open(Dir::Bi).await?))
     }
 
     pub(super) async fn accept(
         self: &Arc<Self>,
     ) -> Result<(super::SendStream, super::RecvStream), ConnectionLost> {
-        Ok(self.wrap(self.link.accept(Dir::Bi).await?))
+        Ok(self.wrap(self.shared.accept(Dir::Bi).await?))
     }
 
     pub(super) async fn open_control(
         self: &Arc<Self>,
     ) -> Result<super::SendStream, ConnectionLost> {
-        let id = self.link.open(Dir::Uni).await?;
+        let id = self.shared.open(Dir::Uni).await?;
         // Counted on a load of its own: it lives as long as the connection and is no flow.
-        Ok(super::SendStream::quic(SendStream::new(id, Arc::clone(self)), &Arc::default()))
+        Ok(super::SendStream::quic(QuicSendStream::new(id, Arc::clone(self)), &Arc::default()))
     }
 
     pub(super) async fn accept_control(
         self: &Arc<Self>,
     ) -> Result<super::RecvStream, ConnectionLost> {
-        let id = self.link.accept(Dir::Uni).await?;
-        Ok(super::RecvStream::quic(RecvStream::new(id, Arc::clone(self)), &Arc::default()))
+        let id = self.shared.accept(Dir::Uni).await?;
+        Ok(super::RecvStream::quic(QuicRecvStream::new(id, Arc::clone(self)), &Arc::default()))
     }
 
     fn wrap(self: &Arc<Self>, id: StreamId) -> (super::SendStream, super::RecvStream) {
-        let send = SendStream::new(id, Arc::clone(self));
-        let recv = RecvStream::new(id, Arc::clone(self));
+        let send = QuicSendStream::new(id, Arc::clone(self));
+        let recv = QuicRecvStream::new(id, Arc::clone(self));
         (super::SendStream::quic(send, &self.load), super::RecvStream::quic(recv, &self.load))
     }
 
     pub(super) fn close(&self, reason: &str) {
-        self.link.close(CLOSE_NORMAL, reason.as_bytes(), ConnectionLost::ClosedHere, now());
+        self.shared.close(CLOSE_NORMAL, reason.as_bytes(), ConnectionLost::ClosedLocally, now());
     }
 
     pub(super) async fn closed(&self) -> ConnectionLost {
-        self.link.closed().await
+        self.shared.closed().await
     }
 
     pub(super) fn is_closed(&self) -> bool {
-        self.link.lock().lost().is_some()
+        self.shared.lock().lost().is_some()
     }
 
-    pub(super) fn silence(&self) -> Duration {
-        self.link.lock().watch.silence()
+    pub(super) fn idle_time(&self) -> Duration {
+        self.shared.lock().liveness.idle_time()
     }
 
     /// The part of `stats` that each flow asks for, without the cost of the rest.
     pub(super) fn round_trip(&self) -> Duration {
-        self.link.lock().connection.rtt()
+        self.shared.lock().connection.rtt()
     }
 
     pub(super) fn stats(&self) -> ConnectionStats {
-        let stats = self.link.lock().connection.stats();
+        let stats = self.shared.lock().connection.stats();
         ConnectionStats {
             round_trip: stats.path.rtt,
             round_trip_min: stats.path.min_rtt,
@@ -158,11 +158,11 @@ impl Connection {
     pub(super) async fn drained(&self) {
         loop {
             self.load.idle().await;
-            self.link.delivered().await;
+            self.shared.delivered().await;
             // A stream that the peer opened before it was told may be on its way.
-            let told = probe_timeout(self.round_trip());
-            if tokio::time::timeout(told, self.link.closed()).await.is_ok()
-                || (self.load.halves() == 0 && self.link.lock().is_delivered())
+            let grace = probe_timeout(self.round_trip());
+            if tokio::time::timeout(grace, self.shared.closed()).await.is_ok()
+                || (self.load.halves() == 0 && self.shared.lock().is_delivered())
             {
                 return;
             }
@@ -181,24 +181,24 @@ fn probe_timeout(round_trip: Duration) -> Duration {
     2 * round_trip + ACK_DELAY_MAX
 }
 
-fn silence_max(round_trip: Duration) -> Duration {
+fn idle_timeout(round_trip: Duration) -> Duration {
     limits::PEER_SILENCE_MIN.max(limits::PEER_SILENCE_PTOS * probe_timeout(round_trip))
 }
 
 fn convert_lost(error: &ConnectionError) -> ConnectionLost {
     match error {
-        ConnectionError::LocallyClosed => ConnectionLost::ClosedHere,
+        ConnectionError::LocallyClosed => ConnectionLost::ClosedLocally,
         ConnectionError::ApplicationClosed(close) => {
             ConnectionLost::ClosedByPeer(String::from_utf8_lossy(&close.reason).into_owned())
         }
-        ConnectionError::TimedOut => {
-            ConnectionLost::Silent(Duration::from_millis(u64::from(limits::TUNNEL_IDLE_TIMEOUT_MS)))
-        }
+        ConnectionError::TimedOut => ConnectionLost::IdleTimeout(Duration::from_millis(u64::from(
+            limits::TUNNEL_IDLE_TIMEOUT_MS,
+        ))),
         ConnectionError::VersionMismatch
         | ConnectionError::TransportError(_)
         | ConnectionError::ConnectionClosed(_)
         | ConnectionError::Reset
-        | ConnectionError::CidsExhausted => ConnectionLost::Carrier(error.to_string()),
+        | ConnectionError::CidsExhausted => ConnectionLost::Transport(error.to_string()),
     }
 }
 

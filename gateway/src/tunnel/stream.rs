@@ -9,9 +9,9 @@ use rialto_core::memory::ReceiveWindow;
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
-use super::burst::Burst;
-use super::load::{Half, Load};
-use super::moves::Awaited;
+use super::bulk::BulkDetector;
+use super::load::{ConnectionLoad, HalfGuard};
+use super::migration::MigrationSlot;
 use super::{ResetCode, StreamError, quic, tls};
 use crate::limits;
 
@@ -21,7 +21,7 @@ pub const CHUNKS_PER_READ: usize = 128;
 /// How much one call of `write_chunks` took: so many whole chunks were taken from the front, and
 /// the chunk after them was shortened if it was taken in part.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Written {
+pub struct ChunksWritten {
     pub bytes: usize,
     pub chunks: usize,
 }
@@ -30,21 +30,21 @@ pub struct Written {
 /// must never look like one that ended.
 #[derive(Debug)]
 pub struct SendStream {
-    inner: SendCarrier,
-    half: Half,
-    burst: Burst,
+    inner: SendInner,
+    half: HalfGuard,
+    bulk: BulkDetector,
     /// Goes on instead of `inner`, once it is here.
     next: Option<oneshot::Receiver<SendStream>>,
-    has_moved: bool,
+    has_migrated: bool,
 }
 
 #[derive(Debug)]
-enum SendCarrier {
-    Quic(quic::SendStream),
-    Tls(tls::SendStream),
+enum SendInner {
+    Quic(quic::QuicSendStream),
+    Tls(tls::TlsSendStream),
 }
 
-impl SendCarrier {
+impl SendInner {
     fn id(&self) -> u64 {
         match self {
             Self::Quic(stream) => stream.id(),
@@ -61,28 +61,28 @@ impl SendCarrier {
 }
 
 impl SendStream {
-    pub(super) fn quic(stream: quic::SendStream, load: &Arc<Load>) -> Self {
-        Self::new(SendCarrier::Quic(stream), load)
+    pub(super) fn quic(stream: quic::QuicSendStream, load: &Arc<ConnectionLoad>) -> Self {
+        Self::new(SendInner::Quic(stream), load)
     }
 
-    pub(super) fn tls(stream: tls::SendStream, load: &Arc<Load>) -> Self {
-        Self::new(SendCarrier::Tls(stream), load)
+    pub(super) fn tls(stream: tls::TlsSendStream, load: &Arc<ConnectionLoad>) -> Self {
+        Self::new(SendInner::Tls(stream), load)
     }
 
-    fn new(inner: SendCarrier, load: &Arc<Load>) -> Self {
-        let burst = Burst::new(Instant::now());
-        Self { inner, half: load.open_half(), burst, next: None, has_moved: false }
+    fn new(inner: SendInner, load: &Arc<ConnectionLoad>) -> Self {
+        let bulk = BulkDetector::new(Instant::now());
+        Self { inner, half: load.open_half(), bulk, next: None, has_migrated: false }
     }
 
     /// Whether it went on over another connection than that on which it was opened.
-    pub fn has_moved(&self) -> bool {
-        self.has_moved
+    pub fn has_migrated(&self) -> bool {
+        self.has_migrated
     }
 
     pub(crate) fn round_trip(&self) -> Duration {
         match &self.inner {
-            SendCarrier::Quic(stream) => stream.round_trip(),
-            SendCarrier::Tls(stream) => stream.round_trip(),
+            SendInner::Quic(stream) => stream.round_trip(),
+            SendInner::Tls(stream) => stream.round_trip(),
         }
     }
 
@@ -91,54 +91,54 @@ impl SendStream {
         &mut self,
         context: &mut Context<'_>,
         chunks: &mut [Bytes],
-    ) -> Poll<Result<Written, StreamError>> {
-        self.move_if_due();
+    ) -> Poll<Result<ChunksWritten, StreamError>> {
+        self.migrate_if_ready();
         let poll = match &mut self.inner {
-            SendCarrier::Quic(stream) => stream.poll_write_chunks(context, chunks),
-            SendCarrier::Tls(stream) => stream.poll_write_chunks(context, chunks),
+            SendInner::Quic(stream) => stream.poll_write_chunks(context, chunks),
+            SendInner::Tls(stream) => stream.poll_write_chunks(context, chunks),
         };
-        let has_waited = self.half.set_blocked(poll.is_pending());
+        let was_blocked = self.half.set_blocked(poll.is_pending());
         if let Poll::Ready(Ok(written)) = &poll
-            && self.burst.add(written.bytes, has_waited, Instant::now)
+            && self.bulk.add(written.bytes, was_blocked, Instant::now)
         {
-            self.look_around();
+            self.request_migration();
         }
         poll
     }
 
     /// Asks for a better place where this half is bulk, or is no longer.
-    fn look_around(&mut self) {
-        let is_bulk = self.burst.is_bulk();
+    fn request_migration(&mut self) {
+        let is_bulk = self.bulk.is_bulk();
         let was_bulk = self.half.set_bulk(is_bulk);
         if (is_bulk || was_bulk) && self.next.is_none() {
-            self.next = self.half.load().moves.wish(self.inner.id(), is_bulk);
+            self.next = self.half.load().migrations.request(self.inner.id(), is_bulk);
         }
     }
 
-    fn move_if_due(&mut self) {
+    fn migrate_if_ready(&mut self) {
         let Some(next) = &mut self.next else { return };
         match next.try_recv() {
             Ok(next) => {
                 self.next = None;
-                self.go_on(next);
+                self.migrate_to(next);
             }
             Err(TryRecvError::Closed) => self.next = None,
             Err(TryRecvError::Empty) => {}
         }
     }
 
-    fn go_on(&mut self, mut next: Self) {
+    fn migrate_to(&mut self, mut next: Self) {
         // Otherwise the peer wants no more, and the next write says so.
         if self.inner.finish().is_ok() {
-            next.half.set_bulk(self.burst.is_bulk());
-            (self.inner, self.half, self.has_moved) = (next.inner, next.half, true);
+            next.half.set_bulk(self.bulk.is_bulk());
+            (self.inner, self.half, self.has_migrated) = (next.inner, next.half, true);
         }
     }
 
     pub fn write_chunks(
         &mut self,
         chunks: &mut [Bytes],
-    ) -> impl Future<Output = Result<Written, StreamError>> {
+    ) -> impl Future<Output = Result<ChunksWritten, StreamError>> {
         std::future::poll_fn(move |context| self.poll_write_chunks(context, chunks))
     }
 
@@ -156,10 +156,10 @@ impl SendStream {
 
     /// Sends a datagram beside the stream, and does not repeat it; `false` if that is not possible
     /// on this way, or not at this length.
-    pub(super) fn send_beside(&mut self, datagram: &[u8]) -> bool {
+    pub(super) fn send_datagram(&mut self, datagram: &[u8]) -> bool {
         match &mut self.inner {
-            SendCarrier::Quic(stream) => stream.send_datagram(datagram),
-            SendCarrier::Tls(_) => false,
+            SendInner::Quic(stream) => stream.send_datagram(datagram),
+            SendInner::Tls(_) => false,
         }
     }
 
@@ -169,7 +169,7 @@ impl SendStream {
             // What comes later is ended by who made it.
             next.close();
             if let Ok(next) = next.try_recv() {
-                self.go_on(next);
+                self.migrate_to(next);
             }
         }
         self.inner.finish()
@@ -178,8 +178,8 @@ impl SendStream {
     /// Breaks this direction off; what was written and not yet received may be lost.
     pub fn reset(&mut self, code: ResetCode) {
         match &mut self.inner {
-            SendCarrier::Quic(stream) => stream.reset(code),
-            SendCarrier::Tls(stream) => stream.reset(code),
+            SendInner::Quic(stream) => stream.reset(code),
+            SendInner::Tls(stream) => stream.reset(code),
         }
     }
 }
@@ -188,23 +188,23 @@ impl SendStream {
 #[derive(Debug)]
 pub struct RecvStream {
     /// Where what goes on after `inner` arrives; absent while little was received.
-    awaited: Option<Awaited>,
-    inner: RecvCarrier,
+    migration: Option<MigrationSlot>,
+    inner: RecvInner,
     /// What comes before what the carrier has.
     pub(super) unread: Bytes,
-    half: Half,
-    burst: Burst,
-    has_moved: bool,
-    takes_beside: bool,
+    half: HalfGuard,
+    bulk: BulkDetector,
+    has_migrated: bool,
+    expects_datagrams: bool,
 }
 
 #[derive(Debug)]
-enum RecvCarrier {
-    Quic(quic::RecvStream),
-    Tls(tls::RecvStream),
+enum RecvInner {
+    Quic(quic::QuicRecvStream),
+    Tls(tls::TlsRecvStream),
 }
 
-impl RecvCarrier {
+impl RecvInner {
     fn id(&self) -> u64 {
         match self {
             Self::Quic(stream) => stream.id(),
@@ -221,29 +221,29 @@ impl RecvCarrier {
 }
 
 impl RecvStream {
-    pub(super) fn quic(stream: quic::RecvStream, load: &Arc<Load>) -> Self {
-        Self::new(RecvCarrier::Quic(stream), load)
+    pub(super) fn quic(stream: quic::QuicRecvStream, load: &Arc<ConnectionLoad>) -> Self {
+        Self::new(RecvInner::Quic(stream), load)
     }
 
-    pub(super) fn tls(stream: tls::RecvStream, load: &Arc<Load>) -> Self {
-        Self::new(RecvCarrier::Tls(stream), load)
+    pub(super) fn tls(stream: tls::TlsRecvStream, load: &Arc<ConnectionLoad>) -> Self {
+        Self::new(RecvInner::Tls(stream), load)
     }
 
-    fn new(inner: RecvCarrier, load: &Arc<Load>) -> Self {
+    fn new(inner: RecvInner, load: &Arc<ConnectionLoad>) -> Self {
         Self {
-            awaited: None,
+            migration: None,
             inner,
             unread: Bytes::new(),
             half: load.open_half(),
-            burst: Burst::new(Instant::now()),
-            has_moved: false,
-            takes_beside: false,
+            bulk: BulkDetector::new(Instant::now()),
+            has_migrated: false,
+            expects_datagrams: false,
         }
     }
 
     /// Whether it went on over another connection than that on which it was opened.
-    pub fn has_moved(&self) -> bool {
-        self.has_moved
+    pub fn has_migrated(&self) -> bool {
+        self.has_migrated
     }
 
     /// Moves what has arrived into `chunks`, without copying, and says how many there are.
@@ -259,27 +259,27 @@ impl RecvStream {
             *first = std::mem::take(&mut self.unread);
             return Poll::Ready(Ok(Some(1)));
         }
-        self.poll_carrier(context, chunks)
+        self.poll_transport(context, chunks)
     }
 
-    fn poll_carrier(
+    fn poll_transport(
         &mut self,
         context: &mut Context<'_>,
         chunks: &mut [Bytes],
     ) -> Poll<Result<Option<usize>, StreamError>> {
         loop {
             let taken = ready!(match &mut self.inner {
-                RecvCarrier::Quic(stream) => stream.poll_read_chunks(context, chunks),
-                RecvCarrier::Tls(stream) => stream.poll_read_chunks(context, chunks),
+                RecvInner::Quic(stream) => stream.poll_read_chunks(context, chunks),
+                RecvInner::Tls(stream) => stream.poll_read_chunks(context, chunks),
             })?;
             if let Some(count) = taken {
-                self.count(&chunks[..count]);
+                self.record_read(&chunks[..count]);
                 return Poll::Ready(Ok(taken));
             }
-            let Some(next) = self.awaited.as_mut().and_then(Awaited::take) else {
+            let Some(next) = self.migration.as_mut().and_then(MigrationSlot::take) else {
                 return Poll::Ready(Ok(None));
             };
-            let first = self.go_on(next);
+            let first = self.migrate_to(next);
             if !first.is_empty() {
                 chunks[0] = first;
                 return Poll::Ready(Ok(Some(1)));
@@ -287,29 +287,31 @@ impl RecvStream {
         }
     }
 
-    fn count(&mut self, chunks: &[Bytes]) {
+    fn record_read(&mut self, chunks: &[Bytes]) {
         let bytes = chunks.iter().map(Bytes::len).sum();
-        let is_judged = self.burst.add(bytes, false, Instant::now);
-        if is_judged {
-            self.half.set_bulk(self.burst.is_bulk());
+        let was_evaluated = self.bulk.add(bytes, false, Instant::now);
+        if was_evaluated {
+            self.half.set_bulk(self.bulk.is_bulk());
         }
         // In time before the peer may find that it is bulk.
-        if self.awaited.is_none() && (is_judged || self.burst.bytes() >= limits::BULK_BYTES / 4) {
-            self.awaited = Awaited::enter(self.half.load(), self.inner.id());
+        if self.migration.is_none()
+            && (was_evaluated || self.bulk.bytes() >= limits::BULK_BYTES / 4)
+        {
+            self.migration = MigrationSlot::register(self.half.load(), self.inner.id());
         }
     }
 
     /// Returns what was read of `next` already.
-    fn go_on(&mut self, mut next: Self) -> Bytes {
-        next.half.set_bulk(self.burst.is_bulk());
+    fn migrate_to(&mut self, mut next: Self) -> Bytes {
+        next.half.set_bulk(self.bulk.is_bulk());
         if let Some(previous) = self.inner.with_window(|window| window.clone()) {
             next.inner.with_window(|window| window.continue_from(&previous));
         }
-        if self.takes_beside {
-            next.expect_beside();
+        if self.expects_datagrams {
+            next.expect_datagrams();
         }
-        self.awaited = Awaited::enter(next.half.load(), next.inner.id());
-        (self.inner, self.half, self.has_moved) = (next.inner, next.half, true);
+        self.migration = MigrationSlot::register(next.half.load(), next.inner.id());
+        (self.inner, self.half, self.has_migrated) = (next.inner, next.half, true);
         next.unread
     }
 
@@ -329,26 +331,26 @@ impl RecvStream {
     /// Resolves if the peer resets this direction, for a reader that is not reading.
     pub(crate) async fn reset_by_peer(&mut self) -> StreamError {
         let code = std::future::poll_fn(|context| match &mut self.inner {
-            RecvCarrier::Quic(stream) => stream.poll_reset(context),
-            RecvCarrier::Tls(stream) => stream.poll_reset(context),
+            RecvInner::Quic(stream) => stream.poll_reset(context),
+            RecvInner::Tls(stream) => stream.poll_reset(context),
         });
         StreamError::Reset(code.await)
     }
 
     /// To be called before the peer can send any: what nobody expects is dropped.
-    pub(crate) fn expect_beside(&mut self) {
-        self.takes_beside = true;
+    pub(crate) fn expect_datagrams(&mut self) {
+        self.expects_datagrams = true;
         match &mut self.inner {
-            RecvCarrier::Quic(stream) => stream.expect_datagrams(),
-            RecvCarrier::Tls(_) => {}
+            RecvInner::Quic(stream) => stream.expect_datagrams(),
+            RecvInner::Tls(_) => {}
         }
     }
 
     /// Takes what came beside the stream. Whoever waits for the stream is woken for it, too.
-    pub(super) fn take_beside(&mut self, into: &mut Vec<Bytes>) {
+    pub(super) fn take_datagrams(&mut self, into: &mut Vec<Bytes>) {
         match &mut self.inner {
-            RecvCarrier::Quic(stream) => stream.take_datagrams(into),
-            RecvCarrier::Tls(_) => {}
+            RecvInner::Quic(stream) => stream.take_datagrams(into),
+            RecvInner::Tls(_) => {}
         }
     }
 
@@ -358,9 +360,9 @@ impl RecvStream {
     }
 
     /// Waits for one more chunk and keeps it unread; `false` at the end of this direction.
-    pub(super) async fn gather(&mut self) -> Result<bool, StreamError> {
+    pub(super) async fn fill_buffer(&mut self) -> Result<bool, StreamError> {
         let mut chunk = [Bytes::new()];
-        let count = std::future::poll_fn(|context| self.poll_carrier(context, &mut chunk));
+        let count = std::future::poll_fn(|context| self.poll_transport(context, &mut chunk));
         let is_open = count.await?.is_some();
         let [chunk] = chunk;
         self.unread = join(std::mem::take(&mut self.unread), chunk);
@@ -370,12 +372,12 @@ impl RecvStream {
     /// Tells the peer that nothing more will be read, and why.
     pub fn stop(&mut self, code: ResetCode) {
         self.unread.clear();
-        if let Some(mut next) = self.awaited.take().and_then(|mut awaited| awaited.take()) {
+        if let Some(mut next) = self.migration.take().and_then(|mut slot| slot.take()) {
             next.stop(code);
         }
         match &mut self.inner {
-            RecvCarrier::Quic(stream) => stream.stop(code),
-            RecvCarrier::Tls(stream) => stream.stop(code),
+            RecvInner::Quic(stream) => stream.stop(code),
+            RecvInner::Tls(stream) => stream.stop(code),
         }
     }
 }

@@ -7,8 +7,10 @@ use rustls::RootCertStore;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use rustls::server::WebPkiClientVerifier;
 
-use super::header::{Answer, Mode, Open, Refusal, RefusalCode, Start};
-use super::quic::{DialError, Tls};
+use super::header::{
+    FirstHeader, OpenHeader, OpenResponse, RefusalCode, StreamMode, StreamRefusal,
+};
+use super::quic::{DialError, TunnelTls};
 use super::*;
 
 mod memory;
@@ -148,8 +150,8 @@ async fn bulk_arrives_whole_and_in_order() {
 async fn refused_before_any_payload_and_read_too_far_is_put_back() {
     on_each_carrier(async |carrier| {
         let (near, far) = connected(carrier).await;
-        let open = Open {
-            mode: Mode::Tcp,
+        let open = OpenHeader {
+            mode: StreamMode::Tcp,
             service: "books/ratings".parse().expect("valid"),
             port: 9080,
             backend: None,
@@ -166,12 +168,15 @@ async fn refused_before_any_payload_and_read_too_far_is_put_back() {
         let mut chunks = [open.encode(), Bytes::from_static(b"payload")];
         send.write_all_chunks(&mut chunks).await.expect("writes");
         let (mut far_send, mut far_recv) = far.accept().await.expect("accepts");
-        assert_eq!(header::read_start(&mut far_recv).await.expect("a header"), Start::Flow(open));
+        assert_eq!(
+            header::read_first(&mut far_recv).await.expect("a header"),
+            FirstHeader::Flow(open)
+        );
         assert_eq!(far_recv.read_chunk().await.expect("reads"), Some("payload".into()));
-        let refused = Answer::Refused(Refusal::new(RefusalCode::Denied, "rule 3"));
+        let refused = OpenResponse::Refused(StreamRefusal::new(RefusalCode::Denied, "rule 3"));
         far_send.write_chunk(refused.encode()).await.expect("writes");
         far_send.finish().expect("finishes");
-        assert_eq!(header::read_answer(&mut recv).await.expect("an answer"), refused);
+        assert_eq!(header::read_response(&mut recv).await.expect("an answer"), refused);
         assert_eq!(recv.read_chunk().await.expect("an end"), None);
     })
     .await;
@@ -182,17 +187,18 @@ async fn a_header_in_pieces_survives_a_reader_that_gives_up_and_comes_back() {
     on_each_carrier(async |carrier| {
         let (near, far) = connected(carrier).await;
         let (mut send, _recv) = near.open().await.expect("opens");
-        let answer = Answer::Refused(Refusal::new(RefusalCode::Denied, "rule 3")).encode();
+        let answer =
+            OpenResponse::Refused(StreamRefusal::new(RefusalCode::Denied, "rule 3")).encode();
         send.write_chunk(answer.slice(..5)).await.expect("writes");
         let (_far_send, mut far_recv) = far.accept().await.expect("accepts");
         let given_up = tokio::select! {
-            answer = header::read_answer(&mut far_recv) => Some(answer),
+            answer = header::read_response(&mut far_recv) => Some(answer),
             () = far_recv_has(&far) => None,
         };
         assert!(given_up.is_none());
         send.write_all_chunks(&mut [answer.slice(5..), "rest".into()]).await.expect("writes");
-        let read = header::read_answer(&mut far_recv).await.expect("whole");
-        assert!(matches!(read, Answer::Refused(refusal) if refusal.reason == "rule 3"));
+        let read = header::read_response(&mut far_recv).await.expect("whole");
+        assert!(matches!(read, OpenResponse::Refused(refusal) if refusal.reason == "rule 3"));
         assert_eq!(far_recv.read_chunk().await.expect("reads"), Some("rest".into()));
     })
     .await;
@@ -212,7 +218,8 @@ async fn a_stream_that_does_not_start_with_a_header_is_an_error() {
             send.write_chunk(bytes.into()).await.expect("writes");
             send.finish().expect("finishes");
             let (_far_send, mut far_recv) = far.accept().await.expect("accepts");
-            let Err(header::ReadError::Header(error)) = header::read_start(&mut far_recv).await
+            let Err(header::HeaderReadError::Header(error)) =
+                header::read_first(&mut far_recv).await
             else {
                 panic!("no header was sent");
             };
@@ -225,7 +232,7 @@ async fn a_stream_that_does_not_start_with_a_header_is_an_error() {
 #[tokio::test]
 async fn garbage_datagrams_hurt_nobody() {
     let authority = Authority::new();
-    let far = endpoint(CarrierKind::Quic, &authority.tls("west.rialto"));
+    let far = endpoint(TransportKind::Quic, &authority.tls("west.rialto"));
     let address = far.local_address().expect("bound");
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).expect("binds");
     let mut seed = 1u32;
@@ -238,7 +245,7 @@ async fn garbage_datagrams_hurt_nobody() {
         .collect();
         socket.send_to(&garbage, address).expect("sends");
     }
-    let near = endpoint(CarrierKind::Quic, &authority.tls("east.rialto"));
+    let near = endpoint(TransportKind::Quic, &authority.tls("east.rialto"));
     let (near, far) = connect(&near, &far).await;
     let (mut send, _recv) = near.open().await.expect("opens");
     send.write_chunk("well".into()).await.expect("writes");
@@ -253,11 +260,11 @@ async fn a_peer_without_a_certificate_of_ours_is_refused() {
         let authority = Authority::new();
         let stranger = Authority::new();
         let far = endpoint(carrier, &authority.tls("west.rialto"));
-        let without = Tls {
+        let without = TunnelTls {
             client: Arc::new(authority.client_builder().with_no_client_auth()),
             server: authority.tls("east.rialto").server,
         };
-        let foreign = Tls {
+        let foreign = TunnelTls {
             client: Arc::new(stranger.client_of(&authority, "east.rialto")),
             server: authority.tls("east.rialto").server,
         };
@@ -268,10 +275,10 @@ async fn a_peer_without_a_certificate_of_ours_is_refused() {
                 tokio::join!(near.dial(carrier, address, "west.rialto"), async {
                     far.accept().await.expect("somebody knocks").handshake().await
                 });
-            assert!(matches!(incoming, Err(ConnectionLost::Carrier(_))), "{incoming:?}");
+            assert!(matches!(incoming, Err(ConnectionLost::Transport(_))), "{incoming:?}");
             // The client is done before the server has looked; it learns of it at once after.
             if let Ok(connection) = dialled {
-                assert!(matches!(connection.closed().await, ConnectionLost::Carrier(_)));
+                assert!(matches!(connection.closed().await, ConnectionLost::Transport(_)));
             }
         }
         // And the other way round: a server that is not of ours.
@@ -309,7 +316,7 @@ async fn a_silent_peer_is_dead_after_its_bound() {
         let before = std::time::Instant::now();
         // Not QUIC's own timer, which is later.
         let lost = dialled.closed().await;
-        assert!(matches!(lost, ConnectionLost::Silent(_)), "{lost:?}");
+        assert!(matches!(lost, ConnectionLost::IdleTimeout(_)), "{lost:?}");
         let passed = before.elapsed();
         assert!(passed >= Duration::from_millis(700), "{passed:?}");
         assert_eq!(dialled.open().await.expect_err("it is closed"), lost);
@@ -322,12 +329,12 @@ async fn a_silent_peer_is_dead_after_its_bound() {
 async fn a_restarted_gateway_tells_its_old_peers_at_once() {
     let authority = Authority::new();
     let tls = authority.tls("west.rialto");
-    let mut settings = quic::Settings::new((Ipv4Addr::LOCALHOST, 0).into());
+    let mut settings = quic::QuicOptions::new((Ipv4Addr::LOCALHOST, 0).into());
     let mut process = tokio::runtime::Builder::new_multi_thread();
     let process = process.worker_threads(1).enable_all().build().expect("a runtime");
     let far = {
         let _entered = process.enter();
-        quic::Endpoint::bind(&settings, &tls).expect("binds")
+        quic::QuicEndpoint::bind(&settings, &tls).expect("binds")
     };
     settings.listen = far.local_address().expect("bound");
     process.spawn(async move {
@@ -335,24 +342,24 @@ async fn a_restarted_gateway_tells_its_old_peers_at_once() {
         std::future::pending::<()>().await;
         drop((far, accepted));
     });
-    let near = endpoint(CarrierKind::Quic, &authority.tls("east.rialto"));
-    let dialled = near.dial(CarrierKind::Quic, settings.listen, "west.rialto").await;
+    let near = endpoint(TransportKind::Quic, &authority.tls("east.rialto"));
+    let dialled = near.dial(TransportKind::Quic, settings.listen, "west.rialto").await;
     let dialled = dialled.expect("dials");
     process.shutdown_background();
     let _restarted = loop {
-        match quic::Endpoint::bind(&settings, &tls) {
+        match quic::QuicEndpoint::bind(&settings, &tls) {
             Ok(endpoint) => break endpoint,
             // The old process still has the port.
             Err(_) => tokio::task::yield_now().await,
         }
     };
     let lost = dialled.closed().await;
-    assert_eq!(lost, ConnectionLost::Carrier("reset by peer".into()));
+    assert_eq!(lost, ConnectionLost::Transport("reset by peer".into()));
 }
 
 #[tokio::test]
 async fn whoever_waits_for_the_end_waits_until_the_peer_has_everything() {
-    let (near, far) = connected(CarrierKind::Quic).await;
+    let (near, far) = connected(TransportKind::Quic).await;
     let (mut send, recv) = near.open().await.expect("opens");
     let sent = Bytes::from(vec![7; 32 * 1024]);
     send.write_chunk(sent.clone()).await.expect("fits the window");
@@ -422,7 +429,7 @@ async fn a_stream_that_arrives_while_a_connection_drains_is_waited_for() {
 }
 
 /// Resolves some turns after the connection was idle, so that all that came was read.
-async fn far_recv_has(connection: &Connection) {
+async fn far_recv_has(connection: &TunnelConnection) {
     while connection.stats().bytes_received == 0 {
         tokio::task::yield_now().await;
     }
@@ -459,7 +466,7 @@ impl Authority {
     }
 
     /// Both sides' settings for a gateway that goes by this name.
-    pub(super) fn tls(&self, name: &str) -> Tls {
+    pub(super) fn tls(&self, name: &str) -> TunnelTls {
         let verifier =
             WebPkiClientVerifier::builder_with_provider(Arc::new(self.roots()), provider())
                 .build()
@@ -472,7 +479,7 @@ impl Authority {
             .with_single_cert(chain.clone(), key.clone_key())
             .expect("a certificate");
         let client = self.client_builder().with_client_auth_cert(chain, key).expect("matches");
-        Tls { client: Arc::new(client), server: Arc::new(server) }
+        TunnelTls { client: Arc::new(client), server: Arc::new(server) }
     }
 
     /// A client that believes `other` and shows a certificate of ours.
@@ -502,31 +509,34 @@ pub(crate) fn provider() -> Arc<rustls::crypto::CryptoProvider> {
 }
 
 /// What holds for a stream holds by whatever it is carried.
-async fn on_each_carrier(test: impl AsyncFn(CarrierKind)) {
-    test(CarrierKind::Quic).await;
-    test(CarrierKind::Tcp).await;
+async fn on_each_carrier(test: impl AsyncFn(TransportKind)) {
+    test(TransportKind::Quic).await;
+    test(TransportKind::Tcp).await;
 }
 
 /// That one alone.
-impl From<CarrierKind> for Carriers {
-    fn from(carrier: CarrierKind) -> Self {
+impl From<TransportKind> for TransportMode {
+    fn from(carrier: TransportKind) -> Self {
         match carrier {
-            CarrierKind::Quic => Self::Quic,
-            CarrierKind::Tcp => Self::Tcp,
+            TransportKind::Quic => Self::Quic,
+            TransportKind::Tcp => Self::Tcp,
         }
     }
 }
 
-pub(super) fn endpoint(carriers: impl Into<Carriers>, tls: &Tls) -> Endpoint {
+pub(super) fn endpoint(carriers: impl Into<TransportMode>, tls: &TunnelTls) -> TunnelEndpoint {
     let listen = (Ipv4Addr::LOCALHOST, 0).into();
-    let settings = Settings { carriers: carriers.into(), ..Settings::new(listen) };
-    Endpoint::bind(&settings, tls).expect("binds")
+    let settings = TunnelOptions { transports: carriers.into(), ..TunnelOptions::new(listen) };
+    TunnelEndpoint::bind(&settings, tls).expect("binds")
 }
 
-async fn connect(near: &Endpoint, far: &Endpoint) -> (Connection, Connection) {
+async fn connect(
+    near: &TunnelEndpoint,
+    far: &TunnelEndpoint,
+) -> (TunnelConnection, TunnelConnection) {
     let address = far.local_address().expect("bound");
-    let quic = near.has(CarrierKind::Quic);
-    let carrier = if quic { CarrierKind::Quic } else { CarrierKind::Tcp };
+    let quic = near.supports(TransportKind::Quic);
+    let carrier = if quic { TransportKind::Quic } else { TransportKind::Tcp };
     let (dialled, accepted) = tokio::join!(near.dial(carrier, address, "west.rialto"), async {
         far.accept().await.expect("somebody knocks").handshake().await
     });
@@ -534,7 +544,7 @@ async fn connect(near: &Endpoint, far: &Endpoint) -> (Connection, Connection) {
 }
 
 /// Two ends of one connection. Their endpoints live as long as they do.
-async fn connected(carrier: CarrierKind) -> (Connection, Connection) {
+async fn connected(carrier: TransportKind) -> (TunnelConnection, TunnelConnection) {
     let authority = Authority::new();
     let far = endpoint(carrier, &authority.tls("west.rialto"));
     let near = endpoint(carrier, &authority.tls("east.rialto"));

@@ -11,87 +11,87 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use rialto_core::memory::Path;
+use rialto_core::memory::PathRtt;
 use rustls::pki_types::CertificateDer;
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio_util::task::TaskTracker;
 
-use super::{ConnectionId, ConnectionLost, ConnectionStats, Load};
-use crate::socket::Facts;
+use super::{ConnectionId, ConnectionLoad, ConnectionLost, ConnectionStats};
+use crate::socket::TcpStats;
 
 mod driver;
 mod endpoint;
-mod flows;
 mod frame;
+mod mux;
 mod record;
 mod session;
 mod stream;
 
-pub use endpoint::{Endpoint, Incoming, is_free};
-pub(super) use frame::read_any;
-pub(super) use stream::{RecvStream, SendStream};
+pub use endpoint::{TlsEndpoint, TlsIncoming, is_free};
+pub(super) use frame::fuzz_decode;
+pub(super) use stream::{TlsRecvStream, TlsSendStream};
 
-use driver::Driver;
-use flows::Flows;
-use session::Session;
+use driver::TlsDriver;
+use mux::Mux;
+use session::TlsSession;
 
 /// One TLS connection. The last handle dropped closes it.
 #[derive(Debug)]
-pub struct Connection {
+pub struct TlsConnection {
     id: ConnectionId,
     peer_certificates: Vec<CertificateDer<'static>>,
     remote_address: SocketAddr,
-    load: Arc<Load>,
-    shared: Arc<Shared>,
+    load: Arc<ConnectionLoad>,
+    shared: Arc<TlsShared>,
 }
 
 /// What handles and driver have in common.
 #[derive(Debug)]
-struct Shared {
-    flows: Mutex<Flows>,
+struct TlsShared {
+    mux: Mutex<Mux>,
     /// Notified when the connection is lost, and when the peer has everything.
     changed: Notify,
     /// What the peer is told at the end.
-    farewell: Mutex<String>,
+    close_reason: Mutex<String>,
     received: AtomicU64,
     sent: AtomicU64,
-    silence_us: AtomicU64,
-    facts: Mutex<Facts>,
+    idle_us: AtomicU64,
+    tcp_stats: Mutex<TcpStats>,
     #[cfg(test)]
     frozen: Arc<std::sync::atomic::AtomicBool>,
 }
 
-impl Connection {
+impl TlsConnection {
     fn start(
         socket: TcpStream,
-        session: Session,
-        mut flows: Flows,
+        session: TlsSession,
+        mut mux: Mux,
         remote_address: SocketAddr,
         drivers: &TaskTracker,
         #[cfg(test)] frozen: &Arc<std::sync::atomic::AtomicBool>,
     ) -> Arc<Self> {
-        let facts = Facts::of(&socket).unwrap_or_default();
-        flows.handle_tick(path(&facts), Instant::now());
+        let stats = TcpStats::of(&socket).unwrap_or_default();
+        mux.handle_tick(path(&stats), Instant::now());
         let certificates = session.tls().peer_certificates().unwrap_or_default().to_vec();
-        let shared = Arc::new(Shared {
-            flows: Mutex::new(flows),
+        let shared = Arc::new(TlsShared {
+            mux: Mutex::new(mux),
             changed: Notify::new(),
-            farewell: Mutex::default(),
+            close_reason: Mutex::default(),
             received: AtomicU64::new(0),
             sent: AtomicU64::new(0),
-            silence_us: AtomicU64::new(0),
-            facts: Mutex::new(facts),
+            idle_us: AtomicU64::new(0),
+            tcp_stats: Mutex::new(stats),
             #[cfg(test)]
             frozen: Arc::clone(frozen),
         });
-        drivers.spawn(Driver::new(socket, session, Arc::clone(&shared)).run());
+        drivers.spawn(TlsDriver::new(socket, session, Arc::clone(&shared)).run());
         let (id, load) = (ConnectionId::next(), Arc::default());
         Arc::new(Self { id, peer_certificates: certificates, remote_address, load, shared })
     }
 
-    fn flows(&self) -> MutexGuard<'_, Flows> {
-        self.shared.flows()
+    fn mux(&self) -> MutexGuard<'_, Mux> {
+        self.shared.mux()
     }
 
     pub(super) fn id(&self) -> ConnectionId {
@@ -106,38 +106,42 @@ impl Connection {
         self.remote_address
     }
 
-    pub(super) fn load(&self) -> &Load {
+    pub(super) fn load(&self) -> &ConnectionLoad {
         &self.load
     }
 
     pub(super) async fn open(
         self: &Arc<Self>,
     ) -> Result<(super::SendStream, super::RecvStream), ConnectionLost> {
-        let id = std::future::poll_fn(|context| self.flows().poll_open(context)).await?;
+        let id = std::future::poll_fn(|context| self.mux().poll_open(context)).await?;
         Ok(self.wrap(id, &self.load))
     }
 
     pub(super) async fn accept(
         self: &Arc<Self>,
     ) -> Result<(super::SendStream, super::RecvStream), ConnectionLost> {
-        let id = std::future::poll_fn(|context| self.flows().poll_accept(context)).await?;
+        let id = std::future::poll_fn(|context| self.mux().poll_accept(context)).await?;
         Ok(self.wrap(id, &self.load))
     }
 
     pub(super) fn open_control(self: &Arc<Self>) -> super::SendStream {
         // Counted on a load of its own: it lives as long as the connection and is no flow.
-        let stream = SendStream::new(frame::CONTROL, Arc::clone(self));
+        let stream = TlsSendStream::new(frame::CONTROL, Arc::clone(self));
         super::SendStream::tls(stream, &Arc::default())
     }
 
     pub(super) fn accept_control(self: &Arc<Self>) -> super::RecvStream {
-        let stream = RecvStream::new(frame::CONTROL, Arc::clone(self));
+        let stream = TlsRecvStream::new(frame::CONTROL, Arc::clone(self));
         super::RecvStream::tls(stream, &Arc::default())
     }
 
-    fn wrap(self: &Arc<Self>, id: u32, load: &Arc<Load>) -> (super::SendStream, super::RecvStream) {
-        let send = SendStream::new(id, Arc::clone(self));
-        let recv = RecvStream::new(id, Arc::clone(self));
+    fn wrap(
+        self: &Arc<Self>,
+        id: u32,
+        load: &Arc<ConnectionLoad>,
+    ) -> (super::SendStream, super::RecvStream) {
+        let send = TlsSendStream::new(id, Arc::clone(self));
+        let recv = TlsRecvStream::new(id, Arc::clone(self));
         (super::SendStream::tls(send, load), super::RecvStream::tls(recv, load))
     }
 
@@ -148,7 +152,7 @@ impl Connection {
     pub(super) async fn closed(&self) -> ConnectionLost {
         loop {
             let changed = self.shared.changed.notified();
-            if let Some(lost) = self.flows().lost() {
+            if let Some(lost) = self.mux().lost() {
                 return lost.clone();
             }
             changed.await;
@@ -156,48 +160,46 @@ impl Connection {
     }
 
     pub(super) fn is_closed(&self) -> bool {
-        self.flows().lost().is_some()
+        self.mux().lost().is_some()
     }
 
-    pub(super) fn silence(&self) -> Duration {
-        Duration::from_micros(self.shared.silence_us.load(Ordering::Relaxed))
+    pub(super) fn idle_time(&self) -> Duration {
+        Duration::from_micros(self.shared.idle_us.load(Ordering::Relaxed))
     }
 
     pub(super) fn round_trip(&self) -> Duration {
-        self.shared.facts().round_trip
+        self.shared.tcp_stats().round_trip
     }
 
     /// The kernel acknowledges for a process that may hang; only an answer shows that it lives.
-    pub(super) fn ask_for_answer(&self) {
-        self.flows().ping();
+    pub(super) fn ping(&self) {
+        self.mux().ping();
     }
 
     pub(super) fn stats(&self) -> ConnectionStats {
-        let facts = *self.shared.facts();
+        let stats = *self.shared.tcp_stats();
         ConnectionStats {
-            round_trip: facts.round_trip,
-            round_trip_min: facts.round_trip_min,
-            probe_timeout: facts.timeout,
-            packets_sent: facts.segments_sent,
-            packets_lost: facts.segments_repeated,
+            round_trip: stats.round_trip,
+            round_trip_min: stats.round_trip_min,
+            probe_timeout: stats.timeout,
+            packets_sent: stats.segments_sent,
+            packets_lost: stats.segments_retransmitted,
             bytes_sent: self.shared.sent.load(Ordering::Relaxed),
             bytes_received: self.shared.received.load(Ordering::Relaxed),
-            mtu: facts.mtu,
+            mtu: stats.mtu,
         }
     }
 
     pub(super) async fn drained(&self) {
         loop {
             self.load.idle().await;
-            let peer_opens = self.flows().peer_opens();
+            let peer_opens = self.mux().peer_opens();
             // The peer answers the first ping before it has acted on the messages in front of it,
             // and ahead of the streams that it opened until then.
             self.delivered().await;
             self.delivered().await;
-            let flows = self.flows();
-            if flows.lost().is_some()
-                || (flows.peer_opens() == peer_opens && self.load.halves() == 0)
-            {
+            let mux = self.mux();
+            if mux.lost().is_some() || (mux.peer_opens() == peer_opens && self.load.halves() == 0) {
                 return;
             }
         }
@@ -205,12 +207,12 @@ impl Connection {
 
     /// Resolves when the peer has received everything that is queued now, or is gone.
     async fn delivered(&self) {
-        self.flows().drain();
+        self.mux().drain();
         loop {
             let changed = self.shared.changed.notified();
             {
-                let flows = self.flows();
-                if flows.is_drained() || flows.lost().is_some() {
+                let mux = self.mux();
+                if mux.is_drained() || mux.lost().is_some() {
                     return;
                 }
             }
@@ -219,47 +221,48 @@ impl Connection {
     }
 }
 
-impl Drop for Connection {
+impl Drop for TlsConnection {
     fn drop(&mut self) {
         self.shared.close("no longer needed");
     }
 }
 
-impl Shared {
-    fn flows(&self) -> MutexGuard<'_, Flows> {
-        self.flows.lock().unwrap_or_else(PoisonError::into_inner)
+impl TlsShared {
+    fn mux(&self) -> MutexGuard<'_, Mux> {
+        self.mux.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn facts(&self) -> MutexGuard<'_, Facts> {
-        self.facts.lock().unwrap_or_else(PoisonError::into_inner)
+    fn tcp_stats(&self) -> MutexGuard<'_, TcpStats> {
+        self.tcp_stats.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn close(&self, reason: &str) {
-        if self.flows().lost().is_none() {
-            reason.clone_into(&mut self.farewell.lock().unwrap_or_else(PoisonError::into_inner));
-            self.lose(ConnectionLost::ClosedHere);
+        if self.mux().lost().is_none() {
+            reason
+                .clone_into(&mut self.close_reason.lock().unwrap_or_else(PoisonError::into_inner));
+            self.set_lost(ConnectionLost::ClosedLocally);
         }
     }
 
-    fn farewell(&self) -> String {
-        std::mem::take(&mut self.farewell.lock().unwrap_or_else(PoisonError::into_inner))
+    fn take_close_reason(&self) -> String {
+        std::mem::take(&mut self.close_reason.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    fn lose(&self, lost: ConnectionLost) {
-        self.flows().lose(lost);
+    fn set_lost(&self, lost: ConnectionLost) {
+        self.mux().set_lost(lost);
         self.changed.notify_waiters();
     }
 
     /// Keeps what the kernel told, and returns after what time a peer should have answered.
-    fn handle_facts(&self, told: Option<Facts>, silence: Duration) -> Duration {
-        let silence_us = u64::try_from(silence.as_micros()).unwrap_or(u64::MAX);
-        self.silence_us.store(silence_us, Ordering::Relaxed);
-        let mut facts = self.facts();
-        if let Some(told) = told {
-            *facts = told;
+    fn update_stats(&self, latest: Option<TcpStats>, idle_time: Duration) -> Duration {
+        let idle_us = u64::try_from(idle_time.as_micros()).unwrap_or(u64::MAX);
+        self.idle_us.store(idle_us, Ordering::Relaxed);
+        let mut stats = self.tcp_stats();
+        if let Some(latest) = latest {
+            *stats = latest;
         }
-        self.flows().handle_tick(path(&facts), Instant::now());
-        facts.timeout
+        self.mux().handle_tick(path(&stats), Instant::now());
+        stats.timeout
     }
 
     #[cfg(test)]
@@ -268,8 +271,8 @@ impl Shared {
     }
 }
 
-fn path(facts: &Facts) -> Path {
-    Path { round_trip: facts.round_trip, round_trip_min: facts.round_trip_min }
+fn path(stats: &TcpStats) -> PathRtt {
+    PathRtt { round_trip: stats.round_trip, round_trip_min: stats.round_trip_min }
 }
 
 #[cfg(test)]

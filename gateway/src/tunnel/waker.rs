@@ -3,9 +3,9 @@
 use std::task::Waker;
 
 /// Keeps the waker without a copy where it is there already.
-pub(super) fn keep(place: &mut Option<Waker>, waker: &Waker) {
-    match place {
+pub(super) fn store_waker(slot: &mut Option<Waker>, waker: &Waker) {
+    match slot {
         Some(known) => known.clone_from(waker),
-        None => *place = Some(waker.clone()),
+        None => *slot = Some(waker.clone()),
     }
 }

@@ -13,47 +13,47 @@ use rialto_types::id::ServiceName;
 use tokio::net::UdpSocket;
 use tokio::time::Instant;
 
-use super::relay::{Broken, End};
-use crate::datagrams::Peer;
-use crate::ingress::{Callers, UdpPort};
+use super::relay::{DatagramIo, UdpRelayError};
+use crate::datagrams::UdpPeer;
+use crate::ingress::{HostAddress, UdpListener};
 use crate::limits;
 use crate::metrics::{Side, SideReason};
-use crate::shared::{FlowGuard, Shared};
+use crate::shared::{FlowGuard, WorkerState};
 use crate::udp_flows::FlowSlot;
 
 /// Reads the datagrams for a service's port, and knows whose they are.
-pub(crate) struct Port {
-    shared: Shared,
+pub(crate) struct UdpDispatcher {
+    shared: WorkerState,
     socket: Rc<UdpSocket>,
     service: ServiceName,
     port: u16,
-    callers: Callers,
+    callers: HostAddress,
     inboxes: Rc<Inboxes>,
 }
 
-impl fmt::Debug for Port {
+impl fmt::Debug for UdpDispatcher {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Port").field("service", &self.service).finish_non_exhaustive()
     }
 }
 
 /// The clients of a port.
-type Inboxes = RefCell<HashMap<Peer, Rc<Inbox>>>;
+type Inboxes = RefCell<HashMap<UdpPeer, Rc<ClientInbox>>>;
 
 /// What a client has sent and its flow has not taken yet.
 #[derive(Default)]
-struct Inbox {
-    waiting: RefCell<Vec<Bytes>>,
+struct ClientInbox {
+    queue: RefCell<Vec<Bytes>>,
     reader: Cell<Option<Waker>>,
     is_closed: Cell<bool>,
 }
 
 /// The end of a flow at its client.
-pub(crate) struct Client {
-    shared: Shared,
+pub(crate) struct UdpClient {
+    shared: WorkerState,
     socket: Rc<UdpSocket>,
-    peer: Peer,
-    inbox: Rc<Inbox>,
+    peer: UdpPeer,
+    inbox: Rc<ClientInbox>,
     inboxes: Rc<Inboxes>,
     slot: FlowSlot,
     _guard: FlowGuard,
@@ -63,18 +63,18 @@ pub(crate) struct Client {
     pub(super) port: u16,
 }
 
-impl Port {
-    pub(crate) fn new(shared: Shared, port: UdpPort) -> Self {
-        let UdpPort { socket, service, port, callers } = port;
+impl UdpDispatcher {
+    pub(crate) fn new(shared: WorkerState, port: UdpListener) -> Self {
+        let UdpListener { socket, service, port, host_address: callers } = port;
         Self { shared, socket: Rc::new(socket), service, port, callers, inboxes: Rc::default() }
     }
 
     /// Hands each new client to `start`; all end with this.
-    pub(crate) async fn read(self, start: impl Fn(Client)) {
+    pub(crate) async fn run(self, start: impl Fn(UdpClient)) {
         loop {
             let read = poll_fn(|context| {
                 self.shared.batches().poll_receive(&self.socket, context, |peer, datagram| {
-                    if let Some(client) = self.take(peer, datagram) {
+                    if let Some(client) = self.dispatch(peer, datagram) {
                         start(client);
                     }
                 })
@@ -87,28 +87,29 @@ impl Port {
     }
 
     /// Puts the datagram to those that wait, and says if it is the first of its client.
-    fn take(&self, peer: Peer, datagram: Bytes) -> Option<Client> {
+    fn dispatch(&self, peer: UdpPeer, datagram: Bytes) -> Option<UdpClient> {
         if let Some(inbox) = self.inboxes.borrow().get(&peer) {
             inbox.put(datagram);
             return None;
         }
-        let client = self.enter(peer)?;
+        let client = self.add_client(peer)?;
         client.inbox.put(datagram);
         Some(client)
     }
 
-    fn enter(&self, peer: Peer) -> Option<Client> {
-        let source = self.callers.source(peer.address.ip(), peer.own.unwrap_or(peer.address.ip()));
+    fn add_client(&self, peer: UdpPeer) -> Option<UdpClient> {
+        let source =
+            self.callers.source(peer.address.ip(), peer.local_ip.unwrap_or(peer.address.ip()));
         let slot = self.shared.udp_flows().add_outbound(source, Instant::now());
-        self.shared.metrics().arrivals.note();
-        let Some((slot, guard)) = slot.zip(self.shared.enter(Side::Near)) else {
+        self.shared.metrics().arrivals.set();
+        let Some((slot, guard)) = slot.zip(self.shared.track_flow(Side::Near)) else {
             let reason = SideReason { side: Side::Near, reason: "too_many_flows" };
             self.shared.metrics().refusals.get_or_create(&reason).inc();
             return None;
         };
-        let inbox = Rc::<Inbox>::default();
+        let inbox = Rc::<ClientInbox>::default();
         self.inboxes.borrow_mut().insert(peer, Rc::clone(&inbox));
-        Some(Client {
+        Some(UdpClient {
             shared: self.shared.clone(),
             socket: Rc::clone(&self.socket),
             peer,
@@ -123,17 +124,17 @@ impl Port {
     }
 }
 
-impl Drop for Port {
+impl Drop for UdpDispatcher {
     fn drop(&mut self) {
         self.inboxes.borrow().values().for_each(|inbox| inbox.close());
     }
 }
 
-impl Inbox {
+impl ClientInbox {
     fn put(&self, datagram: Bytes) {
-        let mut waiting = self.waiting.borrow_mut();
-        if waiting.len() < limits::UDP_QUEUE_MAX {
-            waiting.push(datagram);
+        let mut queue = self.queue.borrow_mut();
+        if queue.len() < limits::UDP_QUEUE_MAX {
+            queue.push(datagram);
         }
         self.wake();
     }
@@ -150,7 +151,7 @@ impl Inbox {
     }
 }
 
-impl Client {
+impl UdpClient {
     pub(crate) fn source(&self) -> IpAddr {
         self.source
     }
@@ -172,7 +173,7 @@ impl Client {
     }
 
     /// Drops what it sends; resolves when its port closes.
-    pub(super) async fn ignored(&mut self) {
+    pub(super) async fn discard(&mut self) {
         let mut dropped = Vec::new();
         poll_fn(|context| {
             while let Poll::Ready(received) = self.poll_receive(context, &mut dropped) {
@@ -187,7 +188,7 @@ impl Client {
     }
 }
 
-impl End for Client {
+impl DatagramIo for UdpClient {
     fn slot(&self) -> Option<&FlowSlot> {
         Some(&self.slot)
     }
@@ -196,20 +197,20 @@ impl End for Client {
         &mut self,
         context: &mut Context<'_>,
         into: &mut Vec<Bytes>,
-    ) -> Poll<Result<bool, Broken>> {
-        let mut waiting = self.inbox.waiting.borrow_mut();
+    ) -> Poll<Result<bool, UdpRelayError>> {
+        let mut queue = self.inbox.queue.borrow_mut();
         if self.inbox.is_closed.get() {
             return Poll::Ready(Ok(false));
         }
-        if waiting.is_empty() {
+        if queue.is_empty() {
             self.inbox.reader.set(Some(context.waker().clone()));
             return Poll::Pending;
         }
-        into.append(&mut waiting);
+        into.append(&mut queue);
         Poll::Ready(Ok(true))
     }
 
-    fn send(&mut self, _: &mut Context<'_>, datagrams: &[Bytes]) -> Result<(), Broken> {
+    fn send(&mut self, _: &mut Context<'_>, datagrams: &[Bytes]) -> Result<(), UdpRelayError> {
         // The socket is that of all clients: an error may be about another one.
         if let Err(error) = self.shared.batches().send(&self.socket, self.peer, datagrams) {
             tracing::debug!(%error, client = %self.peer.address, "an answer was not taken");
@@ -218,7 +219,7 @@ impl End for Client {
     }
 }
 
-impl Drop for Client {
+impl Drop for UdpClient {
     fn drop(&mut self) {
         self.inboxes.borrow_mut().remove(&self.peer);
     }

@@ -8,23 +8,24 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use tokio::time::{Instant, sleep_until};
 
-use super::life::Life;
-use super::sieve::Sieve;
+use super::filter::DatagramFilter;
+use super::state::UdpFlowState;
 use crate::limits;
 use crate::tunnel::StreamError;
 use crate::udp_flows::FlowSlot;
 
 /// One end of a flow.
-pub(super) trait End {
+pub(super) trait DatagramIo {
     /// Takes what has come from there; `false` if nothing more will.
     fn poll_receive(
         &mut self,
         context: &mut Context<'_>,
         into: &mut Vec<Bytes>,
-    ) -> Poll<Result<bool, Broken>>;
+    ) -> Poll<Result<bool, UdpRelayError>>;
 
     /// Hands over what fits; the rest is dropped.
-    fn send(&mut self, context: &mut Context<'_>, datagrams: &[Bytes]) -> Result<(), Broken>;
+    fn send(&mut self, context: &mut Context<'_>, datagrams: &[Bytes])
+    -> Result<(), UdpRelayError>;
 
     /// The flow's place among the worker's flows, at the end that faces the client.
     fn slot(&self) -> Option<&FlowSlot> {
@@ -32,14 +33,14 @@ pub(super) trait End {
     }
 
     /// Goes on with what was taken in part.
-    fn flush(&mut self, _context: &mut Context<'_>) -> Result<(), Broken> {
+    fn flush(&mut self, _context: &mut Context<'_>) -> Result<(), UdpRelayError> {
         Ok(())
     }
 }
 
 /// Why an end is of no more use.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Broken {
+pub(super) enum UdpRelayError {
     /// Nobody listens at the endpoint: its host has said so (ICMP).
     #[error("the endpoint takes no datagrams")]
     Endpoint(#[source] io::Error),
@@ -49,29 +50,37 @@ pub(super) enum Broken {
 
 /// Why a flow is at an end, or at one with its endpoint.
 #[derive(Debug)]
-pub(super) enum Ended {
-    Silent,
+pub(super) enum RelayEnd {
+    Idle,
     /// The client's end is gone.
     Client,
     /// The service's end is gone; another may go on.
-    Service(Option<Broken>),
+    Service(Option<UdpRelayError>),
 }
 
 /// Passes datagrams until an end is gone, or both are silent. `is_current` says whether the
 /// service's end may get more: it is asked before each batch.
 pub(super) async fn relay(
-    client: &mut impl End,
-    service: &mut impl End,
-    life: &mut Life,
-    sieve: &Sieve<'_>,
+    client: &mut impl DatagramIo,
+    service: &mut impl DatagramIo,
+    state: &mut UdpFlowState,
+    filter: &DatagramFilter<'_>,
     is_current: impl Fn() -> bool,
-) -> Ended {
+) -> RelayEnd {
     let mut batch = Vec::new();
-    let mut silence = pin!(sleep_until(life.end()));
+    let mut idle = pin!(sleep_until(state.expires_at()));
     poll_fn(|context| {
         let mut turns = 0;
         loop {
-            let turn = match turn(client, service, life, sieve, &is_current, &mut batch, context) {
+            let turn = match relay_once(
+                client,
+                service,
+                state,
+                filter,
+                &is_current,
+                &mut batch,
+                context,
+            ) {
                 Ok(turn) => turn,
                 Err(ended) => return Poll::Ready(ended),
             };
@@ -84,29 +93,29 @@ pub(super) async fn relay(
                 return Poll::Pending;
             }
         }
-        if let Err(broken) = service.flush(context) {
-            return Poll::Ready(Ended::Service(Some(broken)));
+        if let Err(error) = service.flush(context) {
+            return Poll::Ready(RelayEnd::Service(Some(error)));
         }
         if client.flush(context).is_err() {
-            return Poll::Ready(Ended::Client);
+            return Poll::Ready(RelayEnd::Client);
         }
         // An evicted flow ends only here, after it has passed on all that it had received.
         if let Some(slot) = client.slot() {
             if slot.is_evicted() {
-                return Poll::Ready(Ended::Silent);
+                return Poll::Ready(RelayEnd::Idle);
             }
-            slot.update(life.last_active(), life.end(), context.waker());
+            slot.update(state.last_active(), state.expires_at(), context.waker());
         }
         // An answer may have made the silence that ends the flow shorter.
-        if life.end() < silence.deadline() {
-            silence.as_mut().reset(life.end());
+        if state.expires_at() < idle.deadline() {
+            idle.as_mut().reset(state.expires_at());
         }
-        while silence.as_mut().poll(context).is_ready() {
-            let end = life.end();
+        while idle.as_mut().poll(context).is_ready() {
+            let end = state.expires_at();
             if end <= Instant::now() {
-                return Poll::Ready(Ended::Silent);
+                return Poll::Ready(RelayEnd::Idle);
             }
-            silence.as_mut().reset(end);
+            idle.as_mut().reset(end);
         }
         Poll::Pending
     })
@@ -114,52 +123,52 @@ pub(super) async fn relay(
 }
 
 /// Passes what has come from either end; pending if nothing has.
-fn turn(
-    client: &mut impl End,
-    service: &mut impl End,
-    life: &mut Life,
-    sieve: &Sieve<'_>,
+fn relay_once(
+    client: &mut impl DatagramIo,
+    service: &mut impl DatagramIo,
+    state: &mut UdpFlowState,
+    filter: &DatagramFilter<'_>,
     is_current: &impl Fn() -> bool,
     batch: &mut Vec<Bytes>,
     context: &mut Context<'_>,
-) -> Result<Poll<()>, Ended> {
+) -> Result<Poll<()>, RelayEnd> {
     let mut turn = Poll::Pending;
     match client.poll_receive(context, batch) {
         Poll::Ready(Ok(is_open)) => {
-            sieve.questions(&life.limited, batch);
+            filter.filter_requests(&state.limiter, batch);
             if !batch.is_empty() {
-                life.ask(batch);
+                state.record_requests(batch);
                 if !is_current() {
-                    return Err(Ended::Service(None));
+                    return Err(RelayEnd::Service(None));
                 }
-                let sent = service.send(context, &life.unheard);
-                sent.map_err(|broken| Ended::Service(Some(broken)))?;
+                let sent = service.send(context, &state.replay);
+                sent.map_err(|error| RelayEnd::Service(Some(error)))?;
             }
             if !is_open {
-                return Err(Ended::Client);
+                return Err(RelayEnd::Client);
             }
             turn = Poll::Ready(());
         }
-        Poll::Ready(Err(_)) => return Err(Ended::Client),
+        Poll::Ready(Err(_)) => return Err(RelayEnd::Client),
         Poll::Pending => {}
     }
     match service.poll_receive(context, batch) {
         Poll::Ready(Ok(is_open)) => {
             // The other gateway closed an idle flow in order: it has delivered everything.
-            if !is_open && batch.is_empty() && life.is_idle() {
-                return Err(Ended::Silent);
+            if !is_open && batch.is_empty() && state.is_idle() {
+                return Err(RelayEnd::Idle);
             }
-            sieve.answers(&life.limited, batch);
-            life.answer(batch);
+            filter.filter_responses(&state.limiter, batch);
+            state.record_responses(batch);
             let sent = client.send(context, batch);
             batch.clear();
-            sent.map_err(|_| Ended::Client)?;
+            sent.map_err(|_| RelayEnd::Client)?;
             if !is_open {
-                return Err(Ended::Service(None));
+                return Err(RelayEnd::Service(None));
             }
             turn = Poll::Ready(());
         }
-        Poll::Ready(Err(broken)) => return Err(Ended::Service(Some(broken))),
+        Poll::Ready(Err(error)) => return Err(RelayEnd::Service(Some(error))),
         Poll::Pending => {}
     }
     Ok(turn)

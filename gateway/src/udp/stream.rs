@@ -4,26 +4,26 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 
-use super::relay::{Broken, End};
-use crate::shared::Shared;
+use super::relay::{DatagramIo, UdpRelayError};
+use crate::shared::WorkerState;
 use crate::tunnel::RecvStream;
 use crate::tunnel::datagrams::{DatagramReceiver, DatagramSender};
 use crate::udp_flows::FlowSlot;
 
 #[derive(Debug)]
-pub(super) struct Stream {
+pub(super) struct UdpTunnelStream {
     sender: DatagramSender,
     receiver: DatagramReceiver,
     slot: Option<FlowSlot>,
 }
 
-impl Stream {
+impl UdpTunnelStream {
     pub(super) fn new(sender: DatagramSender, recv: RecvStream) -> Self {
         Self { sender, receiver: DatagramReceiver::new(recv), slot: None }
     }
 
     /// For a flow that another gateway opened; it counts towards `udp.inboundFlowsMax`.
-    pub(super) fn inbound(shared: &Shared, sender: DatagramSender, recv: RecvStream) -> Self {
+    pub(super) fn inbound(shared: &WorkerState, sender: DatagramSender, recv: RecvStream) -> Self {
         let slot = shared.udp_flows().add_inbound(tokio::time::Instant::now());
         Self { slot: Some(slot), ..Self::new(sender, recv) }
     }
@@ -34,7 +34,7 @@ impl Stream {
     }
 }
 
-impl End for Stream {
+impl DatagramIo for UdpTunnelStream {
     fn slot(&self) -> Option<&FlowSlot> {
         self.slot.as_ref()
     }
@@ -43,15 +43,19 @@ impl End for Stream {
         &mut self,
         context: &mut Context<'_>,
         into: &mut Vec<Bytes>,
-    ) -> Poll<Result<bool, Broken>> {
-        self.receiver.poll_receive(context, into).map_err(Broken::Stream)
+    ) -> Poll<Result<bool, UdpRelayError>> {
+        self.receiver.poll_receive(context, into).map_err(UdpRelayError::Stream)
     }
 
-    fn send(&mut self, context: &mut Context<'_>, datagrams: &[Bytes]) -> Result<(), Broken> {
-        self.sender.send(context, datagrams).map_err(Broken::Stream)
+    fn send(
+        &mut self,
+        context: &mut Context<'_>,
+        datagrams: &[Bytes],
+    ) -> Result<(), UdpRelayError> {
+        self.sender.send(context, datagrams).map_err(UdpRelayError::Stream)
     }
 
-    fn flush(&mut self, context: &mut Context<'_>) -> Result<(), Broken> {
-        self.sender.poll_flush(context).map(|_| ()).map_err(Broken::Stream)
+    fn flush(&mut self, context: &mut Context<'_>) -> Result<(), UdpRelayError> {
+        self.sender.poll_flush(context).map(|_| ()).map_err(UdpRelayError::Stream)
     }
 }

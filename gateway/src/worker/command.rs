@@ -12,22 +12,22 @@ use rialto_types::id::InstanceId;
 use rialto_types::local::LocalTable;
 use rialto_types::service::Transport;
 use rialto_types::snapshot::Snapshot;
-use rialto_types::traffic::Report;
+use rialto_types::traffic::TrafficReport;
 use rialto_wire::identity::{Identity, TrustBundle};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::LocalSet;
 
-use super::{Inspection, Parts, Tables, Worker};
+use super::{Tables, Worker, WorkerDump, WorkerParts};
 use crate::access_log::AccessLog;
-use crate::config::Capture;
+use crate::config::CaptureMode;
 use crate::metrics::Metrics;
 use crate::trace::Tracer;
-use crate::tunnel::Settings;
+use crate::tunnel::TunnelOptions;
 use crate::tunnel::quic::BindError;
 
 /// What the control side asks of a worker.
 #[derive(Debug)]
-pub enum Command {
+pub enum WorkerCommand {
     /// Serve this snapshot; answered when every new flow is decided by it.
     Snapshot {
         snapshot: Arc<Snapshot>,
@@ -48,7 +48,7 @@ pub enum Command {
     },
     Explain {
         request: ExplainRequest,
-        answer: oneshot::Sender<Explanation>,
+        reply: oneshot::Sender<Explanation>,
     },
     /// Another worker has ejected an endpoint.
     Ejected {
@@ -58,11 +58,11 @@ pub enum Command {
     },
     /// What was counted since the last report.
     Traffic {
-        answer: oneshot::Sender<Report>,
+        reply: oneshot::Sender<TrafficReport>,
     },
     /// What the worker has, for people who debug.
     Inspect {
-        answer: std::sync::mpsc::SyncSender<Inspection>,
+        reply: std::sync::mpsc::SyncSender<WorkerDump>,
     },
     /// Take nothing new, end what is open within the bound, then stop.
     Stop {
@@ -72,11 +72,11 @@ pub enum Command {
 
 /// A worker's thread, to be awaited.
 #[derive(Debug)]
-pub struct Thread(thread::JoinHandle<()>);
+pub struct WorkerThread(thread::JoinHandle<()>);
 
-impl Thread {
+impl WorkerThread {
     /// Waits for its end; the worker must have been told to stop.
-    pub async fn ended(self) {
+    pub async fn join(self) {
         let joined = tokio::task::spawn_blocking(move || self.0.join()).await;
         if !matches!(joined, Ok(Ok(()))) {
             tracing::error!("the worker's thread panicked");
@@ -86,15 +86,15 @@ impl Thread {
 
 /// A worker among those of its gateway.
 #[derive(Debug, Default)]
-pub struct Place {
+pub struct WorkerGroup {
     /// From 0.
-    pub number: usize,
+    pub index: usize,
     /// Weak, so that the control side alone keeps the workers running.
-    pub others: Vec<mpsc::WeakSender<Command>>,
+    pub others: Vec<mpsc::WeakSender<WorkerCommand>>,
 }
 
-impl Place {
-    pub(super) fn tell_others(&self, make: impl Fn() -> Command) {
+impl WorkerGroup {
+    pub(super) fn broadcast(&self, make: impl Fn() -> WorkerCommand) {
         for other in self.others.iter().filter_map(mpsc::WeakSender::upgrade) {
             if other.try_send(make()).is_err() {
                 // It finds out by itself.
@@ -106,7 +106,7 @@ impl Place {
 
 /// Why a worker did not start.
 #[derive(Debug, thiserror::Error)]
-pub enum StartError {
+pub enum WorkerStartError {
     #[error("the tunnel cannot start")]
     Bind(#[source] BindError),
     #[error("the worker's thread cannot start")]
@@ -117,13 +117,13 @@ pub enum StartError {
 
 /// What the control side hands to a new worker.
 #[derive(Debug)]
-pub struct Start {
-    pub place: Place,
+pub struct WorkerOptions {
+    pub group: WorkerGroup,
     pub gateway: InstanceId,
     pub identity: Identity,
-    pub carrier: Settings,
-    pub capture: Capture,
-    pub http: crate::config::Http,
+    pub tunnel: TunnelOptions,
+    pub capture: CaptureMode,
+    pub http: crate::config::HttpConfig,
     pub tables: Tables,
     pub metrics: Arc<Metrics>,
     pub access_log: AccessLog,
@@ -133,53 +133,53 @@ pub struct Start {
 
 /// Starts the worker's thread and waits until its tunnel is bound.
 pub async fn start(
-    start: Start,
-    commands: mpsc::Receiver<Command>,
-) -> Result<(Thread, SocketAddr), StartError> {
+    options: WorkerOptions,
+    commands: mpsc::Receiver<WorkerCommand>,
+) -> Result<(WorkerThread, SocketAddr), WorkerStartError> {
     let (ready, bound) = oneshot::channel();
     let thread = thread::Builder::new()
-        .name(format!("worker-{}", start.place.number))
-        .spawn(move || run_thread(start, commands, ready))
-        .map_err(StartError::Thread)?;
-    let address = bound.await.map_err(|_| StartError::Ended)??;
-    Ok((Thread(thread), address))
+        .name(format!("worker-{}", options.group.index))
+        .spawn(move || run_thread(options, commands, ready))
+        .map_err(WorkerStartError::Thread)?;
+    let address = bound.await.map_err(|_| WorkerStartError::Ended)??;
+    Ok((WorkerThread(thread), address))
 }
 
-type Ready = oneshot::Sender<Result<SocketAddr, StartError>>;
+type ReadySender = oneshot::Sender<Result<SocketAddr, WorkerStartError>>;
 
-fn run_thread(start: Start, commands: mpsc::Receiver<Command>, ready: Ready) {
+fn run_thread(options: WorkerOptions, commands: mpsc::Receiver<WorkerCommand>, ready: ReadySender) {
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
-            let _ = ready.send(Err(StartError::Thread(error)));
+            let _ = ready.send(Err(WorkerStartError::Thread(error)));
             return;
         }
     };
     let local = LocalSet::new();
     local.block_on(&runtime, async move {
-        let parts = Parts {
-            place: start.place,
-            gateway: start.gateway,
-            identity: start.identity,
-            carrier: start.carrier,
-            capture: start.capture,
-            http: start.http,
-            tables: start.tables,
-            metrics: start.metrics,
-            access_log: start.access_log,
-            tracer: start.tracer,
-            udp: start.udp,
+        let parts = WorkerParts {
+            group: options.group,
+            gateway: options.gateway,
+            identity: options.identity,
+            tunnel: options.tunnel,
+            capture: options.capture,
+            http: options.http,
+            tables: options.tables,
+            metrics: options.metrics,
+            access_log: options.access_log,
+            tracer: options.tracer,
+            udp: options.udp,
         };
         let worker = match Worker::new(parts) {
             Ok(worker) => worker,
             Err(error) => {
                 // The starter waits for this answer.
-                let _ = ready.send(Err(StartError::Bind(error)));
+                let _ = ready.send(Err(WorkerStartError::Bind(error)));
                 return;
             }
         };
         let address = worker.inner.shared.pool().endpoint().local_address();
-        let _ = ready.send(address.map_err(StartError::Thread));
+        let _ = ready.send(address.map_err(WorkerStartError::Thread));
         worker.run(commands).await;
     });
 }

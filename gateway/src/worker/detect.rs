@@ -12,24 +12,24 @@ use rialto_types::service::AppProtocol;
 use tokio::time::{Instant, timeout};
 
 use crate::http;
-use crate::ingress::Near;
+use crate::ingress::Downstream;
 use crate::limits;
-use crate::shared::Shared;
+use crate::shared::WorkerState;
 use crate::tcp::detection::{Detection, NOT_HTTP, client_sends_http};
 
 const OLD_PEER: &str = "a connected gateway runs a release that cannot route its requests";
 
 /// What a connection carries.
-pub(super) enum Found {
-    Requests,
-    Bytes,
+pub(super) enum DetectedProtocol {
+    Http,
+    Tcp,
     /// Unknown so far: the server may have to speak first.
-    Silence(Rc<Detection>),
+    Undecided(Rc<Detection>),
 }
 
 /// One worker's memory of the ports on which it detects protocols.
 #[derive(Debug, Default)]
-pub(super) struct Detector {
+pub(super) struct ProtocolDetector {
     ports: RefCell<HashMap<(ServiceName, u16), KnownPort>>,
 }
 
@@ -39,97 +39,113 @@ struct KnownPort {
     detection: Rc<Detection>,
 }
 
-impl Detector {
-    pub(super) async fn look(&self, shared: &Shared, near: &Near) -> Found {
-        let protocol = protocol_of(shared, near);
-        let needs_requests =
-            || shared.look(|it| detect::looks_at_requests(&it.snapshot, &near.service, near.port));
+impl ProtocolDetector {
+    pub(super) async fn detect(
+        &self,
+        shared: &WorkerState,
+        client: &Downstream,
+    ) -> DetectedProtocol {
+        let protocol = protocol_of(shared, client);
+        let needs_requests = || {
+            shared.with_tables(|it| detect::needs_http(&it.snapshot, &client.service, client.port))
+        };
         // A gateway that does not know a protocol treats its ports as TCP ports.
-        let is_known_to_peers = shared.pool().all_read(protocol.format());
+        let is_known_to_peers = shared.pool().all_support(protocol.format());
         match protocol {
-            AppProtocol::Tcp | AppProtocol::Udp => Found::Bytes,
-            AppProtocol::Http => Found::Requests,
+            AppProtocol::Tcp | AppProtocol::Udp => DetectedProtocol::Tcp,
+            AppProtocol::Http => DetectedProtocol::Http,
             AppProtocol::Http2 | AppProtocol::Auto if is_known_to_peers && !needs_requests() => {
-                guess(shared, near).await
+                guess(shared, client).await
             }
-            _ if !needs_requests() => Found::Bytes,
-            _ if !is_known_to_peers => self.pass_uninspected(shared, near, OLD_PEER),
-            AppProtocol::Http2 | AppProtocol::Auto => self.wait_for_client(shared, near).await,
+            _ if !needs_requests() => DetectedProtocol::Tcp,
+            _ if !is_known_to_peers => self.pass_uninspected(shared, client, OLD_PEER),
+            AppProtocol::Http2 | AppProtocol::Auto => self.wait_for_client(shared, client).await,
             AppProtocol::Detect => {
-                let detection = self.detection(near);
-                let patience = match detection.server_speaks_first() {
+                let detection = self.detection(client);
+                let wait_time = match detection.server_speaks_first() {
                     true => Duration::ZERO,
                     false => limits::DETECT_TIME_MAX,
                 };
-                let found = timeout(patience, self.wait_for_client(shared, near)).await;
-                found.unwrap_or(Found::Silence(detection))
+                let found = timeout(wait_time, self.wait_for_client(shared, client)).await;
+                found.unwrap_or(DetectedProtocol::Undecided(detection))
             }
         }
     }
 
     /// Carries as TCP only what no server would take for a request. A client that stays silent or
     /// stops in its first line is left to the timeouts of HTTP.
-    pub(super) async fn wait_for_client(&self, shared: &Shared, near: &Near) -> Found {
+    pub(super) async fn wait_for_client(
+        &self,
+        shared: &WorkerState,
+        client: &Downstream,
+    ) -> DetectedProtocol {
         let is_http = tokio::select! {
-            is_http = timeout(limits::HTTP_CLIENT_IDLE, client_sends_http(&near.stream)) => is_http,
-            () = shared.draining() => return Found::Requests,
+            is_http = timeout(limits::HTTP_CLIENT_IDLE, client_sends_http(&client.stream)) => is_http,
+            () = shared.draining() => return DetectedProtocol::Http,
         };
         match is_http {
             Ok(Some(true)) => {
                 let mut first = [0; http::FIRST_BYTES];
-                let count = near.stream.peek(&mut first).await.unwrap_or(0);
-                if is_http2_for_old_peer(shared, near, &first[..count]) {
-                    return self.pass_uninspected(shared, near, OLD_PEER);
+                let count = client.stream.peek(&mut first).await.unwrap_or(0);
+                if is_http2_for_old_peer(shared, client, &first[..count]) {
+                    return self.pass_uninspected(shared, client, OLD_PEER);
                 }
-                Found::Requests
+                DetectedProtocol::Http
             }
-            Err(_) => Found::Requests,
-            Ok(Some(false)) => self.pass_uninspected(shared, near, NOT_HTTP),
-            Ok(None) => Found::Bytes,
+            Err(_) => DetectedProtocol::Http,
+            Ok(Some(false)) => self.pass_uninspected(shared, client, NOT_HTTP),
+            Ok(None) => DetectedProtocol::Tcp,
         }
     }
 
-    fn pass_uninspected(&self, shared: &Shared, near: &Near, reason: &'static str) -> Found {
-        self.detection(near).report_uninspected(shared, reason);
-        Found::Bytes
+    fn pass_uninspected(
+        &self,
+        shared: &WorkerState,
+        client: &Downstream,
+        reason: &'static str,
+    ) -> DetectedProtocol {
+        self.detection(client).report_uninspected(shared, reason);
+        DetectedProtocol::Tcp
     }
 
-    fn detection(&self, near: &Near) -> Rc<Detection> {
+    fn detection(&self, client: &Downstream) -> Rc<Detection> {
         let mut ports = self.ports.borrow_mut();
-        let key = (near.service.clone(), near.port);
-        let known = ports.get(&key).filter(|it| it.since.elapsed() < limits::DETECT_PORT_KEPT);
+        let key = (client.service.clone(), client.port);
+        let known = ports.get(&key).filter(|it| it.since.elapsed() < limits::DETECT_PORT_TTL);
         if let Some(known) = known {
             return Rc::clone(&known.detection);
         }
         if ports.len() >= limits::DETECT_PORTS_MAX {
             ports.clear();
         }
-        let detection = Rc::new(Detection::new(near.service.clone(), near.port));
+        let detection = Rc::new(Detection::new(client.service.clone(), client.port));
         ports.insert(key, KnownPort { since: Instant::now(), detection: Rc::clone(&detection) });
         detection
     }
 }
 
-fn protocol_of(shared: &Shared, near: &Near) -> AppProtocol {
-    shared.look(|it| choose::protocol(&it.snapshot, &near.service, near.port)).unwrap_or_default()
+fn protocol_of(shared: &WorkerState, client: &Downstream) -> AppProtocol {
+    shared
+        .with_tables(|it| choose::protocol(&it.snapshot, &client.service, client.port))
+        .unwrap_or_default()
 }
 
 /// For ports on which no rule needs requests: anything unusual is carried as TCP.
-async fn guess(shared: &Shared, near: &Near) -> Found {
+async fn guess(shared: &WorkerState, client: &Downstream) -> DetectedProtocol {
     let mut first = [0; http::FIRST_BYTES];
-    let begun = tokio::select! {
-        begun = timeout(limits::HTTP_CLIENT_IDLE, near.stream.peek(&mut first)) => begun,
-        () = shared.draining() => return Found::Requests,
+    let peeked = tokio::select! {
+        peeked = timeout(limits::HTTP_CLIENT_IDLE, client.stream.peek(&mut first)) => peeked,
+        () = shared.draining() => return DetectedProtocol::Http,
     };
-    let Ok(Ok(count)) = begun else { return Found::Requests };
+    let Ok(Ok(count)) = peeked else { return DetectedProtocol::Http };
     let first = &first[..count];
-    let is_http = http::may_be_request(first) && !is_http2_for_old_peer(shared, near, first);
-    if is_http { Found::Requests } else { Found::Bytes }
+    let is_http = http::may_be_request(first) && !is_http2_for_old_peer(shared, client, first);
+    if is_http { DetectedProtocol::Http } else { DetectedProtocol::Tcp }
 }
 
 /// A gateway before the seventh format would send the requests to the endpoint as HTTP/1.1.
-fn is_http2_for_old_peer(shared: &Shared, near: &Near, first: &[u8]) -> bool {
+fn is_http2_for_old_peer(shared: &WorkerState, client: &Downstream, first: &[u8]) -> bool {
     first.starts_with(b"PRI ")
-        && protocol_of(shared, near) != AppProtocol::Http2
-        && !shared.pool().all_read(Format::SEVENTH)
+        && protocol_of(shared, client) != AppProtocol::Http2
+        && !shared.pool().all_support(Format::SEVENTH)
 }

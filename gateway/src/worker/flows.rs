@@ -6,22 +6,22 @@ use crate::limits;
 use tokio::time::timeout;
 
 use super::Worker;
-use super::detect::Found;
-use crate::call::peer::{self, Admitted};
-use crate::config::Capture;
+use super::detect::DetectedProtocol;
+use crate::call::peer::{self, AdmittedStream};
+use crate::config::CaptureMode;
 use crate::http;
-use crate::ingress::{Near, UdpPort};
+use crate::ingress::{Downstream, UdpListener};
 use crate::metrics::{Side, SideReason};
 use crate::socket::reset;
 use crate::tcp;
-use crate::tunnel::header::{self, Mode, Refusal, RefusalCode, Start};
+use crate::tunnel::header::{self, FirstHeader, RefusalCode, StreamMode, StreamRefusal};
 use crate::tunnel::pool::PeerId;
 use crate::tunnel::{RecvStream, SendStream};
 use crate::udp;
 
 /// A stream that a peer opened.
 #[derive(Debug)]
-pub(super) struct Stream {
+pub(super) struct InboundStream {
     pub(super) peer: PeerId,
     pub(super) send: SendStream,
     pub(super) recv: RecvStream,
@@ -29,13 +29,13 @@ pub(super) struct Stream {
 
 impl Worker {
     /// Serves a local workload's connection in a task of its own.
-    pub(super) fn take(&self, near: Near) {
+    pub(super) fn serve_client(&self, client: Downstream) {
         let shared = self.shared().clone();
-        shared.metrics().arrivals.note();
-        let Some(guard) = shared.enter(Side::Near) else {
+        shared.metrics().arrivals.set();
+        let Some(guard) = shared.track_flow(Side::Near) else {
             let reason = SideReason { side: Side::Near, reason: "too_many_flows" };
             shared.metrics().refusals.get_or_create(&reason).inc();
-            reset(&near.stream);
+            reset(&client.stream);
             return;
         };
         let (http, capture) = (self.inner.http.clone(), self.inner.capture);
@@ -43,41 +43,41 @@ impl Worker {
         self.shared().spawn(async move {
             let _guard = guard;
             // A fleet's file names the callers it knows; pods come and go all the time.
-            if capture == Capture::Ports {
-                shared.caller_known(near.source.ip()).await;
+            if capture == CaptureMode::Ports {
+                shared.wait_for_caller(client.source.ip()).await;
             }
-            let mut near = near;
-            let mut found = detector.look(&shared, &near).await;
+            let mut client = client;
+            let mut protocol = detector.detect(&shared, &client).await;
             loop {
-                let detection = match &found {
-                    Found::Requests => return http::near::serve(http, near).await,
-                    Found::Bytes => None,
-                    Found::Silence(detection) => Some(&**detection),
+                let detection = match &protocol {
+                    DetectedProtocol::Http => return http::outbound::serve(http, client).await,
+                    DetectedProtocol::Tcp => None,
+                    DetectedProtocol::Undecided(detection) => Some(&**detection),
                 };
-                let returned = tcp::near::serve(shared.clone(), near, detection).await;
+                let returned = tcp::outbound::serve(shared.clone(), client, detection).await;
                 let Some(returned) = returned else { return };
-                near = returned;
-                found = detector.wait_for_client(&shared, &near).await;
+                client = returned;
+                protocol = detector.wait_for_client(&shared, &client).await;
             }
         });
     }
 
     /// Serves the datagrams for a service's port, each client's in a task of its own.
-    pub(super) fn read(&self, port: UdpPort) -> impl Future<Output = ()> + use<> {
+    pub(super) fn serve_udp(&self, port: UdpListener) -> impl Future<Output = ()> + use<> {
         let (shared, capture) = (self.shared().clone(), self.inner.capture);
-        udp::Port::new(shared.clone(), port).read(move |client| {
+        udp::UdpDispatcher::new(shared.clone(), port).run(move |client| {
             let flow = shared.clone();
             shared.spawn(async move {
-                if capture == Capture::Ports {
-                    flow.caller_known(client.source()).await;
+                if capture == CaptureMode::Ports {
+                    flow.wait_for_caller(client.source()).await;
                 }
-                udp::near::serve(flow, client).await;
+                udp::outbound::serve(flow, client).await;
             });
         })
     }
 
     /// Serves a stream that a peer gateway opened, in a task of its own.
-    pub(super) fn serve(&self, stream: Stream) {
+    pub(super) fn serve_inbound(&self, stream: InboundStream) {
         self.inner.streams.submit(stream, || self.shared().spawn(self.clone().serve_streams()));
     }
 
@@ -87,30 +87,42 @@ impl Worker {
         }
     }
 
-    async fn serve_stream(&self, stream: Stream) {
-        let Stream { peer, mut send, mut recv } = stream;
+    async fn serve_stream(&self, stream: InboundStream) {
+        let InboundStream { peer, mut send, mut recv } = stream;
         let shared = self.shared();
-        let started = timeout(limits::STREAM_HEADER_TIME_MAX, header::read_start(&mut recv)).await;
+        let started = timeout(limits::STREAM_HEADER_TIME_MAX, header::read_first(&mut recv)).await;
         let admitted = match started {
-            Ok(Ok(Start::Flow(open))) => peer::admit(shared, &peer, open),
-            Ok(Ok(Start::Rest(rest))) => {
-                return shared.pool().take_rest(&peer, rest, send, recv).await;
+            Ok(Ok(FirstHeader::Flow(open))) => peer::admit(shared, &peer, open),
+            Ok(Ok(FirstHeader::Migration(rest))) => {
+                return shared.pool().accept_migration(&peer, rest, send, recv).await;
             }
-            Ok(Err(header::ReadError::Header(error))) => Err(error.refusal()),
+            Ok(Err(header::HeaderReadError::Header(error))) => Err(error.refusal()),
             // The peer gave up before it had said what it wants.
-            Ok(Err(header::ReadError::Stream(_))) => return,
-            Err(_) => Err(Refusal::new(RefusalCode::BadHeader, "no header came in time")),
+            Ok(Err(header::HeaderReadError::Stream(_))) => return,
+            Err(_) => Err(StreamRefusal::new(RefusalCode::BadHeader, "no header came in time")),
         };
         match admitted {
-            Ok(admitted @ Admitted { open: header::Open { mode: Mode::Tcp, .. }, .. }) => {
-                tcp::far::serve(shared, admitted, send, recv).await;
+            Ok(
+                admitted @ AdmittedStream {
+                    open: header::OpenHeader { mode: StreamMode::Tcp, .. },
+                    ..
+                },
+            ) => {
+                tcp::inbound::serve(shared, admitted, send, recv).await;
             }
-            Ok(admitted @ Admitted { open: header::Open { mode: Mode::Udp, .. }, .. }) => {
-                udp::far::serve(shared, admitted, send, recv).await;
+            Ok(
+                admitted @ AdmittedStream {
+                    open: header::OpenHeader { mode: StreamMode::Udp, .. },
+                    ..
+                },
+            ) => {
+                udp::inbound::serve(shared, admitted, send, recv).await;
             }
-            Ok(admitted) => http::far::serve(&self.inner.http, &peer, admitted, send, recv).await,
+            Ok(admitted) => {
+                http::inbound::serve(&self.inner.http, &peer, admitted, send, recv).await
+            }
             Err(refusal) => {
-                peer::turn_away(shared, &peer, &mut send, &mut recv, refusal).await;
+                peer::refuse_stream(shared, &peer, &mut send, &mut recv, refusal).await;
             }
         }
     }

@@ -6,76 +6,78 @@ use serde_json::{Value, json};
 
 use super::{Tables, Worker};
 use crate::metrics::Side;
-use crate::tunnel::pool::MemberReport;
+use crate::tunnel::pool::ConnectionReport;
 
 /// What one worker has.
 #[derive(Debug)]
-pub struct Inspection {
+pub struct WorkerDump {
     worker: usize,
     tables: Tables,
-    connections: Vec<MemberReport>,
+    connections: Vec<ConnectionReport>,
     listeners: Vec<String>,
     failed_listeners: BTreeMap<String, String>,
-    near: usize,
-    far: usize,
+    outbound: usize,
+    inbound: usize,
     is_draining: bool,
 }
 
 impl Worker {
-    pub(super) fn inspect(&self) -> Inspection {
+    pub(super) fn inspect(&self) -> WorkerDump {
         let (shared, listeners) = (&self.inner.shared, self.inner.listeners.borrow());
         let failed = listeners.failed().iter();
-        Inspection {
-            worker: self.inner.place.number,
+        WorkerDump {
+            worker: self.inner.group.index,
             tables: Tables::clone(&shared.tables()),
-            connections: shared.pool().members(),
+            connections: shared.pool().connections(),
             listeners: listeners.addresses().iter().map(ToString::to_string).collect(),
-            failed_listeners: failed.map(|(door, why)| (door.to_string(), why.clone())).collect(),
-            near: shared.open_flows(Side::Near),
-            far: shared.open_flows(Side::Far),
+            failed_listeners: failed
+                .map(|(address, why)| (address.to_string(), why.clone()))
+                .collect(),
+            outbound: shared.open_flows(Side::Near),
+            inbound: shared.open_flows(Side::Far),
             is_draining: shared.is_draining(),
         }
     }
 }
 
 /// All that answered, as one; null if none did.
-pub fn to_json(workers: &[Inspection]) -> Value {
-    let Some(first) = workers.iter().min_by_key(|inspection| inspection.worker) else {
+pub fn to_json(workers: &[WorkerDump]) -> Value {
+    let Some(first) = workers.iter().min_by_key(|dump| dump.worker) else {
         return Value::Null;
     };
     let Tables { snapshot, local, .. } = &first.tables;
-    let sum = |of: fn(&Inspection) -> usize| workers.iter().map(of).sum::<usize>();
+    let sum = |of: fn(&WorkerDump) -> usize| workers.iter().map(of).sum::<usize>();
     let listeners: BTreeSet<_> = workers.iter().flat_map(|w| &w.listeners).collect();
     let failed: BTreeMap<_, _> = workers.iter().flat_map(|w| &w.failed_listeners).collect();
-    let connections = workers.iter().flat_map(|inspection| {
-        inspection.connections.iter().map(|member| connection(inspection.worker, member))
-    });
+    let connections = workers
+        .iter()
+        .flat_map(|dump| dump.connections.iter().map(|report| connection(dump.worker, report)));
     json!({
-        "workers": workers.iter().map(|inspection| inspection.worker).collect::<BTreeSet<_>>(),
+        "workers": workers.iter().map(|dump| dump.worker).collect::<BTreeSet<_>>(),
         "revision": snapshot.revision,
         "localTable": { "epoch": local.epoch, "revision": local.revision },
         "services": snapshot.services.keys().collect::<Vec<_>>(),
         "connections": connections.collect::<Vec<_>>(),
         "listeners": listeners,
         "failedListeners": failed,
-        "flows": { "near": sum(|w| w.near), "far": sum(|w| w.far) },
-        "draining": workers.iter().any(|inspection| inspection.is_draining),
+        "flows": { "near": sum(|w| w.outbound), "far": sum(|w| w.inbound) },
+        "draining": workers.iter().any(|dump| dump.is_draining),
     })
 }
 
-fn connection(worker: usize, member: &MemberReport) -> Value {
+fn connection(worker: usize, report: &ConnectionReport) -> Value {
     json!({
-        "peer": member.peer.to_string(),
+        "peer": report.peer.to_string(),
         "worker": worker,
-        "connection": member.connection.to_string(),
-        "address": member.address,
-        "carrier": member.carrier.to_string(),
-        "preferred": member.preferred.to_string(),
-        "dialled": member.dialled,
-        "retired": member.retired,
-        "streams": member.streams,
-        "silenceMs": member.silence.as_millis(),
-        "roundTripUs": member.stats.round_trip.as_micros(),
-        "mtu": member.stats.mtu,
+        "connection": report.connection.to_string(),
+        "address": report.address,
+        "carrier": report.transport.to_string(),
+        "preferred": report.preferred.to_string(),
+        "dialled": report.dialled,
+        "retired": report.retired,
+        "streams": report.streams,
+        "silenceMs": report.idle_time.as_millis(),
+        "roundTripUs": report.stats.round_trip.as_micros(),
+        "mtu": report.stats.mtu,
     })
 }

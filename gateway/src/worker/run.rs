@@ -10,78 +10,81 @@ use tokio::sync::mpsc;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::{
-    BTreeMap, Command, Duration, Expected, GATEWAY, Instant, PeerId, SocketAddr, Tables, Worker,
-    health, identity, limits, timeout,
+    BTreeMap, Duration, ExpectedPeer, GATEWAY, Instant, PeerId, SocketAddr, Tables, Worker,
+    WorkerCommand, health, identity, limits, timeout,
 };
-use crate::metrics::{PeerLabel, PeerShare, Side};
+use crate::metrics::{PeerLabel, PeerStats, Side};
 use crate::trace::Tracer;
-use crate::tunnel::pool::MemberReport;
+use crate::tunnel::pool::ConnectionReport;
 
-enum Event {
-    Command(Command),
+enum WorkerEvent {
+    Command(WorkerCommand),
     Tick,
     SummaryDue,
     /// The control side is gone.
-    Abandoned,
+    Disconnected,
 }
 
 impl Worker {
-    pub(super) async fn run(self, mut commands: mpsc::Receiver<Command>) {
-        self.serve_tables(Tables::clone(&self.shared().tables()));
+    pub(super) async fn run(self, mut commands: mpsc::Receiver<WorkerCommand>) {
+        self.apply_tables(Tables::clone(&self.shared().tables()));
         let mut ticks = interval(limits::WORKER_TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let log = self.shared().clone();
-        self.shared().spawn(async move { log.access_log().keep_flushed().await });
+        self.shared().spawn(async move { log.access_log().flush_periodically().await });
         let http = Rc::clone(&self.inner.http);
-        self.shared().spawn(async move { http.keep_fresh().await });
-        let mut clock = Clock::new();
+        self.shared().spawn(async move { http.reap_idle().await });
+        let mut timers = PeriodicTimers::new();
         let within = loop {
             let event = tokio::select! {
                 biased;
-                command = commands.recv() => command.map_or(Event::Abandoned, Event::Command),
-                () = self.inner.summary_due.notified() => Event::SummaryDue,
-                _ = ticks.tick() => Event::Tick,
+                command = commands.recv() => command.map_or(WorkerEvent::Disconnected, WorkerEvent::Command),
+                () = self.inner.summary_due.notified() => WorkerEvent::SummaryDue,
+                _ = ticks.tick() => WorkerEvent::Tick,
             };
             match event {
-                Event::Command(Command::Snapshot { snapshot, runtime, done }) => {
+                WorkerEvent::Command(WorkerCommand::Snapshot { snapshot, runtime, done }) => {
                     let local = std::sync::Arc::clone(&self.shared().tables().local);
-                    self.serve_tables(Tables { snapshot, local, runtime });
+                    self.apply_tables(Tables { snapshot, local, runtime });
                     // Who asked may have gone meanwhile, here and below.
                     let _ = done.send(());
                 }
-                Event::Command(Command::Table { table, done }) => {
-                    self.serve_tables(Tables {
+                WorkerEvent::Command(WorkerCommand::Table { table, done }) => {
+                    self.apply_tables(Tables {
                         local: table,
                         ..Tables::clone(&self.shared().tables())
                     });
                     let _ = done.send(());
                 }
-                Event::Command(Command::Renew) => self.shared().pool().renew(),
-                Event::Command(Command::Recheck { rotated }) => self.recheck_identities(&rotated),
-                Event::Command(Command::Explain { request, answer }) => {
-                    let _ = answer.send(self.explain(&request));
+                WorkerEvent::Command(WorkerCommand::Renew) => self.shared().pool().renew(),
+                WorkerEvent::Command(WorkerCommand::Recheck { rotated }) => {
+                    self.recheck_identities(&rotated)
                 }
-                Event::Command(Command::Ejected { transport, address, duration }) => {
-                    let event = health::Event::EjectedElsewhere { transport, address, duration };
+                WorkerEvent::Command(WorkerCommand::Explain { request, reply }) => {
+                    let _ = reply.send(self.explain(&request));
+                }
+                WorkerEvent::Command(WorkerCommand::Ejected { transport, address, duration }) => {
+                    let event =
+                        health::HealthEvent::EjectedElsewhere { transport, address, duration };
                     self.shared().observe(event);
                     self.inner.summary_due.notify_one();
                 }
-                Event::Command(Command::Traffic { answer }) => {
-                    let _ = answer.send(self.report_traffic());
+                WorkerEvent::Command(WorkerCommand::Traffic { reply }) => {
+                    let _ = reply.send(self.report_traffic());
                 }
-                Event::Command(Command::Inspect { answer }) => {
-                    let _ = answer.try_send(self.inspect());
+                WorkerEvent::Command(WorkerCommand::Inspect { reply }) => {
+                    let _ = reply.try_send(self.inspect());
                 }
-                Event::Command(Command::Stop { within }) => break within,
-                Event::Abandoned => break Duration::ZERO,
-                Event::SummaryDue => self.publish_summary(),
-                Event::Tick => self.tick(&mut clock),
+                WorkerEvent::Command(WorkerCommand::Stop { within }) => break within,
+                WorkerEvent::Disconnected => break Duration::ZERO,
+                WorkerEvent::SummaryDue => self.publish_summary(),
+                WorkerEvent::Tick => self.tick(&mut timers),
             }
         };
         self.stop(within).await;
     }
 
-    pub(super) fn serve_tables(&self, tables: Tables) {
+    pub(super) fn apply_tables(&self, tables: Tables) {
         let before = self.shared().replace_tables(tables.clone());
         let Tables { snapshot, local, .. } = &tables;
         if !(before.snapshot.traffic.is_empty() && snapshot.traffic.is_empty()) {
@@ -120,66 +123,66 @@ impl Worker {
     fn reconcile(&self) {
         self.inner.listeners.borrow_mut().reconcile(self.shared());
         if self.shared().is_first() {
-            let mut found = self.inner.listeners.borrow().findings();
+            let mut findings = self.inner.listeners.borrow().findings();
             let Tables { snapshot, local, .. } = Tables::clone(&self.shared().tables());
-            found.extend(unmeasured(rate::unmeasured(&snapshot, &local)));
-            self.shared().metrics().tell(found);
+            findings.extend(unmeasured(rate::unmeasured(&snapshot, &local)));
+            self.shared().metrics().set_findings(findings);
         }
     }
 
-    fn tick(&self, clock: &mut Clock) {
+    fn tick(&self, timers: &mut PeriodicTimers) {
         let now = std::time::Instant::now();
-        let passed = now.saturating_duration_since(self.shared().tick(now));
+        let elapsed = now.saturating_duration_since(self.shared().tick(now));
         self.shared().reap_tasks();
-        if passed > 2 * limits::WORKER_TICK {
-            let stood = passed - limits::WORKER_TICK;
-            self.shared().health().borrow_mut().handle_standstill(stood, now);
+        if elapsed > 2 * limits::WORKER_TICK {
+            let paused = elapsed - limits::WORKER_TICK;
+            self.shared().health().borrow_mut().handle_pause(paused, now);
         }
-        let members = self.shared().pool().members();
-        for member in members.iter().filter(|member| member.silence < limits::WORKER_TICK) {
+        let connections = self.shared().pool().connections();
+        for report in connections.iter().filter(|report| report.idle_time < limits::WORKER_TICK) {
             let path =
-                health::Path { rtt: member.stats.round_trip, pto: member.stats.probe_timeout };
-            let peer = super::as_ref(&member.peer);
-            self.shared().observe(health::Event::PeerHeard { peer, path });
+                health::PathStats { rtt: report.stats.round_trip, pto: report.stats.probe_timeout };
+            let peer = super::as_ref(&report.peer);
+            self.shared().observe(health::HealthEvent::PeerSeen { peer, path });
         }
         self.shared().health().borrow_mut().handle_timeout(now);
-        self.shared().tell_notices();
-        [Side::Near, Side::Far].into_iter().for_each(|side| self.shared().common(side).flush());
+        self.shared().dispatch_notices();
+        [Side::Near, Side::Far].into_iter().for_each(|side| self.shared().counters(side).flush());
         self.shared().tracer().into_iter().for_each(Tracer::flush);
-        if clock.is_due(limits::SUMMARY_BEAT, |clock| &mut clock.summary) {
+        if timers.is_due(limits::SUMMARY_INTERVAL, |timers| &mut timers.summary) {
             self.publish_summary();
-            self.export(&members);
+            self.export_stats(&connections);
         }
         self.inner.listeners.borrow_mut().reopen(self.shared());
-        if clock.is_due(limits::LISTEN_RETRY, |clock| &mut clock.listen) {
+        if timers.is_due(limits::LISTEN_RETRY, |timers| &mut timers.listen) {
             self.reconcile();
         }
-        if clock.is_due(limits::CERTIFICATE_LOOK, |clock| &mut clock.certificates) {
-            self.cut_expired();
+        if timers.is_due(limits::CERTIFICATE_CHECK_INTERVAL, |timers| &mut timers.certificates) {
+            self.close_expired();
         }
     }
 
-    fn export(&self, members: &[MemberReport]) {
-        let mut peers: BTreeMap<PeerLabel, PeerShare> = BTreeMap::new();
-        for MemberReport { peer, stats, .. } in members {
+    fn export_stats(&self, connections: &[ConnectionReport]) {
+        let mut peers: BTreeMap<PeerLabel, PeerStats> = BTreeMap::new();
+        for ConnectionReport { peer, stats, .. } in connections {
             let label =
                 PeerLabel { cluster: peer.cluster.to_string(), gateway: peer.gateway.to_string() };
-            let share = PeerShare {
+            let gauges = PeerStats {
                 connections: 1,
                 round_trip: stats.round_trip,
                 packets_lost: stats.packets_lost,
             };
-            peers.entry(label).and_modify(|known| known.merge(&share)).or_insert(share);
+            peers.entry(label).and_modify(|known| known.merge(&gauges)).or_insert(gauges);
         }
-        self.shared().share(|share| {
-            share.access_log_dropped = self.shared().access_log().dropped();
-            share.peers = peers;
+        self.shared().update_stats(|gauges| {
+            gauges.access_log_dropped = self.shared().access_log().dropped();
+            gauges.peers = peers;
         });
     }
 
-    fn report_traffic(&self) -> rialto_types::traffic::Report {
+    fn report_traffic(&self) -> rialto_types::traffic::TrafficReport {
         let (connections, totals) =
-            (self.shared().pool().members(), &self.shared().metrics().traffic);
+            (self.shared().pool().connections(), &self.shared().metrics().traffic);
         self.shared().traffic().report(&connections, totals, std::time::Instant::now())
     }
 
@@ -192,11 +195,11 @@ impl Worker {
 
     fn recheck_identities(&self, rotated: &identity::TrustBundle) {
         let bundle = self.inner.identity.bundle();
-        self.shared().pool().cut("trust was withdrawn", |certificates| {
+        self.shared().pool().close_if("trust was withdrawn", |certificates| {
             // An old connection outlives its certificate; only who vouched for it is asked.
             let Ok(validity) = identity::peer::validity(certificates) else { return true };
             let now = validity.verified_at(identity::now(), Duration::MAX);
-            let expected = Expected::Role(GATEWAY);
+            let expected = ExpectedPeer::Role(GATEWAY);
             let refuses =
                 |bundle| identity::peer::verify(certificates, bundle, &expected, now).is_err();
             refuses(&bundle) && refuses(rotated)
@@ -205,8 +208,8 @@ impl Worker {
 
     /// Past its certificate's end, and the grace after it, a connection lives only beside one of
     /// the same peer whose certificate is valid.
-    fn cut_expired(&self) {
-        self.shared().pool().cut_expired(|certificates| {
+    fn close_expired(&self) {
+        self.shared().pool().close_expired(|certificates| {
             let not_after = identity::peer::not_after(certificates);
             let grace = self.inner.identity.grace();
             not_after.is_ok_and(|end| end.plus(grace) < identity::now())
@@ -216,10 +219,10 @@ impl Worker {
     fn explain(&self, request: &ExplainRequest) -> Explanation {
         let Tables { snapshot, local, .. } = Tables::clone(&self.shared().tables());
         let health = self.shared().health().borrow();
-        let view = explain::View { table: &local, health: &health };
+        let view = explain::LocalView { table: &local, health: &health };
         let now = (std::time::Instant::now(), identity::now());
         let mut explanation = explain::explain(&snapshot, Some(view), request, now, rand::random());
-        self.shared().pool().explain_carriers(&mut explanation.steps);
+        self.shared().pool().explain_transports(&mut explanation.steps);
         Explanation { gateway: Some(self.inner.gateway.clone()), ..explanation }
     }
 
@@ -228,24 +231,24 @@ impl Worker {
         let deadline = Instant::now() + within;
         let shared = self.shared();
         shared.drain();
-        self.inner.listeners.borrow_mut().close();
+        self.inner.listeners.borrow_mut().close_tcp();
         shared.pool().announce_draining();
         let left = || deadline.saturating_duration_since(Instant::now());
         // Those of datagrams have no end of their own.
         let _ = timeout(left().min(limits::UDP_DRAIN_TIME), shared.no_flows(Side::Near)).await;
-        self.inner.listeners.borrow_mut().end();
+        self.inner.listeners.borrow_mut().close_all();
         // Near flows first: they may still have to open streams.
-        let is_over = timeout(left(), shared.no_flows(Side::Near)).await.is_err()
+        let timed_out = timeout(left(), shared.no_flows(Side::Near)).await.is_err()
             || timeout(left(), shared.pool().drain()).await.is_err()
             || timeout(left(), shared.no_flows(Side::Far)).await.is_err();
-        if is_over {
+        if timed_out {
             let [near, far] = [Side::Near, Side::Far].map(|side| shared.open_flows(side));
             tracing::warn!(near, far, "flows that outlived their grace are cut");
         }
-        shared.end_tasks().await;
+        shared.abort_tasks().await;
         shared.access_log().flush();
         shared.tracer().into_iter().for_each(Tracer::flush);
-        [Side::Near, Side::Far].into_iter().for_each(|side| shared.common(side).flush());
+        [Side::Near, Side::Far].into_iter().for_each(|side| shared.counters(side).flush());
         shared.pool().close("the gateway stopped").await;
     }
 }
@@ -267,13 +270,13 @@ fn unmeasured<'a>(mut services: impl Iterator<Item = &'a ServiceName>) -> Option
 }
 
 /// When what is done seldom was last done.
-struct Clock {
+struct PeriodicTimers {
     summary: Instant,
     listen: Instant,
     certificates: Instant,
 }
 
-impl Clock {
+impl PeriodicTimers {
     fn new() -> Self {
         let now = Instant::now();
         Self { summary: now, listen: now, certificates: now }

@@ -2,15 +2,15 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use rialto_core::health::Outcome;
+use rialto_core::health::EndpointOutcome;
 use rialto_types::cluster::{GatewayAddress, trust_domain};
 use rialto_types::id::{ClusterName, Revision, ServiceName, SpiffeId};
-use rialto_types::local::{Caller, Endpoint, EndpointHealth, LocalTable};
-use rialto_types::policy::{AccessOperation, Action};
+use rialto_types::local::{EndpointHealth, LocalCaller, LocalEndpoint, LocalTable};
+use rialto_types::policy::{AccessAction, AccessOperation};
 use rialto_types::service::{AppProtocol, ServicePort, Transport};
 use rialto_types::snapshot::{
-    Access, AccessEntry, ClusterEntry, CompiledPolicy, CompiledRule, CompiledSource, Entry,
-    FailoverEntry, RouteEntry, RouteRule, ServiceEntry, Snapshot, UdpPort,
+    Access, AccessEntry, ClusterEntry, CompiledPolicy, CompiledRule, CompiledSource, FailoverEntry,
+    RouteEntry, RouteRule, ServiceEntry, Snapshot, SnapshotEntry, UdpServicePort,
 };
 use rialto_wire::identity::{Issuer, KeyRequest, TrustBundle};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -19,11 +19,11 @@ use tokio::sync::mpsc;
 use tokio::task::{JoinSet, LocalSet};
 
 use super::*;
-use crate::config::Capture;
-use crate::ingress::Near;
+use crate::config::CaptureMode;
+use crate::ingress::Downstream;
 use crate::metrics::{ReasonLabel, Side};
-use crate::tunnel::header::Open;
-use crate::tunnel::{Carriers, bind_seats};
+use crate::tunnel::header::OpenHeader;
+use crate::tunnel::{TransportMode, bind_worker_sockets};
 
 mod breaker;
 mod datagrams;
@@ -223,7 +223,11 @@ async fn an_endpoint_that_one_worker_ejects_is_left_by_all() {
             health.endpoints(Transport::Tcp).ejected_until(address, now).is_some()
         };
         while !is_out(first) {
-            first.shared().observe_endpoint(Transport::Tcp, address, Outcome::ConnectFailure);
+            first.shared().observe_endpoint(
+                Transport::Tcp,
+                address,
+                EndpointOutcome::ConnectFailure,
+            );
         }
         while !is_out(second) {
             tokio::task::yield_now().await;
@@ -268,23 +272,23 @@ async fn a_flow_waits_for_its_caller_to_be_known_and_no_longer_than_the_bound() 
             let mut table = world.table("east");
             let caller = table.callers[&IpAddr::V4(Ipv4Addr::LOCALHOST)].clone();
             Arc::make_mut(&mut table.callers).insert(known.into(), caller);
-            worker.serve_tables(Tables {
+            worker.apply_tables(Tables {
                 local: Arc::new(table),
                 ..Tables::clone(&worker.shared().tables())
             });
         };
         let began = Instant::now();
-        tokio::join!(worker.shared().caller_known(known.into()), told);
+        tokio::join!(worker.shared().wait_for_caller(known.into()), told);
         assert!(began.elapsed() < limits::CALLER_WAIT_MAX, "{:?}", began.elapsed());
 
         let began = Instant::now();
-        worker.shared().caller_known(stranger.into()).await;
+        worker.shared().wait_for_caller(stranger.into()).await;
         let waited = began.elapsed();
         assert!(waited >= limits::CALLER_WAIT_MAX, "{waited:?}");
         assert!(waited < 2 * limits::CALLER_WAIT_MAX, "{waited:?}");
         // The next connection of the same address does not wait again.
         let began = Instant::now();
-        worker.shared().caller_known(stranger.into()).await;
+        worker.shared().wait_for_caller(stranger.into()).await;
         assert_eq!(began.elapsed(), Duration::ZERO);
     })
     .await;
@@ -298,8 +302,8 @@ async fn a_caller_of_another_cluster_is_not_believed() {
         world.serve("west", &echo);
         world.start().await;
         let forged: SpiffeId = "spiffe://west.rialto/ns/books/sa/admin".parse().expect("valid");
-        let header = Open {
-            mode: crate::tunnel::header::Mode::Tcp,
+        let header = OpenHeader {
+            mode: crate::tunnel::header::StreamMode::Tcp,
             service: service(),
             port: PORT,
             backend: None,
@@ -314,8 +318,8 @@ async fn a_caller_of_another_cluster_is_not_believed() {
         let east = &world.gateways["east"].worker;
         let peer = PeerId { cluster: name("west"), gateway: "g1".parse().expect("valid") };
         let mut opened = east.shared().open(&peer, &header).await.expect("opens");
-        let answer = crate::tunnel::header::read_answer(&mut opened.recv).await;
-        let Ok(crate::tunnel::header::Answer::Refused(refusal)) = answer else {
+        let answer = crate::tunnel::header::read_response(&mut opened.recv).await;
+        let Ok(crate::tunnel::header::OpenResponse::Refused(refusal)) = answer else {
             panic!("{answer:?}");
         };
         assert_eq!(refusal.code, crate::tunnel::header::RefusalCode::BadCaller);
@@ -373,7 +377,7 @@ async fn bytes_of_a_flow_are_counted_as_they_pass_and_the_flow_when_it_ends() {
         let counted = || {
             let now = std::time::Instant::now();
             let report = east.worker.shared().traffic().report(&[], &east.metrics.traffic, now);
-            let mut counts = rialto_types::traffic::Counts::default();
+            let mut counts = rialto_types::traffic::TrafficCounts::default();
             report.entries.iter().for_each(|entry| counts.merge(&entry.counts));
             (counts.requests, counts.bytes_from_client, counts.bytes_to_client)
         };
@@ -519,9 +523,9 @@ pub(crate) struct World {
     /// Of the gateways that trace.
     pub(crate) tracers: BTreeMap<&'static str, Tracer>,
     /// Further entries of the snapshot.
-    pub(crate) entries: Vec<Entry>,
-    carriers: Carriers,
-    pub(crate) http: crate::config::Http,
+    pub(crate) entries: Vec<SnapshotEntry>,
+    carriers: TransportMode,
+    pub(crate) http: crate::config::HttpConfig,
 }
 
 pub(crate) struct Gateway {
@@ -530,7 +534,7 @@ pub(crate) struct Gateway {
     workers: Vec<Worker>,
     pub(crate) metrics: Arc<Metrics>,
     address: SocketAddr,
-    commands: Vec<mpsc::Sender<Command>>,
+    commands: Vec<mpsc::Sender<WorkerCommand>>,
     tasks: JoinSet<()>,
 }
 
@@ -539,7 +543,7 @@ impl Gateway {
     pub(crate) fn stop(&mut self) -> tokio::task::JoinHandle<()> {
         let within = Duration::from_secs(20);
         for commands in &self.commands {
-            commands.try_send(Command::Stop { within }).expect("runs");
+            commands.try_send(WorkerCommand::Stop { within }).expect("runs");
         }
         let mut tasks = std::mem::take(&mut self.tasks);
         tokio::task::spawn_local(async move {
@@ -600,8 +604,8 @@ impl World {
             stand_in: None,
             tracers: BTreeMap::new(),
             entries: Vec::new(),
-            carriers: Carriers::default(),
-            http: crate::config::Http::default(),
+            carriers: TransportMode::default(),
+            http: crate::config::HttpConfig::default(),
         }
     }
 
@@ -630,7 +634,7 @@ impl World {
     pub(crate) async fn start(&mut self) {
         self.begin();
         for worker in self.gateways.values().flat_map(|gateway| &gateway.workers) {
-            while worker.shared().pool().members().len() < 4 * (self.gateways.len() - 1)
+            while worker.shared().pool().connections().len() < 4 * (self.gateways.len() - 1)
                 || !self.is_informed(worker)
             {
                 tokio::task::yield_now().await;
@@ -662,7 +666,7 @@ impl World {
     fn start_gateway(&self, cluster: &'static str) -> Gateway {
         let gateway: InstanceId = "g1".parse().expect("valid");
         let issuer = &self.issuers[cluster];
-        let id = SpiffeId::part(issuer.domain(), GATEWAY, &gateway);
+        let id = SpiffeId::component(issuer.domain(), GATEWAY, &gateway);
         let request = KeyRequest::new().expect("a key");
         let day = Duration::from_secs(86_400);
         let chain = issuer.sign(request.csr(), &id, [9; 16], day, identity::now());
@@ -681,21 +685,22 @@ impl World {
             (0..count).map(|_| mpsc::channel(limits::WORKER_COMMANDS_MAX)).unzip();
         let mut workers = Vec::new();
         let mut tasks = JoinSet::new();
-        let seats = bind_seats(&Settings::new(any), count).expect("binds");
+        let seats = bind_worker_sockets(&TunnelOptions::new(any), count).expect("binds");
         for (number, (seat, received)) in seats.into_iter().zip(received).enumerate() {
             let others = (0..count).filter(|other| *other != number);
             let others = others.map(|other| commands[other].downgrade()).collect();
-            let worker = Worker::new(Parts {
-                place: Place { number, others },
+            let worker = Worker::new(WorkerParts {
+                group: WorkerGroup { index: number, others },
                 gateway: gateway.clone(),
                 identity: identity.clone(),
-                carrier: Settings { carriers: self.carriers, ..Settings::new(any) }.at(seat),
+                tunnel: TunnelOptions { transports: self.carriers, ..TunnelOptions::new(any) }
+                    .for_worker(seat),
                 tables: Tables::empty(name(cluster)),
                 metrics: Arc::clone(&metrics),
-                access_log: AccessLog::off(),
-                tracer: self.tracers.get(cluster).map(Tracer::another),
+                access_log: AccessLog::disabled(),
+                tracer: self.tracers.get(cluster).map(Tracer::for_worker),
                 udp: self.udp,
-                capture: Capture::Bind,
+                capture: CaptureMode::Bind,
                 http: self.http,
             });
             let worker = worker.expect("starts");
@@ -712,7 +717,7 @@ impl World {
             let snapshot = Arc::new(self.snapshot());
             let runtime = gateway.worker.shared().tables().runtime.for_snapshot(&snapshot);
             let tables = Tables { snapshot, local: Arc::new(self.table(cluster)), runtime };
-            gateway.workers.iter().for_each(|worker| worker.serve_tables(tables.clone()));
+            gateway.workers.iter().for_each(|worker| worker.apply_tables(tables.clone()));
         }
     }
 
@@ -737,7 +742,7 @@ impl World {
         };
         let clusters: Vec<ClusterName> = self.endpoints.keys().map(|c| name(c)).collect();
         let is_udp = self.protocol == AppProtocol::Udp;
-        let udp = UdpPort { name: None, port: port.port, clusters: clusters.clone() };
+        let udp = UdpServicePort { name: None, port: port.port, clusters: clusters.clone() };
         let numbers = if is_udp { Vec::new() } else { vec![PORT] };
         let entry = ServiceEntry {
             name: service(),
@@ -768,7 +773,7 @@ impl World {
             };
             let policy = CompiledPolicy {
                 name: "who".parse().expect("valid"),
-                action: Action::Allow,
+                action: AccessAction::Allow,
                 rules: vec![CompiledRule { from: vec![source], to: self.operations.clone() }],
             };
             let access = AccessEntry { service: service(), policies: vec![policy] };
@@ -778,11 +783,11 @@ impl World {
             let mut traffic = traffic.clone();
             traffic.insert("service".into(), service().to_string().into());
             let entry = serde_json::from_value(traffic.into()).expect("a TrafficEntry");
-            snapshot.insert(Entry::Traffic(entry));
+            snapshot.insert(SnapshotEntry::Traffic(entry));
         }
         if !self.rules.is_empty() {
             let routes = RouteEntry { service: service(), rules: self.rules.clone() };
-            snapshot.insert(Entry::Route(routes));
+            snapshot.insert(SnapshotEntry::Route(routes));
         }
         self.entries.iter().cloned().for_each(|entry| snapshot.insert(entry));
         snapshot
@@ -792,7 +797,7 @@ impl World {
         let mut table = (*Tables::empty(name(cluster)).local).clone();
         table.epoch = 1;
         use EndpointHealth::{Healthy, Unhealthy};
-        let endpoint = |address: &SocketAddr| Endpoint {
+        let endpoint = |address: &SocketAddr| LocalEndpoint {
             address: address.ip(),
             ports: BTreeMap::from([(PORT, address.port())]),
             udp_ports: BTreeMap::from([(PORT, address.port())]),
@@ -804,7 +809,7 @@ impl World {
         if let Some((_, address)) = self.stand_in.filter(|(of, _)| *of == cluster) {
             table.services.insert(stand_in(), [endpoint(&address)].into());
         }
-        let caller = Caller {
+        let caller = LocalCaller {
             namespace: "books".parse().expect("valid"),
             account: "productpage".parse().expect("valid"),
         };
@@ -829,8 +834,8 @@ impl World {
         socket.bind((caller, 0).into()).expect("all of 127.0.0.0/8 is this machine");
         let (client, accepted) = tokio::join!(socket.connect(address), listener.accept());
         let (stream, source) = accepted.expect("accepts");
-        let near = Near { stream, source, service: service(), port: PORT };
-        worker.take(near);
+        let near = Downstream { stream, source, service: service(), port: PORT };
+        worker.serve_client(near);
         client.expect("connects")
     }
 

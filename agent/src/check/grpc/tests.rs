@@ -46,7 +46,7 @@ async fn server() -> SocketAddr {
 #[tokio::test]
 async fn only_serving_is_healthy_and_everything_else_says_why() {
     let address = server().await;
-    let usage = Usage { cpu_percent: Some(50), memory_percent: None };
+    let usage = EndpointUsage { cpu_percent: Some(50), memory_percent: None };
     assert_eq!(check(address, "").await, Ok(usage));
     assert_eq!(check(address, "shop.Cart").await, Ok(usage));
     let failures = [

@@ -2,17 +2,17 @@ use super::*;
 
 #[test]
 fn an_endpoint_says_its_load_in_two_forms() {
-    let both = Usage { cpu_percent: Some(83), memory_percent: Some(40) };
-    let cpu = Usage { memory_percent: None, ..both };
+    let both = EndpointUsage { cpu_percent: Some(83), memory_percent: Some(40) };
+    let cpu = EndpointUsage { memory_percent: None, ..both };
     for (value, said) in [
         ("TEXT cpu_utilization=0.83,mem_utilization=0.4,rps_fractional=10", both),
         (" TEXT  cpu_utilization = 0.83 , mem_utilization=0.4", both),
         (r#"JSON {"cpu_utilization":0.83,"mem_utilization":0.4,"eps":1}"#, both),
         ("TEXT cpu_utilization=0.83,mem_utilization=NaN", cpu),
         ("TEXT cpu_utilization=0.83,mem_utilization=-1", cpu),
-        ("BIN q80=", Usage::default()),
-        ("JSON [", Usage::default()),
-        ("", Usage::default()),
+        ("BIN q80=", EndpointUsage::default()),
+        ("JSON [", EndpointUsage::default()),
+        ("", EndpointUsage::default()),
     ] {
         assert_eq!(usage(value.as_bytes()), said, "{value}");
     }

@@ -1,7 +1,7 @@
 use std::num::NonZeroU16;
 
 use rialto_types::service::{AppProtocol, ServicePort};
-use rialto_types::snapshot::{Entry, FailoverEntry, UdpPort};
+use rialto_types::snapshot::{FailoverEntry, SnapshotEntry, UdpServicePort};
 
 use super::*;
 
@@ -9,14 +9,14 @@ fn service(name: &str) -> ServiceName {
     name.parse().expect("a service name")
 }
 
-fn entry(name: &str, ports: &[(u16, Option<u16>)], headless: bool) -> Entry {
+fn entry(name: &str, ports: &[(u16, Option<u16>)], headless: bool) -> SnapshotEntry {
     let number = |port| NonZeroU16::new(port).expect("a port");
     let port = |(port, _): &(u16, Option<u16>)| ServicePort {
         name: Some(format!("p{port}").parse().expect("a port name")),
         port: number(*port),
         app_protocol: AppProtocol::Tcp,
     };
-    Entry::Service(ServiceEntry {
+    SnapshotEntry::Service(ServiceEntry {
         name: service(name),
         ports: ports.iter().map(port).collect(),
         clusters: BTreeMap::new(),
@@ -33,12 +33,12 @@ fn selector() -> BTreeMap<String, String> {
     [("part".to_owned(), "gateway".to_owned())].into()
 }
 
-fn wanted_of(entries: Vec<Entry>) -> BTreeMap<String, Derived> {
+fn wanted_of(entries: Vec<SnapshotEntry>) -> BTreeMap<String, DerivedService> {
     let mut snapshot = Snapshot::default();
     for entry in entries {
         snapshot.insert(entry);
     }
-    wanted(&snapshot, &selector())
+    desired_services(&snapshot, &selector())
 }
 
 #[test]
@@ -63,11 +63,11 @@ fn each_import_with_a_gateway_port_gets_a_service_of_its_own() {
 #[test]
 fn ports_without_a_name_get_one_where_there_are_several() {
     let named = entry("books/details", &[(80, Some(20_000)), (81, Some(20_001))], false);
-    let Entry::Service(mut service) = named else { panic!("a service") };
+    let SnapshotEntry::Service(mut service) = named else { panic!("a service") };
     for port in &mut service.ports {
         port.name = None;
     }
-    let wanted = wanted_of(vec![Entry::Service(service)]);
+    let wanted = wanted_of(vec![SnapshotEntry::Service(service)]);
     let derived = wanted.values().next().expect("one");
     let names: Vec<Option<&str>> = derived.ports.values().map(|(it, _)| it.as_deref()).collect();
     assert_eq!(names, [Some("port-80"), Some("port-81")]);
@@ -75,12 +75,12 @@ fn ports_without_a_name_get_one_where_there_are_several() {
 
 #[test]
 fn a_number_may_be_a_port_of_both_transports() {
-    let Entry::Service(mut service) = entry("net/dns", &[(53, Some(20_000))], false) else {
+    let SnapshotEntry::Service(mut service) = entry("net/dns", &[(53, Some(20_000))], false) else {
         panic!("a service")
     };
-    let port = UdpPort { name: None, port: service.ports[0].port, clusters: Vec::new() };
+    let port = UdpServicePort { name: None, port: service.ports[0].port, clusters: Vec::new() };
     service.udp_ports.push(port);
-    let wanted = wanted_of(vec![Entry::Service(service)]);
+    let wanted = wanted_of(vec![SnapshotEntry::Service(service)]);
     let derived = wanted.values().next().expect("one");
     let ports: Vec<String> = derived.ports.iter().map(|port| format!("{port:?}")).collect();
     let expected =
@@ -110,8 +110,11 @@ fn what_differs_is_written_and_what_nobody_exports_goes() {
     let steps = plan(&wanted, &held, &known);
     let derived = wanted[&name].clone();
     // It is there and keeps its address by itself.
-    let apply = Step::Apply { name, derived, addresses: Vec::new() };
-    assert_eq!(steps, [vec![Step::Delete { name: "import-old-1".into() }], vec![apply], vec![]]);
+    let apply = ServiceWrite::Apply { name, derived, addresses: Vec::new() };
+    assert_eq!(
+        steps,
+        [vec![ServiceWrite::Delete { name: "import-old-1".into() }], vec![apply], vec![]]
+    );
 }
 
 #[test]
@@ -122,17 +125,19 @@ fn one_that_was_deleted_comes_back_with_its_address() {
     let known = [(service("books/details"), vec![address])].into();
     let [_, first, then] = plan(&wanted, &BTreeMap::new(), &known);
     // The new one must not be given the address.
-    assert!(matches!(&then[..], [Step::Apply { addresses, .. }] if addresses.is_empty()));
-    let [Step::Apply { name, derived, addresses }] = &first[..] else { panic!("{first:?}") };
+    assert!(matches!(&then[..], [ServiceWrite::Apply { addresses, .. }] if addresses.is_empty()));
+    let [ServiceWrite::Apply { name, derived, addresses }] = &first[..] else {
+        panic!("{first:?}")
+    };
     let (api_version, kind) = ("rbac.authorization.k8s.io/v1".into(), "ClusterRole");
-    let owner = Owner { api_version, kind, name: "rialto-agent".into(), uid: "7".into() };
+    let owner = OwnerRef { api_version, kind, name: "rialto-agent".into(), uid: "7".into() };
     let object = manifest(name, "rialto", derived, addresses, &owner);
     assert_eq!(object["spec"]["clusterIP"], "10.0.0.9");
     assert_eq!(object["spec"]["ports"][0]["targetPort"], 20_000);
     assert_eq!(object["metadata"]["ownerReferences"][0]["uid"], "7");
     // What is written reads as what was meant.
-    let held: HeldObject = serde_json::from_value(object).expect("a Service");
+    let held: LiveService = serde_json::from_value(object).expect("a Service");
     assert_eq!(held.derived(&owner).as_ref(), Some(derived));
     // An earlier release had the Lease own it.
-    assert_eq!(held.derived(&Owner { uid: "8".into(), ..owner }), None);
+    assert_eq!(held.derived(&OwnerRef { uid: "8".into(), ..owner }), None);
 }

@@ -14,24 +14,24 @@ fn lease(version: &str, holder: Option<&str>) -> Lease {
 #[test]
 fn a_free_lease_and_our_own_are_taken() {
     let now = Instant::now();
-    let mut watch = Watch { holder: "me".into(), seen: None };
+    let mut watch = LeaseObserver { holder: "me".into(), seen: None };
     for holder in [None, Some(""), Some("me")] {
-        assert_eq!(watch.handle_read(&lease("1", holder), now), Step::Take, "{holder:?}");
+        assert_eq!(watch.handle_read(&lease("1", holder), now), LeaseAction::Take, "{holder:?}");
     }
 }
 
 #[test]
 fn another_one_s_is_taken_only_after_it_stood_still_for_its_duration() {
     let start = Instant::now();
-    let mut watch = Watch { holder: "me".into(), seen: None };
+    let mut watch = LeaseObserver { holder: "me".into(), seen: None };
     let mut read = |version, after| {
         watch.handle_read(&lease(version, Some("other")), start + Duration::from_secs(after))
     };
-    assert_eq!(read("1", 0), Step::Wait, "it may have been renewed a moment ago");
-    assert_eq!(read("1", 14), Step::Wait);
-    assert_eq!(read("2", 16), Step::Wait, "it was renewed");
-    assert_eq!(read("2", 31), Step::Wait);
-    assert_eq!(read("2", 32), Step::Take);
+    assert_eq!(read("1", 0), LeaseAction::Wait, "it may have been renewed a moment ago");
+    assert_eq!(read("1", 14), LeaseAction::Wait);
+    assert_eq!(read("2", 16), LeaseAction::Wait, "it was renewed");
+    assert_eq!(read("2", 31), LeaseAction::Wait);
+    assert_eq!(read("2", 32), LeaseAction::Take);
 }
 
 #[test]

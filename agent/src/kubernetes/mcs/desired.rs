@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
 use rialto_types::id::{ClusterName, ServiceName};
-use rialto_types::import::{IpFamily, Port};
+use rialto_types::import::{ImportPort, IpFamily};
 use rialto_types::report::VirtualIps;
 use rialto_types::snapshot::{ImportEntry, ServiceEntry, Snapshot};
 use rialto_wire::digest::{hex, sha256};
 use serde_json::{Value, json};
 
-use super::super::owner::Owner;
-use super::condition::{self, Claim};
+use super::super::owner::OwnerRef;
+use super::condition::{self, ConditionSpec};
 use super::slice::{self, Slice};
 use super::{Exports, MANAGER};
 
@@ -25,7 +25,7 @@ const FIELDS_SINCE_0_4_0: [&str; 3] =
 
 /// By the release of mcs-api that ended it.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd)]
-pub(super) enum Form {
+pub(super) enum CrdVersion {
     #[default]
     Current,
     /// The status does not say whether there are slices.
@@ -39,9 +39,9 @@ pub(super) struct Desired {
     pub(super) imports: BTreeMap<ServiceName, Import>,
     /// By namespace and name.
     pub(super) slices: BTreeMap<(String, String), Slice>,
-    pub(super) exports: BTreeMap<ServiceName, Vec<Claim>>,
+    pub(super) exports: BTreeMap<ServiceName, Vec<ConditionSpec>>,
     /// Services with ports that lead nowhere, and which.
-    pub(super) left_off: Vec<String>,
+    pub(super) unsupported: Vec<String>,
     /// Of each other cluster with pods that are dialled themselves, one of them.
     pub(super) pods: BTreeMap<ClusterName, SocketAddr>,
 }
@@ -54,20 +54,20 @@ pub(super) struct Import {
     pub(super) spec: Value,
     /// The exporting clusters.
     pub(super) clusters: Vec<String>,
-    pub(super) ready: Claim,
+    pub(super) ready: ConditionSpec,
 }
 
-pub(super) fn of(snapshot: &Snapshot, virtual_ips: &VirtualIps, exports: &Exports) -> Desired {
+pub(super) fn build(snapshot: &Snapshot, virtual_ips: &VirtualIps, exports: &Exports) -> Desired {
     let mut desired = Desired::default();
     let Some(names) = &snapshot.names else { return desired };
     for (name, entry) in &snapshot.imports {
         let Some(service) = snapshot.services.get(name) else { continue };
         let addresses = virtual_ips.get(name).map(Vec::as_slice).unwrap_or_default();
         desired.imports.insert(name.clone(), import(entry, service, addresses));
-        desired.slices.extend(slice::of(entry, service, addresses));
-        let left = condition::ports_left_off(entry);
+        desired.slices.extend(slice::build(entry, service, addresses));
+        let left = condition::unsupported_ports(entry);
         if !left.is_empty() {
-            desired.left_off.push(format!("{name} {}", left.join(", ")));
+            desired.unsupported.push(format!("{name} {}", left.join(", ")));
         }
         for (cluster, address) in pods(service) {
             if *cluster != names.cluster {
@@ -77,7 +77,7 @@ pub(super) fn of(snapshot: &Snapshot, virtual_ips: &VirtualIps, exports: &Export
     }
     for (name, state) in exports {
         let entry = snapshot.imports.get(name);
-        let claims = condition::of_export(state, entry, &names.cluster);
+        let claims = condition::for_export(state, entry, &names.cluster);
         desired.exports.insert(name.clone(), claims);
     }
     desired
@@ -133,7 +133,7 @@ fn import(entry: &ImportEntry, service: &ServiceEntry, addresses: &[IpAddr]) -> 
     }
 }
 
-fn port(port: &Port) -> Value {
+fn port(port: &ImportPort) -> Value {
     let mut value = json!({"port": port.port, "protocol": port.protocol});
     if let Some(name) = &port.name {
         value["name"] = json!(name);
@@ -144,15 +144,15 @@ fn port(port: &Port) -> Value {
     value
 }
 
-fn ready(entry: &ImportEntry, service: &ServiceEntry, addresses: &[IpAddr]) -> Claim {
+fn ready(entry: &ImportEntry, service: &ServiceEntry, addresses: &[IpAddr]) -> ConditionSpec {
     if entry.headless {
         let message = "its name is its pods' own addresses: it is reached where the clusters' pod \
                        networks are routed to each other";
-        return Claim::new("Ready", true, "Ready", message.into());
+        return ConditionSpec::new("Ready", true, "Ready", message.into());
     }
-    let left = condition::left_off(entry);
-    let without = |port: &&Port| {
-        service.carries(port) && !service.gateway_ports.contains_key(&port.port.get())
+    let left = condition::unsupported_message(entry);
+    let without = |port: &&ImportPort| {
+        service.proxies(port) && !service.gateway_ports.contains_key(&port.port.get())
     };
     let starved: Vec<String> = entry
         .traits
@@ -163,21 +163,26 @@ fn ready(entry: &ImportEntry, service: &ServiceEntry, addresses: &[IpAddr]) -> C
         .collect();
     let remarks: Vec<String> = left.into_iter().chain(starved).collect();
     if !addresses.is_empty() {
-        return Claim::new("Ready", true, "Ready", remarks.join("; "));
+        return ConditionSpec::new("Ready", true, "Ready", remarks.join("; "));
     }
     if remarks.is_empty() {
-        return Claim::new("Ready", false, "Pending", "its virtual IP is not known yet".into());
+        return ConditionSpec::new(
+            "Ready",
+            false,
+            "Pending",
+            "its virtual IP is not known yet".into(),
+        );
     }
-    Claim::new("Ready", false, "Pending", remarks.join("; "))
+    ConditionSpec::new("Ready", false, "Pending", remarks.join("; "))
 }
 
 /// A ServiceImport as it is applied.
 pub(super) fn manifest(
     version: &str,
-    form: Form,
+    form: CrdVersion,
     name: &ServiceName,
     import: &Import,
-    owner: Option<&Owner>,
+    owner: Option<&OwnerRef>,
 ) -> Value {
     let mut object = json!({
         "apiVersion": version,
@@ -190,13 +195,13 @@ pub(super) fn manifest(
         },
         "spec": import.spec,
     });
-    fit(&mut object, form);
-    sealed(object, owner)
+    downgrade(&mut object, form);
+    with_digest(object, owner)
 }
 
 /// Leaves out of an import what the kind does not have in this form.
-pub(super) fn fit(import: &mut Value, form: Form) {
-    if form >= Form::Before0_4_0
+pub(super) fn downgrade(import: &mut Value, form: CrdVersion) {
+    if form >= CrdVersion::Before0_4_0
         && let Some(spec) = import["spec"].as_object_mut()
     {
         spec.retain(|field, _| !FIELDS_SINCE_0_4_0.contains(&field.as_str()));
@@ -204,7 +209,7 @@ pub(super) fn fit(import: &mut Value, form: Form) {
 }
 
 /// With its owner, and the digest of all that.
-pub(super) fn sealed(mut object: Value, owner: Option<&Owner>) -> Value {
+pub(super) fn with_digest(mut object: Value, owner: Option<&OwnerRef>) -> Value {
     if let Some(owner) = owner {
         object["metadata"]["ownerReferences"] = owner.references();
     }

@@ -8,14 +8,14 @@ use std::net::IpAddr;
 
 use crate::limits;
 use rialto_types::id::{ClusterName, ServiceName};
-use rialto_types::import::{IpFamily, Port, Protocol};
+use rialto_types::import::{ImportPort, IpFamily, PortProtocol};
 use rialto_types::snapshot::{HeadlessEndpoint, ImportEntry, ServiceEntry};
 use rialto_wire::digest::{hex, sha256};
 use serde_json::{Value, json};
 
-use super::super::owner::Owner;
+use super::super::owner::OwnerRef;
 use super::MANAGER;
-use super::desired::{MANAGED_BY, sealed};
+use super::desired::{MANAGED_BY, with_digest};
 
 /// Who keeps a slice, in Kubernetes' words.
 pub(super) const SLICE_MANAGED_BY: &str = "endpointslice.kubernetes.io/managed-by";
@@ -32,7 +32,7 @@ pub(super) struct Slice {
 }
 
 /// By namespace and name.
-pub(super) fn of(
+pub(super) fn build(
     entry: &ImportEntry,
     service: &ServiceEntry,
     addresses: &[IpAddr],
@@ -44,9 +44,9 @@ pub(super) fn of(
                 Some(endpoints) => headless(endpoints, cluster, family),
                 None => virtual_ip(addresses, family),
             };
-            let is_fit = |port: &&Port| entry.headless || service.carries(port);
-            let fit: Vec<&Port> = served.iter().filter(is_fit).collect();
-            if fit.is_empty() && !entry.headless {
+            let is_supported = |port: &&ImportPort| entry.headless || service.proxies(port);
+            let supported: Vec<&ImportPort> = served.iter().filter(is_supported).collect();
+            if supported.is_empty() && !entry.headless {
                 continue;
             }
             let chunks = groups.iter().flat_map(|(targets, endpoints)| {
@@ -54,7 +54,7 @@ pub(super) fn of(
                 chunks.map(move |endpoints| (targets, endpoints))
             });
             for (at, (targets, endpoints)) in chunks.enumerate() {
-                let ports: Vec<Value> = fit.iter().map(|it| port(it, targets)).collect();
+                let ports: Vec<Value> = supported.iter().map(|it| port(it, targets)).collect();
                 let slice = Slice {
                     service: entry.service.clone(),
                     cluster: cluster.clone(),
@@ -72,46 +72,50 @@ pub(super) fn of(
 
 /// Where endpoints listen for the service's ports, if not at the same numbers.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
-struct Targets {
+struct TargetPorts {
     tcp: BTreeMap<u16, u16>,
     udp: BTreeMap<u16, u16>,
 }
 
 /// Endpoints by where they listen: a slice has one set of ports.
-type Groups = BTreeMap<Targets, Vec<Value>>;
+type EndpointGroups = BTreeMap<TargetPorts, Vec<Value>>;
 
-fn virtual_ip(addresses: &[IpAddr], family: IpFamily) -> Groups {
+fn virtual_ip(addresses: &[IpAddr], family: IpFamily) -> EndpointGroups {
     let address = addresses.iter().find(|address| IpFamily::of(**address) == family);
     // Whether somebody serves behind it is the gateways' to know.
     let endpoint =
-        |address| (Targets::default(), vec![json!({"addresses": [address], "conditions": {}})]);
+        |address| (TargetPorts::default(), vec![json!({"addresses": [address], "conditions": {}})]);
     address.map(endpoint).into_iter().collect()
 }
 
-fn headless(endpoints: &[HeadlessEndpoint], cluster: &ClusterName, family: IpFamily) -> Groups {
+fn headless(
+    endpoints: &[HeadlessEndpoint],
+    cluster: &ClusterName,
+    family: IpFamily,
+) -> EndpointGroups {
     let is_of = |endpoint: &&HeadlessEndpoint| {
         endpoint.cluster == *cluster && IpFamily::of(endpoint.address) == family
     };
-    let mut groups = Groups::new();
+    let mut groups = EndpointGroups::new();
     for endpoint in endpoints.iter().filter(is_of) {
         let mut value = json!({"addresses": [endpoint.address], "conditions": {"ready": true}});
         if let Some(hostname) = &endpoint.hostname {
             value["hostname"] = json!(hostname);
         }
-        let targets = Targets { tcp: endpoint.ports.clone(), udp: endpoint.udp_ports.clone() };
+        let targets = TargetPorts { tcp: endpoint.ports.clone(), udp: endpoint.udp_ports.clone() };
         groups.entry(targets).or_default().push(value);
     }
     groups
 }
 
-fn port(port: &Port, targets: &Targets) -> Value {
+fn port(port: &ImportPort, targets: &TargetPorts) -> Value {
     let name = port.name.as_ref().map(ToString::to_string).unwrap_or_default();
     let number = port.port.get();
     let target = match port.protocol {
-        Protocol::Tcp => targets.tcp.get(&number),
-        Protocol::Udp => targets.udp.get(&number),
+        PortProtocol::Tcp => targets.tcp.get(&number),
+        PortProtocol::Udp => targets.udp.get(&number),
         // Nothing that we know of dials it.
-        Protocol::Sctp => None,
+        PortProtocol::Sctp => None,
     };
     let target = target.unwrap_or(&number);
     let mut value = json!({"name": name, "port": target, "protocol": port.protocol});
@@ -131,7 +135,7 @@ fn name(slice: &Slice, at: usize) -> String {
 
 /// An EndpointSlice as it is applied; its import owns it. Without `kubernetes.io/service-name`, so
 /// that it belongs to no Service and no proxy of a node follows it.
-pub(super) fn manifest(name: &str, slice: &Slice, owner: &Owner) -> Value {
+pub(super) fn manifest(name: &str, slice: &Slice, owner: &OwnerRef) -> Value {
     let object = json!({
         "apiVersion": "discovery.k8s.io/v1",
         "kind": "EndpointSlice",
@@ -150,5 +154,5 @@ pub(super) fn manifest(name: &str, slice: &Slice, owner: &Owner) -> Value {
         "endpoints": slice.endpoints,
         "ports": slice.ports,
     });
-    sealed(object, Some(owner))
+    with_digest(object, Some(owner))
 }

@@ -6,7 +6,7 @@ fn status(username: &str, audience: &str, pod: Option<&str>) -> TokenStatus {
     let pods = pod.map(|pod| (POD_NAME.to_owned(), vec![pod.to_owned()]));
     TokenStatus {
         authenticated: true,
-        user: User { username: username.into(), extra: pods.into_iter().collect() },
+        user: UserInfo { username: username.into(), extra: pods.into_iter().collect() },
         audiences: vec![audience.into()],
         error: String::new(),
     }
@@ -14,7 +14,7 @@ fn status(username: &str, audience: &str, pod: Option<&str>) -> TokenStatus {
 
 fn judge(status: &TokenStatus, role: Role) -> Result<(), String> {
     let id = "rialto-gateway-0".parse().expect("an id");
-    Accounts::default().judge("rialto", status, role, &id)
+    ServiceAccounts::default().authorize("rialto", status, role, &id)
 }
 
 #[test]

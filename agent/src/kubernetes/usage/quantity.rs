@@ -25,7 +25,7 @@ const SUFFIXES: [(&str, f64); 16] = [
 ];
 
 impl Quantity {
-    fn read(text: &str) -> Option<Self> {
+    fn parse(text: &str) -> Option<Self> {
         let mut suffixes = SUFFIXES.iter();
         let (number, factor) =
             suffixes.find_map(|(suffix, factor)| Some((text.strip_suffix(suffix)?, factor)))?;
@@ -37,7 +37,7 @@ impl Quantity {
 impl<'de> Deserialize<'de> for Quantity {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
-        Self::read(&text).ok_or_else(|| de::Error::custom(format!("`{text}` is no quantity")))
+        Self::parse(&text).ok_or_else(|| de::Error::custom(format!("`{text}` is no quantity")))
     }
 }
 

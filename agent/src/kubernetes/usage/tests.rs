@@ -2,7 +2,7 @@ use serde_json::{Value, json};
 
 use super::*;
 
-fn pod(name: &str, containers: Value) -> Pod {
+fn pod(name: &str, containers: Value) -> PodResources {
     serde_json::from_value(json!({
         "metadata": { "name": name, "labels": { "app": "reviews" } },
         "spec": { "containers": containers, "nodeName": "n1" },
@@ -10,7 +10,7 @@ fn pod(name: &str, containers: Value) -> Pod {
     .expect("a pod")
 }
 
-fn measured(name: &str, containers: Value) -> Measured {
+fn measured(name: &str, containers: Value) -> PodMetrics {
     serde_json::from_value(json!({
         "metadata": { "name": name, "namespace": "books" },
         "timestamp": "2026-12-01T00:00:00Z",
@@ -50,7 +50,7 @@ fn pods_are_as_busy_as_they_use_of_what_they_may() {
         measured("gone", json!([{ "name": "app", "usage": uses("3", "1Gi") }])),
     ];
     // 90 % of a limit and 150 % of a request; of memory one pod alone says what it may use.
-    let both = Usage { cpu_percent: Some(120), memory_percent: Some(20) };
+    let both = EndpointUsage { cpu_percent: Some(120), memory_percent: Some(20) };
     assert_eq!(usage(&pods, &measured), Some(both));
     assert_eq!(usage(&pods[2..], &measured), None);
 }

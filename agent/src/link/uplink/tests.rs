@@ -1,22 +1,24 @@
 use std::sync::Arc;
 
 use rialto_types::cluster::GatewayAddress;
-use rialto_types::report::Report;
+use rialto_types::report::ClusterReport;
 
 use super::*;
 
 const EPOCH: u64 = 7;
 
-fn report(revision: u64) -> Numbered {
+fn report(revision: u64) -> VersionedReport {
     let cluster = "east".parse().expect("a cluster name");
-    Numbered { revision, report: Arc::new(Report::empty(cluster)) }
+    VersionedReport { revision, report: Arc::new(ClusterReport::empty(cluster)) }
 }
 
 /// The base and the number of what is sent.
-fn sent(next: Next) -> (Option<u64>, u64) {
+fn sent(next: UplinkAction) -> (Option<u64>, u64) {
     match next {
-        Next::Send(change) => (change.base, change.revision),
-        other @ (Next::Nothing | Next::Late) => panic!("nothing was sent: {other:?}"),
+        UplinkAction::Send(change) => (change.base, change.revision),
+        other @ (UplinkAction::Nothing | UplinkAction::TimedOut) => {
+            panic!("nothing was sent: {other:?}")
+        }
     }
 }
 
@@ -30,17 +32,17 @@ fn open(position: (u64, u64)) -> Uplink {
 fn the_first_report_is_whole_and_the_next_a_change() {
     let now = Instant::now();
     let mut uplink = Uplink::new(EPOCH);
-    assert_eq!(uplink.poll(Some(&report(1)), now), Next::Nothing, "not greeted yet");
+    assert_eq!(uplink.poll(Some(&report(1)), now), UplinkAction::Nothing, "not greeted yet");
     uplink.handle_position(0, 0);
-    assert_eq!(uplink.poll(None, now), Next::Nothing, "no registry yet");
+    assert_eq!(uplink.poll(None, now), UplinkAction::Nothing, "no registry yet");
     assert_eq!(sent(uplink.poll(Some(&report(1)), now)), (None, 1));
     // What changes while it is under way waits, and goes as one.
-    assert_eq!(uplink.poll(Some(&report(2)), now), Next::Nothing);
-    assert_eq!(uplink.poll(Some(&report(3)), now), Next::Nothing);
+    assert_eq!(uplink.poll(Some(&report(2)), now), UplinkAction::Nothing);
+    assert_eq!(uplink.poll(Some(&report(3)), now), UplinkAction::Nothing);
     uplink.handle_committed(1);
     assert_eq!(sent(uplink.poll(Some(&report(3)), now)), (Some(1), 3));
     uplink.handle_committed(3);
-    assert_eq!(uplink.poll(Some(&report(3)), now), Next::Nothing);
+    assert_eq!(uplink.poll(Some(&report(3)), now), UplinkAction::Nothing);
 }
 
 #[test]
@@ -58,7 +60,7 @@ fn a_session_is_resumed_where_it_broke() {
         uplink.handle_committed(1);
         assert_eq!(sent(uplink.poll(Some(&report(2)), now)), (Some(1), 2));
         uplink.handle_disconnected();
-        assert_eq!(uplink.poll(Some(&report(3)), now), Next::Nothing, "{what}");
+        assert_eq!(uplink.poll(Some(&report(3)), now), UplinkAction::Nothing, "{what}");
         uplink.handle_position(position.0, position.1);
         assert_eq!(sent(uplink.poll(Some(&report(3)), now)), (base, 3), "{what}");
     }
@@ -75,7 +77,7 @@ fn a_gap_is_filled_with_everything() {
     assert_eq!(sent(uplink.poll(Some(&report(2)), now)), (None, 2));
     // Late news of what is not under way changes nothing.
     uplink.handle_committed(1);
-    assert_eq!(uplink.poll(Some(&report(2)), now), Next::Nothing);
+    assert_eq!(uplink.poll(Some(&report(2)), now), UplinkAction::Nothing);
 }
 
 #[test]
@@ -85,10 +87,10 @@ fn a_refused_report_waits_for_another_or_for_better_times() {
     sent(uplink.poll(Some(&report(1)), now));
     uplink.handle_refused(false, now);
     let later = now + limits::RECONNECT_BACKOFF_MAX;
-    assert_eq!(uplink.poll(Some(&report(1)), later), Next::Nothing);
+    assert_eq!(uplink.poll(Some(&report(1)), later), UplinkAction::Nothing);
     assert_eq!(sent(uplink.poll(Some(&report(2)), now)), (None, 2));
     uplink.handle_refused(true, now);
-    assert_eq!(uplink.poll(Some(&report(2)), now), Next::Nothing);
+    assert_eq!(uplink.poll(Some(&report(2)), now), UplinkAction::Nothing);
     assert_eq!(sent(uplink.poll(Some(&report(2)), later)), (None, 2));
 }
 
@@ -97,23 +99,31 @@ fn a_report_that_is_never_decided_ends_the_session() {
     let now = Instant::now();
     let mut uplink = open((0, 0));
     sent(uplink.poll(Some(&report(1)), now));
-    assert_eq!(uplink.poll(Some(&report(1)), now + limits::COMMIT_TIMEOUT), Next::Nothing);
-    assert_eq!(uplink.poll(Some(&report(1)), now + 3 * limits::COMMIT_TIMEOUT), Next::Late);
+    assert_eq!(uplink.poll(Some(&report(1)), now + limits::COMMIT_TIMEOUT), UplinkAction::Nothing);
+    assert_eq!(
+        uplink.poll(Some(&report(1)), now + 3 * limits::COMMIT_TIMEOUT),
+        UplinkAction::TimedOut
+    );
 }
 
 /// With a gateway that members of the first format cannot be told all of.
-fn report_with_tcp(revision: u64) -> Numbered {
+fn report_with_tcp(revision: u64) -> VersionedReport {
     let (id, address) = ("g1".parse().expect("an id"), ([192, 0, 2, 1], 9443).into());
     let gateway = GatewayAddress { id, address, tcp: Some(([192, 0, 2, 1], 443).into()) };
     let report = (*report(revision).report).clone();
-    Numbered { revision, report: Arc::new(Report { gateways: vec![gateway], ..report }) }
+    VersionedReport {
+        revision,
+        report: Arc::new(ClusterReport { gateways: vec![gateway], ..report }),
+    }
 }
 
 /// The base of what is sent, and the format that it needs.
-fn sent_form(next: Next) -> (Option<u64>, Format) {
+fn sent_form(next: UplinkAction) -> (Option<u64>, Format) {
     match next {
-        Next::Send(change) => (change.base, change.format()),
-        other @ (Next::Nothing | Next::Late) => panic!("nothing was sent: {other:?}"),
+        UplinkAction::Send(change) => (change.base, change.format()),
+        other @ (UplinkAction::Nothing | UplinkAction::TimedOut) => {
+            panic!("nothing was sent: {other:?}")
+        }
     }
 }
 
@@ -124,19 +134,19 @@ fn what_an_older_member_cannot_read_is_told_when_all_can() {
     let mut uplink = open((0, 0));
     assert_eq!(sent_form(uplink.poll(Some(&report), now)), (None, Format::FIRST));
     uplink.handle_committed(1);
-    assert_eq!(uplink.poll(Some(&report), now), Next::Nothing);
+    assert_eq!(uplink.poll(Some(&report), now), UplinkAction::Nothing);
     // Said again in the middle of a session.
     uplink.handle_format(Format::GATEWAY_TCP);
     uplink.handle_position(EPOCH, 1);
     assert_eq!(sent_form(uplink.poll(Some(&report), now)), (None, Format::GATEWAY_TCP));
     uplink.handle_committed(1);
     uplink.handle_format(Format::GATEWAY_TCP);
-    assert_eq!(uplink.poll(Some(&report), now), Next::Nothing);
+    assert_eq!(uplink.poll(Some(&report), now), UplinkAction::Nothing);
     // A member that reads less takes nothing away.
     uplink.handle_disconnected();
     uplink.handle_format(Format::FIRST);
     uplink.handle_position(EPOCH, 1);
-    assert_eq!(uplink.poll(Some(&report), now), Next::Nothing);
+    assert_eq!(uplink.poll(Some(&report), now), UplinkAction::Nothing);
 }
 
 #[test]
@@ -152,7 +162,7 @@ fn a_report_under_way_in_the_older_form_is_followed_by_a_whole_one() {
         uplink.handle_format(Format::GATEWAY_TCP);
         uplink.handle_position(EPOCH, 1);
         if !is_broken {
-            assert_eq!(uplink.poll(Some(&report), now), Next::Nothing);
+            assert_eq!(uplink.poll(Some(&report), now), UplinkAction::Nothing);
             uplink.handle_committed(1);
         }
         assert_eq!(sent_form(uplink.poll(Some(&report), now)), (None, Format::GATEWAY_TCP));
@@ -165,6 +175,6 @@ fn a_report_that_every_member_could_read_is_not_sent_again() {
     let mut uplink = open((0, 0));
     sent(uplink.poll(Some(&report(1)), now));
     uplink.handle_committed(1);
-    uplink.handle_format(Format::OWN);
-    assert_eq!(uplink.poll(Some(&report(1)), now), Next::Nothing);
+    uplink.handle_format(Format::CURRENT);
+    assert_eq!(uplink.poll(Some(&report(1)), now), UplinkAction::Nothing);
 }

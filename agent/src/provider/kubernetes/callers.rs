@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use rialto_types::local::Caller;
+use rialto_types::local::LocalCaller;
 
 use crate::kubernetes::object::{ObjectKey, Pod};
 
@@ -12,13 +12,13 @@ use crate::kubernetes::object::{ObjectKey, Pod};
 /// claim is nobody's. Init containers call before their pod is said to run. A change costs as much
 /// as the pods that it is of.
 #[derive(Debug, Default)]
-pub(super) struct Callers {
-    known: Arc<BTreeMap<IpAddr, Caller>>,
+pub(super) struct CallerIndex {
+    known: Arc<BTreeMap<IpAddr, LocalCaller>>,
     claims: HashMap<IpAddr, BTreeSet<ObjectKey>>,
 }
 
-impl Callers {
-    pub(super) fn known(&self) -> Arc<BTreeMap<IpAddr, Caller>> {
+impl CallerIndex {
+    pub(super) fn known(&self) -> Arc<BTreeMap<IpAddr, LocalCaller>> {
         self.known.clone()
     }
 
@@ -40,9 +40,9 @@ impl Callers {
         before: Option<&Pod>,
         pods: &HashMap<ObjectKey, Pod>,
     ) {
-        let held: BTreeSet<IpAddr> = before.into_iter().flat_map(addresses).collect();
+        let previous: BTreeSet<IpAddr> = before.into_iter().flat_map(addresses).collect();
         let claimed: BTreeSet<IpAddr> = pods.get(key).into_iter().flat_map(addresses).collect();
-        for address in &held {
+        for address in &previous {
             if let Some(claims) = self.claims.get_mut(address) {
                 claims.remove(key);
                 if claims.is_empty() {
@@ -53,7 +53,7 @@ impl Callers {
         for address in &claimed {
             self.claims.entry(*address).or_default().insert(key.clone());
         }
-        for address in held.union(&claimed) {
+        for address in previous.union(&claimed) {
             let caller = self.caller(*address, pods);
             if self.known.get(address) == caller.as_ref() {
                 continue;
@@ -66,16 +66,16 @@ impl Callers {
         }
     }
 
-    fn caller(&self, address: IpAddr, pods: &HashMap<ObjectKey, Pod>) -> Option<Caller> {
+    fn caller(&self, address: IpAddr, pods: &HashMap<ObjectKey, Pod>) -> Option<LocalCaller> {
         let mut claims = self.claims.get(&address)?.iter();
         let (Some(key), None) = (claims.next(), claims.next()) else { return None };
         caller(pods.get(key)?)
     }
 }
 
-fn caller(pod: &Pod) -> Option<Caller> {
+fn caller(pod: &Pod) -> Option<LocalCaller> {
     let namespace = pod.metadata.namespace.parse().ok()?;
-    Some(Caller { namespace, account: pod.spec.service_account_name.parse().ok()? })
+    Some(LocalCaller { namespace, account: pod.spec.service_account_name.parse().ok()? })
 }
 
 /// The addresses that a pod claims.

@@ -9,7 +9,7 @@ use tokio::net::lookup_host;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
-use super::store::Update;
+use super::store::CacheUpdate;
 
 /// The addresses of host names, as far as they are known.
 pub(super) type Hosts = HashMap<Box<str>, IpAddr>;
@@ -17,7 +17,7 @@ pub(super) type Hosts = HashMap<Box<str>, IpAddr>;
 /// Looks up what is wanted, until the store is gone.
 pub(super) async fn resolve(
     mut wanted: watch::Receiver<BTreeSet<Box<str>>>,
-    updates: mpsc::Sender<Update>,
+    updates: mpsc::Sender<CacheUpdate>,
 ) {
     let mut known = Hosts::new();
     loop {
@@ -31,7 +31,7 @@ pub(super) async fn resolve(
         }
         if next != known {
             known = next;
-            if updates.send(Update::Hosts(known.clone())).await.is_err() {
+            if updates.send(CacheUpdate::Hosts(known.clone())).await.is_err() {
                 return;
             }
         }

@@ -8,27 +8,27 @@ use std::sync::Arc;
 use crate::limits;
 use rialto_types::id::{InstanceId, ServiceName};
 use rialto_types::import;
-use rialto_types::local::Caller;
+use rialto_types::local::LocalCaller;
 use rialto_types::report::{ReportedExport, VirtualIps};
 use rialto_types::service::AppProtocol;
 
 use super::hosts::Hosts;
-use crate::config::Mode;
+use crate::config::AgentMode;
 use crate::kubernetes::import::IMPORT;
-use crate::kubernetes::mcs::{ExportState, Exports, Validity};
+use crate::kubernetes::mcs::{ExportState, ExportValidity, Exports};
 use crate::kubernetes::object::{
     EndpointSlice, Namespace, ObjectKey, Service as Object, ServiceExport, ServicePort,
     SessionAffinityConfig, SliceEndpoint,
 };
 use crate::provider::address::{self, Loopback};
-use crate::provider::{Endpoint, Fault, Port, Registry, Service};
+use crate::provider::{Registry, RegistryEndpoint, RegistryError, RegistryPort, RegistryService};
 
 /// The label by which the chart marks the Service of one gateway; its value is the gateway's id.
 pub(super) const GATEWAY: &str = "rialto.dev/gateway";
 /// All objects that count.
 #[derive(Debug)]
-pub(super) struct Sources<'a> {
-    pub(super) home: &'a Home,
+pub(super) struct RegistryInputs<'a> {
+    pub(super) home: &'a AgentContext,
     pub(super) namespaces: &'a HashMap<ObjectKey, Namespace>,
     pub(super) services: &'a HashMap<ObjectKey, Object>,
     pub(super) slices: &'a HashMap<ObjectKey, EndpointSlice>,
@@ -36,21 +36,21 @@ pub(super) struct Sources<'a> {
     /// The addresses of the host names that load balancers have.
     pub(super) hosts: &'a Hosts,
     /// The addresses of pods that may serve although they are called not ready.
-    pub(super) vouched: &'a BTreeSet<IpAddr>,
+    pub(super) presumed_ready: &'a BTreeSet<IpAddr>,
 }
 
 /// Who we are in the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Home {
+pub struct AgentContext {
     /// Where our own parts run.
     pub namespace: String,
     /// The pod that we are.
     pub pod: String,
     /// Whether the platform's addresses of imported services are used.
-    pub mode: Mode,
+    pub mode: AgentMode,
 }
 
-impl Home {
+impl AgentContext {
     pub(super) fn key(&self) -> ObjectKey {
         (self.namespace.as_str().into(), self.pod.as_str().into())
     }
@@ -58,19 +58,19 @@ impl Home {
 
 /// What of the last registry may differ by now.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Stale {
+pub(super) enum Dirty {
     All,
     /// These Services, with their slices and exports.
     Services(BTreeSet<ObjectKey>),
 }
 
-impl Default for Stale {
+impl Default for Dirty {
     fn default() -> Self {
         Self::Services(BTreeSet::new())
     }
 }
 
-impl Stale {
+impl Dirty {
     pub(super) fn insert(&mut self, key: ObjectKey) {
         if let Self::Services(keys) = self {
             keys.insert(key);
@@ -80,33 +80,33 @@ impl Stale {
 
 /// What Services became, kept so that a change costs as much as the Services that it is of.
 #[derive(Debug, Default)]
-pub(super) struct Services(BTreeMap<ServiceName, Arc<Service>>);
+pub(super) struct ServiceCache(BTreeMap<ServiceName, Arc<RegistryService>>);
 
-impl Services {
-    pub(super) fn refresh(&mut self, sources: &Sources<'_>, stale: &Stale) {
-        let slices = slices_by_service(sources, stale);
-        let made = |key: &ObjectKey| {
+impl ServiceCache {
+    pub(super) fn refresh(&mut self, sources: &RegistryInputs<'_>, dirty: &Dirty) {
+        let slices = slices_by_service(sources, dirty);
+        let convert = |key: &ObjectKey| {
             let object = sources.services.get(key)?;
             let is_known = sources.namespaces.contains_key(&(Box::default(), key.0.clone()));
             if !is_known || is_ours(sources, object) {
                 return None;
             }
             let slices = slices.get(&(&*key.0, &*key.1)).map(Vec::as_slice).unwrap_or_default();
-            service(object, slices, sources.exports.get(key), sources.vouched).map(Arc::new)
+            service(object, slices, sources.exports.get(key), sources.presumed_ready).map(Arc::new)
         };
-        if *stale == Stale::All {
+        if *dirty == Dirty::All {
             self.0.clear();
         }
         let replace = |key: &ObjectKey| {
             let Some(name) = service_name(key) else { return };
-            match made(key) {
+            match convert(key) {
                 Some(service) => self.0.insert(name, service),
                 None => self.0.remove(&name),
             };
         };
-        match stale {
-            Stale::All => sources.services.keys().for_each(replace),
-            Stale::Services(keys) => keys.iter().for_each(replace),
+        match dirty {
+            Dirty::All => sources.services.keys().for_each(replace),
+            Dirty::Services(keys) => keys.iter().for_each(replace),
         }
     }
 }
@@ -114,33 +114,33 @@ impl Services {
 /// The registry, or why there is none. What one object has that we cannot carry is left out, so
 /// that it never costs the cluster the rest.
 pub(super) fn build(
-    sources: &Sources<'_>,
-    services: &Services,
-    callers: Arc<BTreeMap<IpAddr, Caller>>,
-) -> Result<Registry, Vec<Fault>> {
+    sources: &RegistryInputs<'_>,
+    services: &ServiceCache,
+    callers: Arc<BTreeMap<IpAddr, LocalCaller>>,
+) -> Result<Registry, Vec<RegistryError>> {
     let namespaces = sources.namespaces.values().filter_map(|it| it.metadata.name.parse().ok());
     let registry = Registry {
         namespaces: Some(namespaces.collect()),
         services: services.0.clone(),
         callers,
         gateways: sources.services.values().filter_map(|it| gateway(sources, it)).collect(),
-        virtual_ips: (sources.home.mode == Mode::Control).then(|| virtual_ips(sources)),
+        virtual_ips: (sources.home.mode == AgentMode::Control).then(|| virtual_ips(sources)),
         ..Registry::default()
     };
     let endpoints = registry.services.values().map(|service| service.endpoints.len()).sum();
-    let bounds = [
+    let counts = [
         ("Services", registry.services.len(), limits::SERVICES_PER_CLUSTER_MAX),
         ("endpoints", endpoints, limits::ENDPOINTS_PER_CLUSTER_MAX),
         ("Pods", registry.callers.len(), limits::CALLERS_PER_CLUSTER_MAX),
     ];
-    let exceeded = bounds.into_iter().filter(|(_, count, max)| count > max);
-    let faults: Vec<Fault> =
+    let exceeded = counts.into_iter().filter(|(_, count, max)| count > max);
+    let errors: Vec<RegistryError> =
         exceeded.map(|(what, count, max)| too_many(what, count, max)).collect();
-    if faults.is_empty() { Ok(registry) } else { Err(faults) }
+    if errors.is_empty() { Ok(registry) } else { Err(errors) }
 }
 
-fn too_many(what: &str, count: usize, max: usize) -> Fault {
-    Fault {
+fn too_many(what: &str, count: usize, max: usize) -> RegistryError {
+    RegistryError {
         place: format!("Kubernetes {what}"),
         position: None,
         field: String::new(),
@@ -154,19 +154,19 @@ fn service_name((namespace, name): &ObjectKey) -> Option<ServiceName> {
 
 /// Slices of imports belong to no Service of the cluster and have no such label.
 fn slices_by_service<'a>(
-    sources: &Sources<'a>,
-    stale: &'a Stale,
+    sources: &RegistryInputs<'a>,
+    dirty: &'a Dirty,
 ) -> HashMap<(&'a str, &'a str), Vec<&'a EndpointSlice>> {
     let mut slices: HashMap<(&str, &str), Vec<&EndpointSlice>> = HashMap::new();
-    if let Stale::Services(keys) = stale {
+    if let Dirty::Services(keys) = dirty {
         slices.extend(keys.iter().map(|(namespace, name)| ((&**namespace, &**name), Vec::new())));
     }
     for slice in sources.slices.values() {
         let Some(name) = &slice.metadata.labels.service else { continue };
         let key = (&*slice.metadata.namespace, &**name);
-        match stale {
-            Stale::All => slices.entry(key).or_default().push(slice),
-            Stale::Services(_) => {
+        match dirty {
+            Dirty::All => slices.entry(key).or_default().push(slice),
+            Dirty::Services(_) => {
                 if let Some(of_service) = slices.get_mut(&key) {
                     of_service.push(slice);
                 }
@@ -188,9 +188,9 @@ pub(super) fn exports(
 ) -> Exports {
     let state = |(key, export): (&ObjectKey, &ServiceExport)| {
         let validity = match services.get(key) {
-            None => Validity::NoService,
-            Some(service) if is_external(service) => Validity::InvalidServiceType,
-            Some(_) => Validity::Valid,
+            None => ExportValidity::NoService,
+            Some(service) if is_external(service) => ExportValidity::InvalidServiceType,
+            Some(_) => ExportValidity::Valid,
         };
         let (generation, conditions) =
             (export.metadata.generation, export.status.conditions.clone());
@@ -209,8 +209,8 @@ fn service(
     object: &Object,
     slices: &[&EndpointSlice],
     export: Option<&ServiceExport>,
-    vouched: &BTreeSet<IpAddr>,
-) -> Option<Service> {
+    presumed_ready: &BTreeSet<IpAddr>,
+) -> Option<RegistryService> {
     if is_external(object) {
         return None;
     }
@@ -219,18 +219,19 @@ fn service(
     };
     let carried = of("TCP").chain(of("UDP"));
     let carried: Vec<&ServicePort> = carried.take(limits::PORTS_PER_SERVICE_MAX).collect();
-    let ports: Vec<Port> = carried.iter().filter_map(|port| self::port(port)).collect();
+    let ports: Vec<RegistryPort> = carried.iter().filter_map(|port| self::port(port)).collect();
     if ports.is_empty() && export.is_none() {
         return None;
     }
     let headless = &*object.spec.cluster_ip == "None";
-    let mut endpoints = endpoints(&carried, slices, headless, vouched);
+    let mut endpoints = endpoints(&carried, slices, headless, presumed_ready);
     if headless {
         endpoints.truncate(limits::HEADLESS_ENDPOINTS_MAX);
     }
     let labels = object.metadata.labels.clone();
-    let (exported, export) = (export.is_some(), export.map(|export| stated(object, export)));
-    Some(Service {
+    let (exported, export) =
+        (export.is_some(), export.map(|export| reported_export(object, export)));
+    Some(RegistryService {
         ports,
         labels,
         exported,
@@ -244,13 +245,13 @@ fn service(
 }
 
 /// What the export and its Service state for imports.
-fn stated(object: &Object, export: &ServiceExport) -> ReportedExport {
+fn reported_export(object: &Object, export: &ServiceExport) -> ReportedExport {
     let Object { spec, .. } = object;
-    let ports = spec.ports.iter().filter_map(stated_port).take(limits::PORTS_PER_SERVICE_MAX);
+    let ports = spec.ports.iter().filter_map(import_port).take(limits::PORTS_PER_SERVICE_MAX);
     let text = |text: &Option<Box<str>>| text.as_deref().map(str::to_owned);
     ReportedExport {
         since: export.metadata.creation_timestamp.parse().unwrap_or_default(),
-        traits: import::Traits {
+        traits: import::ImportProperties {
             ports: ports.collect(),
             ip_families: spec.ip_families.clone(),
             client_affinity_s: client_affinity_s(object),
@@ -269,27 +270,27 @@ fn client_affinity_s(object: &Object) -> Option<u32> {
     (&*object.spec.session_affinity == "ClientIP").then_some(timeout_s)
 }
 
-fn stated_port(port: &ServicePort) -> Option<import::Port> {
+fn import_port(port: &ServicePort) -> Option<import::ImportPort> {
     let protocol = match &*port.protocol {
-        "TCP" | "" => import::Protocol::Tcp,
-        "UDP" => import::Protocol::Udp,
-        "SCTP" => import::Protocol::Sctp,
+        "TCP" | "" => import::PortProtocol::Tcp,
+        "UDP" => import::PortProtocol::Udp,
+        "SCTP" => import::PortProtocol::Sctp,
         _ => return None,
     };
     let name = (!port.name.is_empty()).then(|| port.name.parse().ok()).flatten();
     let app_protocol = (!port.app_protocol.is_empty()).then(|| port.app_protocol.to_string());
-    Some(import::Port { name, protocol, port: port.port.try_into().ok()?, app_protocol })
+    Some(import::ImportPort { name, protocol, port: port.port.try_into().ok()?, app_protocol })
 }
 
-fn port(port: &ServicePort) -> Option<Port> {
+fn port(port: &ServicePort) -> Option<RegistryPort> {
     let name = (!port.name.is_empty()).then(|| port.name.parse().ok()).flatten();
     let protocol = match (protocol(&port.protocol), &*port.app_protocol) {
         ("UDP", _) => AppProtocol::Udp,
-        (_, "") => AppProtocol::of_name(&port.name),
+        (_, "") => AppProtocol::from_port_name(&port.name),
         (_, "kubernetes.io/ws") => AppProtocol::Http,
-        (_, stated) => AppProtocol::stated(stated),
+        (_, stated) => AppProtocol::from_kubernetes(stated),
     };
-    (port.port > 0).then_some(Port { name, number: port.port, target: port.port, protocol })
+    (port.port > 0).then_some(RegistryPort { name, number: port.port, target: port.port, protocol })
 }
 
 /// Kubernetes' default is not written everywhere.
@@ -304,27 +305,27 @@ fn endpoints(
     ports: &[&ServicePort],
     slices: &[&EndpointSlice],
     headless: bool,
-    vouched: &BTreeSet<IpAddr>,
-) -> Vec<Endpoint> {
+    presumed_ready: &BTreeSet<IpAddr>,
+) -> Vec<RegistryEndpoint> {
     let ready = |endpoint: &SliceEndpoint| endpoint.conditions.ready.unwrap_or(true);
     let serving = |endpoint: &SliceEndpoint| {
         let conditions = endpoint.conditions;
         conditions.terminating == Some(true) && conditions.serving == Some(true)
     };
-    let is_vouched = |endpoint: &SliceEndpoint| {
+    let is_presumed = |endpoint: &SliceEndpoint| {
         let address = endpoint.addresses.first().and_then(|text| text.parse().ok());
         let is_ending = endpoint.conditions.terminating == Some(true);
-        address.is_some_and(|address| vouched.contains(&address)) && !is_ending
+        address.is_some_and(|address| presumed_ready.contains(&address)) && !is_ending
     };
     if headless {
-        return collect(ports, slices, headless, |it| ready(it) || is_vouched(it));
+        return collect(ports, slices, headless, |it| ready(it) || is_presumed(it));
     }
     let mut found = collect(ports, slices, headless, ready);
     if found.is_empty() {
         found = collect(ports, slices, headless, serving);
     }
     if found.is_empty() {
-        found = collect(ports, slices, headless, is_vouched);
+        found = collect(ports, slices, headless, is_presumed);
     }
     found
 }
@@ -333,14 +334,14 @@ fn collect(
     ports: &[&ServicePort],
     slices: &[&EndpointSlice],
     headless: bool,
-    is_fit: impl Fn(&SliceEndpoint) -> bool,
-) -> Vec<Endpoint> {
+    is_usable: impl Fn(&SliceEndpoint) -> bool,
+) -> Vec<RegistryEndpoint> {
     // An endpoint may stand in several slices, each with some of its ports.
-    let mut found: BTreeMap<(IpAddr, Option<&str>), Endpoint> = BTreeMap::new();
+    let mut found: BTreeMap<(IpAddr, Option<&str>), RegistryEndpoint> = BTreeMap::new();
     for slice in slices {
         let udp_targets = targets(ports, slice, "UDP");
         let targets = targets(ports, slice, "TCP");
-        let endpoints = slice.endpoints.iter().flatten().filter(|endpoint| is_fit(endpoint));
+        let endpoints = slice.endpoints.iter().flatten().filter(|endpoint| is_usable(endpoint));
         for endpoint in endpoints {
             // Kubernetes: the addresses of one endpoint are alike, the first is to be used.
             let address = endpoint.addresses.first().and_then(|text| text.parse().ok());
@@ -349,7 +350,7 @@ fn collect(
             let is_reached = headless || !targets.is_empty() || !udp_targets.is_empty();
             let (Some(address), true) = (usable, is_reached) else { continue };
             let hostname = endpoint.hostname.as_deref();
-            let endpoint = found.entry((address, hostname)).or_insert_with(|| Endpoint {
+            let endpoint = found.entry((address, hostname)).or_insert_with(|| RegistryEndpoint {
                 address,
                 hostname: hostname.and_then(|hostname| hostname.parse().ok()),
                 ports: BTreeMap::new(),
@@ -377,20 +378,20 @@ fn targets(ports: &[&ServicePort], slice: &EndpointSlice, of: &str) -> BTreeMap<
 }
 
 /// Whether the Service leads to our gateways, and is nobody's to export.
-fn is_ours(sources: &Sources<'_>, object: &Object) -> bool {
+fn is_ours(sources: &RegistryInputs<'_>, object: &Object) -> bool {
     let is_gateway = *object.metadata.namespace == *sources.home.namespace
         && object.metadata.labels.contains_key(GATEWAY);
     is_gateway || is_import(sources, object)
 }
 
 /// Whether we made the Service for an import.
-pub(super) fn is_import(sources: &Sources<'_>, object: &Object) -> bool {
+pub(super) fn is_import(sources: &RegistryInputs<'_>, object: &Object) -> bool {
     *object.metadata.namespace == *sources.home.namespace
         && object.metadata.labels.contains_key(IMPORT)
 }
 
 /// The cluster IPs of the Services that we made for imports.
-fn virtual_ips(sources: &Sources<'_>) -> VirtualIps {
+fn virtual_ips(sources: &RegistryInputs<'_>) -> VirtualIps {
     let mut virtual_ips = VirtualIps::new();
     for object in sources.services.values() {
         if !is_import(sources, object) {
@@ -409,12 +410,12 @@ fn virtual_ips(sources: &Sources<'_>) -> VirtualIps {
 
 /// Where other clusters reach one of our gateways: by what its Service says, or as the platform
 /// assigned it.
-fn gateway(sources: &Sources<'_>, object: &Object) -> Option<(InstanceId, SocketAddr)> {
+fn gateway(sources: &RegistryInputs<'_>, object: &Object) -> Option<(InstanceId, SocketAddr)> {
     if *object.metadata.namespace != *sources.home.namespace {
         return None;
     }
     let id = object.metadata.labels.get(GATEWAY)?.parse().ok()?;
-    let (host, port) = place(object)?;
+    let (host, port) = external_address(object)?;
     let ip = match host {
         Host::Address(ip) => ip,
         Host::Name(name) => *sources.hosts.get(name)?,
@@ -428,7 +429,7 @@ pub(super) fn hosts(namespace: &str, services: &HashMap<ObjectKey, Object>) -> B
         let metadata = &object.metadata;
         *metadata.namespace == *namespace && metadata.labels.contains_key(GATEWAY)
     });
-    let named = own.filter_map(|object| match place(object)?.0 {
+    let named = own.filter_map(|object| match external_address(object)?.0 {
         Host::Address(_) => None,
         Host::Name(name) => Some(name.into()),
     });
@@ -440,7 +441,7 @@ enum Host<'a> {
     Name(&'a str),
 }
 
-fn place(object: &Object) -> Option<(Host<'_>, u16)> {
+fn external_address(object: &Object) -> Option<(Host<'_>, u16)> {
     if let Some(stated) = &object.metadata.annotations.advertise {
         if let Ok(address) = stated.parse::<SocketAddr>() {
             return Some((Host::Address(address.ip()), address.port()));

@@ -9,11 +9,11 @@ use std::net::IpAddr;
 use rialto_types::id::InstanceId;
 use rialto_wire::grpc::Routing;
 
-use super::registry::{self, GATEWAY, Sources};
+use super::registry::{self, GATEWAY, RegistryInputs};
 use crate::kubernetes::object::{ObjectKey, Pod, SliceEndpoint};
 
-pub(super) fn of_stopping_gateways(
-    sources: &Sources<'_>,
+pub(super) fn for_terminating_gateways(
+    sources: &RegistryInputs<'_>,
     pods: &HashMap<ObjectKey, Pod>,
 ) -> BTreeMap<InstanceId, Routing> {
     let namespace = &*sources.home.namespace;
@@ -36,7 +36,7 @@ pub(super) fn of_stopping_gateways(
     routing.collect()
 }
 
-fn is_routed(sources: &Sources<'_>, pod: &Pod) -> bool {
+fn is_routed(sources: &RegistryInputs<'_>, pod: &Pod) -> bool {
     let is_pod = |endpoint: &SliceEndpoint| {
         let address = endpoint.addresses.first().and_then(|text| text.parse::<IpAddr>().ok());
         // kube-proxy keeps UDP flows with an endpoint for as long as that is serving.

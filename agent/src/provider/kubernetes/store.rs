@@ -5,19 +5,19 @@ use std::net::IpAddr;
 
 use tokio::time::Instant;
 
-use super::callers::Callers;
+use super::callers::CallerIndex;
 use super::hosts::Hosts;
-use super::lost::Doubt;
-use super::registry::{self, Home, Services, Sources, Stale};
+use super::node_grace::NodeGrace;
+use super::registry::{self, AgentContext, Dirty, RegistryInputs, ServiceCache};
 use super::routing;
 use super::watch::Delta;
 use crate::kubernetes::mcs::Exports;
 use crate::kubernetes::object::{EndpointSlice, Namespace, ObjectKey, Pod, Service, ServiceExport};
-use crate::provider::{Fault, Registry};
+use crate::provider::{Registry, RegistryError};
 
 /// Something that was heard of the API server.
 #[derive(Debug)]
-pub(super) enum Update {
+pub(super) enum CacheUpdate {
     Namespaces(Delta<Namespace>),
     Services(Delta<Service>),
     Slices(Delta<EndpointSlice>),
@@ -32,7 +32,7 @@ pub(super) enum Update {
         kind: &'static str,
         objects: Vec<String>,
     },
-    Trouble {
+    Failed {
         kind: &'static str,
         what: String,
     },
@@ -43,82 +43,84 @@ pub(super) type Objects<T> = Option<HashMap<ObjectKey, T>>;
 
 /// All objects that are held.
 #[derive(Debug, Default)]
-pub(super) struct Store {
+pub(super) struct ObjectCache {
     namespaces: Objects<Namespace>,
     services: Objects<Service>,
     slices: Objects<EndpointSlice>,
     pods: Objects<Pod>,
     exports: Objects<ServiceExport>,
     hosts: Hosts,
-    made: Services,
+    converted: ServiceCache,
     /// What in `made` may differ by now.
-    stale: Stale,
-    callers: Callers,
-    doubt: Doubt,
+    dirty: Dirty,
+    callers: CallerIndex,
+    node_grace: NodeGrace,
     /// The addresses that were vouched for when `made` was.
-    vouched: BTreeSet<IpAddr>,
+    presumed_ready: BTreeSet<IpAddr>,
     /// What is told of exports, and the host names that are wanted, may differ by now.
-    untold: Untold,
+    unpublished: Unpublished,
     /// By kind, what keeps it from being read.
-    troubles: BTreeMap<&'static str, String>,
+    watch_errors: BTreeMap<&'static str, String>,
     unreadable: BTreeMap<&'static str, Vec<String>>,
 }
 
 #[derive(Debug, Default)]
-struct Untold {
+struct Unpublished {
     exports: bool,
     hosts: bool,
 }
 
 /// What an update calls for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Outcome {
+pub(super) enum CacheEffect {
     Nothing,
     Registry,
-    Faults,
+    Errors,
 }
 
-impl Store {
-    pub(super) fn handle(&mut self, update: Update) -> Outcome {
+impl ObjectCache {
+    pub(super) fn handle(&mut self, update: CacheUpdate) -> CacheEffect {
         match update {
-            Update::Namespaces(delta) => {
+            CacheUpdate::Namespaces(delta) => {
                 // They come and go seldom, and whole.
-                self.stale = Stale::All;
-                take(&mut self.namespaces, delta);
+                self.dirty = Dirty::All;
+                apply(&mut self.namespaces, delta);
             }
-            Update::Services(delta) => {
-                self.untold = Untold { exports: true, hosts: true };
+            CacheUpdate::Services(delta) => {
+                self.unpublished = Unpublished { exports: true, hosts: true };
                 self.mark(&delta);
-                take(&mut self.services, delta);
+                apply(&mut self.services, delta);
             }
-            Update::Slices(delta) => self.handle_slices(delta),
-            Update::Pods(delta) => self.handle_pods(delta),
-            Update::Exports(delta) => {
-                self.untold.exports = true;
+            CacheUpdate::Slices(delta) => self.handle_slices(delta),
+            CacheUpdate::Pods(delta) => self.handle_pods(delta),
+            CacheUpdate::Exports(delta) => {
+                self.unpublished.exports = true;
                 self.mark(&delta);
-                take(&mut self.exports, delta);
+                apply(&mut self.exports, delta);
             }
-            Update::Hosts(hosts) => self.hosts = hosts,
-            Update::Unreadable { kind, objects } => drop(self.unreadable.insert(kind, objects)),
-            Update::Watching(kind) => {
+            CacheUpdate::Hosts(hosts) => self.hosts = hosts,
+            CacheUpdate::Unreadable { kind, objects } => {
+                drop(self.unreadable.insert(kind, objects))
+            }
+            CacheUpdate::Watching(kind) => {
                 // What was known stayed in service; telling it again ends the faults.
-                let was_troubled = self.troubles.remove(kind).is_some();
-                return if was_troubled { Outcome::Registry } else { Outcome::Nothing };
+                let had_error = self.watch_errors.remove(kind).is_some();
+                return if had_error { CacheEffect::Registry } else { CacheEffect::Nothing };
             }
-            Update::Trouble { kind, what } => {
-                let known = self.troubles.insert(kind, what.clone());
+            CacheUpdate::Failed { kind, what } => {
+                let known = self.watch_errors.insert(kind, what.clone());
                 let is_new = known.is_none_or(|known| known != what);
-                return if is_new { Outcome::Faults } else { Outcome::Nothing };
+                return if is_new { CacheEffect::Errors } else { CacheEffect::Nothing };
             }
         }
-        Outcome::Registry
+        CacheEffect::Registry
     }
 
     /// The Services of these names may differ.
     fn mark<T>(&mut self, delta: &Delta<T>) {
         match delta {
-            Delta::All(_) => self.stale = Stale::All,
-            Delta::Put(key, _) | Delta::Deleted(key) => self.stale.insert(key.clone()),
+            Delta::All(_) => self.dirty = Dirty::All,
+            Delta::Put(key, _) | Delta::Deleted(key) => self.dirty.insert(key.clone()),
         }
     }
 
@@ -126,17 +128,17 @@ impl Store {
     fn handle_slices(&mut self, delta: Delta<EndpointSlice>) {
         let (key, new) = match &delta {
             Delta::All(_) => {
-                self.stale = Stale::All;
-                return take(&mut self.slices, delta);
+                self.dirty = Dirty::All;
+                return apply(&mut self.slices, delta);
             }
             Delta::Put(key, slice) => (key, Some(slice)),
             Delta::Deleted(key) => (key, None),
         };
         let before = self.slices.as_ref().and_then(|slices| slices.get(key));
         for service in [before, new].into_iter().flatten().filter_map(registry::service_of) {
-            self.stale.insert(service);
+            self.dirty.insert(service);
         }
-        take(&mut self.slices, delta);
+        apply(&mut self.slices, delta);
     }
 
     fn handle_pods(&mut self, delta: Delta<Pod>) {
@@ -145,12 +147,12 @@ impl Store {
             Delta::Put(key, _) | Delta::Deleted(key) => Some(key.clone()),
         };
         match &delta {
-            Delta::All(_) => self.doubt.notice(None),
-            Delta::Put(_, pod) => self.doubt.notice(Some(pod)),
+            Delta::All(_) => self.node_grace.handle_pod(None),
+            Delta::Put(_, pod) => self.node_grace.handle_pod(Some(pod)),
             Delta::Deleted(_) => {}
         }
         let before = key.as_ref().and_then(|key| self.pods.as_mut()?.remove(key));
-        take(&mut self.pods, delta);
+        apply(&mut self.pods, delta);
         match (&key, &self.pods) {
             (Some(key), Some(pods)) => self.callers.handle(key, before.as_ref(), pods),
             (None, Some(pods)) => self.callers.replace(pods),
@@ -158,69 +160,70 @@ impl Store {
         }
     }
 
-    pub(super) fn is_troubled(&self) -> bool {
-        !self.troubles.is_empty()
+    pub(super) fn has_errors(&self) -> bool {
+        !self.watch_errors.is_empty()
     }
 
-    pub(super) fn faults(&self) -> Vec<Fault> {
-        let fault = |(kind, what): (&&'static str, &String)| Fault {
+    pub(super) fn errors(&self) -> Vec<RegistryError> {
+        let fault = |(kind, what): (&&'static str, &String)| RegistryError {
             place: format!("Kubernetes {kind}"),
             position: None,
             field: String::new(),
             message: what.clone(),
         };
-        self.troubles.iter().map(fault).collect()
+        self.watch_errors.iter().map(fault).collect()
     }
 
     /// The cluster's exports, once what they depend on was listed, if they may differ from those
     /// that were given last.
     pub(super) fn exports(&mut self) -> Option<Exports> {
         let (services, exports) = (self.services.as_ref()?, self.exports.as_ref()?);
-        let is_due = std::mem::take(&mut self.untold.exports);
+        let is_due = std::mem::take(&mut self.unpublished.exports);
         is_due.then(|| registry::exports(services, exports))
     }
 
     /// The host names by which platforms say where gateways are, if they may differ from those that
     /// were given last.
-    pub(super) fn hosts_wanted(&mut self, namespace: &str) -> Option<BTreeSet<Box<str>>> {
+    pub(super) fn hosts_to_resolve(&mut self, namespace: &str) -> Option<BTreeSet<Box<str>>> {
         let services = self.services.as_ref()?;
-        let is_due = std::mem::take(&mut self.untold.hosts);
+        let is_due = std::mem::take(&mut self.unpublished.hosts);
         is_due.then(|| registry::hosts(namespace, services))
     }
 
     /// When the registry may be another one although nothing was heard.
     pub(super) fn due(&self) -> Option<Instant> {
-        self.doubt.until()
+        self.node_grace.until()
     }
 
     /// The registry, once every kind was listed: a part of it would withdraw the rest.
     pub(super) fn registry(
         &mut self,
-        home: &Home,
+        home: &AgentContext,
         now: Instant,
-    ) -> Option<Result<Registry, Vec<Fault>>> {
+    ) -> Option<Result<Registry, Vec<RegistryError>>> {
         let (Some(namespaces), Some(services), Some(slices), Some(pods), Some(exports)) =
             (&self.namespaces, &self.services, &self.slices, &self.pods, &self.exports)
         else {
             return None;
         };
-        let is_blind = !self.troubles.is_empty();
-        let vouched = self.doubt.vouched(pods, &home.key(), now, is_blind);
-        if vouched != self.vouched {
-            (self.vouched, self.stale) = (vouched, Stale::All);
+        let is_stale = !self.watch_errors.is_empty();
+        let presumed_ready = self.node_grace.presumed_ready(pods, &home.key(), now, is_stale);
+        if presumed_ready != self.presumed_ready {
+            (self.presumed_ready, self.dirty) = (presumed_ready, Dirty::All);
         }
-        let (hosts, vouched) = (&self.hosts, &self.vouched);
-        let sources = Sources { home, namespaces, services, slices, exports, hosts, vouched };
-        self.made.refresh(&sources, &self.stale);
-        self.stale = Stale::default();
-        let built = registry::build(&sources, &self.made, self.callers.known());
+        let (hosts, presumed_ready) = (&self.hosts, &self.presumed_ready);
+        let sources =
+            RegistryInputs { home, namespaces, services, slices, exports, hosts, presumed_ready };
+        self.converted.refresh(&sources, &self.dirty);
+        self.dirty = Dirty::default();
+        let built = registry::build(&sources, &self.converted, self.callers.known());
         let skipped = self.unreadable.values().flatten().cloned().collect();
-        let routing = routing::of_stopping_gateways(&sources, pods);
+        let routing = routing::for_terminating_gateways(&sources, pods);
         Some(built.map(|registry| Registry { skipped, routing, ..registry }))
     }
 }
 
-fn take<T>(objects: &mut Objects<T>, delta: Delta<T>) {
+fn apply<T>(objects: &mut Objects<T>, delta: Delta<T>) {
     match (delta, objects) {
         (Delta::All(all), objects) => *objects = Some(all),
         (Delta::Put(key, object), Some(objects)) => {

@@ -14,7 +14,7 @@ use std::time::Duration;
 use crate::limits;
 use futures::StreamExt;
 use rialto_types::error::Chain;
-use rialto_types::text::in_our_words;
+use rialto_types::text::humanize_error;
 use rialto_wire::subscribe::Backoff;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
@@ -22,9 +22,9 @@ use serde_json::value::RawValue;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
-use super::store::Update;
-use crate::kubernetes::api::{Api, Change, Error};
-use crate::kubernetes::object::{List, Named, ObjectKey, Watched};
+use super::store::CacheUpdate;
+use crate::kubernetes::api::{Error, KubeClient, ObjectEvent};
+use crate::kubernetes::object::{ObjectKey, ObjectList, PartialObject, Watched};
 
 /// How one kind differs from before.
 #[derive(Debug)]
@@ -36,55 +36,55 @@ pub(super) enum Delta<T> {
 }
 
 /// Follows one kind until the store is gone.
-pub(super) async fn follow<T: Watched>(
-    api: Api,
-    updates: mpsc::Sender<Update>,
-    wrap: fn(Delta<T>) -> Update,
+pub(super) async fn run<T: Watched>(
+    api: KubeClient,
+    updates: mpsc::Sender<CacheUpdate>,
+    wrap: fn(Delta<T>) -> CacheUpdate,
 ) {
     let mut backoff = Backoff::default();
     let (position, watching_since, unreadable) = (None, None, BTreeMap::new());
-    let mut follower =
-        Follower { api, updates, wrap, position, served: 0, watching_since, unreadable };
+    let mut reflector =
+        Reflector { api, updates, wrap, position, served: 0, watching_since, unreadable };
     loop {
         let began = Instant::now();
-        let ended = follower.run().await;
-        let watched = follower.watching_since.take().map(|since| since.elapsed());
+        let ended = reflector.run().await;
+        let watched = reflector.watching_since.take().map(|since| since.elapsed());
         let has_worked = watched.is_some_and(|time| time > limits::KUBERNETES_WATCH_MIN);
         let wait = match ended {
-            End::StoreGone => return,
-            End::Server => {
+            WatchEnd::CacheDropped => return,
+            WatchEnd::Closed => {
                 backoff.reset();
                 // A server that ends each watch at once is not asked more often than this.
                 limits::KUBERNETES_WATCH_MIN.saturating_sub(began.elapsed())
             }
-            End::Absent => {
-                let nothing = (follower.wrap)(Delta::All(HashMap::new()));
-                for update in [nothing, Update::Watching(T::NAME)] {
-                    if follower.updates.send(update).await.is_err() {
+            WatchEnd::KindMissing => {
+                let nothing = (reflector.wrap)(Delta::All(HashMap::new()));
+                for update in [nothing, CacheUpdate::Watching(T::NAME)] {
+                    if reflector.updates.send(update).await.is_err() {
                         return;
                     }
                 }
-                limits::KUBERNETES_ABSENT_LOOK
+                limits::KUBERNETES_MISSING_KIND_POLL
             }
             // The server keeps only recent changes: listing again is routine.
-            End::Trouble(error) if error.is_gone() && follower.position.is_some() => {
-                (follower.position, follower.served) = (None, 0);
+            WatchEnd::Failed(error) if error.is_gone() && reflector.position.is_some() => {
+                (reflector.position, reflector.served) = (None, 0);
                 limits::KUBERNETES_WATCH_MIN.saturating_sub(began.elapsed())
             }
-            End::Trouble(error) => {
+            WatchEnd::Failed(error) => {
                 if has_worked {
                     backoff.reset();
                 }
-                if error.is_gone() || error.is_absent() {
+                if error.is_gone() || error.is_not_found() {
                     // The kind may be served in another version now, or not at all.
-                    (follower.position, follower.served) = (None, 0);
+                    (reflector.position, reflector.served) = (None, 0);
                 }
-                let wanted = error.retry_after().unwrap_or_default();
-                let wait = backoff.next(rand::random()).max(wanted);
+                let retry_after = error.retry_after().unwrap_or_default();
+                let wait = backoff.next(rand::random()).max(retry_after);
                 let text = hint(T::NAME, &error);
                 tracing::warn!(kind = T::NAME, error = text, ?wait, "the API server gave trouble");
-                let trouble = Update::Trouble { kind: T::NAME, what: text };
-                if follower.updates.send(trouble).await.is_err() {
+                let failed = CacheUpdate::Failed { kind: T::NAME, what: text };
+                if reflector.updates.send(failed).await.is_err() {
                     return;
                 }
                 wait
@@ -101,25 +101,25 @@ fn hint(kind: &str, error: &Error) -> String {
     Chain(error).to_string()
 }
 
-enum End {
-    StoreGone,
+enum WatchEnd {
+    CacheDropped,
     /// The server ended the watch, as it does every few minutes.
-    Server,
+    Closed,
     /// The cluster does not have the kind.
-    Absent,
-    Trouble(Error),
+    KindMissing,
+    Failed(Error),
 }
 
-impl From<Error> for End {
+impl From<Error> for WatchEnd {
     fn from(error: Error) -> Self {
-        Self::Trouble(error)
+        Self::Failed(error)
     }
 }
 
-struct Follower<T> {
-    api: Api,
-    updates: mpsc::Sender<Update>,
-    wrap: fn(Delta<T>) -> Update,
+struct Reflector<T> {
+    api: KubeClient,
+    updates: mpsc::Sender<CacheUpdate>,
+    wrap: fn(Delta<T>) -> CacheUpdate,
     /// Up to where the store knows everything; `None` asks for a list.
     position: Option<String>,
     /// Which of the kind's paths the server has.
@@ -130,26 +130,26 @@ struct Follower<T> {
     unreadable: BTreeMap<ObjectKey, String>,
 }
 
-impl<T: Watched> Follower<T> {
-    async fn run(&mut self) -> End {
+impl<T: Watched> Reflector<T> {
+    async fn run(&mut self) -> WatchEnd {
         match self.attempt().await {
             Ok(end) | Err(end) => end,
         }
     }
 
-    async fn attempt(&mut self) -> Result<End, End> {
+    async fn attempt(&mut self) -> Result<WatchEnd, WatchEnd> {
         let position = match self.position.clone() {
             Some(position) => position,
             None => {
                 let (objects, position) = self.list().await?;
-                self.tell(Delta::All(objects)).await?;
+                self.send_delta(Delta::All(objects)).await?;
                 self.position = Some(position.clone());
                 position
             }
         };
         // Spread, so that not all watches of all clusters begin anew together.
-        let spread = Duration::from_secs(rand::random_range(0..60));
-        let time_max = limits::KUBERNETES_WATCH_MAX - spread;
+        let jitter = Duration::from_secs(rand::random_range(0..60));
+        let time_max = limits::KUBERNETES_WATCH_MAX - jitter;
         let (path, filter, seconds) = (T::PATHS[self.served], T::FILTER, time_max.as_secs());
         let path = format!(
             "{path}?{filter}watch=1&allowWatchBookmarks=true&timeoutSeconds={seconds}\
@@ -161,23 +161,23 @@ impl<T: Watched> Follower<T> {
             pin!(changes.take_until(sleep(time_max + limits::KUBERNETES_WATCH_GRACE)));
         self.watching_since = Some(Instant::now());
         // Clears what was told of trouble before: the watch stands.
-        self.send(Update::Watching(T::NAME)).await?;
+        self.send(CacheUpdate::Watching(T::NAME)).await?;
         while let Some(change) = changes.next().await {
             let (object, is_deleted) = match change? {
-                Change::Put(object) => (object, false),
-                Change::Deleted(object) => (object, true),
-                Change::Bookmark(position) => {
+                ObjectEvent::Put(object) => (object, false),
+                ObjectEvent::Deleted(object) => (object, true),
+                ObjectEvent::Bookmark(position) => {
                     self.position = Some(position);
                     continue;
                 }
             };
-            self.take(&object, is_deleted).await?;
+            self.handle_event(&object, is_deleted).await?;
         }
-        Ok(End::Server)
+        Ok(WatchEnd::Closed)
     }
 
     /// An object that cannot be read counts as deleted.
-    async fn take(&mut self, object: &Value, is_deleted: bool) -> Result<(), End> {
+    async fn handle_event(&mut self, object: &Value, is_deleted: bool) -> Result<(), WatchEnd> {
         let (key, version, read) = read::<T, _>(|| object);
         self.position = Some(version);
         let was_unreadable = self.unreadable.remove(&key).is_some();
@@ -185,51 +185,52 @@ impl<T: Watched> Follower<T> {
             Ok(object) if !is_deleted => Delta::Put(key, object),
             Err(reason) if !is_deleted => {
                 self.unreadable.insert(key.clone(), reason);
-                self.tell_unreadable().await?;
-                return self.tell(Delta::Deleted(key)).await;
+                self.send_unreadable().await?;
+                return self.send_delta(Delta::Deleted(key)).await;
             }
             Ok(_) | Err(_) => Delta::Deleted(key),
         };
         if was_unreadable {
-            self.tell_unreadable().await?;
+            self.send_unreadable().await?;
         }
-        self.tell(delta).await
+        self.send_delta(delta).await
     }
 
-    async fn tell(&self, delta: Delta<T>) -> Result<(), End> {
+    async fn send_delta(&self, delta: Delta<T>) -> Result<(), WatchEnd> {
         self.send((self.wrap)(delta)).await
     }
 
-    async fn tell_unreadable(&self) -> Result<(), End> {
+    async fn send_unreadable(&self) -> Result<(), WatchEnd> {
         let named = self.unreadable.iter().map(|((namespace, name), reason)| {
             let separator = if namespace.is_empty() { "" } else { "/" };
             format!("{} {namespace}{separator}{name}: {reason}", T::NAME)
         });
-        self.send(Update::Unreadable { kind: T::NAME, objects: named.collect() }).await
+        self.send(CacheUpdate::Unreadable { kind: T::NAME, objects: named.collect() }).await
     }
 
-    async fn send(&self, update: Update) -> Result<(), End> {
-        self.updates.send(update).await.map_err(|_| End::StoreGone)
+    async fn send(&self, update: CacheUpdate) -> Result<(), WatchEnd> {
+        self.updates.send(update).await.map_err(|_| WatchEnd::CacheDropped)
     }
 
     /// Everything, in pages, and the position to watch from.
-    async fn list(&mut self) -> Result<(HashMap<ObjectKey, T>, String), End> {
+    async fn list(&mut self) -> Result<(HashMap<ObjectKey, T>, String), WatchEnd> {
         let (mut objects, mut unreadable) = (HashMap::new(), BTreeMap::new());
         let (mut next, mut limit) = (String::new(), limits::KUBERNETES_PAGE_OBJECTS);
         loop {
             let query = format!("{}?{}", T::PATHS[self.served], T::FILTER);
-            let page: List<Box<RawValue>> = match self.api.page(&query, &mut limit, &next).await {
-                Ok(page) => page,
-                Err(error) if error.is_absent() && self.served + 1 < T::PATHS.len() => {
-                    self.served += 1;
-                    continue;
-                }
-                Err(error) if error.is_absent() && T::OPTIONAL => {
-                    self.served = 0;
-                    return Err(End::Absent);
-                }
-                Err(error) => return Err(error.into()),
-            };
+            let page: ObjectList<Box<RawValue>> =
+                match self.api.page(&query, &mut limit, &next).await {
+                    Ok(page) => page,
+                    Err(error) if error.is_not_found() && self.served + 1 < T::PATHS.len() => {
+                        self.served += 1;
+                        continue;
+                    }
+                    Err(error) if error.is_not_found() && T::OPTIONAL => {
+                        self.served = 0;
+                        return Err(WatchEnd::KindMissing);
+                    }
+                    Err(error) => return Err(error.into()),
+                };
             for object in page.items.unwrap_or_default() {
                 match read::<T, _>(|| &*object) {
                     (key, _, Ok(object)) => drop(objects.insert(key, object)),
@@ -237,7 +238,7 @@ impl<T: Watched> Follower<T> {
                 }
             }
             if objects.len() + unreadable.len() > limits::KUBERNETES_OBJECTS_MAX {
-                return Err(End::Trouble(Error::TooMany {
+                return Err(WatchEnd::Failed(Error::TooMany {
                     path: T::PATHS[self.served].to_owned(),
                     max: limits::KUBERNETES_OBJECTS_MAX,
                 }));
@@ -245,7 +246,7 @@ impl<T: Watched> Follower<T> {
             next = page.metadata.continue_token;
             if next.is_empty() {
                 if std::mem::replace(&mut self.unreadable, unreadable) != self.unreadable {
-                    self.tell_unreadable().await?;
+                    self.send_unreadable().await?;
                 }
                 return Ok((objects, page.metadata.resource_version));
             }
@@ -260,12 +261,12 @@ fn read<'a, T: Watched, D: Deserializer<'a>>(
     if let Ok(object) = T::deserialize(json()) {
         return (object.key(), object.version().to_owned(), Ok(object));
     }
-    let Named { metadata } = Named::deserialize(json()).unwrap_or_default();
+    let PartialObject { metadata } = PartialObject::deserialize(json()).unwrap_or_default();
     // Tracking the path makes reading slower, so it is done only for an object that fails.
     let read = serde_path_to_error::deserialize(json()).map_err(|error| {
         let message = error.inner().to_string();
         let message = message.split(" at line ").next().unwrap_or_default();
-        format!("`{}`: {}", error.path(), in_our_words(message))
+        format!("`{}`: {}", error.path(), humanize_error(message))
     });
     ((metadata.namespace, metadata.name), metadata.resource_version.into(), read)
 }

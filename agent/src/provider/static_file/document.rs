@@ -36,37 +36,41 @@ use std::time::Duration;
 use crate::limits;
 use rialto_types::duration;
 use rialto_types::id::{AccountName, Namespace, PortName, ResourceName, ServiceName};
-use rialto_types::local::Caller;
+use rialto_types::local::LocalCaller;
 use rialto_types::service::{AppProtocol, Transport};
 use rialto_types::text;
 use serde::Deserialize;
 use serde_saphyr::Spanned;
 
 use crate::provider::address::{self, Loopback};
-use crate::provider::{CheckSpec, Endpoint, Fault, Port, Probe, Registry, Service};
+use crate::provider::{
+    HealthCheckSpec, ProbeKind, Registry, RegistryEndpoint, RegistryError, RegistryPort,
+    RegistryService,
+};
 
 /// Reads the whole file, or says all that is wrong with it.
-pub fn parse(place: &str, text: &str) -> Result<Registry, Vec<Fault>> {
-    let document = deserialize(place, text).map_err(|fault| match text::odd_indent(text) {
-        Some(line) => {
-            let message = "the line begins with a no-break space; write spaces".into();
-            vec![Fault { position: Some((line as u64, 1)), message, ..fault }]
-        }
-        None => vec![fault],
-    })?;
+pub fn parse(place: &str, text: &str) -> Result<Registry, Vec<RegistryError>> {
+    let document =
+        deserialize(place, text).map_err(|error| match text::find_nbsp_indent(text) {
+            Some(line) => {
+                let message = "the line begins with a no-break space; write spaces".into();
+                vec![RegistryError { position: Some((line as u64, 1)), message, ..error }]
+            }
+            None => vec![error],
+        })?;
     let loopback = if document.allow_loopback { Loopback::Allowed } else { Loopback::Refused };
-    let mut reader = Reader { place, loopback, faults: Vec::new() };
-    let registry = reader.registry(document);
-    if reader.faults.is_empty() {
+    let mut validator = RegistryValidator { place, loopback, errors: Vec::new() };
+    let registry = validator.registry(document);
+    if validator.errors.is_empty() {
         return Ok(registry);
     }
-    reader.faults.truncate(limits::STATIC_FILE_FAULTS_MAX);
-    Err(reader.faults)
+    validator.errors.truncate(limits::STATIC_FILE_ERRORS_MAX);
+    Err(validator.errors)
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct Document {
+struct RegistryFile {
     #[serde(default)]
     namespaces: Option<BTreeSet<Namespace>>,
     #[serde(default)]
@@ -184,7 +188,7 @@ fn healthy_after_default() -> u32 {
     limits::CHECK_HEALTHY_AFTER_DEFAULT
 }
 
-fn deserialize(place: &str, text: &str) -> Result<Document, Fault> {
+fn deserialize(place: &str, text: &str) -> Result<RegistryFile, RegistryError> {
     // Anchors and aliases have no use here, so that the smallest bomb is already too large.
     let options = serde_saphyr::options! {
         budget: serde_saphyr::budget! {
@@ -210,20 +214,20 @@ fn deserialize(place: &str, text: &str) -> Result<Document, Fault> {
     parsed.map_err(|error| {
         let position = error.location().map(|at| (at.line(), at.column()));
         let message = error.render_with_formatter(&serde_saphyr::UserMessageFormatter);
-        let message = in_our_words(message.split(" at line ").next().unwrap_or_default().trim());
-        Fault { place: place.to_owned(), position, field, message }
+        let message = reword(message.split(" at line ").next().unwrap_or_default().trim());
+        RegistryError { place: place.to_owned(), position, field, message }
     })
 }
 
 /// What is known of a registry's values, and else what every file is told.
-fn in_our_words(message: &str) -> String {
+fn reword(message: &str) -> String {
     let words = match message {
         "invalid u16" | "invalid value: integer `0`, expected a nonzero u16" => {
             "expected a port number, 1 to 65535"
         }
         "invalid IP address syntax" => "expected an IPv4 or IPv6 address, such as `10.0.0.5`",
         "unexpected end of file" => "the file is empty; write `services: []` if there are none",
-        other => return text::in_our_words(other),
+        other => return text::humanize_error(other),
     };
     words.to_owned()
 }
@@ -247,14 +251,14 @@ fn field_path(path: &serde_path_to_error::Path) -> String {
 }
 
 /// Turns the document into a registry and collects what is wrong.
-struct Reader<'a> {
+struct RegistryValidator<'a> {
     place: &'a str,
     loopback: Loopback,
-    faults: Vec<Fault>,
+    errors: Vec<RegistryError>,
 }
 
-impl Reader<'_> {
-    fn registry(&mut self, document: Document) -> Registry {
+impl RegistryValidator<'_> {
+    fn registry(&mut self, document: RegistryFile) -> Registry {
         let mut registry = Registry { namespaces: document.namespaces, ..Registry::default() };
         let mut endpoints = 0;
         for (at, item) in document.services.into_iter().enumerate() {
@@ -267,37 +271,41 @@ impl Reader<'_> {
                     "namespace `{}` is not in `namespaces`; add it there, or leave the list out",
                     name.namespace
                 );
-                self.fault(item.namespace.referenced, format!("services[{at}].namespace"), message);
+                self.error_at(
+                    item.namespace.referenced,
+                    format!("services[{at}].namespace"),
+                    message,
+                );
             }
             let service = self.service(at, item);
             if registry.services.contains_key(&name) {
                 let message = format!(
                     "service `{name}` is there already; merge the two, a service has one definition"
                 );
-                self.fault(place, format!("services[{at}].name"), message);
+                self.error_at(place, format!("services[{at}].name"), message);
                 continue;
             }
             registry.services.insert(name, Arc::new(service));
         }
         self.callers(document.callers, &mut registry);
-        let bounds = [
+        let counts = [
             ("services", registry.services.len(), limits::SERVICES_PER_CLUSTER_MAX),
             ("services[].endpoints", endpoints, limits::ENDPOINTS_PER_CLUSTER_MAX),
             ("callers", registry.callers.len(), limits::CALLERS_PER_CLUSTER_MAX),
         ];
-        for (field, count, limit) in bounds {
+        for (field, count, limit) in counts {
             if count > limit {
                 let message = format!("{count} are too many, at most {limit}; split the fleet");
-                self.fault_of_file(field.into(), message);
+                self.file_error(field.into(), message);
             }
         }
         registry
     }
 
-    fn service(&mut self, at: usize, item: ServiceItem) -> Service {
+    fn service(&mut self, at: usize, item: ServiceItem) -> RegistryService {
         let ports = self.ports(at, item.ports);
         let check = self.check(at, item.check, &ports);
-        let mut endpoints: Vec<Endpoint> = Vec::with_capacity(item.endpoints.len());
+        let mut endpoints: Vec<RegistryEndpoint> = Vec::with_capacity(item.endpoints.len());
         let (mut hostnames, mut listeners) = (BTreeSet::new(), BTreeSet::new());
         for (number, item) in item.endpoints.into_iter().enumerate() {
             let field = format!("services[{at}].endpoints[{number}]");
@@ -306,7 +314,7 @@ impl Reader<'_> {
             {
                 let message =
                     format!("hostname `{}` is there already with this IP family", hostname.value);
-                self.fault(hostname.referenced, format!("{field}.hostname"), message);
+                self.error_at(hostname.referenced, format!("{field}.hostname"), message);
             }
             let place = item.address.referenced;
             let endpoint = self.endpoint(&field, item, &ports);
@@ -320,7 +328,7 @@ impl Reader<'_> {
                     "endpoint `{}` is there already; remove one, or give them different `ports`",
                     endpoint.address
                 );
-                self.fault(place, format!("{field}.address"), message);
+                self.error_at(place, format!("{field}.address"), message);
             }
             endpoints.push(endpoint);
         }
@@ -328,13 +336,13 @@ impl Reader<'_> {
         if headless && endpoints.len() > limits::HEADLESS_ENDPOINTS_MAX {
             let limit = limits::HEADLESS_ENDPOINTS_MAX;
             let message = format!("a headless service has at most {limit} endpoints");
-            self.fault_of_file(format!("services[{at}].endpoints"), message);
+            self.file_error(format!("services[{at}].endpoints"), message);
         }
         let client_affinity_s = match item.session_affinity {
             SessionAffinity::None => None,
             SessionAffinity::ClientIp => Some(limits::KUBERNETES_AFFINITY_S_DEFAULT),
         };
-        Service {
+        RegistryService {
             ports,
             labels,
             exported,
@@ -346,13 +354,13 @@ impl Reader<'_> {
         }
     }
 
-    fn ports(&mut self, service: usize, items: Spanned<Vec<PortItem>>) -> Vec<Port> {
+    fn ports(&mut self, service: usize, items: Spanned<Vec<PortItem>>) -> Vec<RegistryPort> {
         let field = format!("services[{service}].ports");
         let count = items.value.len();
         if count == 0 || count > limits::PORTS_PER_SERVICE_MAX {
             let limit = limits::PORTS_PER_SERVICE_MAX;
             let message = format!("{count} ports: expected 1 to {limit}");
-            self.fault(items.referenced, field.clone(), message);
+            self.error_at(items.referenced, field.clone(), message);
         }
         let (mut numbers, mut names) = (BTreeSet::new(), BTreeSet::new());
         let mut ports = Vec::with_capacity(count);
@@ -363,20 +371,24 @@ impl Reader<'_> {
                     "port {number} is there already; a port is listed once, or once for TCP and \
                      once for `protocol: udp`"
                 );
-                self.fault(item.port.referenced, format!("{field}[{at}].port"), message);
+                self.error_at(item.port.referenced, format!("{field}[{at}].port"), message);
             }
             match &item.name {
                 Some(name) if !names.insert(name.value.clone()) => {
                     let message = format!("port name `{}` is there already", name.value);
-                    self.fault(name.referenced, format!("{field}[{at}].name"), message);
+                    self.error_at(name.referenced, format!("{field}[{at}].name"), message);
                 }
                 None if count > 1 => {
                     let message = "a name is needed where a service has several ports; add `name`";
-                    self.fault(item.port.referenced, format!("{field}[{at}].name"), message.into());
+                    self.error_at(
+                        item.port.referenced,
+                        format!("{field}[{at}].name"),
+                        message.into(),
+                    );
                 }
                 Some(_) | None => {}
             }
-            ports.push(Port {
+            ports.push(RegistryPort {
                 name: item.name.map(|name| name.value),
                 number,
                 target: item.target_port.map_or(number, NonZeroU16::get),
@@ -386,10 +398,15 @@ impl Reader<'_> {
         ports
     }
 
-    fn endpoint(&mut self, field: &str, item: EndpointItem, ports: &[Port]) -> Endpoint {
+    fn endpoint(
+        &mut self,
+        field: &str,
+        item: EndpointItem,
+        ports: &[RegistryPort],
+    ) -> RegistryEndpoint {
         let address = item.address.value.to_canonical();
         if let Err(message) = address::check(address, self.loopback) {
-            self.fault(item.address.referenced, format!("{field}.address"), message);
+            self.error_at(item.address.referenced, format!("{field}.address"), message);
         }
         let targets = |transport| -> BTreeMap<u16, u16> {
             let of_transport = ports.iter().filter(|it| it.protocol.transport() == transport);
@@ -399,52 +416,52 @@ impl Reader<'_> {
         if let Some(overrides) = item.ports {
             for (number, target) in overrides.value {
                 let of_number = [&mut tcp, &mut udp].into_iter().filter_map(|targets| {
-                    let held = targets.get_mut(&number.get())?;
-                    *held = target.get();
+                    let current = targets.get_mut(&number.get())?;
+                    *current = target.get();
                     Some(())
                 });
                 if of_number.count() == 0 {
                     let message = format!(
                         "the service has no port {number}; use a number of its `ports` as the key"
                     );
-                    self.fault(overrides.referenced, format!("{field}.ports"), message);
+                    self.error_at(overrides.referenced, format!("{field}.ports"), message);
                 }
             }
         }
         let hostname = item.hostname.map(|hostname| hostname.value);
-        Endpoint { address, hostname, ports: tcp, udp_ports: udp }
+        RegistryEndpoint { address, hostname, ports: tcp, udp_ports: udp }
     }
 
     fn check(
         &mut self,
         service: usize,
         item: Option<Spanned<CheckItem>>,
-        ports: &[Port],
-    ) -> Option<CheckSpec> {
+        ports: &[RegistryPort],
+    ) -> Option<HealthCheckSpec> {
         let mut checked = ports.iter().filter(|it| it.protocol.transport() == Transport::Tcp);
         let first = checked.clone().next().map(|port| port.number);
         // Datagrams may stay without an answer: silence says nothing.
-        let Some(item) = item else { return first.map(CheckSpec::tcp) };
+        let Some(item) = item else { return first.map(HealthCheckSpec::tcp) };
         let (place, item) = (item.referenced, item.value);
-        let mut fault = |name: &str, message: String| {
-            self.fault(place, format!("services[{service}].check.{name}"), message);
+        let mut reject = |name: &str, message: String| {
+            self.error_at(place, format!("services[{service}].check.{name}"), message);
         };
         if item.path.is_some() && !matches!(item.kind, CheckKind::Http) {
-            fault("path", "only a check of `type: http` has a path".into());
+            reject("path", "only a check of `type: http` has a path".into());
         }
         if item.service.is_some() && !matches!(item.kind, CheckKind::Grpc) {
-            fault("service", "only a check of `type: grpc` has a service".into());
+            reject("service", "only a check of `type: grpc` has a service".into());
         }
         let probe = match item.kind {
             CheckKind::None => return None,
-            CheckKind::Tcp => Probe::Tcp,
-            CheckKind::Http => Probe::Http { path: item.path.unwrap_or_else(|| "/".into()) },
-            CheckKind::Grpc => Probe::Grpc { service: item.service.unwrap_or_default() },
+            CheckKind::Tcp => ProbeKind::Tcp,
+            CheckKind::Http => ProbeKind::Http { path: item.path.unwrap_or_else(|| "/".into()) },
+            CheckKind::Grpc => ProbeKind::Grpc { service: item.service.unwrap_or_default() },
         };
-        if let Probe::Http { path } = &probe
+        if let ProbeKind::Http { path } = &probe
             && (!path.starts_with('/') || path.parse::<http::uri::PathAndQuery>().is_err())
         {
-            fault("path", format!("{path:?} is not a path; expected one that starts with `/`"));
+            reject("path", format!("{path:?} is not a path; expected one that starts with `/`"));
         }
         let port = item.port.map(NonZeroU16::get).or(first);
         let Some(port) = port.filter(|port| checked.any(|known| known.number == *port)) else {
@@ -452,27 +469,27 @@ impl Reader<'_> {
             let message = format!(
                 "the service has no port {wanted}; use a number of its `ports`, or `type: none`"
             );
-            fault("port", message);
+            reject("port", message);
             return None;
         };
         let (least, most) = (limits::CHECK_INTERVAL_MIN, limits::CHECK_INTERVAL_MAX);
         if !(least..=most).contains(&item.interval) {
             let (least, most) = (duration::format(least), duration::format(most));
-            fault("interval", format!("expected {least} to {most}"));
+            reject("interval", format!("expected {least} to {most}"));
         }
         let timeout = item.timeout.unwrap_or(limits::CHECK_TIMEOUT_DEFAULT.min(item.interval));
         if timeout.is_zero() || timeout > item.interval {
-            fault("timeout", "expected more than 0 and not more than `interval`".into());
+            reject("timeout", "expected more than 0 and not more than `interval`".into());
         }
         let thresholds =
             [("unhealthyAfter", item.unhealthy_after), ("healthyAfter", item.healthy_after)];
         for (name, value) in thresholds {
             if !(1..=limits::CHECK_THRESHOLD_MAX).contains(&value) {
-                fault(name, format!("{value}: expected 1 to {}", limits::CHECK_THRESHOLD_MAX));
+                reject(name, format!("{value}: expected 1 to {}", limits::CHECK_THRESHOLD_MAX));
             }
         }
         let (unhealthy_after, healthy_after) = (item.unhealthy_after, item.healthy_after);
-        Some(CheckSpec {
+        Some(HealthCheckSpec {
             probe,
             port,
             interval: item.interval,
@@ -487,25 +504,30 @@ impl Reader<'_> {
             let address = item.address.value.to_canonical();
             let field = format!("callers[{at}].address");
             if let Err(message) = address::check(address, self.loopback) {
-                self.fault(item.address.referenced, field.clone(), message);
+                self.error_at(item.address.referenced, field.clone(), message);
             }
-            let caller = Caller { namespace: item.namespace, account: item.account };
+            let caller = LocalCaller { namespace: item.namespace, account: item.account };
             if Arc::make_mut(&mut registry.callers).insert(address, caller).is_some() {
                 let message = format!(
                     "caller `{address}` is there already; an address is one workload's identity"
                 );
-                self.fault(item.address.referenced, field, message);
+                self.error_at(item.address.referenced, field, message);
             }
         }
     }
 
-    fn fault(&mut self, at: serde_saphyr::Location, field: String, message: String) {
+    fn error_at(&mut self, at: serde_saphyr::Location, field: String, message: String) {
         let position = Some((at.line(), at.column()));
-        self.faults.push(Fault { place: self.place.to_owned(), position, field, message });
+        self.errors.push(RegistryError { place: self.place.to_owned(), position, field, message });
     }
 
-    fn fault_of_file(&mut self, field: String, message: String) {
-        self.faults.push(Fault { place: self.place.to_owned(), position: None, field, message });
+    fn file_error(&mut self, field: String, message: String) {
+        self.errors.push(RegistryError {
+            place: self.place.to_owned(),
+            position: None,
+            field,
+            message,
+        });
     }
 }
 

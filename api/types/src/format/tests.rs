@@ -1,6 +1,6 @@
 use crate::cluster::{GatewayAddress, trust_domain};
 use crate::service::ServicePort;
-use crate::snapshot::{AccessEntry, ClusterEntry, Entry, TrafficEntry};
+use crate::snapshot::{AccessEntry, ClusterEntry, SnapshotEntry, TrafficEntry};
 
 use super::*;
 
@@ -12,9 +12,9 @@ fn gateway(json: &str) -> GatewayAddress {
     serde_json::from_str(json).expect("a gateway")
 }
 
-fn cluster(gateway: GatewayAddress) -> Entry {
+fn cluster(gateway: GatewayAddress) -> SnapshotEntry {
     let name = "east".parse().expect("a name");
-    Entry::Cluster(ClusterEntry {
+    SnapshotEntry::Cluster(ClusterEntry {
         trust_domain: trust_domain(&name),
         name,
         anchors: Vec::new(),
@@ -35,41 +35,43 @@ fn who_says_nothing_reads_the_first_format_and_a_newer_part_all_that_we_write() 
             Format::GATEWAY_TCP,
             Format::SEVENTH,
             Format::EIGHTH,
-            Format::OWN
+            Format::CURRENT
         ]
     );
-    assert_eq!(Format::of_stored(0), None);
-    assert_eq!(Format::of_stored(Format::OWN.number()), Some(Format::OWN));
-    assert_eq!(Format::of_stored(Format::OWN.number() + 1), None);
+    assert_eq!(Format::from_stored(0), None);
+    assert_eq!(Format::from_stored(Format::CURRENT.number()), Some(Format::CURRENT));
+    assert_eq!(Format::from_stored(Format::CURRENT.number() + 1), None);
 }
 
 #[test]
 fn an_address_without_the_new_field_is_written_as_ever() {
     let known = gateway(FIRST);
     assert_eq!(serde_json::to_string(&known).expect("JSON"), FIRST);
-    assert_eq!((known.format(), known.over_tcp()), (Format::FIRST, known.address));
+    assert_eq!((known.format(), known.tcp_address()), (Format::FIRST, known.address));
     let known = gateway(WITH_TCP);
     assert_eq!(serde_json::to_string(&known).expect("JSON"), WITH_TCP);
     assert_eq!(known.format(), Format::GATEWAY_TCP);
-    assert_eq!(known.over_tcp().port(), 443);
+    assert_eq!(known.tcp_address().port(), 443);
 }
 
 #[test]
 fn an_older_reader_gets_a_cluster_without_what_it_cannot_read() {
     let newest = cluster(gateway(WITH_TCP));
     assert_eq!(newest.format(), Format::GATEWAY_TCP);
-    assert_eq!(newest.for_reader(Format::OWN), Some(newest.clone()));
+    assert_eq!(newest.for_reader(Format::CURRENT), Some(newest.clone()));
     assert_eq!(newest.for_reader(Format::FIRST), Some(cluster(gateway(FIRST))));
 }
 
 #[test]
 fn what_has_no_older_form_is_left_out_and_access_to_it_denied() {
     let service = "books/reviews".parse().expect("a service");
-    let access = Entry::Access(AccessEntry { service, policies: Vec::new() });
-    let Some(Entry::Access(closed)) = access.without_form() else { panic!("it is not left open") };
-    assert_eq!(Entry::Access(closed.clone()).name(), access.name());
-    assert_eq!(closed, AccessEntry::closed(closed.service.clone()));
-    assert_eq!(cluster(gateway(FIRST)).without_form(), None);
+    let access = SnapshotEntry::Access(AccessEntry { service, policies: Vec::new() });
+    let Some(SnapshotEntry::Access(closed)) = access.substitute() else {
+        panic!("it is not left open")
+    };
+    assert_eq!(SnapshotEntry::Access(closed.clone()).name(), access.name());
+    assert_eq!(closed, AccessEntry::deny_all(closed.service.clone()));
+    assert_eq!(cluster(gateway(FIRST)).substitute(), None);
 }
 
 #[test]
@@ -89,7 +91,7 @@ fn an_older_reader_passes_the_bytes_of_a_port_that_it_does_not_know() {
 #[test]
 fn an_older_gateway_gets_nothing_of_how_calls_are_treated() {
     let service = "books/reviews".parse().expect("a service");
-    let entry = Entry::Traffic(Box::new(TrafficEntry::new(service)));
+    let entry = SnapshotEntry::Traffic(Box::new(TrafficEntry::new(service)));
     assert_eq!(entry.for_reader(Format::FIFTH), Some(entry.clone()));
     assert_eq!(entry.for_reader(Format::FOURTH), None);
 }
@@ -97,7 +99,7 @@ fn an_older_gateway_gets_nothing_of_how_calls_are_treated() {
 #[test]
 fn a_gateway_that_knows_no_balancing_gets_the_other_parts() {
     let entry = |json: serde_json::Value| {
-        Entry::Traffic(serde_json::from_value(json).expect("a TrafficEntry"))
+        SnapshotEntry::Traffic(serde_json::from_value(json).expect("a TrafficEntry"))
     };
     let breaker = serde_json::json!({ "policy": "bounds", "says": { "maxRequests": 5 } });
     let balancing = serde_json::json!({ "policy": "spread", "says": {} });
@@ -112,11 +114,11 @@ fn a_gateway_that_knows_no_balancing_gets_the_other_parts() {
 
 #[test]
 fn an_older_gateway_keeps_a_federated_limit_for_its_own_cluster() {
-    let entry = |more: &str, scope: &str| -> Entry {
+    let entry = |more: &str, scope: &str| -> SnapshotEntry {
         let limit = format!(r#"{{"requests":9,"per":"1s","burst":9{scope}}}"#);
         let limits = format!(r#"{{"policy":"a","says":[{limit}]}}"#);
         let json = format!(r#"{{"service":"books/reviews","limits":{limits}{more}}}"#);
-        Entry::Traffic(serde_json::from_str(&json).expect("an entry"))
+        SnapshotEntry::Traffic(serde_json::from_str(&json).expect("an entry"))
     };
     let adaptive = r#","adaptive":{"policy":"a","says":{}}"#;
     let newest = entry(adaptive, r#","scope":"Federation""#);
@@ -127,12 +129,12 @@ fn an_older_gateway_keeps_a_federated_limit_for_its_own_cluster() {
 
 #[test]
 fn an_older_gateway_gets_no_limit_for_busy_endpoints_and_no_importance_by_headers() {
-    let entry = |limits: serde_json::Value, rules: serde_json::Value| -> Entry {
+    let entry = |limits: serde_json::Value, rules: serde_json::Value| -> SnapshotEntry {
         let stated = |says| serde_json::json!({ "policy": "a", "says": says });
         let mut json = serde_json::json!({ "service": "books/reviews" });
         json["limits"] = stated(limits);
         json["importance"] = stated(rules);
-        Entry::Traffic(serde_json::from_value(json).expect("an entry"))
+        SnapshotEntry::Traffic(serde_json::from_value(json).expect("an entry"))
     };
     let always = serde_json::json!({ "requests": 9, "per": "1s", "burst": 9 });
     let (mut busy, mut each) = (always.clone(), always.clone());
@@ -155,7 +157,7 @@ fn an_older_gateway_gets_no_limit_for_busy_endpoints_and_no_importance_by_header
 fn an_older_gateway_keeps_what_it_knows_of_breakers_and_takes_no_bytes_for_requests() {
     let entry = |part: &str, says: &str| {
         let json = format!(r#"{{"service":"b/a","{part}":{{"policy":"a","says":{says}}}}}"#);
-        Entry::Traffic(serde_json::from_str(&json).expect("an entry"))
+        SnapshotEntry::Traffic(serde_json::from_str(&json).expect("an entry"))
     };
     let cases = [
         ("breaker", r#"{"maxRequests":2,"maxPending":9}"#, Some(r#"{"maxRequests":2}"#)),

@@ -46,9 +46,9 @@ fn spiffe_ids() {
 #[test]
 fn reserved_identities_are_told_from_workloads() {
     let part: SpiffeId = "spiffe://east/rialto/gateway/gw-1".parse().expect("valid");
-    assert_eq!(part.as_part(), Some((Role::Gateway, "gw-1".parse().expect("valid"))));
+    assert_eq!(part.as_component(), Some((Role::Gateway, "gw-1".parse().expect("valid"))));
     let odd: SpiffeId = "spiffe://east/rialto/king/gw-1".parse().expect("valid");
-    assert!(odd.as_part().is_none() && odd.is_reserved());
+    assert!(odd.as_component().is_none() && odd.is_reserved());
     let workload: SpiffeId = "spiffe://east/ns/books/sa/reviews".parse().expect("valid");
     assert!(!workload.is_reserved());
     assert_eq!(workload.namespace().map(|n| n.to_string()), Some("books".to_string()));

@@ -3,8 +3,8 @@ use proptest::prelude::*;
 
 use super::*;
 
-fn endpoint() -> impl Strategy<Value = Endpoint> {
-    (0..4_u8, 0..3_u16, any::<bool>()).prop_map(|(last, port, is_healthy)| Endpoint {
+fn endpoint() -> impl Strategy<Value = LocalEndpoint> {
+    (0..4_u8, 0..3_u16, any::<bool>()).prop_map(|(last, port, is_healthy)| LocalEndpoint {
         address: IpAddr::from([10, 0, 0, last]),
         ports: BTreeMap::from([(80, 8_080 + port)]),
         udp_ports: BTreeMap::from([(53, 5_300 + port)]),
@@ -20,10 +20,10 @@ fn service() -> impl Strategy<Value = ServiceName> {
     })
 }
 
-fn caller() -> impl Strategy<Value = (IpAddr, Caller)> {
+fn caller() -> impl Strategy<Value = (IpAddr, LocalCaller)> {
     (0..8_u8, 0..3_u8).prop_map(|(last, account)| {
         let account = format!("account-{account}").parse().expect("a name");
-        let caller = Caller { namespace: "shop".parse().expect("a label"), account };
+        let caller = LocalCaller { namespace: "shop".parse().expect("a label"), account };
         (IpAddr::from([10, 0, 1, last]), caller)
     })
 }
@@ -65,7 +65,7 @@ proptest! {
 
 #[test]
 fn an_older_gateway_takes_who_it_cannot_be_told_for_nobody() {
-    let caller = |account: &str| Caller {
+    let caller = |account: &str| LocalCaller {
         namespace: "shop".parse().expect("a label"),
         account: account.parse().expect("a name"),
     };
@@ -79,7 +79,7 @@ fn an_older_gateway_takes_who_it_cannot_be_told_for_nobody() {
         callers: Arc::new(callers),
         usage: BTreeMap::new(),
     });
-    assert_eq!(table.clone().for_reader(Format::OWN), table);
+    assert_eq!(table.clone().for_reader(Format::CURRENT), table);
     let older = table.for_reader(Format::FIRST);
     assert_eq!(older.callers.keys().collect::<Vec<_>>(), [&known]);
 }

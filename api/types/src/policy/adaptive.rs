@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::limit::is_header;
-use super::{AccessSource, Fault, check_path};
+use super::{AccessSource, SpecError, check_path};
 use crate::format::Format;
 use crate::limits;
 use crate::route::{HeaderMatch, ValueMatchKind, check_count};
@@ -15,18 +15,19 @@ use crate::route::{HeaderMatch, ValueMatchKind, check_count};
 /// endpoints: as many as they answer in about twice their usual time. `{}` turns it on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-pub struct Adaptive {
+#[schemars(rename = "Adaptive")]
+pub struct AdaptiveConcurrency {
     /// It never goes below.
     pub min_requests: NonZeroU32,
     /// Nor beyond.
     pub max_requests: NonZeroU32,
 }
 
-impl Default for Adaptive {
+impl Default for AdaptiveConcurrency {
     fn default() -> Self {
         Self {
-            min_requests: limits::ADAPTIVE_LEAST_DEFAULT,
-            max_requests: limits::ADAPTIVE_MOST_DEFAULT,
+            min_requests: limits::ADAPTIVE_MIN_DEFAULT,
+            max_requests: limits::ADAPTIVE_MAX_DEFAULT,
         }
     }
 }
@@ -35,7 +36,7 @@ impl Default for Adaptive {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Importance {
-    pub class: Class,
+    pub class: ImportanceClass,
     /// The callers whom it is about; all by default. One that fits is enough.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub from: Vec<AccessSource>,
@@ -49,13 +50,14 @@ pub struct Importance {
 
 /// What no rule fits is between the two.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub enum Class {
+#[schemars(rename = "Class")]
+pub enum ImportanceClass {
     High,
     Low,
 }
 
-impl Adaptive {
-    pub(super) fn check(&self) -> Result<(), Fault> {
+impl AdaptiveConcurrency {
+    pub(super) fn check(&self) -> Result<(), SpecError> {
         if self.min_requests <= self.max_requests {
             return Ok(());
         }
@@ -70,20 +72,20 @@ impl Importance {
         if self.headers.is_empty() { Format::SIXTH } else { Format::SEVENTH }
     }
 
-    pub(super) fn check(&self, field: &str) -> Result<(), Fault> {
-        let most = limits::POLICY_RULES_MAX;
-        check_count(&format!("{field}.from"), self.from.len(), 0, most)?;
-        check_count(&format!("{field}.paths"), self.paths.len(), 0, most)?;
+    pub(super) fn check(&self, field: &str) -> Result<(), SpecError> {
+        let max = limits::POLICY_RULES_MAX;
+        check_count(&format!("{field}.from"), self.from.len(), 0, max)?;
+        check_count(&format!("{field}.paths"), self.paths.len(), 0, max)?;
         for (at, path) in self.paths.iter().enumerate() {
             check_path(path).map_err(|reason| (format!("{field}.paths[{at}]"), reason))?;
         }
-        check_count(&format!("{field}.headers"), self.headers.len(), 0, most)?;
+        check_count(&format!("{field}.headers"), self.headers.len(), 0, max)?;
         let mut headers = self.headers.iter().enumerate();
         headers.try_for_each(|(at, header)| check_header(&format!("{field}.headers[{at}]"), header))
     }
 }
 
-fn check_header(field: &str, header: &HeaderMatch) -> Result<(), Fault> {
+fn check_header(field: &str, header: &HeaderMatch) -> Result<(), SpecError> {
     let HeaderMatch { kind, name, value: _ } = header;
     if !is_header(name) {
         return Err((format!("{field}.name"), format!("`{name}` is not the name of a header")));

@@ -8,7 +8,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::Fault;
+use super::SpecError;
 use super::limit::is_header;
 use crate::id::ClusterName;
 use crate::route::check_count;
@@ -17,7 +17,8 @@ use crate::{duration, limits};
 /// How calls are spread over a service's endpoints of one cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-pub struct Balancing {
+#[schemars(rename = "Balancing")]
+pub struct LoadBalancing {
     pub algorithm: Algorithm,
     /// With `algorithm: ConsistentHash`, the header by whose value a request is placed; by default
     /// the caller's address does it.
@@ -52,13 +53,13 @@ pub enum Algorithm {
     ConsistentHash,
 }
 
-impl Default for Balancing {
+impl Default for LoadBalancing {
     fn default() -> Self {
         Self::DEFAULT
     }
 }
 
-impl Balancing {
+impl LoadBalancing {
     pub const DEFAULT: Self = Self {
         algorithm: Algorithm::Random,
         header: None,
@@ -68,7 +69,7 @@ impl Balancing {
     };
 
     /// Whether it looks at requests, so that connections do not do.
-    pub fn looks_at_requests(&self) -> bool {
+    pub fn needs_http(&self) -> bool {
         match self.algorithm {
             Algorithm::Random => false,
             Algorithm::RoundRobin | Algorithm::LeastRequest | Algorithm::PeakEwma => true,
@@ -76,7 +77,7 @@ impl Balancing {
         }
     }
 
-    pub(super) fn check(&self) -> Result<(), Fault> {
+    pub(super) fn check(&self) -> Result<(), SpecError> {
         let is_hash = self.algorithm == Algorithm::ConsistentHash;
         for (field, name) in [("header", &self.header), ("cookie", &self.cookie)] {
             let Some(name) = name else { continue };
@@ -97,13 +98,13 @@ impl Balancing {
     }
 }
 
-fn check_ramp(field: &str, stated: Duration) -> Result<(), Fault> {
-    let most = limits::RAMP_MAX;
-    if stated <= most {
+fn check_ramp(field: &str, value: Duration) -> Result<(), SpecError> {
+    let max = limits::RAMP_MAX;
+    if value <= max {
         return Ok(());
     }
-    let (stated, most) = (duration::format(stated), duration::format(most));
-    Err((field.into(), format!("{stated} is longer than {most}")))
+    let (value, max) = (duration::format(value), duration::format(max));
+    Err((field.into(), format!("{value} is longer than {max}")))
 }
 
 /// What the endpoints of a service in one cluster take of all callers together.
@@ -120,17 +121,19 @@ pub struct Capacity {
 impl fmt::Display for Capacity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.requests_per_second, self.requests_in_flight) {
-            (Some(rate), Some(most)) => write!(f, "{rate} requests a second and {most} at a time"),
+            (Some(rate), Some(max)) => write!(f, "{rate} requests a second and {max} at a time"),
             (Some(rate), None) => write!(f, "{rate} requests a second"),
-            (None, Some(most)) => write!(f, "{most} requests at a time"),
+            (None, Some(max)) => write!(f, "{max} requests at a time"),
             (None, None) => f.write_str("any number of requests"),
         }
     }
 }
 
-pub(super) fn check_capacity(stated: &BTreeMap<ClusterName, Capacity>) -> Result<(), Fault> {
-    check_count("spec.capacity", stated.len(), 0, limits::CLUSTERS_MAX)?;
-    let nothing = stated.iter().find(|(_, capacity)| **capacity == Capacity::default());
+pub(super) fn check_capacity(
+    capacities: &BTreeMap<ClusterName, Capacity>,
+) -> Result<(), SpecError> {
+    check_count("spec.capacity", capacities.len(), 0, limits::CLUSTERS_MAX)?;
+    let nothing = capacities.iter().find(|(_, capacity)| **capacity == Capacity::default());
     nothing.map_or(Ok(()), |(cluster, _)| {
         let reason = "bounds nothing; state `requestsPerSecond` or `requestsInFlight`";
         Err((format!("spec.capacity.{cluster}"), reason.into()))

@@ -6,7 +6,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::Fault;
+use super::SpecError;
 use super::traffic::{check_duration, check_number};
 use crate::format::Format;
 use crate::{duration, limits};
@@ -14,7 +14,8 @@ use crate::{duration, limits};
 /// How much of a service may be under way at once, in each gateway that connects to its endpoints.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-pub struct Breaker {
+#[schemars(rename = "Breaker")]
+pub struct CircuitBreakerSpec {
     /// HTTP requests, from the head to the end of the answer; no bound by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_requests: Option<NonZeroU32>,
@@ -35,7 +36,7 @@ pub struct Breaker {
     pub idle_timeout: Option<Duration>,
 }
 
-impl Breaker {
+impl CircuitBreakerSpec {
     /// The least format that reads it.
     pub(crate) fn format(&self) -> Format {
         match (self.max_pending, self.idle_timeout) {
@@ -45,7 +46,7 @@ impl Breaker {
         }
     }
 
-    pub(super) fn check(&self) -> Result<(), Fault> {
+    pub(super) fn check(&self) -> Result<(), SpecError> {
         if *self == Self::default() {
             let reason = "bounds nothing; state `maxRequests`, `maxConnections` or `idleTimeout`";
             return Err(("spec.breaker".into(), reason.into()));
@@ -68,7 +69,8 @@ impl Breaker {
 /// When an endpoint that fails gets no calls for a while.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-pub struct Ejection {
+#[schemars(rename = "Ejection")]
+pub struct OutlierDetection {
     /// Answers of status 5xx in a row.
     pub errors: u32,
     /// Refused, broken or timed-out connections in a row.
@@ -92,16 +94,16 @@ pub struct Ejection {
     pub max_percent: u32,
 }
 
-impl Default for Ejection {
+impl Default for OutlierDetection {
     fn default() -> Self {
         Self::DEFAULT
     }
 }
 
-impl Ejection {
+impl OutlierDetection {
     pub const DEFAULT: Self = Self {
         errors: limits::OUTLIER_ERRORS_DEFAULT,
-        breaks: limits::OUTLIER_BREAKS_DEFAULT,
+        breaks: limits::OUTLIER_CONNECTION_FAILURES_DEFAULT,
         success_percent: None,
         latency: None,
         sample: None,
@@ -114,10 +116,10 @@ impl Ejection {
         self.success_percent.is_some() || self.latency.is_some()
     }
 
-    pub(super) fn check(&self) -> Result<(), Fault> {
-        let most = limits::OUTLIER_FAILURES_MAX;
-        check_number("spec.ejection.errors", self.errors, 1, most)?;
-        check_number("spec.ejection.breaks", self.breaks, 1, most)?;
+    pub(super) fn check(&self) -> Result<(), SpecError> {
+        let max = limits::OUTLIER_FAILURES_MAX;
+        check_number("spec.ejection.errors", self.errors, 1, max)?;
+        check_number("spec.ejection.breaks", self.breaks, 1, max)?;
         if let Some(percent) = self.success_percent {
             check_number("spec.ejection.successPercent", percent, 1, 100)?;
         }
@@ -126,7 +128,7 @@ impl Ejection {
         }
         if let Some(sample) = self.sample {
             needs("spec.ejection.sample", "`successPercent` or `latency`", self.takes_samples())?;
-            check_number("spec.ejection.sample", sample, 1, most)?;
+            check_number("spec.ejection.sample", sample, 1, max)?;
         }
         check_number("spec.ejection.maxPercent", self.max_percent, 0, 100)?;
         check_duration("spec.ejection.duration", self.duration, limits::EJECTION_MAX)
@@ -151,12 +153,12 @@ impl Default for RetryBudget {
 }
 
 impl RetryBudget {
-    pub(super) fn check(&self) -> Result<(), Fault> {
+    pub(super) fn check(&self) -> Result<(), SpecError> {
         check_number("spec.retryBudget.percent", self.percent, 1, 100)?;
         check_number("spec.retryBudget.burst", self.burst, 0, limits::RETRY_BURST_MAX)
     }
 }
 
-fn needs(field: &str, other: &str, is_stated: bool) -> Result<(), Fault> {
-    if is_stated { Ok(()) } else { Err((field.into(), format!("does nothing without {other}"))) }
+fn needs(field: &str, other: &str, is_set: bool) -> Result<(), SpecError> {
+    if is_set { Ok(()) } else { Err((field.into(), format!("does nothing without {other}"))) }
 }

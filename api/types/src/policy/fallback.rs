@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::traffic::check_number;
-use super::{Fault, TargetRef};
+use super::{SpecError, TargetRef};
 use crate::limits;
 
 /// What callers get while nobody can serve the service: one of the two.
@@ -15,13 +15,14 @@ pub struct Fallback {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backend_ref: Option<TargetRef>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub answer: Option<StatedAnswer>,
+    pub answer: Option<FixedResponse>,
 }
 
 /// An answer that is always the same.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-pub struct StatedAnswer {
+#[schemars(rename = "StatedAnswer")]
+pub struct FixedResponse {
     /// 200 to 599, but for those that have no content.
     pub status: u16,
     /// At most 16 KiB.
@@ -29,7 +30,7 @@ pub struct StatedAnswer {
     pub content_type: String,
 }
 
-impl Default for StatedAnswer {
+impl Default for FixedResponse {
     fn default() -> Self {
         let content_type = "text/plain; charset=utf-8".into();
         Self { status: 503, body: String::new(), content_type }
@@ -37,7 +38,7 @@ impl Default for StatedAnswer {
 }
 
 impl Fallback {
-    pub(super) fn check(&self, targets: &[TargetRef]) -> Result<(), Fault> {
+    pub(super) fn check(&self, targets: &[TargetRef]) -> Result<(), SpecError> {
         let at = |field: &str| format!("spec.fallback{field}");
         let answer = match (&self.backend_ref, &self.answer) {
             (None, Some(answer)) => answer,

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::traffic::{check_duration, check_number};
-use super::{AccessSource, Fault};
+use super::{AccessSource, SpecError};
 use crate::id::Timestamp;
 use crate::route::check_count;
 use crate::{duration, limits};
@@ -14,7 +14,8 @@ use crate::{duration, limits};
 /// What is wrong with a share of the calls, until a time. The gateway near the caller does it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct FaultOnDemand {
+#[schemars(rename = "FaultOnDemand")]
+pub struct FaultInjection {
     /// From then on all is well; at most an hour after the policy is written.
     pub until: Timestamp,
     /// The share of the calls: 1 to 100, by default all.
@@ -43,8 +44,8 @@ fn all() -> u32 {
     100
 }
 
-impl FaultOnDemand {
-    pub(super) fn check(&self, field: &str) -> Result<(), Fault> {
+impl FaultInjection {
+    pub(super) fn check(&self, field: &str) -> Result<(), SpecError> {
         check_number(&format!("{field}.percent"), self.percent, 1, 100)?;
         check_count(&format!("{field}.from"), self.from.len(), 0, limits::POLICY_RULES_MAX)?;
         if let Some(delay) = self.delay {

@@ -7,10 +7,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::traffic::{check_duration, check_number};
-use super::{AccessSource, Fault, check_path};
+use super::{AccessSource, SpecError, check_path};
 use crate::format::Format;
 use crate::route::check_count;
-use crate::usage::Usage;
+use crate::usage::EndpointUsage;
 use crate::{duration, limits};
 
 /// So many requests, connections or bytes in a time.
@@ -34,11 +34,11 @@ pub struct RateLimit {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub burst: Option<NonZeroU32>,
     /// Where all that is served counts together: in each cluster by default.
-    #[serde(default, skip_serializing_if = "Scope::is_cluster")]
-    pub scope: Scope,
+    #[serde(default, skip_serializing_if = "LimitScope::is_cluster")]
+    pub scope: LimitScope,
     /// Who has the limit for itself; all callers share it by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub each: Option<Each>,
+    pub each: Option<LimitBy>,
     /// The header whose values are told apart, with `each: Header`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub header: Option<String>,
@@ -51,7 +51,7 @@ pub struct RateLimit {
     /// It holds only while the endpoints of the cluster use more than this on average; always by
     /// default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub above: Option<Usage>,
+    pub above: Option<EndpointUsage>,
 }
 
 fn second() -> Duration {
@@ -85,14 +85,15 @@ impl Unit {
 
 /// Where all that is served counts together.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub enum Scope {
+#[schemars(rename = "Scope")]
+pub enum LimitScope {
     #[default]
     Cluster,
     /// In all clusters: their gateways have shares of the limit, as they are asked for it.
     Federation,
 }
 
-impl Scope {
+impl LimitScope {
     pub fn is_cluster(&self) -> bool {
         *self == Self::Cluster
     }
@@ -100,7 +101,8 @@ impl Scope {
 
 /// By what callers are told apart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub enum Each {
+#[schemars(rename = "Each")]
+pub enum LimitBy {
     Identity,
     /// The workspace that owns the caller's namespace.
     Workspace,
@@ -122,53 +124,54 @@ impl RateLimit {
     }
 
     /// Whether it is about nothing where bytes are not taken for HTTP.
-    pub fn looks_at_requests(&self) -> bool {
+    pub fn needs_http(&self) -> bool {
         self.requests.is_some() || self.header.is_some() || !self.paths.is_empty()
     }
 
     /// The least format that knows it.
     pub(super) fn format(&self) -> Format {
-        if self.requests.is_none() || self.above.is_some() || self.each == Some(Each::Endpoint) {
+        if self.requests.is_none() || self.above.is_some() || self.each == Some(LimitBy::Endpoint) {
             return Format::SEVENTH;
         }
         if self.scope.is_cluster() { Format::FIFTH } else { Format::SIXTH }
     }
 
-    pub(super) fn check(&self, field: &str) -> Result<(), Fault> {
+    pub(super) fn check(&self, field: &str) -> Result<(), SpecError> {
         if self.amount().is_none() {
             let reason = "needs exactly one of `requests`, `connections` and `bytes`";
             return Err((field.into(), reason.into()));
         }
-        if self.connections.is_some() && self.looks_at_requests() {
+        if self.connections.is_some() && self.needs_http() {
             let reason = "have neither `paths` nor a `header`; limit `requests` instead";
             return Err((format!("{field}.connections"), reason.into()));
         }
         check_duration(&format!("{field}.per"), self.per, limits::RATE_TIME_MAX)?;
-        let most = limits::POLICY_RULES_MAX;
-        check_count(&format!("{field}.from"), self.from.len(), 0, most)?;
-        check_count(&format!("{field}.paths"), self.paths.len(), 0, most)?;
+        let max = limits::POLICY_RULES_MAX;
+        check_count(&format!("{field}.from"), self.from.len(), 0, max)?;
+        check_count(&format!("{field}.paths"), self.paths.len(), 0, max)?;
         for (at, path) in self.paths.iter().enumerate() {
             check_path(path).map_err(|reason| (format!("{field}.paths[{at}]"), reason))?;
         }
         self.check_usage(field)?;
         match (self.each, &self.header) {
-            (Some(Each::Header), None) => {
+            (Some(LimitBy::Header), None) => {
                 Err((format!("{field}.header"), "is needed with `each: Header`".into()))
             }
-            (Some(Each::Header), Some(name)) if !is_header(name) => {
+            (Some(LimitBy::Header), Some(name)) if !is_header(name) => {
                 Err((format!("{field}.header"), format!("`{name}` is not the name of a header")))
             }
-            (Some(Each::Header), Some(_)) | (_, None) => Ok(()),
+            (Some(LimitBy::Header), Some(_)) | (_, None) => Ok(()),
             (
-                Some(Each::Identity | Each::Workspace | Each::Cluster | Each::Endpoint) | None,
+                Some(LimitBy::Identity | LimitBy::Workspace | LimitBy::Cluster | LimitBy::Endpoint)
+                | None,
                 Some(_),
             ) => Err((format!("{field}.header"), "does nothing without `each: Header`".into())),
         }
     }
 
     /// Endpoints are those of one cluster.
-    fn check_usage(&self, field: &str) -> Result<(), Fault> {
-        let has_endpoints = self.above.is_some() || self.each == Some(Each::Endpoint);
+    fn check_usage(&self, field: &str) -> Result<(), SpecError> {
+        let has_endpoints = self.above.is_some() || self.each == Some(LimitBy::Endpoint);
         if has_endpoints && !self.scope.is_cluster() {
             let reason = "cannot be `Federation` with `above` or `each: Endpoint`, which are about \
                           the endpoints of one cluster";
@@ -177,7 +180,7 @@ impl RateLimit {
         let Some(above) = self.above else { return Ok(()) };
         let bounds = [("cpuPercent", above.cpu_percent), ("memoryPercent", above.memory_percent)];
         let mut stated = bounds.into_iter().filter_map(|(name, bound)| Some((name, bound?)));
-        if above == Usage::default() {
+        if above == EndpointUsage::default() {
             let reason = "is never exceeded; state `cpuPercent` or `memoryPercent`";
             return Err((format!("{field}.above"), reason.into()));
         }

@@ -7,8 +7,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AccessSource, Adaptive, Balancing, Breaker, Capacity, Ejection, Fallback, Fault, FaultOnDemand,
-    Importance, RateLimit, RetryBudget, TargetRef, balancing,
+    AccessSource, AdaptiveConcurrency, Capacity, CircuitBreakerSpec, Fallback, FaultInjection,
+    Importance, LoadBalancing, OutlierDetection, RateLimit, RetryBudget, SpecError, TargetRef,
+    balancing,
 };
 use crate::format::Format;
 use crate::id::{ClusterName, ResourceName};
@@ -22,26 +23,26 @@ use crate::{duration, limits};
 pub struct TrafficPolicySpec {
     pub target_refs: Vec<TargetRef>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub breaker: Option<Breaker>,
+    pub breaker: Option<CircuitBreakerSpec>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub ejection: Option<Ejection>,
+    pub ejection: Option<OutlierDetection>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_budget: Option<RetryBudget>,
     /// A call must be within all of them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub limits: Vec<RateLimit>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub adaptive: Option<Adaptive>,
+    pub adaptive: Option<AdaptiveConcurrency>,
     /// The first that fits a request counts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub importance: Vec<Importance>,
     /// Each call meets the first that it draws.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub faults: Vec<FaultOnDemand>,
+    pub faults: Vec<FaultInjection>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fallback: Option<Fallback>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub balancing: Option<Box<Balancing>>,
+    pub balancing: Option<Box<LoadBalancing>>,
     /// What clusters take; no bound for those that are not named.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub capacity: BTreeMap<ClusterName, Capacity>,
@@ -49,7 +50,7 @@ pub struct TrafficPolicySpec {
 
 impl TrafficPolicySpec {
     /// States nothing yet of one service.
-    pub fn of(service: &ResourceName) -> Self {
+    pub fn for_service(service: &ResourceName) -> Self {
         let (group, kind) = (RefGroup::Multicluster, RefKind::ServiceImport);
         let target = TargetRef { group, kind, name: service.clone() };
         Self {
@@ -82,18 +83,18 @@ impl TrafficPolicySpec {
         let of_limits = self.limits.iter().map(RateLimit::format);
         let of_parts = of_limits.chain(self.importance.iter().map(Importance::format));
         let least = if is_new { Format::SIXTH } else { Format::FIFTH };
-        of_parts.chain(self.breaker.iter().map(Breaker::format)).fold(least, Format::max)
+        of_parts.chain(self.breaker.iter().map(CircuitBreakerSpec::format)).fold(least, Format::max)
     }
 
-    pub(crate) fn check(&self) -> Result<(), Fault> {
+    pub(crate) fn check(&self) -> Result<(), SpecError> {
         check_count("spec.targetRefs", self.target_refs.len(), 1, limits::POLICY_TARGETS_MAX)?;
-        self.breaker.as_ref().map_or(Ok(()), Breaker::check)?;
-        self.ejection.as_ref().map_or(Ok(()), Ejection::check)?;
+        self.breaker.as_ref().map_or(Ok(()), CircuitBreakerSpec::check)?;
+        self.ejection.as_ref().map_or(Ok(()), OutlierDetection::check)?;
         self.retry_budget.as_ref().map_or(Ok(()), RetryBudget::check)?;
         check_count("spec.limits", self.limits.len(), 0, limits::RATE_LIMITS_MAX)?;
         let mut limits = self.limits.iter().enumerate();
         limits.try_for_each(|(at, limit)| limit.check(&format!("spec.limits[{at}]")))?;
-        self.adaptive.as_ref().map_or(Ok(()), Adaptive::check)?;
+        self.adaptive.as_ref().map_or(Ok(()), AdaptiveConcurrency::check)?;
         check_count("spec.importance", self.importance.len(), 0, limits::POLICY_RULES_MAX)?;
         let mut importance = self.importance.iter().enumerate();
         importance.try_for_each(|(at, rule)| rule.check(&format!("spec.importance[{at}]")))?;
@@ -122,19 +123,19 @@ impl TrafficPolicySpec {
     }
 }
 
-pub(super) fn check_number(field: &str, number: u32, least: u32, most: u32) -> Result<(), Fault> {
-    if (least..=most).contains(&number) {
+pub(super) fn check_number(field: &str, number: u32, min: u32, max: u32) -> Result<(), SpecError> {
+    if (min..=max).contains(&number) {
         return Ok(());
     }
-    Err((field.into(), format!("{number} is not between {least} and {most}")))
+    Err((field.into(), format!("{number} is not between {min} and {max}")))
 }
 
-pub(super) fn check_duration(field: &str, stated: Duration, most: Duration) -> Result<(), Fault> {
-    if !stated.is_zero() && stated <= most {
+pub(super) fn check_duration(field: &str, value: Duration, max: Duration) -> Result<(), SpecError> {
+    if !value.is_zero() && value <= max {
         return Ok(());
     }
-    let (stated, most) = (duration::format(stated), duration::format(most));
-    Err((field.into(), format!("{stated} is not between 1ms and {most}")))
+    let (value, max) = (duration::format(value), duration::format(max));
+    Err((field.into(), format!("{value} is not between 1ms and {max}")))
 }
 
 #[cfg(test)]

@@ -36,8 +36,8 @@ fn what_is_no_guard_is_refused_with_examples() {
 
 #[test]
 fn a_plan_says_which_field_is_wrong() {
-    let plan = |text: &str| serde_json::from_str::<Plan>(text).expect("a plan");
-    let fault = |text: &str| plan(text).fault().map(|(field, _)| field);
+    let plan = |text: &str| serde_json::from_str::<RolloutPlan>(text).expect("a plan");
+    let fault = |text: &str| plan(text).validation_error().map(|(field, _)| field);
     assert_eq!(fault(r#"{"steps": [1, 10, 100], "every": "5m", "guards": ["errors<1%"]}"#), None);
     assert_eq!(fault(r#"{"steps": [100], "every": "5m"}"#), None);
     assert_eq!(fault(r#"{"steps": [], "every": "5m"}"#), Some("steps"));

@@ -3,8 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::filter::check_field_name;
-use super::{Fault, check_count, check_method};
+use super::filter::check_header_name;
+use super::{FieldError, check_count, check_method};
 use crate::limits;
 
 /// `*` stands for all: alone in a list, or in place of an origin's host or its first labels.
@@ -34,12 +34,12 @@ fn max_age_default() -> u32 {
 }
 
 impl Cors {
-    pub(super) fn check(&self, field: &str) -> Result<(), Fault> {
+    pub(super) fn check(&self, field: &str) -> Result<(), FieldError> {
         for (name, list, check) in [
             ("allowOrigins", &self.allow_origins, check_origin as fn(&str) -> Result<(), String>),
             ("allowMethods", &self.allow_methods, check_method),
-            ("allowHeaders", &self.allow_headers, check_field_name),
-            ("exposeHeaders", &self.expose_headers, check_field_name),
+            ("allowHeaders", &self.allow_headers, check_header_name),
+            ("exposeHeaders", &self.expose_headers, check_header_name),
         ] {
             let field = format!("{field}.{name}");
             check_count(&field, list.len(), 0, limits::ROUTE_MATCHES_MAX)?;
@@ -65,7 +65,7 @@ fn check_origin(text: &str) -> Result<(), String> {
         let host = host.strip_prefix("*.").unwrap_or(host);
         host == "*" || host.split('.').all(is_label)
     };
-    if Origin::parse(text).is_some_and(|origin| is_host(origin.host)) {
+    if CorsOrigin::parse(text).is_some_and(|origin| is_host(origin.host)) {
         return Ok(());
     }
     Err(format!("`{text}` is no origin: expected one as `https://*.example.com` or `*`"))
@@ -73,13 +73,13 @@ fn check_origin(text: &str) -> Result<(), String> {
 
 /// The parts of an origin; its port is that of the scheme unless it is stated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Origin<'a> {
+pub struct CorsOrigin<'a> {
     pub is_https: bool,
     pub host: &'a str,
     pub port: u16,
 }
 
-impl<'a> Origin<'a> {
+impl<'a> CorsOrigin<'a> {
     /// `None` for what has another scheme, or is `null`.
     pub fn parse(text: &'a str) -> Option<Self> {
         let (is_https, rest) = match text.strip_prefix("https://") {

@@ -6,7 +6,9 @@ use std::num::NonZeroU16;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Cors, Fault, HttpRule, PathMatchKind, RequestMirror, check_count, is_normal_path};
+use super::{
+    Cors, FieldError, HttpRule, PathMatchKind, RequestMirror, check_count, is_normal_path,
+};
 use crate::format::Format;
 use crate::limits;
 
@@ -149,7 +151,7 @@ impl HeaderModifier {
         self.set.iter().enumerate().filter(is_first).map(|(_, field)| field).chain(&self.add)
     }
 
-    fn check(&self, field: &str) -> Result<(), Fault> {
+    fn check(&self, field: &str) -> Result<(), FieldError> {
         let count = self.set.len() + self.add.len() + self.remove.len();
         check_count(field, count, 1, limits::ROUTE_MATCHES_MAX)?;
         let fields = self.set.iter().chain(&self.add).map(|it| (&it.name, Some(&it.value)));
@@ -168,7 +170,7 @@ impl HeaderModifier {
 
 /// Fields that say where a message ends or which way it goes are the gateways' own.
 pub(super) fn check_changed_name(name: &str) -> Result<(), String> {
-    const OWN: [&str; 9] = [
+    const RESERVED: [&str; 9] = [
         "connection",
         "content-length",
         "expect",
@@ -179,15 +181,15 @@ pub(super) fn check_changed_name(name: &str) -> Result<(), String> {
         "transfer-encoding",
         "upgrade",
     ];
-    check_field_name(name)?;
-    if OWN.iter().any(|own| own.eq_ignore_ascii_case(name)) {
+    check_header_name(name)?;
+    if RESERVED.iter().any(|own| own.eq_ignore_ascii_case(name)) {
         return Err(format!("`{name}` cannot be changed by a route"));
     }
     Ok(())
 }
 
 /// RFC 9110, section 5.6.2.
-pub(super) fn check_field_name(name: &str) -> Result<(), String> {
+pub(super) fn check_header_name(name: &str) -> Result<(), String> {
     let is_token = |byte: u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte);
     if name.is_empty() || !name.bytes().all(is_token) {
         return Err(format!("`{name}` is no name of a header field"));
@@ -196,7 +198,7 @@ pub(super) fn check_field_name(name: &str) -> Result<(), String> {
 }
 
 impl PathModifier {
-    fn check(&self, field: &str, rule: &HttpRule) -> Result<(), Fault> {
+    fn check(&self, field: &str, rule: &HttpRule) -> Result<(), FieldError> {
         let (path, is_prefix) = match self {
             Self::ReplaceFullPath { replace_full_path } => (replace_full_path, false),
             Self::ReplacePrefixMatch { replace_prefix_match } => (replace_prefix_match, true),
@@ -216,7 +218,7 @@ impl PathModifier {
     }
 }
 
-fn check_hostname(field: &str, hostname: Option<&String>) -> Result<(), Fault> {
+fn check_hostname(field: &str, hostname: Option<&String>) -> Result<(), FieldError> {
     let is_label = |label: &str| {
         !label.is_empty() && label.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-')
     };
@@ -229,8 +231,8 @@ fn check_hostname(field: &str, hostname: Option<&String>) -> Result<(), Fault> {
 }
 
 impl HttpFilter {
-    fn check(&self, field: &str, rule: &HttpRule) -> Result<(), Fault> {
-        let stated = [
+    fn check(&self, field: &str, rule: &HttpRule) -> Result<(), FieldError> {
+        let present = [
             self.request_header_modifier.is_some(),
             self.response_header_modifier.is_some(),
             self.request_redirect.is_some(),
@@ -239,7 +241,7 @@ impl HttpFilter {
             self.request_mirror.is_some(),
         ];
         let wanted = self.kind as usize;
-        if stated.iter().enumerate().any(|(at, is_stated)| *is_stated != (at == wanted)) {
+        if present.iter().enumerate().any(|(at, is_set)| *is_set != (at == wanted)) {
             let reason = format!("`type` is {}: state its field, and no other", self.kind);
             return Err((field.into(), reason));
         }
@@ -287,28 +289,28 @@ impl HttpFilter {
 }
 
 /// As the fourth format has them.
-pub(crate) fn for_fourth(filters: Vec<HttpFilter>) -> Vec<HttpFilter> {
-    let decides_who_reads = filters.iter().any(|filter| filter.cors.is_some());
+pub(crate) fn for_format_4(filters: Vec<HttpFilter>) -> Vec<HttpFilter> {
+    let has_cors = filters.iter().any(|filter| filter.cors.is_some());
     let mut filters: Vec<HttpFilter> =
         filters.into_iter().filter(|filter| filter.format() <= Format::FOURTH).collect();
     // What a service permits by itself may be more than the route does.
-    if decides_who_reads {
+    if has_cors {
         let kind = HttpFilterKind::ResponseHeaderModifier;
         let at = filters.iter().position(|filter| filter.kind == kind).unwrap_or_else(|| {
             filters.push(HttpFilter::new(kind));
             filters.len() - 1
         });
         let fields = filters[at].response_header_modifier.get_or_insert_default();
-        let is_other = |field: &HeaderField| !field.name.eq_ignore_ascii_case(PERMISSION);
+        let is_other = |field: &HeaderField| !field.name.eq_ignore_ascii_case(ALLOW_ORIGIN);
         fields.set.retain(is_other);
         fields.add.retain(is_other);
-        fields.remove.push(PERMISSION.into());
+        fields.remove.push(ALLOW_ORIGIN.into());
     }
     filters
 }
 
 /// Without it no page of another origin reads an answer.
-const PERMISSION: &str = "access-control-allow-origin";
+const ALLOW_ORIGIN: &str = "access-control-allow-origin";
 
 impl HttpFilter {
     /// One that still lacks its field.
@@ -326,7 +328,7 @@ impl HttpFilter {
 }
 
 /// Each kind of change at most once, so that their order never matters; copies may go to several.
-pub(super) fn check(field: &str, rule: &HttpRule) -> Result<(), Fault> {
+pub(super) fn check(field: &str, rule: &HttpRule) -> Result<(), FieldError> {
     check_count(field, rule.filters.len(), 0, limits::ROUTE_FILTERS_MAX)?;
     for (at, filter) in rule.filters.iter().enumerate() {
         let field = format!("{field}[{at}]");

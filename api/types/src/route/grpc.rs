@@ -5,8 +5,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    BackendRef, Fault, HeaderMatch, HttpFilter, HttpFilterKind, HttpMatch, HttpRouteSpec, HttpRule,
-    ParentRef, PathMatch, PathMatchKind, SessionPersistence, ValueMatchKind, pattern,
+    BackendRef, FieldError, HeaderMatch, HttpFilter, HttpFilterKind, HttpMatch, HttpRouteSpec,
+    HttpRule, ParentRef, PathMatch, PathMatchKind, SessionPersistence, ValueMatchKind, pattern,
 };
 use crate::id::ResourceName;
 
@@ -67,14 +67,14 @@ impl GrpcRouteSpec {
         HttpRouteSpec { parent_refs: self.parent_refs.clone(), rules }
     }
 
-    pub(crate) fn check(&self) -> Result<(), Fault> {
+    pub(crate) fn check(&self) -> Result<(), FieldError> {
         for (number, rule) in self.rules.iter().enumerate() {
             for (at, condition) in rule.matches.iter().enumerate() {
                 let Some(method) = &condition.method else { continue };
                 method.check(&format!("spec.rules[{number}].matches[{at}].method"))?;
             }
             for (at, filter) in rule.filters.iter().enumerate() {
-                if !is_of_grpc(filter.kind) {
+                if !is_grpc_filter(filter.kind) {
                     let reason = format!("a GRPCRoute has no filter {}", filter.kind);
                     return Err((format!("spec.rules[{number}].filters[{at}].type"), reason));
                 }
@@ -84,7 +84,7 @@ impl GrpcRouteSpec {
     }
 }
 
-fn is_of_grpc(kind: HttpFilterKind) -> bool {
+fn is_grpc_filter(kind: HttpFilterKind) -> bool {
     match kind {
         HttpFilterKind::RequestHeaderModifier
         | HttpFilterKind::ResponseHeaderModifier
@@ -141,13 +141,13 @@ impl GrpcMethodMatch {
         PathMatch { kind, value }
     }
 
-    fn check(&self, field: &str) -> Result<(), Fault> {
-        let stated = [("service", &self.service), ("method", &self.method)];
-        let stated = stated.map(|(name, value)| (name, value.as_deref()));
-        if stated.iter().all(|(_, value)| value.is_none()) {
+    fn check(&self, field: &str) -> Result<(), FieldError> {
+        let parts = [("service", &self.service), ("method", &self.method)];
+        let parts = parts.map(|(name, value)| (name, value.as_deref()));
+        if parts.iter().all(|(_, value)| value.is_none()) {
             return Err((field.into(), "state `service`, `method` or both".into()));
         }
-        for (name, value) in stated {
+        for (name, value) in parts {
             let Some(value) = value else { continue };
             let field = format!("{field}.{name}");
             if self.kind == ValueMatchKind::RegularExpression {

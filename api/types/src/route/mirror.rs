@@ -5,7 +5,7 @@ use std::num::NonZeroU16;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Fault, HttpFilter, RefGroup, RefKind};
+use super::{FieldError, HttpFilter, RefGroup, RefKind};
 use crate::id::{Namespace, ResourceName, ServiceName};
 
 /// Another service gets a copy of all requests, or of a share of them. Its answers are thrown away.
@@ -76,7 +76,7 @@ impl RequestMirror {
         self.fraction.unwrap_or_else(|| of_percent(self.percent.unwrap_or(denominator_default())))
     }
 
-    pub(super) fn check(&self, field: &str) -> Result<(), Fault> {
+    pub(super) fn check(&self, field: &str) -> Result<(), FieldError> {
         if self.percent.is_some() && self.fraction.is_some() {
             return Err((field.into(), "state `percent` or `fraction`, not both".into()));
         }

@@ -7,7 +7,9 @@ use std::sync::Arc;
 
 use regex::bytes::{Regex, RegexBuilder};
 
-use super::{Fault, HeaderMatch, HttpMatch, HttpRule, PathMatch, PathMatchKind, ValueMatchKind};
+use super::{
+    FieldError, HeaderMatch, HttpMatch, HttpRule, PathMatch, PathMatchKind, ValueMatchKind,
+};
 use crate::limits;
 
 /// The compiled regular expressions of one match. They are derived from the match, so `PartialEq`
@@ -48,23 +50,25 @@ impl Patterns {
         }))
     }
 
-    pub fn fits_path(&self, path: &[u8]) -> bool {
-        self.0.as_ref().is_some_and(|compiled| fits(compiled.path.as_ref(), path))
+    pub fn matches_path(&self, path: &[u8]) -> bool {
+        self.0.as_ref().is_some_and(|compiled| is_match(compiled.path.as_ref(), path))
     }
 
     /// Whether a value fits the header condition of that number.
-    pub fn fits_header(&self, number: usize, value: &[u8]) -> bool {
-        self.0.as_ref().is_some_and(|compiled| fits(compiled.headers[number].as_ref(), value))
+    pub fn matches_header(&self, number: usize, value: &[u8]) -> bool {
+        self.0.as_ref().is_some_and(|compiled| is_match(compiled.headers[number].as_ref(), value))
     }
 
     /// The same of a query parameter.
-    pub fn fits_param(&self, number: usize, value: &[u8]) -> bool {
-        self.0.as_ref().is_some_and(|compiled| fits(compiled.query_params[number].as_ref(), value))
+    pub fn matches_param(&self, number: usize, value: &[u8]) -> bool {
+        self.0
+            .as_ref()
+            .is_some_and(|compiled| is_match(compiled.query_params[number].as_ref(), value))
     }
 }
 
 /// What could not be compiled, although it was checked, fits nothing.
-fn fits(pattern: Option<&Regex>, value: &[u8]) -> bool {
+fn is_match(pattern: Option<&Regex>, value: &[u8]) -> bool {
     pattern.is_some_and(|pattern| pattern.is_match(value))
 }
 
@@ -81,7 +85,7 @@ fn build(text: &str) -> Result<Regex, regex::Error> {
 }
 
 /// Alone, too: `a)(b` is none, and would be one between the anchors.
-pub(super) fn check(field: &str, text: &str) -> Result<(), Fault> {
+pub(super) fn check(field: &str, text: &str) -> Result<(), FieldError> {
     let Err(error) = build(text).and_then(|_| compile(text)) else { return Ok(()) };
     let reason = if matches!(error, regex::Error::CompiledTooBig(_)) {
         format!(
@@ -91,23 +95,23 @@ pub(super) fn check(field: &str, text: &str) -> Result<(), Fault> {
         )
     } else {
         // The last line names the fault; those before it point at it with spaces.
-        let told = error.to_string();
-        let fault = told.lines().last().unwrap_or_default();
-        let fault = fault.strip_prefix("error: ").unwrap_or(fault);
-        format!("`{text}` is no regular expression: {fault}")
+        let message = error.to_string();
+        let cause = message.lines().last().unwrap_or_default();
+        let cause = cause.strip_prefix("error: ").unwrap_or(cause);
+        format!("`{text}` is no regular expression: {cause}")
     };
     Err((field.into(), reason))
 }
 
 /// The expressions of a whole route are bounded, too.
-pub(super) fn check_count(rules: &[HttpRule]) -> Result<(), Fault> {
+pub(super) fn check_count(rules: &[HttpRule]) -> Result<(), FieldError> {
     let matches = rules.iter().flat_map(|rule| &rule.matches);
     let count: usize = matches.map(HttpMatch::pattern_count).sum();
     if count <= limits::ROUTE_PATTERNS_MAX {
         return Ok(());
     }
-    let most = limits::ROUTE_PATTERNS_MAX;
-    let reason = format!("have {count} regular expressions, at most {most} are allowed");
+    let max = limits::ROUTE_PATTERNS_MAX;
+    let reason = format!("have {count} regular expressions, at most {max} are allowed");
     Err(("spec.rules".into(), reason))
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Fault, check_count};
+use super::{FieldError, check_count};
 use crate::{duration, limits};
 
 /// Time limits of a rule; `0s` is none.
@@ -41,12 +41,12 @@ pub struct HttpRetry {
 }
 
 impl HttpTimeouts {
-    pub(super) fn check(&self, field: &str) -> Result<(), Fault> {
+    pub(super) fn check(&self, field: &str) -> Result<(), FieldError> {
         let request = self.request.filter(|request| !request.is_zero());
         match (self.backend_request, request) {
-            (Some(of_one), Some(of_all)) if of_one > of_all => {
-                let (of_one, of_all) = (duration::format(of_one), duration::format(of_all));
-                let reason = format!("{of_one} is longer than `request`, which is {of_all}");
+            (Some(per_try), Some(total)) if per_try > total => {
+                let (per_try, total) = (duration::format(per_try), duration::format(total));
+                let reason = format!("{per_try} is longer than `request`, which is {total}");
                 Err((format!("{field}.backendRequest"), reason))
             }
             (Some(_) | None, Some(_) | None) => Ok(()),
@@ -55,7 +55,7 @@ impl HttpTimeouts {
 }
 
 impl HttpRetry {
-    pub(super) fn check(&self, field: &str) -> Result<(), Fault> {
+    pub(super) fn check(&self, field: &str) -> Result<(), FieldError> {
         check_count(&format!("{field}.codes"), self.codes.len(), 0, limits::ROUTE_MATCHES_MAX)?;
         for (at, code) in self.codes.iter().enumerate() {
             if !(400..=599).contains(code) {
@@ -71,9 +71,9 @@ impl HttpRetry {
         }
         match self.backoff {
             Some(backoff) if backoff > limits::ROUTE_BACKOFF_MAX => {
-                let (stated, most) =
+                let (value, max) =
                     (duration::format(backoff), duration::format(limits::ROUTE_BACKOFF_MAX));
-                Err((format!("{field}.backoff"), format!("{stated} is longer than {most}")))
+                Err((format!("{field}.backoff"), format!("{value} is longer than {max}")))
             }
             Some(_) | None => Ok(()),
         }

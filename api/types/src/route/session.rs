@@ -5,8 +5,8 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::Fault;
-use super::filter::{check_changed_name, check_field_name};
+use super::FieldError;
+use super::filter::{check_changed_name, check_header_name};
 use crate::{duration, limits};
 
 /// How a client says which session its request belongs to.
@@ -63,9 +63,9 @@ impl SessionPersistence {
         self.cookie_config.is_some_and(|it| it.lifetime_type == CookieLifetime::Permanent)
     }
 
-    pub(super) fn check(&self, field: &str) -> Result<(), Fault> {
+    pub(super) fn check(&self, field: &str) -> Result<(), FieldError> {
         let checked = match self.kind {
-            SessionKind::Cookie => check_field_name(self.name()),
+            SessionKind::Cookie => check_header_name(self.name()),
             SessionKind::Header => check_changed_name(self.name()),
         };
         checked.map_err(|reason| (format!("{field}.sessionName"), reason))?;

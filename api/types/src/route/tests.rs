@@ -2,7 +2,7 @@ use serde_json::{Value, json};
 
 use super::{GrpcRouteSpec, HttpRouteSpec};
 use crate::format::Format;
-use crate::snapshot::{Entry, RouteEntry, RouteRule};
+use crate::snapshot::{RouteEntry, RouteRule, SnapshotEntry};
 
 /// A route of the one rule, as it is read.
 pub(super) fn route(rule: Value) -> Result<HttpRouteSpec, String> {
@@ -25,10 +25,10 @@ fn check_refused(rules: impl IntoIterator<Item = (Value, &'static str)>) {
 fn for_reader(rule: &Value, reader: Format) -> Value {
     let rule: RouteRule = serde_json::from_value(rule.clone()).expect("a rule");
     let service = "books/reviews".parse().expect("a service");
-    let entry = Entry::Route(RouteEntry { service, rules: vec![rule] });
+    let entry = SnapshotEntry::Route(RouteEntry { service, rules: vec![rule] });
     assert_eq!(entry.format(), Format::FIFTH);
-    let Some(Entry::Route(entry)) = entry.for_reader(reader) else { panic!("an entry") };
-    assert!(Entry::Route(entry.clone()).format() <= reader);
+    let Some(SnapshotEntry::Route(entry)) = entry.for_reader(reader) else { panic!("an entry") };
+    assert!(SnapshotEntry::Route(entry.clone()).format() <= reader);
     serde_json::to_value(&entry.rules[0]).expect("JSON")
 }
 

@@ -17,6 +17,6 @@ fn a_ports_name_says_what_is_stated_nowhere() {
         ("", Detect),
     ];
     for (name, protocol) in expected {
-        assert_eq!(AppProtocol::of_name(name), protocol, "{name}");
+        assert_eq!(AppProtocol::from_port_name(name), protocol, "{name}");
     }
 }

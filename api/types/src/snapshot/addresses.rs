@@ -8,12 +8,12 @@ use serde::{Deserialize, Serialize};
 use super::Snapshot;
 use crate::id::ServiceName;
 
-pub type HeldAddresses = BTreeMap<ServiceName, HeldAddress>;
+pub type AssignedAddresses = BTreeMap<ServiceName, AssignedAddress>;
 
 /// How callers in one cluster reach a service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct HeldAddress {
+pub struct AssignedAddress {
     /// The IPv6 address has the same offset in its range.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ip: Option<Ipv4Addr>,
@@ -23,14 +23,14 @@ pub struct HeldAddress {
 }
 
 impl Snapshot {
-    pub fn held_addresses(&self) -> HeldAddresses {
-        let held = self.services.values().map(|entry| {
+    pub fn assigned_addresses(&self) -> AssignedAddresses {
+        let assigned = self.services.values().map(|entry| {
             let ip = entry.virtual_ips.iter().find_map(|address| match address {
                 IpAddr::V4(address) => Some(*address),
                 IpAddr::V6(_) => None,
             });
-            (entry.name.clone(), HeldAddress { ip, ports: entry.gateway_ports.clone() })
+            (entry.name.clone(), AssignedAddress { ip, ports: entry.gateway_ports.clone() })
         });
-        held.collect()
+        assigned.collect()
     }
 }

@@ -10,9 +10,9 @@ use super::CompiledSource;
 use crate::duration;
 use crate::format::Format;
 use crate::id::{Namespace, ResourceName};
-use crate::policy::{Scope, Unit};
+use crate::policy::{LimitScope, Unit};
 use crate::quota::WHOLE;
-use crate::usage::Usage;
+use crate::usage::EndpointUsage;
 
 /// As `policy::RateLimit`, with workspaces replaced by what they own.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,8 +25,8 @@ pub struct LimitEntry {
     #[serde(with = "duration")]
     pub per: Duration,
     pub burst: NonZeroU32,
-    #[serde(default, skip_serializing_if = "Scope::is_cluster")]
-    pub scope: Scope,
+    #[serde(default, skip_serializing_if = "LimitScope::is_cluster")]
+    pub scope: LimitScope,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub each: Option<LimitKey>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -34,7 +34,7 @@ pub struct LimitEntry {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub paths: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub above: Option<Usage>,
+    pub above: Option<EndpointUsage>,
 }
 
 /// By what callers are told apart.
@@ -62,7 +62,7 @@ impl LimitEntry {
     }
 
     /// Whether it is about nothing where bytes are not taken for HTTP.
-    pub fn looks_at_requests(&self) -> bool {
+    pub fn needs_http(&self) -> bool {
         let has_header = matches!(self.each, Some(LimitKey::Header(_)));
         self.unit.is_requests() || has_header || !self.paths.is_empty()
     }
@@ -80,9 +80,9 @@ impl LimitEntry {
     }
 
     /// The part of the limit that so much in a time is.
-    pub fn part_of(&self, amount: u64, time: Duration) -> u32 {
-        let asked = u128::from(amount) * self.per.as_nanos() * u128::from(WHOLE);
+    pub fn share_of(&self, amount: u64, time: Duration) -> u32 {
+        let demand = u128::from(amount) * self.per.as_nanos() * u128::from(WHOLE);
         let whole = u128::from(self.amount.get()) * time.as_nanos().max(1);
-        u32::try_from(asked / whole).unwrap_or(u32::MAX)
+        u32::try_from(demand / whole).unwrap_or(u32::MAX)
     }
 }

@@ -9,7 +9,8 @@ use crate::duration;
 use crate::format::Format;
 use crate::id::{ClusterName, ResourceName, ServiceName, Timestamp};
 use crate::policy::{
-    Adaptive, Balancing, Breaker, Capacity, Class, Ejection, RetryBudget, Scope, StatedAnswer,
+    AdaptiveConcurrency, Capacity, CircuitBreakerSpec, FixedResponse, ImportanceClass, LimitScope,
+    LoadBalancing, OutlierDetection, RetryBudget,
 };
 use crate::route::HeaderMatch;
 
@@ -21,32 +22,32 @@ use super::{CompiledSource, LimitEntry};
 pub struct TrafficEntry {
     pub service: ServiceName,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub breaker: Option<Stated<Breaker>>,
+    pub breaker: Option<FromPolicy<CircuitBreakerSpec>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub ejection: Option<Stated<Ejection>>,
+    pub ejection: Option<FromPolicy<OutlierDetection>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub retry_budget: Option<Stated<RetryBudget>>,
+    pub retry_budget: Option<FromPolicy<RetryBudget>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub limits: Option<Stated<Vec<LimitEntry>>>,
+    pub limits: Option<FromPolicy<Vec<LimitEntry>>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub adaptive: Option<Stated<Adaptive>>,
+    pub adaptive: Option<FromPolicy<AdaptiveConcurrency>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub importance: Option<Stated<Vec<ImportanceEntry>>>,
+    pub importance: Option<FromPolicy<Vec<ImportanceEntry>>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub faults: Option<Stated<Vec<FaultEntry>>>,
+    pub faults: Option<FromPolicy<Vec<FaultEntry>>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub fallback: Option<Stated<FallbackEntry>>,
+    pub fallback: Option<FromPolicy<FallbackEntry>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub balancing: Option<Stated<Box<Balancing>>>,
+    pub balancing: Option<FromPolicy<Box<LoadBalancing>>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub capacity: Option<Stated<BTreeMap<ClusterName, Capacity>>>,
+    pub capacity: Option<FromPolicy<BTreeMap<ClusterName, Capacity>>>,
 }
 
 /// As `policy::Importance`, with workspaces replaced by what they own.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ImportanceEntry {
-    pub class: Class,
+    pub class: ImportanceClass,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub from: Vec<CompiledSource>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -78,13 +79,13 @@ pub struct FaultEntry {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub enum FallbackEntry {
     Service(ServiceName),
-    Answer(StatedAnswer),
+    Answer(FixedResponse),
 }
 
 /// What a policy says, with its name for people.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Stated<T> {
+pub struct FromPolicy<T> {
     pub policy: ResourceName,
     pub says: T,
 }
@@ -135,37 +136,37 @@ impl TrafficEntry {
 
     /// As an older gateway gets it, which does what it can; `None` if it knows nothing of it.
     pub(super) fn for_reader(&self, reader: Format) -> Option<Self> {
-        let mut entry = self.clone().for_sixth();
+        let mut entry = self.clone().for_format_6();
         if reader < Format::SIXTH {
-            entry = entry.for_fifth();
+            entry = entry.for_format_5();
         }
         let states_something = entry != Self::new(self.service.clone());
         (states_something && entry.format() <= reader).then_some(entry)
     }
 
-    fn for_sixth(mut self) -> Self {
-        if let Some(Stated { says, .. }) = &mut self.breaker {
+    fn for_format_6(mut self) -> Self {
+        if let Some(FromPolicy { says, .. }) = &mut self.breaker {
             (says.max_pending, says.pending_timeout) = (None, None);
         }
-        if let Some(Stated { says, .. }) = &mut self.ejection {
+        if let Some(FromPolicy { says, .. }) = &mut self.ejection {
             (says.success_percent, says.latency, says.sample) = (None, None, None);
         }
         Self {
-            limits: only(self.limits, |limit| limit.format() < Format::SEVENTH),
-            importance: only(self.importance, |rule| rule.format() < Format::SEVENTH),
-            faults: only(self.faults, |fault| !fault.loss),
+            limits: retain(self.limits, |limit| limit.format() < Format::SEVENTH),
+            importance: retain(self.importance, |rule| rule.format() < Format::SEVENTH),
+            faults: retain(self.faults, |fault| !fault.loss),
             retry_budget: None,
             ..self
         }
     }
 
-    fn for_fifth(mut self) -> Self {
+    fn for_format_5(mut self) -> Self {
         if let Some(breaker) = &mut self.breaker {
             breaker.says.idle_timeout = None;
         }
-        self.breaker = self.breaker.filter(|stated| stated.says != Breaker::default());
+        self.breaker = self.breaker.filter(|stated| stated.says != CircuitBreakerSpec::default());
         let limits = self.limits.iter_mut().flat_map(|limits| &mut limits.says);
-        limits.for_each(|limit| limit.scope = Scope::Cluster);
+        limits.for_each(|limit| limit.scope = LimitScope::Cluster);
         Self { adaptive: None, importance: None, balancing: None, capacity: None, ..self }
     }
 
@@ -175,7 +176,10 @@ impl TrafficEntry {
     }
 }
 
-fn only<T>(list: Option<Stated<Vec<T>>>, stays: impl Fn(&T) -> bool) -> Option<Stated<Vec<T>>> {
+fn retain<T>(
+    list: Option<FromPolicy<Vec<T>>>,
+    stays: impl Fn(&T) -> bool,
+) -> Option<FromPolicy<Vec<T>>> {
     let mut list = list?;
     list.says.retain(stays);
     (!list.says.is_empty()).then_some(list)

@@ -21,8 +21,8 @@ fn what_is_no_text_is_told_by_its_line() {
     let told = decode(b"a: 1\nb: Zo\xeb\n".to_vec()).expect_err("Latin-1");
     assert_eq!(told, "line 2 is not UTF-8 (byte 0xEB); save it as UTF-8");
     assert!(decode(b"\xff\xfea".to_vec()).is_err());
-    assert_eq!(odd_indent("a:\n \u{a0}b: 1\n"), Some(2));
-    assert_eq!(odd_indent("a: b\u{a0}c\n"), None);
+    assert_eq!(find_nbsp_indent("a:\n \u{a0}b: 1\n"), Some(2));
+    assert_eq!(find_nbsp_indent("a: b\u{a0}c\n"), None);
 }
 
 #[test]
@@ -46,6 +46,6 @@ fn what_a_parser_says_names_no_type_of_our_code() {
         ("missing field `name`", "missing field `name`"),
         ("expected one of `a`, `b`", "expected one of `a`, `b`"),
     ] {
-        assert_eq!(in_our_words(said), told);
+        assert_eq!(humanize_error(said), told);
     }
 }

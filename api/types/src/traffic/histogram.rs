@@ -101,16 +101,16 @@ pub fn quantile_ms(weights: &[f64; BUCKETS], share: f64) -> Option<f64> {
         }
         last = bucket;
         if below + weight >= wanted {
-            return Some(inside(bucket, (wanted - below) / weight));
+            return Some(interpolate(bucket, (wanted - below) / weight));
         }
         below += weight;
     }
     // Rounding may leave the wanted weight a hair above the sum.
-    Some(inside(last, 1.0))
+    Some(interpolate(last, 1.0))
 }
 
 /// Milliseconds at a part of a bucket.
-fn inside(bucket: usize, part: f64) -> f64 {
+fn interpolate(bucket: usize, part: f64) -> f64 {
     let bound = |bucket: usize| Histogram::BOUNDS_US.get(bucket).map(|us| *us as f64 / 1_000.0);
     let lower = bucket.checked_sub(1).and_then(bound).unwrap_or(0.0);
     let upper = bound(bucket).unwrap_or(lower);

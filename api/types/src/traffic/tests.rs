@@ -12,39 +12,44 @@ fn histogram(latencies_us: &[u64]) -> Histogram {
     histogram
 }
 
-fn entry(counts: Counts) -> Entry {
+fn entry(counts: TrafficCounts) -> TrafficRecord {
     let service: ServiceName = "books/reviews".parse().expect("valid");
-    let key = Key {
+    let key = TrafficKey {
         service: service.clone(),
         backend: Some(service),
         cluster: Some("west".parse().expect("valid")),
         caller: Some("spiffe://east.rialto/ns/books/sa/page".parse().expect("valid")),
     };
-    Entry { key, counts }
+    TrafficRecord { key, counts }
 }
 
 #[test]
 fn a_report_has_a_short_form() {
     let latency = histogram(&[90, 250, 250, 70_000]);
-    let counts =
-        Counts { requests: 4, errors: 1, bytes_to_client: 9, latency, ..Counts::default() };
-    let report = Report {
+    let counts = TrafficCounts {
+        requests: 4,
+        errors: 1,
+        bytes_to_client: 9,
+        latency,
+        ..TrafficCounts::default()
+    };
+    let report = TrafficReport {
         epoch: 7,
         end_ms: 4_000,
         span_ms: 2_000,
         entries: vec![entry(counts)],
-        ..Report::default()
+        ..TrafficReport::default()
     };
     expect_test::expect![[r#"{"epoch":7,"endMs":4000,"spanMs":2000,"entries":[{"service":"books/reviews","backend":"books/reviews","cluster":"west","caller":"spiffe://east.rialto/ns/books/sa/page","requests":4,"errors":1,"bytesToClient":9,"latency":[[0,1],[3,2],[19,1]]}]}"#]]
     .assert_eq(&String::from_utf8(report.to_json()).expect("text"));
-    assert_eq!(Report::parse(&report.to_json()).expect("valid"), report);
+    assert_eq!(TrafficReport::parse(&report.to_json()).expect("valid"), report);
 }
 
 #[test]
 fn a_refusal_with_a_code_of_another_release_is_counted_without_it() {
     let told = br#"{"epoch":1,"endMs":1,"spanMs":1,"other":
         {"requests":3,"refused":3,"refusedBy":{"RIA2002":1,"RIA2999":2}}}"#;
-    let report = Report::parse(told).expect("valid");
+    let report = TrafficReport::parse(told).expect("valid");
     assert_eq!(report.other.refused, 3);
     assert_eq!(report.other.refused_by, [(Code::AccessDenied, 1)].into());
     assert_eq!(report.clone().for_reader(Format::FIRST), report);
@@ -52,21 +57,24 @@ fn a_refusal_with_a_code_of_another_release_is_counted_without_it() {
 
 #[test]
 fn what_cannot_be_is_refused() {
-    let good = Report { epoch: 7, end_ms: 4_000, span_ms: 2_000, ..Report::default() };
-    let bad = |change: &dyn Fn(&mut Report)| {
+    let good =
+        TrafficReport { epoch: 7, end_ms: 4_000, span_ms: 2_000, ..TrafficReport::default() };
+    let bad = |change: &dyn Fn(&mut TrafficReport)| {
         let mut report = good.clone();
         change(&mut report);
-        Report::parse(&report.to_json()).expect_err("must be refused").to_string()
+        TrafficReport::parse(&report.to_json()).expect_err("must be refused").to_string()
     };
     let texts = [
         bad(&|report| report.span_ms = 0),
         bad(&|report| report.span_ms = u64::MAX),
         bad(&|report| {
-            report.entries = vec![entry(Counts::default()); limits::TRAFFIC_ENTRIES_MAX + 1]
+            report.entries = vec![entry(TrafficCounts::default()); limits::TRAFFIC_ENTRIES_MAX + 1]
         }),
-        bad(&|report| report.entries = vec![entry(Counts { errors: 1, ..Counts::default() })]),
+        bad(&|report| {
+            report.entries = vec![entry(TrafficCounts { errors: 1, ..TrafficCounts::default() })]
+        }),
         bad(&|report| report.other.refused = 1),
-        Report::parse(br#"{"epoch":1,"endMs":1,"spanMs":1,"other":{"latency":[[41,1]]}}"#)
+        TrafficReport::parse(br#"{"epoch":1,"endMs":1,"spanMs":1,"other":{"latency":[[41,1]]}}"#)
             .map_err(|error| std::error::Error::source(&error).expect("a cause").to_string())
             .expect_err("must be refused"),
     ];
@@ -83,15 +91,16 @@ fn what_cannot_be_is_refused() {
 
 #[test]
 fn a_time_that_is_not_kept_is_refused() {
-    let over =
-        |seconds| Query { over: Some(Duration::from_secs(seconds)), ..Query::default() }.over();
+    let over = |seconds| {
+        TrafficQuery { over: Some(Duration::from_secs(seconds)), ..TrafficQuery::default() }.over()
+    };
     assert_eq!(over(300).expect("all that is kept"), Duration::from_secs(300));
     for seconds in [0, 301] {
         let problem = over(seconds).expect_err("not kept");
         assert_eq!(problem.code, Code::BadQuery);
         assert_eq!(problem.expected.as_deref(), Some("2s to 5m"));
     }
-    assert_eq!(Query::default().over().expect("the usual"), limits::TRAFFIC_RATES_OVER);
+    assert_eq!(TrafficQuery::default().over().expect("the usual"), limits::TRAFFIC_WINDOW_DEFAULT);
 }
 
 #[test]
@@ -163,17 +172,17 @@ proptest! {
 
     #[test]
     fn any_bytes_are_read_or_refused(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
-        let _ = Report::parse(&bytes);
+        let _ = TrafficReport::parse(&bytes);
     }
 
     #[test]
     fn every_cut_of_a_report_is_refused(cut in 0usize..1_000) {
         let latency = histogram(&[90, 250]);
-        let counts = Counts { requests: 2, latency, ..Counts::default() };
-        let report = Report { epoch: 1, end_ms: 2, span_ms: 2, entries: vec![entry(counts)], ..Report::default() };
+        let counts = TrafficCounts { requests: 2, latency, ..TrafficCounts::default() };
+        let report = TrafficReport { epoch: 1, end_ms: 2, span_ms: 2, entries: vec![entry(counts)], ..TrafficReport::default() };
         let whole = report.to_json();
         let cut = cut % whole.len();
-        prop_assert!(Report::parse(&whole[..cut]).is_err());
+        prop_assert!(TrafficReport::parse(&whole[..cut]).is_err());
     }
 }
 
@@ -182,7 +191,7 @@ fn a_carrier_of_a_newer_gateway_refuses_no_report() {
     let link = |carried: &str| {
         let link = r#"{"cluster":"west","gateway":"g1","connections":2,"roundTripUs":300,
             "packetsSent":9,"packetsLost":0"#;
-        serde_json::from_str::<Link>(&format!("{link}{carried}}}")).expect("readable").carried
+        serde_json::from_str::<LinkReport>(&format!("{link}{carried}}}")).expect("readable").carried
     };
     assert_eq!(link(""), None);
     let known = link(r#","carried":{"by":"tcp","because":"shortPath"}"#).expect("told");

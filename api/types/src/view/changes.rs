@@ -11,7 +11,7 @@ use crate::id::{Revision, Timestamp};
     Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-pub struct Query {
+pub struct ChangesQuery {
     /// Lines of the answer, 1 to 200; 50 by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 200))]
@@ -22,7 +22,7 @@ pub struct Query {
     /// Only what is newer than this revision.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub after: Option<Revision>,
-    pub by: By,
+    pub by: ActorFilter,
     /// Only what touches this: `KIND/NAME` or `KIND/NAMESPACE/NAME`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,
@@ -33,7 +33,8 @@ pub struct Query {
     Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "lowercase")]
-pub enum By {
+#[schemars(rename = "By")]
+pub enum ActorFilter {
     #[default]
     All,
     /// Without what agents and members report by themselves.
@@ -43,7 +44,8 @@ pub enum By {
 /// Who changed what, newest first.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct Changes {
+#[schemars(rename = "Changes")]
+pub struct ChangesView {
     pub items: Vec<ChangeLine>,
     /// Whether older lines follow: ask again with `before` of the last one.
     pub more: bool,

@@ -7,23 +7,23 @@ use serde::{Deserialize, Serialize};
 
 use super::changes::ChangeLine;
 use super::services::ServiceRow;
-use super::topology::Link;
-use super::{Level, Proportions};
-use crate::cluster::{Contact, SubscriberStatus};
+use super::topology::ClusterLink;
+use super::{Level, LevelCounts};
+use crate::cluster::{ComponentContact, SubscriberStatus};
 use crate::duration;
-use crate::finding::Examined;
+use crate::finding::AgentDiagnostics;
 use crate::id::{ClusterName, InstanceId, Revision, Role, TrustDomain};
-use crate::traffic::{Gap, Rates};
+use crate::traffic::{Rates, ReportingGap};
 
 /// Of all clusters, and of one.
 #[derive(
     Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-pub struct Query {
+pub struct ClustersQuery {
     /// The time that rates are of, 2s to 5m; 30s by default.
     #[serde(skip_serializing_if = "Option::is_none", with = "duration::option")]
-    #[schemars(with = "Option<duration::Window>")]
+    #[schemars(with = "Option<duration::ShortWindow>")]
     pub over: Option<Duration>,
 }
 
@@ -34,7 +34,7 @@ pub struct Clusters {
     /// The time that rates are of.
     pub over_ms: u64,
     pub revision: Revision,
-    pub gaps: Vec<Gap>,
+    pub gaps: Vec<ReportingGap>,
 }
 
 /// A cluster at a glance.
@@ -48,11 +48,11 @@ pub struct ClusterCard {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub region: Option<String>,
     pub drained: bool,
-    pub agent: Contact,
-    pub gateways: Vec<PartLine>,
-    pub dns: Vec<PartLine>,
+    pub agent: ComponentContact,
+    pub gateways: Vec<ComponentLine>,
+    pub dns: Vec<ComponentLine>,
     /// Of the services that it exports, as it has them.
-    pub services: Proportions,
+    pub services: LevelCounts,
     /// What is served there; absent when unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rates: Option<Rates>,
@@ -61,13 +61,14 @@ pub struct ClusterCard {
 /// A gateway or DNS proxy.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct PartLine {
+#[schemars(rename = "PartLine")]
+pub struct ComponentLine {
     pub id: InstanceId,
     pub role: Role,
     pub level: Level,
     /// What is wrong, or "serves revision 1.42".
     pub text: String,
-    pub contact: Contact,
+    pub contact: ComponentContact,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acked: Option<Revision>,
     /// Whether it serves an older revision than there is.
@@ -91,7 +92,7 @@ pub struct ClusterPage {
     pub anchor_fingerprint: Option<String>,
     /// What its parts found out about themselves, the worst first; absent until the agent told.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub examined: Option<Examined>,
+    pub examined: Option<AgentDiagnostics>,
     pub subscribers: Vec<SubscriberStatus>,
     pub exports: u32,
     /// The first ones, as all clusters together have them.
@@ -99,10 +100,10 @@ pub struct ClusterPage {
     pub services_omitted: u32,
     /// The time that rates are of.
     pub over_ms: u64,
-    pub links: Vec<Link>,
+    pub links: Vec<ClusterLink>,
     pub changes: Vec<ChangeLine>,
     pub revision: Revision,
-    pub gaps: Vec<Gap>,
+    pub gaps: Vec<ReportingGap>,
     /// The command that drains it, or brings its traffic back.
     pub drain_command: String,
 }

@@ -7,23 +7,23 @@ use serde::{Deserialize, Serialize};
 
 use super::changes::ChangeLine;
 use super::clusters::ClusterCard;
-use super::{Level, Proportions, Ref};
+use super::{Level, LevelCounts, Ref};
 use crate::api::MemberStatus;
-use crate::check::Check;
+use crate::check::CheckOutcome;
 use crate::duration;
 use crate::id::{Revision, Timestamp};
-use crate::traffic::{Gap, Rates, Series};
+use crate::traffic::{Rates, ReportingGap, Series};
 
 /// How far back to look.
 #[derive(
     Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-pub struct Query {
+pub struct OverviewQuery {
     /// The time that the traffic's rates and series are of, 2s to 5m; by default rates of 30s,
     /// series of 5m.
     #[serde(skip_serializing_if = "Option::is_none", with = "duration::option")]
-    #[schemars(with = "Option<duration::Window>")]
+    #[schemars(with = "Option<duration::ShortWindow>")]
     pub over: Option<Duration>,
 }
 
@@ -39,7 +39,7 @@ pub struct Overview {
     pub since: Option<Timestamp>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since_ms: Option<u64>,
-    pub services: Proportions,
+    pub services: LevelCounts,
     pub clusters: Vec<ClusterCard>,
     /// What to look at, the widest effect first.
     pub attention: Vec<Attention>,
@@ -47,12 +47,12 @@ pub struct Overview {
     pub attention_omitted: u32,
     /// The failures and warnings of `rialto check`, a few seconds old.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub checks: Vec<Check>,
+    pub checks: Vec<CheckOutcome>,
     pub traffic: OverviewTraffic,
     /// The last changes that people made, newest first.
     pub changes: Vec<ChangeLine>,
     pub members: Vec<MemberStatus>,
-    pub gaps: Vec<Gap>,
+    pub gaps: Vec<ReportingGap>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -13,21 +13,21 @@ use crate::duration;
 use crate::error::Code;
 use crate::id::{ClusterName, ResourceName, Revision, ServiceName, SpiffeId, Timestamp};
 use crate::owner::Owner;
-use crate::policy::Action;
-use crate::traffic::{Gap, Rates, Series};
+use crate::policy::AccessAction;
+use crate::traffic::{Rates, ReportingGap, Series};
 
 /// From where the service is looked at.
 #[derive(
     Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-pub struct Query {
+pub struct ServicePageQuery {
     /// Only calls from this cluster, and its failover order; all by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster: Option<ClusterName>,
     /// The time that rates and series are of, 2s to 5m; by default rates of 30s, series of 5m.
     #[serde(skip_serializing_if = "Option::is_none", with = "duration::option")]
-    #[schemars(with = "Option<duration::Window>")]
+    #[schemars(with = "Option<duration::ShortWindow>")]
     pub over: Option<Duration>,
 }
 
@@ -40,9 +40,9 @@ pub struct ServicePage {
     pub since_ms: Option<u64>,
     /// Where it is not well, and why.
     #[serde(default)]
-    pub reasons: Vec<Reason>,
+    pub reasons: Vec<HealthReason>,
     pub dns_name: String,
-    pub virtual_ips: Vec<VirtualIps>,
+    pub virtual_ips: Vec<ClusterVirtualIps>,
     pub endpoints: Vec<EndpointsLine>,
     pub routes: Vec<RouteView>,
     /// Absent if `shift` cannot act on it: several rules without a match, or several routes.
@@ -65,7 +65,7 @@ pub struct ServicePage {
     pub conflicts: Vec<String>,
     pub changes: Vec<ChangeLine>,
     pub revision: Revision,
-    pub gaps: Vec<Gap>,
+    pub gaps: Vec<ReportingGap>,
 }
 
 /// A fault on demand.
@@ -83,7 +83,8 @@ pub struct FaultLine {
 /// What is wrong with a service in one cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct Reason {
+#[schemars(rename = "Reason")]
+pub struct HealthReason {
     pub cluster: ClusterName,
     pub level: Level,
     pub text: String,
@@ -98,7 +99,8 @@ pub struct Reason {
 /// The addresses by which one cluster reaches the service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct VirtualIps {
+#[schemars(rename = "VirtualIps")]
+pub struct ClusterVirtualIps {
     pub cluster: ClusterName,
     pub addresses: Vec<IpAddr>,
 }
@@ -256,7 +258,7 @@ pub struct AccessView {
 pub struct PolicyView {
     #[serde(rename = "ref")]
     pub subject: Ref,
-    pub action: Action,
+    pub action: AccessAction,
     /// Each rule in one line; one that fits is enough.
     pub rules: Vec<String>,
 }

@@ -5,17 +5,17 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Level, Proportions, WorkspaceFilter};
+use super::{Level, LevelCounts, WorkspaceFilter};
 use crate::duration;
 use crate::id::{ClusterName, Namespace, ResourceName, Revision};
-use crate::traffic::{Gap, Rates};
+use crate::traffic::{Rates, ReportingGap};
 
 /// Which services, in which order.
 #[derive(
     Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-pub struct Query {
+pub struct ServicesQuery {
     /// Words that must all occur in the namespace, name, workspace or a cluster.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub search: String,
@@ -35,7 +35,7 @@ pub struct Query {
     pub limit: Option<usize>,
     /// The time that rates are of, 2s to 5m; 30s by default.
     #[serde(skip_serializing_if = "Option::is_none", with = "duration::option")]
-    #[schemars(with = "Option<duration::Window>")]
+    #[schemars(with = "Option<duration::ShortWindow>")]
     pub over: Option<Duration>,
     /// What the page before handed out.
     #[serde(rename = "continue", skip_serializing_if = "Option::is_none")]
@@ -59,7 +59,8 @@ pub enum Sort {
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct Services {
+#[schemars(rename = "Services")]
+pub struct ServicesView {
     pub items: Vec<ServiceRow>,
     /// Of the whole federation.
     pub total: u32,
@@ -72,7 +73,7 @@ pub struct Services {
     /// The time that rates are of.
     pub over_ms: u64,
     pub revision: Revision,
-    pub gaps: Vec<Gap>,
+    pub gaps: Vec<ReportingGap>,
 }
 
 /// How many services each filter would leave, with the search and the other filters as they are.
@@ -82,7 +83,7 @@ pub struct Facets {
     pub clusters: Vec<Facet>,
     /// `-` stands for services of no workspace.
     pub workspaces: Vec<Facet>,
-    pub levels: Proportions,
+    pub levels: LevelCounts,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

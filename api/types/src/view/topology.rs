@@ -5,17 +5,17 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Level, Proportions, WorkspaceFilter};
+use super::{Level, LevelCounts, WorkspaceFilter};
 use crate::duration;
 use crate::id::{ClusterName, InstanceId, Namespace, ResourceName, Revision};
-use crate::traffic::{Gap, Rates};
+use crate::traffic::{Rates, ReportingGap};
 
 /// What to draw.
 #[derive(
     Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-pub struct Query {
+pub struct TopologyQuery {
     /// Words that must all occur in the namespace, name, workspace or a cluster.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub search: String,
@@ -31,7 +31,7 @@ pub struct Query {
     pub group: Grouping,
     /// The time that rates are of, 2s to 5m; 30s by default.
     #[serde(skip_serializing_if = "Option::is_none", with = "duration::option")]
-    #[schemars(with = "Option<duration::Window>")]
+    #[schemars(with = "Option<duration::ShortWindow>")]
     pub over: Option<Duration>,
 }
 
@@ -58,11 +58,11 @@ pub struct Topology {
     pub edges: Vec<TopologyEdge>,
     /// Edges beyond the bound of this list.
     pub edges_omitted: u32,
-    pub links: Vec<Link>,
+    pub links: Vec<ClusterLink>,
     /// The time that rates are of.
     pub over_ms: u64,
     pub revision: Revision,
-    pub gaps: Vec<Gap>,
+    pub gaps: Vec<ReportingGap>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -71,7 +71,7 @@ pub struct TopologyCluster {
     pub name: ClusterName,
     pub level: Level,
     pub text: String,
-    pub services: Proportions,
+    pub services: LevelCounts,
     pub nodes: Vec<TopologyNode>,
 }
 
@@ -91,7 +91,7 @@ pub struct TopologyNode {
     /// Of a group: the level that most of its services have.
     pub level: Level,
     /// As this cluster has them.
-    pub services: Proportions,
+    pub services: LevelCounts,
     /// What is served there; absent when unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rates: Option<Rates>,
@@ -122,7 +122,8 @@ pub struct TopologyEdge {
 /// The way from one cluster to another, as its gateways measure it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct Link {
+#[schemars(rename = "Link")]
+pub struct ClusterLink {
     pub from: ClusterName,
     pub to: ClusterName,
     pub level: Level,

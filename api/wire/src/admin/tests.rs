@@ -20,5 +20,5 @@ fn who_asks_for_plain_text_gets_metrics_as_prometheus_had_them_first() {
         # TYPE rialto_leader gauge
         rialto_leader 0
     "#]]
-    .assert_eq(&as_plain(&encode_metrics(&registry)));
+    .assert_eq(&to_prometheus_text(&encode_metrics(&registry)));
 }

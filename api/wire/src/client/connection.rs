@@ -15,11 +15,11 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use crate::identity::tls::pinned_client_config;
-use crate::identity::{Expected, TrustBundle};
+use crate::identity::{ExpectedPeer, TrustBundle};
 
 /// Where the API is.
 #[derive(Clone)]
-pub struct Server {
+pub struct RestEndpoint {
     host: String,
     port: u16,
     tls: Option<Arc<rustls::ClientConfig>>,
@@ -31,34 +31,34 @@ pub enum Error {
     #[error("`{0}` is not a server: expected `http://HOST:PORT` (loopback) or `https://HOST:PORT`")]
     Address(String),
     #[error("plain HTTP would show the token to the network; use `https://` for `{0}`")]
-    PlainToOther(String),
+    PlainHttpNotLoopback(String),
     #[error("connecting failed")]
     Connect(#[source] std::io::Error),
     #[error("the TLS handshake failed; does `--ca-file` name a member's `identity/anchors.pem`?")]
     Tls(#[source] std::io::Error),
     #[error("it does not speak plain HTTP; use `https://` and `--ca-file`")]
-    NotPlain,
+    TlsRequired,
     #[error("the exchange broke off")]
     Exchange(#[source] hyper::Error),
 }
 
-impl Server {
+impl RestEndpoint {
     /// `http://` is for loopback only: the token travels in it.
     pub fn parse(text: &str, tls: Option<Arc<rustls::ClientConfig>>) -> Result<Self, Error> {
-        let fault = || Error::Address(text.to_string());
-        let (scheme, rest) = text.trim_end_matches('/').split_once("://").ok_or_else(fault)?;
+        let invalid = || Error::Address(text.to_string());
+        let (scheme, rest) = text.trim_end_matches('/').split_once("://").ok_or_else(invalid)?;
         let (host, port) = match rest.rsplit_once(':') {
             Some(parts) => parts,
             None if scheme == "https" => (rest, "443"),
-            None => return Err(fault()),
+            None => return Err(invalid()),
         };
-        let port = port.parse().map_err(|_| fault())?;
+        let port = port.parse().map_err(|_| invalid())?;
         let host = host.trim_start_matches('[').trim_end_matches(']').to_string();
         match (scheme, tls) {
             ("http", _) if is_loopback(&host) => Ok(Self { host, port, tls: None }),
-            ("http", _) => Err(Error::PlainToOther(host)),
+            ("http", _) => Err(Error::PlainHttpNotLoopback(host)),
             ("https", Some(tls)) => Ok(Self { host, port, tls: Some(tls) }),
-            _ => Err(fault()),
+            _ => Err(invalid()),
         }
     }
 
@@ -79,7 +79,7 @@ impl Server {
         let stream = TcpStream::connect(address).await.map_err(Error::Connect)?;
         let Some(tls) = &self.tls else {
             let failed = |error: hyper::Error| {
-                if error.is_parse() { Error::NotPlain } else { Error::Exchange(error) }
+                if error.is_parse() { Error::TlsRequired } else { Error::Exchange(error) }
             };
             return exchange(stream, request).await.map_err(failed);
         };
@@ -96,7 +96,7 @@ impl Server {
 pub fn tls_config(bundle: &TrustBundle) -> Option<Arc<rustls::ClientConfig>> {
     let domain = bridge_trust_domain();
     let pins = Some(bundle.fingerprints(&domain)).filter(|pins| !pins.is_empty())?;
-    let expected = Expected::Part { domain, role: Role::Member };
+    let expected = ExpectedPeer::Component { domain, role: Role::Member };
     Some(Arc::new(pinned_client_config(pins, expected, &[b"http/1.1"])))
 }
 
@@ -124,14 +124,14 @@ where
     sender.send_request(request).await
 }
 
-impl fmt::Display for Server {
+impl fmt::Display for RestEndpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let scheme = if self.tls.is_some() { "https" } else { "http" };
         write!(f, "{scheme}://{}:{}", self.host, self.port)
     }
 }
 
-impl fmt::Debug for Server {
+impl fmt::Debug for RestEndpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
     }

@@ -7,12 +7,12 @@ use rialto_types::api::WatchEvent;
 
 /// The events of one watch.
 #[derive(Debug)]
-pub struct Events {
+pub struct WatchEvents {
     body: Incoming,
     buffer: Vec<u8>,
 }
 
-impl Events {
+impl WatchEvents {
     pub(super) fn new(body: Incoming) -> Self {
         Self { body, buffer: Vec::new() }
     }

@@ -5,7 +5,7 @@ use std::future::Future;
 use rialto_types::error::{Chain, Problem};
 use tokio::time::{sleep, timeout};
 
-use super::{Contacts, Enrolled, Error, Folder, enroll};
+use super::{Enrolled, Error, IdentityDir, PeerAddresses, enroll};
 use crate::grpc::Credentials;
 use crate::identity::{self, Identity, KeyRequest};
 use crate::limits;
@@ -15,16 +15,20 @@ const CERTIFICATE: &str = "certificate";
 
 /// Renews at half of each certificate's lifetime, and when the control plane's CAs change, until
 /// dropped. `issue` sends one certificate request. Failures are retried with backoff.
-pub async fn keep_renewed<I, F>(identity: Identity, folder: Folder, contacts: Contacts, issue: I)
-where
+pub async fn keep_renewed<I, F>(
+    identity: Identity,
+    dir: IdentityDir,
+    contacts: PeerAddresses,
+    issue: I,
+) where
     I: Fn(Vec<u8>) -> F,
     F: Future<Output = Result<Credentials, Problem>>,
 {
     let (mut backoff, mut expected) = (Backoff::default(), identity.expected_trust());
     loop {
-        if identity.unkept().has(CERTIFICATE) {
-            let stored = folder.store_keys(&identity.svid(), &identity.bundle());
-            identity.unkept().note(CERTIFICATE, &stored);
+        if identity.disk_errors().has(CERTIFICATE) {
+            let stored = dir.store_keys(&identity.svid(), &identity.bundle());
+            identity.disk_errors().record(CERTIFICATE, &stored);
         }
         let (now, validity) = (identity::now(), identity.svid().validity());
         let trust = expected.borrow_and_update().clone();
@@ -32,16 +36,16 @@ where
             backoff.reset();
             identity.set_rejected(None);
             // In steps, so that a machine that slept or whose clock was set is not late for long.
-            let wait = now.age(validity.renew_at()).min(limits::RENEWAL_LOOK);
+            let wait = now.age(validity.renew_at()).min(limits::RENEWAL_POLL);
             let _ = timeout(wait, expected.changed()).await;
             continue;
         }
         match renew(&identity, &contacts, &issue).await {
             Ok(enrolled) => {
                 // A full disk must not let the certificate run out.
-                let stored = folder.store_keys(&enrolled.svid, &enrolled.bundle);
-                identity.unkept().note(CERTIFICATE, &stored);
-                put_in_service(&identity, enrolled);
+                let stored = dir.store_keys(&enrolled.svid, &enrolled.bundle);
+                identity.disk_errors().record(CERTIFICATE, &stored);
+                install(&identity, enrolled);
                 tracing::info!(not_after = %identity.svid().not_after(), "certificate renewed");
                 sleep(backoff.next(rand::random()).max(limits::RENEWAL_PAUSE)).await;
             }
@@ -59,13 +63,17 @@ where
 
 /// Uses a new certificate for all handshakes from now on. The anchors of trust domains that did
 /// not come with it stay.
-pub fn put_in_service(identity: &Identity, enrolled: Enrolled) {
+pub fn install(identity: &Identity, enrolled: Enrolled) {
     identity.set_bundle(identity.bundle().updated(enrolled.bundle));
     identity.rotate(enrolled.svid);
     identity.set_rejected(None);
 }
 
-async fn renew<I, F>(identity: &Identity, contacts: &Contacts, issue: &I) -> Result<Enrolled, Error>
+async fn renew<I, F>(
+    identity: &Identity,
+    contacts: &PeerAddresses,
+    issue: &I,
+) -> Result<Enrolled, Error>
 where
     I: Fn(Vec<u8>) -> F,
     F: Future<Output = Result<Credentials, Problem>>,
@@ -75,7 +83,7 @@ where
         issue(request.csr().to_vec()).await.map_err(|problem| Error::Refused(Box::new(problem)))?;
     let enrolled = enroll(request, credentials, contacts.clone())?;
     if *enrolled.svid.id() != identity.id() {
-        return Err(Error::Foreign(enrolled.svid.id().to_string()));
+        return Err(Error::WrongIdentity(enrolled.svid.id().to_string()));
     }
     let (offered, now) = (enrolled.svid.validity(), identity::now());
     if !identity.svid().validity().accepts_replacement(offered, now) {

@@ -45,14 +45,14 @@ fn enrolled_from(issuer: &Issuer, ttl: Duration, from: Timestamp) -> Enrolled {
     let credentials = credentials_from(issuer, request.csr(), ID, ttl, from);
     let cluster = Some("east".parse().expect("a cluster"));
     let agent = Some("127.0.0.1:2".into());
-    let contacts = Contacts { cluster, bridges: Vec::new(), agent };
+    let contacts = PeerAddresses { cluster, bridges: Vec::new(), agent };
     enroll(request, credentials, contacts).expect("an identity")
 }
 
 #[test]
 fn what_is_kept_comes_back() {
     let folder = tempfile::tempdir().expect("a folder");
-    let folder = Folder::new(folder.path().join("identity"));
+    let folder = IdentityDir::new(folder.path().join("identity"));
     assert!(folder.load().expect("nothing is no error").is_none());
     let enrolled = enrolled(&issuer(), limits::CERTIFICATE_TTL);
     folder.store(&enrolled).expect("kept");
@@ -68,14 +68,14 @@ fn a_certificate_for_another_key_is_refused() {
     let (issuer, mine) = (issuer(), KeyRequest::new().expect("a key"));
     let other = KeyRequest::new().expect("a key");
     let credentials = credentials(&issuer, other.csr(), ID, limits::CERTIFICATE_TTL);
-    let contacts = Contacts { cluster: None, bridges: Vec::new(), agent: None };
+    let contacts = PeerAddresses { cluster: None, bridges: Vec::new(), agent: None };
     assert!(matches!(enroll(mine, credentials, contacts), Err(Error::Svid(_))));
 }
 
 #[tokio::test]
 async fn half_a_life_is_the_time_to_renew() {
     let folder = tempfile::tempdir().expect("a folder");
-    let folder = Folder::new(folder.path());
+    let folder = IdentityDir::new(folder.path());
     let issuer = issuer();
     let short = enrolled_from(&issuer, Duration::from_secs(60), ago(Duration::from_secs(40)));
     folder.store(&short).expect("stored");
@@ -112,7 +112,7 @@ async fn half_a_life_is_the_time_to_renew() {
 #[tokio::test(start_paused = true)]
 async fn a_clock_that_is_ahead_does_not_ask_without_a_pause() {
     let folder = tempfile::tempdir().expect("a folder");
-    let folder = Folder::new(folder.path());
+    let folder = IdentityDir::new(folder.path());
     let issuer = issuer();
     let (life, age) = (Duration::from_secs(60), Duration::from_secs(40));
     let old = enrolled_from(&issuer, life, ago(age));
@@ -135,7 +135,7 @@ async fn calls_persist_until_the_answer_is_final() {
         Err(tonic::Status::unavailable("nobody is there")),
     ];
     let answer =
-        persist(|| std::future::ready(answers.pop().unwrap_or(Ok(tonic::Response::new(()))))).await;
+        retry(|| std::future::ready(answers.pop().unwrap_or(Ok(tonic::Response::new(()))))).await;
     let Err(Error::Refused(problem)) = answer else { panic!("not refused: {answer:?}") };
     assert_eq!(problem.code, Code::TokenUsed);
 }
@@ -160,7 +160,7 @@ fn who_is_refused_is_told_what_to_do() {
 async fn a_disk_that_takes_nothing_stops_no_renewal_and_is_told_until_it_does() {
     let parent = tempfile::tempdir().expect("a folder");
     let path = parent.path().join("data");
-    let (folder, issuer) = (Folder::new(&path), issuer());
+    let (folder, issuer) = (IdentityDir::new(&path), issuer());
     let old = enrolled_from(&issuer, Duration::from_secs(60), ago(Duration::from_secs(40)));
     folder.store(&old).expect("kept");
     let aside = path.join("identity.pem.new");
@@ -171,13 +171,13 @@ async fn a_disk_that_takes_nothing_stops_no_renewal_and_is_told_until_it_does() 
     };
     let mut renewing =
         Box::pin(keep_renewed(identity.clone(), folder.clone(), old.contacts, issue));
-    tokio::time::timeout(limits::RENEWAL_LOOK, &mut renewing).await.expect_err("it goes on");
+    tokio::time::timeout(limits::RENEWAL_POLL, &mut renewing).await.expect_err("it goes on");
     assert!(identity.svid().not_after() > before);
-    assert_eq!(identity.unkept().finding().expect("told").about, "disk");
+    assert_eq!(identity.disk_errors().finding().expect("told").about, "disk");
 
     std::fs::remove_dir(&aside).expect("room");
-    tokio::time::timeout(2 * limits::RENEWAL_LOOK, renewing).await.expect_err("it goes on");
-    assert_eq!(identity.unkept().finding(), None);
+    tokio::time::timeout(2 * limits::RENEWAL_POLL, renewing).await.expect_err("it goes on");
+    assert_eq!(identity.disk_errors().finding(), None);
     let kept = folder.load().expect("readable").expect("kept");
     assert_eq!(kept.svid.not_after(), identity.svid().not_after());
 }

@@ -1,7 +1,7 @@
 //! The only conversions between protobuf messages and the types.
 
 use rialto_types::error::{Chain, Code, Problem};
-use rialto_types::snapshot::Entry as SnapshotEntry;
+use rialto_types::snapshot::SnapshotEntry;
 use rialto_types::{id, local};
 
 use super::{Entry, Revision, TablePosition};
@@ -10,7 +10,7 @@ use crate::transport;
 
 /// Why a received message is not what it should be.
 #[derive(Debug, thiserror::Error)]
-pub enum Fault {
+pub enum MessageError {
     #[error("entry `{0}` does not have the hash that was announced")]
     Hash(String),
     #[error("entry `{name}` cannot be read")]
@@ -43,20 +43,20 @@ pub fn delta_entry(entry: &SnapshotEntry) -> Entry {
 
 impl Entry {
     /// Checks the hash over the received bytes; to be called before anything is decoded.
-    pub fn verify(&self) -> Result<(), Fault> {
+    pub fn verify(&self) -> Result<(), MessageError> {
         if sha256(&self.bytes)[..] == self.hash[..] {
             Ok(())
         } else {
-            Err(Fault::Hash(self.name.clone()))
+            Err(MessageError::Hash(self.name.clone()))
         }
     }
 
     /// The entry itself; its name must be the one that was announced.
-    pub fn open(&self) -> Result<SnapshotEntry, Fault> {
+    pub fn to_entry(&self) -> Result<SnapshotEntry, MessageError> {
         let entry: SnapshotEntry = serde_json::from_slice(&self.bytes)
-            .map_err(|source| Fault::Entry { name: self.name.clone(), source })?;
+            .map_err(|source| MessageError::Entry { name: self.name.clone(), source })?;
         if entry.name() != self.name {
-            return Err(Fault::Name { name: self.name.clone(), inner: entry.name() });
+            return Err(MessageError::Name { name: self.name.clone(), inner: entry.name() });
         }
         Ok(entry)
     }
@@ -73,11 +73,11 @@ impl super::Table {
     }
 
     /// Checks the hash, then decodes.
-    pub fn open(&self) -> Result<local::LocalTable, Fault> {
+    pub fn to_table(&self) -> Result<local::LocalTable, MessageError> {
         if sha256(&self.bytes)[..] != self.hash[..] {
-            return Err(Fault::Hash("local table".into()));
+            return Err(MessageError::Hash("local table".into()));
         }
-        serde_json::from_slice(&self.bytes).map_err(Fault::Table)
+        serde_json::from_slice(&self.bytes).map_err(MessageError::Table)
     }
 }
 
@@ -94,17 +94,17 @@ impl super::TableChange {
     }
 
     /// Checks the hash and that it changes this table, then makes the next one of it.
-    pub fn apply(&self, held: &local::LocalTable) -> Result<local::LocalTable, Fault> {
+    pub fn apply(&self, current: &local::LocalTable) -> Result<local::LocalTable, MessageError> {
         if sha256(&self.bytes)[..] != self.hash[..] {
-            return Err(Fault::Hash("change of the local table".into()));
+            return Err(MessageError::Hash("change of the local table".into()));
         }
-        let next = self.position.filter(|next| next.epoch == held.epoch);
-        let (Some(next), true) = (next, self.base == Some(position(held))) else {
-            return Err(Fault::Base { held: (held.epoch, held.revision) });
+        let next = self.position.filter(|next| next.epoch == current.epoch);
+        let (Some(next), true) = (next, self.base == Some(position(current))) else {
+            return Err(MessageError::Base { held: (current.epoch, current.revision) });
         };
         let change: local::LocalChange =
-            serde_json::from_slice(&self.bytes).map_err(Fault::Table)?;
-        Ok(change.apply(held, next.revision))
+            serde_json::from_slice(&self.bytes).map_err(MessageError::Table)?;
+        Ok(change.apply(current, next.revision))
     }
 }
 

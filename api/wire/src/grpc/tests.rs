@@ -5,9 +5,9 @@ use std::path::Path;
 
 use prost::Message;
 use rialto_types::error::Problem;
-use rialto_types::finding::Examination;
+use rialto_types::finding::DiagnosticsReport;
 use rialto_types::report::{HealthSummary, ReportChange};
-use rialto_types::traffic::Report;
+use rialto_types::traffic::TrafficReport;
 use serde::de::DeserializeOwned;
 
 use super::*;
@@ -40,7 +40,7 @@ fn agents_of_the_first_release_are_understood() {
         match message.message.expect("a kind that is known") {
             Report(json) => drop(read::<ReportChange>(&json)),
             Health(json) => drop(read::<Vec<HealthSummary>>(&json)),
-            Examined(json) => drop(read::<Examination>(&json)),
+            Examined(json) => drop(read::<DiagnosticsReport>(&json)),
             Hello(_) | Heartbeat(_) => {}
         }
     }
@@ -56,7 +56,7 @@ fn gateways_and_dns_proxies_of_the_first_release_are_understood() {
     for message in recorded::<SubscriberMessage>("of-subscriber.bin") {
         let message = message.message.expect("a kind that is known");
         if let subscriber_message::Message::Traffic(json) = message {
-            Report::parse(&json).expect("a report");
+            TrafficReport::parse(&json).expect("a report");
         }
     }
     for message in recorded::<LocalMessage>("of-part.bin") {
@@ -71,13 +71,13 @@ fn a_bridge_and_an_agent_of_the_first_release_are_understood() {
         let message = message.message.expect("a kind that is known");
         if let bridge_message::Message::Delta(delta) = message {
             entries += delta.entries.len();
-            delta.entries.iter().for_each(|entry| drop(entry.open().expect("an entry")));
+            delta.entries.iter().for_each(|entry| drop(entry.to_entry().expect("an entry")));
         }
     }
     assert!(entries > 10);
     for message in recorded::<LocalReply>("to-part.bin") {
         if let local_reply::Message::Table(table) = message.message.expect("a kind that is known") {
-            table.open().expect("a table");
+            table.to_table().expect("a table");
         }
     }
 }

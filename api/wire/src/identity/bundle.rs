@@ -18,7 +18,7 @@ pub enum Error {
     #[error("the issuer certificate is not valid X.509: {what}")]
     Malformed { what: &'static str },
     #[error("the certificate may not issue others: an anchor is a CA with the usage keyCertSign")]
-    NotIssuer,
+    NotCa,
     #[error("the issuer certificate must have exactly one URI name, `spiffe://TRUST-DOMAIN`")]
     Name,
     #[error("the issuer certificate is of `{found}`, not of `{expected}`")]
@@ -33,14 +33,14 @@ pub enum Error {
 
 impl Error {
     /// Whether there is no file, which is normal before the part has joined.
-    pub fn is_absent(&self) -> bool {
-        matches!(self, Self::File(error) if error.is_absent())
+    pub fn is_not_found(&self) -> bool {
+        matches!(self, Self::File(error) if error.is_not_found())
     }
 }
 
 /// An issuer certificate that speaks for the trust domain named in it, and for no other.
 #[derive(Debug)]
-pub struct Anchor {
+pub struct TrustAnchor {
     domain: TrustDomain,
     der: CertificateDer<'static>,
     not_before: Timestamp,
@@ -49,13 +49,13 @@ pub struct Anchor {
 }
 
 /// Everything else is read from the certificate.
-impl PartialEq for Anchor {
+impl PartialEq for TrustAnchor {
     fn eq(&self, other: &Self) -> bool {
         self.der == other.der
     }
 }
 
-impl Anchor {
+impl TrustAnchor {
     pub fn parse(der: &[u8]) -> Result<Self, Error> {
         let malformed = |what| Error::Malformed { what };
         let certificate = x509::decode(der).map_err(malformed)?;
@@ -65,7 +65,7 @@ impl Anchor {
         let signs =
             certificate.key_usage().map_err(extension)?.is_some_and(|it| it.value.key_cert_sign());
         if !is_ca || !signs {
-            return Err(Error::NotIssuer);
+            return Err(Error::NotCa);
         }
         let uris = x509::uri_names(&certificate).map_err(extension)?;
         let [uri] = uris[..] else { return Err(Error::Name) };
@@ -111,13 +111,13 @@ impl Anchor {
 /// the anchors of the one domain that it names.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct TrustBundle {
-    anchors: BTreeMap<TrustDomain, Vec<Arc<Anchor>>>,
+    anchors: BTreeMap<TrustDomain, Vec<Arc<TrustAnchor>>>,
 }
 
 impl TrustBundle {
     /// Adds an anchor for `domain`; one that names another domain is refused.
     pub fn insert(&mut self, domain: &TrustDomain, der: &[u8]) -> Result<(), Error> {
-        let anchor = Anchor::parse(der)?;
+        let anchor = TrustAnchor::parse(der)?;
         if anchor.domain != *domain {
             let found = anchor.domain;
             return Err(Error::OtherDomain { expected: domain.clone(), found });
@@ -126,7 +126,7 @@ impl TrustBundle {
     }
 
     /// Adds an anchor for the domain that it names.
-    pub fn insert_anchor(&mut self, anchor: Anchor) -> Result<(), Error> {
+    pub fn insert_anchor(&mut self, anchor: TrustAnchor) -> Result<(), Error> {
         let anchors = self.anchors.entry(anchor.domain.clone()).or_default();
         if anchors.iter().any(|known| known.der == anchor.der) {
             return Ok(());
@@ -138,7 +138,7 @@ impl TrustBundle {
         Ok(())
     }
 
-    pub fn anchors(&self, domain: &TrustDomain) -> &[Arc<Anchor>] {
+    pub fn anchors(&self, domain: &TrustDomain) -> &[Arc<TrustAnchor>] {
         self.anchors.get(domain).map_or(&[], Vec::as_slice)
     }
 
@@ -162,7 +162,7 @@ impl TrustBundle {
     /// Adds the CAs that a rotation in `current` has put behind the signing one. Drops those that
     /// sign again, and domains that are gone.
     pub fn with_rotated(&self, current: &Self) -> Self {
-        let of_domain = |(domain, anchors): (&TrustDomain, &Vec<Arc<Anchor>>)| {
+        let of_domain = |(domain, anchors): (&TrustDomain, &Vec<Arc<TrustAnchor>>)| {
             let earlier = self.anchors(domain).iter().filter(|it| !anchors.contains(it));
             let rotated = anchors.iter().skip(1).chain(earlier).cloned();
             (domain.clone(), rotated.take(limits::ANCHORS_PER_DOMAIN_MAX).collect())
@@ -174,7 +174,7 @@ impl TrustBundle {
     pub fn from_pem(text: &[u8]) -> Self {
         let mut bundle = Self::default();
         for der in CertificateDer::pem_slice_iter(text).flatten() {
-            let _ = Anchor::parse(&der).and_then(|anchor| bundle.insert_anchor(anchor));
+            let _ = TrustAnchor::parse(&der).and_then(|anchor| bundle.insert_anchor(anchor));
         }
         bundle
     }
@@ -201,7 +201,7 @@ impl TrustBundle {
         let mut bundle = Self::default();
         for der in CertificateDer::pem_slice_iter(&bytes) {
             let der = der.map_err(|_| Error::Pem { path: path.to_owned() })?;
-            bundle.insert_anchor(Anchor::parse(&der)?)?;
+            bundle.insert_anchor(TrustAnchor::parse(&der)?)?;
         }
         Ok(bundle)
     }

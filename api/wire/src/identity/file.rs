@@ -14,14 +14,14 @@ pub enum Error {
     #[error("cannot read `{path}`")]
     Read { path: PathBuf, source: io::Error },
     #[error("`{path}` can be read by others (mode {mode:03o}): run `chmod 600` on it")]
-    Open { path: PathBuf, mode: u32 },
+    Permissions { path: PathBuf, mode: u32 },
     #[error("`{path}` is larger than {max} bytes")]
     TooLarge { path: PathBuf, max: u64 },
 }
 
 impl Error {
     /// Whether there is no such file, which is normal at a first start.
-    pub fn is_absent(&self) -> bool {
+    pub fn is_not_found(&self) -> bool {
         matches!(self, Self::Read { source, .. } if source.kind() == io::ErrorKind::NotFound)
     }
 }
@@ -31,18 +31,18 @@ pub fn write_private(path: &Path, bytes: &[u8]) -> Result<(), Error> {
     let failed = |source| Error::Write { path: path.to_owned(), source };
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(".new");
-    let aside = path.with_file_name(name);
-    match fs::remove_file(&aside) {
+    let temp = path.with_file_name(name);
+    match fs::remove_file(&temp) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed(error)),
         _ => {}
     }
     let mut file =
-        OpenOptions::new().write(true).create_new(true).mode(0o600).open(&aside).map_err(failed)?;
+        OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temp).map_err(failed)?;
     file.write_all(bytes).and_then(|()| file.sync_all()).map_err(failed)?;
-    fs::rename(&aside, path).map_err(failed)?;
-    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
-    let folder = folder.unwrap_or(Path::new("."));
-    File::open(folder).and_then(|folder| folder.sync_all()).map_err(failed)
+    fs::rename(&temp, path).map_err(failed)?;
+    let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty());
+    let dir = dir.unwrap_or(Path::new("."));
+    File::open(dir).and_then(|dir| dir.sync_all()).map_err(failed)
 }
 
 /// Reads at most `max` bytes of a file; refuses one that others can read.
@@ -57,7 +57,7 @@ pub fn read_private(path: &Path, max: u64) -> Result<Vec<u8>, Error> {
     // On a volume that is mounted read-only it cannot be taken away.
     let is_final = |error: io::Error| error.kind() != io::ErrorKind::ReadOnlyFilesystem;
     if mode & 0o007 != 0 || (mode & 0o070 != 0 && restrict().is_err_and(is_final)) {
-        return Err(Error::Open { path: path.to_owned(), mode });
+        return Err(Error::Permissions { path: path.to_owned(), mode });
     }
     let mut bytes = Vec::new();
     file.take(max + 1).read_to_end(&mut bytes).map_err(failed)?;

@@ -17,7 +17,7 @@ use x509_parser::certificate::X509Certificate;
 use x509_parser::certification_request::X509CertificationRequest;
 use x509_parser::prelude::FromDer;
 
-use super::bundle::{self, Anchor};
+use super::bundle::{self, TrustAnchor};
 use crate::digest::{hex, sha256};
 
 /// Why a certificate was not issued.
@@ -40,7 +40,7 @@ pub enum Error {
     #[error("the issuer's key cannot be read")]
     Key(#[source] rcgen::Error),
     #[error("the issuer's key does not belong to its certificate")]
-    OtherKey,
+    KeyMismatch,
     #[error("cannot make the certificate of `{subject}`")]
     Sign { subject: String, source: rcgen::Error },
 }
@@ -50,7 +50,7 @@ pub type Serial = [u8; 16];
 
 /// The issuer of one trust domain; its certificate is the domain's anchor.
 pub struct Issuer {
-    anchor: Anchor,
+    anchor: TrustAnchor,
     not_before: Timestamp,
     not_after: Timestamp,
     key: KeyPair,
@@ -83,11 +83,11 @@ impl Issuer {
 
     /// An issuer from its certificate and its key (PKCS #8), both DER.
     pub fn from_parts(certificate: &[u8], key: &[u8]) -> Result<Self, Error> {
-        let anchor = Anchor::parse(certificate).map_err(Error::Certificate)?;
+        let anchor = TrustAnchor::parse(certificate).map_err(Error::Certificate)?;
         let key = read_key(key)?;
-        let (_, x509) = X509Certificate::from_der(certificate).map_err(|_| Error::OtherKey)?;
+        let (_, x509) = X509Certificate::from_der(certificate).map_err(|_| Error::KeyMismatch)?;
         if x509.public_key().raw != key.subject_public_key_info() {
-            return Err(Error::OtherKey);
+            return Err(Error::KeyMismatch);
         }
         let (not_before, not_after) = super::x509::validity(&x509);
         Ok(Self { anchor, not_before, not_after, key })

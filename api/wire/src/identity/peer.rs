@@ -16,8 +16,8 @@ use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::ParsedCertificate;
 
-use super::bundle::{Anchor, TrustBundle};
-use super::{Expected, Fingerprint, crypto, x509};
+use super::bundle::{TrustAnchor, TrustBundle};
+use super::{ExpectedPeer, Fingerprint, crypto, x509};
 
 /// Why a peer is refused.
 #[derive(Clone, PartialEq, thiserror::Error)]
@@ -128,7 +128,7 @@ pub(super) struct Leaf {
 }
 
 impl Leaf {
-    pub(super) fn of_chain(chain: &[CertificateDer<'_>]) -> Result<Self, Error> {
+    pub(super) fn from_chain(chain: &[CertificateDer<'_>]) -> Result<Self, Error> {
         if chain.len() > limits::CERTIFICATE_CHAIN_MAX {
             return Err(Error::ChainTooLong { count: chain.len() });
         }
@@ -171,10 +171,10 @@ impl Leaf {
 pub fn verify(
     chain: &[CertificateDer<'_>],
     bundle: &TrustBundle,
-    expected: &Expected,
+    expected: &ExpectedPeer,
     now: Timestamp,
 ) -> Result<SpiffeId, Error> {
-    let leaf = Leaf::of_chain(chain)?;
+    let leaf = Leaf::from_chain(chain)?;
     let domain = leaf.id.trust_domain();
     let anchors = bundle.anchors(&domain);
     if anchors.is_empty() {
@@ -186,7 +186,7 @@ pub fn verify(
     };
     for anchor in anchors.iter().filter(|anchor| anchor.is_valid(now)) {
         match check_signed(&chain[0], &leaf, anchor, now) {
-            Ok(()) if expected.admits(&leaf.id) => return Ok(leaf.id),
+            Ok(()) if expected.matches(&leaf.id) => return Ok(leaf.id),
             Ok(()) => {
                 return Err(Error::Unexpected { id: leaf.id, expected: expected.to_string() });
             }
@@ -201,14 +201,14 @@ pub fn verify(
 pub fn verify_pinned(
     chain: &[CertificateDer<'_>],
     fingerprints: &[Fingerprint],
-    expected: &Expected,
+    expected: &ExpectedPeer,
     now: Timestamp,
 ) -> Result<SpiffeId, Error> {
     if chain.len() > limits::CERTIFICATE_CHAIN_MAX {
         return Err(Error::ChainTooLong { count: chain.len() });
     }
     let issuer = chain.iter().skip(1).find(|der| fingerprints.contains(&Fingerprint::of(der)));
-    let anchor = Anchor::parse(issuer.ok_or(Error::Fingerprint)?)
+    let anchor = TrustAnchor::parse(issuer.ok_or(Error::Fingerprint)?)
         .map_err(|_| Error::Malformed { what: "the issuer with the fingerprint is no anchor" })?;
     let mut bundle = TrustBundle::default();
     bundle.insert_anchor(anchor).map_err(|_| Error::Fingerprint)?;
@@ -217,23 +217,23 @@ pub fn verify_pinned(
 
 /// The identity in a chain that a handshake of ours has verified already.
 pub fn peer_identity(chain: &[CertificateDer<'_>]) -> Result<SpiffeId, Error> {
-    Leaf::of_chain(chain).map(|leaf| leaf.id)
+    Leaf::from_chain(chain).map(|leaf| leaf.id)
 }
 
 /// When the certificate of a verified chain is valid.
 pub fn validity(chain: &[CertificateDer<'_>]) -> Result<Validity, Error> {
-    Leaf::of_chain(chain).map(|leaf| leaf.validity())
+    Leaf::from_chain(chain).map(|leaf| leaf.validity())
 }
 
 /// When the certificate of a verified chain ends.
 pub fn not_after(chain: &[CertificateDer<'_>]) -> Result<Timestamp, Error> {
-    Leaf::of_chain(chain).map(|leaf| leaf.not_after)
+    Leaf::from_chain(chain).map(|leaf| leaf.not_after)
 }
 
 fn check_signed(
     der: &CertificateDer<'_>,
     leaf: &Leaf,
-    anchor: &Anchor,
+    anchor: &TrustAnchor,
     now: Timestamp,
 ) -> Result<(), Error> {
     let id = || leaf.id.clone();

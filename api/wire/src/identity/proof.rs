@@ -10,13 +10,13 @@ use serde::{Deserialize, Serialize};
 
 use super::TrustBundle;
 use crate::digest::{hex, sha256};
-use crate::web::{self, Site};
+use crate::web::{self, ExternalServer};
 
 /// Where a node's admin port serves a [`Proof`].
 pub const PATH: &str = "/anchors";
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Proof {
+pub struct AnchorProof {
     /// In PEM.
     anchors: String,
     /// HMAC-SHA-256 of `anchors` and the client's nonce, in hex.
@@ -27,12 +27,12 @@ pub struct Proof {
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("the node did not send its CA certificates")]
-    Fetch(#[source] web::Failure),
+    Fetch(#[source] web::FetchError),
     #[error("the node has another administrator's token than the one that was given")]
-    OtherToken,
+    TokenMismatch,
 }
 
-impl Proof {
+impl AnchorProof {
     /// `token_hash` is the SHA-256 of the administrator's token, in hex: nodes store only that.
     /// `nonce` keeps a proof from before a rotation from being shown again.
     pub fn new(anchors: String, token_hash: &str, nonce: &str) -> Self {
@@ -46,18 +46,18 @@ impl Proof {
     pub fn verify(&self, token: &str, nonce: &str) -> Result<TrustBundle, Error> {
         let expected = Self::new(self.anchors.clone(), &hex(&sha256(token.as_bytes())), nonce);
         verify_slices_are_equal(expected.mac.as_bytes(), self.mac.as_bytes())
-            .map_err(|_| Error::OtherToken)?;
+            .map_err(|_| Error::TokenMismatch)?;
         Ok(TrustBundle::from_pem(self.anchors.as_bytes()))
     }
 }
 
 /// The CA certificates of the node whose admin port is `url`.
-pub async fn fetch(url: web::Base, token: &str) -> Result<TrustBundle, Error> {
-    let site = Site { url, headers_file: None, ca_file: None };
+pub async fn fetch(url: web::BaseUrl, token: &str) -> Result<TrustBundle, Error> {
+    let site = ExternalServer { url, headers_file: None, ca_file: None };
     let nonce = hex(&rand::random::<[u8; 16]>());
     let body = site.get(PATH, &[("nonce", nonce.clone())]).await.map_err(Error::Fetch)?;
-    let unreadable = |error| Error::Fetch(web::Failure::Body(Box::new(error)));
-    serde_json::from_slice::<Proof>(&body).map_err(unreadable)?.verify(token, &nonce)
+    let unreadable = |error| Error::Fetch(web::FetchError::Body(Box::new(error)));
+    serde_json::from_slice::<AnchorProof>(&body).map_err(unreadable)?.verify(token, &nonce)
 }
 
 #[cfg(test)]

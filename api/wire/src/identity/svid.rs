@@ -28,8 +28,8 @@ pub enum Error {
 
 impl Error {
     /// Whether there is no file, which is normal before the part has joined.
-    pub fn is_absent(&self) -> bool {
-        matches!(self, Self::File(error) if error.is_absent())
+    pub fn is_not_found(&self) -> bool {
+        matches!(self, Self::File(error) if error.is_not_found())
     }
 }
 
@@ -47,7 +47,7 @@ impl Svid {
         chain: Vec<CertificateDer<'static>>,
         key: PrivatePkcs8KeyDer<'static>,
     ) -> Result<Self, Error> {
-        let leaf = peer::Leaf::of_chain(&chain).map_err(Error::Certificate)?;
+        let leaf = peer::Leaf::from_chain(&chain).map_err(Error::Certificate)?;
         let certified = PrivateKeyDer::Pkcs8(key.clone_key());
         let certified = CertifiedKey::from_der(chain, certified, crypto::provider())
             .map_err(|source| Error::Key { id: leaf.id.clone(), source })?;
@@ -81,7 +81,7 @@ impl Svid {
     }
 
     /// Whether nobody believes it any more, `grace` after its end.
-    pub fn is_useless(&self, now: Timestamp, grace: Duration) -> bool {
+    pub fn is_past_grace(&self, now: Timestamp, grace: Duration) -> bool {
         now > self.leaf.not_after.plus(grace)
     }
 

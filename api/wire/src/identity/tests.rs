@@ -4,7 +4,7 @@ use std::time::Duration;
 use crate::limits;
 use rcgen::{BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose as Purpose, IsCa};
 use rcgen::{KeyPair, KeyUsagePurpose, SanType};
-use rialto_types::cluster::Joiner;
+use rialto_types::cluster::JoinRole;
 use rialto_types::token::JoinToken;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, ServerName};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -12,7 +12,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use super::bundle::Anchor;
+use super::bundle::TrustAnchor;
 use super::*;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
@@ -73,7 +73,7 @@ fn a_certificate_that_nothing_renews_is_told_before_its_end() {
 
 #[test]
 fn no_certificate_is_refused() {
-    let verdict = peer::verify(&[], &World::new().bundle(), &Expected::Anyone, now());
+    let verdict = peer::verify(&[], &World::new().bundle(), &ExpectedPeer::Anyone, now());
     assert_eq!(verdict, Err(peer::Error::NoCertificate));
 }
 
@@ -139,7 +139,7 @@ fn validity_is_kept_to_the_second() {
 
     let world = World::new();
     let svid = world.svid(EAST);
-    let verify = |now| peer::verify(svid.chain(), &world.bundle(), &Expected::Anyone, now);
+    let verify = |now| peer::verify(svid.chain(), &world.bundle(), &ExpectedPeer::Anyone, now);
     assert!(verify(svid.not_after()).is_ok());
     let late = svid.not_after().plus(Duration::from_secs(1));
     assert_eq!(verify(late).expect_err("late").reason(), "expired");
@@ -197,11 +197,12 @@ fn no_changed_bit_goes_unnoticed() {
     for at in 0..chain[0].len() {
         let mut der = chain[0].to_vec();
         der[at] ^= 1 << (at % 8);
-        let verdict = peer::verify(&[der.into()], &bundle, &Expected::Anyone, now());
+        let verdict = peer::verify(&[der.into()], &bundle, &ExpectedPeer::Anyone, now());
         assert!(verdict.is_err(), "byte {at} changed and {verdict:?}");
     }
     for end in 0..chain[0].len() {
-        let verdict = peer::verify(&[chain[0][..end].into()], &bundle, &Expected::Anyone, now());
+        let verdict =
+            peer::verify(&[chain[0][..end].into()], &bundle, &ExpectedPeer::Anyone, now());
         assert!(verdict.is_err(), "cut at {end}");
     }
 }
@@ -212,7 +213,7 @@ fn a_pin_needs_its_issuer_in_the_chain() {
     let svid = world.svid(EAST);
     let pin = Fingerprint::of(world.east.certificate());
     let verify = |chain: &[CertificateDer<'_>], pin| {
-        peer::verify_pinned(chain, &[pin], &Expected::Role(Role::Gateway), now())
+        peer::verify_pinned(chain, &[pin], &ExpectedPeer::Role(Role::Gateway), now())
     };
     assert_eq!(verify(svid.chain(), pin).expect("believed").as_str(), EAST);
     assert_eq!(verify(&svid.chain()[..1], pin), Err(peer::Error::Fingerprint));
@@ -263,7 +264,7 @@ fn clusters_under_one_root_cannot_speak_for_each_other() {
     }
     let is_trusted = |ca: &(CertificateDer<'static>, rcgen::Issuer<'_, KeyPair>)| {
         let chain = [signed(EAST, false, &ca.1).0, ca.0.clone()];
-        peer::verify(&chain, &bundle, &Expected::Anyone, now()).is_ok()
+        peer::verify(&chain, &bundle, &ExpectedPeer::Anyone, now()).is_ok()
     };
     assert!(is_trusted(&east));
     assert!(!is_trusted(&west), "the CA of west");
@@ -292,14 +293,14 @@ async fn every_forgery_fails_in_the_handshake_on_either_side() {
         break_it(&mut forgery);
         let forged = forgery.certified();
 
-        let mut client = honest.client_config(Expected::Anyone, &[b"h2"]);
+        let mut client = honest.client_config(ExpectedPeer::Anyone, &[b"h2"]);
         client.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(forged.clone()));
-        let server = honest.server_config(Clients::Required(gateways_of_east()), &[b"h2"]);
+        let server = honest.server_config(ClientAuth::Required(gateways_of_east()), &[b"h2"]);
         let (_, on_server) = handshake(client, server).await;
         assert_eq!(refusal(on_server).as_deref(), Some(reason), "a forged client");
 
         let client = honest.client_config(gateways_of_east(), &[b"h2"]);
-        let mut server = honest.server_config(Clients::Optional(Expected::Anyone), &[b"h2"]);
+        let mut server = honest.server_config(ClientAuth::Optional(ExpectedPeer::Anyone), &[b"h2"]);
         server.cert_resolver = Arc::new(SingleCertAndKey::from(forged));
         let (on_client, _) = handshake(client, server).await;
         assert_eq!(refusal(on_client).as_deref(), Some(reason), "a forged server");
@@ -315,11 +316,11 @@ async fn a_client_without_certificate_passes_only_where_allowed() {
     let pin = Fingerprint::of(world.east.certificate());
     let client = || tls::pinned_client_config(vec![pin], gateways_of_east(), &[b"h2"]);
 
-    let required = honest.server_config(Clients::Required(Expected::Anyone), &[b"h2"]);
+    let required = honest.server_config(ClientAuth::Required(ExpectedPeer::Anyone), &[b"h2"]);
     let (_, on_server) = handshake(client(), required).await;
     assert_eq!(refusal(on_server).as_deref(), Some("no_certificate"));
 
-    let optional = honest.server_config(Clients::Optional(Expected::Anyone), &[b"h2"]);
+    let optional = honest.server_config(ClientAuth::Optional(ExpectedPeer::Anyone), &[b"h2"]);
     let (on_client, on_server) = handshake(client(), optional).await;
     on_client.expect("the server is pinned");
     assert_eq!(on_server.expect("nobody is let in"), None);
@@ -330,8 +331,8 @@ async fn a_server_with_another_issuer_than_the_pinned_one_is_refused() {
     let world = World::new();
     let honest = world.identity(EAST);
     let pin = Fingerprint::of(world.west.certificate());
-    let client = tls::pinned_client_config(vec![pin], Expected::Anyone, &[b"h2"]);
-    let server = honest.server_config(Clients::Optional(Expected::Anyone), &[b"h2"]);
+    let client = tls::pinned_client_config(vec![pin], ExpectedPeer::Anyone, &[b"h2"]);
+    let server = honest.server_config(ClientAuth::Optional(ExpectedPeer::Anyone), &[b"h2"]);
     let (on_client, _) = handshake(client, server).await;
     assert_eq!(refusal(on_client).as_deref(), Some("fingerprint"));
 }
@@ -341,8 +342,8 @@ async fn configurations_follow_rotation_and_bundle() {
     let world = World::new();
     let server = world.identity(EAST);
     let client = world.identity("spiffe://west.rialto/rialto/gateway/g1");
-    let server_config = server.server_config(Clients::Required(Expected::Anyone), &[b"h2"]);
-    let client_config = client.client_config(Expected::Role(Role::Gateway), &[b"h2"]);
+    let server_config = server.server_config(ClientAuth::Required(ExpectedPeer::Anyone), &[b"h2"]);
+    let client_config = client.client_config(ExpectedPeer::Role(Role::Gateway), &[b"h2"]);
     let mut watch = client.watch();
 
     let (_, seen) = handshake(client_config.clone(), server_config.clone()).await;
@@ -393,7 +394,7 @@ fn a_request_gets_our_name_our_usages_and_our_validity() {
     bundle.insert(issuer.domain(), issuer.certificate()).expect("an anchor");
     let chain: Vec<CertificateDer<'_>> = chain.into_iter().map(Into::into).collect();
     assert_eq!(
-        peer::verify(&chain, &bundle, &Expected::Exactly(id), start),
+        peer::verify(&chain, &bundle, &ExpectedPeer::Exactly(id), start),
         Ok(EAST.parse().expect("an id"))
     );
 }
@@ -437,7 +438,7 @@ fn an_issuer_comes_back_from_its_parts_and_only_from_those_that_fit() {
     let again = Issuer::from_parts(world.east.certificate(), &world.east.key()).expect("fits");
     assert_eq!(again.domain(), world.east.domain());
     let mixed = Issuer::from_parts(world.east.certificate(), &world.west.key());
-    assert!(matches!(mixed, Err(issuer::Error::OtherKey)));
+    assert!(matches!(mixed, Err(issuer::Error::KeyMismatch)));
 }
 
 #[test]
@@ -448,8 +449,8 @@ fn an_anchor_is_an_issuer_of_one_domain() {
     let verdict = bundle.insert(west, world.east.certificate());
     assert!(matches!(verdict, Err(bundle::Error::OtherDomain { .. })));
     let verdict = bundle.insert(west, &world.svid(EAST).chain()[0]);
-    assert!(matches!(verdict, Err(bundle::Error::NotIssuer)));
-    assert!(matches!(Anchor::parse(b"nonsense"), Err(bundle::Error::Malformed { .. })));
+    assert!(matches!(verdict, Err(bundle::Error::NotCa)));
+    assert!(matches!(TrustAnchor::parse(b"nonsense"), Err(bundle::Error::Malformed { .. })));
     for serial in 0..limits::ANCHORS_PER_DOMAIN_MAX {
         let issuer = Issuer::create(west, [u8::try_from(serial).expect("few"); 16], now());
         bundle.insert(west, issuer.expect("an issuer").certificate()).expect("room");
@@ -465,7 +466,7 @@ fn an_svid_survives_on_disk_and_is_private() {
     use std::os::unix::fs::PermissionsExt;
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("svid.pem");
-    assert!(Svid::load(&path).expect_err("not there").is_absent());
+    assert!(Svid::load(&path).expect_err("not there").is_not_found());
     let world = World::new();
     let svid = world.svid(EAST);
     for _ in 0..2 {
@@ -479,7 +480,7 @@ fn an_svid_survives_on_disk_and_is_private() {
 
     std::fs::set_permissions(&path, PermissionsExt::from_mode(0o644)).expect("set");
     let error = Svid::load(&path).expect_err("open to others");
-    assert!(matches!(error, svid::Error::File(file::Error::Open { mode: 0o644, .. })));
+    assert!(matches!(error, svid::Error::File(file::Error::Permissions { mode: 0o644, .. })));
 
     file::write_private(&path, b"half a fi").expect("stored");
     assert!(matches!(Svid::load(&path), Err(svid::Error::Pem { .. })));
@@ -497,8 +498,8 @@ fn an_svid_needs_its_own_key_and_is_renewed_at_half_life() {
     let issued = svid.not_before().plus(limits::CLOCK_SKEW_MAX);
     let (first, half) = (issued.age(svid.renew_at()), svid.renew_at().age(svid.not_after()));
     assert!(first.abs_diff(half) <= Duration::from_secs(1));
-    assert!(!svid.is_useless(svid.not_after(), Duration::ZERO));
-    assert!(svid.is_useless(svid.not_after().plus(Duration::from_millis(1)), Duration::ZERO));
+    assert!(!svid.is_past_grace(svid.not_after(), Duration::ZERO));
+    assert!(svid.is_past_grace(svid.not_after().plus(Duration::from_millis(1)), Duration::ZERO));
 }
 
 #[test]
@@ -545,7 +546,7 @@ fn a_damaged_token_says_how() {
     check(&with(|it| it.secret.truncate(8)), "`secret`");
     check(&with(|it| it.fingerprint = "x".repeat(64)), "`fingerprint`");
     check(&with(|it| it.cluster = None), "`cluster`");
-    check(&with(|it| it.role = Joiner::Member), "`cluster`");
+    check(&with(|it| it.role = JoinRole::Member), "`cluster`");
     check(&with(|it| it.bridges.clear()), "`bridges`");
     check(&with(|it| it.bridges.push("no-port".into())), "`bridges`");
     check(&with(|it| it.bridges.push("bridge:0".into())), "`bridges`");
@@ -651,8 +652,11 @@ impl Forgery<'_> {
     }
 }
 
-fn gateways_of_east() -> Expected {
-    Expected::Part { domain: "east.rialto".parse().expect("a domain"), role: Role::Gateway }
+fn gateways_of_east() -> ExpectedPeer {
+    ExpectedPeer::Component {
+        domain: "east.rialto".parse().expect("a domain"),
+        role: Role::Gateway,
+    }
 }
 
 fn uri(text: &str) -> SanType {
@@ -667,7 +671,7 @@ fn join_token() -> JoinToken {
     JoinToken {
         name: "east-1".parse().expect("a name"),
         secret: "5e".repeat(32),
-        role: Joiner::Agent,
+        role: JoinRole::Agent,
         cluster: Some("east".parse().expect("a name")),
         bridges: vec!["127.0.0.1:7443".into(), "[::1]:7443".into()],
         fingerprint: "f1".repeat(32),

@@ -16,7 +16,7 @@ use rustls::{
     PeerIncompatible, ServerConfig, SignatureScheme,
 };
 
-use super::{Expected, Fingerprint, Identity, crypto, peer};
+use super::{ExpectedPeer, Fingerprint, Identity, crypto, peer};
 
 /// The name that TLS asks a client to give. It is never sent and never checked: the peer's SPIFFE
 /// ID decides.
@@ -24,15 +24,15 @@ pub const SERVER_NAME: &str = "rialto.invalid";
 
 /// Which clients a server lets in.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Clients {
+pub enum ClientAuth {
     /// Only who proves an identity that is expected.
-    Required(Expected),
+    Required(ExpectedPeer),
     /// Also who presents no certificate, as nobody; what is presented must be as expected.
-    Optional(Expected),
+    Optional(ExpectedPeer),
 }
 
-impl Clients {
-    pub fn expected(&self) -> &Expected {
+impl ClientAuth {
+    pub fn expected(&self) -> &ExpectedPeer {
         match self {
             Self::Required(expected) | Self::Optional(expected) => expected,
         }
@@ -41,14 +41,14 @@ impl Clients {
 
 impl Identity {
     /// A client that presents our certificate and accepts only `expected` as its server.
-    pub fn client_config(&self, expected: Expected, alpn: &[&[u8]]) -> ClientConfig {
-        let verifier = ServerVerifier { trust: Trust::Bundle(self.clone()), expected };
+    pub fn client_config(&self, expected: ExpectedPeer, alpn: &[&[u8]]) -> ClientConfig {
+        let verifier = ServerVerifier { trust: TrustSource::Bundle(self.clone()), expected };
         let config = client_builder(verifier).with_client_cert_resolver(Arc::new(self.clone()));
         finish_client(config, alpn)
     }
 
     /// A server that presents our certificate and lets `clients` in.
-    pub fn server_config(&self, clients: Clients, alpn: &[&[u8]]) -> ServerConfig {
+    pub fn server_config(&self, clients: ClientAuth, alpn: &[&[u8]]) -> ServerConfig {
         let verifier = ClientVerifier { identity: self.clone(), clients };
         let mut config = ServerConfig::builder_with_provider(crypto::provider().clone())
             .with_protocol_versions(&[&rustls::version::TLS13])
@@ -67,10 +67,10 @@ impl Identity {
 /// the redemption of a join token, the first certificate of a gateway from its agent.
 pub fn pinned_client_config(
     fingerprints: Vec<Fingerprint>,
-    expected: Expected,
+    expected: ExpectedPeer,
     alpn: &[&[u8]],
 ) -> ClientConfig {
-    let verifier = ServerVerifier { trust: Trust::Pin(fingerprints), expected };
+    let verifier = ServerVerifier { trust: TrustSource::Pin(fingerprints), expected };
     finish_client(client_builder(verifier).with_no_client_auth(), alpn)
 }
 
@@ -107,14 +107,14 @@ impl ResolvesClientCert for Identity {
     }
 }
 
-enum Trust {
+enum TrustSource {
     Bundle(Identity),
     Pin(Vec<Fingerprint>),
 }
 
 struct ServerVerifier {
-    trust: Trust,
-    expected: Expected,
+    trust: TrustSource,
+    expected: ExpectedPeer,
 }
 
 impl fmt::Debug for ServerVerifier {
@@ -132,12 +132,14 @@ impl ServerCertVerifier for ServerVerifier {
         _: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        let chain = whole(end_entity, intermediates);
+        let chain = full_chain(end_entity, intermediates);
         let verdict = match &self.trust {
-            Trust::Bundle(identity) => verify(identity, &chain, &self.expected, now),
-            Trust::Pin(pin) => peer::verify_pinned(&chain, pin, &self.expected, timestamp(now)),
+            TrustSource::Bundle(identity) => verify(identity, &chain, &self.expected, now),
+            TrustSource::Pin(pin) => {
+                peer::verify_pinned(&chain, pin, &self.expected, timestamp(now))
+            }
         };
-        verdict.map(|_| ServerCertVerified::assertion()).map_err(refusal)
+        verdict.map(|_| ServerCertVerified::assertion()).map_err(to_rustls_error)
     }
 
     fn verify_tls12_signature(
@@ -166,12 +168,12 @@ impl ServerCertVerifier for ServerVerifier {
 #[derive(Debug)]
 struct ClientVerifier {
     identity: Identity,
-    clients: Clients,
+    clients: ClientAuth,
 }
 
 impl ClientCertVerifier for ClientVerifier {
     fn client_auth_mandatory(&self) -> bool {
-        matches!(self.clients, Clients::Required(_))
+        matches!(self.clients, ClientAuth::Required(_))
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
@@ -184,10 +186,10 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, rustls::Error> {
-        let chain = whole(end_entity, intermediates);
+        let chain = full_chain(end_entity, intermediates);
         verify(&self.identity, &chain, self.clients.expected(), now)
             .map(|_| ClientCertVerified::assertion())
-            .map_err(refusal)
+            .map_err(to_rustls_error)
     }
 
     fn verify_tls12_signature(
@@ -229,7 +231,7 @@ fn schemes() -> Vec<SignatureScheme> {
 fn verify(
     identity: &Identity,
     chain: &[CertificateDer<'_>],
-    expected: &Expected,
+    expected: &ExpectedPeer,
     now: UnixTime,
 ) -> Result<rialto_types::id::SpiffeId, peer::Error> {
     let verdict = identity.verify(chain, expected, timestamp(now));
@@ -239,7 +241,7 @@ fn verify(
     verdict
 }
 
-fn whole<'a>(
+fn full_chain<'a>(
     end_entity: &'a CertificateDer<'_>,
     intermediates: &'a [CertificateDer<'_>],
 ) -> Vec<CertificateDer<'a>> {
@@ -250,6 +252,6 @@ fn timestamp(now: UnixTime) -> Timestamp {
     Timestamp::from_unix_ms(now.as_secs().saturating_mul(1000))
 }
 
-fn refusal(error: peer::Error) -> rustls::Error {
+fn to_rustls_error(error: peer::Error) -> rustls::Error {
     CertificateError::Other(OtherError(Arc::new(error))).into()
 }

@@ -3,7 +3,7 @@
 use crate::limits;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use rialto_types::cluster::Joiner;
+use rialto_types::cluster::JoinRole;
 use rialto_types::token::JoinToken;
 
 use super::Fingerprint;
@@ -53,7 +53,7 @@ fn check(token: &JoinToken) -> Result<(), Error> {
     if !is_sha256(&token.fingerprint) {
         return field("fingerprint", "a SHA-256 in hex");
     }
-    if token.cluster.is_none() != (token.role == Joiner::Member) {
+    if token.cluster.is_none() != (token.role == JoinRole::Member) {
         return field("cluster", "given, unless the role is `member`");
     }
     let is_address = |text: &String| {

@@ -16,7 +16,7 @@ async fn check(address: std::net::SocketAddr) {
     let listener = TcpListener::bind(address).await.expect("a free port");
     let address = listener.local_addr().expect("bound");
     let mut waiting = TcpStream::connect(address).await.expect("listening");
-    turn_away(&listener);
+    stop_accepting(&listener);
     let late = tokio::spawn(TcpStream::connect(address));
     waiting.write_all(b"hello").await.expect("it was accepted");
     let (_accepted, _) = listener.accept().await.expect("the one that waited");

@@ -10,11 +10,11 @@ use serde::{Deserialize, Serialize};
 /// Where traces and logs go.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Collector {
+pub struct OtlpCollector {
     /// `http://HOST:PORT`, `https` for TLS, or `unix:PATH`. OTLP over gRPC has port 4317.
-    pub endpoint: Address,
+    pub endpoint: CollectorAddress,
     #[serde(default)]
-    pub protocol: Protocol,
+    pub protocol: OtlpProtocol,
     /// With `protocol: http`: what comes before `/v1/traces` and `/v1/logs`, such as `/otlp`.
     #[serde(default)]
     pub path_prefix: String,
@@ -31,7 +31,7 @@ pub struct Collector {
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Protocol {
+pub enum OtlpProtocol {
     #[default]
     Grpc,
     /// Binary protobuf over HTTP/1.1, which collectors take on port 4318.
@@ -47,12 +47,12 @@ pub enum Compression {
     Gzip,
 }
 
-impl Collector {
+impl OtlpCollector {
     /// With the defaults for everything else.
-    pub fn at(endpoint: Address) -> Self {
+    pub fn at(endpoint: CollectorAddress) -> Self {
         Self {
             endpoint,
-            protocol: Protocol::default(),
+            protocol: OtlpProtocol::default(),
             path_prefix: String::new(),
             compression: Compression::default(),
             headers_file: None,
@@ -64,7 +64,7 @@ impl Collector {
 /// A collector's address.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub enum Address {
+pub enum CollectorAddress {
     Tcp {
         is_secure: bool,
         host: String,
@@ -78,18 +78,18 @@ pub enum Address {
 #[error(
     "`{0}` is no collector's address; write `http://HOST:4317`, `https` for TLS, or `unix:PATH`"
 )]
-pub struct NoAddress(String);
+pub struct InvalidCollectorAddress(String);
 
-impl Address {
+impl CollectorAddress {
     /// Of OTLP over gRPC.
     const PORT: u16 = 4317;
 }
 
-impl FromStr for Address {
-    type Err = NoAddress;
+impl FromStr for CollectorAddress {
+    type Err = InvalidCollectorAddress;
 
-    fn from_str(text: &str) -> Result<Self, NoAddress> {
-        let no_address = || NoAddress(text.to_owned());
+    fn from_str(text: &str) -> Result<Self, InvalidCollectorAddress> {
+        let no_address = || InvalidCollectorAddress(text.to_owned());
         if let Some(path) = text.strip_prefix("unix:").filter(|path| path.starts_with('/')) {
             return Ok(Self::Unix(path.into()));
         }
@@ -112,21 +112,21 @@ impl FromStr for Address {
     }
 }
 
-impl TryFrom<String> for Address {
-    type Error = NoAddress;
+impl TryFrom<String> for CollectorAddress {
+    type Error = InvalidCollectorAddress;
 
-    fn try_from(text: String) -> Result<Self, NoAddress> {
+    fn try_from(text: String) -> Result<Self, InvalidCollectorAddress> {
         text.parse()
     }
 }
 
-impl From<Address> for String {
-    fn from(address: Address) -> Self {
+impl From<CollectorAddress> for String {
+    fn from(address: CollectorAddress) -> Self {
         address.to_string()
     }
 }
 
-impl fmt::Display for Address {
+impl fmt::Display for CollectorAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Tcp { is_secure: false, host, port } => write!(f, "http://{host}:{port}"),

@@ -8,22 +8,22 @@ use tokio::net::TcpStream;
 use tonic::transport::{Channel, Endpoint};
 use tower::service_fn;
 
-use super::collector::{Address, Collector};
+use super::collector::{CollectorAddress, OtlpCollector};
 use crate::transport::{self, ALPN};
 use crate::{limits, web};
 
-trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+trait CollectorIo: AsyncRead + AsyncWrite + Send + Unpin {}
 
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> CollectorIo for T {}
 
 /// It connects at its first call and again after each loss.
-pub(super) fn channel(collector: &Collector) -> Result<Channel, web::Error> {
+pub(super) fn channel(collector: &OtlpCollector) -> Result<Channel, web::Error> {
     let (host, port) = match &collector.endpoint {
-        Address::Unix(path) => return Ok(transport::connect_local(path.clone())),
-        Address::Tcp { host, port, .. } => (host, *port),
+        CollectorAddress::Unix(path) => return Ok(transport::connect_local(path.clone())),
+        CollectorAddress::Tcp { host, port, .. } => (host, *port),
     };
-    let is_secure = matches!(collector.endpoint, Address::Tcp { is_secure: true, .. });
-    let secure = is_secure.then(|| web::secure(host, collector.ca_file.as_deref(), ALPN));
+    let is_secure = matches!(collector.endpoint, CollectorAddress::Tcp { is_secure: true, .. });
+    let secure = is_secure.then(|| web::tls_connector(host, collector.ca_file.as_deref(), ALPN));
     let secure = secure.transpose()?;
     let address = format!("{host}:{port}");
     let origin = collector.endpoint.to_string().parse().expect("read from such an address");
@@ -35,8 +35,8 @@ pub(super) fn channel(collector: &Collector) -> Result<Channel, web::Error> {
         async move {
             let stream = TcpStream::connect(address).await?;
             // Servers of gRPC end connections that ping often; the kernel can tell as well.
-            SockRef::from(&stream).set_tcp_user_timeout(Some(limits::OTLP_PATIENCE))?;
-            let stream: Box<dyn Stream> = match secure {
+            SockRef::from(&stream).set_tcp_user_timeout(Some(limits::OTLP_RETRY_TIME_MAX))?;
+            let stream: Box<dyn CollectorIo> = match secure {
                 None => Box::new(stream),
                 Some((connector, name)) => Box::new(connector.connect(name, stream).await?),
             };

@@ -1,16 +1,18 @@
 //! Records as the protocol has them.
 
 use super::generated::opentelemetry::proto;
-use super::record::{Attributes, Kind, Log, Severity, Source, Span, Value, cut};
+use super::record::{
+    Attributes, OtlpLog, OtlpResource, OtlpSpan, OtlpSpanKind, Severity, Value, truncate,
+};
 
 use proto::common::v1::{AnyValue, InstrumentationScope, KeyValue, any_value};
 use proto::logs::v1::{LogRecord, SeverityNumber};
 use proto::resource::v1::Resource;
 use proto::trace::v1::{SpanFlags, Status, span, status};
 
-pub(super) fn resource(source: &Source) -> Resource {
+pub(super) fn resource(source: &OtlpResource) -> Resource {
     let mut attributes: Attributes = vec![
-        ("service.name", source.part.into()),
+        ("service.name", source.component.into()),
         ("service.namespace", "rialto".into()),
         ("service.instance.id", source.instance().into()),
         ("service.version", env!("CARGO_PKG_VERSION").into()),
@@ -21,7 +23,7 @@ pub(super) fn resource(source: &Source) -> Resource {
     Resource { attributes: pairs(attributes), ..Resource::default() }
 }
 
-impl Source {
+impl OtlpResource {
     /// Gateways of two clusters may have one name.
     fn instance(&self) -> String {
         match &self.cluster {
@@ -36,36 +38,36 @@ pub(super) fn scope() -> InstrumentationScope {
     InstrumentationScope { name: "rialto".into(), version, ..InstrumentationScope::default() }
 }
 
-pub(super) fn span(span: Span) -> proto::trace::v1::Span {
+pub(super) fn span(span: OtlpSpan) -> proto::trace::v1::Span {
     let kind = match span.kind {
-        Kind::Server => span::SpanKind::Server,
-        Kind::Client => span::SpanKind::Client,
+        OtlpSpanKind::Server => span::SpanKind::Server,
+        OtlpSpanKind::Client => span::SpanKind::Client,
     };
     let status = span.failure.map(|message| Status {
-        message: cut(&message).into(),
+        message: truncate(&message).into(),
         code: status::StatusCode::Error.into(),
     });
     // Only the parent of a server span is in another process.
-    let is_remote = span.kind == Kind::Server && span.parent.is_some();
+    let is_remote = span.kind == OtlpSpanKind::Server && span.parent.is_some();
     let remote = if is_remote { SpanFlags::ContextIsRemoteMask as u32 } else { 0 };
     proto::trace::v1::Span {
         flags: u32::from(span.flags) | SpanFlags::ContextHasIsRemoteMask as u32 | remote,
         // A part of a list would be another state.
-        trace_state: if cut(&span.state) == span.state { span.state } else { String::new() },
+        trace_state: if truncate(&span.state) == span.state { span.state } else { String::new() },
         trace_id: span.trace.to_be_bytes().into(),
         span_id: span.id.to_be_bytes().into(),
         parent_span_id: span.parent.map(|id| id.to_be_bytes().into()).unwrap_or_default(),
-        name: cut(&span.name).into(),
+        name: truncate(&span.name).into(),
         kind: kind.into(),
-        start_time_unix_nano: span.began_unix_ns,
-        end_time_unix_nano: span.ended_unix_ns,
+        start_time_unix_nano: span.start_unix_ns,
+        end_time_unix_nano: span.end_unix_ns,
         attributes: pairs(span.attributes),
         status,
         ..proto::trace::v1::Span::default()
     }
 }
 
-pub(super) fn log(log: Log) -> LogRecord {
+pub(super) fn log(log: OtlpLog) -> LogRecord {
     let (number, text) = match log.severity {
         Severity::Info => (SeverityNumber::Info, "INFO"),
         Severity::Warn => (SeverityNumber::Warn, "WARN"),

@@ -6,9 +6,9 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::generated::opentelemetry::proto;
-use super::record::Source;
-use super::send::{Failed, LOGS, Retry, Signal, TRACES, Transport};
-use super::{Collector, Exported, Records, convert};
+use super::record::OtlpResource;
+use super::send::{ExportFailure, ExportRetry, LOGS, OtlpTransport, Signal, TRACES};
+use super::{ExportMetrics, OtlpCollector, Records, convert};
 use crate::limits;
 
 use proto::collector::logs::v1::{ExportLogsServiceRequest, ExportLogsServiceResponse};
@@ -18,24 +18,24 @@ use proto::logs::v1::{LogRecord, ResourceLogs, ScopeLogs};
 use proto::resource::v1::Resource;
 use proto::trace::v1::{ResourceSpans, ScopeSpans, Span};
 
-pub(super) struct Delivery {
+pub(super) struct ExportTask {
     address: String,
-    transport: Transport,
+    transport: OtlpTransport,
     resource: Resource,
     scope: InstrumentationScope,
-    exported: Exported,
+    exported: ExportMetrics,
     /// Whether the last call was answered well: only changes are logged.
-    is_well: bool,
+    is_healthy: bool,
 }
 
 /// Records on their way.
 #[derive(Default)]
-struct Batch {
+struct ExportBatch {
     spans: Vec<Span>,
     logs: Vec<LogRecord>,
 }
 
-impl Batch {
+impl ExportBatch {
     fn add(&mut self, records: Records) {
         match records {
             Records::Spans(spans) => self.spans.extend(spans.into_iter().map(convert::span)),
@@ -48,7 +48,7 @@ impl Batch {
     }
 
     /// Takes what comes within a moment; whether nothing else will come.
-    async fn gather(&mut self, queue: &mut Receiver<Records>) -> bool {
+    async fn fill(&mut self, queue: &mut Receiver<Records>) -> bool {
         let Some(first) = queue.recv().await else { return true };
         self.add(first);
         let end = Instant::now() + limits::OTLP_DELAY_MAX;
@@ -63,12 +63,12 @@ impl Batch {
     }
 }
 
-impl Delivery {
+impl ExportTask {
     pub(super) fn new(
-        collector: &Collector,
-        transport: Transport,
-        source: &Source,
-        exported: Exported,
+        collector: &OtlpCollector,
+        transport: OtlpTransport,
+        source: &OtlpResource,
+        exported: ExportMetrics,
     ) -> Self {
         Self {
             address: collector.endpoint.to_string(),
@@ -76,22 +76,22 @@ impl Delivery {
             resource: convert::resource(source),
             scope: convert::scope(),
             exported,
-            is_well: true,
+            is_healthy: true,
         }
     }
 
     /// Until nobody can send any more, or `end`; then what is queued is brought as well.
     pub(super) async fn run(mut self, mut queue: Receiver<Records>, end: CancellationToken) {
-        let mut batch = Batch::default();
+        let mut batch = ExportBatch::default();
         loop {
             let is_last = tokio::select! {
-                is_last = batch.gather(&mut queue) => is_last,
+                is_last = batch.fill(&mut queue) => is_last,
                 () = end.cancelled(), if !queue.is_closed() => {
                     queue.close();
                     continue;
                 }
             };
-            let Batch { spans, logs } = std::mem::take(&mut batch);
+            let ExportBatch { spans, logs } = std::mem::take(&mut batch);
             if !spans.is_empty() {
                 self.deliver_spans(spans, &end).await;
             }
@@ -111,9 +111,9 @@ impl Delivery {
         let resource = Some(self.resource.clone());
         let all = ResourceSpans { resource, scope_spans, ..ResourceSpans::default() };
         let message = ExportTraceServiceRequest { resource_spans: vec![all] };
-        let answer = self.insist::<_, ExportTraceServiceResponse>(TRACES, message, end);
-        let refused = answer.await.map(|it| it.partial_success.map_or(0, |it| it.rejected_spans));
-        self.conclude(TRACES.name, count, refused);
+        let response = self.send_with_retry::<_, ExportTraceServiceResponse>(TRACES, message, end);
+        let refused = response.await.map(|it| it.partial_success.map_or(0, |it| it.rejected_spans));
+        self.record_result(TRACES.name, count, refused);
     }
 
     async fn deliver_logs(&mut self, log_records: Vec<LogRecord>, end: &CancellationToken) {
@@ -123,36 +123,36 @@ impl Delivery {
         let resource = Some(self.resource.clone());
         let all = ResourceLogs { resource, scope_logs, ..ResourceLogs::default() };
         let message = ExportLogsServiceRequest { resource_logs: vec![all] };
-        let answer = self.insist::<_, ExportLogsServiceResponse>(LOGS, message, end);
-        let refused = answer.await;
+        let response = self.send_with_retry::<_, ExportLogsServiceResponse>(LOGS, message, end);
+        let refused = response.await;
         let refused = refused.map(|it| it.partial_success.map_or(0, |it| it.rejected_log_records));
-        self.conclude(LOGS.name, count, refused);
+        self.record_result(LOGS.name, count, refused);
     }
 
     /// Sends until there is an answer or a refusal, for as long as is worth it. Nobody waits for a
     /// collector that is away when the process ends.
-    async fn insist<M, R>(
+    async fn send_with_retry<M, R>(
         &self,
         signal: Signal,
         message: M,
         end: &CancellationToken,
-    ) -> Result<R, Failed>
+    ) -> Result<R, ExportFailure>
     where
         M: Message + Clone + 'static,
         R: Message + Default + 'static,
     {
         let began = Instant::now();
-        let mut backoff = limits::OTLP_PAUSE_MIN;
+        let mut backoff = limits::OTLP_BACKOFF_MIN;
         loop {
             let sent = self.transport.send(signal, message.clone());
-            let failed = match timeout(limits::OTLP_ANSWER_TIME_MAX, sent).await {
-                Ok(Ok(answer)) => return Ok(answer),
+            let failed = match timeout(limits::OTLP_REQUEST_TIMEOUT, sent).await {
+                Ok(Ok(response)) => return Ok(response),
                 Ok(Err(failed)) => failed,
-                Err(_) => Failed::unreachable("no answer came in time".into()),
+                Err(_) => ExportFailure::unreachable("no answer came in time".into()),
             };
-            let Retry::After(asked) = failed.retry else { return Err(failed) };
-            let pause = asked.max(backoff).min(limits::OTLP_PATIENCE);
-            if end.is_cancelled() || began.elapsed() + backoff > limits::OTLP_PATIENCE {
+            let ExportRetry::After(retry_after) = failed.retry else { return Err(failed) };
+            let pause = retry_after.max(backoff).min(limits::OTLP_RETRY_TIME_MAX);
+            if end.is_cancelled() || began.elapsed() + backoff > limits::OTLP_RETRY_TIME_MAX {
                 return Err(failed);
             }
             tokio::select! {
@@ -164,25 +164,30 @@ impl Delivery {
     }
 
     /// `refused` is how many the collector did not want of a batch that it took.
-    fn conclude(&mut self, signal: &'static str, count: usize, refused: Result<i64, Failed>) {
+    fn record_result(
+        &mut self,
+        signal: &'static str,
+        count: usize,
+        refused: Result<i64, ExportFailure>,
+    ) {
         let collector = &self.address;
         match &refused {
             Ok(refused) => {
                 let refused = usize::try_from(*refused).unwrap_or(0).min(count);
                 self.exported.add(signal, "sent", count - refused);
                 self.exported.add(signal, "refused", refused);
-                if !self.is_well {
+                if !self.is_healthy {
                     tracing::info!(%collector, "the collector takes traces and logs again");
                 }
             }
-            Err(Failed { error, retry }) => {
-                let result = if *retry == Retry::Never { "refused" } else { "unreachable" };
+            Err(ExportFailure { error, retry }) => {
+                let result = if *retry == ExportRetry::Never { "refused" } else { "unreachable" };
                 self.exported.add(signal, result, count);
-                if self.is_well {
+                if self.is_healthy {
                     tracing::warn!(%collector, %error, "the collector does not take {signal}");
                 }
             }
         }
-        self.is_well = refused.is_ok();
+        self.is_healthy = refused.is_ok();
     }
 }

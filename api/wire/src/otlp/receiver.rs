@@ -23,7 +23,7 @@ use proto::resource::v1::Resource;
 
 /// Ends with its handle.
 #[derive(Debug)]
-pub struct Receiver {
+pub struct TestCollector {
     pub address: SocketAddr,
     received: Received,
     task: JoinHandle<()>,
@@ -31,7 +31,7 @@ pub struct Receiver {
 
 /// A span or a log record, as text.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Told {
+pub struct ReceivedRecord {
     /// Of a span its name, of a record its text.
     pub name: String,
     /// In hexadecimal digits, as all ids; empty if there is none.
@@ -45,7 +45,7 @@ pub struct Told {
     pub attributes: Vec<(String, String)>,
 }
 
-impl Told {
+impl ReceivedRecord {
     pub fn get(&self, key: &str) -> Option<&str> {
         let mut attributes = self.attributes.iter();
         attributes.find(|(known, _)| known == key).map(|(_, value)| value.as_str())
@@ -54,13 +54,13 @@ impl Told {
 
 #[derive(Debug, Clone, Default)]
 struct Received {
-    told: Arc<Mutex<Vec<Told>>>,
+    records: Arc<Mutex<Vec<ReceivedRecord>>>,
     /// What senders state beside their messages.
     headers: Arc<Mutex<Vec<String>>>,
     count: watch::Sender<usize>,
 }
 
-impl Receiver {
+impl TestCollector {
     pub async fn start() -> io::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?;
@@ -77,10 +77,10 @@ impl Receiver {
     }
 
     /// All that was told, once it is so much.
-    pub async fn told(&self, count: usize) -> Vec<Told> {
+    pub async fn records(&self, count: usize) -> Vec<ReceivedRecord> {
         let mut counted = self.received.count.subscribe();
-        counted.wait_for(|told| *told >= count).await.expect("the sender is in `self`");
-        self.received.told.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        counted.wait_for(|len| *len >= count).await.expect("the sender is in `self`");
+        self.received.records.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// The `authorization` of each message that had one.
@@ -89,21 +89,21 @@ impl Receiver {
     }
 }
 
-impl Drop for Receiver {
+impl Drop for TestCollector {
     fn drop(&mut self) {
         self.task.abort();
     }
 }
 
 impl Received {
-    fn take<T>(&self, request: Request<T>, read: impl Fn(T) -> Vec<Told>) {
+    fn store<T>(&self, request: Request<T>, read: impl Fn(T) -> Vec<ReceivedRecord>) {
         if let Some(Ok(header)) = request.metadata().get("authorization").map(|it| it.to_str()) {
             let mut headers = self.headers.lock().unwrap_or_else(PoisonError::into_inner);
             headers.push(header.to_owned());
         }
-        let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
-        told.extend(read(request.into_inner()));
-        self.count.send_replace(told.len());
+        let mut records = self.records.lock().unwrap_or_else(PoisonError::into_inner);
+        records.extend(read(request.into_inner()));
+        self.count.send_replace(records.len());
     }
 }
 
@@ -113,11 +113,11 @@ impl TraceService for Received {
         &self,
         request: Request<ExportTraceServiceRequest>,
     ) -> Result<Response<ExportTraceServiceResponse>, Status> {
-        self.take(request, |message| {
-            let mut told = Vec::new();
+        self.store(request, |message| {
+            let mut records = Vec::new();
             for of_source in message.resource_spans {
                 let spans = of_source.scope_spans.into_iter().flat_map(|scope| scope.spans);
-                told.extend(spans.map(|span| Told {
+                records.extend(spans.map(|span| ReceivedRecord {
                     kind: span.kind().as_str_name().to_owned(),
                     trace: hex(&span.trace_id),
                     span: hex(&span.span_id),
@@ -127,7 +127,7 @@ impl TraceService for Received {
                     attributes: texts(of_source.resource.as_ref(), span.attributes),
                 }));
             }
-            told
+            records
         });
         Ok(Response::new(Default::default()))
     }
@@ -139,11 +139,11 @@ impl LogsService for Received {
         &self,
         request: Request<ExportLogsServiceRequest>,
     ) -> Result<Response<ExportLogsServiceResponse>, Status> {
-        self.take(request, |message| {
-            let mut told = Vec::new();
+        self.store(request, |message| {
+            let mut records = Vec::new();
             for of_source in message.resource_logs {
                 let logs = of_source.scope_logs.into_iter().flat_map(|scope| scope.log_records);
-                told.extend(logs.map(|log| Told {
+                records.extend(logs.map(|log| ReceivedRecord {
                     name: log.body.map(text).unwrap_or_default(),
                     trace: hex(&log.trace_id),
                     span: hex(&log.span_id),
@@ -153,7 +153,7 @@ impl LogsService for Received {
                     attributes: texts(of_source.resource.as_ref(), log.attributes),
                 }));
             }
-            told
+            records
         });
         Ok(Response::new(Default::default()))
     }

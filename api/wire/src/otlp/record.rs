@@ -15,13 +15,13 @@ pub enum Value {
 
 impl From<&str> for Value {
     fn from(text: &str) -> Self {
-        Self::Text(cut(text).to_owned())
+        Self::Text(truncate(text).to_owned())
     }
 }
 
 impl From<String> for Value {
     fn from(mut text: String) -> Self {
-        text.truncate(cut(&text).len());
+        text.truncate(truncate(&text).len());
         Self::Text(text)
     }
 }
@@ -39,15 +39,15 @@ impl From<u32> for Value {
 }
 
 /// What is kept of a text: many records may have to wait for a collector.
-pub fn cut(text: &str) -> &str {
+pub fn truncate(text: &str) -> &str {
     &text[..text.floor_char_boundary(limits::OTLP_TEXT_BYTES_MAX)]
 }
 
 /// Who sends.
 #[derive(Debug, Clone)]
-pub struct Source {
+pub struct OtlpResource {
     /// `rialto-gateway`, for example.
-    pub part: &'static str,
+    pub component: &'static str,
     pub id: InstanceId,
     /// None for members of the control plane.
     pub cluster: Option<ClusterName>,
@@ -55,7 +55,7 @@ pub struct Source {
 
 /// Work with a beginning and an end.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Span {
+pub struct OtlpSpan {
     pub trace: u128,
     pub id: u64,
     pub parent: Option<u64>,
@@ -63,16 +63,16 @@ pub struct Span {
     pub flags: u8,
     pub state: String,
     pub name: String,
-    pub kind: Kind,
-    pub began_unix_ns: u64,
-    pub ended_unix_ns: u64,
+    pub kind: OtlpSpanKind,
+    pub start_unix_ns: u64,
+    pub end_unix_ns: u64,
     pub attributes: Attributes,
     /// Why it failed, if it did.
     pub failure: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum OtlpSpanKind {
     /// Serves who asked.
     Server,
     /// Asks somebody else.
@@ -81,7 +81,7 @@ pub enum Kind {
 
 /// Something that happened.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Log {
+pub struct OtlpLog {
     pub unix_ns: u64,
     pub severity: Severity,
     /// Which kind of event; records of one have the same attributes.
@@ -101,8 +101,8 @@ pub enum Severity {
 /// What is queued at once.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Records {
-    Spans(Vec<Span>),
-    Logs(Vec<Log>),
+    Spans(Vec<OtlpSpan>),
+    Logs(Vec<OtlpLog>),
 }
 
 impl Records {

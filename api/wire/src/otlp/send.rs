@@ -16,9 +16,9 @@ use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 use tonic_prost::ProstCodec;
 
-use super::collector::{Collector, Compression, Protocol};
+use super::collector::{Compression, OtlpCollector, OtlpProtocol};
 use super::connect;
-use crate::web::{self, Site};
+use crate::web::{self, ExternalServer};
 
 /// Where a kind of record is sent.
 #[derive(Debug, Clone, Copy)]
@@ -36,43 +36,43 @@ pub(super) const LOGS: Signal =
 
 /// Why a request was not taken.
 #[derive(Debug)]
-pub(super) struct Failed {
+pub(super) struct ExportFailure {
     pub(super) error: String,
-    pub(super) retry: Retry,
+    pub(super) retry: ExportRetry,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Retry {
+pub(super) enum ExportRetry {
     Never,
     /// Not before the time that the collector asked for, which may be zero.
     After(Duration),
 }
 
-pub(super) enum Transport {
+pub(super) enum OtlpTransport {
     Grpc { client: Grpc<Channel>, headers_file: Option<PathBuf> },
-    Http { site: Site, compression: Compression },
+    Http { site: ExternalServer, compression: Compression },
 }
 
-impl Transport {
-    pub(super) fn new(collector: &Collector) -> Result<Self, web::Error> {
-        let Collector { endpoint, path_prefix, compression, headers_file, ca_file, .. } =
+impl OtlpTransport {
+    pub(super) fn new(collector: &OtlpCollector) -> Result<Self, web::Error> {
+        let OtlpCollector { endpoint, path_prefix, compression, headers_file, ca_file, .. } =
             collector.clone();
         // For either protocol, this finds a `caFile` that cannot be used.
         let client = Grpc::new(connect::channel(collector)?);
         Ok(match (collector.protocol, compression) {
-            (Protocol::Grpc, Compression::None) => Self::Grpc { client, headers_file },
-            (Protocol::Grpc, Compression::Gzip) => {
+            (OtlpProtocol::Grpc, Compression::None) => Self::Grpc { client, headers_file },
+            (OtlpProtocol::Grpc, Compression::Gzip) => {
                 let client = client.send_compressed(CompressionEncoding::Gzip);
                 Self::Grpc { client, headers_file }
             }
-            (Protocol::Http, _) => {
+            (OtlpProtocol::Http, _) => {
                 let url = format!("{endpoint}/{}", path_prefix.trim_matches('/')).try_into()?;
-                Self::Http { site: Site { url, headers_file, ca_file }, compression }
+                Self::Http { site: ExternalServer { url, headers_file, ca_file }, compression }
             }
         })
     }
 
-    pub(super) async fn send<M, R>(&self, signal: Signal, message: M) -> Result<R, Failed>
+    pub(super) async fn send<M, R>(&self, signal: Signal, message: M) -> Result<R, ExportFailure>
     where
         M: Message + 'static,
         R: Message + Default + 'static,
@@ -94,27 +94,32 @@ impl Transport {
                 }
             }
         }
-        client.ready().await.map_err(|error| Failed::unreachable(Chain(&error).to_string()))?;
+        client
+            .ready()
+            .await
+            .map_err(|error| ExportFailure::unreachable(Chain(&error).to_string()))?;
         let path = PathAndQuery::from_static(signal.method);
         match client.unary(request, path, ProstCodec::default()).await {
             Ok(response) => Ok(response.into_inner()),
-            Err(status) => Err(Failed { error: Chain(&status).to_string(), retry: retry(&status) }),
+            Err(status) => {
+                Err(ExportFailure { error: Chain(&status).to_string(), retry: retry(&status) })
+            }
         }
     }
 }
 
-impl Failed {
+impl ExportFailure {
     pub(super) fn unreachable(error: String) -> Self {
-        Self { error, retry: Retry::After(Duration::ZERO) }
+        Self { error, retry: ExportRetry::After(Duration::ZERO) }
     }
 }
 
 async fn post<R: Message + Default>(
-    site: &Site,
+    site: &ExternalServer,
     signal: Signal,
     mut body: Vec<u8>,
     compression: Compression,
-) -> Result<R, Failed> {
+) -> Result<R, ExportFailure> {
     let mut headers = vec![("content-type", "application/x-protobuf")];
     if compression == Compression::Gzip {
         let mut encoder = GzEncoder::new(Vec::new(), flate2::Compression::fast());
@@ -122,7 +127,8 @@ async fn post<R: Message + Default>(
         headers.push(("content-encoding", "gzip"));
     }
     let response = site.post(&format!("/v1/{}", signal.name), &headers, body.into()).await;
-    let response = response.map_err(|error| Failed::unreachable(Chain(&error).to_string()))?;
+    let response =
+        response.map_err(|error| ExportFailure::unreachable(Chain(&error).to_string()))?;
     let status = response.status();
     if status.is_success() {
         return Ok(R::decode(response.into_body()).unwrap_or_default());
@@ -130,14 +136,14 @@ async fn post<R: Message + Default>(
     let after = response.headers().get("retry-after");
     let after = after.and_then(|seconds| seconds.to_str().ok()?.parse().ok());
     let retry = match status.as_u16() {
-        429 | 502..=504 => Retry::After(Duration::from_secs(after.unwrap_or(0))),
-        _ => Retry::Never,
+        429 | 502..=504 => ExportRetry::After(Duration::from_secs(after.unwrap_or(0))),
+        _ => ExportRetry::Never,
     };
-    Err(Failed { error: format!("it answered {status}"), retry })
+    Err(ExportFailure { error: format!("it answered {status}"), retry })
 }
 
 /// As OTLP's specification says under "Failures" and "Throttling".
-pub(super) fn retry(status: &Status) -> Retry {
+pub(super) fn retry(status: &Status) -> ExportRetry {
     const RETRYABLE: [Code; 6] = [
         Code::Cancelled,
         Code::DeadlineExceeded,
@@ -151,7 +157,7 @@ pub(super) fn retry(status: &Status) -> Retry {
     let is_retryable = RETRYABLE.contains(&status.code())
         || status.source().is_some()
         || (status.code() == Code::ResourceExhausted && delay.is_some());
-    if is_retryable { Retry::After(delay.unwrap_or_default()) } else { Retry::Never }
+    if is_retryable { ExportRetry::After(delay.unwrap_or_default()) } else { ExportRetry::Never }
 }
 
 /// The `google.rpc.RetryInfo` among the details of a `google.rpc.Status`.

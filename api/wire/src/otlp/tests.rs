@@ -2,33 +2,33 @@ use std::fs;
 
 use rialto_types::id::{ClusterName, InstanceId};
 
-use super::receiver::Receiver;
+use super::receiver::TestCollector;
 use super::*;
 
-fn source() -> Source {
+fn source() -> OtlpResource {
     let cluster: ClusterName = "east".parse().expect("a name");
     let id: InstanceId = "gateway-1".parse().expect("a name");
-    Source { part: "rialto-gateway", id, cluster: Some(cluster) }
+    OtlpResource { component: "rialto-gateway", id, cluster: Some(cluster) }
 }
 
-fn span(id: u64) -> Span {
-    Span {
+fn span(id: u64) -> OtlpSpan {
+    OtlpSpan {
         trace: 0xabc,
         id,
         parent: Some(1),
         flags: 1,
         state: String::new(),
         name: "GET".into(),
-        kind: Kind::Server,
-        began_unix_ns: 5,
-        ended_unix_ns: 7,
+        kind: OtlpSpanKind::Server,
+        start_unix_ns: 5,
+        end_unix_ns: 7,
         attributes: vec![("http.response.status_code", 503_u16.into())],
         failure: Some("RIA2003 no_choice".into()),
     }
 }
 
-fn log() -> Log {
-    Log {
+fn log() -> OtlpLog {
+    OtlpLog {
         unix_ns: 5,
         severity: Severity::Warn,
         event: "rialto.access",
@@ -38,27 +38,27 @@ fn log() -> Log {
     }
 }
 
-fn collector(endpoint: &str) -> Collector {
+fn collector(endpoint: &str) -> OtlpCollector {
     let endpoint = endpoint.parse().expect("an address");
-    Collector::at(endpoint)
+    OtlpCollector::at(endpoint)
 }
 
 #[tokio::test]
 async fn spans_and_logs_arrive_with_their_source_and_the_headers_of_a_file() {
-    let receiver = Receiver::start().await.expect("listens");
+    let receiver = TestCollector::start().await.expect("listens");
     let folder = tempfile::tempdir().expect("a folder");
     let headers = folder.path().join("headers");
     fs::write(&headers, "# for the collector\nAuthorization: Bearer of-rings\n").expect("written");
     let collector = collector(&format!("http://{}", receiver.address));
     let collector =
-        Collector { headers_file: Some(headers), compression: Compression::Gzip, ..collector };
-    let exported = Exported::default();
+        OtlpCollector { headers_file: Some(headers), compression: Compression::Gzip, ..collector };
+    let exported = ExportMetrics::default();
     let exporter = Exporter::start(&collector, &source(), exported.clone()).expect("starts");
     exporter.sender().send(Records::Spans(vec![span(2)]));
     exporter.sender().send(Records::Logs(vec![log()]));
     exporter.finish().await;
 
-    let told = receiver.told(2).await;
+    let told = receiver.records(2).await;
     let (span, log) = (&told[0], &told[1]);
     assert_eq!(span.name, "GET");
     assert_eq!(span.kind, "SPAN_KIND_SERVER");
@@ -81,7 +81,7 @@ async fn a_collector_that_is_away_costs_a_bounded_queue_and_every_loss_is_counte
     let address = listener.local_addr().expect("bound");
     drop(listener);
     let collector = collector(&format!("http://{address}"));
-    let exported = Exported::default();
+    let exported = ExportMetrics::default();
     let exporter = Exporter::start(&collector, &source(), exported.clone()).expect("starts");
     let sender = exporter.sender();
     let sent = 2 * limits::OTLP_QUEUE_MAX;
@@ -102,7 +102,10 @@ fn an_address_is_read_or_refused_with_what_is_expected() {
         ("http://[::1]:4317", "http://[::1]:4317"),
         ("unix:/run/collector.sock", "unix:/run/collector.sock"),
     ] {
-        assert_eq!(text.parse::<Address>().map(|it| it.to_string()).as_deref(), Ok(expect));
+        assert_eq!(
+            text.parse::<CollectorAddress>().map(|it| it.to_string()).as_deref(),
+            Ok(expect)
+        );
     }
     for text in [
         "collector:4317",
@@ -113,7 +116,7 @@ fn an_address_is_read_or_refused_with_what_is_expected() {
         "http://collector:99999",
         "",
     ] {
-        let error = text.parse::<Address>().expect_err(text).to_string();
+        let error = text.parse::<CollectorAddress>().expect_err(text).to_string();
         assert!(error.contains("http://HOST:4317"), "{error}");
     }
 }
@@ -122,16 +125,16 @@ fn an_address_is_read_or_refused_with_what_is_expected() {
 fn a_refusal_is_retried_only_as_the_protocol_says() {
     use std::time::Duration;
 
-    use send::{Retry, retry};
+    use send::{ExportRetry, retry};
     use tonic::{Code, Status};
 
     let url = b"type.googleapis.com/google.rpc.RetryInfo";
     let in_7_s = [&[0x1a, 48, 0x0a, 40][..], url, &[0x12, 4, 0x0a, 2, 0x08, 7]].concat();
     let throttled = Status::with_details(Code::ResourceExhausted, "", in_7_s.into());
-    assert_eq!(retry(&throttled), Retry::After(Duration::from_secs(7)));
-    assert_eq!(retry(&Status::unavailable("")), Retry::After(Duration::ZERO));
-    assert_eq!(retry(&Status::resource_exhausted("")), Retry::Never);
-    assert_eq!(retry(&Status::unknown("")), Retry::Never);
+    assert_eq!(retry(&throttled), ExportRetry::After(Duration::from_secs(7)));
+    assert_eq!(retry(&Status::unavailable("")), ExportRetry::After(Duration::ZERO));
+    assert_eq!(retry(&Status::resource_exhausted("")), ExportRetry::Never);
+    assert_eq!(retry(&Status::unknown("")), ExportRetry::Never);
 }
 
 #[tokio::test]
@@ -142,14 +145,14 @@ async fn spans_arrive_over_http_compressed_and_below_a_prefix() {
     let take = async move |body: bytes::Bytes| sender.send(body).await.expect("the test waits");
     let router = axum::Router::new().route("/otlp/v1/traces", axum::routing::post(take));
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("binds");
-    let collector = Collector {
-        protocol: Protocol::Http,
+    let collector = OtlpCollector {
+        protocol: OtlpProtocol::Http,
         path_prefix: "/otlp/".into(),
         compression: Compression::Gzip,
         ..collector(&format!("http://{}", listener.local_addr().expect("bound")))
     };
     tokio::spawn(axum::serve(listener, router).into_future());
-    let exported = Exported::default();
+    let exported = ExportMetrics::default();
     let exporter = Exporter::start(&collector, &source(), exported.clone()).expect("starts");
     exporter.sender().send(Records::Spans(vec![span(2)]));
     let (body, mut plain) = (bodies.recv().await.expect("a request"), Vec::new());

@@ -5,24 +5,24 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
-use rialto_types::api::Written;
+use rialto_types::api::WriteResponse;
 use rialto_types::command;
 use rialto_types::fault::{FaultRequest, FaultsChanged};
 use rialto_types::id::{Revision, ServiceName};
 
 use super::ControlPlane;
-use super::actions::{Answered, Body, diff_of, not_found};
-use super::answer::Caller;
+use super::actions::{HandlerResult, JsonBody, diff_of, not_found};
 use super::objects::json;
-use super::query::{Checked, WriteQuery};
+use super::query::{StrictQuery, WriteQuery};
+use super::response::Principal;
 
 pub(super) async fn start<C: ControlPlane>(
     State(control_plane): State<Arc<C>>,
     Path((namespace, name)): Path<(String, String)>,
-    caller: Caller,
-    Checked(query): Checked<WriteQuery>,
-    body: Body<FaultRequest>,
-) -> Answered {
+    caller: Principal,
+    StrictQuery(query): StrictQuery<WriteQuery>,
+    body: JsonBody<FaultRequest>,
+) -> HandlerResult {
     let service: ServiceName = format!("{namespace}/{name}").parse().map_err(not_found)?;
     let (request, context) = (json(body)?, query.context(caller));
     let command = command::start_fault(&service, &request, context.reason.as_deref());
@@ -32,16 +32,16 @@ pub(super) async fn start<C: ControlPlane>(
 pub(super) async fn stop<C: ControlPlane>(
     State(control_plane): State<Arc<C>>,
     Path((namespace, name)): Path<(String, String)>,
-    caller: Caller,
-    Checked(query): Checked<WriteQuery>,
-) -> Answered {
+    caller: Principal,
+    StrictQuery(query): StrictQuery<WriteQuery>,
+) -> HandlerResult {
     let service: ServiceName = format!("{namespace}/{name}").parse().map_err(not_found)?;
     let context = query.context(caller);
     let command = command::stop_faults(&service, context.reason.as_deref());
     Ok(changed(control_plane.set_fault(service, None, context).await?, command))
 }
 
-fn changed((written, revision): (Vec<Written>, Revision), command: String) -> Response {
+fn changed((written, revision): (Vec<WriteResponse>, Revision), command: String) -> Response {
     let warnings = written.iter().flat_map(|written| written.warnings.clone()).collect();
     let diff = written.iter().map(diff_of).collect();
     Json(FaultsChanged { written, revision, warnings, diff, command }).into_response()

@@ -15,21 +15,21 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::ControlPlane;
-use super::answer::{Caller, Refused};
-use super::views::{Rendered, parse};
+use super::response::{ApiError, Principal};
+use super::views::{RenderedView, parse};
 
 /// A view to follow, under the name by which it was asked for.
 #[derive(Debug, Clone)]
 pub struct Topic {
     pub name: Arc<str>,
-    pub query: view::Query,
+    pub query: view::ViewQuery,
 }
 
 /// What one topic has to tell.
 #[derive(Debug, Clone)]
 pub struct LiveEvent {
     pub name: Arc<str>,
-    pub told: Result<Arc<Rendered>, Box<Problem>>,
+    pub result: Result<Arc<RenderedView>, Box<Problem>>,
 }
 
 /// What the description says of the parameters; `view` comes several times.
@@ -40,23 +40,23 @@ pub(super) struct LiveQuery {
     view: Vec<String>,
 }
 
-pub(super) async fn follow<C: ControlPlane>(
+pub(super) async fn subscribe<C: ControlPlane>(
     State(control_plane): State<Arc<C>>,
-    caller: Caller,
+    caller: Principal,
     uri: Uri,
-) -> Result<Response, Refused> {
+) -> Result<Response, ApiError> {
     let topics = topics(&uri)?;
     let events = control_plane.live(topics)?.map(|event| encode(&event));
-    let events = events.take_until(caller.ended(&*control_plane));
+    let events = events.take_until(caller.session_ended(&*control_plane));
     let keep_alive = KeepAlive::new().interval(limits::LIVE_HEARTBEAT);
     Ok(Sse::new(events).keep_alive(keep_alive).into_response())
 }
 
-fn topics(uri: &Uri) -> Result<Vec<Topic>, Refused> {
+fn topics(uri: &Uri) -> Result<Vec<Topic>, ApiError> {
     let refuse = |detail: String| {
         let problem = Problem::new(Code::BadQuery, detail).with_field("view");
         let expected = format!("1 to {} views", limits::LIVE_VIEWS_MAX);
-        Refused(problem.with_expected(expected))
+        ApiError(problem.with_expected(expected))
     };
     let Ok(Query(pairs)) = Query::<Vec<(String, String)>>::try_from_uri(uri) else {
         return Err(refuse("the query cannot be read".into()));
@@ -76,7 +76,7 @@ fn topics(uri: &Uri) -> Result<Vec<Topic>, Refused> {
 
 fn encode(event: &LiveEvent) -> Result<Event, axum::Error> {
     let name = json!(*event.name).to_string();
-    match &event.told {
+    match &event.result {
         Ok(view) => {
             let json = String::from_utf8_lossy(view.json());
             let data = format!("{{\"view\":{name},\"data\":{json}}}");

@@ -10,19 +10,19 @@ use rialto_types::error::{Code, Problem};
 use rialto_types::id::InstanceId;
 
 use super::ControlPlane;
-use super::actions::Body;
-use super::answer::{Caller, Proof, Refused};
+use super::actions::JsonBody;
 use super::objects::json;
-use super::query::{Checked, NoQuery, WriteQuery};
+use super::query::{NoQuery, StrictQuery, WriteQuery};
+use super::response::{ApiError, AuthMethod, Principal};
 
 pub(super) async fn remove<C: ControlPlane>(
     State(control_plane): State<Arc<C>>,
     Path(name): Path<String>,
-    caller: Caller,
-    Checked(query): Checked<WriteQuery>,
-) -> Result<Response, Refused> {
+    caller: Principal,
+    StrictQuery(query): StrictQuery<WriteQuery>,
+) -> Result<Response, ApiError> {
     let name: InstanceId = name.parse().map_err(|error: rialto_types::id::Error| {
-        Refused(Problem::new(Code::NotFound, error.to_string()))
+        ApiError(Problem::new(Code::NotFound, error.to_string()))
     })?;
     let removed = control_plane.remove_member(name, query.context(caller)).await?;
     Ok(Json(removed).into_response())
@@ -30,29 +30,29 @@ pub(super) async fn remove<C: ControlPlane>(
 
 pub(super) async fn upgrade<C: ControlPlane>(
     State(control_plane): State<Arc<C>>,
-    Checked(NoQuery {}): Checked<NoQuery>,
-) -> Result<Response, Refused> {
+    StrictQuery(NoQuery {}): StrictQuery<NoQuery>,
+) -> Result<Response, ApiError> {
     Ok(Json(control_plane.upgrade().await?).into_response())
 }
 
 pub(super) async fn finish_upgrade<C: ControlPlane>(
     State(control_plane): State<Arc<C>>,
-    caller: Caller,
-    Checked(query): Checked<WriteQuery>,
-) -> Result<Response, Refused> {
+    caller: Principal,
+    StrictQuery(query): StrictQuery<WriteQuery>,
+) -> Result<Response, ApiError> {
     Ok(Json(control_plane.finish_upgrade(query.context(caller)).await?).into_response())
 }
 
 /// A browser, which may run what others wrote, could lock everybody out.
 pub(super) async fn replace_token<C: ControlPlane>(
     State(control_plane): State<Arc<C>>,
-    caller: Caller,
-    Checked(query): Checked<WriteQuery>,
-    body: Body<TokenReplacement>,
-) -> Result<Response, Refused> {
-    let Proof::Token = caller.proof else {
+    caller: Principal,
+    StrictQuery(query): StrictQuery<WriteQuery>,
+    body: JsonBody<TokenReplacement>,
+) -> Result<Response, ApiError> {
+    let AuthMethod::Token = caller.auth else {
         let detail = "a session replaces no token; only a token does";
-        return Err(Refused(Problem::new(Code::CrossSite, detail)));
+        return Err(ApiError(Problem::new(Code::CrossSite, detail)));
     };
     Ok(Json(control_plane.replace_token(json(body)?, query.context(caller)).await?).into_response())
 }
@@ -60,12 +60,12 @@ pub(super) async fn replace_token<C: ControlPlane>(
 /// It holds every key: a browser, which may run what others wrote, gets none.
 pub(super) async fn backup<C: ControlPlane>(
     State(control_plane): State<Arc<C>>,
-    caller: Caller,
-    Checked(NoQuery {}): Checked<NoQuery>,
-) -> Result<Response, Refused> {
-    let Proof::Token = caller.proof else {
+    caller: Principal,
+    StrictQuery(NoQuery {}): StrictQuery<NoQuery>,
+) -> Result<Response, ApiError> {
+    let AuthMethod::Token = caller.auth else {
         let detail = "a session takes no backup; only a token does";
-        return Err(Refused(Problem::new(Code::CrossSite, detail)));
+        return Err(ApiError(Problem::new(Code::CrossSite, detail)));
     };
     Ok(Json(control_plane.backup(caller.actor).await?).into_response())
 }

@@ -9,24 +9,25 @@ use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use axum::http::header::{IF_MATCH, IF_NONE_MATCH};
 use axum::response::{IntoResponse, Response};
-use rialto_types::api::{Precondition, Written};
+use rialto_types::api::{Precondition, WriteResponse};
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::{Namespace, ResourceName};
 use rialto_types::object::{Document, Key, Kind, Resource, Spec};
 
-use super::answer::{self, Caller, Refused};
-use super::query::{Checked, ListQuery, NoQuery, WriteQuery};
-use super::{Context, ControlPlane, watch};
+use super::query::{ListQuery, NoQuery, StrictQuery, WriteQuery};
+use super::response::{self, ApiError, Principal};
+use super::{ControlPlane, WriteContext, watch};
 use crate::limits;
 
-type Answered = Result<Response, Refused>;
+type ObjectResult = Result<Response, ApiError>;
 
 /// The key that a path names; a path segment that is no name cannot exist.
-fn key(kind: Kind, namespace: Option<String>, name: &str) -> Result<Key, Refused> {
-    let fault =
-        |error: rialto_types::id::Error| Refused(Problem::new(Code::NotFound, error.to_string()));
-    let namespace = namespace.map(|text| text.parse::<Namespace>()).transpose().map_err(fault)?;
-    let name: ResourceName = name.parse().map_err(fault)?;
+fn key(kind: Kind, namespace: Option<String>, name: &str) -> Result<Key, ApiError> {
+    let not_found =
+        |error: rialto_types::id::Error| ApiError(Problem::new(Code::NotFound, error.to_string()));
+    let namespace =
+        namespace.map(|text| text.parse::<Namespace>()).transpose().map_err(not_found)?;
+    let name: ResourceName = name.parse().map_err(not_found)?;
     Ok(Key { kind, namespace, name })
 }
 
@@ -36,12 +37,12 @@ pub(super) async fn list<C: ControlPlane>(
     control_plane: Arc<C>,
     query: ListQuery,
     headers: HeaderMap,
-    caller: Caller,
-) -> Answered {
+    caller: Principal,
+) -> ObjectResult {
     let namespace = match namespace {
         Some(text) => Some(
             text.parse::<Namespace>()
-                .map_err(|error| Refused(Problem::new(Code::NotFound, error.to_string())))?,
+                .map_err(|error| ApiError(Problem::new(Code::NotFound, error.to_string())))?,
         ),
         None => query.namespace.clone(),
     };
@@ -58,14 +59,14 @@ pub(super) async fn get<C: ControlPlane>(
     name: String,
     control_plane: Arc<C>,
     headers: HeaderMap,
-) -> Answered {
+) -> ObjectResult {
     let document = control_plane.get(key(kind, namespace, &name)?).await?;
-    Ok(answer::object(&document, &headers))
+    Ok(response::object(&document, &headers))
 }
 
 /// A write's parts besides its path.
-pub(super) struct Write {
-    pub(super) caller: Caller,
+pub(super) struct WriteRequest {
+    pub(super) caller: Principal,
     pub(super) query: WriteQuery,
     pub(super) headers: HeaderMap,
 }
@@ -73,11 +74,11 @@ pub(super) struct Write {
 pub(super) async fn put<C: ControlPlane>(
     key: Key,
     control_plane: Arc<C>,
-    write: Write,
+    write: WriteRequest,
     body: Bytes,
-) -> Answered {
+) -> ObjectResult {
     check_media_type(&write.headers)?;
-    let refused = |error| Refused(Problem::from(error));
+    let refused = |error| ApiError(Problem::from(error));
     let document = Document::from_json(&body).map_err(refused)?;
     let keeps_drain = key.kind == Kind::Cluster && document.spec.get("drained").is_none();
     let resource = document.into_resource().map_err(refused)?;
@@ -86,7 +87,7 @@ pub(super) async fn put<C: ControlPlane>(
             .with_field("metadata.name")
             .with_expected(key.to_string())
             .with_found(resource.key().to_string());
-        return Err(Refused(problem));
+        return Err(ApiError(problem));
     }
     let precondition = precondition(&key, &*control_plane, &write.headers).await?;
     let context = write.query.context(write.caller);
@@ -94,32 +95,32 @@ pub(super) async fn put<C: ControlPlane>(
         true => put_keeping_drain(resource, precondition, context, &*control_plane).await?,
         false => control_plane.put(resource, precondition, context).await?,
     };
-    Ok(answer::written(&written))
+    Ok(response::written(&written))
 }
 
 /// A document that does not mention `drained` neither starts nor ends a drain.
 async fn put_keeping_drain<C: ControlPlane>(
     mut resource: Resource,
     precondition: Precondition,
-    context: Context,
+    context: WriteContext,
     control_plane: &C,
-) -> Result<Written, Problem> {
+) -> Result<WriteResponse, Problem> {
     let mut attempts = 1;
     loop {
-        let held = match control_plane.get(resource.key()).await {
-            Ok(held) => Some(held),
+        let current = match control_plane.get(resource.key()).await {
+            Ok(current) => Some(current),
             Err(problem) if problem.code == Code::NotFound => None,
             Err(problem) => return Err(problem),
         };
         if let Spec::Cluster(spec) = &mut resource.spec {
-            spec.drained = held.as_ref().is_some_and(|held| held.spec["drained"] == true);
+            spec.drained = current.as_ref().is_some_and(|current| current.spec["drained"] == true);
         }
-        let version = held.and_then(|held| held.metadata.resource_version);
+        let version = current.and_then(|current| current.metadata.resource_version);
         let ours = version.filter(|_| precondition == Precondition::None);
         let guard = ours.map_or(precondition, Precondition::IfMatch);
         let written = control_plane.put(resource.clone(), guard, context.clone()).await;
-        let is_overtaken = written.as_ref().is_err_and(|it| it.code == Code::Conflict);
-        if !is_overtaken || ours.is_none() || attempts == limits::REST_WRITE_ATTEMPTS_MAX {
+        let is_conflict = written.as_ref().is_err_and(|it| it.code == Code::Conflict);
+        if !is_conflict || ours.is_none() || attempts == limits::REST_WRITE_ATTEMPTS_MAX {
             return written;
         }
         attempts += 1;
@@ -132,22 +133,22 @@ async fn precondition<C: ControlPlane>(
     key: &Key,
     control_plane: &C,
     headers: &HeaderMap,
-) -> Result<Precondition, Refused> {
+) -> Result<Precondition, ApiError> {
     let asks_for_any = headers.get(IF_MATCH).is_some_and(|tag| tag == "*");
     if !asks_for_any || headers.contains_key(IF_NONE_MATCH) {
-        return answer::precondition(headers);
+        return response::precondition(headers);
     }
-    let held = control_plane.get(key.clone()).await.map_err(|problem| {
+    let current = control_plane.get(key.clone()).await.map_err(|problem| {
         if problem.code != Code::NotFound {
             return problem;
         }
         let hint = "leave out `If-Match` to create it";
         Problem::new(Code::Conflict, problem.detail).with_subject(key).with_hint(hint)
     })?;
-    Ok(held.metadata.resource_version.map_or(Precondition::None, Precondition::IfMatch))
+    Ok(current.metadata.resource_version.map_or(Precondition::None, Precondition::IfMatch))
 }
 
-fn check_media_type(headers: &HeaderMap) -> Result<(), Refused> {
+fn check_media_type(headers: &HeaderMap) -> Result<(), ApiError> {
     let found = headers.get("content-type").and_then(|value| value.to_str().ok()).unwrap_or("");
     if found.split(';').next().unwrap_or("").trim().eq_ignore_ascii_case("application/json") {
         return Ok(());
@@ -156,18 +157,18 @@ fn check_media_type(headers: &HeaderMap) -> Result<(), Refused> {
         .with_field("Content-Type")
         .with_expected("application/json")
         .with_found(found);
-    Err(Refused(problem))
+    Err(ApiError(problem))
 }
 
 pub(super) async fn delete<C: ControlPlane>(
     key: Key,
     control_plane: Arc<C>,
-    write: Write,
-) -> Answered {
+    write: WriteRequest,
+) -> ObjectResult {
     let precondition = precondition(&key, &*control_plane, &write.headers).await?;
     let context = write.query.context(write.caller);
     let written = control_plane.delete(key, precondition, context).await?;
-    Ok(answer::written(&written))
+    Ok(response::written(&written))
 }
 
 /// The routes of one kind, as axum handlers.
@@ -177,9 +178,9 @@ pub(super) mod handlers {
     pub(crate) fn list_all<C: ControlPlane>(kind: Kind) -> axum::routing::MethodRouter<Arc<C>> {
         axum::routing::get(
             async move |State(control_plane): State<Arc<C>>,
-                        Checked(query): Checked<ListQuery>,
+                        StrictQuery(query): StrictQuery<ListQuery>,
                         headers: HeaderMap,
-                        caller: Caller| {
+                        caller: Principal| {
                 list(kind, None, control_plane, query, headers, caller).await
             },
         )
@@ -189,9 +190,9 @@ pub(super) mod handlers {
         axum::routing::get(
             async move |State(control_plane): State<Arc<C>>,
                         Path(namespace): Path<String>,
-                        Checked(query): Checked<ListQuery>,
+                        StrictQuery(query): StrictQuery<ListQuery>,
                         headers: HeaderMap,
-                        caller: Caller| {
+                        caller: Principal| {
                 list(kind, Some(namespace), control_plane, query, headers, caller).await
             },
         )
@@ -202,7 +203,7 @@ pub(super) mod handlers {
             return axum::routing::get(
                 async move |State(control_plane): State<Arc<C>>,
                             Path((namespace, name)): Path<(String, String)>,
-                            Checked(NoQuery {}): Checked<NoQuery>,
+                            StrictQuery(NoQuery {}): StrictQuery<NoQuery>,
                             headers: HeaderMap| {
                     get(kind, Some(namespace), name, control_plane, headers).await
                 },
@@ -211,7 +212,7 @@ pub(super) mod handlers {
         axum::routing::get(
             async move |State(control_plane): State<Arc<C>>,
                         Path(name): Path<String>,
-                        Checked(NoQuery {}): Checked<NoQuery>,
+                        StrictQuery(NoQuery {}): StrictQuery<NoQuery>,
                         headers: HeaderMap| {
                 get(kind, None, name, control_plane, headers).await
             },
@@ -223,24 +224,24 @@ pub(super) mod handlers {
             return axum::routing::put(
                 async move |State(control_plane): State<Arc<C>>,
                             Path((namespace, name)): Path<(String, String)>,
-                            caller: Caller,
-                            Checked(query): Checked<WriteQuery>,
+                            caller: Principal,
+                            StrictQuery(query): StrictQuery<WriteQuery>,
                             headers: HeaderMap,
                             body: Bytes| {
                     let key = key(kind, Some(namespace), &name)?;
-                    put(key, control_plane, Write { caller, query, headers }, body).await
+                    put(key, control_plane, WriteRequest { caller, query, headers }, body).await
                 },
             );
         }
         axum::routing::put(
             async move |State(control_plane): State<Arc<C>>,
                         Path(name): Path<String>,
-                        caller: Caller,
-                        Checked(query): Checked<WriteQuery>,
+                        caller: Principal,
+                        StrictQuery(query): StrictQuery<WriteQuery>,
                         headers: HeaderMap,
                         body: Bytes| {
                 let key = key(kind, None, &name)?;
-                put(key, control_plane, Write { caller, query, headers }, body).await
+                put(key, control_plane, WriteRequest { caller, query, headers }, body).await
             },
         )
     }
@@ -250,27 +251,27 @@ pub(super) mod handlers {
             return axum::routing::delete(
                 async move |State(control_plane): State<Arc<C>>,
                             Path((namespace, name)): Path<(String, String)>,
-                            caller: Caller,
-                            Checked(query): Checked<WriteQuery>,
+                            caller: Principal,
+                            StrictQuery(query): StrictQuery<WriteQuery>,
                             headers: HeaderMap| {
                     let key = key(kind, Some(namespace), &name)?;
-                    delete(key, control_plane, Write { caller, query, headers }).await
+                    delete(key, control_plane, WriteRequest { caller, query, headers }).await
                 },
             );
         }
         axum::routing::delete(
             async move |State(control_plane): State<Arc<C>>,
                         Path(name): Path<String>,
-                        caller: Caller,
-                        Checked(query): Checked<WriteQuery>,
+                        caller: Principal,
+                        StrictQuery(query): StrictQuery<WriteQuery>,
                         headers: HeaderMap| {
                 let key = key(kind, None, &name)?;
-                delete(key, control_plane, Write { caller, query, headers }).await
+                delete(key, control_plane, WriteRequest { caller, query, headers }).await
             },
         )
     }
 }
 
-pub(super) fn json<T>(body: Result<Json<T>, JsonRejection>) -> Result<T, Refused> {
-    body.map(|Json(value)| value).map_err(Refused::from)
+pub(super) fn json<T>(body: Result<Json<T>, JsonRejection>) -> Result<T, ApiError> {
+    body.map(|Json(value)| value).map_err(ApiError::from)
 }

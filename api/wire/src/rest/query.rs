@@ -9,18 +9,18 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use super::answer::{Caller, Refused};
-use super::{Context, Page};
+use super::response::{ApiError, Principal};
+use super::{PageRequest, WriteContext};
 
 /// Query parameters that refuse what they do not know, as a problem.
-pub(super) struct Checked<T>(pub(super) T);
+pub(super) struct StrictQuery<T>(pub(super) T);
 
-impl<T: DeserializeOwned, S: Sync> FromRequestParts<S> for Checked<T> {
-    type Rejection = Refused;
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Refused> {
+impl<T: DeserializeOwned, S: Sync> FromRequestParts<S> for StrictQuery<T> {
+    type Rejection = ApiError;
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, ApiError> {
         match Query::<T>::try_from_uri(&parts.uri) {
             Ok(Query(query)) => Ok(Self(query)),
-            Err(rejection) => Err(Refused(Problem::new(Code::BadQuery, rejection.body_text()))),
+            Err(rejection) => Err(ApiError(Problem::new(Code::BadQuery, rejection.body_text()))),
         }
     }
 }
@@ -44,16 +44,19 @@ pub(super) struct ListQuery {
 }
 
 impl ListQuery {
-    pub(super) fn page(&self) -> Result<Page, Refused> {
+    pub(super) fn page(&self) -> Result<PageRequest, ApiError> {
         let limit = self.limit.unwrap_or(limits::REST_PAGE_DEFAULT);
         if !(1..=limits::REST_PAGE_MAX).contains(&limit) {
             let problem = Problem::new(Code::BadQuery, format!("`limit` is {limit}"))
                 .with_field("limit")
                 .with_expected(format!("1 to {}", limits::REST_PAGE_MAX));
-            return Err(Refused(problem));
+            return Err(ApiError(problem));
         }
         // As in Kubernetes, an empty token asks for the first page.
-        Ok(Page { limit, continue_token: self.continue_token.clone().filter(|it| !it.is_empty()) })
+        Ok(PageRequest {
+            limit,
+            continue_token: self.continue_token.clone().filter(|it| !it.is_empty()),
+        })
     }
 }
 
@@ -74,9 +77,9 @@ pub(super) enum DryRun {
 }
 
 impl WriteQuery {
-    pub(super) fn context(&self, caller: Caller) -> Context {
+    pub(super) fn context(&self, caller: Principal) -> WriteContext {
         let dry_run = matches!(self.dry_run, Some(DryRun::Server));
-        Context { actor: caller.actor, reason: self.reason.clone(), dry_run }
+        WriteContext { actor: caller.actor, reason: self.reason.clone(), dry_run }
     }
 }
 

@@ -13,10 +13,10 @@ use http_body_util::LengthLimitError;
 use rialto_types::error::{Code, Problem};
 use tokio::time::timeout;
 
-use super::answer::Refused;
+use super::response::ApiError;
 
 /// Lets a request through with its whole body, or says what is wrong with it.
-pub(super) async fn whole_body(request: Request, next: Next) -> Response {
+pub(super) async fn buffer_body(request: Request, next: Next) -> Response {
     let version = request.version();
     let (parts, body) = request.into_parts();
     let received = timeout(REST_BODY_TIMEOUT, to_bytes(body, REST_BODY_BYTES_MAX)).await;
@@ -34,7 +34,7 @@ pub(super) async fn whole_body(request: Request, next: Next) -> Response {
             Problem::new(Code::BodyTooSlow, format!("the body was not whole after {seconds} s"))
         }
     };
-    let mut response = Refused(problem).into_response();
+    let mut response = ApiError(problem).into_response();
     // What is left of the body is not waited for. HTTP/2 gives up the stream alone.
     if version < Version::HTTP_2 {
         response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));

@@ -5,12 +5,12 @@ use std::sync::{Arc, LazyLock};
 use axum::Router;
 use axum::routing::{MethodRouter, delete, get, post, put};
 use rialto_types::api::{
-    Convergence, DrainResult, ExplainRequest, Explanation, History, List, MemberRemoved,
-    ObjectStatus, Reverted, ShiftRequest, Shifted, Status, TokenReplaced, TokenReplacement,
-    Written,
+    Convergence, DocumentList, DrainResult, ExplainRequest, Explanation, FederationStatus, History,
+    MemberRemoved, ObjectStatus, RevertResult, ShiftRequest, ShiftResult, TokenReplaced,
+    TokenReplacement, WriteResponse,
 };
 use rialto_types::backup::Backup;
-use rialto_types::check::Checks;
+use rialto_types::check::CheckReport;
 use rialto_types::cluster::{ClusterSpec, JoinTokenIssued, JoinTokenRequest, JoinTokenSpec};
 use rialto_types::fault::{FaultRequest, FaultsChanged};
 use rialto_types::object::Kind;
@@ -21,14 +21,14 @@ use rialto_types::rollout::{RolloutRequest, Rollouts};
 use rialto_types::rotation::{RotationRequest, RotationStatus, SealKeyReplaced};
 use rialto_types::route::{GrpcRouteSpec, HttpRouteSpec, TcpRouteSpec, TlsRouteSpec};
 use rialto_types::service::ServiceExportSpec;
-use rialto_types::session::{Session, SignIn, SignInCode};
-use rialto_types::traffic::{self, Past, Traffic};
+use rialto_types::session::{BrowserSession, SignIn, SignInCode};
+use rialto_types::traffic::{self, TrafficHistory, TrafficSummary};
 use rialto_types::upgrade::Upgrade;
-use rialto_types::view::changes::{self, Changes};
+use rialto_types::view::changes::{self, ChangesView};
 use rialto_types::view::clusters::{self, ClusterPage, Clusters};
 use rialto_types::view::overview::{self, Overview};
 use rialto_types::view::service::{self, ServicePage};
-use rialto_types::view::services::{self, Services};
+use rialto_types::view::services::{self, ServicesView};
 use rialto_types::view::topology::{self, Topology};
 use serde_json::Value;
 
@@ -36,56 +36,57 @@ use super::live::LiveQuery;
 use super::objects::handlers;
 use super::query::{ConvergenceQuery, HistoryQuery, ListQuery, NoQuery, WriteQuery};
 use super::{ControlPlane, actions, faults, live, members, rollouts, session, trust, views, watch};
-use crate::openapi::{Body, Description, Document, Method};
+use crate::openapi::{ApiOperation, BodySchema, Method, OpenApiBuilder};
 
 /// Routes under `/api/v1`, with their description.
-pub(super) struct Routes<C> {
+pub(super) struct ApiRoutes<C> {
     /// For those who show who they are.
-    closed: Router<Arc<C>>,
+    protected: Router<Arc<C>>,
     /// For everybody.
-    open: Router<Arc<C>>,
-    document: Document,
+    public: Router<Arc<C>>,
+    document: OpenApiBuilder,
 }
 
-impl<C: ControlPlane> Routes<C> {
-    fn add(mut self, description: Description, handler: MethodRouter<Arc<C>>) -> Self {
-        self.closed = self.closed.route(&description.path, handler);
+impl<C: ControlPlane> ApiRoutes<C> {
+    fn add(mut self, description: ApiOperation, handler: MethodRouter<Arc<C>>) -> Self {
+        self.protected = self.protected.route(&description.path, handler);
         self.document.add(description);
         self
     }
 
     /// For a method that an added handler has, too.
-    fn describe(mut self, description: Description) -> Self {
+    fn describe(mut self, description: ApiOperation) -> Self {
         self.document.add(description);
         self
     }
 
-    fn add_open(mut self, description: Description, handler: MethodRouter<Arc<C>>) -> Self {
-        self.open = self.open.route(&description.path, handler);
-        self.document.add(description.open());
+    fn add_public(mut self, description: ApiOperation, handler: MethodRouter<Arc<C>>) -> Self {
+        self.public = self.public.route(&description.path, handler);
+        self.document.add(description.public());
         self
     }
 
     pub(super) fn into_routers(self) -> Routers<C> {
-        Routers { closed: self.closed, open: self.open }
+        Routers { protected: self.protected, public: self.public }
     }
 }
 
 /// The routes without their description.
 pub(super) struct Routers<C> {
-    pub(super) closed: Router<Arc<C>>,
-    pub(super) open: Router<Arc<C>>,
+    pub(super) protected: Router<Arc<C>>,
+    pub(super) public: Router<Arc<C>>,
 }
 
 /// The OpenAPI 3.1 document.
 pub fn openapi() -> Value {
-    static DOCUMENT: LazyLock<Value> = LazyLock::new(|| routes::<Nobody>().document.into_value());
+    static DOCUMENT: LazyLock<Value> =
+        LazyLock::new(|| routes::<NoControlPlane>().document.into_value());
     DOCUMENT.clone()
 }
 
-pub(super) fn routes<C: ControlPlane>() -> Routes<C> {
-    let (closed, open) = (Router::new(), Router::new());
-    let mut routes = Routes { closed, open, document: Document::new() };
+pub(super) fn routes<C: ControlPlane>() -> ApiRoutes<C> {
+    let (protected, public) = (Router::new(), Router::new());
+    let mut routes = ApiRoutes { protected, public, document: OpenApiBuilder::new() };
     for kind in Kind::ALL {
         routes = kind_routes(routes, kind);
     }
@@ -93,22 +94,22 @@ pub(super) fn routes<C: ControlPlane>() -> Routes<C> {
     view_routes(session_routes(operation_routes(routes)))
 }
 
-fn operation_routes<C: ControlPlane>(routes: Routes<C>) -> Routes<C> {
+fn operation_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
     let describe = |method, path: &str, id: &str, summary: &str| {
-        Description::new(method, path, id.into(), summary.into())
+        ApiOperation::new(method, path, id.into(), summary.into())
     };
     routes
         .add(
             describe(Method::Get, "/api/v1/check", "check", "What is wrong, and what to do.")
                 .query::<NoQuery>()
-                .answer::<Checks>(200),
+                .response::<CheckReport>(200),
             get(actions::check::<C>),
         )
         .add(
             describe(Method::Post, "/api/v1/rotations", "rotateCa", "One step of a CA's rotation.")
                 .query::<WriteQuery>()
-                .body(Body::of::<RotationRequest>())
-                .answer::<RotationStatus>(200),
+                .body(BodySchema::of::<RotationRequest>())
+                .response::<RotationStatus>(200),
             post(trust::rotate::<C>),
         )
         .add(
@@ -119,12 +120,12 @@ fn operation_routes<C: ControlPlane>(routes: Routes<C>) -> Routes<C> {
                 "Seals the keys of all CAs with a new key; sessions of the web UI end.",
             )
             .query::<WriteQuery>()
-            .answer::<SealKeyReplaced>(200),
+            .response::<SealKeyReplaced>(200),
             post(trust::replace_seal_key::<C>),
         )
 }
 
-fn describe_spec(document: &mut Document, kind: Kind) -> Value {
+fn describe_spec(document: &mut OpenApiBuilder, kind: Kind) -> Value {
     match kind {
         Kind::Cluster => document.schema::<ClusterSpec>(),
         Kind::JoinToken => document.schema::<JoinTokenSpec>(),
@@ -141,7 +142,7 @@ fn describe_spec(document: &mut Document, kind: Kind) -> Value {
     }
 }
 
-fn describe_status(document: &mut Document, kind: Kind) -> Option<Value> {
+fn describe_status(document: &mut OpenApiBuilder, kind: Kind) -> Option<Value> {
     match kind {
         Kind::Cluster => Some(document.schema::<rialto_types::cluster::ClusterStatus>()),
         Kind::Service => Some(document.schema::<rialto_types::service::ServiceStatus>()),
@@ -158,7 +159,7 @@ fn describe_status(document: &mut Document, kind: Kind) -> Option<Value> {
     }
 }
 
-fn kind_routes<C: ControlPlane>(mut routes: Routes<C>, kind: Kind) -> Routes<C> {
+fn kind_routes<C: ControlPlane>(mut routes: ApiRoutes<C>, kind: Kind) -> ApiRoutes<C> {
     let spec = describe_spec(&mut routes.document, kind);
     let status = describe_status(&mut routes.document, kind);
     let object = routes.document.object_schema(kind, spec, status);
@@ -171,9 +172,9 @@ fn kind_routes<C: ControlPlane>(mut routes: Routes<C>, kind: Kind) -> Routes<C> 
         (all.clone(), format!("{all}/{{name}}"))
     };
     let list = |path: &str, id: String| {
-        Description::new(Method::Get, path, id, format!("Lists or watches {plural}."))
+        ApiOperation::new(Method::Get, path, id, format!("Lists or watches {plural}."))
             .query::<ListQuery>()
-            .answer::<List>(200)
+            .response::<DocumentList>(200)
             .or_events(watch::EVENTS)
     };
     routes = routes.add(list(&all, format!("list{kind}")), handlers::list_all(kind));
@@ -182,40 +183,40 @@ fn kind_routes<C: ControlPlane>(mut routes: Routes<C>, kind: Kind) -> Routes<C> 
         routes = routes.add(list(&collection, id), handlers::list_in(kind));
     }
     let what = format!("One {kind}, unless `If-None-Match` names its ETag.");
-    let read = Description::new(Method::Get, &one, format!("get{kind}"), what)
+    let read = ApiOperation::new(Method::Get, &one, format!("get{kind}"), what)
         .query::<NoQuery>()
-        .answer_schema(200, object.clone())
-        .answer_nothing(304);
+        .schema_response(200, object.clone())
+        .empty_response(304);
     routes = routes.add(read, handlers::get_one(kind));
     if kind.is_writable() {
         let what =
             format!("Creates or replaces a {kind}; `If-Match` and `If-None-Match: *` guard.");
-        let put = Description::new(Method::Put, &one, format!("put{kind}"), what)
+        let put = ApiOperation::new(Method::Put, &one, format!("put{kind}"), what)
             .query::<WriteQuery>()
-            .body(Body::Schema(object))
-            .answer::<Written>(200)
-            .answer::<Written>(201);
+            .body(BodySchema::Schema(object))
+            .response::<WriteResponse>(200)
+            .response::<WriteResponse>(201);
         let what = format!("Deletes a {kind}; `If-Match` guards.");
-        let delete = Description::new(Method::Delete, &one, format!("delete{kind}"), what)
+        let delete = ApiOperation::new(Method::Delete, &one, format!("delete{kind}"), what)
             .query::<WriteQuery>()
-            .answer::<Written>(200);
+            .response::<WriteResponse>(200);
         routes = routes.add(put, handlers::put_one(kind)).add(delete, handlers::delete_one(kind));
     }
     routes
 }
 
-fn action_routes<C: ControlPlane>(routes: Routes<C>) -> Routes<C> {
+fn action_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
     let post_to = |path: &str, id: &str, summary: &str| {
-        Description::new(Method::Post, path, id.into(), summary.into()).query::<WriteQuery>()
+        ApiOperation::new(Method::Post, path, id.into(), summary.into()).query::<WriteQuery>()
     };
     let get_from = |path: &str, id: &str, summary: &str| {
-        Description::new(Method::Get, path, id.into(), summary.into())
+        ApiOperation::new(Method::Get, path, id.into(), summary.into())
     };
     routes
         .add(
             post_to("/api/v1/jointokens", "createJoinToken", "Issues a one-use join token.")
-                .body(Body::of::<JoinTokenRequest>())
-                .answer::<JoinTokenIssued>(201),
+                .body(BodySchema::of::<JoinTokenRequest>())
+                .response::<JoinTokenIssued>(201),
             post(actions::create_token::<C>),
         )
         .add(
@@ -224,7 +225,7 @@ fn action_routes<C: ControlPlane>(routes: Routes<C>) -> Routes<C> {
                 "drainCluster",
                 "`NAME:drain` moves a cluster's traffic elsewhere, `NAME:undrain` brings it back.",
             )
-            .answer::<DrainResult>(200),
+            .response::<DrainResult>(200),
             post(actions::cluster_action::<C>),
         )
         .add(
@@ -233,9 +234,9 @@ fn action_routes<C: ControlPlane>(routes: Routes<C>) -> Routes<C> {
                 "shiftService",
                 "`NAME:shift` divides a service's traffic between backends by weight.",
             )
-            .body(Body::of::<ShiftRequest>())
-            .answer::<Shifted>(200)
-            .answer::<Shifted>(201),
+            .body(BodySchema::of::<ShiftRequest>())
+            .response::<ShiftResult>(200)
+            .response::<ShiftResult>(201),
             post(actions::service_action::<C>),
         )
         .add(
@@ -245,37 +246,37 @@ fn action_routes<C: ControlPlane>(routes: Routes<C>) -> Routes<C> {
                 "`REVISION:revert` makes a new revision with every object as it was then; \
                  `REVISION:undo` takes back what that revision changed, and nothing else.",
             )
-            .answer::<Reverted>(200),
+            .response::<RevertResult>(200),
             post(actions::revision_action::<C>),
         )
         .add(
             get_from("/api/v1/history", "getHistory", "Who changed what, newest first.")
                 .query::<HistoryQuery>()
-                .answer::<History>(200),
+                .response::<History>(200),
             get(actions::history::<C>),
         )
         .add(
             get_from("/api/v1/status", "getStatus", "The state of the whole federation.")
                 .query::<NoQuery>()
-                .answer::<Status>(200),
+                .response::<FederationStatus>(200),
             get(actions::status::<C>),
         )
         .add(
             get_from("/api/v1/convergence", "getConvergence", "Who serves a revision already.")
                 .query::<ConvergenceQuery>()
-                .answer::<Convergence>(200),
+                .response::<Convergence>(200),
             get(actions::convergence::<C>),
         )
         .add(
-            Description::new(
+            ApiOperation::new(
                 Method::Post,
                 "/api/v1/explain",
                 "explainRequest".into(),
                 "Why a made-up request would go where it goes.".into(),
             )
             .query::<NoQuery>()
-            .body(Body::of::<ExplainRequest>())
-            .answer::<Explanation>(200),
+            .body(BodySchema::of::<ExplainRequest>())
+            .response::<Explanation>(200),
             post(actions::explain::<C>),
         )
         .add(
@@ -284,8 +285,8 @@ fn action_routes<C: ControlPlane>(routes: Routes<C>) -> Routes<C> {
                 "getTraffic",
                 "What the gateways carry: rates, errors, latencies, and who did not tell.",
             )
-            .query::<traffic::Query>()
-            .answer::<Traffic>(200),
+            .query::<traffic::TrafficQuery>()
+            .response::<TrafficSummary>(200),
             get(actions::traffic::<C>),
         )
         .add(
@@ -294,15 +295,15 @@ fn action_routes<C: ControlPlane>(routes: Routes<C>) -> Routes<C> {
                 "getPastTraffic",
                 "What the gateways carried in the last hours or weeks, from a Prometheus.",
             )
-            .query::<traffic::PastQuery>()
-            .answer::<Past>(200),
+            .query::<traffic::TrafficHistoryQuery>()
+            .response::<TrafficHistory>(200),
             get(actions::past::<C>),
         )
 }
 
-fn rollout_routes<C: ControlPlane>(routes: Routes<C>) -> Routes<C> {
+fn rollout_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
     let describe = |method, path: &str, id: &str, summary: &str| {
-        Description::new(method, path, id.into(), summary.into())
+        ApiOperation::new(method, path, id.into(), summary.into())
     };
     let one = "/api/v1/namespaces/{namespace}/rollouts/{name}";
     routes
@@ -314,7 +315,7 @@ fn rollout_routes<C: ControlPlane>(routes: Routes<C>) -> Routes<C> {
                 "Traffic that moves step by step: where it stands, and why it waits or ended.",
             )
             .query::<NoQuery>()
-            .answer::<Rollouts>(200),
+            .response::<Rollouts>(200),
             get(rollouts::list::<C>),
         )
         .add(
@@ -325,9 +326,9 @@ fn rollout_routes<C: ControlPlane>(routes: Routes<C>) -> Routes<C> {
                 "Begins to move a service's traffic to a backend, step by step.",
             )
             .query::<WriteQuery>()
-            .body(Body::of::<RolloutRequest>())
-            .answer::<Written>(200)
-            .answer::<Written>(201),
+            .body(BodySchema::of::<RolloutRequest>())
+            .response::<WriteResponse>(200)
+            .response::<WriteResponse>(201),
             put(rollouts::begin::<C>).post(rollouts::steer::<C>),
         )
         .describe(
@@ -339,28 +340,28 @@ fn rollout_routes<C: ControlPlane>(routes: Routes<C>) -> Routes<C> {
                  `NAME:keep` with those of now.",
             )
             .query::<WriteQuery>()
-            .answer::<Written>(200),
+            .response::<WriteResponse>(200),
         )
 }
 
-fn fault_routes<C: ControlPlane>(routes: Routes<C>) -> Routes<C> {
+fn fault_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
     let describe = |method, id: &str, summary: &str| {
         let path = "/api/v1/namespaces/{namespace}/faults/{name}";
-        let description = Description::new(method, path, id.into(), summary.into());
-        description.query::<WriteQuery>().answer::<FaultsChanged>(200)
+        let description = ApiOperation::new(method, path, id.into(), summary.into());
+        description.query::<WriteQuery>().response::<FaultsChanged>(200)
     };
     routes
         .add(
             describe(Method::Put, "startFault", "Has a share of a service's calls fail or wait.")
-                .body(Body::of::<FaultRequest>()),
+                .body(BodySchema::of::<FaultRequest>()),
             put(faults::start::<C>).delete(faults::stop::<C>),
         )
         .describe(describe(Method::Delete, "stopFaults", "Ends a service's faults on demand."))
 }
 
-fn member_routes<C: ControlPlane>(routes: Routes<C>) -> Routes<C> {
+fn member_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
     let describe = |method, path: &str, id: &str, summary: &str| {
-        Description::new(method, path, id.into(), summary.into())
+        ApiOperation::new(method, path, id.into(), summary.into())
     };
     routes
         .add(
@@ -371,7 +372,7 @@ fn member_routes<C: ControlPlane>(routes: Routes<C>) -> Routes<C> {
                 "Takes a member of the control plane out for good; its name is free again.",
             )
             .query::<WriteQuery>()
-            .answer::<MemberRemoved>(200),
+            .response::<MemberRemoved>(200),
             delete(members::remove::<C>),
         )
         .add(
@@ -382,7 +383,7 @@ fn member_routes<C: ControlPlane>(routes: Routes<C>) -> Routes<C> {
                 "Whether the release before can still be started, and what each member reads.",
             )
             .query::<NoQuery>()
-            .answer::<Upgrade>(200),
+            .response::<Upgrade>(200),
             get(members::upgrade::<C>),
         )
         .add(
@@ -393,7 +394,7 @@ fn member_routes<C: ControlPlane>(routes: Routes<C>) -> Routes<C> {
                 "Lets the members store all that this release can; there is no way back.",
             )
             .query::<WriteQuery>()
-            .answer::<Upgrade>(200),
+            .response::<Upgrade>(200),
             post(members::finish_upgrade::<C>),
         )
         .add(
@@ -404,8 +405,8 @@ fn member_routes<C: ControlPlane>(routes: Routes<C>) -> Routes<C> {
                 "Another administrator's token; the one before and all sessions end.",
             )
             .query::<WriteQuery>()
-            .body(Body::of::<TokenReplacement>())
-            .answer::<TokenReplaced>(200),
+            .body(BodySchema::of::<TokenReplacement>())
+            .response::<TokenReplaced>(200),
             post(members::replace_token::<C>),
         )
         .add(
@@ -416,31 +417,31 @@ fn member_routes<C: ControlPlane>(routes: Routes<C>) -> Routes<C> {
                 "Everything that the control plane holds, keys included; for callers with a token.",
             )
             .query::<NoQuery>()
-            .answer::<Backup>(200),
+            .response::<Backup>(200),
             post(members::backup::<C>),
         )
 }
 
-fn session_routes<C: ControlPlane>(routes: Routes<C>) -> Routes<C> {
+fn session_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
     let describe = |method, path: &str, id: &str, summary: &str| {
-        Description::new(method, path, id.into(), summary.into()).query::<NoQuery>()
+        ApiOperation::new(method, path, id.into(), summary.into()).query::<NoQuery>()
     };
     let path = "/api/v1/session";
     routes
-        .add_open(
+        .add_public(
             describe(Method::Post, path, "signIn", "Signs a browser in; the session is a cookie.")
-                .body(Body::of::<SignIn>())
-                .answer::<Session>(200),
+                .body(BodySchema::of::<SignIn>())
+                .response::<BrowserSession>(200),
             post(session::sign_in::<C>),
         )
         .add(
             describe(Method::Get, path, "getSession", "Who is signed in by the cookie.")
-                .answer::<Session>(200),
+                .response::<BrowserSession>(200),
             get(session::get).delete(session::sign_out::<C>),
         )
         .describe(
             describe(Method::Delete, path, "signOut", "Ends the session at every member.")
-                .answer_nothing(204),
+                .empty_response(204),
         )
         .add(
             describe(
@@ -449,27 +450,27 @@ fn session_routes<C: ControlPlane>(routes: Routes<C>) -> Routes<C> {
                 "createSignInCode",
                 "A one-use code to sign a browser in; for callers with a token.",
             )
-            .answer::<SignInCode>(201),
+            .response::<SignInCode>(201),
             post(session::create_code::<C>),
         )
 }
 
-fn view_routes<C: ControlPlane>(routes: Routes<C>) -> Routes<C> {
+fn view_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
     let view = |path: &str, id: &str, summary: &str| {
         let path = format!("/api/v1/views/{path}");
-        Description::new(Method::Get, &path, id.into(), summary.into())
+        ApiOperation::new(Method::Get, &path, id.into(), summary.into())
     };
     routes
         .add(
             view("overview", "viewOverview", "Is everything well, and what is not since when.")
-                .query::<overview::Query>()
-                .answer::<Overview>(200),
+                .query::<overview::OverviewQuery>()
+                .response::<Overview>(200),
             get(views::overview::<C>),
         )
         .add(
             view("services", "viewServices", "Services with their health, searched and sorted.")
-                .query::<services::Query>()
-                .answer::<Services>(200),
+                .query::<services::ServicesQuery>()
+                .response::<ServicesView>(200),
             get(views::services::<C>),
         )
         .add(
@@ -478,36 +479,36 @@ fn view_routes<C: ControlPlane>(routes: Routes<C>) -> Routes<C> {
                 "viewService",
                 "One service: where it lives, its traffic, who may call it.",
             )
-            .query::<service::Query>()
-            .answer::<ServicePage>(200),
+            .query::<service::ServicePageQuery>()
+            .response::<ServicePage>(200),
             get(views::service::<C>),
         )
         .add(
             view("clusters", "viewClusters", "Clusters with their agents and gateways.")
-                .query::<clusters::Query>()
-                .answer::<Clusters>(200),
+                .query::<clusters::ClustersQuery>()
+                .response::<Clusters>(200),
             get(views::clusters::<C>),
         )
         .add(
             view("clusters/{name}", "viewCluster", "One cluster, with all that concerns it.")
-                .query::<clusters::Query>()
-                .answer::<ClusterPage>(200),
+                .query::<clusters::ClustersQuery>()
+                .response::<ClusterPage>(200),
             get(views::cluster::<C>),
         )
         .add(
             view("topology", "viewTopology", "Clusters, what is in them, and who calls whom.")
-                .query::<topology::Query>()
-                .answer::<Topology>(200),
+                .query::<topology::TopologyQuery>()
+                .response::<Topology>(200),
             get(views::topology::<C>),
         )
         .add(
             view("changes", "viewChanges", "The history with diffs, newest first.")
-                .query::<changes::Query>()
-                .answer::<Changes>(200),
+                .query::<changes::ChangesQuery>()
+                .response::<ChangesView>(200),
             get(views::changes::<C>),
         )
         .add(
-            Description::new(
+            ApiOperation::new(
                 Method::Get,
                 "/api/v1/live",
                 "followViews".into(),
@@ -516,12 +517,12 @@ fn view_routes<C: ControlPlane>(routes: Routes<C>) -> Routes<C> {
                     .into(),
             )
             .query::<LiveQuery>()
-            .answer_text(200, "text/event-stream"),
-            get(live::follow::<C>),
+            .text_response(200, "text/event-stream"),
+            get(live::subscribe::<C>),
         )
 }
 
 /// Stands in where only the description is wanted.
-enum Nobody {}
+enum NoControlPlane {}
 
-mod nobody;
+mod stub;

@@ -21,8 +21,8 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
-use super::session::Peer;
-use crate::listener::turn_away;
+use super::session::RestPeer;
+use crate::listener::stop_accepting;
 
 /// Serves until `stop`; then answers those who came, within a bound, and nobody else.
 pub async fn serve(
@@ -31,7 +31,7 @@ pub async fn serve(
     tls: Option<Arc<ServerConfig>>,
     stop: CancellationToken,
 ) {
-    let mut server = Server {
+    let mut server = RestServer {
         router,
         acceptor: tls.map(TlsAcceptor::from),
         stop: stop.clone(),
@@ -45,23 +45,23 @@ pub async fn serve(
             () = stop.cancelled() => break,
         };
         match accepted {
-            Ok((stream, address)) => server.begin(stream, address),
+            Ok((stream, address)) => server.spawn(stream, address),
             Err(error) => {
                 tracing::warn!(%error, "cannot accept a REST connection; trying again");
                 tokio::time::sleep(limits::ACCEPT_BACKOFF).await;
             }
         }
     }
-    turn_away(&listener);
+    stop_accepting(&listener);
     let late = || timeout(limits::REST_LAST_HANDSHAKES, listener.accept());
     while let Ok(Ok((stream, address))) = late().await {
-        server.begin(stream, address);
+        server.spawn(stream, address);
     }
     drop(listener);
     while server.connections.join_next().await.is_some() {}
 }
 
-struct Server {
+struct RestServer {
     router: Router,
     acceptor: Option<TlsAcceptor>,
     stop: CancellationToken,
@@ -84,16 +84,17 @@ impl Authenticated {
     }
 }
 
-impl Server {
-    fn begin(&mut self, stream: TcpStream, address: SocketAddr) {
+impl RestServer {
+    fn spawn(&mut self, stream: TcpStream, address: SocketAddr) {
         if !self.make_room() {
             return tracing::debug!("all REST connections are in use by authenticated clients");
         }
         let acceptor = self.acceptor.clone();
-        let peer = Peer { address: address.ip(), is_encrypted: acceptor.is_some() };
+        let peer = RestPeer { address: address.ip(), is_encrypted: acceptor.is_some() };
         let (router, stop) = (self.router.clone(), self.stop.clone());
         let authenticated = Authenticated::default();
-        let connection = Connection { router, peer, authenticated: authenticated.clone(), stop };
+        let connection =
+            RestConnection { router, peer, authenticated: authenticated.clone(), stop };
         let task = self.connections.spawn(connection.handle(stream, acceptor));
         self.open.push_back((task, authenticated));
     }
@@ -112,17 +113,17 @@ impl Server {
     }
 }
 
-struct Connection {
+struct RestConnection {
     router: Router,
-    peer: Peer,
+    peer: RestPeer,
     authenticated: Authenticated,
     stop: CancellationToken,
 }
 
-impl Connection {
+impl RestConnection {
     async fn handle(self, stream: TcpStream, acceptor: Option<TlsAcceptor>) {
         let Some(acceptor) = acceptor else { return self.exchange(stream).await };
-        match self.unless_late(limits::CONNECT_TIMEOUT, acceptor.accept(stream)).await {
+        match self.with_deadline(limits::CONNECT_TIMEOUT, acceptor.accept(stream)).await {
             Some(Ok(stream)) => self.exchange(stream).await,
             Some(Err(error)) => tracing::debug!(%error, "TLS handshake of a REST client failed"),
             None => tracing::debug!("TLS handshake of a REST client took too long"),
@@ -131,7 +132,7 @@ impl Connection {
 
     async fn exchange<S: AsyncRead + AsyncWrite + Send + Unpin + 'static>(self, stream: S) {
         let mut stream = BufReader::with_capacity(limits::REST_FIRST_BYTES, stream);
-        match self.unless_late(limits::HTTP_HEAD_TIMEOUT, stream.fill_buf()).await {
+        match self.with_deadline(limits::HTTP_HEAD_TIMEOUT, stream.fill_buf()).await {
             Some(Ok(first)) if !first.is_empty() => {}
             Some(_) | None => return tracing::debug!("a REST connection brought no request"),
         }
@@ -172,13 +173,13 @@ impl Connection {
     }
 
     /// What a client does before its first request; a stop leaves it a moment for that.
-    async fn unless_late<T>(&self, limit: Duration, begun: impl Future<Output = T>) -> Option<T> {
+    async fn with_deadline<T>(&self, limit: Duration, step: impl Future<Output = T>) -> Option<T> {
         let late = async {
             self.stop.cancelled().await;
             tokio::time::sleep(limits::REST_LAST_REQUEST).await;
         };
         tokio::select! {
-            begun = timeout(limit, begun) => begun.ok(),
+            step = timeout(limit, step) => step.ok(),
             () = late => None,
         }
     }

@@ -13,26 +13,26 @@ use axum::http::header::{COOKIE, HOST, ORIGIN, SET_COOKIE};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri};
 use axum::response::{IntoResponse, Json, Response};
 use rialto_types::error::{Code, Problem};
-use rialto_types::session::{Session, SignIn};
+use rialto_types::session::{BrowserSession, SignIn};
 
 use super::ControlPlane;
-use super::actions::Body;
-use super::answer::{Caller, Proof, Refused};
+use super::actions::JsonBody;
 use super::objects::json;
-use super::query::{Checked, NoQuery};
+use super::query::{NoQuery, StrictQuery};
+use super::response::{ApiError, AuthMethod, Principal};
 
 const COOKIE_NAME: &str = "rialto_session";
 const CSRF_HEADER: &str = "x-rialto-csrf";
 
 /// Where a request comes from.
 #[derive(Debug, Clone, Copy)]
-pub struct Peer {
+pub struct RestPeer {
     pub address: IpAddr,
     /// Whether the connection is encrypted; a plain one is on loopback.
     pub is_encrypted: bool,
 }
 
-impl Default for Peer {
+impl Default for RestPeer {
     fn default() -> Self {
         Self { address: Ipv4Addr::UNSPECIFIED.into(), is_encrypted: false }
     }
@@ -40,8 +40,8 @@ impl Default for Peer {
 
 /// A session that was just opened.
 #[derive(Debug, Clone)]
-pub struct Opened {
-    pub session: Session,
+pub struct NewSession {
+    pub session: BrowserSession,
     /// The cookie's value. A secret.
     pub sealed: String,
 }
@@ -57,7 +57,7 @@ pub(super) fn cookie(headers: &HeaderMap) -> Option<&str> {
 
 /// Refuses a write by cookie that the page itself did not make.
 pub(super) fn check_origin(
-    session: &Session,
+    session: &BrowserSession,
     headers: &HeaderMap,
     uri: &Uri,
 ) -> Result<(), Problem> {
@@ -65,8 +65,8 @@ pub(super) fn check_origin(
         let hint = "reload the page; programs use `Authorization: Bearer` and no cookie";
         Err(Problem::new(Code::CrossSite, detail).with_hint(hint))
     };
-    let shown = headers.get(CSRF_HEADER).map_or(&[][..], HeaderValue::as_bytes);
-    if verify_slices_are_equal(shown, session.csrf.as_bytes()).is_err() {
+    let presented = headers.get(CSRF_HEADER).map_or(&[][..], HeaderValue::as_bytes);
+    if verify_slices_are_equal(presented, session.csrf.as_bytes()).is_err() {
         return refuse("the header `X-Rialto-CSRF` is not the session's");
     }
     if !is_own_origin(headers, uri) {
@@ -89,16 +89,16 @@ fn is_own_origin(headers: &HeaderMap, uri: &Uri) -> bool {
 
 pub(super) async fn sign_in<C: ControlPlane>(
     State(control_plane): State<Arc<C>>,
-    peer: Option<Extension<Peer>>,
-    Checked(NoQuery {}): Checked<NoQuery>,
+    peer: Option<Extension<RestPeer>>,
+    StrictQuery(NoQuery {}): StrictQuery<NoQuery>,
     uri: Uri,
     headers: HeaderMap,
-    body: Body<SignIn>,
-) -> Result<Response, Refused> {
+    body: JsonBody<SignIn>,
+) -> Result<Response, ApiError> {
     let Extension(peer) = peer.unwrap_or_default();
     if !is_own_origin(&headers, &uri) {
         let detail = "a page of another origin cannot sign anybody in";
-        return Err(Refused(Problem::new(Code::CrossSite, detail)));
+        return Err(ApiError(Problem::new(Code::CrossSite, detail)));
     }
     let opened = control_plane.sign_in(&json(body)?, peer.address)?;
     let value = cookie_text(&opened.sealed, limits::SESSION_TTL.as_secs(), peer);
@@ -109,14 +109,14 @@ pub(super) async fn sign_in<C: ControlPlane>(
 }
 
 pub(super) async fn get(
-    caller: Caller,
-    Checked(NoQuery {}): Checked<NoQuery>,
-) -> Result<Json<Session>, Refused> {
-    match caller.proof {
-        Proof::Session(session) => Ok(Json(session)),
-        Proof::Token => {
+    caller: Principal,
+    StrictQuery(NoQuery {}): StrictQuery<NoQuery>,
+) -> Result<Json<BrowserSession>, ApiError> {
+    match caller.auth {
+        AuthMethod::Session(session) => Ok(Json(session)),
+        AuthMethod::Token => {
             let detail = "a token needs no session; this one has none";
-            Err(Refused(Problem::new(Code::NotFound, detail)))
+            Err(ApiError(Problem::new(Code::NotFound, detail)))
         }
     }
 }
@@ -125,18 +125,18 @@ pub(super) async fn get(
 /// the problem.
 pub(super) async fn sign_out<C: ControlPlane>(
     State(control_plane): State<Arc<C>>,
-    caller: Caller,
-    peer: Option<Extension<Peer>>,
-    Checked(NoQuery {}): Checked<NoQuery>,
+    caller: Principal,
+    peer: Option<Extension<RestPeer>>,
+    StrictQuery(NoQuery {}): StrictQuery<NoQuery>,
 ) -> Response {
     let Extension(peer) = peer.unwrap_or_default();
-    let ended = match &caller.proof {
-        Proof::Session(session) => control_plane.sign_out(session).await,
-        Proof::Token => Ok(()),
+    let ended = match &caller.auth {
+        AuthMethod::Session(session) => control_plane.sign_out(session).await,
+        AuthMethod::Token => Ok(()),
     };
     let mut response = match ended {
         Ok(()) => StatusCode::NO_CONTENT.into_response(),
-        Err(problem) => Refused(problem).into_response(),
+        Err(problem) => ApiError(problem).into_response(),
     };
     let value = HeaderValue::from_str(&cookie_text("", 0, peer)).expect("plain text");
     response.headers_mut().insert(SET_COOKIE, value);
@@ -145,19 +145,19 @@ pub(super) async fn sign_out<C: ControlPlane>(
 
 pub(super) async fn create_code<C: ControlPlane>(
     State(control_plane): State<Arc<C>>,
-    caller: Caller,
-    Checked(NoQuery {}): Checked<NoQuery>,
-) -> Result<Response, Refused> {
-    let Proof::Token = caller.proof else {
+    caller: Principal,
+    StrictQuery(NoQuery {}): StrictQuery<NoQuery>,
+) -> Result<Response, ApiError> {
+    let AuthMethod::Token = caller.auth else {
         let detail = "a session makes no sign-in codes; only a token does";
-        return Err(Refused(Problem::new(Code::CrossSite, detail)));
+        return Err(ApiError(Problem::new(Code::CrossSite, detail)));
     };
     let code = control_plane.create_code(caller.actor)?;
     Ok((StatusCode::CREATED, Json(code)).into_response())
 }
 
 /// Not `Secure` on a plain connection: browsers would not keep it, and it stays on the machine.
-fn cookie_text(sealed: &str, seconds: u64, peer: Peer) -> String {
+fn cookie_text(sealed: &str, seconds: u64, peer: RestPeer) -> String {
     let secure = if peer.is_encrypted { "; Secure" } else { "" };
     format!("{COOKIE_NAME}={sealed}; HttpOnly; SameSite=Strict; Path=/; Max-Age={seconds}{secure}")
 }

@@ -10,35 +10,36 @@ use rialto_types::error::{Code, Problem};
 use rialto_types::rotation::RotationRequest;
 
 use super::ControlPlane;
-use super::actions::Body;
-use super::answer::{Caller, Proof, Refused};
+use super::actions::JsonBody;
 use super::objects::json;
-use super::query::{Checked, WriteQuery};
+use super::query::{StrictQuery, WriteQuery};
+use super::response::{ApiError, AuthMethod, Principal};
 
 pub(super) async fn rotate<C: ControlPlane>(
     State(control_plane): State<Arc<C>>,
-    caller: Caller,
-    Checked(query): Checked<WriteQuery>,
-    body: Body<RotationRequest>,
-) -> Result<Response, Refused> {
+    caller: Principal,
+    StrictQuery(query): StrictQuery<WriteQuery>,
+    body: JsonBody<RotationRequest>,
+) -> Result<Response, ApiError> {
     require_token(&caller)?;
     Ok(Json(control_plane.rotate(json(body)?, query.context(caller)).await?).into_response())
 }
 
 pub(super) async fn replace_seal_key<C: ControlPlane>(
     State(control_plane): State<Arc<C>>,
-    caller: Caller,
-    Checked(query): Checked<WriteQuery>,
-) -> Result<Response, Refused> {
+    caller: Principal,
+    StrictQuery(query): StrictQuery<WriteQuery>,
+) -> Result<Response, ApiError> {
     require_token(&caller)?;
     Ok(Json(control_plane.replace_seal_key(query.context(caller)).await?).into_response())
 }
 
-fn require_token(caller: &Caller) -> Result<(), Refused> {
-    match caller.proof {
-        Proof::Token => Ok(()),
-        Proof::Session(_) => {
-            Err(Refused(Problem::new(Code::CrossSite, "a session cannot rotate keys; use a token")))
-        }
+fn require_token(caller: &Principal) -> Result<(), ApiError> {
+    match caller.auth {
+        AuthMethod::Token => Ok(()),
+        AuthMethod::Session(_) => Err(ApiError(Problem::new(
+            Code::CrossSite,
+            "a session cannot rotate keys; use a token",
+        ))),
     }
 }

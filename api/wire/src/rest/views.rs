@@ -16,19 +16,19 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::ControlPlane;
-use super::answer::Refused;
-use super::query::Checked;
+use super::query::StrictQuery;
+use super::response::ApiError;
 
 /// A view as JSON, made once for all who ask for it.
 #[derive(Debug)]
-pub struct Rendered {
+pub struct RenderedView {
     json: Bytes,
     fingerprint: OnceLock<u64>,
 }
 
-impl Rendered {
-    pub fn new(answer: &view::Answer) -> Self {
-        let json = serde_json::to_vec(answer).expect("a view has text keys only").into();
+impl RenderedView {
+    pub fn new(response: &view::ViewResponse) -> Self {
+        let json = serde_json::to_vec(response).expect("a view has text keys only").into();
         Self { json, fingerprint: OnceLock::new() }
     }
 
@@ -67,9 +67,9 @@ fn hash(value: &Value, hasher: &mut DefaultHasher) {
     }
 }
 
-type Answered = Result<Response, Refused>;
+type ViewResult = Result<Response, ApiError>;
 
-async fn respond<C: ControlPlane>(control_plane: Arc<C>, query: view::Query) -> Answered {
+async fn respond<C: ControlPlane>(control_plane: Arc<C>, query: view::ViewQuery) -> ViewResult {
     let view = control_plane.view(query).await?;
     let mut response = view.json().clone().into_response();
     let json = HeaderValue::from_static("application/json");
@@ -79,57 +79,57 @@ async fn respond<C: ControlPlane>(control_plane: Arc<C>, query: view::Query) -> 
 
 pub(super) async fn overview<C: ControlPlane>(
     State(control_plane): State<Arc<C>>,
-    Checked(query): Checked<overview::Query>,
-) -> Answered {
-    respond(control_plane, view::Query::Overview(query)).await
+    StrictQuery(query): StrictQuery<overview::OverviewQuery>,
+) -> ViewResult {
+    respond(control_plane, view::ViewQuery::Overview(query)).await
 }
 
 pub(super) async fn services<C: ControlPlane>(
     State(control_plane): State<Arc<C>>,
-    Checked(query): Checked<services::Query>,
-) -> Answered {
-    respond(control_plane, view::Query::Services(query)).await
+    StrictQuery(query): StrictQuery<services::ServicesQuery>,
+) -> ViewResult {
+    respond(control_plane, view::ViewQuery::Services(query)).await
 }
 
 pub(super) async fn service<C: ControlPlane>(
     State(control_plane): State<Arc<C>>,
     Path((namespace, name)): Path<(String, String)>,
-    Checked(query): Checked<service::Query>,
-) -> Answered {
-    respond(control_plane, view::Query::Service(service_name(&namespace, &name)?, query)).await
+    StrictQuery(query): StrictQuery<service::ServicePageQuery>,
+) -> ViewResult {
+    respond(control_plane, view::ViewQuery::Service(service_name(&namespace, &name)?, query)).await
 }
 
 pub(super) async fn clusters<C: ControlPlane>(
     State(control_plane): State<Arc<C>>,
-    Checked(query): Checked<clusters::Query>,
-) -> Answered {
-    respond(control_plane, view::Query::Clusters(query)).await
+    StrictQuery(query): StrictQuery<clusters::ClustersQuery>,
+) -> ViewResult {
+    respond(control_plane, view::ViewQuery::Clusters(query)).await
 }
 
 pub(super) async fn cluster<C: ControlPlane>(
     State(control_plane): State<Arc<C>>,
     Path(name): Path<String>,
-    Checked(query): Checked<clusters::Query>,
-) -> Answered {
-    respond(control_plane, view::Query::Cluster(name.parse().map_err(not_found)?, query)).await
+    StrictQuery(query): StrictQuery<clusters::ClustersQuery>,
+) -> ViewResult {
+    respond(control_plane, view::ViewQuery::Cluster(name.parse().map_err(not_found)?, query)).await
 }
 
 pub(super) async fn topology<C: ControlPlane>(
     State(control_plane): State<Arc<C>>,
-    Checked(query): Checked<topology::Query>,
-) -> Answered {
-    respond(control_plane, view::Query::Topology(query)).await
+    StrictQuery(query): StrictQuery<topology::TopologyQuery>,
+) -> ViewResult {
+    respond(control_plane, view::ViewQuery::Topology(query)).await
 }
 
 pub(super) async fn changes<C: ControlPlane>(
     State(control_plane): State<Arc<C>>,
-    Checked(query): Checked<changes::Query>,
-) -> Answered {
-    respond(control_plane, view::Query::Changes(query)).await
+    StrictQuery(query): StrictQuery<changes::ChangesQuery>,
+) -> ViewResult {
+    respond(control_plane, view::ViewQuery::Changes(query)).await
 }
 
 /// The query that a view's path with its parameters says: what stands behind `/api/v1/views/`.
-pub(super) fn parse(text: &str) -> Result<view::Query, Problem> {
+pub(super) fn parse(text: &str) -> Result<view::ViewQuery, Problem> {
     let unknown = || {
         let shown: String = text.chars().take(limits::ERROR_TEXT_CHARS_MAX).collect();
         Problem::new(Code::BadQuery, format!("`{shown}` is not a view"))
@@ -140,19 +140,19 @@ pub(super) fn parse(text: &str) -> Result<view::Query, Problem> {
     let path = uri.path().to_string();
     let segments: Vec<&str> = path[1..].split('/').collect();
     let query = match segments[..] {
-        ["overview"] => parameters(&uri).map(view::Query::Overview),
-        ["services"] => parameters(&uri).map(view::Query::Services),
+        ["overview"] => parameters(&uri).map(view::ViewQuery::Overview),
+        ["services"] => parameters(&uri).map(view::ViewQuery::Services),
         ["namespaces", namespace, "services", name] => {
-            let service = service_name(namespace, name).map_err(|Refused(problem)| problem)?;
-            parameters(&uri).map(|query| view::Query::Service(service, query))
+            let service = service_name(namespace, name).map_err(|ApiError(problem)| problem)?;
+            parameters(&uri).map(|query| view::ViewQuery::Service(service, query))
         }
-        ["clusters"] => parameters(&uri).map(view::Query::Clusters),
+        ["clusters"] => parameters(&uri).map(view::ViewQuery::Clusters),
         ["clusters", name] => {
             let name = name.parse().map_err(|error| not_found(error).0)?;
-            parameters(&uri).map(|query| view::Query::Cluster(name, query))
+            parameters(&uri).map(|query| view::ViewQuery::Cluster(name, query))
         }
-        ["topology"] => parameters(&uri).map(view::Query::Topology),
-        ["changes"] => parameters(&uri).map(view::Query::Changes),
+        ["topology"] => parameters(&uri).map(view::ViewQuery::Topology),
+        ["changes"] => parameters(&uri).map(view::ViewQuery::Changes),
         _ => return Err(unknown()),
     };
     query.map_err(|problem| problem.with_subject(text))
@@ -165,12 +165,12 @@ fn parameters<T: DeserializeOwned>(uri: &Uri) -> Result<T, Problem> {
     }
 }
 
-fn service_name(namespace: &str, name: &str) -> Result<ServiceName, Refused> {
+fn service_name(namespace: &str, name: &str) -> Result<ServiceName, ApiError> {
     format!("{namespace}/{name}").parse().map_err(not_found)
 }
 
-fn not_found(error: rialto_types::id::Error) -> Refused {
-    Refused(Problem::new(Code::NotFound, error.to_string()))
+fn not_found(error: rialto_types::id::Error) -> ApiError {
+    ApiError(Problem::new(Code::NotFound, error.to_string()))
 }
 
 #[cfg(test)]

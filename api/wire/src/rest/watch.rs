@@ -14,8 +14,8 @@ use rialto_types::id::{Namespace, Revision};
 use rialto_types::object::Kind;
 
 use super::ControlPlane;
-use super::answer::{Caller, Refused};
 use super::query::ListQuery;
+use super::response::{ApiError, Principal};
 
 /// What the API's description says of the stream.
 pub(super) const EVENTS: &str = "\
@@ -31,20 +31,20 @@ pub(super) async fn serve<C: ControlPlane>(
     control_plane: &C,
     query: &ListQuery,
     headers: &HeaderMap,
-    caller: Caller,
-) -> Result<Response, Refused> {
+    caller: Principal,
+) -> Result<Response, ApiError> {
     let since = match headers.get("last-event-id").map(|value| value.to_str().unwrap_or("")) {
         Some(text) => Some(text.parse::<Revision>().map_err(|error| {
             let problem = Problem::new(Code::BadQuery, error.to_string());
-            Refused(problem.with_field("Last-Event-ID"))
+            ApiError(problem.with_field("Last-Event-ID"))
         })?),
         None => query.since,
     };
     let events = control_plane.watch(kind, namespace, since).await?;
-    Ok(answer(events.take_until(caller.ended(control_plane))))
+    Ok(sse_response(events.take_until(caller.session_ended(control_plane))))
 }
 
-fn answer(events: impl Stream<Item = WatchEvent> + Send + 'static) -> Response {
+fn sse_response(events: impl Stream<Item = WatchEvent> + Send + 'static) -> Response {
     let keep_alive = KeepAlive::new().interval(limits::REST_WATCH_KEEPALIVE);
     Sse::new(events.map(|event| encode(&event))).keep_alive(keep_alive).into_response()
 }

@@ -10,7 +10,7 @@ use crate::grpc::{Delta, Entry, EntryName};
 
 /// Why a delta is not taken. The stream starts afresh; what is served stays.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum DeltaError {
     #[error("a delta came without a revision")]
     NoRevision,
     #[error("revision {offered} is older than {held}, which is in service")]
@@ -23,7 +23,7 @@ pub enum Refusal {
 
 /// A whole snapshot, and what in it could not be read.
 #[derive(Debug)]
-pub struct Assembled {
+pub struct AssembledSnapshot {
     pub snapshot: Snapshot,
     /// What led to it from the one before, in one part.
     pub delta: Delta,
@@ -34,13 +34,13 @@ pub struct Assembled {
 
 /// The entries held, as received and as decoded; a delta costs what it holds.
 #[derive(Debug, Default)]
-pub struct Assembly {
-    held: Held,
-    pending: Option<Pending>,
+pub struct Assembler {
+    current: AssemblerState,
+    pending: Option<PartialDelta>,
 }
 
 #[derive(Debug, Clone, Default)]
-struct Held {
+struct AssemblerState {
     entries: Map<String, Entry>,
     snapshot: Snapshot,
     /// By name, why access entries cannot be read.
@@ -48,15 +48,18 @@ struct Held {
 }
 
 #[derive(Debug)]
-struct Pending {
+struct PartialDelta {
     revision: Revision,
     entries: Vec<Entry>,
     removed: Vec<String>,
 }
 
-impl Assembly {
+impl Assembler {
     /// Starts from what the disk kept.
-    pub fn restore(revision: Revision, entries: Vec<Entry>) -> Result<(Self, Assembled), Refusal> {
+    pub fn restore(
+        revision: Revision,
+        entries: Vec<Entry>,
+    ) -> Result<(Self, AssembledSnapshot), DeltaError> {
         let mut assembly = Self::default();
         let delta =
             Delta { revision: Some(revision.into()), entries, removed: Vec::new(), last: true };
@@ -65,86 +68,86 @@ impl Assembly {
     }
 
     pub fn revision(&self) -> Revision {
-        self.held.snapshot.revision
+        self.current.snapshot.revision
     }
 
     pub fn snapshot(&self) -> &Snapshot {
-        &self.held.snapshot
+        &self.current.snapshot
     }
 
     /// What to tell the bridge, so that it sends only the rest.
-    pub fn have(&self) -> Vec<EntryName> {
+    pub fn entry_hashes(&self) -> Vec<EntryName> {
         let name = |entry: &Entry| EntryName { name: entry.name.clone(), hash: entry.hash.clone() };
-        self.held.entries.values().map(name).collect()
+        self.current.entries.values().map(name).collect()
     }
 
     /// Everything that is held, as one delta for whoever has nothing.
-    pub fn whole(&self) -> Whole {
-        Whole { revision: self.revision(), entries: self.held.entries.clone() }
+    pub fn encoded(&self) -> EncodedSnapshot {
+        EncodedSnapshot { revision: self.revision(), entries: self.current.entries.clone() }
     }
 
     /// Forgets a delta whose stream broke before its last part.
-    pub fn abandon(&mut self) {
+    pub fn discard_pending(&mut self) {
         self.pending = None;
     }
 
     /// Takes one part; the last one yields the snapshot. A refusal leaves what is held untouched.
-    pub fn receive(&mut self, part: Delta) -> Result<Option<Assembled>, Refusal> {
-        let revision: Revision = part.revision.ok_or(Refusal::NoRevision)?.into();
+    pub fn receive(&mut self, chunk: Delta) -> Result<Option<AssembledSnapshot>, DeltaError> {
+        let revision: Revision = chunk.revision.ok_or(DeltaError::NoRevision)?.into();
         if revision < self.revision() {
             self.pending = None;
-            return Err(Refusal::Older { offered: revision, held: self.revision() });
+            return Err(DeltaError::Older { offered: revision, held: self.revision() });
         }
-        let mut pending = self.pending.take().unwrap_or_else(|| Pending {
+        let mut pending = self.pending.take().unwrap_or_else(|| PartialDelta {
             revision,
             entries: Vec::new(),
             removed: Vec::new(),
         });
         if pending.revision != revision {
-            return Err(Refusal::Mixed { first: pending.revision, second: revision });
+            return Err(DeltaError::Mixed { first: pending.revision, second: revision });
         }
-        for entry in &part.entries {
-            entry.verify().map_err(|fault| Refusal::Entry(fault.to_string()))?;
+        for entry in &chunk.entries {
+            entry.verify().map_err(|error| DeltaError::Entry(error.to_string()))?;
         }
-        pending.entries.extend(part.entries);
-        pending.removed.extend(part.removed);
-        if !part.last {
+        pending.entries.extend(chunk.entries);
+        pending.removed.extend(chunk.removed);
+        if !chunk.last {
             self.pending = Some(pending);
             return Ok(None);
         }
         self.complete(pending).map(Some)
     }
 
-    fn complete(&mut self, pending: Pending) -> Result<Assembled, Refusal> {
-        let Pending { revision, entries, removed } = pending;
-        let mut held = self.held.clone();
-        held.snapshot.revision = revision;
+    fn complete(&mut self, pending: PartialDelta) -> Result<AssembledSnapshot, DeltaError> {
+        let PartialDelta { revision, entries, removed } = pending;
+        let mut next = self.current.clone();
+        next.snapshot.revision = revision;
         for name in &removed {
-            held.remove(name);
+            next.remove(name);
         }
         for entry in &entries {
-            held.insert(entry)?;
+            next.insert(entry)?;
         }
         let delta = Delta { revision: Some(revision.into()), entries, removed, last: true };
-        self.held = held;
-        let Held { snapshot, unreadable, .. } = &self.held;
+        self.current = next;
+        let AssemblerState { snapshot, unreadable, .. } = &self.current;
         let unreadable = unreadable.values().cloned().collect();
-        Ok(Assembled { snapshot: snapshot.clone(), delta, unreadable })
+        Ok(AssembledSnapshot { snapshot: snapshot.clone(), delta, unreadable })
     }
 }
 
-impl Held {
-    fn insert(&mut self, entry: &Entry) -> Result<(), Refusal> {
-        match (entry.open(), access_service(&entry.name)) {
+impl AssemblerState {
+    fn insert(&mut self, entry: &Entry) -> Result<(), DeltaError> {
+        match (entry.to_entry(), access_service(&entry.name)) {
             (Ok(decoded), _) => {
                 self.snapshot.insert(decoded);
                 self.unreadable.remove(&entry.name);
             }
-            (Err(fault), Some(service)) => {
+            (Err(error), Some(service)) => {
                 self.snapshot.access.insert(service, Access::Unreadable);
-                self.unreadable.insert(entry.name.clone(), fault.to_string());
+                self.unreadable.insert(entry.name.clone(), error.to_string());
             }
-            (Err(fault), None) => return Err(Refusal::Entry(fault.to_string())),
+            (Err(error), None) => return Err(DeltaError::Entry(error.to_string())),
         }
         self.entries.insert(entry.name.clone(), entry.clone());
         Ok(())
@@ -159,15 +162,15 @@ impl Held {
 
 /// A snapshot as it was received, at the price of a pointer.
 #[derive(Debug, Clone)]
-pub struct Whole {
+pub struct EncodedSnapshot {
     revision: Revision,
     entries: Map<String, Entry>,
 }
 
-impl From<Whole> for Delta {
-    fn from(whole: Whole) -> Self {
-        let entries = whole.entries.values().cloned().collect();
-        Self { revision: Some(whole.revision.into()), entries, removed: Vec::new(), last: true }
+impl From<EncodedSnapshot> for Delta {
+    fn from(encoded: EncodedSnapshot) -> Self {
+        let entries = encoded.entries.values().cloned().collect();
+        Self { revision: Some(encoded.revision.into()), entries, removed: Vec::new(), last: true }
     }
 }
 

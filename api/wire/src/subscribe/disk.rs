@@ -15,35 +15,35 @@ pub enum Error {
 
 /// Keeps one document as `NAME.good`, and the one before as `NAME.before`.
 #[derive(Debug, Clone)]
-pub struct Disk {
+pub struct DiskCache {
     current: PathBuf,
-    before: PathBuf,
-    aside: PathBuf,
+    previous: PathBuf,
+    temp: PathBuf,
 }
 
-impl Disk {
-    pub fn new(folder: &Path, name: &str) -> Self {
-        let path = |suffix: &str| folder.join(format!("{name}.{suffix}"));
-        Self { current: path("good"), before: path("before"), aside: path("new") }
+impl DiskCache {
+    pub fn new(dir: &Path, name: &str) -> Self {
+        let path = |suffix: &str| dir.join(format!("{name}.{suffix}"));
+        Self { current: path("good"), previous: path("before"), temp: path("new") }
     }
 
     /// Written aside, flushed, renamed: a crash leaves a whole document, old or new.
     pub fn store(&self, document: &[u8]) -> Result<(), Error> {
-        let written = self.write_aside(document);
-        written.map_err(|source| Error::Write { path: self.aside.clone(), source })?;
+        let written = self.write_temp(document);
+        written.map_err(|source| Error::Write { path: self.temp.clone(), source })?;
         if self.current.exists() {
-            fs::rename(&self.current, &self.before)
-                .map_err(|source| Error::Write { path: self.before.clone(), source })?;
+            fs::rename(&self.current, &self.previous)
+                .map_err(|source| Error::Write { path: self.previous.clone(), source })?;
         }
-        fs::rename(&self.aside, &self.current)
+        fs::rename(&self.temp, &self.current)
             .map_err(|source| Error::Write { path: self.current.clone(), source })
     }
 
-    fn write_aside(&self, document: &[u8]) -> std::io::Result<()> {
-        if let Some(folder) = self.aside.parent() {
-            fs::create_dir_all(folder)?;
+    fn write_temp(&self, document: &[u8]) -> std::io::Result<()> {
+        if let Some(dir) = self.temp.parent() {
+            fs::create_dir_all(dir)?;
         }
-        let mut file = fs::File::create(&self.aside)?;
+        let mut file = fs::File::create(&self.temp)?;
         file.write_all(&sha256(document))?;
         file.write_all(document)?;
         file.sync_data()
@@ -61,7 +61,7 @@ impl Disk {
             tracing::warn!(path = %path.display(), "a kept document is damaged; passing it over");
             None
         };
-        [&self.current, &self.before].into_iter().filter_map(read).collect()
+        [&self.current, &self.previous].into_iter().filter_map(read).collect()
     }
 }
 

@@ -12,7 +12,7 @@ use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-use super::disk::{Disk, Error};
+use super::disk::{DiskCache, Error};
 use crate::digest::sha256;
 use crate::limits::SNAPSHOT_JOURNAL_BYTES_MIN;
 
@@ -22,14 +22,14 @@ const HASH: usize = 32;
 /// One delta costs its own bytes; a whole snapshot is written when as many came since the last.
 #[derive(Debug)]
 pub(super) struct Journal {
-    disk: Disk,
+    disk: DiskCache,
     path: PathBuf,
     /// `None` before the first write, and after one that failed.
-    open: Option<Open>,
+    open: Option<JournalFile>,
 }
 
 #[derive(Debug)]
-struct Open {
+struct JournalFile {
     file: File,
     hash: [u8; HASH],
     bytes: usize,
@@ -38,38 +38,39 @@ struct Open {
 
 /// A whole document and the deltas to take after it.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Kept {
-    pub(super) whole: Vec<u8>,
+pub(super) struct JournalContents {
+    pub(super) base: Vec<u8>,
     pub(super) deltas: Vec<Vec<u8>>,
 }
 
 impl Journal {
-    pub(super) fn new(folder: &Path, name: &str) -> Self {
-        let path = folder.join(format!("{name}.more"));
-        Self { disk: Disk::new(folder, name), path, open: None }
+    pub(super) fn new(dir: &Path, name: &str) -> Self {
+        let path = dir.join(format!("{name}.more"));
+        Self { disk: DiskCache::new(dir, name), path, open: None }
     }
 
     /// What can be served, the newest first.
-    pub(super) fn load(&self) -> Vec<Kept> {
+    pub(super) fn load(&self) -> Vec<JournalContents> {
         let more = std::fs::read(&self.path).unwrap_or_default();
         let documents = self.disk.load().into_iter();
-        let kept = |whole: Vec<u8>| Kept { deltas: deltas(&more, sha256(&whole)), whole };
-        documents.map(kept).collect()
+        let contents =
+            |base: Vec<u8>| JournalContents { deltas: deltas(&more, sha256(&base)), base };
+        documents.map(contents).collect()
     }
 
     /// Durable on return. `whole` is asked for when it is time to begin anew.
     pub(super) fn store(
         &mut self,
         delta: &[u8],
-        whole: impl FnOnce() -> Vec<u8>,
+        base: impl FnOnce() -> Vec<u8>,
     ) -> Result<(), Error> {
         let open = self.open.take().filter(|open| open.bytes + delta.len() <= open.bytes_max);
         let Some(mut open) = open else {
-            let whole = whole();
-            self.disk.store(&whole)?;
-            let file = self.begin().map_err(|source| self.error(source))?;
-            let bytes_max = whole.len().max(SNAPSHOT_JOURNAL_BYTES_MIN);
-            self.open = Some(Open { file, hash: sha256(&whole), bytes: 0, bytes_max });
+            let base = base();
+            self.disk.store(&base)?;
+            let file = self.create().map_err(|source| self.error(source))?;
+            let bytes_max = base.len().max(SNAPSHOT_JOURNAL_BYTES_MIN);
+            self.open = Some(JournalFile { file, hash: sha256(&base), bytes: 0, bytes_max });
             return Ok(());
         };
         open.append(delta).map_err(|source| self.error(source))?;
@@ -78,10 +79,10 @@ impl Journal {
     }
 
     /// An empty file that a loss of power leaves in its folder.
-    fn begin(&self) -> std::io::Result<File> {
+    fn create(&self) -> std::io::Result<File> {
         let file = File::create(&self.path)?;
-        if let Some(folder) = self.path.parent() {
-            File::open(folder)?.sync_all()?;
+        if let Some(dir) = self.path.parent() {
+            File::open(dir)?.sync_all()?;
         }
         Ok(file)
     }
@@ -91,7 +92,7 @@ impl Journal {
     }
 }
 
-impl Open {
+impl JournalFile {
     fn append(&mut self, delta: &[u8]) -> std::io::Result<()> {
         self.hash = chained(&self.hash, delta);
         let length = u32::try_from(delta.len()).map_err(std::io::Error::other)?;

@@ -14,10 +14,9 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 use tonic::transport::Channel;
 
-use super::journal::{Journal, Kept};
-use super::{AgentLink, Assembled, Assembly, Backoff, Receiver};
-use crate::beat::{Beat, Due};
-use crate::bridges::Bridges;
+use super::journal::{Journal, JournalContents};
+use super::{AgentLink, AssembledSnapshot, Assembler, Backoff, ConfigHandler};
+use crate::control_plane::ControlPlaneNodes;
 use crate::grpc::bridge_message::Message as FromBridge;
 use crate::grpc::control_client::ControlClient;
 use crate::grpc::subscriber_message::Message as ToBridge;
@@ -25,6 +24,7 @@ use crate::grpc::{
     BridgeMessage, Delta, ExplainAnswer, Heartbeat, SnapshotRefused, SubscriberHello,
     SubscriberMessage,
 };
+use crate::heartbeat::{HeartbeatTick, HeartbeatTimer};
 
 const SNAPSHOT: &str = "snapshot";
 
@@ -35,21 +35,21 @@ pub type Dial = Arc<dyn Fn() -> BoxFuture<'static, Result<Channel, Problem>> + S
 #[derive(Clone)]
 pub struct Config {
     /// The way to the members; it is told when there are others.
-    pub bridges: Bridges,
+    pub bridges: ControlPlaneNodes,
     /// Where the last good snapshot is kept.
-    pub folder: PathBuf,
+    pub dir: PathBuf,
     pub agent: AgentLink,
 }
 
 impl std::fmt::Debug for Config {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Config").field("folder", &self.folder).finish_non_exhaustive()
+        f.debug_struct("Config").field("folder", &self.dir).finish_non_exhaustive()
     }
 }
 
 /// How the subscription stands; for `/readyz`, metrics and logs.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct State {
+pub struct SubscriptionStatus {
     /// Whether a stream is open.
     pub connected: bool,
     /// The revision in service; `None` before the first.
@@ -57,24 +57,24 @@ pub struct State {
     /// Whether what is in service came from disk and was not confirmed since.
     pub from_disk: bool,
     /// When the bridge was last heard.
-    pub heard: Option<tokio::time::Instant>,
+    pub last_seen: Option<tokio::time::Instant>,
     /// Why the newest revision was not taken, or the last stream ended.
     pub problem: Option<String>,
 }
 
 /// Serves from disk at once, then follows the stream until the future is dropped.
-pub async fn follow_snapshot<R: Receiver>(
+pub async fn watch_snapshot<R: ConfigHandler>(
     config: Config,
     receiver: Arc<R>,
-    state: watch::Sender<State>,
+    state: watch::Sender<SubscriptionStatus>,
 ) {
-    let journal = Arc::new(Mutex::new(Journal::new(&config.folder, "snapshot")));
+    let journal = Arc::new(Mutex::new(Journal::new(&config.dir, "snapshot")));
     let mut assembly = restore(&journal, &*receiver, &state).await;
     let mut backoff = Backoff::default();
     loop {
         let ended = match (config.bridges.dial())().await {
             Ok(channel) => {
-                let mut session = Session {
+                let mut session = SnapshotSession {
                     journal: &journal,
                     receiver: &receiver,
                     bridges: &config.bridges,
@@ -86,7 +86,7 @@ pub async fn follow_snapshot<R: Receiver>(
             }
             Err(problem) => problem.to_string(),
         };
-        assembly.abandon();
+        assembly.discard_pending();
         tracing::info!(reason = %ended, "snapshot stream is down; serving what is held");
         state.send_modify(|state| {
             state.connected = false;
@@ -99,15 +99,16 @@ pub async fn follow_snapshot<R: Receiver>(
 /// Shared with the task that writes.
 type SharedJournal = Arc<Mutex<Journal>>;
 
-async fn restore<R: Receiver>(
+async fn restore<R: ConfigHandler>(
     journal: &SharedJournal,
     receiver: &R,
-    state: &watch::Sender<State>,
-) -> Assembly {
+    state: &watch::Sender<SubscriptionStatus>,
+) -> Assembler {
     let reading = journal.clone();
-    let kept = tokio::task::spawn_blocking(move || lock(&reading).load()).await.unwrap_or_default();
-    for kept in kept {
-        let Some((assembly, assembled)) = assembled(&kept) else { continue };
+    let stored =
+        tokio::task::spawn_blocking(move || lock(&reading).load()).await.unwrap_or_default();
+    for stored in stored {
+        let Some((assembly, assembled)) = replay(&stored) else { continue };
         let revision = assembly.revision();
         if receiver.apply(Arc::new(assembled.snapshot)).await.is_ok() {
             tracing::info!(%revision, "serving the snapshot kept on disk");
@@ -118,7 +119,7 @@ async fn restore<R: Receiver>(
             return assembly;
         }
     }
-    Assembly::default()
+    Assembler::default()
 }
 
 fn lock(journal: &Mutex<Journal>) -> MutexGuard<'_, Journal> {
@@ -126,11 +127,11 @@ fn lock(journal: &Mutex<Journal>) -> MutexGuard<'_, Journal> {
 }
 
 /// The whole snapshot with as many of its deltas as can be read.
-fn assembled(kept: &Kept) -> Option<(Assembly, Assembled)> {
-    let delta = Delta::decode(kept.whole.as_slice()).ok()?;
+fn replay(stored: &JournalContents) -> Option<(Assembler, AssembledSnapshot)> {
+    let delta = Delta::decode(stored.base.as_slice()).ok()?;
     let (mut assembly, mut assembled) =
-        Assembly::restore(delta.revision?.into(), delta.entries).ok()?;
-    for delta in &kept.deltas {
+        Assembler::restore(delta.revision?.into(), delta.entries).ok()?;
+    for delta in &stored.deltas {
         let Ok(delta) = Delta::decode(delta.as_slice()) else { break };
         let Ok(Some(next)) = assembly.receive(delta) else { break };
         assembled = next;
@@ -138,23 +139,23 @@ fn assembled(kept: &Kept) -> Option<(Assembly, Assembled)> {
     Some((assembly, assembled))
 }
 
-struct Session<'a, R> {
+struct SnapshotSession<'a, R> {
     journal: &'a SharedJournal,
     receiver: &'a Arc<R>,
-    bridges: &'a Bridges,
+    bridges: &'a ControlPlaneNodes,
     agent: &'a AgentLink,
-    state: &'a watch::Sender<State>,
+    state: &'a watch::Sender<SubscriptionStatus>,
     backoff: &'a mut Backoff,
 }
 
-impl<R: Receiver> Session<'_, R> {
+impl<R: ConfigHandler> SnapshotSession<'_, R> {
     /// Runs one stream to its end; returns why it ended.
-    async fn run(&mut self, channel: Channel, assembly: &mut Assembly) -> String {
+    async fn run(&mut self, channel: Channel, assembly: &mut Assembler) -> String {
         let (sender, mut incoming) = match open(channel, assembly).await {
             Ok(opened) => opened,
             Err(reason) => return reason,
         };
-        let mut beat = Beat::default();
+        let mut beat = HeartbeatTimer::default();
         let (mut takes_traffic, mut bridge_reads) = (false, Format::FIRST);
         loop {
             let message = tokio::select! {
@@ -174,8 +175,8 @@ impl<R: Receiver> Session<'_, R> {
                     continue;
                 }
                 due = beat.next() => {
-                    if due == Due::Silence {
-                        let silence_s = limits::STREAM_SILENCE_MAX.as_secs();
+                    if due == HeartbeatTick::TimedOut {
+                        let silence_s = limits::STREAM_IDLE_TIMEOUT.as_secs();
                         return format!("the bridge was silent for {silence_s} s");
                     }
                     if send(&sender, ToBridge::Heartbeat(self.heartbeat())).await.is_err() {
@@ -184,7 +185,7 @@ impl<R: Receiver> Session<'_, R> {
                     continue;
                 }
             };
-            beat.heard();
+            beat.record_activity();
             let message = match message {
                 Ok(Some(message)) => message.message,
                 Ok(None) => return "the bridge ended the stream".into(),
@@ -192,22 +193,22 @@ impl<R: Receiver> Session<'_, R> {
             };
             self.state.send_modify(|state| {
                 state.connected = true;
-                state.heard = Some(tokio::time::Instant::now());
+                state.last_seen = Some(tokio::time::Instant::now());
             });
             let handled = match message {
-                Some(FromBridge::Delta(delta)) => self.take(delta, assembly, &sender).await,
+                Some(FromBridge::Delta(delta)) => self.handle_delta(delta, assembly, &sender).await,
                 Some(FromBridge::Explain(question)) => {
                     self.explain(question, &sender);
                     Ok(())
                 }
                 Some(FromBridge::Shares(shares)) => {
-                    self.take_shares(&shares);
+                    self.handle_shares(&shares);
                     Ok(())
                 }
                 Some(FromBridge::Heartbeat(heartbeat)) => {
                     takes_traffic = heartbeat.takes_traffic;
                     bridge_reads = heartbeat.format.into();
-                    self.take_heartbeat(&heartbeat, assembly).await;
+                    self.handle_heartbeat(&heartbeat, assembly).await;
                     Ok(())
                 }
                 // A newer bridge says something that this release does not know.
@@ -225,17 +226,17 @@ impl<R: Receiver> Session<'_, R> {
     }
 
     /// Without them the gateway goes on with what it has, and then with an equal part.
-    fn take_shares(&self, shares: &[u8]) {
+    fn handle_shares(&self, shares: &[u8]) {
         match serde_json::from_slice(shares) {
-            Ok(shares) => self.receiver.take_shares(&shares),
+            Ok(shares) => self.receiver.apply_shares(&shares),
             Err(error) => tracing::debug!(%error, "shares cannot be read"),
         }
     }
 
-    async fn take(
+    async fn handle_delta(
         &mut self,
         delta: Delta,
-        assembly: &mut Assembly,
+        assembly: &mut Assembler,
         sender: &mpsc::Sender<SubscriberMessage>,
     ) -> Result<(), String> {
         let revision = delta.revision;
@@ -258,10 +259,14 @@ impl<R: Receiver> Session<'_, R> {
         send(sender, ToBridge::Refused(refused)).await
     }
 
-    async fn serve(&mut self, assembled: Assembled, assembly: &Assembly) -> Result<(), String> {
+    async fn serve(
+        &mut self,
+        assembled: AssembledSnapshot,
+        assembly: &Assembler,
+    ) -> Result<(), String> {
         let revision = assembled.snapshot.revision;
         self.receiver.apply(Arc::new(assembled.snapshot)).await?;
-        self.keep(assembled.delta.encode_to_vec(), assembly).await;
+        self.persist(assembled.delta.encode_to_vec(), assembly).await;
         self.state.send_modify(|state| {
             state.revision = Some(revision);
             state.from_disk = false;
@@ -276,21 +281,21 @@ impl<R: Receiver> Session<'_, R> {
         }
     }
 
-    async fn keep(&self, delta: Vec<u8>, assembly: &Assembly) {
-        let (journal, whole) = (self.journal.clone(), assembly.whole());
-        let store = move || lock(&journal).store(&delta, || Delta::from(whole).encode_to_vec());
+    async fn persist(&self, delta: Vec<u8>, assembly: &Assembler) {
+        let (journal, encoded) = (self.journal.clone(), assembly.encoded());
+        let store = move || lock(&journal).store(&delta, || Delta::from(encoded).encode_to_vec());
         if let Ok(stored) = tokio::task::spawn_blocking(store).await {
-            self.bridges.identity().unkept().note(SNAPSHOT, &stored);
+            self.bridges.identity().disk_errors().record(SNAPSHOT, &stored);
         }
     }
 
-    async fn take_heartbeat(&self, heartbeat: &Heartbeat, assembly: &Assembly) {
-        self.bridges.learn(&heartbeat.bridges);
+    async fn handle_heartbeat(&self, heartbeat: &Heartbeat, assembly: &Assembler) {
+        self.bridges.set_addresses(&heartbeat.bridges);
         self.bridges.identity().expect_trust(&heartbeat.trust);
         let is_served = self.state.borrow().revision == Some(assembly.revision());
-        if is_served && self.bridges.identity().unkept().has(SNAPSHOT) {
+        if is_served && self.bridges.identity().disk_errors().has(SNAPSHOT) {
             // After a failure the journal takes the whole, and no delta.
-            self.keep(Vec::new(), assembly).await;
+            self.persist(Vec::new(), assembly).await;
         }
     }
 
@@ -302,12 +307,12 @@ impl<R: Receiver> Session<'_, R> {
     ) {
         let (receiver, sender) = (self.receiver.clone(), sender.clone());
         tokio::spawn(async move {
-            let answered = match serde_json::from_slice(&question.request) {
+            let result = match serde_json::from_slice(&question.request) {
                 Ok(request) => receiver.explain(request).await,
                 Err(error) => Err(Problem::new(Code::Unparsable, error.to_string())),
             };
-            let failed = answered.is_err();
-            let answer = match &answered {
+            let failed = result.is_err();
+            let answer = match &result {
                 Ok(explanation) => serde_json::to_vec(explanation),
                 Err(problem) => serde_json::to_vec(problem),
             };
@@ -320,18 +325,18 @@ impl<R: Receiver> Session<'_, R> {
     }
 }
 
-type Opened = (mpsc::Sender<SubscriberMessage>, Streaming<BridgeMessage>);
+type SnapshotStream = (mpsc::Sender<SubscriberMessage>, Streaming<BridgeMessage>);
 
 /// Opens the stream and says what is held already.
-async fn open(channel: Channel, assembly: &Assembly) -> Result<Opened, String> {
+async fn open(channel: Channel, assembly: &Assembler) -> Result<SnapshotStream, String> {
     let (sender, outgoing) = mpsc::channel(limits::SUBSCRIBER_QUEUE);
-    let addresses = assembly.snapshot().held_addresses();
+    let addresses = assembly.snapshot().assigned_addresses();
     let hello = SubscriberHello {
         addresses: serde_json::to_vec(&addresses).expect("text keys only").into(),
         revision: Some(assembly.revision().into()),
-        have: assembly.have(),
+        have: assembly.entry_hashes(),
         version: env!("CARGO_PKG_VERSION").into(),
-        format: Format::OWN.into(),
+        format: Format::CURRENT.into(),
     };
     send(&sender, ToBridge::Hello(hello)).await?;
     let mut client = ControlClient::new(channel)
@@ -339,7 +344,7 @@ async fn open(channel: Channel, assembly: &Assembly) -> Result<Opened, String> {
         .max_encoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
     match client.subscribe(ReceiverStream::new(outgoing)).await {
         Ok(response) => Ok((sender, response.into_inner())),
-        Err(status) => Err(crate::grpc::status_problem(&status).with_advice()),
+        Err(status) => Err(crate::grpc::status_problem(&status).message_with_hint()),
     }
 }
 

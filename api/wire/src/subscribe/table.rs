@@ -16,12 +16,12 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 
 use super::snapshot::Dial;
-use super::{Backoff, Disk, Receiver};
-use crate::beat::{Beat, Due};
+use super::{Backoff, ConfigHandler, DiskCache};
 use crate::grpc::local_client::LocalClient;
 use crate::grpc::local_message::Message as ToAgent;
 use crate::grpc::local_reply::Message as FromAgent;
 use crate::grpc::{Heartbeat, LocalHello, LocalMessage, Table, TablePosition};
+use crate::heartbeat::{HeartbeatTick, HeartbeatTimer};
 use crate::identity::{self, Identity};
 
 /// What a subscription to the local table needs.
@@ -32,7 +32,7 @@ pub struct TableConfig {
     /// Whose end is told before it comes.
     pub identity: Identity,
     /// Where the last good table is kept.
-    pub folder: PathBuf,
+    pub dir: PathBuf,
     /// A gateway's UDP address as other clusters see it; `None` for DNS proxies.
     pub advertise: Option<SocketAddr>,
     /// Its TCP address, if that is another one.
@@ -55,7 +55,7 @@ impl AgentLink {
         self.down_since.borrow().is_some_and(|since| since.elapsed() >= limits::AGENT_LOST_AFTER)
     }
 
-    pub(super) async fn restored(&self) {
+    pub(super) async fn reconnected(&self) {
         // The sender is our own.
         let _ = self.down_since.subscribe().wait_for(Option::is_none).await;
     }
@@ -76,43 +76,43 @@ impl AgentLink {
 
 impl std::fmt::Debug for TableConfig {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("TableConfig").field("folder", &self.folder).finish_non_exhaustive()
+        f.debug_struct("TableConfig").field("folder", &self.dir).finish_non_exhaustive()
     }
 }
 
 /// Follows the stream until the future is dropped. `held` is what is in service; the sender says
 /// whether the agent is connected.
-pub async fn follow_table<R: Receiver>(
+pub async fn watch_table<R: ConfigHandler>(
     config: TableConfig,
-    held: Option<Arc<LocalTable>>,
+    current: Option<Arc<LocalTable>>,
     receiver: Arc<R>,
     connected: watch::Sender<bool>,
 ) {
-    let disk = Disk::new(&config.folder, "local");
-    let (kept, keeping) = watch::channel(None);
-    let following = follow(&config, receiver, connected, held, kept);
-    tokio::join!(following, keep(disk, keeping, config.identity.unkept()));
+    let disk = DiskCache::new(&config.dir, "local");
+    let (to_persist, updates) = watch::channel(None);
+    let subscription = subscribe(&config, receiver, connected, current, to_persist);
+    tokio::join!(subscription, persist(disk, updates, config.identity.disk_errors()));
 }
 
-async fn follow<R: Receiver>(
+async fn subscribe<R: ConfigHandler>(
     config: &TableConfig,
     receiver: Arc<R>,
     connected: watch::Sender<bool>,
-    mut held: Held,
-    kept: watch::Sender<Held>,
+    mut current: CurrentTable,
+    to_persist: watch::Sender<CurrentTable>,
 ) {
     let mut backoff = Backoff::default();
     loop {
         let ended = match (config.dial)().await {
             Ok(channel) => {
-                let mut session = Session {
+                let mut session = TableSession {
                     config,
-                    kept: &kept,
+                    to_persist: &to_persist,
                     receiver: &receiver,
                     connected: &connected,
                     backoff: &mut backoff,
                 };
-                session.run(channel, &mut held).await
+                session.run(channel, &mut current).await
             }
             Err(problem) => problem.to_string(),
         };
@@ -127,20 +127,20 @@ async fn follow<R: Receiver>(
 }
 
 /// The table in service.
-type Held = Option<Arc<LocalTable>>;
+type CurrentTable = Option<Arc<LocalTable>>;
 
-fn position(held: &Held) -> (u64, u64) {
-    held.as_ref().map_or((0, 0), |table| (table.epoch, table.revision))
+fn position(current: &CurrentTable) -> (u64, u64) {
+    current.as_ref().map_or((0, 0), |table| (table.epoch, table.revision))
 }
 
 /// Puts the table that `folder` keeps into service, if there is one. To be done before a snapshot
 /// that is kept is served: it says what to listen for, and the table where that leads.
-pub async fn restore_table<R: Receiver>(folder: &Path, receiver: &R) -> Option<Arc<LocalTable>> {
-    let disk = Disk::new(folder, "local");
-    let kept = tokio::task::spawn_blocking(move || disk.load()).await.unwrap_or_default();
-    for document in kept {
+pub async fn restore_table<R: ConfigHandler>(dir: &Path, receiver: &R) -> Option<Arc<LocalTable>> {
+    let disk = DiskCache::new(dir, "local");
+    let stored = tokio::task::spawn_blocking(move || disk.load()).await.unwrap_or_default();
+    for document in stored {
         let decoded = Table::decode(document.as_slice());
-        let Some(Ok(table)) = decoded.ok().map(|table| table.open()) else { continue };
+        let Some(Ok(table)) = decoded.ok().map(|table| table.to_table()) else { continue };
         let table = Arc::new(table);
         receiver.apply_table(table.clone()).await;
         tracing::info!("serving the local table kept on disk");
@@ -150,49 +150,53 @@ pub async fn restore_table<R: Receiver>(folder: &Path, receiver: &R) -> Option<A
 }
 
 /// Keeps the newest table on disk, the first one at once; says if it cannot.
-async fn keep(disk: Disk, mut tables: watch::Receiver<Held>, unkept: &identity::Unkept) {
+async fn persist(
+    disk: DiskCache,
+    mut tables: watch::Receiver<CurrentTable>,
+    errors: &identity::DiskErrors,
+) {
     while tables.changed().await.is_ok() {
         let Some(table) = tables.borrow_and_update().clone() else { continue };
         let disk = disk.clone();
-        let store = move || disk.store(&Table::of(&table.to_keep()).encode_to_vec());
+        let store = move || disk.store(&Table::of(&table.without_usage()).encode_to_vec());
         let stored = tokio::task::spawn_blocking(store).await.unwrap_or(Ok(()));
-        unkept.note("local table", &stored);
+        errors.record("local table", &stored);
         if stored.is_err() {
             tables.mark_changed();
         }
-        tokio::time::sleep(limits::LOCAL_TABLE_KEEP).await;
+        tokio::time::sleep(limits::LOCAL_TABLE_PERSIST_INTERVAL).await;
     }
 }
 
-struct Session<'a, R> {
+struct TableSession<'a, R> {
     config: &'a TableConfig,
     /// What is to be kept on disk.
-    kept: &'a watch::Sender<Held>,
+    to_persist: &'a watch::Sender<CurrentTable>,
     receiver: &'a Arc<R>,
     connected: &'a watch::Sender<bool>,
     backoff: &'a mut Backoff,
 }
 
-impl<R: Receiver> Session<'_, R> {
-    fn hello(&self, held: &Held) -> LocalHello {
-        let (epoch, revision) = position(held);
+impl<R: ConfigHandler> TableSession<'_, R> {
+    fn hello(&self, current: &CurrentTable) -> LocalHello {
+        let (epoch, revision) = position(current);
         LocalHello {
             position: Some(TablePosition { epoch, revision }),
-            advertise: said(self.config.advertise),
+            advertise: address_text(self.config.advertise),
             takes_changes: true,
-            format: Format::OWN.into(),
-            advertise_tcp: said(self.config.advertise_tcp),
+            format: Format::CURRENT.into(),
+            advertise_tcp: address_text(self.config.advertise_tcp),
         }
     }
 
-    fn take_heartbeat(&self, heartbeat: Heartbeat) {
-        self.receiver.take_routing(heartbeat.routing());
+    fn handle_heartbeat(&self, heartbeat: Heartbeat) {
+        self.receiver.apply_routing(heartbeat.routing());
         self.config.link.heartbeat.send_replace(heartbeat);
     }
 
-    async fn run(&mut self, channel: Channel, held: &mut Held) -> String {
+    async fn run(&mut self, channel: Channel, current: &mut CurrentTable) -> String {
         let (sender, outgoing) = mpsc::channel(limits::SUBSCRIBER_QUEUE);
-        if send(&sender, ToAgent::Hello(self.hello(held))).await.is_err() {
+        if send(&sender, ToAgent::Hello(self.hello(current))).await.is_err() {
             return "the stream closed before it began".into();
         }
         let mut client = LocalClient::new(channel)
@@ -208,48 +212,48 @@ impl<R: Receiver> Session<'_, R> {
         if let Some(findings) = &mut findings {
             findings.mark_changed();
         }
-        let (mut beat, mut told) = (Beat::default(), Told::default());
+        let (mut beat, mut reporter) = (HeartbeatTimer::default(), FindingReporter::default());
         loop {
             let message = tokio::select! {
                 message = incoming.message() => message,
                 found = next(&mut findings) => {
-                    told.findings = found;
-                    if told.tell(&sender).await.is_err() {
+                    reporter.findings = found;
+                    if reporter.report(&sender).await.is_err() {
                         return "the stream was closed".into();
                     }
                     continue;
                 }
                 due = beat.next() => {
-                    if due == Due::Silence {
-                        let silence_s = limits::STREAM_SILENCE_MAX.as_secs();
+                    if due == HeartbeatTick::TimedOut {
+                        let silence_s = limits::STREAM_IDLE_TIMEOUT.as_secs();
                         return format!("the agent was silent for {silence_s} s");
                     }
                     let warnings = self.config.identity.findings(identity::now());
-                    if told.beat(&sender, warnings).await.is_err() {
+                    if reporter.heartbeat(&sender, warnings).await.is_err() {
                         return "the stream was closed".into();
                     }
                     continue;
                 }
             };
-            beat.heard();
+            beat.record_activity();
             let message = match message {
                 Ok(Some(message)) => message.message,
                 Ok(None) => return "the agent ended the stream".into(),
                 Err(status) => return crate::grpc::status_problem(&status).to_string(),
             };
-            let offered = match (message, &*held) {
-                (Some(FromAgent::Table(table)), _) => table.open(),
-                (Some(FromAgent::Change(change)), Some(held)) => change.apply(held),
+            let offered = match (message, &*current) {
+                (Some(FromAgent::Table(table)), _) => table.to_table(),
+                (Some(FromAgent::Change(change)), Some(current)) => change.apply(current),
                 (Some(FromAgent::Change(_)), None) => return "a change of no table came".into(),
                 (Some(FromAgent::Heartbeat(heartbeat)), _) => {
-                    self.take_heartbeat(heartbeat);
+                    self.handle_heartbeat(heartbeat);
                     continue;
                 }
                 (None, _) => continue,
             };
             let taken = match offered {
-                Ok(table) => self.take(table, held, &sender).await,
-                Err(fault) => Err(Chain(&fault).to_string()),
+                Ok(table) => self.handle_table(table, current, &sender).await,
+                Err(error) => Err(Chain(&error).to_string()),
             };
             if let Err(reason) = taken {
                 return reason;
@@ -257,20 +261,20 @@ impl<R: Receiver> Session<'_, R> {
         }
     }
 
-    async fn take(
+    async fn handle_table(
         &mut self,
         table: LocalTable,
-        held: &mut Held,
+        current: &mut CurrentTable,
         sender: &mpsc::Sender<LocalMessage>,
     ) -> Result<(), String> {
-        let (offered, position) = ((table.epoch, table.revision), position(held));
+        let (offered, position) = ((table.epoch, table.revision), position(current));
         if offered < position {
             return Err(format!("local table {offered:?} is older than {position:?}; refused"));
         }
         let table = Arc::new(table);
         self.receiver.apply_table(table.clone()).await;
-        *held = Some(table.clone());
-        self.kept.send_replace(Some(table));
+        *current = Some(table.clone());
+        self.to_persist.send_replace(Some(table));
         self.backoff.reset();
         let ack = TablePosition { epoch: offered.0, revision: offered.1 };
         send(sender, ToAgent::Ack(ack)).await
@@ -289,20 +293,20 @@ async fn next(findings: &mut Option<watch::Receiver<Vec<Finding>>>) -> Vec<Findi
 
 /// What the agent is told for people.
 #[derive(Debug, Default)]
-struct Told {
+struct FindingReporter {
     findings: Vec<Finding>,
     warnings: Vec<Finding>,
 }
 
-impl Told {
-    async fn tell(&self, sender: &mpsc::Sender<LocalMessage>) -> Result<(), String> {
+impl FindingReporter {
+    async fn report(&self, sender: &mpsc::Sender<LocalMessage>) -> Result<(), String> {
         let findings: Vec<&Finding> = self.findings.iter().chain(&self.warnings).collect();
         let bytes = serde_json::to_vec(&findings).expect("findings are JSON");
         send(sender, ToAgent::Findings(bytes.into())).await
     }
 
     /// A sign of life, or the news.
-    async fn beat(
+    async fn heartbeat(
         &mut self,
         sender: &mpsc::Sender<LocalMessage>,
         warnings: Vec<Finding>,
@@ -311,11 +315,11 @@ impl Told {
             return send(sender, ToAgent::Heartbeat(Heartbeat::default())).await;
         }
         self.warnings = warnings;
-        self.tell(sender).await
+        self.report(sender).await
     }
 }
 
-fn said(address: Option<SocketAddr>) -> String {
+fn address_text(address: Option<SocketAddr>) -> String {
     address.map(|address| address.to_string()).unwrap_or_default()
 }
 

@@ -23,7 +23,7 @@ use tracing::debug;
 
 use super::ALPN;
 use crate::identity::tls::{SERVER_NAME, pinned_client_config};
-use crate::identity::{Expected, Fingerprint, Identity, peer};
+use crate::identity::{ExpectedPeer, Fingerprint, Identity, peer};
 
 /// Why there is no connection.
 #[derive(Debug, thiserror::Error)]
@@ -35,7 +35,7 @@ pub enum Error {
     #[error("the TLS handshake with `{address}` failed")]
     Handshake { address: String, source: io::Error },
     #[error("who answers at `{address}` is not believed")]
-    Distrusted { address: String, source: peer::Error },
+    Untrusted { address: String, source: peer::Error },
     #[error("`{address}` does not speak HTTP/2")]
     Protocol { address: String },
     #[error("`{address}` did not answer in {within:?}")]
@@ -58,7 +58,7 @@ impl Error {
 
 /// A channel to whichever of `addresses` (`HOST:PORT`) answers first in turn and proves to be
 /// `expected`. It connects at its first call and again after each loss, then with the next address.
-pub fn connect(addresses: Vec<String>, identity: &Identity, expected: Expected) -> Channel {
+pub fn connect(addresses: Vec<String>, identity: &Identity, expected: ExpectedPeer) -> Channel {
     channel(addresses, identity.client_config(expected, &[ALPN]))
 }
 
@@ -67,7 +67,7 @@ pub fn connect(addresses: Vec<String>, identity: &Identity, expected: Expected) 
 pub fn connect_pinned(
     addresses: Vec<String>,
     fingerprints: Vec<Fingerprint>,
-    expected: Expected,
+    expected: ExpectedPeer,
 ) -> Channel {
     channel(addresses, pinned_client_config(fingerprints, expected, &[ALPN]))
 }
@@ -147,7 +147,7 @@ impl Dialer {
         let stream = handshake.map_err(|source| {
             let address = address.to_owned();
             match peer::Error::find(&source) {
-                Some(source) => Error::Distrusted { address, source },
+                Some(source) => Error::Untrusted { address, source },
                 None => Error::Handshake { address, source },
             }
         })?;

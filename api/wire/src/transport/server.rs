@@ -25,7 +25,7 @@ use tower::ServiceExt;
 use tracing::{debug, warn};
 
 use super::{ALPN, PeerIdentity, PeerUser};
-use crate::identity::{self, Clients, Expected, Identity, peer};
+use crate::identity::{self, ClientAuth, ExpectedPeer, Identity, peer};
 
 /// Serves `routes` to `clients` until `shutdown`, then lets calls in flight end within
 /// `limits::SHUTDOWN_GRACE`. Every connection has ended when this returns.
@@ -35,7 +35,7 @@ use crate::identity::{self, Clients, Expected, Identity, peer};
 pub async fn serve(
     listener: TcpListener,
     identity: Identity,
-    clients: Clients,
+    clients: ClientAuth,
     routes: Routes,
     shutdown: CancellationToken,
 ) {
@@ -114,7 +114,7 @@ where
             admitted = admit() => admitted,
         };
         while let Some(ended) = tasks.try_join_next() {
-            note_panic(ended);
+            log_panic(ended);
         }
         match admitted {
             Ok((connection, handshake, Ok(stream))) => {
@@ -132,11 +132,11 @@ where
         }
     }
     while let Some(ended) = tasks.join_next().await {
-        note_panic(ended);
+        log_panic(ended);
     }
 }
 
-fn note_panic(ended: Result<(), tokio::task::JoinError>) {
+fn log_panic(ended: Result<(), tokio::task::JoinError>) {
     if let Err(error) = ended {
         warn!(%error, "the task of a connection panicked");
     }
@@ -146,7 +146,7 @@ fn note_panic(ended: Result<(), tokio::task::JoinError>) {
 struct TlsServer {
     acceptor: TlsAcceptor,
     identity: Identity,
-    expected: Expected,
+    expected: ExpectedPeer,
     routes: Routes,
     anonymous: Arc<Semaphore>,
     shutdown: CancellationToken,
@@ -167,7 +167,7 @@ impl TlsServer {
         drop(handshake);
         let stream = match accepted {
             Ok(Ok(stream)) => stream,
-            Ok(Err(error)) => return self.note_failed_handshake(&error),
+            Ok(Err(error)) => return self.count_failed_handshake(&error),
             Err(_) => return self.identity.count_refusal("handshake_timeout"),
         };
         let (_, session) = stream.get_ref();
@@ -180,16 +180,16 @@ impl TlsServer {
             Err(_) if chain.is_empty() => PeerIdentity(None),
             Err(error) => return self.identity.count_refusal(error.reason()),
         };
-        let place = chain.is_empty().then(|| self.anonymous.clone().try_acquire_owned());
-        let Ok(_place) = place.transpose() else {
+        let permit = chain.is_empty().then(|| self.anonymous.clone().try_acquire_owned());
+        let Ok(_permit) = permit.transpose() else {
             return self.identity.count_refusal("too_many_anonymous");
         };
-        let distrusted = distrusted(self.identity, chain, self.expected);
+        let distrusted = trust_lost(self.identity, chain, self.expected);
         serve_http(stream, peer, self.routes, distrusted, self.shutdown).await;
     }
 
     /// The verifiers have counted what they refused; the rest is counted here.
-    fn note_failed_handshake(&self, error: &io::Error) {
+    fn count_failed_handshake(&self, error: &io::Error) {
         match peer::Error::find(error) {
             Some(peer::Error::NoCertificate) => self.identity.count_refusal("no_certificate"),
             Some(_) => {}
@@ -201,10 +201,10 @@ impl TlsServer {
 
 /// Ends when the peer that presented `chain` is no longer trusted, or has had its time
 /// without one.
-async fn distrusted(
+async fn trust_lost(
     identity: Identity,
     chain: Vec<CertificateDer<'static>>,
-    expected: Expected,
+    expected: ExpectedPeer,
 ) -> &'static str {
     let Ok(not_after) = peer::not_after(&chain) else {
         tokio::time::sleep(limits::ANONYMOUS_CONNECTION_TIME_MAX).await;
@@ -257,7 +257,7 @@ async fn serve_http<S, P, D>(
     let service = TowerToHyperService::new(service);
     let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
     tokio::select! {
-        ended = connection.as_mut() => return note_end(ended),
+        ended = connection.as_mut() => return log_end(ended),
         reason = distrusted => {
             return debug!(reason, "a connection is cut: its peer lost our trust");
         }
@@ -265,12 +265,12 @@ async fn serve_http<S, P, D>(
     }
     connection.as_mut().graceful_shutdown();
     match tokio::time::timeout(limits::SHUTDOWN_GRACE, connection).await {
-        Ok(ended) => note_end(ended),
+        Ok(ended) => log_end(ended),
         Err(_) => debug!("a connection is cut: its calls did not end in time"),
     }
 }
 
-fn note_end(ended: Result<(), hyper::Error>) {
+fn log_end(ended: Result<(), hyper::Error>) {
     if let Err(error) = ended {
         debug!(%error, "a connection broke");
     }

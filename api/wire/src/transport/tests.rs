@@ -15,7 +15,7 @@ use tower::ServiceExt;
 
 use super::*;
 use crate::identity::tests::World;
-use crate::identity::{Clients, Expected, Fingerprint, Identity, TrustBundle, peer};
+use crate::identity::{ClientAuth, ExpectedPeer, Fingerprint, Identity, TrustBundle, peer};
 
 const MEMBER: &str = "spiffe://east.rialto/rialto/member/m1";
 const AGENT: &str = "spiffe://west.rialto/rialto/agent/a1";
@@ -23,7 +23,7 @@ const AGENT: &str = "spiffe://west.rialto/rialto/agent/a1";
 #[tokio::test]
 async fn the_service_sees_who_calls() {
     let world = World::new();
-    let server = Server::start(&world, Clients::Required(Expected::Role(Role::Agent))).await;
+    let server = Server::start(&world, ClientAuth::Required(ExpectedPeer::Role(Role::Agent))).await;
     let channel = connect(server.addresses(), &world.identity(AGENT), expected_member());
     assert_eq!(who(&channel).await.as_deref(), Ok(AGENT));
     server.stop().await;
@@ -32,7 +32,7 @@ async fn the_service_sees_who_calls() {
 #[tokio::test]
 async fn a_client_without_certificate_is_nobody() {
     let world = World::new();
-    let server = Server::start(&world, Clients::Optional(Expected::Anyone)).await;
+    let server = Server::start(&world, ClientAuth::Optional(ExpectedPeer::Anyone)).await;
     let pin = Fingerprint::of(world.east.certificate());
     let channel = connect_pinned(server.addresses(), vec![pin], expected_member());
     assert_eq!(who(&channel).await.as_deref(), Ok("nobody"));
@@ -42,11 +42,11 @@ async fn a_client_without_certificate_is_nobody() {
 #[tokio::test]
 async fn a_wrong_server_is_refused_with_its_reason() {
     let world = World::new();
-    let server = Server::start(&world, Clients::Optional(Expected::Anyone)).await;
+    let server = Server::start(&world, ClientAuth::Optional(ExpectedPeer::Anyone)).await;
     let pin = Fingerprint::of(world.west.certificate());
     let channel = connect_pinned(server.addresses(), vec![pin], expected_member());
     assert_eq!(who(&channel).await, Err("fingerprint".into()));
-    let gateways = Expected::Role(Role::Gateway);
+    let gateways = ExpectedPeer::Role(Role::Gateway);
     let channel = connect(server.addresses(), &world.identity(AGENT), gateways);
     assert_eq!(who(&channel).await, Err("unexpected".into()));
     server.stop().await;
@@ -55,7 +55,7 @@ async fn a_wrong_server_is_refused_with_its_reason() {
 #[tokio::test]
 async fn a_wrong_client_is_refused_and_counted_and_others_go_on() {
     let world = World::new();
-    let server = Server::start(&world, Clients::Required(Expected::Role(Role::Agent))).await;
+    let server = Server::start(&world, ClientAuth::Required(ExpectedPeer::Role(Role::Agent))).await;
 
     let pin = Fingerprint::of(world.east.certificate());
     let channel = connect_pinned(server.addresses(), vec![pin], expected_member());
@@ -82,7 +82,7 @@ async fn a_wrong_client_is_refused_and_counted_and_others_go_on() {
 #[tokio::test]
 async fn rotation_keeps_an_open_connection_and_withdrawn_trust_cuts_it() {
     let world = World::new();
-    let server = Server::start(&world, Clients::Required(Expected::Anyone)).await;
+    let server = Server::start(&world, ClientAuth::Required(ExpectedPeer::Anyone)).await;
     let identity = world.identity(AGENT);
     let open = connect(server.addresses(), &identity, expected_member());
     assert_eq!(who(&open).await.as_deref(), Ok(AGENT));
@@ -105,7 +105,7 @@ async fn rotation_keeps_an_open_connection_and_withdrawn_trust_cuts_it() {
 #[tokio::test]
 async fn a_dead_address_is_passed_over() {
     let world = World::new();
-    let server = Server::start(&world, Clients::Required(Expected::Anyone)).await;
+    let server = Server::start(&world, ClientAuth::Required(ExpectedPeer::Anyone)).await;
     let unused = TcpListener::bind("127.0.0.1:0").await.expect("bound");
     let dead = unused.local_addr().expect("bound").to_string();
     drop(unused);
@@ -122,7 +122,7 @@ async fn a_dead_address_is_passed_over() {
 #[tokio::test]
 async fn shutdown_waits_for_a_call_in_flight() {
     let world = World::new();
-    let server = Server::start(&world, Clients::Required(Expected::Anyone)).await;
+    let server = Server::start(&world, ClientAuth::Required(ExpectedPeer::Anyone)).await;
     let channel = connect(server.addresses(), &world.identity(AGENT), expected_member());
     let call = tokio::spawn(async move { post_to(&channel, "/wait").await });
     server.entered.notified().await;
@@ -153,8 +153,8 @@ async fn a_local_service_sees_the_user() {
     task.await.expect("no panic");
 }
 
-fn expected_member() -> Expected {
-    Expected::Exactly(MEMBER.parse().expect("an id"))
+fn expected_member() -> ExpectedPeer {
+    ExpectedPeer::Exactly(MEMBER.parse().expect("an id"))
 }
 
 struct Server {
@@ -167,7 +167,7 @@ struct Server {
 }
 
 impl Server {
-    async fn start(world: &World, clients: Clients) -> Self {
+    async fn start(world: &World, clients: ClientAuth) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("bound");
         let address = listener.local_addr().expect("bound").to_string();
         let identity = world.identity(MEMBER);

@@ -2,7 +2,7 @@ use super::*;
 
 #[test]
 fn the_url_of_a_server_may_have_a_path_but_no_login() {
-    let read = |text: &str| Base::try_from(text.to_owned());
+    let read = |text: &str| BaseUrl::try_from(text.to_owned());
     for (text, shown) in [
         ("http://prometheus:9090", "http://prometheus:9090"),
         ("https://metrics.example.net/prometheus/", "https://metrics.example.net/prometheus"),
@@ -18,7 +18,7 @@ fn the_url_of_a_server_may_have_a_path_but_no_login() {
         "",
         "http://a:90900",
     ] {
-        assert_eq!(read(text), Err(NoBase(text.into())));
+        assert_eq!(read(text), Err(InvalidBaseUrl(text.into())));
     }
 }
 

@@ -10,13 +10,13 @@ use super::Disk;
 /// Clones share the files, as restarts of one member do.
 #[derive(Debug, Clone, Default)]
 pub(in crate::raft) struct MemoryDisk {
-    content: Arc<Mutex<Content>>,
+    content: Arc<Mutex<MemoryFiles>>,
 }
 
 #[derive(Debug, Default)]
-struct Content {
+struct MemoryFiles {
     /// What the process sees.
-    seen: BTreeMap<String, Vec<u8>>,
+    visible: BTreeMap<String, Vec<u8>>,
     /// What a power cut leaves.
     durable: BTreeMap<String, Vec<u8>>,
     /// What was written since the last flush.
@@ -32,10 +32,10 @@ impl MemoryDisk {
     pub(in crate::raft) fn fork(&self) -> MemoryDisk {
         let content = self.lock();
         MemoryDisk {
-            content: Arc::new(Mutex::new(Content {
-                seen: content.seen.clone(),
+            content: Arc::new(Mutex::new(MemoryFiles {
+                visible: content.visible.clone(),
                 durable: content.durable.clone(),
-                ..Content::default()
+                ..MemoryFiles::default()
             })),
         }
     }
@@ -43,7 +43,7 @@ impl MemoryDisk {
     /// A power cut: of the sectors not flushed, those stay of which `keep` says so.
     pub(in crate::raft) fn crash(&self, mut keep: impl FnMut(usize) -> bool) {
         let mut content = self.lock();
-        let Content { seen, durable, .. } = &mut *content;
+        let MemoryFiles { visible: seen, durable, .. } = &mut *content;
         let mut unflushed = 0;
         for (name, durable) in durable.iter_mut() {
             let Some(seen) = seen.get(name) else { continue };
@@ -56,7 +56,7 @@ impl MemoryDisk {
                 }
             }
         }
-        content.seen = content.durable.clone();
+        content.visible = content.durable.clone();
         content.dirty.clear();
         content.fails_next_sync = false;
     }
@@ -71,21 +71,21 @@ impl MemoryDisk {
     }
 
     pub(in crate::raft) fn names(&self) -> Vec<String> {
-        self.lock().seen.keys().cloned().collect()
+        self.lock().visible.keys().cloned().collect()
     }
 
     pub(in crate::raft) fn content(&self, name: &str) -> Vec<u8> {
-        self.lock().seen[name].clone()
+        self.lock().visible[name].clone()
     }
 
     /// Puts other bytes in place, as rot or an operator would.
     pub(in crate::raft) fn replace(&self, name: &str, bytes: Vec<u8>) {
         let mut content = self.lock();
-        content.seen.insert(name.to_owned(), bytes.clone());
+        content.visible.insert(name.to_owned(), bytes.clone());
         content.durable.insert(name.to_owned(), bytes);
     }
 
-    fn lock(&self) -> MutexGuard<'_, Content> {
+    fn lock(&self) -> MutexGuard<'_, MemoryFiles> {
         self.content.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -96,7 +96,7 @@ impl Disk for MemoryDisk {
     }
 
     fn read(&self, name: &str) -> io::Result<Vec<u8>> {
-        self.lock().seen.get(name).cloned().ok_or(io::ErrorKind::NotFound.into())
+        self.lock().visible.get(name).cloned().ok_or(io::ErrorKind::NotFound.into())
     }
 
     fn create(&mut self, name: &str, content: &[u8], size: u64) -> io::Result<()> {
@@ -108,7 +108,7 @@ impl Disk for MemoryDisk {
 
     fn write(&mut self, name: &str, offset: u64, bytes: &[u8]) -> io::Result<()> {
         let mut content = self.lock();
-        let file = content.seen.get_mut(name).ok_or(io::Error::from(io::ErrorKind::NotFound))?;
+        let file = content.visible.get_mut(name).ok_or(io::Error::from(io::ErrorKind::NotFound))?;
         let range = offset as usize..offset as usize + bytes.len();
         file[range.clone()].copy_from_slice(bytes);
         content.dirty.push((name.to_owned(), range));
@@ -121,7 +121,7 @@ impl Disk for MemoryDisk {
             content.dirty.retain(|(written, _)| written != name);
             return Err(io::Error::other("the disk is gone"));
         }
-        let Content { seen, durable, dirty, syncs, .. } = &mut *content;
+        let MemoryFiles { visible: seen, durable, dirty, syncs, .. } = &mut *content;
         for (_, range) in dirty.extract_if(.., |(written, _)| written == name) {
             if let (Some(seen), Some(durable)) = (seen.get(name), durable.get_mut(name)) {
                 durable[range.clone()].copy_from_slice(&seen[range]);
@@ -134,7 +134,7 @@ impl Disk for MemoryDisk {
     fn remove(&mut self, name: &str) -> io::Result<()> {
         let mut content = self.lock();
         content.durable.remove(name);
-        content.seen.remove(name).map(|_| ()).ok_or(io::ErrorKind::NotFound.into())
+        content.visible.remove(name).map(|_| ()).ok_or(io::ErrorKind::NotFound.into())
     }
 
     fn path(&self, name: &str) -> PathBuf {

@@ -1,9 +1,9 @@
-use super::{Disk, Folder, OpenFolderError};
+use super::{Disk, OpenDirError, RaftDir};
 
 #[test]
 fn a_file_is_made_whole_and_written_in_place() {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let mut disk = Folder::open(folder.path()).expect("an empty folder");
+    let mut disk = RaftDir::open(folder.path()).expect("an empty folder");
     disk.create("a", b"head", 8).expect("space for 8 bytes");
     disk.write("a", 4, b"tail").expect("a file just made");
     disk.sync("a").expect("a file just written");
@@ -17,9 +17,9 @@ fn a_file_is_made_whole_and_written_in_place() {
 fn a_folder_has_one_owner_and_no_half_made_files() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     std::fs::write(folder.path().join("log-0000000001.wal.aside"), b"half").expect("a small file");
-    let disk = Folder::open(folder.path()).expect("a free folder");
+    let disk = RaftDir::open(folder.path()).expect("a free folder");
     assert!(disk.list().expect("a folder just opened").is_empty());
-    assert!(matches!(Folder::open(folder.path()), Err(OpenFolderError::InUse { .. })));
+    assert!(matches!(RaftDir::open(folder.path()), Err(OpenDirError::InUse { .. })));
     drop(disk);
-    assert!(Folder::open(folder.path()).is_ok());
+    assert!(RaftDir::open(folder.path()).is_ok());
 }

@@ -20,7 +20,7 @@ const FLAG_ZERO_SECTOR: u32 = 1;
 
 /// What stands at one position of a segment.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Found<'a> {
+pub(super) enum FrameRead<'a> {
     Frame {
         payload: &'a [u8],
         next: usize,
@@ -58,58 +58,61 @@ pub(super) fn encode(sequence: u64, payload: &[u8]) -> Vec<u8> {
 }
 
 /// Judges `segment` at `position`, where the frame `sequence` is expected.
-pub(super) fn read(segment: &[u8], position: usize, sequence: u64) -> Found<'_> {
+pub(super) fn read(segment: &[u8], position: usize, sequence: u64) -> FrameRead<'_> {
     let rest = &segment[position..];
     if rest.len() < SECTOR {
-        return Found::End;
+        return FrameRead::End;
     }
-    let Some(header) = Header::parse(rest) else {
-        return judge_header(rest, position, sequence);
+    let Some(header) = FrameHeader::parse(rest) else {
+        return classify_bad_header(rest, position, sequence);
     };
     let end = HEADER + header.length;
     if size(header.length) > rest.len() {
-        return Found::Damaged { offset: position, what: "a record reaches beyond its segment" };
+        return FrameRead::Damaged {
+            offset: position,
+            what: "a record reaches beyond its segment",
+        };
     }
     let payload = &rest[HEADER..end];
     let next = size(header.length);
     if crc32fast::hash(payload) == header.payload_crc {
         if header.sequence != sequence {
-            return Found::Damaged { offset: position, what: "a record is out of sequence" };
+            return FrameRead::Damaged { offset: position, what: "a record is out of sequence" };
         }
-        return Found::Frame { payload, next: position + next };
+        return FrameRead::Frame { payload, next: position + next };
     }
-    if frame_behind(&rest[next..], sequence) {
-        return Found::Damaged { offset: position, what: "the checksum of a record is wrong" };
+    if has_later_frame(&rest[next..], sequence) {
+        return FrameRead::Damaged { offset: position, what: "the checksum of a record is wrong" };
     }
     let whole = &rest[..end + END_MARK.len()];
     let end_mark_missing = whole[end..] == [0; END_MARK.len()];
     let sector_missing = header.flags & FLAG_ZERO_SECTOR == 0 && has_zero_sector(whole);
     if end_mark_missing || sector_missing {
-        return Found::Torn;
+        return FrameRead::Torn;
     }
-    Found::Damaged { offset: position, what: "the checksum of the last record is wrong" }
+    FrameRead::Damaged { offset: position, what: "the checksum of the last record is wrong" }
 }
 
 /// No header can be read: is this the end, a write cut short, or damage?
-fn judge_header(rest: &[u8], position: usize, sequence: u64) -> Found<'_> {
+fn classify_bad_header(rest: &[u8], position: usize, sequence: u64) -> FrameRead<'_> {
     if is_zero(rest) {
-        return Found::End;
+        return FrameRead::End;
     }
-    if frame_behind(&rest[SECTOR..], sequence) {
-        return Found::Damaged { offset: position, what: "the header of a record is damaged" };
+    if has_later_frame(&rest[SECTOR..], sequence) {
+        return FrameRead::Damaged { offset: position, what: "the header of a record is damaged" };
     }
     let first_sector_missing = is_zero(&rest[..HEADER]);
     let cut_inside_header = is_zero(&rest[HEADER..]);
     if first_sector_missing || cut_inside_header {
-        return Found::Torn;
+        return FrameRead::Torn;
     }
-    Found::Damaged { offset: position, what: "the header of the last record is damaged" }
+    FrameRead::Damaged { offset: position, what: "the header of the last record is damaged" }
 }
 
 /// Is there a good frame in `rest` that was written after the frame `sequence`?
-fn frame_behind(rest: &[u8], sequence: u64) -> bool {
+fn has_later_frame(rest: &[u8], sequence: u64) -> bool {
     rest.chunks(SECTOR).enumerate().any(|(index, sector)| {
-        let Some(header) = Header::parse(sector) else { return false };
+        let Some(header) = FrameHeader::parse(sector) else { return false };
         let start = index * SECTOR + HEADER;
         header.sequence > sequence
             && rest
@@ -127,15 +130,15 @@ fn is_zero(bytes: &[u8]) -> bool {
     bytes.chunks(SECTOR).all(|sector| *sector == [0; SECTOR][..sector.len()])
 }
 
-struct Header {
+struct FrameHeader {
     flags: u32,
     length: usize,
     payload_crc: u32,
     sequence: u64,
 }
 
-impl Header {
-    fn parse(bytes: &[u8]) -> Option<Header> {
+impl FrameHeader {
+    fn parse(bytes: &[u8]) -> Option<FrameHeader> {
         let header = bytes.first_chunk::<HEADER>()?;
         let number = |at: usize| {
             u32::from_le_bytes([header[at], header[at + 1], header[at + 2], header[at + 3]])
@@ -143,7 +146,7 @@ impl Header {
         if header[..4] != MAGIC || number(24) != crc32fast::hash(&header[..24]) {
             return None;
         }
-        Some(Header {
+        Some(FrameHeader {
             flags: number(4),
             length: number(8) as usize,
             payload_crc: number(12),

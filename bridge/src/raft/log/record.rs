@@ -5,7 +5,7 @@ use raft::eraftpb::{ConfState, Entry, HardState};
 
 /// A place in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(in crate::raft) struct Position {
+pub(in crate::raft) struct LogPosition {
     pub(in crate::raft) index: u64,
     pub(in crate::raft) term: u64,
 }
@@ -20,20 +20,20 @@ pub(in crate::raft) struct Membership {
 /// A snapshot file is durable; entries up to `base` are not needed any more.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(in crate::raft) struct SnapshotMark {
-    pub(in crate::raft) snapshot: Position,
-    pub(in crate::raft) base: Position,
+    pub(in crate::raft) snapshot: LogPosition,
+    pub(in crate::raft) base: LogPosition,
 }
 
 /// Whose log this is, and how often it has been opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(in crate::raft) struct Owner {
+pub(in crate::raft) struct LogOwner {
     pub(in crate::raft) member: u64,
     pub(in crate::raft) boot: u64,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub(super) enum Record {
-    Owner(Owner),
+pub(super) enum WalRecord {
+    Owner(LogOwner),
     HardState(HardState),
     Membership(Membership),
     SnapshotMark(SnapshotMark),
@@ -47,20 +47,20 @@ const SNAPSHOT_MARK: u8 = 4;
 const ENTRY: u8 = 5;
 const PREFIX: usize = 5;
 
-impl Record {
+impl WalRecord {
     pub(super) fn encode(&self, payload: &mut Vec<u8>) {
         let (kind, body) = match self {
-            Record::Owner(owner) => (OWNER, numbers(&[owner.member, owner.boot])),
-            Record::HardState(state) => (HARD_STATE, protobuf_bytes(state)),
-            Record::Membership(membership) => {
+            WalRecord::Owner(owner) => (OWNER, numbers(&[owner.member, owner.boot])),
+            WalRecord::HardState(state) => (HARD_STATE, protobuf_bytes(state)),
+            WalRecord::Membership(membership) => {
                 let mut body = numbers(&[membership.index]);
                 body.extend(protobuf_bytes(&membership.conf_state));
                 (MEMBERSHIP, body)
             }
-            Record::SnapshotMark(SnapshotMark { snapshot, base }) => {
+            WalRecord::SnapshotMark(SnapshotMark { snapshot, base }) => {
                 (SNAPSHOT_MARK, numbers(&[snapshot.index, snapshot.term, base.index, base.term]))
             }
-            Record::Entry(entry) => (ENTRY, protobuf_bytes(entry)),
+            WalRecord::Entry(entry) => (ENTRY, protobuf_bytes(entry)),
         };
         payload.push(kind);
         payload.extend((body.len() as u32).to_le_bytes());
@@ -68,39 +68,39 @@ impl Record {
     }
 
     /// All records of a payload whose checksum was right; `None` when a later version wrote it.
-    pub(super) fn decode_all(mut payload: &[u8]) -> Option<Vec<Record>> {
+    pub(super) fn decode_all(mut payload: &[u8]) -> Option<Vec<WalRecord>> {
         let mut records = Vec::new();
         while !payload.is_empty() {
             let prefix = payload.first_chunk::<PREFIX>()?;
             let length = u32::from_le_bytes([prefix[1], prefix[2], prefix[3], prefix[4]]) as usize;
             let body = payload.get(PREFIX..PREFIX + length)?;
-            records.push(Record::decode(prefix[0], body)?);
+            records.push(WalRecord::decode(prefix[0], body)?);
             payload = &payload[PREFIX + length..];
         }
         Some(records)
     }
 
-    fn decode(kind: u8, body: &[u8]) -> Option<Record> {
+    fn decode(kind: u8, body: &[u8]) -> Option<WalRecord> {
         match kind {
             OWNER => {
                 let [member, boot] = read_numbers(body)?;
-                Some(Record::Owner(Owner { member, boot }))
+                Some(WalRecord::Owner(LogOwner { member, boot }))
             }
-            HARD_STATE => HardState::parse_from_bytes(body).ok().map(Record::HardState),
+            HARD_STATE => HardState::parse_from_bytes(body).ok().map(WalRecord::HardState),
             MEMBERSHIP => {
                 let (index, conf_state) = body.split_at_checked(8)?;
                 let [index] = read_numbers(index)?;
                 let conf_state = ConfState::parse_from_bytes(conf_state).ok()?;
-                Some(Record::Membership(Membership { index, conf_state }))
+                Some(WalRecord::Membership(Membership { index, conf_state }))
             }
             SNAPSHOT_MARK => {
                 let [index, term, base_index, base_term] = read_numbers(body)?;
-                Some(Record::SnapshotMark(SnapshotMark {
-                    snapshot: Position { index, term },
-                    base: Position { index: base_index, term: base_term },
+                Some(WalRecord::SnapshotMark(SnapshotMark {
+                    snapshot: LogPosition { index, term },
+                    base: LogPosition { index: base_index, term: base_term },
                 }))
             }
-            ENTRY => Entry::parse_from_bytes(body).ok().map(Record::Entry),
+            ENTRY => Entry::parse_from_bytes(body).ok().map(WalRecord::Entry),
             _ => None,
         }
     }

@@ -1,8 +1,8 @@
 //! Segment files: their names and headers, and the scan of all of them at a start.
 
 use super::super::disk::Disk;
-use super::frame::{self, Found, SECTOR};
-use super::record::Record;
+use super::frame::{self, FrameRead, SECTOR};
+use super::record::WalRecord;
 use super::{Error, Recovered, io_error};
 
 const MAGIC: [u8; 8] = *b"RIALTOL1";
@@ -58,10 +58,10 @@ pub(super) fn scan(disk: &mut dyn Disk) -> Result<Option<Scan>, Error> {
         scan.read_segment(disk, expected, expected == first + numbers.len() as u64 - 1)?;
     }
     if first == 1 && scan.sequence == 1 {
-        remove_unborn(disk)?;
+        remove_empty_log(disk)?;
         return Ok(None);
     }
-    scan.check_whole(disk)?;
+    scan.check_complete(disk)?;
     Ok(Some(scan))
 }
 
@@ -93,13 +93,13 @@ impl Scan {
         let mut position = SECTOR;
         loop {
             match frame::read(&bytes, position, self.sequence) {
-                Found::Frame { payload, next } => {
-                    let records = Record::decode_all(payload).ok_or_else(|| Error::Newer {
+                FrameRead::Frame { payload, next } => {
+                    let records = WalRecord::decode_all(payload).ok_or_else(|| Error::Newer {
                         path: disk.path(&name),
                         offset: position as u64,
                     })?;
                     for record in records {
-                        if let Record::Entry(entry) = &record {
+                        if let WalRecord::Entry(entry) = &record {
                             segment.last_index = segment.last_index.max(entry.index);
                         }
                         self.recovered.apply(record).map_err(|what| damaged(position, what))?;
@@ -107,19 +107,19 @@ impl Scan {
                     self.sequence += 1;
                     position = next;
                 }
-                Found::End => break,
-                Found::Torn if last => {
-                    self.cut(disk, &name, position, &bytes)?;
+                FrameRead::End => break,
+                FrameRead::Torn if last => {
+                    self.zero_torn_write(disk, &name, position, &bytes)?;
                     break;
                 }
                 // The next segment was begun only after everything here was durable.
-                Found::Torn => {
+                FrameRead::Torn => {
                     return Err(damaged(
                         position,
                         "a record before the last segment is incomplete",
                     ));
                 }
-                Found::Damaged { offset, what } => return Err(damaged(offset, what)),
+                FrameRead::Damaged { offset, what } => return Err(damaged(offset, what)),
             }
         }
         self.position = position;
@@ -128,7 +128,7 @@ impl Scan {
     }
 
     /// Makes zeros of a write that never ended, or the next one could be taken for its rest.
-    fn cut(
+    fn zero_torn_write(
         &mut self,
         disk: &mut dyn Disk,
         name: &str,
@@ -144,7 +144,7 @@ impl Scan {
         Ok(())
     }
 
-    fn check_whole(&self, disk: &dyn Disk) -> Result<(), Error> {
+    fn check_complete(&self, disk: &dyn Disk) -> Result<(), Error> {
         let base = self.recovered.snapshot_mark.base.index;
         let first = self.segments.first().map_or(1, |segment| segment.number);
         if self.recovered.entries.first().is_some_and(|entry| entry.index != base + 1) {
@@ -159,7 +159,7 @@ impl Scan {
     }
 }
 
-fn remove_unborn(disk: &mut dyn Disk) -> Result<(), Error> {
+fn remove_empty_log(disk: &mut dyn Disk) -> Result<(), Error> {
     let name = name(1);
     disk.remove(&name).map_err(|source| io_error(disk, "remove", &name, source))
 }

@@ -38,10 +38,10 @@ fn segments_below_the_snapshot_go_and_nothing_else_changes() {
     let mut log = reopen(&disk, SMALL);
     let segments = log.segment_count();
     let mark = SnapshotMark {
-        snapshot: Position { index: 80, term: 1 },
-        base: Position { index: 70, term: 1 },
+        snapshot: LogPosition { index: 80, term: 1 },
+        base: LogPosition { index: 70, term: 1 },
     };
-    let batch = Batch { snapshot_mark: Some(mark), ..Batch::default() };
+    let batch = LogBatch { snapshot_mark: Some(mark), ..LogBatch::default() };
     log.append(&mut disk.clone(), batch).expect("a working disk");
     log.compact(&mut disk.clone()).expect("a working disk");
     assert!(log.segment_count() < segments && segments > 5);
@@ -61,7 +61,7 @@ fn segments_below_the_snapshot_go_and_nothing_else_changes() {
 fn an_installed_snapshot_ends_the_old_history() {
     let (disk, _) = written(10, SMALL);
     let mut log = reopen(&disk, SMALL);
-    let base = Position { index: 50, term: 3 };
+    let base = LogPosition { index: 50, term: 3 };
     let mut installed = batch(51..=52, 3, 50);
     installed.snapshot_mark = Some(SnapshotMark { snapshot: base, base });
     log.append(&mut disk.clone(), installed).expect("a working disk");
@@ -81,9 +81,9 @@ fn a_tail_that_was_replaced_across_segments_is_no_damage_after_a_compaction() {
         for index in 60..=120 {
             log.append(&mut disk.clone(), batch(index..=index, 2, 0)).expect("a working disk");
         }
-        let position = Position { index: base, term: 2 };
+        let position = LogPosition { index: base, term: 2 };
         let snapshot_mark = Some(SnapshotMark { snapshot: position, base: position });
-        let marked = Batch { snapshot_mark, ..Batch::default() };
+        let marked = LogBatch { snapshot_mark, ..LogBatch::default() };
         log.append(&mut disk.clone(), marked).expect("a working disk");
         log.compact(&mut disk.clone()).expect("a working disk");
         let found = opened(&disk).unwrap_or_else(|error| panic!("base {base}: {error}"));
@@ -183,7 +183,7 @@ fn what_a_failed_flush_left_to_be_read_is_on_the_disk_before_it_counts() {
 fn a_crash_before_the_first_flush_leaves_no_log() {
     let disk = MemoryDisk::default();
     disk.fail_next_sync();
-    assert!(Log::create(&mut disk.clone(), SMALL, 7, Beginning::default()).is_err());
+    assert!(Wal::create(&mut disk.clone(), SMALL, 7, InitialState::default()).is_err());
     disk.crash(|_| false);
     assert!(open(&disk).is_none());
     assert!(disk.names().is_empty());
@@ -194,7 +194,7 @@ fn a_lost_commit_is_noticed() {
     let (disk, _) = written(5, SMALL);
     let mut log = reopen(&disk, SMALL);
     let hard_state = HardState { commit: 9, ..HardState::default() };
-    let batch = Batch { hard_state: Some(hard_state), ..Batch::default() };
+    let batch = LogBatch { hard_state: Some(hard_state), ..LogBatch::default() };
     log.append(&mut disk.clone(), batch).expect("a working disk");
     assert!(matches!(opened(&disk), Err(Error::Short { commit: 9, last: 5, .. })));
 }
@@ -253,23 +253,23 @@ fn run(steps: &[Step], compacts: bool) -> MemoryDisk {
             }
             Step::Snapshot { trailing } => {
                 commit = last;
-                let at = |index: u64| Position { index, term: terms[index as usize] };
+                let at = |index: u64| LogPosition { index, term: terms[index as usize] };
                 base = last.saturating_sub(trailing).max(base);
                 let mark = SnapshotMark { snapshot: at(last), base: at(base) };
                 let hard_state = HardState { term, vote: 7, commit, ..HardState::default() };
                 let hard_state = Some(hard_state);
-                Batch { snapshot_mark: Some(mark), hard_state, ..Batch::default() }
+                LogBatch { snapshot_mark: Some(mark), hard_state, ..LogBatch::default() }
             }
             Step::Install { ahead } => {
                 term += 1;
                 commit = last + 1 + ahead;
                 terms.resize(commit as usize + 1, term);
                 base = commit;
-                let position = Position { index: commit, term };
+                let position = LogPosition { index: commit, term };
                 let mark = SnapshotMark { snapshot: position, base: position };
                 let hard_state = HardState { term, vote: 7, commit, ..HardState::default() };
                 let hard_state = Some(hard_state);
-                Batch { snapshot_mark: Some(mark), hard_state, ..Batch::default() }
+                LogBatch { snapshot_mark: Some(mark), hard_state, ..LogBatch::default() }
             }
         };
         log.append(&mut disk.clone(), batch).expect("a working disk");
@@ -300,19 +300,19 @@ proptest! {
         flip in prop::option::of((any::<prop::sample::Index>(), 0_u8..8)),
     ) {
         let disk = MemoryDisk::default();
-        let mut log = Log::create(&mut disk.clone(), SMALL, 7, Beginning::default())
+        let mut log = Wal::create(&mut disk.clone(), SMALL, 7, InitialState::default())
             .expect("a working disk");
         let mut acknowledged = Vec::new();
         let (last, earlier) = batches.split_last().expect("at least one batch");
         for (count, size) in earlier {
             let entries = sized(acknowledged.len() as u64 + 1, *count, *size);
             acknowledged.extend(entries.clone());
-            let batch = Batch { entries, ..Batch::default() };
+            let batch = LogBatch { entries, ..LogBatch::default() };
             log.append(&mut disk.clone(), batch).expect("a working disk");
         }
         let entries = sized(acknowledged.len() as u64 + 1, last.0, last.1);
         disk.fail_next_sync();
-        log.append(&mut disk.clone(), Batch { entries, ..Batch::default() })
+        log.append(&mut disk.clone(), LogBatch { entries, ..LogBatch::default() })
             .expect_err("a disk that cannot flush");
         disk.crash(|sector| mask & (1 << (sector % 64)) != 0);
         if let Some((at, bit)) = flip {
@@ -333,32 +333,32 @@ proptest! {
     }
 }
 
-fn begun(disk: &MemoryDisk) -> Log {
-    Log::create(&mut disk.clone(), SMALL, 7, Beginning::default()).expect("a working disk")
+fn begun(disk: &MemoryDisk) -> Wal {
+    Wal::create(&mut disk.clone(), SMALL, 7, InitialState::default()).expect("a working disk")
 }
 
-fn reopen(disk: &MemoryDisk, sizes: Sizes) -> Log {
-    Log::open(&mut disk.clone(), sizes).expect("an undamaged log").expect("a log").0
+fn reopen(disk: &MemoryDisk, sizes: Sizes) -> Wal {
+    Wal::open(&mut disk.clone(), sizes).expect("an undamaged log").expect("a log").0
 }
 
-fn open(disk: &MemoryDisk) -> Option<(Log, Recovered)> {
-    Log::open(&mut disk.clone(), SMALL).expect("an undamaged log")
+fn open(disk: &MemoryDisk) -> Option<(Wal, Recovered)> {
+    Wal::open(&mut disk.clone(), SMALL).expect("an undamaged log")
 }
 
 /// Opens, leaving `owner` out of the comparison: it counts openings.
 fn opened(disk: &MemoryDisk) -> Result<Recovered, Error> {
-    let (_, mut recovered) = Log::open(&mut disk.clone(), SMALL)?.expect("a log that was begun");
+    let (_, mut recovered) = Wal::open(&mut disk.clone(), SMALL)?.expect("a log that was begun");
     assert_eq!(recovered.owner.member, 7);
-    recovered.owner = Owner::default();
+    recovered.owner = LogOwner::default();
     Ok(recovered)
 }
 
 /// A log of `count` entries in batches of one, and what must be found in it.
 fn written(count: u64, sizes: Sizes) -> (MemoryDisk, Recovered) {
     let disk = MemoryDisk::default();
-    let mut beginning = Beginning::default();
+    let mut beginning = InitialState::default();
     beginning.membership.conf_state.voters.push(7);
-    let mut log = Log::create(&mut disk.clone(), sizes, 7, beginning).expect("a working disk");
+    let mut log = Wal::create(&mut disk.clone(), sizes, 7, beginning).expect("a working disk");
     let mut expected = Recovered::default();
     expected.membership.conf_state.voters.push(7);
     for index in 1..=count {
@@ -372,16 +372,16 @@ fn written(count: u64, sizes: Sizes) -> (MemoryDisk, Recovered) {
         conf_state.voters.extend([7, 8]);
         expected.membership = Membership { index: count, conf_state };
         let membership = Some(expected.membership.clone());
-        let batch = Batch { membership, ..Batch::default() };
+        let batch = LogBatch { membership, ..LogBatch::default() };
         log.append(&mut disk.clone(), batch).expect("a working disk");
     }
     (disk, expected)
 }
 
-fn batch(indexes: std::ops::RangeInclusive<u64>, term: u64, commit: u64) -> Batch {
+fn batch(indexes: std::ops::RangeInclusive<u64>, term: u64, commit: u64) -> LogBatch {
     let entries = indexes.map(|index| entry(index, term, 150)).collect();
     let hard_state = HardState { term, vote: 7, commit, ..HardState::default() };
-    Batch { entries, hard_state: Some(hard_state), ..Batch::default() }
+    LogBatch { entries, hard_state: Some(hard_state), ..LogBatch::default() }
 }
 
 fn sized(first: u64, count: u64, size: usize) -> Vec<Entry> {

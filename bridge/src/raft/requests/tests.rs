@@ -1,26 +1,26 @@
 use super::*;
 
-type Answer = oneshot::Receiver<Result<Applied, Error>>;
+type Answer = oneshot::Receiver<Result<AppliedEntry, Error>>;
 
 #[test]
 fn who_leads_again_keeps_the_callers_of_now_and_frees_those_of_before() {
-    let mut requests = Requests::new(MemberId::new(1).expect("an id"), 1);
+    let mut requests = PendingRequests::new(MemberId::new(1).expect("an id"), 1);
     let mut before = [7, 8, 9].map(|index| propose(&mut requests, index, 1).1);
     let (id, mut now) = propose(&mut requests, 9, 3);
     let lost = Err(Error::NotLeader { leader: None });
     assert_eq!(before[2].try_recv(), Ok(lost.clone()), "its place is taken");
 
-    requests.applied(7, None, Outcome::Applied(Bytes::new()), None);
+    requests.applied(7, None, ProposalOutcome::Applied(Bytes::new()), None);
     assert_eq!(before[0].try_recv(), Ok(lost.clone()));
     assert_eq!(before[1].try_recv(), Ok(lost));
     assert!(now.try_recv().is_err());
-    requests.applied(9, Some(id), Outcome::Applied(Bytes::new()), None);
-    assert_eq!(now.try_recv(), Ok(Ok(Applied { index: 9, result: Bytes::new() })));
+    requests.applied(9, Some(id), ProposalOutcome::Applied(Bytes::new()), None);
+    assert_eq!(now.try_recv(), Ok(Ok(AppliedEntry { index: 9, result: Bytes::new() })));
 }
 
-fn propose(requests: &mut Requests, index: u64, term: u64) -> (RequestId, Answer) {
+fn propose(requests: &mut PendingRequests, index: u64, term: u64) -> (RequestId, Answer) {
     let (reply, answer) = oneshot::channel();
     let id = requests.next_id();
-    requests.proposed(index, term, id, Reply::Command(reply));
+    requests.proposed(index, term, id, ProposalReply::Command(reply));
     (id, answer)
 }

@@ -2,7 +2,7 @@ use raft::eraftpb::ConfState;
 
 use super::super::disk::Disk;
 use super::super::disk::memory::MemoryDisk;
-use super::super::log::Position;
+use super::super::log::LogPosition;
 use super::*;
 
 #[test]
@@ -40,7 +40,7 @@ fn every_flipped_byte_is_named() {
 fn a_file_cut_anywhere_is_refused() {
     let file = snapshot(10, 300).encode();
     for length in 0..file.len() {
-        assert!(Snapshot::decode(&file[..length]).is_err(), "{length} bytes were taken");
+        assert!(RaftSnapshot::decode(&file[..length]).is_err(), "{length} bytes were taken");
     }
 }
 
@@ -51,7 +51,7 @@ fn the_last_two_are_kept_and_what_no_log_refers_to_goes() {
         let snapshot = snapshot(index, 1);
         save(&mut disk.clone(), snapshot.position, &snapshot.encode()).expect("a working disk");
     }
-    remove_old(&mut disk.clone(), Position { index: 30, term: 2 }).expect("a working disk");
+    remove_old(&mut disk.clone(), LogPosition { index: 30, term: 2 }).expect("a working disk");
     let left: Vec<u64> =
         list(&disk).expect("a working disk").iter().map(|position| position.index).collect();
     assert_eq!(left, [20, 30]);
@@ -61,13 +61,13 @@ fn the_last_two_are_kept_and_what_no_log_refers_to_goes() {
 fn a_missing_file_is_named() {
     let disk = MemoryDisk::default();
     assert_eq!(disk.list().expect("a working disk").len(), 0);
-    let missing = load(&disk, Position { index: 1, term: 1 });
+    let missing = load(&disk, LogPosition { index: 1, term: 1 });
     assert!(matches!(missing, Err(Error::Missing { .. })));
 }
 
-fn snapshot(index: u64, length: usize) -> Snapshot {
+fn snapshot(index: u64, length: usize) -> RaftSnapshot {
     let mut conf_state = ConfState::default();
     conf_state.voters.extend([1, 2, 3]);
     let state = (0..length).map(|at| (at % 251) as u8).collect();
-    Snapshot { position: Position { index, term: 2 }, conf_state, state }
+    RaftSnapshot { position: LogPosition { index, term: 2 }, conf_state, state }
 }

@@ -18,7 +18,7 @@ fn the_base_moves_by_entries_and_by_bytes() {
 #[test]
 fn what_is_below_the_base_is_compacted_and_what_is_above_the_end_unavailable() {
     let mut state = state(10);
-    state.set_snapshot(SnapshotInfo::default(), Position { index: 5, term: 1 });
+    state.set_snapshot(SnapshotInfo::default(), LogPosition { index: 5, term: 1 });
     assert_eq!((state.first_index(), state.last_index()), (Ok(6), Ok(10)));
     assert_eq!(state.term(5), Ok(1));
     assert_eq!(state.term(4), Err(Error::Store(StorageError::Compacted)));
@@ -33,7 +33,7 @@ fn a_snapshot_is_offered_only_to_whom_it_names() {
     let mut state = state(2);
     let mut conf_state = ConfState::default();
     conf_state.voters.push(1);
-    let position = Position { index: 2, term: 1 };
+    let position = LogPosition { index: 2, term: 1 };
     state.set_snapshot(SnapshotInfo { position, conf_state }, position);
     assert!(state.snapshot(0, 1).is_ok());
     assert!(!state.snapshot_wanted());
@@ -43,7 +43,7 @@ fn a_snapshot_is_offered_only_to_whom_it_names() {
 
 /// Entries 2 to `last` of ten bytes each, above a base at 1.
 fn state(last: u64) -> DurableState {
-    let base = Position { index: 1, term: 1 };
+    let base = LogPosition { index: 1, term: 1 };
     let entry = |index| Entry { index, term: 1, data: vec![0; 10].into(), ..Entry::default() };
     let mut recovered =
         Recovered { entries: (2..=last).map(entry).collect(), ..Recovered::default() };

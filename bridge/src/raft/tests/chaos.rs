@@ -1,8 +1,8 @@
 //! Random kills, cuts, failing disks and lost messages from a seed; what was acknowledged stays.
 
-use super::super::{Role, Start};
+use super::super::{RaftRole, StartMode};
 use super::cluster::{Answer, Cluster, Random};
-use super::{super::Applied, Error};
+use super::{super::AppliedEntry, Error};
 
 const SEEDS: u64 = 25;
 const STEPS: usize = 250;
@@ -19,7 +19,7 @@ struct Run {
     seed: u64,
     random: Random,
     cluster: Cluster,
-    waiting: Vec<(String, Answer<Result<Applied, Error>>)>,
+    waiting: Vec<(String, Answer<Result<AppliedEntry, Error>>)>,
     acknowledged: Vec<(String, u64)>,
     /// Surely without effect.
     refused: Vec<String>,
@@ -97,7 +97,7 @@ impl Run {
     fn propose(&mut self) {
         for member in 1..=MEMBERS {
             let running = self.cluster.members.get(&member);
-            if running.is_some_and(|running| running.status().role == Role::Leader) {
+            if running.is_some_and(|running| running.status().role == RaftRole::Leader) {
                 self.proposed += 1;
                 let word = format!("w{}", self.proposed);
                 let answer = self.cluster.propose(member, &word);
@@ -117,7 +117,7 @@ impl Run {
         let random = &mut self.random;
         self.cluster.disks[&member].crash(|_| random.below(2) == 0);
         self.cluster.failures.remove(&member);
-        if let Err(error) = self.cluster.start(member, Start::Resume) {
+        if let Err(error) = self.cluster.start(member, StartMode::Resume) {
             panic!("seed {}: {:#}", self.seed, anyhow::Error::from(error));
         }
     }

@@ -11,20 +11,20 @@ use tokio::sync::oneshot;
 use super::super::disk::Disk;
 use super::super::disk::memory::MemoryDisk;
 use super::super::log::Sizes;
-use super::super::member::{Failure, Member, StartError};
+use super::super::member::{FatalError, RaftStartError, Replica};
 use super::super::transport::{Peers, Unreachable};
 use super::super::{
-    Applied, Change, Error, Event, MemberId, MembershipError, Options, ReceivedSnapshot, Role,
-    Start, StateMachine, Status, Timing,
+    AppliedEntry, Error, MemberId, MembershipChange, MembershipError, RaftEvent, RaftOptions,
+    RaftRole, RaftStatus, RaftTiming, ReceivedSnapshot, StartMode, StateMachine,
 };
 
 pub(super) type Answer<T> = oneshot::Receiver<T>;
 
 pub(super) struct Cluster {
-    pub(super) members: BTreeMap<u64, Member>,
+    pub(super) members: BTreeMap<u64, Replica>,
     pub(super) disks: BTreeMap<u64, MemoryDisk>,
     pub(super) words: BTreeMap<u64, Words>,
-    pub(super) failures: BTreeMap<u64, Failure>,
+    pub(super) failures: BTreeMap<u64, FatalError>,
     pub(super) snapshot_interval: u64,
     network: Network,
     isolated: BTreeSet<u64>,
@@ -81,9 +81,9 @@ impl Cluster {
     /// Voters 1, 2 and 3; member 1 leads.
     pub(super) fn of_three() -> Cluster {
         let mut cluster = Cluster::new();
-        cluster.start(1, Start::Bootstrap).expect("an empty disk");
+        cluster.start(1, StartMode::Bootstrap).expect("an empty disk");
         for learner in [2, 3] {
-            cluster.start(learner, Start::Join).expect("an empty disk");
+            cluster.start(learner, StartMode::Join).expect("an empty disk");
             let mut added = cluster.add_learner(1, learner);
             cluster.tick(5);
             added.try_recv().expect("an answer").expect("a new learner");
@@ -96,17 +96,18 @@ impl Cluster {
         cluster
     }
 
-    pub(super) fn start(&mut self, member: u64, start: Start) -> Result<(), StartError> {
+    pub(super) fn start(&mut self, member: u64, start: StartMode) -> Result<(), RaftStartError> {
         let disk = self.disks.entry(member).or_default().clone();
         let words = Words::default();
-        let mut options = Options::new(id(member), start);
+        let mut options = RaftOptions::new(id(member), start);
         // Each its own, certain timeout: elections have one winner, and runs repeat.
         let election = 10 + 3 * member as usize;
-        options.timing = Timing { election_ticks: election..election + 1, ..Timing::default() };
+        options.timing =
+            RaftTiming { election_ticks: election..election + 1, ..RaftTiming::default() };
         options.snapshot_interval_entries = self.snapshot_interval;
         options.log_sizes = Sizes { segment: 64 * 1024, frame: 16 * 1024 };
         let machine = Box::new(words.clone());
-        let mut opened = Member::open(&options, Box::new(disk.clone()), machine)?;
+        let mut opened = Replica::open(&options, Box::new(disk.clone()), machine)?;
         opened.connect(Box::new(Outlet { member, network: self.network.clone(), disk }));
         self.words.insert(member, words);
         self.members.insert(member, opened);
@@ -136,7 +137,7 @@ impl Cluster {
     pub(super) fn tick(&mut self, ticks: usize) {
         for _ in 0..ticks {
             for member in self.running() {
-                let ticked = self.members.get_mut(&member).map(Member::tick);
+                let ticked = self.members.get_mut(&member).map(Replica::tick);
                 if let Some(Err(failure)) = ticked {
                     self.fail(member, failure);
                 }
@@ -146,7 +147,7 @@ impl Cluster {
         }
     }
 
-    pub(super) fn event(&mut self, member: u64, event: Event) {
+    pub(super) fn event(&mut self, member: u64, event: RaftEvent) {
         let now = self.now;
         let Some(running) = self.members.get_mut(&member) else { return };
         if let Err(failure) = running.handle(event, now) {
@@ -156,7 +157,7 @@ impl Cluster {
 
     pub(super) fn settle(&mut self, member: u64) {
         let Some(running) = self.members.get_mut(&member) else { return };
-        if let Err(failure) = running.settle() {
+        if let Err(failure) = running.process_ready() {
             self.fail(member, failure);
         }
     }
@@ -177,16 +178,20 @@ impl Cluster {
                 self.settle(to);
             }
             if is_snapshot {
-                self.event(from, Event::SnapshotSent { member: id(to), delivered });
+                self.event(from, RaftEvent::SnapshotSent { member: id(to), delivered });
                 self.settle(from);
             }
         }
     }
 
-    pub(super) fn propose(&mut self, member: u64, word: &str) -> Answer<Result<Applied, Error>> {
+    pub(super) fn propose(
+        &mut self,
+        member: u64,
+        word: &str,
+    ) -> Answer<Result<AppliedEntry, Error>> {
         let (reply, answer) = oneshot::channel();
         let command = Bytes::copy_from_slice(word.as_bytes());
-        self.event(member, Event::Propose { command, reply });
+        self.event(member, RaftEvent::Propose { command, reply });
         self.settle(member);
         self.deliver();
         answer
@@ -194,7 +199,7 @@ impl Cluster {
 
     pub(super) fn read(&mut self, member: u64) -> Answer<Result<u64, Error>> {
         let (reply, answer) = oneshot::channel();
-        self.event(member, Event::Read { reply });
+        self.event(member, RaftEvent::Read { reply });
         self.settle(member);
         self.deliver();
         answer
@@ -205,7 +210,7 @@ impl Cluster {
         member: u64,
         learner: u64,
     ) -> Answer<Result<u64, MembershipError>> {
-        self.change(member, Change::AddLearner(id(learner)))
+        self.change(member, MembershipChange::AddLearner(id(learner)))
     }
 
     pub(super) fn promote(
@@ -213,30 +218,33 @@ impl Cluster {
         member: u64,
         learners: &[u64],
     ) -> Answer<Result<u64, MembershipError>> {
-        self.change(member, Change::Promote(learners.iter().map(|learner| id(*learner)).collect()))
+        self.change(
+            member,
+            MembershipChange::Promote(learners.iter().map(|learner| id(*learner)).collect()),
+        )
     }
 
     pub(super) fn change(
         &mut self,
         member: u64,
-        change: Change,
+        change: MembershipChange,
     ) -> Answer<Result<u64, MembershipError>> {
         let (reply, answer) = oneshot::channel();
-        self.event(member, Event::Change { change, reply });
+        self.event(member, RaftEvent::Change { change, reply });
         self.settle(member);
         self.deliver();
         answer
     }
 
-    pub(super) fn status(&self, member: u64) -> Status {
+    pub(super) fn status(&self, member: u64) -> RaftStatus {
         self.members[&member].status()
     }
 
     /// The only leader of the highest term.
     pub(super) fn leader(&self) -> u64 {
-        let leaders = self.members.values().map(Member::status);
+        let leaders = self.members.values().map(Replica::status);
         leaders
-            .filter(|status| status.role == Role::Leader)
+            .filter(|status| status.role == RaftRole::Leader)
             .max_by_key(|status| status.term)
             .expect("a leader")
             .member
@@ -256,7 +264,7 @@ impl Cluster {
         self.members.keys().copied().collect()
     }
 
-    fn fail(&mut self, member: u64, failure: Failure) {
+    fn fail(&mut self, member: u64, failure: FatalError) {
         self.members.remove(&member);
         self.failures.insert(member, failure);
     }
@@ -335,14 +343,14 @@ pub(in crate::raft) fn id(member: u64) -> MemberId {
     MemberId::new(member).expect("members count from one")
 }
 
-fn arrival(sent: Sent) -> Event {
+fn arrival(sent: Sent) -> RaftEvent {
     let Sent { from, message, file, .. } = sent;
     match file {
-        None => Event::Message { from: id(from), message },
+        None => RaftEvent::Message { from: id(from), message },
         Some(file) => {
             let (reply, _) = oneshot::channel();
             let file = file.into();
-            Event::Snapshot(ReceivedSnapshot { from: id(from), message, file, reply })
+            RaftEvent::Snapshot(ReceivedSnapshot { from: id(from), message, file, reply })
         }
     }
 }

@@ -8,28 +8,30 @@ use std::time::Duration;
 use crate::limits::RAFT_COMMAND_BYTES_MAX;
 use bytes::Bytes;
 
-use super::super::disk::Folder;
+use super::super::disk::RaftDir;
 use super::super::disk::memory::MemoryDisk;
 use super::super::transport::NoPeers;
-use super::super::transport::forward::Forward;
-use super::super::{Error, Event, Failure, Options, Raft, Role, Start, Timing};
+use super::super::transport::forward::LeaderForwarder;
+use super::super::{
+    Error, FatalError, Raft, RaftEvent, RaftOptions, RaftRole, RaftTiming, StartMode,
+};
 use super::cluster::{Words, id};
 
 #[tokio::test]
 async fn a_member_answers_stops_and_starts_again() {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let raft = start(folder.path(), Start::Bootstrap);
+    let raft = start(folder.path(), StartMode::Bootstrap);
     let proposals = (0..100).map(|number| raft.propose(Bytes::from(format!("w{number}"))));
     for answer in futures::future::join_all(proposals).await {
         answer.expect("a leader");
     }
     let read = raft.read_index().await.expect("a leader");
     assert!(read >= 100);
-    assert_eq!(raft.status().borrow().role, Role::Leader);
+    assert_eq!(raft.status().borrow().role, RaftRole::Leader);
     raft.stop().await;
     assert_eq!(raft.propose(Bytes::from("late")).await, Err(Error::Shutdown));
 
-    let again = start(folder.path(), Start::Resume);
+    let again = start(folder.path(), StartMode::Resume);
     let applied = again.propose(Bytes::from("more")).await.expect("a leader");
     assert!(applied.index > read);
     again.stop().await;
@@ -38,7 +40,7 @@ async fn a_member_answers_stops_and_starts_again() {
 #[tokio::test]
 async fn a_command_too_large_is_refused_by_size() {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let raft = start(folder.path(), Start::Bootstrap);
+    let raft = start(folder.path(), StartMode::Bootstrap);
     let largest = raft.propose(Bytes::from(vec![b'x'; RAFT_COMMAND_BYTES_MAX])).await;
     largest.expect("a command of the largest size");
     let size = RAFT_COMMAND_BYTES_MAX + 1;
@@ -51,7 +53,7 @@ async fn a_command_too_large_is_refused_by_size() {
 async fn a_failed_flush_is_reported_once_and_nothing_is_answered() {
     let disk = MemoryDisk::default();
     let (failed, failure) = tokio::sync::oneshot::channel();
-    let options = options(Start::Bootstrap);
+    let options = options(StartMode::Bootstrap);
     let on_failure = |failure| {
         // The test may be over.
         let _ = failed.send(failure);
@@ -62,14 +64,14 @@ async fn a_failed_flush_is_reported_once_and_nothing_is_answered() {
     raft.propose(Bytes::from("one")).await.expect("a leader");
     disk.fail_next_sync();
     assert_eq!(raft.propose(Bytes::from("two")).await, Err(Error::Timeout));
-    assert!(matches!(failure.await.expect("a report"), Failure::Log(_)));
+    assert!(matches!(failure.await.expect("a report"), FatalError::Log(_)));
 }
 
 #[tokio::test]
 async fn a_change_in_the_hands_of_a_member_that_ends_may_yet_come() {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let (raft, inbox) = played(&start(folder.path(), Start::Bootstrap));
-    let forward = Forward::new(raft, Arc::new(|_| None));
+    let (raft, inbox) = played(&start(folder.path(), StartMode::Bootstrap));
+    let forward = LeaderForwarder::new(raft, Arc::new(|_| None));
     let ends = async {
         while inbox.try_recv().is_err() {
             tokio::task::yield_now().await;
@@ -82,30 +84,30 @@ async fn a_change_in_the_hands_of_a_member_that_ends_may_yet_come() {
 #[tokio::test]
 async fn the_report_of_a_failed_snapshot_waits_for_room_in_the_queue() {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let (raft, inbox) = played(&start(folder.path(), Start::Bootstrap));
+    let (raft, inbox) = played(&start(folder.path(), StartMode::Bootstrap));
     raft.step(id(2), Bytes::new());
     let mut reported = std::pin::pin!(raft.report_snapshot(id(2), false));
     assert!(futures::poll!(reported.as_mut()).is_pending(), "the queue is full");
-    assert!(matches!(inbox.try_recv(), Ok(Event::Message { .. })));
+    assert!(matches!(inbox.try_recv(), Ok(RaftEvent::Message { .. })));
     reported.await;
-    assert!(matches!(inbox.try_recv(), Ok(Event::SnapshotSent { delivered: false, .. })));
+    assert!(matches!(inbox.try_recv(), Ok(RaftEvent::SnapshotSent { delivered: false, .. })));
 }
 
 /// The same handle with a queue of one event, whose thread the test plays.
-fn played(raft: &Raft) -> (Raft, Receiver<Event>) {
+fn played(raft: &Raft) -> (Raft, Receiver<RaftEvent>) {
     let (events, inbox) = sync_channel(1);
     (Raft { events, ..raft.clone() }, inbox)
 }
 
-fn start(folder: &Path, start: Start) -> Raft {
+fn start(folder: &Path, start: StartMode) -> Raft {
     let on_failure = |failure| panic!("{failure}");
-    let disk = Box::new(Folder::open(folder).expect("a folder of our own"));
+    let disk = Box::new(RaftDir::open(folder).expect("a folder of our own"));
     Raft::start(disk, options(start), Words::default(), |_| NoPeers, on_failure)
         .expect("a good log, or none")
 }
 
-fn options(start: Start) -> Options {
-    let mut options = Options::new(id(1), start);
-    options.timing = Timing { tick: Duration::from_millis(5), ..Timing::default() };
+fn options(start: StartMode) -> RaftOptions {
+    let mut options = RaftOptions::new(id(1), start);
+    options.timing = RaftTiming { tick: Duration::from_millis(5), ..RaftTiming::default() };
     options
 }

@@ -68,11 +68,12 @@ impl Peers for GrpcPeers {
         let Tasks { queues, running } = &mut *tasks;
         let queue = match queues.entry(to) {
             Entry::Occupied(queue) => queue.into_mut(),
-            Entry::Vacant(place) => {
+            Entry::Vacant(slot) => {
                 let (sender, queue) = mpsc::channel(RAFT_PEER_QUEUE_MAX);
-                let link = Link { to, raft: self.raft.clone(), dial: self.dial.clone(), queue };
+                let link =
+                    PeerStream { to, raft: self.raft.clone(), dial: self.dial.clone(), queue };
                 running.spawn_on(link.run(), &self.runtime);
-                place.insert(sender)
+                slot.insert(sender)
             }
         };
         queue.try_send(message).map_err(|_| Unreachable(to))
@@ -105,14 +106,14 @@ impl fmt::Debug for GrpcPeers {
 }
 
 /// The stream of messages to one peer, opened again whenever it breaks.
-struct Link {
+struct PeerStream {
     to: MemberId,
     raft: Raft,
     dial: Dial,
     queue: mpsc::Receiver<Bytes>,
 }
 
-impl Link {
+impl PeerStream {
     async fn run(mut self) {
         let mut channel = None;
         while let Some(message) = self.queue.recv().await {
@@ -120,7 +121,7 @@ impl Link {
                 channel = (self.dial)(self.to);
             }
             let Some(connected) = &channel else {
-                self.pause("its address is not known").await;
+                self.back_off("its address is not known").await;
                 continue;
             };
             let Err(status) = self.stream(connected.clone(), message).await else { return };
@@ -129,7 +130,7 @@ impl Link {
             }
             // The address may have changed with the restart that broke the stream.
             channel = None;
-            self.pause(status.message()).await;
+            self.back_off(status.message()).await;
         }
     }
 
@@ -141,22 +142,22 @@ impl Link {
         let mut request = tonic::Request::new(ReceiverStream::new(messages));
         let own = self.raft.status().borrow().member;
         request.metadata_mut().insert(MEMBER_HEADER, own.get().into());
-        let mut answers = RaftClient::new(channel).messages(request).await?.into_inner();
+        let mut responses = RaftClient::new(channel).messages(request).await?.into_inner();
         loop {
             tokio::select! {
                 message = self.queue.recv() => {
                     let Some(message) = message else { return Ok(()) };
                     tokio::select! {
                         sent = sender.send(RaftMessage { message }) => sent.map_err(lost)?,
-                        ended = wait_end(&mut answers) => return Err(ended),
+                        ended = wait_end(&mut responses) => return Err(ended),
                     }
                 }
-                ended = wait_end(&mut answers) => return Err(ended),
+                ended = wait_end(&mut responses) => return Err(ended),
             }
         }
     }
 
-    async fn pause(&mut self, reason: &str) {
+    async fn back_off(&mut self, reason: &str) {
         tracing::debug!(to = %self.to, reason, "a member cannot be reached");
         self.raft.report_unreachable(self.to);
         tokio::time::sleep(RAFT_RECONNECT_DELAY).await;
@@ -165,9 +166,9 @@ impl Link {
     }
 }
 
-async fn wait_end<T>(answers: &mut tonic::Streaming<T>) -> tonic::Status {
+async fn wait_end<T>(responses: &mut tonic::Streaming<T>) -> tonic::Status {
     loop {
-        match answers.message().await {
+        match responses.message().await {
             Ok(Some(_)) => {}
             Ok(None) => return tonic::Status::unavailable("the member closed the stream"),
             Err(status) => return status,

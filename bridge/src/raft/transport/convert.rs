@@ -6,22 +6,22 @@ use rialto_wire::grpc::raft_reply::Reply;
 use rialto_wire::grpc::raft_request::Request;
 use rialto_wire::grpc::{RaftApplied, RaftPromotion, RaftRefused, RaftReply};
 
-use super::super::{Applied, Change, Error, MemberId, MembershipError};
+use super::super::{AppliedEntry, Error, MemberId, MembershipChange, MembershipError};
 
-pub(super) fn change_request(change: &Change) -> Request {
+pub(super) fn change_request(change: &MembershipChange) -> Request {
     match change {
-        Change::AddLearner(learner) => Request::AddLearner(learner.get()),
-        Change::Promote(learners) => {
+        MembershipChange::AddLearner(learner) => Request::AddLearner(learner.get()),
+        MembershipChange::Promote(learners) => {
             let members = learners.iter().map(|member| member.get()).collect();
             Request::Promote(RaftPromotion { members })
         }
-        Change::Remove(member) => Request::Remove(member.get()),
+        MembershipChange::Remove(member) => Request::Remove(member.get()),
     }
 }
 
-pub(super) fn applied_reply(result: Result<Applied, Error>) -> RaftReply {
+pub(super) fn applied_reply(result: Result<AppliedEntry, Error>) -> RaftReply {
     match result {
-        Ok(Applied { index, result }) => applied(RaftApplied { index, result }),
+        Ok(AppliedEntry { index, result }) => applied(RaftApplied { index, result }),
         Err(error) => refused(&error.into()),
     }
 }
@@ -34,9 +34,9 @@ pub(super) fn members_reply(result: Result<u64, MembershipError>) -> RaftReply {
 }
 
 /// `size` is that of the command, for the one error that repeats it.
-pub(super) fn read_applied(reply: RaftReply, size: usize) -> Result<Applied, Error> {
+pub(super) fn read_applied(reply: RaftReply, size: usize) -> Result<AppliedEntry, Error> {
     match read(reply, size) {
-        Ok(RaftApplied { index, result }) => Ok(Applied { index, result }),
+        Ok(RaftApplied { index, result }) => Ok(AppliedEntry { index, result }),
         Err(MembershipError::Request(error)) => Err(error),
         // No leader answers so to a command: nothing is known of its outcome.
         Err(

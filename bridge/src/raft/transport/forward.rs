@@ -11,36 +11,36 @@ use rialto_wire::grpc::raft_request::Request;
 use rialto_wire::grpc::{RaftReply, RaftRequest};
 use rialto_wire::transport;
 
-use super::super::{Applied, Change, Error, MemberId, MembershipError, Raft};
+use super::super::{AppliedEntry, Error, MemberId, MembershipChange, MembershipError, Raft};
 use super::client::Dial;
 use super::convert;
 
 /// The write side of the control plane, the same on every member.
 #[derive(Clone)]
-pub struct Forward {
+pub struct LeaderForwarder {
     raft: Raft,
     dial: Dial,
 }
 
-impl Forward {
-    pub fn new(raft: Raft, dial: Dial) -> Forward {
-        Forward { raft, dial }
+impl LeaderForwarder {
+    pub fn new(raft: Raft, dial: Dial) -> LeaderForwarder {
+        LeaderForwarder { raft, dial }
     }
 
     /// As `Raft::propose`, from any member; on return the command is applied here too.
-    pub async fn propose(&self, command: Bytes) -> Result<Applied, Error> {
+    pub async fn propose(&self, command: Bytes) -> Result<AppliedEntry, Error> {
         let request = Request::Command(command.clone());
         // Whether somebody has the command who may yet commit it.
-        let is_taken = AtomicBool::new(false);
+        let in_flight = AtomicBool::new(false);
         let write = async {
-            let mut may_come = false;
+            let mut may_commit = false;
             loop {
-                is_taken.store(true, Ordering::Relaxed);
+                in_flight.store(true, Ordering::Relaxed);
                 let leader = match self.raft.propose(command.clone()).await {
                     Err(Error::NotLeader { leader }) => leader,
                     ended => return ended,
                 };
-                let reply = self.ask(leader, &request).await?;
+                let reply = self.call_leader(leader, &request).await?;
                 match reply.map(|reply| convert::read_applied(reply, command.len())) {
                     Some(Ok(applied)) => {
                         // It is committed, also where this member ends before it has it.
@@ -49,8 +49,8 @@ impl Forward {
                     }
                     ended @ (None | Some(Err(Error::NotLeader { .. } | Error::Shutdown))) => {
                         // A leader that stops may have told the others already.
-                        may_come |= matches!(ended, Some(Err(Error::Shutdown)));
-                        is_taken.store(may_come, Ordering::Relaxed);
+                        may_commit |= matches!(ended, Some(Err(Error::Shutdown)));
+                        in_flight.store(may_commit, Ordering::Relaxed);
                         self.wait_leader().await;
                     }
                     Some(Err(error)) => return Err(error),
@@ -58,14 +58,14 @@ impl Forward {
             }
         };
         within(self.raft.request_timeout(), write).await.unwrap_or_else(|| {
-            let is_taken = is_taken.load(Ordering::Relaxed);
-            Err(if is_taken { Error::Timeout } else { Error::NotLeader { leader: None } })
+            let in_flight = in_flight.load(Ordering::Relaxed);
+            Err(if in_flight { Error::Timeout } else { Error::NotLeader { leader: None } })
         })
     }
 
     /// For a member that the leader may not reach, so that it knows none: here, or by whoever leads
     /// of the others. To be repeated until it succeeds.
-    pub async fn propose_by(
+    pub async fn propose_via(
         &self,
         others: impl IntoIterator<Item = MemberId>,
         command: Bytes,
@@ -76,8 +76,9 @@ impl Forward {
         };
         let request = Request::Command(command.clone());
         for member in others {
-            let asked = within(self.raft.request_timeout(), self.ask(Some(member), &request));
-            let Some(Ok(Some(reply))) = asked.await else { continue };
+            let call =
+                within(self.raft.request_timeout(), self.call_leader(Some(member), &request));
+            let Some(Ok(Some(reply))) = call.await else { continue };
             match convert::read_applied(reply, command.len()) {
                 Ok(_) => return Ok(()),
                 Err(error) => last = error,
@@ -87,7 +88,7 @@ impl Forward {
     }
 
     /// As `Raft::change`, from any member.
-    pub async fn change(&self, change: Change) -> Result<u64, MembershipError> {
+    pub async fn change(&self, change: MembershipChange) -> Result<u64, MembershipError> {
         let request = convert::change_request(&change);
         let attempts = async {
             loop {
@@ -95,7 +96,7 @@ impl Forward {
                     Err(MembershipError::Request(Error::NotLeader { leader })) => leader,
                     ended => return ended,
                 };
-                match self.ask(leader, &request).await?.map(convert::read_members) {
+                match self.call_leader(leader, &request).await?.map(convert::read_members) {
                     None
                     | Some(Err(MembershipError::Request(
                         Error::NotLeader { .. } | Error::Shutdown,
@@ -109,7 +110,7 @@ impl Forward {
     }
 
     /// `None` when the leader surely did not get the request.
-    async fn ask(
+    async fn call_leader(
         &self,
         leader: Option<MemberId>,
         request: &Request,
@@ -139,7 +140,7 @@ impl Forward {
     }
 }
 
-impl fmt::Debug for Forward {
+impl fmt::Debug for LeaderForwarder {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.debug_struct("Forward").finish_non_exhaustive()
     }

@@ -15,7 +15,7 @@ use rialto_wire::grpc::{
 };
 use tonic::{Extensions, Request, Response, Status, Streaming};
 
-use super::super::{Change, MemberId, Raft, SnapshotError};
+use super::super::{MemberId, MembershipChange, Raft, SnapshotError};
 use super::{MEMBER_HEADER, convert};
 
 /// Which member a request comes from, by what its connection proved; `None` for everybody else.
@@ -24,15 +24,19 @@ pub type Identify = Arc<dyn Fn(&Extensions) -> Option<MemberId> + Send + Sync>;
 /// Whether a member is none any more, and never will be again.
 pub type IsRemoved = Arc<dyn Fn(MemberId) -> bool + Send + Sync>;
 
-pub struct Service {
+pub struct RaftService {
     raft: Raft,
     identify: Identify,
     is_removed: IsRemoved,
 }
 
-impl Service {
-    pub fn server(raft: Raft, identify: Identify, is_removed: IsRemoved) -> RaftServer<Service> {
-        RaftServer::new(Service { raft, identify, is_removed })
+impl RaftService {
+    pub fn server(
+        raft: Raft,
+        identify: Identify,
+        is_removed: IsRemoved,
+    ) -> RaftServer<RaftService> {
+        RaftServer::new(RaftService { raft, identify, is_removed })
             .max_decoding_message_size(RAFT_MESSAGE_BYTES_MAX)
     }
 
@@ -43,7 +47,7 @@ impl Service {
     }
 }
 
-impl fmt::Debug for Service {
+impl fmt::Debug for RaftService {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.debug_struct("Service").finish_non_exhaustive()
     }
@@ -52,20 +56,21 @@ impl fmt::Debug for Service {
 type Accepted = Pin<Box<dyn Stream<Item = Result<RaftAccepted, Status>> + Send>>;
 
 #[tonic::async_trait]
-impl RaftRpc for Service {
+impl RaftRpc for RaftService {
     type MessagesStream = Accepted;
 
     async fn messages(
         &self,
         request: Request<Streaming<RaftMessage>>,
     ) -> Result<Response<Accepted>, Status> {
-        let stated = request.metadata().get(MEMBER_HEADER).and_then(|id| id.to_str().ok());
-        let stated = stated.and_then(|id| MemberId::new(id.parse().ok()?));
-        if stated.is_some_and(|id| (self.is_removed)(id)) {
+        let claimed = request.metadata().get(MEMBER_HEADER).and_then(|id| id.to_str().ok());
+        let claimed = claimed.and_then(|id| MemberId::new(id.parse().ok()?));
+        if claimed.is_some_and(|id| (self.is_removed)(id)) {
             return Err(Status::failed_precondition("this member was removed"));
         }
         let from = self.sender(&request)?;
-        let incoming = Incoming { from, raft: self.raft.clone(), messages: request.into_inner() };
+        let incoming =
+            InboundMessages { from, raft: self.raft.clone(), messages: request.into_inner() };
         // The answer drives the reading: no task of our own to look after.
         let accepted = stream::once(async { Ok(RaftAccepted {}) });
         let reading = stream::once(incoming.read());
@@ -83,12 +88,12 @@ impl RaftRpc for Service {
                 let applied = self.raft.propose(command).await;
                 return Ok(Response::new(convert::applied_reply(applied)));
             }
-            Wanted::AddLearner(learner) => Change::AddLearner(member(learner)?),
+            Wanted::AddLearner(learner) => MembershipChange::AddLearner(member(learner)?),
             Wanted::Promote(promotion) => {
                 let members: Result<_, _> = promotion.members.into_iter().map(member).collect();
-                Change::Promote(members?)
+                MembershipChange::Promote(members?)
             }
-            Wanted::Remove(removed) => Change::Remove(member(removed)?),
+            Wanted::Remove(removed) => MembershipChange::Remove(member(removed)?),
         };
         Ok(Response::new(convert::members_reply(self.raft.change(change).await)))
     }
@@ -110,13 +115,13 @@ impl RaftRpc for Service {
     }
 }
 
-struct Incoming {
+struct InboundMessages {
     from: MemberId,
     raft: Raft,
     messages: Streaming<RaftMessage>,
 }
 
-impl Incoming {
+impl InboundMessages {
     /// Until either side ends: a stream that outlives its member would hold up the shutdown.
     async fn read(mut self) -> Result<(), Status> {
         loop {

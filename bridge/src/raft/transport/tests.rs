@@ -15,12 +15,15 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::service::Routes;
 
-use super::super::disk::Folder;
+use super::super::disk::RaftDir;
 use super::super::tests::cluster::{Words, id};
-use super::super::{Applied, Change, Error, MembershipError, Options, Raft, Start, Timing};
+use super::super::{
+    AppliedEntry, Error, MembershipChange, MembershipError, Raft, RaftOptions, RaftTiming,
+    StartMode,
+};
 use super::client::{Dial, GrpcPeers};
-use super::forward::Forward;
-use super::server::Service;
+use super::forward::LeaderForwarder;
+use super::server::RaftService;
 use super::{NoPeers, Peers, Unreachable, convert};
 
 const MEMBERS: [u64; 3] = [1, 2, 3];
@@ -30,7 +33,7 @@ async fn three_members_over_grpc_survive_their_leader() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut members = BTreeMap::new();
     for member in MEMBERS {
-        let start = if member == 1 { Start::Bootstrap } else { Start::Join };
+        let start = if member == 1 { StartMode::Bootstrap } else { StartMode::Join };
         members.insert(member, Running::start(folder.path(), member, start));
     }
     join(&members[&1], &[2, 3]).await;
@@ -38,7 +41,7 @@ async fn three_members_over_grpc_survive_their_leader() {
     for member in MEMBERS {
         let word = format!("from-{member}");
         let applied = members[&member].forward.propose(Bytes::from(word.clone())).await;
-        let Applied { index, result } = applied.expect("a majority");
+        let AppliedEntry { index, result } = applied.expect("a majority");
         assert_eq!(result, format!("{word} at {index}"));
         // It is applied where it was asked for.
         assert!(members[&member].words.get().contains(&word));
@@ -60,8 +63,8 @@ async fn three_members_over_grpc_survive_their_leader() {
 async fn a_large_answer_comes_through_a_follower() {
     const USUAL_MAX: usize = 4 * 1024 * 1024;
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let leader = Running::start(folder.path(), 1, Start::Bootstrap);
-    let follower = Running::start(folder.path(), 2, Start::Join);
+    let leader = Running::start(folder.path(), 1, StartMode::Bootstrap);
+    let follower = Running::start(folder.path(), 2, StartMode::Join);
     join(&leader, &[2]).await;
     let command = Bytes::from(vec![b'x'; RAFT_COMMAND_BYTES_MAX]);
     let applied = follower.forward.propose(command).await.expect("a majority");
@@ -73,7 +76,7 @@ async fn a_large_answer_comes_through_a_follower() {
 #[tokio::test]
 async fn only_members_may_call() {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let member = Running::start(folder.path(), 1, Start::Bootstrap);
+    let member = Running::start(folder.path(), 1, StartMode::Bootstrap);
     let mut stranger = RaftClient::new(connect_local(socket(folder.path(), 0, 1)));
     let refused = stranger.forward(RaftRequest::default()).await.expect_err("a stranger");
     assert_eq!(refused.code(), tonic::Code::PermissionDenied);
@@ -86,13 +89,13 @@ async fn only_members_may_call() {
 #[tokio::test]
 async fn a_change_that_nobody_took_is_said_to_be_none() {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let mut options = Options::new(id(2), Start::Join);
+    let mut options = RaftOptions::new(id(2), StartMode::Join);
     options.timing.request_timeout = Duration::from_millis(50);
-    let disk = Box::new(Folder::open(folder.path()).expect("a folder of our own"));
+    let disk = Box::new(RaftDir::open(folder.path()).expect("a folder of our own"));
     let on_failure = |failure| panic!("{failure}");
     let raft = Raft::start(disk, options, Words::default(), |_| NoPeers, on_failure)
         .expect("an empty folder");
-    let forward = Forward::new(raft.clone(), Arc::new(|_| None));
+    let forward = LeaderForwarder::new(raft.clone(), Arc::new(|_| None));
     let refused = forward.propose(Bytes::from("lost")).await;
     assert_eq!(refused, Err(Error::NotLeader { leader: None }));
     raft.stop().await;
@@ -101,9 +104,9 @@ async fn a_change_that_nobody_took_is_said_to_be_none() {
 #[tokio::test]
 async fn a_full_queue_drops_and_says_so() {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let mut options = Options::new(id(1), Start::Bootstrap);
-    options.timing = Timing { tick: Duration::from_millis(20), ..Timing::default() };
-    let disk = Box::new(Folder::open(folder.path()).expect("a folder of our own"));
+    let mut options = RaftOptions::new(id(1), StartMode::Bootstrap);
+    options.timing = RaftTiming { tick: Duration::from_millis(20), ..RaftTiming::default() };
+    let disk = Box::new(RaftDir::open(folder.path()).expect("a folder of our own"));
     let on_failure = |failure| panic!("{failure}");
     let raft = Raft::start(disk, options, Words::default(), |_| NoPeers, on_failure)
         .expect("an empty folder");
@@ -142,22 +145,22 @@ fn every_refusal_survives_the_wire() {
 
 struct Running {
     raft: Raft,
-    forward: Forward,
+    forward: LeaderForwarder,
     words: Words,
     shutdown: CancellationToken,
     servers: TaskTracker,
 }
 
 impl Running {
-    fn start(folder: &Path, member: u64, start: Start) -> Running {
-        let disk = Folder::open(&folder.join(format!("member-{member}")));
+    fn start(folder: &Path, member: u64, start: StartMode) -> Running {
+        let disk = RaftDir::open(&folder.join(format!("member-{member}")));
         let disk = Box::new(disk.expect("a folder of our own"));
-        let mut options = Options::new(id(member), start);
-        options.timing = Timing {
+        let mut options = RaftOptions::new(id(member), start);
+        options.timing = RaftTiming {
             tick: Duration::from_millis(20),
             // A busy machine must not fail the test.
             request_timeout: Duration::from_secs(60),
-            ..Timing::default()
+            ..RaftTiming::default()
         };
         let sockets = folder.to_owned();
         let dial: Dial =
@@ -174,10 +177,10 @@ impl Running {
             let identify =
                 Arc::new(move |_: &tonic::Extensions| super::super::MemberId::new(caller));
             let is_removed = Arc::new(|_| false);
-            let routes = Routes::new(Service::server(raft.clone(), identify, is_removed));
+            let routes = Routes::new(RaftService::server(raft.clone(), identify, is_removed));
             servers.spawn(serve_local(listener, routes, shutdown.clone()));
         }
-        let forward = Forward::new(raft.clone(), dial);
+        let forward = LeaderForwarder::new(raft.clone(), dial);
         Running { raft, forward, words, shutdown, servers }
     }
 
@@ -191,12 +194,16 @@ impl Running {
 
 async fn join(first: &Running, learners: &[u64]) {
     for learner in learners {
-        first.forward.change(Change::AddLearner(id(*learner))).await.expect("a new member");
+        first
+            .forward
+            .change(MembershipChange::AddLearner(id(*learner)))
+            .await
+            .expect("a new member");
     }
     let ids: Vec<_> = learners.iter().map(|learner| id(*learner)).collect();
     let mut status = first.raft.status();
     loop {
-        match first.forward.change(Change::Promote(ids.clone())).await {
+        match first.forward.change(MembershipChange::Promote(ids.clone())).await {
             Ok(_) => return,
             Err(MembershipError::Behind { .. } | MembershipError::ChangePending) => {
                 status.changed().await.expect("a running member");

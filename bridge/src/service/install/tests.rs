@@ -2,7 +2,7 @@ use super::*;
 
 #[test]
 fn commands_hold_all_that_is_needed() {
-    let install = Install::Kubernetes {
+    let install = JoinCommand::Kubernetes {
         cluster: "east".parse().expect("a cluster"),
         anchor: Fingerprint::of(b"a certificate"),
     };
@@ -14,7 +14,7 @@ fn commands_hold_all_that_is_needed() {
     for setting in settings {
         assert!(command.contains(&format!("--set-string {setting}")), "{command}");
     }
-    let command = Install::Machine.with_token("rialto1.abc");
+    let command = JoinCommand::Machine.with_token("rialto1.abc");
     assert!(command.contains("'rialto1.abc' > join.token"), "{command}");
     assert!(command.ends_with("rialto join machine --token-file join.token"), "{command}");
 }

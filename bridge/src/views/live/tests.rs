@@ -4,18 +4,22 @@ use super::*;
 async fn a_view_is_sent_when_it_changed_and_now_and_then() {
     let topic = Topic {
         name: "overview".into(),
-        query: rialto_types::view::Query::Overview(Default::default()),
+        query: rialto_types::view::ViewQuery::Overview(Default::default()),
     };
-    let mut followed = Followed { topic, sent: None };
+    let mut followed = TopicState { topic, sent: None };
     let start = Instant::now();
-    assert!(followed.is_due(&Said::View(1), start), "at once");
-    followed.sent = Some(Sent { said: Said::View(1), at: start });
+    assert!(followed.is_due(&ViewDigest::View(1), start), "at once");
+    followed.sent = Some(LastSent { digest: ViewDigest::View(1), at: start });
     let soon = start + limits::LIVE_INTERVAL;
-    assert!(!followed.is_due(&Said::View(1), soon), "no news");
-    assert!(followed.is_due(&Said::View(2), soon), "news");
+    assert!(!followed.is_due(&ViewDigest::View(1), soon), "no news");
+    assert!(followed.is_due(&ViewDigest::View(2), soon), "news");
     let problem = Problem::new(Code::NotFound, "gone");
-    assert!(followed.is_due(&Said::Problem(Box::new(problem.clone())), soon), "news, too");
-    assert!(followed.is_due(&Said::View(1), start + limits::LIVE_REFRESH), "its ages are old");
-    followed.sent = Some(Sent { said: Said::Problem(Box::new(problem.clone())), at: start });
-    assert!(!followed.is_due(&Said::Problem(Box::new(problem)), soon));
+    assert!(followed.is_due(&ViewDigest::Problem(Box::new(problem.clone())), soon), "news, too");
+    assert!(
+        followed.is_due(&ViewDigest::View(1), start + limits::LIVE_REFRESH),
+        "its ages are old"
+    );
+    followed.sent =
+        Some(LastSent { digest: ViewDigest::Problem(Box::new(problem.clone())), at: start });
+    assert!(!followed.is_due(&ViewDigest::Problem(Box::new(problem)), soon));
 }

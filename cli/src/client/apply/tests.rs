@@ -1,9 +1,9 @@
-use super::Done;
+use super::WriteBatch;
 
 #[test]
 fn five_hundred_warnings_are_a_screen_of_them_and_a_number() {
-    let mut done = Done::default();
+    let mut done = WriteBatch::default();
     let two = ["no cluster has it".to_string(), "its port is not known".to_string()];
-    let shown: usize = (0..250).map(|_| done.worth_a_line(&two).len()).sum();
-    assert_eq!((shown, done.unshown()), (20, 480));
+    let shown: usize = (0..250).map(|_| done.warnings_to_show(&two).len()).sum();
+    assert_eq!((shown, done.hidden_warnings()), (20, 480));
 }

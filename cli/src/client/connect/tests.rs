@@ -2,13 +2,13 @@ use std::io::Write as _;
 
 use clap::Parser;
 
-use super::{Connection, behind_the_verb};
+use super::{ConnectionOptions, reorder_common_options};
 use crate::failure::Exit;
 
 #[derive(Debug, Parser)]
 struct Line {
     #[command(flatten)]
-    connection: Connection,
+    connection: ConnectionOptions,
 }
 
 fn refusal(arguments: &[&str]) -> (Exit, String) {
@@ -60,7 +60,7 @@ fn what_is_about_the_connection_may_stand_before_the_verb() {
         ("rialto --server http://a:1", "rialto"),
         ("rialto", "rialto"),
     ] {
-        let ordered = behind_the_verb(typed.split(' ').map(Into::into));
+        let ordered = reorder_common_options(typed.split(' ').map(Into::into));
         let ordered: Vec<_> = ordered.iter().filter_map(|word| word.to_str()).collect();
         assert_eq!(ordered.join(" "), read);
     }

@@ -2,10 +2,10 @@ use std::time::Duration;
 
 use expect_test::expect;
 use rialto_types::api::Convergence;
-use rialto_types::cluster::{Contact, ContactState, SubscriberStatus};
+use rialto_types::cluster::{ComponentContact, ContactState, SubscriberStatus};
 use rialto_types::id::{Revision, Role};
 
-use super::{Waited, is_settled};
+use super::{WaitResult, is_settled};
 use crate::failure::Exit;
 use crate::print::Style;
 
@@ -16,15 +16,15 @@ fn subscriber(id: &str, acked: Option<u64>, state: ContactState) -> SubscriberSt
         cluster: "west".parse().expect("a cluster"),
         role: Role::Gateway,
         id: id.parse().expect("an id"),
-        contact: Contact { state, age_ms: Some(134_000) },
+        contact: ComponentContact { state, age_ms: Some(134_000) },
         acked: acked.map(|index| Revision::new(1, index)),
         refused: None,
     }
 }
 
-fn waited(missing: Vec<SubscriberStatus>) -> Waited {
+fn waited(missing: Vec<SubscriberStatus>) -> WaitResult {
     let total = 1 + u32::try_from(missing.len()).expect("few");
-    Waited {
+    WaitResult {
         convergence: Convergence {
             unreachable: Vec::new(),
             revision: Revision::new(1, 42),
@@ -38,7 +38,7 @@ fn waited(missing: Vec<SubscriberStatus>) -> Waited {
     }
 }
 
-fn text(waited: &Waited) -> String {
+fn text(waited: &WaitResult) -> String {
     waited.render(Style { colour: false })
 }
 
@@ -88,6 +88,6 @@ fn a_refusal_ends_the_wait() {
 #[test]
 fn waiting_adds_a_tenth_to_the_time_that_a_change_takes() {
     let pauses =
-        [0, 500, 60_000].map(|ms| super::pause_after(Duration::from_millis(ms)).as_millis());
+        [0, 500, 60_000].map(|ms| super::poll_interval(Duration::from_millis(ms)).as_millis());
     assert_eq!(pauses, [10, 50, 200]);
 }

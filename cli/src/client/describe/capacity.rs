@@ -5,16 +5,16 @@ use std::collections::BTreeMap;
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::object::{Document, Key, Kind};
 use rialto_types::policy::Capacity;
-use rialto_types::traffic::{Query, Traffic};
-use rialto_wire::client::Client;
+use rialto_types::traffic::{TrafficQuery, TrafficSummary};
+use rialto_wire::client::RestClient;
 use serde::Serialize;
 
-use crate::print::{Style, Table};
+use crate::print::{Style, TextTable};
 
 /// Of one cluster.
 #[derive(Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Used {
+pub(super) struct CapacityUsage {
     capacity: Capacity,
     /// Requests that were answered well; absent if no gateway tells.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -22,26 +22,26 @@ pub(super) struct Used {
 }
 
 /// As the oldest of the policies says that state it.
-pub(super) async fn of(
-    client: &Client,
+pub(super) async fn fetch(
+    client: &RestClient,
     key: &Key,
     related: &[Document],
-) -> BTreeMap<ClusterName, Used> {
+) -> BTreeMap<ClusterName, CapacityUsage> {
     let policies = related.iter().filter(|item| item.kind == Kind::TrafficPolicy.as_str());
     let stating = policies.filter(|item| !item.spec["capacity"].is_null());
     let first = stating.min_by_key(|item| (item.metadata.created_at, item.metadata.name.clone()));
-    let stated = first.map(|item| serde_json::from_value(item.spec["capacity"].clone()));
-    let Some(Ok(stated)) = stated else { return BTreeMap::new() };
+    let capacities = first.map(|item| serde_json::from_value(item.spec["capacity"].clone()));
+    let Some(Ok(capacities)) = capacities else { return BTreeMap::new() };
     let namespace = key.namespace.clone();
     let service = namespace.map(|namespace| ServiceName::new(namespace, key.name.clone()));
-    let traffic = client.traffic(&Query { service, ..Query::default() }).await.ok();
-    used(stated, traffic.as_ref())
+    let traffic = client.traffic(&TrafficQuery { service, ..TrafficQuery::default() }).await.ok();
+    used(capacities, traffic.as_ref())
 }
 
 fn used(
-    stated: BTreeMap<ClusterName, Capacity>,
-    traffic: Option<&Traffic>,
-) -> BTreeMap<ClusterName, Used> {
+    capacities: BTreeMap<ClusterName, Capacity>,
+    traffic: Option<&TrafficSummary>,
+) -> BTreeMap<ClusterName, CapacityUsage> {
     let traffic = traffic.filter(|traffic| traffic.total.is_some());
     let served = |cluster: &ClusterName| {
         let flows = traffic?.flows.iter().filter(|flow| flow.to.as_ref() == Some(cluster));
@@ -51,17 +51,17 @@ fn used(
     };
     let used = |(cluster, capacity): (ClusterName, Capacity)| {
         let served_per_second = served(&cluster).map(|served| served.max(0.0));
-        (cluster, Used { capacity, served_per_second })
+        (cluster, CapacityUsage { capacity, served_per_second })
     };
-    stated.into_iter().map(used).collect()
+    capacities.into_iter().map(used).collect()
 }
 
-pub(super) fn render(used: &BTreeMap<ClusterName, Used>, style: Style) -> String {
+pub(super) fn render(used: &BTreeMap<ClusterName, CapacityUsage>, style: Style) -> String {
     if used.is_empty() {
         return String::new();
     }
-    let mut table = Table::new(&["CLUSTER", "TAKES AT MOST", "SERVES"]);
-    for (cluster, Used { capacity, served_per_second }) in used {
+    let mut table = TextTable::new(&["CLUSTER", "TAKES AT MOST", "SERVES"]);
+    for (cluster, CapacityUsage { capacity, served_per_second }) in used {
         let serves = served_per_second.map_or("Unknown".into(), |served| {
             let share = capacity.requests_per_second.map(|most| {
                 let percent = 100.0 * served / f64::from(most.get());

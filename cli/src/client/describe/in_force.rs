@@ -3,14 +3,15 @@
 
 use rialto_types::duration;
 use rialto_types::object::{Document, Kind};
-use rialto_types::policy::{Balancing, Ejection, RetryBudget};
+use rialto_types::policy::{LoadBalancing, OutlierDetection, RetryBudget};
 use rialto_types::service::{AppProtocol, ServicePort};
 
 use crate::print::Style;
 
 pub(super) fn protocol(port: &ServicePort) -> String {
     let protocol = port.app_protocol;
-    let name = port.name.as_ref().filter(|name| AppProtocol::of_name(name.as_str()) == protocol);
+    let name =
+        port.name.as_ref().filter(|name| AppProtocol::from_port_name(name.as_str()) == protocol);
     let why = match (protocol, name) {
         (AppProtocol::Detect, _) => "nothing says what it speaks".into(),
         (_, Some(name)) => format!("as its name `{name}` says"),
@@ -30,9 +31,10 @@ pub(super) fn protocol(port: &ServicePort) -> String {
 
 pub(super) fn defaults(related: &[Document], style: Style) -> String {
     let policies = || related.iter().filter(|item| item.kind == Kind::TrafficPolicy.as_str());
-    let is_open = |part: &str| policies().all(|policy| policy.spec[part].is_null());
-    let Balancing { algorithm, failback, .. } = Balancing::DEFAULT;
-    let Ejection { errors, breaks, duration: first, max_percent, .. } = Ejection::DEFAULT;
+    let is_unset = |part: &str| policies().all(|policy| policy.spec[part].is_null());
+    let LoadBalancing { algorithm, failback, .. } = LoadBalancing::DEFAULT;
+    let OutlierDetection { errors, breaks, duration: first, max_percent, .. } =
+        OutlierDetection::DEFAULT;
     let RetryBudget { percent, burst } = RetryBudget::default();
     let (failback, first) = (duration::format(failback), duration::format(first));
     let ejection = format!(
@@ -43,9 +45,9 @@ pub(super) fn defaults(related: &[Document], style: Style) -> String {
     let budget =
         format!("{percent} % of the requests, {burst} at once, shared with other services");
     let parts = [("balancing", balancing), ("ejection", ejection), ("retryBudget", budget)];
-    let mut lines: Vec<_> = parts.into_iter().filter(|(part, _)| is_open(part)).collect();
+    let mut lines: Vec<_> = parts.into_iter().filter(|(part, _)| is_unset(part)).collect();
     let off = ["breaker", "limits", "capacity", "adaptive", "importance", "fallback", "faults"];
-    let off: Vec<_> = off.into_iter().filter(|part| is_open(part)).collect();
+    let off: Vec<_> = off.into_iter().filter(|part| is_unset(part)).collect();
     lines.extend((!off.is_empty()).then(|| ("off", off.join(", "))));
     let text: String = lines.iter().map(|(part, says)| format!("  {part:<12} {says}\n")).collect();
     if text.is_empty() {

@@ -2,14 +2,14 @@
 
 use rialto_types::object::{Key, Kind};
 use rialto_types::traffic::Rates;
-use rialto_wire::client::Client;
+use rialto_wire::client::RestClient;
 use serde::Serialize;
 
 use crate::print::Style;
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Requests {
+pub(super) struct RequestSummary {
     rates: Rates,
     /// Present if too many of them failed.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -17,14 +17,14 @@ pub(super) struct Requests {
 }
 
 /// `None` for other kinds, and where no gateway reports.
-pub(super) async fn of(client: &Client, key: &Key) -> Option<Requests> {
+pub(super) async fn fetch(client: &RestClient, key: &Key) -> Option<RequestSummary> {
     let namespace = key.namespace.as_ref().filter(|_| key.kind == Kind::Service)?;
     let rows = client.services_by_errors(&format!("{namespace} {}", key.name)).await.ok()?.items;
     let row = rows.into_iter().find(|row| row.namespace == *namespace && row.name == key.name)?;
-    Some(Requests { rates: row.rates?, failing: row.failing_requests })
+    Some(RequestSummary { rates: row.rates?, failing: row.failing_requests })
 }
 
-impl Requests {
+impl RequestSummary {
     pub(super) fn render(&self, style: Style) -> String {
         let Rates { requests, errors, refused, .. } = self.rates;
         let heading = style.heading("requests in the last 30s");

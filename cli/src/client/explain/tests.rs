@@ -2,7 +2,7 @@ use expect_test::{Expect, expect};
 use rialto_types::api::{ExplainStep, Explanation};
 use rialto_types::id::Revision;
 
-use super::{Callee, Verdict, callee, caller, header, render, verdict};
+use super::{ExplainTarget, ExplainVerdict, callee, caller, header, render, verdict};
 use crate::print::Style;
 
 fn check_caller(text: &str, expect: Expect) {
@@ -25,7 +25,8 @@ fn a_caller_is_a_workload_of_a_cluster_or_the_cluster() {
 
 #[test]
 fn a_port_is_a_port() {
-    let Callee { service, port, udp } = callee("books/reviews:9080").expect("a service's port");
+    let ExplainTarget { service, port, udp } =
+        callee("books/reviews:9080").expect("a service's port");
     assert_eq!((service.to_string().as_str(), port, udp), ("books/reviews", Some(9080), false));
     assert!(callee("kube-system/dns:53/UDP").is_ok_and(|callee| callee.udp));
     assert_eq!(callee("books/reviews:1/sctp"), Err("`sctp` is neither `tcp` nor `udp`".into()));
@@ -71,13 +72,13 @@ fn a_call_that_is_refused_or_that_nobody_judged_is_no_success() {
         revision: Revision::new(1, 42),
     };
     let served = explained("to `books/reviews` port 80: here", true, Some("gw-1"));
-    assert_eq!(verdict(&served), Verdict::Arrives);
+    assert_eq!(verdict(&served), ExplainVerdict::Arrives);
     let denied = explained("RIA2002: no policy allows this caller", false, Some("gw-1"));
-    assert_eq!(verdict(&denied), Verdict::Refused);
+    assert_eq!(verdict(&denied), ExplainVerdict::Refused);
     let dead = explained("RIA2003: no healthy endpoint", true, Some("gw-1"));
-    assert_eq!(verdict(&dead), Verdict::Refused);
+    assert_eq!(verdict(&dead), ExplainVerdict::Refused);
     let unknown = explained("to `books/reviews` port 80; no gateway answered", true, None);
-    assert_eq!(verdict(&unknown), Verdict::Unknown);
+    assert_eq!(verdict(&unknown), ExplainVerdict::Unknown);
     let text = render(&unknown, Style { colour: false });
     assert!(text.starts_with(" ? to `books/reviews`"), "{text}");
     assert!(text.ends_with("next: `rialto status` says which gateways are heard\n"), "{text}");

@@ -22,7 +22,7 @@ fn column(heading: &'static str, cell: Cell) -> Column {
 }
 
 /// The columns of a kind; more of them if there is room.
-pub(crate) fn of(kind: Kind, wide: bool) -> Vec<Column> {
+pub(crate) fn for_kind(kind: Kind, wide: bool) -> Vec<Column> {
     let mut columns = Vec::new();
     if kind.is_namespaced() {
         let cell: Cell =
@@ -30,9 +30,9 @@ pub(crate) fn of(kind: Kind, wide: bool) -> Vec<Column> {
         columns.push(column("NAMESPACE", cell));
     }
     columns.push(column("NAME", |item, _| item.metadata.name.to_string()));
-    columns.extend(own(kind));
+    columns.extend(kind_columns(kind));
     if wide {
-        columns.extend(own_wide(kind));
+        columns.extend(wide_columns(kind));
         if kind.is_writable() {
             columns.push(column("OWNER", |item, _| {
                 item.metadata.owner.as_ref().map_or_else(String::new, |owner| owner.to_string())
@@ -51,7 +51,7 @@ pub(crate) fn of(kind: Kind, wide: bool) -> Vec<Column> {
     columns
 }
 
-fn own(kind: Kind) -> Vec<Column> {
+fn kind_columns(kind: Kind) -> Vec<Column> {
     match kind {
         Kind::Cluster => vec![
             column("REGION", |item, _| text(&item.spec["region"])),
@@ -115,7 +115,7 @@ fn own(kind: Kind) -> Vec<Column> {
     }
 }
 
-fn own_wide(kind: Kind) -> Vec<Column> {
+fn wide_columns(kind: Kind) -> Vec<Column> {
     match kind {
         Kind::Cluster => vec![
             column("VIRTUAL IPS", |item, _| text(&item.spec["vipRange"])),
@@ -153,19 +153,18 @@ pub(crate) fn ports(ports: &[ServicePort]) -> String {
 
 /// The clusters that have the service; those that do not export it in brackets.
 fn exporters(status: &ServiceStatus) -> String {
-    let each = status
-        .clusters
-        .iter()
-        .map(|(name, inside)| if inside.exported { name.to_string() } else { format!("({name})") });
+    let each = status.clusters.iter().map(|(name, in_cluster)| {
+        if in_cluster.exported { name.to_string() } else { format!("({name})") }
+    });
     each.collect::<Vec<_>>().join(",")
 }
 
 fn endpoints(status: &ServiceStatus) -> String {
-    let exported = status.clusters.values().filter(|inside| inside.exported);
+    let exported = status.clusters.values().filter(|in_cluster| in_cluster.exported);
     let mut healthy_and_total = (0, 0);
     let mut unknown = false;
-    for inside in exported {
-        match endpoint_count(inside) {
+    for in_cluster in exported {
+        match endpoint_count(in_cluster) {
             Some((healthy, total)) => {
                 healthy_and_total.0 += healthy;
                 healthy_and_total.1 += total;

@@ -3,7 +3,7 @@ use rialto_types::object::{Document, Kind};
 use serde_json::{Value, json};
 
 use super::{empty, rows};
-use crate::print::{Format, Printer, Style};
+use crate::print::{OutputFormat, Printer, Style};
 
 fn document(kind: Kind, name: &str, spec: Value, status: Value) -> Document {
     let namespace = kind.is_namespaced().then_some("books");
@@ -17,12 +17,12 @@ fn document(kind: Kind, name: &str, spec: Value, status: Value) -> Document {
     serde_json::from_value(value).expect("a document")
 }
 
-fn printer(format: Format) -> Printer {
+fn printer(format: OutputFormat) -> Printer {
     let style = Style { colour: false };
-    Printer { format, style, is_read_by_a_person: false, watched: false }
+    Printer { format, style, stdout_is_terminal: false, stderr_is_terminal: false }
 }
 
-fn check(kind: Kind, format: Format, items: &[Document], expect: Expect) {
+fn check(kind: Kind, format: OutputFormat, items: &[Document], expect: Expect) {
     expect.assert_eq(&rows(kind, items, &printer(format)).0);
 }
 
@@ -46,7 +46,7 @@ fn service() -> Document {
 fn services_show_who_has_them_and_what_is_unknown() {
     check(
         Kind::Service,
-        Format::Table,
+        OutputFormat::Table,
         &[service()],
         expect![[r#"
             NAMESPACE  NAME     PORTS           CLUSTERS         ENDPOINTS  CONFLICTS
@@ -55,7 +55,7 @@ fn services_show_who_has_them_and_what_is_unknown() {
     );
     check(
         Kind::Service,
-        Format::Wide,
+        OutputFormat::Wide,
         &[service()],
         expect![[r#"
             NAMESPACE  NAME     PORTS           CLUSTERS         ENDPOINTS  CONFLICTS  DNS NAME                            VIRTUAL IPS
@@ -64,7 +64,7 @@ fn services_show_who_has_them_and_what_is_unknown() {
     );
     check(
         Kind::Service,
-        Format::Name,
+        OutputFormat::Name,
         &[service()],
         expect![[r#"
         books/reviews
@@ -83,7 +83,7 @@ fn routes_show_their_weights_rule_by_rule() {
     });
     check(
         Kind::HttpRoute,
-        Format::Table,
+        OutputFormat::Table,
         &[document(Kind::HttpRoute, "reviews", spec, Value::Null)],
         expect![[r#"
             NAMESPACE  NAME     PARENTS  RULES  BACKENDS                  AGE
@@ -105,7 +105,7 @@ fn clusters_show_whether_they_are_heard() {
     });
     check(
         Kind::Cluster,
-        Format::Table,
+        OutputFormat::Table,
         &[document(Kind::Cluster, "east", json!({ "drained": true }), status)],
         expect![[r#"
             NAME  REGION  AGENT         GATEWAYS  SERVICES  EXPORTS  DRAINED  AGE
@@ -118,7 +118,11 @@ fn clusters_show_whether_they_are_heard() {
 fn every_kind_has_columns_and_a_next_step_when_empty() {
     for kind in Kind::ALL {
         let item = document(kind, "x", Value::Null, Value::Null);
-        assert_eq!(rows(kind, &[item], &printer(Format::Wide)).0.lines().count(), 2, "{kind}");
+        assert_eq!(
+            rows(kind, &[item], &printer(OutputFormat::Wide)).0.lines().count(),
+            2,
+            "{kind}"
+        );
         assert!(empty(kind, None).contains("`rialto "), "{kind}");
     }
 }

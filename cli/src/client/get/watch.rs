@@ -4,53 +4,53 @@ use crate::limits;
 use rialto_types::api::WatchEvent;
 use rialto_types::id::{Namespace, Revision};
 use rialto_types::object::{Document, Key, Kind};
-use rialto_wire::client::{Client, Events};
+use rialto_wire::client::{RestClient, WatchEvents};
 
 use super::rows;
-use crate::failure::{Exit, Failure};
-use crate::print::{self, Format, Printer};
+use crate::failure::{CliError, Exit};
+use crate::print::{self, OutputFormat, Printer};
 
-struct Watch<'a> {
+struct WatchPrinter<'a> {
     kind: Kind,
     /// Only this object.
     key: Option<Key>,
     printer: &'a Printer,
     /// The last bookmark: everything up to it has come.
-    seen: Option<Revision>,
+    bookmark: Option<Revision>,
     /// The first objects, until all that exist have come.
-    first: Option<Vec<Document>>,
+    initial: Option<Vec<Document>>,
 }
 
 pub(super) async fn run(
-    client: &Client,
+    client: &RestClient,
     kind: Kind,
     namespace: Option<Namespace>,
     key: Option<Key>,
     printer: &Printer,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CliError> {
     let namespace = namespace.or_else(|| key.as_ref().and_then(|key| key.namespace.clone()));
-    let mut watch = Watch { kind, key, printer, seen: None, first: Some(Vec::new()) };
+    let mut watch = WatchPrinter { kind, key, printer, bookmark: None, initial: Some(Vec::new()) };
     let mut events = client.watch(kind, namespace.as_ref(), None).await?;
     loop {
         while let Some(event) = events.next().await {
             watch.event(event)?;
         }
         print::note("the watch broke off; connecting again");
-        watch.broke_off();
-        events = again(client, kind, namespace.as_ref(), &mut watch.seen).await?;
+        watch.on_disconnect();
+        events = reconnect(client, kind, namespace.as_ref(), &mut watch.bookmark).await?;
     }
 }
 
 /// Tries until the bridge is there; a refusal is final, but for a position that is gone.
-async fn again(
-    client: &Client,
+async fn reconnect(
+    client: &RestClient,
     kind: Kind,
     namespace: Option<&Namespace>,
     seen: &mut Option<Revision>,
-) -> Result<Events, Failure> {
+) -> Result<WatchEvents, CliError> {
     loop {
         tokio::time::sleep(limits::WATCH_RECONNECT_DELAY).await;
-        match client.watch(kind, namespace, *seen).await.map_err(Failure::from) {
+        match client.watch(kind, namespace, *seen).await.map_err(CliError::from) {
             Ok(events) => return Ok(events),
             Err(failure) if failure.exit == Exit::Unreachable => {}
             Err(failure) if failure.exit == Exit::NotFound && seen.is_some() => *seen = None,
@@ -59,52 +59,54 @@ async fn again(
     }
 }
 
-impl Watch<'_> {
+impl WatchPrinter<'_> {
     /// A list that did not end comes again from its beginning.
-    fn broke_off(&mut self) {
-        if let Some(first) = &mut self.first {
+    fn on_disconnect(&mut self) {
+        if let Some(first) = &mut self.initial {
             first.clear();
         }
     }
 
-    fn event(&mut self, event: WatchEvent) -> Result<(), Failure> {
+    fn event(&mut self, event: WatchEvent) -> Result<(), CliError> {
         match event {
-            WatchEvent::Put(document) if self.is_meant(&document) => self.put(*document),
+            WatchEvent::Put(document) if self.is_selected(&document) => self.put(*document),
             WatchEvent::Put(_) => Ok(()),
             WatchEvent::Delete(key) => {
                 if self.key.as_ref().is_some_and(|meant| *meant != key) {
                     return Ok(());
                 }
                 match self.printer.format {
-                    Format::Json | Format::Yaml => self.machine(&WatchEvent::Delete(key)),
-                    Format::Table | Format::Wide | Format::Name => {
+                    OutputFormat::Json | OutputFormat::Yaml => {
+                        self.print_structured(&WatchEvent::Delete(key))
+                    }
+                    OutputFormat::Table | OutputFormat::Wide | OutputFormat::Name => {
                         self.printer.data(&format!("{key} deleted\n"))
                     }
                 }
             }
             WatchEvent::Bookmark(revision) => {
-                self.seen = Some(revision);
-                self.begin()
+                self.bookmark = Some(revision);
+                self.print_initial()
             }
             WatchEvent::Reset(_) => {
                 print::note("too much changed meanwhile: what follows is everything");
-                self.seen = None;
+                self.bookmark = None;
                 Ok(())
             }
         }
     }
 
-    fn is_meant(&self, document: &Document) -> bool {
+    fn is_selected(&self, document: &Document) -> bool {
         self.key.as_ref().is_none_or(|key| {
             key.name == document.metadata.name && key.namespace == document.metadata.namespace
         })
     }
 
-    fn put(&mut self, document: Document) -> Result<(), Failure> {
-        if matches!(self.printer.format, Format::Json | Format::Yaml) {
-            return self.machine(&WatchEvent::Put(Box::new(document)));
+    fn put(&mut self, document: Document) -> Result<(), CliError> {
+        if matches!(self.printer.format, OutputFormat::Json | OutputFormat::Yaml) {
+            return self.print_structured(&WatchEvent::Put(Box::new(document)));
         }
-        match &mut self.first {
+        match &mut self.initial {
             Some(first) => {
                 first.push(document);
                 Ok(())
@@ -114,10 +116,10 @@ impl Watch<'_> {
     }
 
     /// One event a line, for programs.
-    fn machine(&self, event: &WatchEvent) -> Result<(), Failure> {
+    fn print_structured(&self, event: &WatchEvent) -> Result<(), CliError> {
         match self.printer.format {
-            Format::Yaml => self.printer.data(&format!("---\n{}", print::yaml(event)?)),
-            Format::Json | Format::Table | Format::Wide | Format::Name => {
+            OutputFormat::Yaml => self.printer.data(&format!("---\n{}", print::yaml(event)?)),
+            OutputFormat::Json | OutputFormat::Table | OutputFormat::Wide | OutputFormat::Name => {
                 let line = serde_json::to_string(event).expect("events have text keys only");
                 self.printer.data(&format!("{line}\n"))
             }
@@ -125,9 +127,9 @@ impl Watch<'_> {
     }
 
     /// Everything that exists has come: the table can be drawn.
-    fn begin(&mut self) -> Result<(), Failure> {
-        let Some(first) = self.first.take() else { return Ok(()) };
-        if matches!(self.printer.format, Format::Json | Format::Yaml) {
+    fn print_initial(&mut self) -> Result<(), CliError> {
+        let Some(first) = self.initial.take() else { return Ok(()) };
+        if matches!(self.printer.format, OutputFormat::Json | OutputFormat::Yaml) {
             return Ok(());
         }
         if first.is_empty() {

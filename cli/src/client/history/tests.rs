@@ -2,7 +2,7 @@ use expect_test::expect;
 use rialto_types::api::{History, HistoryEntry};
 use rialto_types::id::{Revision, Timestamp};
 
-use super::{people, table};
+use super::{table, user_changes};
 
 #[test]
 fn a_refused_change_is_told_as_refused() {
@@ -40,9 +40,9 @@ fn what_people_changed_does_not_drown_among_reports() {
     let others = [entry(9, "token:admin"), entry(8, "member:bridge-1"), entry(7, "token:admin")];
     let items: Vec<_> = reports.chain(others).collect();
     let history = History { items, oldest: Revision::new(1, 1) };
-    let (shown, omitted) = people(history.clone(), 20);
+    let (shown, omitted) = user_changes(history.clone(), 20);
     let revisions: Vec<u64> = shown.items.iter().map(|entry| entry.revision.index).collect();
     assert_eq!((revisions, omitted), (vec![9, 7], 31));
-    let (shown, omitted) = people(history, 1);
+    let (shown, omitted) = user_changes(history, 1);
     assert_eq!((shown.items.len(), omitted), (1, 30));
 }

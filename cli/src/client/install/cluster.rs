@@ -17,12 +17,12 @@ use serde::de::DeserializeOwned;
 use tokio::io::AsyncReadExt;
 use tokio::process::Command;
 
-use crate::failure::{Exit, Failure};
+use crate::failure::{CliError, Exit};
 
 /// Which cluster, and which release in it.
 #[derive(Debug, Clone, clap::Args)]
 #[command(next_help_heading = "Kubernetes cluster")]
-pub(crate) struct Place {
+pub(crate) struct KubeOptions {
     /// The kubeconfig of the cluster [default: as kubectl's]
     #[arg(long, value_name = "FILE")]
     kubeconfig: Option<PathBuf>,
@@ -39,14 +39,14 @@ pub(crate) struct Place {
 
 /// A cluster that is open for requests.
 #[derive(Clone)]
-pub(crate) struct Cluster {
+pub(crate) struct KubeCluster {
     client: Client,
     /// The API server's URL, to tell people where a command acts.
     pub(crate) server: String,
-    pub(crate) place: Place,
+    pub(crate) place: KubeOptions,
 }
 
-impl fmt::Debug for Cluster {
+impl fmt::Debug for KubeCluster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Cluster").field("place", &self.place).finish_non_exhaustive()
     }
@@ -56,8 +56,8 @@ const MCS_GROUP: &str = "multicluster.x-k8s.io";
 /// Of that group, as clusters have them; the newest first.
 const MCS_VERSIONS: [&str; 2] = ["v1beta1", "v1alpha1"];
 
-impl Place {
-    pub(crate) async fn open(self) -> Result<Cluster, Failure> {
+impl KubeOptions {
+    pub(crate) async fn open(self) -> Result<KubeCluster, CliError> {
         let options = KubeConfigOptions { context: self.context.clone(), ..Default::default() };
         let config = match &self.kubeconfig {
             Some(path) => match Kubeconfig::read_from(path) {
@@ -67,17 +67,21 @@ impl Place {
             None => Config::from_kubeconfig(&options).await,
         };
         let config = config.map_err(|error| {
-            Failure::failed(format!("no cluster is known: {}", Chain(&error)))
+            CliError::failed(format!("no cluster is known: {}", Chain(&error)))
                 .with_hint("name `--kubeconfig` and `--context`, as for kubectl")
         })?;
         let server = config.cluster_url.to_string();
-        Ok(Cluster { client: Client::try_from(config).map_err(refused)?, server, place: self })
+        Ok(KubeCluster {
+            client: Client::try_from(config).map_err(kube_failure)?,
+            server,
+            place: self,
+        })
     }
 }
 
-impl Cluster {
+impl KubeCluster {
     /// Objects of one namespace.
-    pub(crate) fn of<K>(&self, namespace: &str) -> Api<K>
+    pub(crate) fn namespaced<K>(&self, namespace: &str) -> Api<K>
     where
         K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
     {
@@ -91,17 +95,17 @@ impl Cluster {
 
     /// All objects of a kind of the MCS API, and the way to them; `None` if the cluster has no such
     /// kind.
-    pub(crate) async fn imports_or_exports(
+    pub(crate) async fn list_mcs(
         &self,
         kind: &str,
-    ) -> Result<Option<(ApiResource, Vec<DynamicObject>)>, Failure> {
+    ) -> Result<Option<(ApiResource, Vec<DynamicObject>)>, CliError> {
         for version in MCS_VERSIONS {
             let kind = ApiResource::from_gvk(&GroupVersionKind::gvk(MCS_GROUP, version, kind));
             let api: Api<DynamicObject> = Api::all_with(self.client.clone(), &kind);
             match api.list(&ListParams::default()).await {
                 Ok(list) => return Ok(Some((kind, list.items))),
                 Err(kube::Error::Api(status)) if status.code == 404 => {}
-                Err(error) => return Err(refused(error)),
+                Err(error) => return Err(kube_failure(error)),
             }
         }
         Ok(None)
@@ -113,43 +117,47 @@ impl Cluster {
     }
 
     /// Runs a program in the agent's pod; an error has what it said.
-    pub(crate) async fn run_in_agent(&self, program: &[&str]) -> Result<(), Failure> {
-        let Place { namespace, release, .. } = &self.place;
-        let deployment: Deployment =
-            self.of(namespace).get(&format!("{release}-agent")).await.map_err(refused)?;
+    pub(crate) async fn run_in_agent(&self, program: &[&str]) -> Result<(), CliError> {
+        let KubeOptions { namespace, release, .. } = &self.place;
+        let deployment: Deployment = self
+            .namespaced(namespace)
+            .get(&format!("{release}-agent"))
+            .await
+            .map_err(kube_failure)?;
         let selector = deployment.spec.selector.match_labels;
         let labels =
             selector.unwrap_or_default().into_iter().map(|(key, value)| format!("{key}={value}"));
-        let pods: Api<Pod> = self.of(namespace);
+        let pods: Api<Pod> = self.namespaced(namespace);
         let wanted = ListParams::default().labels(&labels.collect::<Vec<_>>().join(","));
         let is_running = |pod: &Pod| {
             let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
             phase == Some("Running") && pod.metadata.deletion_timestamp.is_none()
         };
-        let found = pods.list(&wanted).await.map_err(refused)?.items.into_iter().find(is_running);
-        let pod = found.ok_or_else(|| Failure::failed("no pod of the agent is running"))?;
+        let found =
+            pods.list(&wanted).await.map_err(kube_failure)?.items.into_iter().find(is_running);
+        let pod = found.ok_or_else(|| CliError::failed("no pod of the agent is running"))?;
         let attached = AttachParams::default().stdout(false).stderr(true);
         let mut running = pods
             .exec(&pod.name_any(), program.iter().copied(), &attached)
             .await
-            .map_err(refused)?;
+            .map_err(kube_failure)?;
         let ended = running.take_status().expect("asked for once");
-        let mut said = String::new();
+        let mut stderr = String::new();
         if let Some(mut errors) = running.stderr() {
-            let read = errors.read_to_string(&mut said).await;
-            read.map_err(|error| Failure::failed(format!("the agent's pod was lost: {error}")))?;
+            let read = errors.read_to_string(&mut stderr).await;
+            read.map_err(|error| CliError::failed(format!("the agent's pod was lost: {error}")))?;
         }
         match ended.await {
             Some(status) if status.status.as_deref() == Some("Success") => Ok(()),
-            Some(status) if said.trim().is_empty() => {
-                Err(Failure::failed(status.message.unwrap_or_default()))
+            Some(status) if stderr.trim().is_empty() => {
+                Err(CliError::failed(status.message.unwrap_or_default()))
             }
-            Some(_) | None => Err(Failure::failed(said.trim())),
+            Some(_) | None => Err(CliError::failed(stderr.trim())),
         }
     }
 
     /// What `helm` prints; an error has what it said.
-    pub(crate) async fn helm(&self, arguments: &[&str]) -> Result<String, Failure> {
+    pub(crate) async fn helm(&self, arguments: &[&str]) -> Result<String, CliError> {
         let mut command = Command::new("helm");
         if let Some(path) = &self.place.kubeconfig {
             command.arg("--kubeconfig").arg(path);
@@ -160,16 +168,16 @@ impl Cluster {
         command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         command.kill_on_drop(true);
         let child = command.spawn().map_err(|error| {
-            Failure::failed(format!("`helm` cannot be run: {error}"))
+            CliError::failed(format!("`helm` cannot be run: {error}"))
                 .with_hint("install Helm 3 or 4, and put it on the PATH")
         })?;
-        let failed = |error| Failure::failed(format!("`helm` was lost: {error}"));
+        let failed = |error| CliError::failed(format!("`helm` was lost: {error}"));
         let output = child.wait_with_output().await.map_err(failed)?;
         if output.status.success() {
             return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
         }
-        let said = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-        Err(Failure::failed(format!("`helm {}` failed: {said}", arguments.join(" "))))
+        let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+        Err(CliError::failed(format!("`helm {}` failed: {stderr}", arguments.join(" "))))
     }
 }
 
@@ -177,15 +185,15 @@ impl Cluster {
 pub(crate) async fn get<K: Clone + DeserializeOwned + fmt::Debug>(
     api: Api<K>,
     name: &str,
-) -> Result<Option<K>, Failure> {
-    api.get_opt(name).await.map_err(refused)
+) -> Result<Option<K>, CliError> {
+    api.get_opt(name).await.map_err(kube_failure)
 }
 
-pub(crate) fn refused(error: kube::Error) -> Failure {
+pub(crate) fn kube_failure(error: kube::Error) -> CliError {
     let kube::Error::Api(status) = error else {
         let text = format!("the API server cannot be asked: {}", Chain(&error));
-        return Failure::new(Exit::Unreachable, text);
+        return CliError::new(Exit::Unreachable, text);
     };
     let exit = if matches!(status.code, 401 | 403) { Exit::Refused } else { Exit::Failed };
-    Failure::new(exit, format!("the API server refuses: {}", status.message))
+    CliError::new(exit, format!("the API server refuses: {}", status.message))
 }

@@ -38,7 +38,7 @@ pub(crate) fn marked(other: &str, proxies: IpAddr) -> String {
 /// The configuration with our block, which leads to `proxies`; the same if it was there.
 pub(crate) fn with_block(corefile: &str, proxies: IpAddr) -> Result<String, Error> {
     let rest = without_block(corefile)?;
-    if let Some(block) = keys(&rest).find(|line| names(line).any(|name| name == ZONE)) {
+    if let Some(block) = keys(&rest).find(|line| zones(line).any(|name| name == ZONE)) {
         return Err(Error::Taken(block.to_owned()));
     }
     Ok(marked(&rest, proxies) + &rest)
@@ -62,7 +62,7 @@ pub(crate) fn without_block(corefile: &str) -> Result<String, Error> {
 
 /// Whether more blocks are imported from the files of `coredns-custom`, as platforms do that write
 /// the rest themselves. Snippets, and files of the cluster's own people, are no such thing.
-pub(crate) fn takes_custom_blocks(corefile: &str) -> bool {
+pub(crate) fn imports_custom_blocks(corefile: &str) -> bool {
     let between = lines(corefile).filter(|(depth, _)| *depth == 0);
     let mut imported = between.filter_map(|(_, line)| line.strip_prefix("import "));
     imported.any(|files| files.trim().ends_with("custom/*.server"))
@@ -99,7 +99,7 @@ fn lines(corefile: &str) -> impl Iterator<Item = (usize, &str)> {
 }
 
 /// The zones of a line that begins a block.
-fn names(line: &str) -> impl Iterator<Item = &str> {
+fn zones(line: &str) -> impl Iterator<Item = &str> {
     line.split([' ', ',', '\t']).map(|key| {
         let key = plain(key);
         let name = key.rsplit_once(':').map_or(key, |(name, _)| name);

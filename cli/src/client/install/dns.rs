@@ -11,11 +11,11 @@ use kube::api::{Patch, PatchParams};
 use rialto_types::duration;
 use serde_json::json;
 
-use super::cluster::{Cluster, Place, get, refused};
+use super::cluster::{KubeCluster, KubeOptions, get, kube_failure};
 use super::corefile;
-use super::platform::{self, COREFILE, Found, Instead};
-use crate::failure::{Exit, Failure};
-use crate::print::{self, Format, Printer};
+use super::platform::{self, COREFILE, DnsSetup, ManualSteps};
+use crate::failure::{CliError, Exit};
+use crate::print::{self, OutputFormat, Printer};
 
 /// Let a Kubernetes cluster's DNS forward `clusterset.local` to Rialto
 ///
@@ -33,26 +33,28 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "DURATION", default_value = "3m", value_parser = duration::parse)]
     wait: Duration,
     #[command(flatten)]
-    cluster: Place,
+    cluster: KubeOptions,
 }
 
 const SYSTEM: &str = "kube-system";
 
-pub(crate) async fn install(arguments: &Arguments) -> Result<Exit, Failure> {
+pub(crate) async fn install(arguments: &Arguments) -> Result<Exit, CliError> {
     let Arguments { cluster, dry_run, force, wait } = arguments;
     let cluster = &cluster.clone().open().await?;
     let proxies = proxies(cluster).await?;
-    let found = look(cluster).await?;
-    if let Some(Instead { why, what }) = platform::instead(&found, proxies).filter(|_| !force) {
+    let found = inspect(cluster).await?;
+    if let Some(ManualSteps { why, what }) =
+        platform::manual_steps(&found, proxies).filter(|_| !force)
+    {
         print::note(&format!("Nothing was changed: {why}. This does the same:\n"));
-        Printer::new(Format::Table).data(&what)?;
+        Printer::new(OutputFormat::Table).data(&what)?;
         return Ok(Exit::Partial);
     }
     let (Some(map), Some(before)) = (found.maps.get("coredns"), found.corefile()) else {
-        return Err(Failure::failed("there is no Corefile in ConfigMap `kube-system/coredns`"));
+        return Err(CliError::failed("there is no Corefile in ConfigMap `kube-system/coredns`"));
     };
     let after =
-        corefile::with_block(before, proxies).map_err(|e| Failure::failed(e.to_string()))?;
+        corefile::with_block(before, proxies).map_err(|e| CliError::failed(e.to_string()))?;
     if before == after {
         print::note("The block is there already.");
     } else {
@@ -60,7 +62,7 @@ pub(crate) async fn install(arguments: &Arguments) -> Result<Exit, Failure> {
         let verb = if *dry_run { "would get" } else { "got" };
         print::note(&format!("ConfigMap kube-system/coredns {verb} this block in front:\n"));
         let rest = corefile::without_block(before).unwrap_or_default();
-        Printer::new(Format::Table).data(after.strip_suffix(&rest).unwrap_or(&after))?;
+        Printer::new(OutputFormat::Table).data(after.strip_suffix(&rest).unwrap_or(&after))?;
     }
     if *dry_run || wait.is_zero() {
         return Ok(Exit::Done);
@@ -69,14 +71,14 @@ pub(crate) async fn install(arguments: &Arguments) -> Result<Exit, Failure> {
 }
 
 /// Takes our block out, and nothing else.
-pub(crate) async fn uninstall(cluster: &Cluster, dry_run: bool) -> Result<(), Failure> {
-    let map: Option<ConfigMap> = get(cluster.of(SYSTEM), "coredns").await?;
+pub(crate) async fn uninstall(cluster: &KubeCluster, dry_run: bool) -> Result<(), CliError> {
+    let map: Option<ConfigMap> = get(cluster.namespaced(SYSTEM), "coredns").await?;
     let before = map.as_ref().and_then(|map| Some((map, corefile_of(map)?)));
     let Some((map, before)) = before else {
         print::note("There is no Corefile in ConfigMap kube-system/coredns: nothing to undo.");
         return Ok(());
     };
-    let after = corefile::without_block(before).map_err(|e| Failure::failed(e.to_string()))?;
+    let after = corefile::without_block(before).map_err(|e| CliError::failed(e.to_string()))?;
     if *before == after {
         print::note(
             "ConfigMap kube-system/coredns has no block of Rialto; what `install dns` told you to \
@@ -92,18 +94,18 @@ pub(crate) async fn uninstall(cluster: &Cluster, dry_run: bool) -> Result<(), Fa
 
 /// Fails if somebody else wrote it meanwhile.
 async fn write(
-    cluster: &Cluster,
+    cluster: &KubeCluster,
     map: &ConfigMap,
     corefile: &str,
     dry_run: bool,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let patch = Patch::Merge(json!({
         "metadata": {"resourceVersion": map.metadata.resource_version},
         "data": {COREFILE: corefile},
     }));
     let written = PatchParams { dry_run, ..PatchParams::apply("rialto-install") };
-    let maps = cluster.of::<ConfigMap>(SYSTEM);
-    maps.patch("coredns", &written, &patch).await.map(drop).map_err(refused)
+    let maps = cluster.namespaced::<ConfigMap>(SYSTEM);
+    maps.patch("coredns", &written, &patch).await.map(drop).map_err(kube_failure)
 }
 
 fn corefile_of(map: &ConfigMap) -> Option<&String> {
@@ -111,27 +113,27 @@ fn corefile_of(map: &ConfigMap) -> Option<&String> {
 }
 
 /// The address of the Service that leads to our DNS proxies.
-async fn proxies(cluster: &Cluster) -> Result<IpAddr, Failure> {
-    let Place { namespace, release, .. } = &cluster.place;
+async fn proxies(cluster: &KubeCluster) -> Result<IpAddr, CliError> {
+    let KubeOptions { namespace, release, .. } = &cluster.place;
     let name = format!("{release}-dns");
-    let service: Option<Service> = get(cluster.of(namespace), &name).await?;
+    let service: Option<Service> = get(cluster.namespaced(namespace), &name).await?;
     let address = service.and_then(|service| service.spec?.cluster_ip?.parse().ok());
     address.ok_or_else(|| {
-        Failure::new(Exit::NotFound, format!("there is no Service `{namespace}/{name}`")).with_hint(
+        CliError::new(Exit::NotFound, format!("there is no Service `{namespace}/{name}`")).with_hint(
             "let the cluster join first: `rialto join kubernetes NAME`; or name `--release` and \
              `--namespace`",
         )
     })
 }
 
-async fn look(cluster: &Cluster) -> Result<Found, Failure> {
-    let mut found = Found {
-        kube_dns: get::<Deployment>(cluster.of(SYSTEM), "kube-dns").await?.is_some(),
+async fn inspect(cluster: &KubeCluster) -> Result<DnsSetup, CliError> {
+    let mut found = DnsSetup {
+        kube_dns: get::<Deployment>(cluster.namespaced(SYSTEM), "kube-dns").await?.is_some(),
         openshift: get::<Namespace>(cluster.all(), "openshift-dns").await?.is_some(),
-        ..Found::default()
+        ..DnsSetup::default()
     };
     for name in platform::MAPS {
-        let map = get::<ConfigMap>(cluster.of(SYSTEM), name).await?;
+        let map = get::<ConfigMap>(cluster.namespaced(SYSTEM), name).await?;
         found.maps.extend(map.map(|map| (name.to_owned(), map)));
     }
     Ok(found)
@@ -139,10 +141,10 @@ async fn look(cluster: &Cluster) -> Result<Found, Failure> {
 
 /// Asks through the cluster's DNS, in the agent's pod, until it answers.
 async fn until_answered(
-    cluster: &Cluster,
+    cluster: &KubeCluster,
     within: Duration,
     reloads: bool,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CliError> {
     let when = if reloads {
         "CoreDNS takes a change up within a minute or two"
     } else {
@@ -153,7 +155,7 @@ async fn until_answered(
     print::note(&format!("Waiting up to {longest} until a pod gets an answer. {when}."));
     let began = Instant::now();
     loop {
-        let said = match cluster.run_in_agent(&["/usr/bin/rialto", "probe-names"]).await {
+        let last_error = match cluster.run_in_agent(&["/usr/bin/rialto", "probe-names"]).await {
             Ok(()) => {
                 let age = print::age(began.elapsed());
                 print::note(&format!("A pod got an answer through the cluster's DNS after {age}."));
@@ -163,9 +165,9 @@ async fn until_answered(
         };
         if began.elapsed() >= within {
             let hint = format!("{when}; look at its log; `rialto uninstall dns` undoes the change");
-            let text = format!("no pod got an answer in {longest}: {said}");
-            return Err(Failure::new(Exit::TimedOut, text).with_hint(hint));
+            let text = format!("no pod got an answer in {longest}: {last_error}");
+            return Err(CliError::new(Exit::TimedOut, text).with_hint(hint));
         }
-        tokio::time::sleep(limits::INSTALL_LOOK_AGAIN).await;
+        tokio::time::sleep(limits::INSTALL_POLL_INTERVAL).await;
     }
 }

@@ -11,7 +11,7 @@ use super::corefile;
 
 /// What was found of a cluster's DNS.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Found {
+pub(super) struct DnsSetup {
     /// Those of [`MAPS`] that kube-system has.
     pub(super) maps: BTreeMap<String, ConfigMap>,
     /// Whether there is a Deployment `kube-dns`.
@@ -25,7 +25,7 @@ pub(super) struct Found {
 pub(super) const MAPS: [&str; 6] =
     ["coredns", "coredns-base", "coredns-custom", "node-local-dns", "nodelocaldns", "kube-dns"];
 
-impl Found {
+impl DnsSetup {
     fn text(&self, map: &str, key: &str) -> Option<&str> {
         self.maps.get(map)?.data.as_ref()?.get(key).map(String::as_str)
     }
@@ -45,7 +45,7 @@ pub(super) const COREFILE: &str = "Corefile";
 
 /// Why we do not write, and what does the same.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Instead {
+pub(super) struct ManualSteps {
     pub(super) why: &'static str,
     pub(super) what: String,
 }
@@ -80,24 +80,24 @@ fn apply(map: &str, key: &str, text: &str) -> String {
 }
 
 /// Those that are there stay.
-fn stub_domains(found: &Found, proxies: IpAddr) -> String {
-    let held = found.text("kube-dns", "stubDomains");
+fn stub_domains(found: &DnsSetup, proxies: IpAddr) -> String {
+    let current = found.text("kube-dns", "stubDomains");
     let mut domains: BTreeMap<String, Value> =
-        held.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
+        current.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
     domains.insert("clusterset.local".into(), json!([proxies]));
     apply("kube-dns", "stubDomains", &json!(domains).to_string())
 }
 
 /// `None` where the Corefile is ours to write.
-pub(super) fn instead(found: &Found, proxies: IpAddr) -> Option<Instead> {
-    let told = |why, what| Some(Instead { why, what });
+pub(super) fn manual_steps(found: &DnsSetup, proxies: IpAddr) -> Option<ManualSteps> {
+    let manual = |why, what| Some(ManualSteps { why, what });
     if found.openshift {
-        return told("OpenShift's DNS operator writes the configuration", openshift(proxies));
+        return manual("OpenShift's DNS operator writes the configuration", openshift(proxies));
     }
     // Its caches on nodes take their stub domains from there, too.
     if found.kube_dns && found.corefile().is_none() {
         let why = "the cluster's DNS is kube-dns, not CoreDNS";
-        return told(why, stub_domains(found, proxies));
+        return manual(why, stub_domains(found, proxies));
     }
     let caches = ["node-local-dns", "nodelocaldns"];
     if let Some(cache) = caches.into_iter().find(|name| found.maps.contains_key(*name)) {
@@ -107,38 +107,38 @@ pub(super) fn instead(found: &Found, proxies: IpAddr) -> Option<Instead> {
              the DaemonSet of that name:\n\n{block}"
         );
         let why = "pods ask a cache on their node, which forwards other names past CoreDNS";
-        return told(why, what);
+        return manual(why, what);
     }
     managed(found, proxies)
 }
 
 /// The same where pods ask CoreDNS itself.
-fn managed(found: &Found, proxies: IpAddr) -> Option<Instead> {
-    let told = |why, what| Some(Instead { why, what });
+fn managed(found: &DnsSetup, proxies: IpAddr) -> Option<ManualSteps> {
+    let manual = |why, what| Some(ManualSteps { why, what });
     let corefile = found.corefile().or_else(|| found.text("coredns-base", COREFILE));
     let block = corefile::block(corefile.unwrap_or_default(), proxies);
     let takes_custom = match corefile {
-        Some(corefile) => corefile::takes_custom_blocks(corefile),
+        Some(corefile) => corefile::imports_custom_blocks(corefile),
         None => found.maps.contains_key("coredns-custom"),
     };
     if takes_custom {
         let restart = "kubectl --namespace kube-system rollout restart deployment coredns\n";
         let what = apply("coredns-custom", "rialto.server", &block) + restart;
         let why = "the platform manages CoreDNS and takes what is ours from `coredns-custom`";
-        return told(why, what);
+        return manual(why, what);
     }
     if found.corefile().is_none() {
         let what = format!(
             "Forward `clusterset.local` to {proxies}, without a cache; in CoreDNS:\n\n{block}"
         );
-        return told("there is no ConfigMap `coredns` in kube-system", what);
+        return manual("there is no ConfigMap `coredns` in kube-system", what);
     }
     if found.has_label("addonmanager.kubernetes.io/mode", "Reconcile") {
         let what = format!(
             "Put this block where the add-on manager takes its Corefile from, or write it anyway \
              with `--force` (it may be taken out again):\n\n{block}"
         );
-        return told("an add-on manager writes the configuration anew", what);
+        return manual("an add-on manager writes the configuration anew", what);
     }
     if found.has_label("eks.amazonaws.com/component", "coredns") {
         let what = format!(
@@ -146,7 +146,7 @@ fn managed(found: &Found, proxies: IpAddr) -> Option<Instead> {
              it a `corefile` with this block in front (`aws eks update-addon \
              --configuration-values`); if you run it yourself, `--force` writes it:\n\n{block}"
         );
-        return told("EKS may write the configuration anew", what);
+        return manual("EKS may write the configuration anew", what);
     }
     None
 }

@@ -4,23 +4,23 @@ use std::time::Instant;
 
 use rialto_types::api::Precondition;
 use rialto_types::cluster::{
-    ClusterSpec, ContactState, JoinTokenIssued, JoinTokenRequest, Joiner, Platform,
+    ClusterSpec, ContactState, JoinRole, JoinTokenIssued, JoinTokenRequest, Platform,
 };
 use rialto_types::duration;
 use rialto_types::error::{Chain, Code};
 use rialto_types::id::ClusterName;
 use rialto_types::object::{Metadata, Resource, Spec};
-use rialto_wire::client::{Client, Error, WriteOptions};
+use rialto_wire::client::{Error, RestClient, WriteOptions};
 use rialto_wire::identity::file;
 use serde_json::json;
 
-use super::{Issue, check_ttl, warn_of_loopback};
-use crate::client::Api;
-use crate::client::install::cluster::{Cluster, Place};
+use super::{TokenOptions, check_ttl, warn_of_loopback};
+use crate::client::ApiOptions;
+use crate::client::install::cluster::{KubeCluster, KubeOptions};
 use crate::client::uninstall::is_installed;
 use crate::client::uninstall::target::{check_agent_is_here, cluster_status};
-use crate::confirm::Consent;
-use crate::failure::{Exit, Failure};
+use crate::confirm::ConfirmOptions;
+use crate::failure::{CliError, Exit};
 use crate::generate::charts;
 use crate::{limits, print};
 
@@ -53,16 +53,16 @@ pub(crate) struct Arguments {
     #[arg(long, requires = "install")]
     dry_run: bool,
     #[command(flatten)]
-    issue: Issue,
+    issue: TokenOptions,
     #[command(flatten)]
-    consent: Consent,
+    consent: ConfirmOptions,
     #[command(flatten)]
-    api: Api,
+    api: ApiOptions,
     #[command(flatten)]
-    place: Place,
+    place: KubeOptions,
 }
 
-pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
+pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let (client, printer) = arguments.api.open()?;
     if arguments.install {
         return install(&client, &arguments).await.map(|()| Exit::Done);
@@ -73,7 +73,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
         printer.value(&issued, |_| format!("{}\n", issued.command))?;
         return Ok(Exit::Done);
     }
-    let Place { namespace, release, .. } = &arguments.place;
+    let KubeOptions { namespace, release, .. } = &arguments.place;
     let name = format!("{release}-join");
     let secret = json!({
         "apiVersion": "v1",
@@ -90,7 +90,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, Failure> {
 }
 
 /// Adds the Cluster if it is missing, and issues its token.
-async fn issue(client: &Client, arguments: &Arguments) -> Result<JoinTokenIssued, Failure> {
+async fn issue(client: &RestClient, arguments: &Arguments) -> Result<JoinTokenIssued, CliError> {
     let ttl = check_ttl(arguments.issue.ttl.unwrap_or(match arguments.secret {
         true => limits::JOIN_SECRET_TTL_DEFAULT,
         false => limits::JOIN_TOKEN_TTL_DEFAULT,
@@ -111,7 +111,7 @@ async fn issue(client: &Client, arguments: &Arguments) -> Result<JoinTokenIssued
     }
     let cluster = Some(arguments.cluster.clone());
     let request =
-        JoinTokenRequest { role: Joiner::Agent, cluster, ttl, platform: Platform::Kubernetes };
+        JoinTokenRequest { role: JoinRole::Agent, cluster, ttl, platform: Platform::Kubernetes };
     let issued = client.create_token(&request, reason).await?;
     let (ttl, at) = (duration::format(ttl), issued.expires_at);
     print::note(&format!("Its token: one use, expires in {ttl} ({at}), shown once."));
@@ -119,13 +119,13 @@ async fn issue(client: &Client, arguments: &Arguments) -> Result<JoinTokenIssued
     Ok(issued)
 }
 
-async fn install(client: &Client, arguments: &Arguments) -> Result<(), Failure> {
+async fn install(client: &RestClient, arguments: &Arguments) -> Result<(), CliError> {
     let (name, cluster) = (&arguments.cluster, arguments.place.clone().open().await?);
-    let Place { namespace, release, .. } = &cluster.place;
+    let KubeOptions { namespace, release, .. } = &cluster.place;
     let exists = is_installed(&cluster, name).await?;
     check_agent_is_here(client, &cluster, name).await?;
     let directory = tempfile::tempdir()
-        .map_err(|error| Failure::failed(format!("cannot make a temporary directory: {error}")))?;
+        .map_err(|error| CliError::failed(format!("cannot make a temporary directory: {error}")))?;
     charts::write(directory.path())?;
     let path = |name: &str| directory.path().join(name).display().to_string();
     let (chart, values, cluster_value) =
@@ -149,7 +149,7 @@ async fn install(client: &Client, arguments: &Arguments) -> Result<(), Failure> 
     // In a file, because other users of this machine can read a command line.
     let secret = json!({ "joinToken": token, "joinTokenSecret": "", "anchor": anchor }).to_string();
     file::write_private(values.as_ref(), secret.as_bytes())
-        .map_err(|error| Failure::failed(Chain(&error).to_string()))?;
+        .map_err(|error| CliError::failed(Chain(&error).to_string()))?;
     cluster.helm(&[&helm[..], &["--values", &values]].concat()).await?;
     print::note("The chart is installed. Waiting for the agent and a gateway.");
     until_joined(client, name, namespace).await?;
@@ -157,8 +157,8 @@ async fn install(client: &Client, arguments: &Arguments) -> Result<(), Failure> 
     Ok(())
 }
 
-fn plan(arguments: &Arguments, cluster: &Cluster, exists: bool) -> String {
-    let Place { namespace, release, .. } = &cluster.place;
+fn plan(arguments: &Arguments, cluster: &KubeCluster, exists: bool) -> String {
+    let KubeOptions { namespace, release, .. } = &cluster.place;
     let verb = if exists { "upgrades" } else { "installs" };
     let mut plan = format!(
         "This {verb} release `{namespace}/{release}` in {} as cluster {}:\n  \
@@ -173,7 +173,11 @@ fn plan(arguments: &Arguments, cluster: &Cluster, exists: bool) -> String {
     plan
 }
 
-async fn until_joined(client: &Client, name: &ClusterName, namespace: &str) -> Result<(), Failure> {
+async fn until_joined(
+    client: &RestClient,
+    name: &ClusterName,
+    namespace: &str,
+) -> Result<(), CliError> {
     let began = Instant::now();
     loop {
         let missing = match cluster_status(client, name).await? {
@@ -190,8 +194,8 @@ async fn until_joined(client: &Client, name: &ClusterName, namespace: &str) -> R
             let hint = format!(
                 "see `kubectl --namespace {namespace} get pods,services`, and `rialto check`"
             );
-            return Err(Failure::new(Exit::TimedOut, text).with_hint(hint));
+            return Err(CliError::new(Exit::TimedOut, text).with_hint(hint));
         }
-        tokio::time::sleep(limits::INSTALL_LOOK_AGAIN).await;
+        tokio::time::sleep(limits::INSTALL_POLL_INTERVAL).await;
     }
 }

@@ -1,4 +1,4 @@
-use super::leads_to_loopback;
+use super::loopback_warning;
 
 #[test]
 fn a_token_that_only_the_bridges_own_machine_can_use_is_told() {
@@ -10,7 +10,7 @@ fn a_token_that_only_the_bridges_own_machine_can_use_is_told() {
         (&[], false),
     ] {
         let addresses: Vec<String> = addresses.iter().map(ToString::to_string).collect();
-        let told = leads_to_loopback(&addresses);
+        let told = loopback_warning(&addresses);
         assert_eq!(told.is_some(), is_told, "{addresses:?}: {told:?}");
         assert!(told.is_none_or(|text| text.contains("`advertise`")));
     }

@@ -1,6 +1,6 @@
 use super::*;
 
-fn rollout(phase: Phase, why: &str) -> Rollout {
+fn rollout(phase: RolloutPhase, why: &str) -> Rollout {
     let text = format!(
         r#"{{"service": "books/reviews", "to": "reviews-v3", "phase": "running", "step": 2,
             "plan": {{"steps": [1, 10, 100], "every": "5m", "guards": ["errors<1%"]}},
@@ -14,8 +14,8 @@ fn rollout(phase: Phase, why: &str) -> Rollout {
 #[test]
 fn a_rollout_that_went_back_says_why_in_the_list_and_beside_its_service() {
     let why = "12 of 100 requests failed, against `errors<1%`";
-    let rollout = rollout(Phase::WentBack, why);
-    let described = described(&rollout, Style::default());
+    let rollout = rollout(RolloutPhase::WentBack, why);
+    let described = render(&rollout, Style::default());
     assert!(described.contains("✕ to reviews-v3, step 2 of 3 (10%): WentBack"), "{described}");
     assert!(described.contains(why), "{described}");
     let table = table(&Rollouts { items: vec![rollout] });

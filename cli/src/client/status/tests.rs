@@ -1,11 +1,11 @@
 use expect_test::expect;
-use rialto_types::api::Status;
+use rialto_types::api::FederationStatus;
 use serde_json::json;
 
-use super::{carriers, render};
+use super::{render, transports};
 use crate::print::Style;
 
-pub(crate) fn status() -> Status {
+pub(crate) fn status() -> FederationStatus {
     let contact = |state: &str, age_ms: u64| json!({ "state": state, "ageMs": age_ms });
     let value = json!({
         "revision": "1.42",
@@ -51,7 +51,7 @@ fn one_screen_for_the_whole_federation() {
 fn gateways_that_may_live_are_not_counted_as_dead() {
     let mut status = status();
     status.clusters[0].gateways_live = 0;
-    let of_east = |status: &Status| {
+    let of_east = |status: &FederationStatus| {
         let text = render(status, Style { colour: false });
         let line = text.lines().find(|line| line.starts_with("east")).expect("a line");
         line.split_whitespace().nth(3).expect("a count").to_owned()
@@ -79,9 +79,9 @@ fn what_carries_calls_is_told_with_its_reason() {
         calls by quic (long path): east → west, west → east
         calls by tcp (udp blocked): east → vms
     "#]]
-    .assert_eq(&carriers(&links));
+    .assert_eq(&transports(&links));
     let many: Vec<_> =
         (10..90).map(|number| link("east", &format!("c{number}"), "tcp", "shortPath")).collect();
-    assert!(carriers(&many).ends_with(", east → c17, and 72 more\n"), "{}", carriers(&many));
-    assert_eq!(carriers(&[]), "");
+    assert!(transports(&many).ends_with(", east → c17, and 72 more\n"), "{}", transports(&many));
+    assert_eq!(transports(&[]), "");
 }

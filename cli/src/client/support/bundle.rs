@@ -25,7 +25,7 @@ impl Bundle {
     }
 
     pub(super) fn add_json(&mut self, name: &str, mut value: Value) {
-        secrets::leave_out_of(&mut value);
+        secrets::redact_json(&mut value);
         let text = serde_json::to_string_pretty(&value).unwrap_or_default();
         self.add(name, &text);
     }
@@ -33,20 +33,20 @@ impl Bundle {
     /// A text that is too long keeps its beginning.
     pub(super) fn add(&mut self, name: &str, text: &str) {
         let room = limits::SUPPORT_BYTES_MAX.saturating_sub(self.bytes);
-        let text = secrets::without(text, &self.token);
-        let kept = text.floor_char_boundary(room.min(limits::SUPPORT_FILE_BYTES_MAX));
-        if kept < text.len() {
-            self.lacks(
+        let text = secrets::redact(text, &self.token);
+        let length = text.floor_char_boundary(room.min(limits::SUPPORT_FILE_BYTES_MAX));
+        if length < text.len() {
+            self.add_missing(
                 name,
-                &format!("{} of {} bytes are left out", text.len() - kept, text.len()),
+                &format!("{} of {} bytes are left out", text.len() - length, text.len()),
             );
         }
-        self.bytes += kept;
-        self.files.push((name.to_string(), text[..kept].to_string()));
+        self.bytes += length;
+        self.files.push((name.to_string(), text[..length].to_string()));
     }
 
-    pub(super) fn lacks(&mut self, what: &str, why: &str) {
-        let why = secrets::without(why.trim_end(), &self.token);
+    pub(super) fn add_missing(&mut self, what: &str, why: &str) {
+        let why = secrets::redact(why.trim_end(), &self.token);
         self.missing.push(format!("{what}: {why}"));
     }
 
@@ -55,14 +55,14 @@ impl Bundle {
     }
 
     /// How many files there are, and their archive: all in one folder.
-    pub(super) fn into_archive(mut self, folder: &str, at: Timestamp) -> (usize, Vec<u8>) {
+    pub(super) fn into_archive(mut self, dir: &str, at: Timestamp) -> (usize, Vec<u8>) {
         let missing =
             if self.missing.is_empty() { "nothing\n".into() } else { self.missing.join("\n") };
         self.files.push(("missing.txt".into(), missing));
         let mut packed = GzEncoder::new(Vec::new(), Compression::default());
         for (name, text) in &self.files {
             let padding = vec![0; text.len().next_multiple_of(BLOCK) - text.len()];
-            let header = header(&format!("{folder}/{name}"), text.len(), at);
+            let header = header(&format!("{dir}/{name}"), text.len(), at);
             for part in [&header[..], text.as_bytes(), &padding] {
                 packed.write_all(part).expect("memory takes all");
             }
@@ -81,8 +81,8 @@ fn header(name: &str, size: usize, at: Timestamp) -> [u8; BLOCK] {
     let mut header = [0; BLOCK];
     let mut put =
         |at: usize, text: &str| header[at..at + text.len()].copy_from_slice(text.as_bytes());
-    let (folder, name) = name.rsplit_once('/').unwrap_or_default();
-    assert!(name.len() < 100 && folder.len() < 155, "names of files are our own");
+    let (dir, name) = name.rsplit_once('/').unwrap_or_default();
+    assert!(name.len() < 100 && dir.len() < 155, "names of files are our own");
     put(0, name);
     put(100, "0000600");
     put(108, "0000000");
@@ -92,7 +92,7 @@ fn header(name: &str, size: usize, at: Timestamp) -> [u8; BLOCK] {
     put(148, "        ");
     put(156, "0");
     put(257, "ustar\x0000");
-    put(345, folder);
+    put(345, dir);
     let sum: u32 = header.iter().map(|byte| u32::from(*byte)).sum();
     header[148..155].copy_from_slice(format!("{sum:06o}\0").as_bytes());
     header

@@ -5,7 +5,7 @@ use std::fs;
 use super::bundle::Bundle;
 
 /// Without command lines and environments, which hold secrets of others.
-const FACTS: [&str; 20] = [
+const SYSTEM_FILES: [&str; 20] = [
     "/etc/os-release",
     "/etc/resolv.conf",
     "/proc/version",
@@ -29,24 +29,24 @@ const FACTS: [&str; 20] = [
 ];
 
 /// Settings name files with secrets, and have none themselves.
-const SETTINGS: [&str; 6] = ["bridge", "agent", "gateway", "dns", "node", "fleet"];
+const CONFIG_FILES: [&str; 6] = ["bridge", "agent", "gateway", "dns", "node", "fleet"];
 
-pub(super) fn facts(bundle: &mut Bundle) {
+pub(super) fn collect(bundle: &mut Bundle) {
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
     let mut text = format!("{} {}, {cores} cores\n", std::env::consts::OS, std::env::consts::ARCH);
-    for path in FACTS {
+    for path in SYSTEM_FILES {
         // Not every kernel and container has each of them.
         if let Ok(fact) = fs::read_to_string(path) {
             text.push_str(&format!("\n== {path}\n{fact}"));
         }
     }
     bundle.add("machine.txt", &text);
-    for name in SETTINGS {
+    for name in CONFIG_FILES {
         let path = format!("/etc/rialto/{name}.yaml");
         match fs::read_to_string(&path) {
             Ok(settings) => bundle.add(&format!("settings/{name}.yaml"), &settings),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
-            Err(error) => bundle.lacks(&path, &error.to_string()),
+            Err(error) => bundle.add_missing(&path, &error.to_string()),
         }
     }
 }

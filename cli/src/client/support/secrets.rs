@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-const LEFT_OUT: &str = "(left out)";
+const REDACTED: &str = "(left out)";
 /// How our own tokens begin; they end with the first character that none of them has.
 const TOKENS: [&str; 3] = ["rialto-admin.", "rialto1.", "Bearer "];
 const KEY_BEGINS: &str = "-----BEGIN ";
@@ -11,15 +11,15 @@ const KEY_ENDS: &str = "-----END ";
 const FIELDS: [&str; 4] = ["secretHash", "token", "sealKey", "adminTokenHash"];
 
 /// The text without secrets that can be known by their form, and without the caller's own token.
-pub(super) fn without(text: &str, own: &str) -> String {
-    let mut text = if own.is_empty() { text.to_string() } else { text.replace(own, LEFT_OUT) };
+pub(super) fn redact(text: &str, own: &str) -> String {
+    let mut text = if own.is_empty() { text.to_string() } else { text.replace(own, REDACTED) };
     for begin in TOKENS {
-        text = without_tokens(&text, begin);
+        text = redact_tokens(&text, begin);
     }
-    without_keys(&text)
+    redact_keys(&text)
 }
 
-fn without_tokens(text: &str, begin: &str) -> String {
+fn redact_tokens(text: &str, begin: &str) -> String {
     let mut parts = text.split(begin);
     let mut out = parts.next().unwrap_or_default().to_string();
     let is_of_token = |c: char| c.is_ascii_alphanumeric() || "-_.=+/~".contains(c);
@@ -27,7 +27,7 @@ fn without_tokens(text: &str, begin: &str) -> String {
         out.push_str(begin);
         let rest = part.trim_start_matches(is_of_token);
         if rest.len() < part.len() {
-            out.push_str(LEFT_OUT);
+            out.push_str(REDACTED);
         }
         out.push_str(rest);
     }
@@ -35,7 +35,7 @@ fn without_tokens(text: &str, begin: &str) -> String {
 }
 
 /// Certificates stay: they are public.
-fn without_keys(text: &str) -> String {
+fn redact_keys(text: &str) -> String {
     let (mut out, mut rest) = (String::with_capacity(text.len()), text);
     while let Some(at) = rest.find(KEY_BEGINS) {
         let (before, block) = rest.split_at(at);
@@ -46,7 +46,7 @@ fn without_keys(text: &str) -> String {
             rest = &block[KEY_BEGINS.len()..];
             continue;
         }
-        out.push_str(LEFT_OUT);
+        out.push_str(REDACTED);
         // Of a key that was cut nothing may stay either.
         let end = block.find(KEY_ENDS).map_or("", |end| &block[end + KEY_ENDS.len()..]);
         rest = end.split_once("-----").map_or("", |(_, rest)| rest);
@@ -55,7 +55,7 @@ fn without_keys(text: &str) -> String {
 }
 
 /// The same by the names of fields.
-pub(super) fn leave_out_of(value: &mut Value) {
+pub(super) fn redact_json(value: &mut Value) {
     match value {
         Value::Object(fields) => {
             // Nobody can tell which headers and parameters prove somebody's identity.
@@ -63,13 +63,13 @@ pub(super) fn leave_out_of(value: &mut Value) {
             for (field, value) in fields {
                 let is_secret = FIELDS.contains(&field.as_str()) || (is_pair && field == "value");
                 if is_secret && value.is_string() {
-                    *value = LEFT_OUT.into();
+                    *value = REDACTED.into();
                 } else {
-                    leave_out_of(value);
+                    redact_json(value);
                 }
             }
         }
-        Value::Array(items) => items.iter_mut().for_each(leave_out_of),
+        Value::Array(items) => items.iter_mut().for_each(redact_json),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }
 }

@@ -1,5 +1,5 @@
 use expect_test::expect;
-use rialto_types::traffic::{Carried, Carrier, CarrierReason, Series};
+use rialto_types::traffic::{Series, TransportChoice, TransportReason, TunnelTransport};
 
 use super::*;
 
@@ -12,8 +12,8 @@ fn flow(from: &str, service: Option<&str>, to: Option<&str>, rates: Option<Rates
     }
 }
 
-fn traffic(flows: Vec<FlowRates>, total: Option<Rates>) -> Traffic {
-    Traffic {
+fn traffic(flows: Vec<FlowRates>, total: Option<Rates>) -> TrafficSummary {
+    TrafficSummary {
         over_ms: 30_000,
         total,
         flows,
@@ -53,7 +53,7 @@ fn each_flow_has_a_row_and_what_is_not_known_is_no_zero() {
         east   books/ledger   (nowhere)  0.0   0.0%  –      –     –
         east   (others)       (nowhere)  0.0   0.0%  –      –     –
     "#]]
-    .assert_eq(&super::flows(&traffic, Columns::Usual, Style::default()));
+    .assert_eq(&super::flows(&traffic, Columns::Default, Style::default()));
     expect![[r#"
         FROM   SERVICE        TO         RPS   ERR   P50    P95   P99   REFUSED  BYTES/S
         east   books/reviews  west       20.0  2.0%  2.0ms  45ms  1.2s  0.1/s    12.3 kB
@@ -67,9 +67,9 @@ fn each_flow_has_a_row_and_what_is_not_known_is_no_zero() {
 #[test]
 fn nothing_is_told_from_not_known() {
     let style = Style::default();
-    let nothing = super::flows(&traffic(vec![], Some(Rates::default())), Columns::Usual, style);
+    let nothing = super::flows(&traffic(vec![], Some(Rates::default())), Columns::Default, style);
     assert_eq!(nothing, "nothing was carried in the last 30s\n");
-    let not_known = super::flows(&traffic(vec![], None), Columns::Usual, style);
+    let not_known = super::flows(&traffic(vec![], None), Columns::Default, style);
     assert_eq!(not_known, "not known: no gateway has reported in the last 6s\n");
 }
 
@@ -84,7 +84,10 @@ fn links_have_round_trip_and_loss() {
         round_trip_ms: Some(41.6),
         loss_share: Some(0.0123),
         packets_per_second: 250.4,
-        carried: Some(Carried { by: Carrier::Quic, because: CarrierReason::LongPath }),
+        carried: Some(TransportChoice {
+            by: TunnelTransport::Quic,
+            because: TransportReason::LongPath,
+        }),
         age_ms: 900,
     };
     expect![[r#"

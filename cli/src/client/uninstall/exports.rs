@@ -7,8 +7,8 @@ use kube::api::{Patch, PatchParams};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{Cluster, refused};
-use crate::failure::Failure;
+use super::{KubeCluster, kube_failure};
+use crate::failure::CliError;
 
 const KIND: &str = "ServiceExport";
 /// The agent's name as a field manager.
@@ -16,22 +16,22 @@ const MANAGER: &str = "rialto-agent";
 
 /// Takes the agent's conditions off all exports, and names those that had some: somebody may write
 /// meanwhile, so that only the next look says that they are off.
-pub(super) async fn clear(cluster: &Cluster) -> Result<Vec<String>, Failure> {
-    let Some((kind, exports)) = cluster.imports_or_exports(KIND).await? else {
+pub(super) async fn clear(cluster: &KubeCluster) -> Result<Vec<String>, CliError> {
+    let Some((kind, exports)) = cluster.list_mcs(KIND).await? else {
         return Ok(Vec::new());
     };
-    let unreadable = |error| Failure::failed(format!("a {KIND} cannot be read: {error}"));
+    let unreadable = |error| CliError::failed(format!("a {KIND} cannot be read: {error}"));
     let mut had = Vec::new();
     for export in exports {
-        let export: Export =
+        let export: ExportObject =
             serde_json::to_value(export).and_then(serde_json::from_value).map_err(unreadable)?;
         let Some(patch) = export.without_ours() else { continue };
-        let Metadata { namespace, name, .. } = &export.metadata;
+        let ExportObjectMeta { namespace, name, .. } = &export.metadata;
         let (objects, patch) = (cluster.dynamic(&kind, namespace), Patch::Merge(patch));
         match objects.patch_status(name, &PatchParams::default(), &patch).await {
             // Somebody changed or deleted it after it was read.
             Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => {}
-            patched => drop(patched.map_err(refused)?),
+            patched => drop(patched.map_err(kube_failure)?),
         }
         had.push(format!("{KIND} {namespace}/{name}"));
     }
@@ -39,43 +39,43 @@ pub(super) async fn clear(cluster: &Cluster) -> Result<Vec<String>, Failure> {
 }
 
 #[derive(Deserialize)]
-struct Export {
-    metadata: Metadata,
+struct ExportObject {
+    metadata: ExportObjectMeta,
     #[serde(default)]
     status: Value,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Metadata {
+struct ExportObjectMeta {
     namespace: String,
     name: String,
     resource_version: String,
     #[serde(default)]
-    managed_fields: Vec<Managed>,
+    managed_fields: Vec<ManagedFieldsEntry>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Managed {
+struct ManagedFieldsEntry {
     #[serde(default)]
     manager: String,
     #[serde(default)]
     fields_v1: Value,
 }
 
-impl Export {
+impl ExportObject {
     /// The merge patch that leaves what others said, if nobody wrote meanwhile; `None` if we said
     /// nothing.
     fn without_ours(&self) -> Option<Value> {
         let ours = self.ours();
-        let held = self.status["conditions"].as_array()?;
+        let current = self.status["conditions"].as_array()?;
         let is_ours =
             |condition: &&Value| condition["type"].as_str().is_some_and(|kind| ours.contains(kind));
-        if !held.iter().any(|condition| is_ours(&condition)) {
+        if !current.iter().any(|condition| is_ours(&condition)) {
             return None;
         }
-        let others: Vec<&Value> = held.iter().filter(|condition| !is_ours(condition)).collect();
+        let others: Vec<&Value> = current.iter().filter(|condition| !is_ours(condition)).collect();
         let is_all = self.status.as_object().is_some_and(|status| status.len() == 1);
         let status = match (others.is_empty(), is_all) {
             (true, true) => Value::Null,

@@ -6,17 +6,17 @@ use rialto_core::check::text::status;
 use rialto_types::cluster::{ClusterStatus, ContactState};
 use rialto_types::id::ClusterName;
 use rialto_types::object::{Key, Kind};
-use rialto_wire::client::{Client, Error};
+use rialto_wire::client::{Error, RestClient};
 use rialto_wire::identity::TrustBundle;
 
-use crate::client::install::cluster::{Cluster, Place, get};
-use crate::failure::{Exit, Failure};
+use crate::client::install::cluster::{KubeCluster, KubeOptions, get};
+use crate::failure::{CliError, Exit};
 
 /// `None` if the federation has no such cluster.
 pub(crate) async fn cluster_status(
-    client: &Client,
+    client: &RestClient,
     name: &ClusterName,
-) -> Result<Option<ClusterStatus>, Failure> {
+) -> Result<Option<ClusterStatus>, CliError> {
     let name = name.as_str().parse().expect("a cluster's name is a resource's");
     match client.get(&Key { kind: Kind::Cluster, namespace: None, name }).await {
         Ok(document) => Ok(status(&document)),
@@ -27,24 +27,25 @@ pub(crate) async fn cluster_status(
 
 /// Refuses if the cluster has a connected agent that does not run where the kubeconfig leads.
 pub(crate) async fn check_agent_is_here(
-    client: &Client,
-    cluster: &Cluster,
+    client: &RestClient,
+    cluster: &KubeCluster,
     name: &ClusterName,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let status = cluster_status(client, name).await?;
     let Some(status) = status.filter(|status| status.agent.state == ContactState::Connected) else {
         return Ok(());
     };
-    let Place { namespace, release, .. } = &cluster.place;
+    let KubeOptions { namespace, release, .. } = &cluster.place;
     let is_here = match status.examined.and_then(|examined| examined.pod) {
-        Some(pod) => get::<Pod>(cluster.of(namespace), &pod).await?.is_some(),
+        Some(pod) => get::<Pod>(cluster.namespaced(namespace), &pod).await?.is_some(),
         // An agent of an earlier release does not name its pod. Only one that joined has the CA.
         None => {
-            let secret = get::<Secret>(cluster.of(namespace), &format!("{release}-agent")).await?;
+            let secret =
+                get::<Secret>(cluster.namespaced(namespace), &format!("{release}-agent")).await?;
             let anchors = secret.and_then(|secret| secret.data?.remove("anchors.pem"));
             let anchors = TrustBundle::from_pem(&anchors.unwrap_or_default().0);
-            let mut held = anchors.fingerprints(&status.trust_domain).into_iter();
-            held.any(|it| Some(it.to_string()) == status.anchor_fingerprint)
+            let mut trusted = anchors.fingerprints(&status.trust_domain).into_iter();
+            trusted.any(|it| Some(it.to_string()) == status.anchor_fingerprint)
         }
     };
     if is_here {
@@ -54,21 +55,24 @@ pub(crate) async fn check_agent_is_here(
         "the agent of `{name}` is connected, and does not run in namespace `{namespace}` of {}",
         cluster.server
     );
-    Err(Failure::new(Exit::Conflict, text)
+    Err(CliError::new(Exit::Conflict, text)
         .with_hint("name the right `--kubeconfig` or `--context`; nothing was changed"))
 }
 
 /// Without a Helm release, an agent that runs came from rendered manifests.
 pub(super) async fn check_no_agent_runs(
-    cluster: &Cluster,
+    cluster: &KubeCluster,
     name: &ClusterName,
-) -> Result<(), Failure> {
-    let Place { namespace, release, .. } = &cluster.place;
-    if get::<Deployment>(cluster.of(namespace), &format!("{release}-agent")).await?.is_none() {
+) -> Result<(), CliError> {
+    let KubeOptions { namespace, release, .. } = &cluster.place;
+    if get::<Deployment>(cluster.namespaced(namespace), &format!("{release}-agent"))
+        .await?
+        .is_none()
+    {
         return Ok(());
     }
     let text = format!("Rialto runs in namespace `{namespace}`, but Helm did not install it");
-    Err(Failure::new(Exit::Conflict, text).with_hint(format!(
+    Err(CliError::new(Exit::Conflict, text).with_hint(format!(
         "run `rialto drain {name}`, delete its manifests with kubectl or in Git, then run this \
          command again; nothing was changed"
     )))

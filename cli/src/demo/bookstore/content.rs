@@ -8,12 +8,12 @@ pub(crate) const CHUNK_BYTES: usize = 64 * 1024;
 
 /// The first `size` bytes of an endless sequence, in chunks.
 #[derive(Debug)]
-pub(crate) struct Content {
+pub(crate) struct TestPayload {
     left: u64,
     state: u64,
 }
 
-impl Content {
+impl TestPayload {
     pub(crate) fn new(size: u64) -> Self {
         Self { left: size, state: 0x0BAD_5EED_0BAD_5EED }
     }
@@ -33,7 +33,7 @@ impl Content {
     }
 }
 
-impl Iterator for Content {
+impl Iterator for TestPayload {
     type Item = Bytes;
 
     fn next(&mut self) -> Option<Bytes> {
@@ -58,7 +58,7 @@ pub(crate) struct Checksum {
 impl Checksum {
     pub(crate) fn of_content(size: u64) -> u64 {
         let mut checksum = Self::default();
-        let mut content = Content::new(size);
+        let mut content = TestPayload::new(size);
         let mut chunk = Vec::new();
         while content.left > 0 {
             content.fill(&mut chunk);

@@ -11,7 +11,7 @@ static LAST: Mutex<Option<(Instant, Duration)>> = Mutex::new(None);
 
 /// The share of one processor that the process has used since it was asked last, as Open Request
 /// Cost Aggregation writes it; `None` the first time.
-pub(super) fn said() -> Option<String> {
+pub(super) fn orca_report() -> Option<String> {
     let usage = getrusage(UsageWho::RUSAGE_SELF).ok()?;
     let used_us = (usage.user_time() + usage.system_time()).num_microseconds();
     let used = Duration::from_micros(u64::try_from(used_us).ok()?);

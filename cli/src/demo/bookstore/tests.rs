@@ -2,7 +2,7 @@ use tokio::sync::oneshot;
 
 use super::*;
 
-fn arguments(service: Service, version: &str) -> Arguments {
+fn arguments(service: BookstoreService, version: &str) -> Arguments {
     let url = Url { host: "127.0.0.1".to_owned(), port: 1, path: "/".to_owned() };
     Arguments {
         service,
@@ -10,7 +10,7 @@ fn arguments(service: Service, version: &str) -> Arguments {
         version: version.to_owned(),
         cluster: "east".to_owned(),
         instance: "one".to_owned(),
-        vantage: Vantage::default(),
+        vantage: ClientOptions::default(),
         details: url.clone(),
         reviews: url.clone(),
         ratings: url,
@@ -27,20 +27,21 @@ async fn started(arguments: Arguments) -> std::io::Result<(Url, oneshot::Sender<
     Ok((Url { host: "127.0.0.1".to_owned(), port, path: "/".to_owned() }, end))
 }
 
-async fn get(url: &Url, path: &str) -> Result<(u16, Option<String>, Bytes), Failure> {
+async fn get(url: &Url, path: &str) -> Result<(u16, Option<String>, Bytes), RequestFailure> {
     let url = Url { path: path.to_owned(), ..url.clone() };
-    let response = Connection::open(&url, Vantage::default()).await?.get(&url, &[]).await?;
+    let response =
+        DemoConnection::open(&url, ClientOptions::default()).await?.get(&url, &[]).await?;
     let status = response.status().as_u16();
     let checksum = response.headers().get(CHECKSUM_HEADER);
     let checksum = checksum.and_then(|value| value.to_str().ok()).map(str::to_owned);
-    let body = response.into_body().collect().await.map_err(|_| Failure::CutShort)?;
+    let body = response.into_body().collect().await.map_err(|_| RequestFailure::CutShort)?;
     Ok((status, checksum, body.to_bytes()))
 }
 
 #[tokio::test]
 async fn reviews_tell_who_they_are_and_ask_ratings() -> anyhow::Result<()> {
-    let (ratings, _ratings_end) = started(arguments(Service::Ratings, "v1")).await?;
-    let asking = Arguments { ratings, ..arguments(Service::Reviews, "v2") };
+    let (ratings, _ratings_end) = started(arguments(BookstoreService::Ratings, "v1")).await?;
+    let asking = Arguments { ratings, ..arguments(BookstoreService::Reviews, "v2") };
     let (reviews, _reviews_end) = started(asking).await?;
     let (status, _, body) = get(&reviews, "/").await.map_err(|kind| anyhow::anyhow!("{kind:?}"))?;
     assert_eq!(status, 200);
@@ -52,7 +53,7 @@ async fn reviews_tell_who_they_are_and_ask_ratings() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn a_page_without_its_parts_is_a_bad_gateway() -> anyhow::Result<()> {
-    let (page, _end) = started(arguments(Service::Productpage, "v1")).await?;
+    let (page, _end) = started(arguments(BookstoreService::Productpage, "v1")).await?;
     let (status, _, body) = get(&page, "/").await.map_err(|kind| anyhow::anyhow!("{kind:?}"))?;
     assert_eq!(status, 502);
     assert_eq!(serde_json::from_slice::<Value>(&body)?["details"]["failed"], "connect");
@@ -61,7 +62,7 @@ async fn a_page_without_its_parts_is_a_bad_gateway() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn bytes_come_with_their_checksum_and_a_bound() -> anyhow::Result<()> {
-    let (details, _end) = started(arguments(Service::Details, "v1")).await?;
+    let (details, _end) = started(arguments(BookstoreService::Details, "v1")).await?;
     let kind = |kind| anyhow::anyhow!("{kind:?}");
     let (status, checksum, body) = get(&details, "/bytes/100001").await.map_err(kind)?;
     assert_eq!((status, body.len()), (200, 100_001));
@@ -79,13 +80,13 @@ async fn health_is_told_and_an_ended_server_listens_no_more() -> anyhow::Result<
     let port = listener.local_addr()?.port();
     let url = Url { host: "127.0.0.1".to_owned(), port, path: "/".to_owned() };
     let (end, ended) = oneshot::channel::<()>();
-    let server = tokio::spawn(serve(listener, arguments(Service::Ratings, "v1"), async {
+    let server = tokio::spawn(serve(listener, arguments(BookstoreService::Ratings, "v1"), async {
         let _ = ended.await;
     }));
     let (status, ..) = get(&url, "/health").await.map_err(|kind| anyhow::anyhow!("{kind:?}"))?;
     assert_eq!(status, 200);
     drop(end);
     server.await?;
-    assert_eq!(get(&url, "/health").await.err(), Some(Failure::Connect));
+    assert_eq!(get(&url, "/health").await.err(), Some(RequestFailure::Connect));
     Ok(())
 }

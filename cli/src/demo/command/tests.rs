@@ -16,7 +16,7 @@ async fn commands_are_answered_and_nonsense_is_refused() -> anyhow::Result<()> {
         client.write_all(asked.trim_end().as_bytes()).await?;
         client.write_all(b"\n").await?;
         client.flush().await?;
-        answer(BufStream::new(server), &mut supervisor).await?;
+        handle_connection(BufStream::new(server), &mut supervisor).await?;
         let mut line = String::new();
         client.read_line(&mut line).await?;
         assert!(line.contains(expected), "{asked}: {line}");

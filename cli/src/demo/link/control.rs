@@ -11,45 +11,45 @@ use serde::{Deserialize, Serialize};
 
 use super::shape::{Counters, Shape, Udp};
 use crate::demo::limits;
-use crate::demo::plan::Site;
+use crate::demo::plan::DemoSite;
 
 /// `rialto demo link [SITE SITE [--delay TIME] [--loss PERCENT] [--rate RATE] [--udp WHAT]]`
 #[derive(Clone, Debug, clap::Args)]
-pub(crate) struct Command {
+pub(crate) struct LinkArgs {
     /// The two ends, for example `east west`; all links if absent
     #[arg(value_names = ["SITE", "SITE"], num_args = 2)]
-    between: Vec<Site>,
+    between: Vec<DemoSite>,
     /// One way, for example `50ms`: half of what `ping` shows
     #[arg(long, requires = "between", value_parser = parse_duration)]
     delay: Option<Duration>,
     /// Of packets in each direction, for example `0.5%`; `100%` cuts the link
     #[arg(long, requires = "between")]
-    loss: Option<Loss>,
+    loss: Option<LossPpm>,
     /// In each direction, for example `100mbit`, or `none`
     #[arg(long, requires = "between")]
-    rate: Option<Rate>,
+    rate: Option<LinkRate>,
     /// Whether UDP passes: many company networks drop it
     #[arg(long, requires = "between", value_enum)]
     udp: Option<Udp>,
 }
 
-impl Command {
+impl LinkArgs {
     /// Does what was asked and returns the table of links to print.
-    pub(crate) fn run(&self, folder: &Path) -> anyhow::Result<String> {
+    pub(crate) fn run(&self, dir: &Path) -> anyhow::Result<String> {
         let directions = match self.between[..] {
             [one, other] => {
-                let change = Change {
+                let change = LinkChange {
                     delay: self.delay,
                     loss_ppm: self.loss.map(|loss| loss.0),
                     rate: self.rate,
                     udp: self.udp,
                 };
-                let mut directions = change_link(folder, (one, other), change)?;
-                directions.retain(|way| [one, other].contains(&way.from));
-                directions.retain(|way| [one, other].contains(&way.to));
+                let mut directions = change_link(dir, (one, other), change)?;
+                directions.retain(|direction| [one, other].contains(&direction.from));
+                directions.retain(|direction| [one, other].contains(&direction.to));
                 directions
             }
-            _ => show(folder)?,
+            _ => show(dir)?,
         };
         Ok(table(&directions))
     }
@@ -57,14 +57,14 @@ impl Command {
 
 /// What to alter; the rest stays.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Change {
+pub(crate) struct LinkChange {
     pub(crate) delay: Option<Duration>,
     pub(crate) loss_ppm: Option<u32>,
-    pub(crate) rate: Option<Rate>,
+    pub(crate) rate: Option<LinkRate>,
     pub(crate) udp: Option<Udp>,
 }
 
-impl Change {
+impl LinkChange {
     pub(crate) fn applied_to(self, shape: Shape) -> Shape {
         Shape {
             delay: self.delay.unwrap_or(shape.delay),
@@ -78,11 +78,11 @@ impl Change {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Rate {
+pub(crate) struct LinkRate {
     bits_per_second: Option<u64>,
 }
 
-impl FromStr for Rate {
+impl FromStr for LinkRate {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
@@ -101,9 +101,9 @@ impl FromStr for Rate {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Loss(pub(crate) u32);
+pub(crate) struct LossPpm(pub(crate) u32);
 
-impl FromStr for Loss {
+impl FromStr for LossPpm {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
@@ -132,61 +132,59 @@ pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Request {
+pub(super) enum LinkRequest {
     Show,
-    Change { between: (Site, Site), change: Change },
+    Change { between: (DemoSite, DemoSite), change: LinkChange },
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Reply {
+pub(super) enum LinkReply {
     Links(Vec<Direction>),
     Refused(String),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Direction {
-    pub(crate) from: Site,
-    pub(crate) to: Site,
+    pub(crate) from: DemoSite,
+    pub(crate) to: DemoSite,
     pub(crate) shape: Shape,
     pub(crate) counters: Counters,
 }
 
-pub(crate) fn show(folder: &Path) -> anyhow::Result<Vec<Direction>> {
-    ask(folder, &Request::Show)
+pub(crate) fn show(dir: &Path) -> anyhow::Result<Vec<Direction>> {
+    send(dir, &LinkRequest::Show)
 }
 
 pub(crate) fn change_link(
-    folder: &Path,
-    between: (Site, Site),
-    change: Change,
+    dir: &Path,
+    between: (DemoSite, DemoSite),
+    change: LinkChange,
 ) -> anyhow::Result<Vec<Direction>> {
     if between.0 == between.1 {
         bail!("a link has two ends; `{}` was given twice", between.0);
     }
-    ask(folder, &Request::Change { between, change })
+    send(dir, &LinkRequest::Change { between, change })
 }
 
-pub(crate) fn command_socket(folder: &Path) -> std::path::PathBuf {
-    folder.join("link.sock")
+pub(crate) fn command_socket(dir: &Path) -> std::path::PathBuf {
+    dir.join("link.sock")
 }
 
-fn ask(folder: &Path, request: &Request) -> anyhow::Result<Vec<Direction>> {
-    let mine = folder.join(format!("link-{}.sock", std::process::id()));
-    let reply = ask_from(&mine, folder, request);
-    let _ = std::fs::remove_file(&mine);
+fn send(dir: &Path, request: &LinkRequest) -> anyhow::Result<Vec<Direction>> {
+    let reply_path = dir.join(format!("link-{}.sock", std::process::id()));
+    let reply = exchange(&reply_path, dir, request);
+    let _ = std::fs::remove_file(&reply_path);
     match reply? {
-        Reply::Links(directions) => Ok(directions),
-        Reply::Refused(reason) => bail!("the link refused the command: {reason}"),
+        LinkReply::Links(directions) => Ok(directions),
+        LinkReply::Refused(reason) => bail!("the link refused the command: {reason}"),
     }
 }
 
-fn ask_from(mine: &Path, folder: &Path, request: &Request) -> anyhow::Result<Reply> {
-    let socket =
-        UnixDatagram::bind(mine).with_context(|| format!("could not bind `{}`", mine.display()))?;
-    socket
-        .set_read_timeout(Some(limits::LINK_ANSWER_TIMEOUT))
-        .context("could not set a timeout")?;
-    socket.send_to(&serde_json::to_vec(request)?, command_socket(folder)).context(
+fn exchange(reply_path: &Path, dir: &Path, request: &LinkRequest) -> anyhow::Result<LinkReply> {
+    let socket = UnixDatagram::bind(reply_path)
+        .with_context(|| format!("could not bind `{}`", reply_path.display()))?;
+    socket.set_read_timeout(Some(limits::LINK_REPLY_TIMEOUT)).context("could not set a timeout")?;
+    socket.send_to(&serde_json::to_vec(request)?, command_socket(dir)).context(
         "could not reach the link; is `rialto demo` running in namespaces? On loopback \
                  there is none",
     )?;

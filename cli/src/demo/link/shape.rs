@@ -59,19 +59,19 @@ pub(crate) struct Counters {
 }
 
 #[derive(Debug)]
-pub(crate) struct Line<P> {
+pub(crate) struct Shaper<P> {
     shape: Shape,
     random: u64,
     /// Until when the packets accepted so far occupy the wire.
     wire_free_at: Instant,
     waiting_for_wire: VecDeque<(Instant, usize)>,
     waiting_bytes: usize,
-    under_way: VecDeque<(Instant, P)>,
-    under_way_bytes: usize,
+    in_flight: VecDeque<(Instant, P)>,
+    in_flight_bytes: usize,
     counters: Counters,
 }
 
-impl<P: AsRef<[u8]>> Line<P> {
+impl<P: AsRef<[u8]>> Shaper<P> {
     pub(crate) fn new(shape: Shape, seed: u64, now: Instant) -> Self {
         Self {
             shape,
@@ -79,8 +79,8 @@ impl<P: AsRef<[u8]>> Line<P> {
             wire_free_at: now,
             waiting_for_wire: VecDeque::new(),
             waiting_bytes: 0,
-            under_way: VecDeque::new(),
-            under_way_bytes: 0,
+            in_flight: VecDeque::new(),
+            in_flight_bytes: 0,
             counters: Counters::default(),
         }
     }
@@ -101,13 +101,13 @@ impl<P: AsRef<[u8]>> Line<P> {
     pub(crate) fn handle_packet(&mut self, packet: P, now: Instant) -> Result<(), P> {
         let size = packet.as_ref().len();
         // One draw per packet, lost or not, so that a seed loses the same packets every time.
-        if self.draw_ppm() < self.shape.loss_ppm {
+        if self.random_ppm() < self.shape.loss_ppm {
             self.counters.lost += 1;
             return Err(packet);
         }
         self.leave_wire(now);
         if self.waiting_bytes + size > limits::LINK_QUEUE_BYTES_MAX
-            || self.under_way_bytes + size > limits::LINK_UNDER_WAY_BYTES_MAX
+            || self.in_flight_bytes + size > limits::LINK_IN_FLIGHT_BYTES_MAX
         {
             self.counters.overflowed += 1;
             return Err(packet);
@@ -119,8 +119,8 @@ impl<P: AsRef<[u8]>> Line<P> {
             self.waiting_bytes += size;
         }
         let leaves_wire = self.wire_free_at.max(now);
-        self.under_way.push_back((leaves_wire + self.shape.delay, packet));
-        self.under_way_bytes += size;
+        self.in_flight.push_back((leaves_wire + self.shape.delay, packet));
+        self.in_flight_bytes += size;
         self.counters.packets += 1;
         self.counters.bytes += size as u64;
         Ok(())
@@ -132,7 +132,7 @@ impl<P: AsRef<[u8]>> Line<P> {
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        self.under_way.front().map(|(due, _)| *due)
+        self.in_flight.front().map(|(due, _)| *due)
     }
 
     /// The next packet that has reached the other end.
@@ -140,8 +140,8 @@ impl<P: AsRef<[u8]>> Line<P> {
         if self.poll_timeout()? > now {
             return None;
         }
-        let (_, packet) = self.under_way.pop_front()?;
-        self.under_way_bytes -= packet.as_ref().len();
+        let (_, packet) = self.in_flight.pop_front()?;
+        self.in_flight_bytes -= packet.as_ref().len();
         Some(packet)
     }
 
@@ -155,7 +155,7 @@ impl<P: AsRef<[u8]>> Line<P> {
     }
 
     /// SplitMix64 (Steele, Lea, Flood 2014), scaled to millionths.
-    fn draw_ppm(&mut self) -> u32 {
+    fn random_ppm(&mut self) -> u32 {
         self.random = self.random.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let mut mixed = self.random;
         mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::demo::http::Failure;
+use crate::demo::http::RequestFailure;
 use crate::demo::limits;
 
 #[derive(Clone, Debug)]
@@ -14,23 +14,23 @@ pub(crate) struct Observation {
     /// When it ended, after the start of the load.
     pub(crate) at: Duration,
     pub(crate) took: Duration,
-    pub(crate) outcome: Outcome,
+    pub(crate) outcome: RequestOutcome,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Outcome {
-    Good(Answer),
+pub(crate) enum RequestOutcome {
+    Good(Responder),
     /// A whole answer of 400 or more, with the beginning of its text.
     Refused {
         status: u16,
         reason: String,
     },
-    Failed(Failure),
+    Failed(RequestFailure),
 }
 
 /// Who answered, as the answer says.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Answer {
+pub(crate) struct Responder {
     pub(crate) service: String,
     pub(crate) version: String,
     pub(crate) cluster: String,
@@ -38,17 +38,17 @@ pub(crate) struct Answer {
     pub(crate) size: u64,
 }
 
-impl Answer {
+impl Responder {
     pub(crate) fn from_body(body: &[u8], size: u64) -> Self {
-        let told: Value = serde_json::from_slice(body).unwrap_or_default();
-        let field = |name: &str| told[name].as_str().unwrap_or("?").to_owned();
+        let json: Value = serde_json::from_slice(body).unwrap_or_default();
+        let field = |name: &str| json[name].as_str().unwrap_or("?").to_owned();
         let (service, version, cluster) = (field("service"), field("version"), field("cluster"));
         Self { service, version, cluster, instance: field("instance"), size }
     }
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Report {
+pub(crate) struct LoadReport {
     pub(crate) good: u64,
     /// By kind; an answer of 400 or more is `status-NNN`.
     pub(crate) failed: BTreeMap<String, u64>,
@@ -70,9 +70,9 @@ pub(crate) struct Report {
     #[serde(skip)]
     last_good: Duration,
     #[serde(skip)]
-    histogram: Histogram,
+    histogram: LoadHistogram,
     #[serde(skip)]
-    refusals: Histogram,
+    refusals: LoadHistogram,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -84,7 +84,7 @@ pub(crate) struct Quantiles {
 }
 
 impl Quantiles {
-    fn of(histogram: &Histogram) -> Self {
+    fn of(histogram: &LoadHistogram) -> Self {
         Self {
             p50_ms: milliseconds(histogram.quantile(0.5)),
             p90_ms: milliseconds(histogram.quantile(0.9)),
@@ -94,33 +94,33 @@ impl Quantiles {
     }
 }
 
-impl Report {
+impl LoadReport {
     pub(crate) fn observe(&mut self, observation: Observation) {
         let kind = match observation.outcome {
-            Outcome::Good(answer) => {
+            RequestOutcome::Good(responder) => {
                 self.good += 1;
-                self.bytes += answer.size;
-                *self.versions.entry(answer.version).or_default() += 1;
-                let instance = format!("{}.{}", answer.cluster, answer.instance);
-                *self.clusters.entry(answer.cluster).or_default() += 1;
+                self.bytes += responder.size;
+                *self.versions.entry(responder.version).or_default() += 1;
+                let instance = format!("{}.{}", responder.cluster, responder.instance);
+                *self.clusters.entry(responder.cluster).or_default() += 1;
                 *self.instances.entry(instance).or_default() += 1;
                 self.histogram.record(observation.took);
-                self.see_gap(observation.at);
+                self.record_gap(observation.at);
                 self.last_good = observation.at;
                 return;
             }
-            Outcome::Refused { status, reason } => {
+            RequestOutcome::Refused { status, reason } => {
                 self.note_reason(reason);
                 self.refusals.record(observation.took);
                 format!("status-{status}")
             }
-            Outcome::Failed(failure) => failure.name().to_owned(),
+            RequestOutcome::Failed(failure) => failure.name().to_owned(),
         };
         *self.failed.entry(kind).or_default() += 1;
     }
 
     pub(crate) fn finish(&mut self, elapsed: Duration) {
-        self.see_gap(elapsed);
+        self.record_gap(elapsed);
         self.seconds = elapsed.as_secs_f64();
         self.latency = Quantiles::of(&self.histogram);
         self.refusal_latency = Quantiles::of(&self.refusals);
@@ -136,7 +136,7 @@ impl Report {
         }
     }
 
-    fn see_gap(&mut self, until: Duration) {
+    fn record_gap(&mut self, until: Duration) {
         let gap = milliseconds(until.saturating_sub(self.last_good));
         if gap > self.longest_gap_ms {
             self.longest_gap_ms = gap;
@@ -151,13 +151,13 @@ fn milliseconds(duration: Duration) -> f64 {
 
 /// Microseconds in buckets that grow by a sixteenth: quantiles are right within 7 %.
 #[derive(Clone, Debug, Default)]
-struct Histogram {
+struct LoadHistogram {
     buckets: BTreeMap<u32, u64>,
     count: u64,
     max: Duration,
 }
 
-impl Histogram {
+impl LoadHistogram {
     const STEPS_PER_DOUBLING: u32 = 16;
 
     fn record(&mut self, took: Duration) {

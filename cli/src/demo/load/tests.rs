@@ -5,7 +5,7 @@ use super::*;
 
 const GOOD: &str = "HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok";
 
-fn arguments(url: Url, count: u64, connections: Connections) -> Arguments {
+fn arguments(url: Url, count: u64, connections: ConnectionMode) -> Arguments {
     Arguments {
         url,
         count: Some(count),
@@ -16,7 +16,7 @@ fn arguments(url: Url, count: u64, connections: Connections) -> Arguments {
         grpc: false,
         websocket: false,
         udp: false,
-        vantage: Vantage::default(),
+        vantage: ClientOptions::default(),
     }
 }
 
@@ -45,7 +45,7 @@ async fn every_kind_of_end_is_counted_as_what_it_is() -> anyhow::Result<()> {
         "HTTP/1.1 200 OK\r\ncontent-length: 2\r\nx-checksum: 0\r\n\r\nok",
     ])
     .await?;
-    let report = measure(arguments(url, 6, Connections::Fresh), pending()).await?;
+    let report = measure(arguments(url, 6, ConnectionMode::Fresh), pending()).await?;
     assert_eq!(report.good, 1);
     let kinds: Vec<_> = report.failed.iter().map(|(kind, count)| (kind.as_str(), *count)).collect();
     let expected =
@@ -57,7 +57,7 @@ async fn every_kind_of_end_is_counted_as_what_it_is() -> anyhow::Result<()> {
 #[tokio::test]
 async fn an_interrupted_load_still_reports() -> anyhow::Result<()> {
     let url = served(&[GOOD]).await?;
-    let report = measure(arguments(url, 100, Connections::Fresh), async {}).await?;
+    let report = measure(arguments(url, 100, ConnectionMode::Fresh), async {}).await?;
     assert!(report.good <= 1);
     Ok(())
 }

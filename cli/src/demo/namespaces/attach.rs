@@ -11,16 +11,16 @@ use anyhow::{Context as _, bail};
 use nix::sched::{CloneFlags, setns};
 use nix::sys::signal::{SigSet, Signal};
 
-use super::enter::User;
-use crate::demo::plan::{CONSOLE, Network, Place, Site, workloads};
-use crate::demo::running::Running;
+use super::enter::HostUser;
+use crate::demo::plan::{CONSOLE, DemoSite, Network, NetworkLocation, workloads};
+use crate::demo::running::RunningDemo;
 use crate::demo::wait_for_inner;
 
 /// Run a program as a workload of a cluster
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Arguments {
     /// `east`, `west`, `vms`, or `control` where the bridges are
-    cluster: Site,
+    cluster: DemoSite,
     /// The workload whose address the program has; each cluster has a free one, `console`, and
     /// `node`, where its gateways are
     #[arg(long = "as", value_name = "WORKLOAD")]
@@ -34,12 +34,12 @@ pub(crate) struct Arguments {
 }
 
 /// Runs the command to its end and returns its exit code.
-pub(crate) fn run(folder: &Path, arguments: &Arguments) -> anyhow::Result<u8> {
-    let running = Running::find(folder)?;
+pub(crate) fn run(dir: &Path, arguments: &Arguments) -> anyhow::Result<u8> {
+    let running = RunningDemo::find(dir)?;
     let place = place(arguments)?;
     let program = std::env::current_exe().context("could not find this program's own file")?;
     let mut command = Command::new(program);
-    command.args(["demo", "enter", "--folder"]).arg(folder);
+    command.args(["demo", "enter", "--folder"]).arg(dir);
     match running.network {
         Network::Loopback => {}
         Network::Namespaces => {
@@ -55,8 +55,8 @@ pub(crate) fn run(folder: &Path, arguments: &Arguments) -> anyhow::Result<u8> {
     // The program gets the terminal's interrupts itself; this process must outlive it.
     let ends = SigSet::from_iter([Signal::SIGTERM, Signal::SIGHUP, Signal::SIGCHLD]);
     let interrupts = SigSet::from_iter([Signal::SIGINT, Signal::SIGQUIT]);
-    let held = ends.thread_block().and_then(|()| interrupts.thread_block());
-    held.context("could not hold back signals")?;
+    let blocked = ends.thread_block().and_then(|()| interrupts.thread_block());
+    blocked.context("could not hold back signals")?;
     let mut child = command.spawn().context("could not start the program")?;
     let status = wait_for_inner(&mut child, &ends)?;
     Ok(match (status.code(), status.signal()) {
@@ -66,18 +66,18 @@ pub(crate) fn run(folder: &Path, arguments: &Arguments) -> anyhow::Result<u8> {
     })
 }
 
-fn place(arguments: &Arguments) -> anyhow::Result<Place> {
+fn place(arguments: &Arguments) -> anyhow::Result<NetworkLocation> {
     let site = arguments.cluster;
-    let default = if site == Site::Control { NODE } else { CONSOLE };
+    let default = if site == DemoSite::Control { NODE } else { CONSOLE };
     let name = arguments.workload.as_deref().unwrap_or(default);
     if name == NODE {
-        return Ok(Place::node(site));
+        return Ok(NetworkLocation::node(site));
     }
     if !workloads(site).any(|workload| workload.name == name) {
         let names: Vec<_> = workloads(site).map(|workload| workload.name).collect();
         bail!("`{site}` has no workload `{name}`; it has {NODE}, {}", names.join(", "));
     }
-    Ok(Place::workload(site, name))
+    Ok(NetworkLocation::workload(site, name))
 }
 
 /// The machine behind which the workloads are, with the gateways, the agent and the DNS proxy.
@@ -117,7 +117,8 @@ fn join(process: u32) -> anyhow::Result<()> {
 }
 
 /// Whom programs run as that `demo exec` starts: nobody special, unless the demo is root's.
-pub(crate) fn unprivileged_user() -> Option<User> {
+pub(crate) fn unprivileged_user() -> Option<HostUser> {
     let user = nix::unistd::geteuid();
-    (!user.is_root()).then(|| User { user: user.as_raw(), group: nix::unistd::getegid().as_raw() })
+    (!user.is_root())
+        .then(|| HostUser { user: user.as_raw(), group: nix::unistd::getegid().as_raw() })
 }

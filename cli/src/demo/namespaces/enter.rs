@@ -11,8 +11,8 @@ use nix::sched::{CloneFlags, setns, unshare};
 use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::Signal;
 
-use super::{map_user, namespace_path, own_mounts};
-use crate::demo::plan::{Plan, Site};
+use super::{map_user, namespace_path, unshare_mounts};
+use crate::demo::plan::{AddressPlan, DemoSite};
 
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Arguments {
@@ -23,10 +23,10 @@ pub(crate) struct Arguments {
     network: Option<String>,
     /// The site whose resolver the program uses
     #[arg(long, requires = "network")]
-    resolver_of: Option<Site>,
+    resolver_of: Option<DemoSite>,
     /// Whom the program runs as, `UID:GID`, if not as the namespace's root
     #[arg(long, requires = "network")]
-    user: Option<User>,
+    user: Option<HostUser>,
     /// The program and its arguments
     #[arg(last = true, required = true)]
     command: Vec<std::ffi::OsString>,
@@ -34,12 +34,12 @@ pub(crate) struct Arguments {
 
 /// An unprivileged user of the host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub(crate) struct User {
+pub(crate) struct HostUser {
     pub(crate) user: u32,
     pub(crate) group: u32,
 }
 
-impl std::str::FromStr for User {
+impl std::str::FromStr for HostUser {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
@@ -50,7 +50,7 @@ impl std::str::FromStr for User {
     }
 }
 
-impl std::fmt::Display for User {
+impl std::fmt::Display for HostUser {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(out, "{}:{}", self.user, self.group)
     }
@@ -59,7 +59,7 @@ impl std::fmt::Display for User {
 /// Becomes the command; returns only if that fails.
 pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<std::convert::Infallible> {
     set_pdeathsig(Signal::SIGKILL).context("could not tie the program to its parent")?;
-    crate::demo::take_signals()?;
+    crate::demo::unblock_signals()?;
     crate::serve::open_files::raise_limit();
     if let Some(network) = &arguments.network {
         let path = namespace_path(&arguments.folder, network);
@@ -71,7 +71,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<std::convert::Infalli
     if let Some(site) = arguments.resolver_of {
         use_resolver_of(&arguments.folder, site)?;
     }
-    if let Some(User { user, group }) = arguments.user {
+    if let Some(HostUser { user, group }) = arguments.user {
         unshare(CloneFlags::CLONE_NEWUSER).context("could not put off the namespace's root")?;
         map_user(user, 0, group, 0)?;
     }
@@ -81,8 +81,12 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<std::convert::Infalli
 }
 
 /// Writes what programs of a site see as `/etc/resolv.conf` and `/etc/nsswitch.conf`.
-pub(super) fn write_resolver_files(folder: &Path, site: Site, plan: Plan) -> anyhow::Result<()> {
-    let etc = etc(folder, site);
+pub(super) fn write_resolver_files(
+    dir: &Path,
+    site: DemoSite,
+    plan: AddressPlan,
+) -> anyhow::Result<()> {
+    let etc = etc(dir, site);
     fs::create_dir_all(&etc).with_context(|| format!("could not make `{}`", etc.display()))?;
     let resolver = format!(
         "# the DNS proxy of `{site}`, by `rialto demo`\nnameserver {}\n",
@@ -99,9 +103,9 @@ pub(super) fn write_resolver_files(folder: &Path, site: Site, plan: Plan) -> any
     fs::write(etc.join("nsswitch.conf"), text).context("could not write `nsswitch.conf`")
 }
 
-fn use_resolver_of(folder: &Path, site: Site) -> anyhow::Result<()> {
-    own_mounts()?;
-    let etc = etc(folder, site);
+fn use_resolver_of(dir: &Path, site: DemoSite) -> anyhow::Result<()> {
+    unshare_mounts()?;
+    let etc = etc(dir, site);
     bind(&etc.join("resolv.conf"), "/etc/resolv.conf")
         .context("`/etc/resolv.conf` must exist for the program to get a resolver of its own")?;
     if Path::new("/etc/nsswitch.conf").exists() {
@@ -109,7 +113,7 @@ fn use_resolver_of(folder: &Path, site: Site) -> anyhow::Result<()> {
     }
     for cache in ["/run/nscd", "/var/run/nscd"] {
         if Path::new(cache).is_dir() {
-            let empty = folder.join("netns");
+            let empty = dir.join("netns");
             bind(&empty, cache)?;
         }
     }
@@ -121,6 +125,6 @@ fn bind(from: &Path, over: &str) -> anyhow::Result<()> {
         .with_context(|| format!("could not put `{}` over `{over}`", from.display()))
 }
 
-fn etc(folder: &Path, site: Site) -> PathBuf {
-    folder.join("etc").join(site.name())
+fn etc(dir: &Path, site: DemoSite) -> PathBuf {
+    dir.join("etc").join(site.name())
 }

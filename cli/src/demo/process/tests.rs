@@ -14,12 +14,12 @@ fn supervisor(folder: &Path) -> anyhow::Result<Supervisor> {
     Supervisor::new(program, folder, None)
 }
 
-fn spec(name: &str, script: &str, ready: Ready) -> Spec {
-    Spec::new(name, &Place::node(Site::East), &[script], ready)
+fn spec(name: &str, script: &str, ready: ReadinessProbe) -> ProcessSpec {
+    ProcessSpec::new(name, &NetworkLocation::node(DemoSite::East), &[script], ready)
 }
 
-fn ready_line() -> Ready {
-    Ready::Line("ready".to_owned())
+fn ready_line() -> ReadinessProbe {
+    ReadinessProbe::Line("ready".to_owned())
 }
 
 #[tokio::test]
@@ -32,9 +32,9 @@ async fn a_process_is_started_killed_and_started_again() -> anyhow::Result<()> {
     assert!(!supervisor.kill("one").await?.success());
     assert!(!supervisor.is_running("one"));
     assert!(supervisor.kill("one").await.is_err());
-    supervisor.start_again("one").await?;
+    supervisor.restart("one").await?;
     assert_eq!(supervisor.log_of("one")?, "ready\n", "the log of this run alone");
-    supervisor.end().await;
+    supervisor.kill_all().await;
     assert!(!supervisor.is_running("one"));
     Ok(())
 }
@@ -67,7 +67,7 @@ async fn an_unknown_name_is_answered_with_the_known_ones() -> anyhow::Result<()>
     let _alone = FORKS.lock().await;
     let folder = tempfile::tempdir()?;
     let mut supervisor = supervisor(folder.path())?;
-    supervisor.start(spec("one", "exec sleep 60", Ready::AtOnce)).await?;
+    supervisor.start(spec("one", "exec sleep 60", ReadinessProbe::Immediate)).await?;
     let text = supervisor.kill("two").await.err().map(|error| error.to_string());
     assert_eq!(text.as_deref(), Some("the demo has no process `two`; it has one"));
     Ok(())

@@ -12,13 +12,13 @@ use rialto_types::cluster::trust_domain;
 use rialto_types::id::{ClusterName, Revision, Role, SpiffeId};
 use rialto_types::local::LocalTable;
 use rialto_types::service::{AppProtocol, ServicePort};
-use rialto_types::snapshot::{Entry, HeadlessEndpoint, NamesEntry, ServiceEntry};
-use rialto_wire::enroll::{Contacts, Enrolled, Folder};
+use rialto_types::snapshot::{HeadlessEndpoint, NamesEntry, ServiceEntry, SnapshotEntry};
+use rialto_wire::enroll::{Enrolled, IdentityDir, PeerAddresses};
 use rialto_wire::grpc::{Delta, Table, delta_entry};
 use rialto_wire::identity::{Issuer, KeyRequest, TrustBundle, now};
-use rialto_wire::subscribe::Disk;
+use rialto_wire::subscribe::DiskCache;
 
-use super::NOBODY;
+use super::UNUSED_ADDRESS;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
@@ -38,23 +38,24 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let issuer = Issuer::create(&trust_domain(&cluster), rand::random(), now())?;
     let mut bundle = TrustBundle::default();
     bundle.insert(issuer.domain(), issuer.certificate())?;
-    let id = SpiffeId::part(issuer.domain(), Role::Dns, &"one".parse()?);
+    let id = SpiffeId::component(issuer.domain(), Role::Dns, &"one".parse()?);
     let request = KeyRequest::new()?;
     let chain = issuer.sign(request.csr(), &id, rand::random(), limits::CERTIFICATE_TTL, now())?;
-    let contacts = Contacts {
+    let contacts = PeerAddresses {
         cluster: Some(cluster.clone()),
-        bridges: vec![NOBODY.to_owned()],
-        agent: Some(NOBODY.to_owned()),
+        bridges: vec![UNUSED_ADDRESS.to_owned()],
+        agent: Some(UNUSED_ADDRESS.to_owned()),
     };
     let enrolled = Enrolled { svid: request.into_svid(chain)?, bundle, contacts };
-    Folder::new(arguments.folder.join("identity")).store(&enrolled)?;
+    IdentityDir::new(arguments.folder.join("identity")).store(&enrolled)?;
 
-    let mut entries = vec![Entry::Names(NamesEntry { cluster: cluster.clone(), namespaces: None })];
+    let mut entries =
+        vec![SnapshotEntry::Names(NamesEntry { cluster: cluster.clone(), namespaces: None })];
     for number in 0..arguments.services {
         let [high, low] = number.to_be_bytes();
         let mut service = service(&format!("svc-{number}"), &cluster)?;
         service.virtual_ips = vec![IpAddr::from([246, 0, high, low])];
-        entries.push(Entry::Service(service));
+        entries.push(SnapshotEntry::Service(service));
     }
     for count in &arguments.headless {
         let endpoint = |number| HeadlessEndpoint {
@@ -66,7 +67,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
         };
         let mut service = service(&format!("many-{count}"), &cluster)?;
         service.headless = Some((0..*count).map(endpoint).collect());
-        entries.push(Entry::Service(service));
+        entries.push(SnapshotEntry::Service(service));
     }
     let delta = Delta {
         revision: Some(Revision { epoch: 1, index: 1 }.into()),
@@ -74,11 +75,11 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
         removed: Vec::new(),
         last: true,
     };
-    Disk::new(&arguments.folder, "snapshot").store(&delta.encode_to_vec())?;
+    DiskCache::new(&arguments.folder, "snapshot").store(&delta.encode_to_vec())?;
     let (services, callers) = (BTreeMap::new(), Arc::default());
     let table =
         LocalTable { cluster, epoch: 1, revision: 1, services, callers, usage: BTreeMap::new() };
-    Disk::new(&arguments.folder, "local").store(&Table::of(&table).encode_to_vec())?;
+    DiskCache::new(&arguments.folder, "local").store(&Table::of(&table).encode_to_vec())?;
     Ok(())
 }
 

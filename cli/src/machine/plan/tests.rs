@@ -2,8 +2,8 @@ use expect_test::{Expect, expect};
 
 use super::*;
 
-fn machine() -> Machine {
-    Machine {
+fn machine() -> MachineState {
+    MachineState {
         program: "/usr/bin/rialto".into(),
         has_systemd: true,
         has_resolved: true,
@@ -15,21 +15,21 @@ fn machine() -> Machine {
     }
 }
 
-fn check(plan: &Plan, expect: &Expect) {
+fn check(plan: &MachinePlan, expect: &Expect) {
     expect.assert_eq(&format!("plan:\n{}", show(plan)));
 }
 
 /// What a plan writes into a file.
-fn written(plan: &Plan, file: &str) -> Option<String> {
+fn written(plan: &MachinePlan, file: &str) -> Option<String> {
     plan.iter().find_map(|(step, _)| match step {
-        Step::Write { path, text, .. } if *path == file => Some(text.clone()),
-        Step::Run(_) | Step::Try(_) | Step::Write { .. } | Step::Remove(_) => None,
+        PlanStep::Write { path, text, .. } if *path == file => Some(text.clone()),
+        PlanStep::Run(_) | PlanStep::Try(_) | PlanStep::Write { .. } | PlanStep::Remove(_) => None,
     })
 }
 
-fn joined(machine: &Machine, dns_port: u16) -> Plan {
+fn joined(machine: &MachineState, dns_port: u16) -> MachinePlan {
     let address = "203.0.113.20".parse().expect("an address");
-    let reached = Reached { name: "vm-1".parse().expect("a name"), address, dns_port };
+    let reached = NodeAddresses { name: "vm-1".parse().expect("a name"), address, dns_port };
     join(machine, &reached, "rialto1.token")
 }
 
@@ -48,7 +48,7 @@ fn a_machine_with_the_package_needs_settings_a_start_and_names() {
         "#]],
     );
     check(
-        &leave(&Machine { registry: Some(NO_SERVICES.into()), ..machine() }),
+        &leave(&MachineState { registry: Some(NO_SERVICES.into()), ..machine() }),
         &expect![[r#"
             plan:
               remove  /etc/systemd/resolved.conf.d/rialto.conf
@@ -69,7 +69,7 @@ fn a_machine_with_the_package_needs_settings_a_start_and_names() {
 #[test]
 fn a_machine_with_the_binary_alone_gets_user_and_unit() {
     let program = "/opt/rialto".to_owned();
-    let machine = Machine { program, has_package: false, has_user: false, ..machine() };
+    let machine = MachineState { program, has_package: false, has_user: false, ..machine() };
     let plan = joined(&machine, 53);
     check(
         &plan,
@@ -115,7 +115,7 @@ fn a_machine_with_the_binary_alone_gets_user_and_unit() {
 
 #[test]
 fn without_systemd_the_rest_is_done_and_the_resolvers_come_back() {
-    let before = Machine { has_systemd: false, has_resolved: false, ..machine() };
+    let before = MachineState { has_systemd: false, has_resolved: false, ..machine() };
     let plan = joined(&before, 53);
     check(
         &plan,
@@ -130,10 +130,10 @@ fn without_systemd_the_rest_is_done_and_the_resolvers_come_back() {
               write   /etc/resolv.conf  (names are asked here first; others are passed on)
         "#]],
     );
-    let text = |plan: &Plan| written(plan, RESOLV_CONF);
+    let text = |plan: &MachinePlan| written(plan, RESOLV_CONF);
     let resolv_conf = text(&plan).expect("it is written");
     assert_eq!(resolv_conf, "nameserver 127.0.0.1 # Rialto\nnameserver 10.0.0.2\n");
-    let after = Machine { resolv_conf, ..before.clone() };
+    let after = MachineState { resolv_conf, ..before.clone() };
     assert_eq!(text(&leave(&after)), Some(before.resolv_conf));
     assert_eq!(text(&joined(&after, 53)), None, "once is enough");
     assert_eq!(text(&joined(&machine(), 5353)), None, "the file has no place for a port");
@@ -141,15 +141,15 @@ fn without_systemd_the_rest_is_done_and_the_resolvers_come_back() {
 
 #[test]
 fn a_registry_file_that_somebody_wrote_stays() {
-    let machine = Machine { registry: Some("services: [theirs]".into()), ..machine() };
+    let machine = MachineState { registry: Some("services: [theirs]".into()), ..machine() };
     for plan in [joined(&machine, 53), leave(&machine)] {
-        assert!(!show(&plan).contains(PLACES.registry));
+        assert!(!show(&plan).contains(PATHS.registry));
     }
 }
 
 #[test]
 fn a_list_of_resolvers_that_people_wrote_is_left_alone() {
-    let machine = Machine { has_global_dns: true, ..machine() };
+    let machine = MachineState { has_global_dns: true, ..machine() };
     let plan = joined(&machine, 53);
     assert_eq!((written(&plan, RESOLVED), written(&plan, RESOLV_CONF)), (None, None));
     for (settings, expect) in [
@@ -157,6 +157,6 @@ fn a_list_of_resolvers_that_people_wrote_is_left_alone() {
         ("[Resolve]\n DNS = 192.0.2.53\r\n", true),
         ("[Resolve]\n#DNS=192.0.2.53\nDNS=\nDNSSEC=no\nFallbackDNS=192.0.2.53\n", false),
     ] {
-        assert_eq!(names_resolvers(settings), expect, "{settings}");
+        assert_eq!(has_dns_servers(settings), expect, "{settings}");
     }
 }

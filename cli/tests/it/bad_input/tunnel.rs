@@ -5,7 +5,7 @@ use std::net::UdpSocket;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rialto_gateway::tunnel::header::{self, Answer};
+use rialto_gateway::tunnel::header::{self, OpenResponse};
 use rialto_types::id::Role;
 use rialto_wire::identity::now;
 
@@ -36,7 +36,8 @@ async fn a_stream_header_of_every_wrong_kind_is_refused_and_counted() {
     // Half a header, and then nothing: the one fault that only time shows.
     let (mut send, mut recv) = west.open_stream().await;
     send.write_chunk(Bytes::from_static(&[1, 0])).await.expect("sent");
-    let Answer::Refused(refusal) = header::read_answer(&mut recv).await.expect("an answer") else {
+    let OpenResponse::Refused(refusal) = header::read_response(&mut recv).await.expect("an answer")
+    else {
         panic!("accepted without a header");
     };
     assert_eq!(refusal.reason, "no header came in time");
@@ -60,8 +61,8 @@ async fn answer(west: &Peer, bytes: &[u8]) -> String {
     // The answer may come, and stop the stream, before all is sent.
     let _ = send.write_chunk(Bytes::copy_from_slice(bytes)).await;
     let _ = send.finish();
-    match header::read_answer(&mut recv).await {
-        Ok(Answer::Refused(refusal)) => refusal.code.label().to_owned(),
+    match header::read_response(&mut recv).await {
+        Ok(OpenResponse::Refused(refusal)) => refusal.code.label().to_owned(),
         other => format!("{other:?}"),
     }
 }

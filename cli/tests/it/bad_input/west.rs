@@ -4,13 +4,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use rialto_gateway::tunnel::header::{self, Answer};
-use rialto_gateway::tunnel::message::{self, PeerMessage, Reader};
-use rialto_gateway::tunnel::quic::{Endpoint, Settings, Tls};
-use rialto_gateway::tunnel::{Connection, ConnectionLost, RecvStream, SendStream};
+use rialto_gateway::tunnel::header::{self, OpenResponse};
+use rialto_gateway::tunnel::message::{self, ControlReader, PeerMessage};
+use rialto_gateway::tunnel::quic::{QuicEndpoint, QuicOptions, TunnelTls};
+use rialto_gateway::tunnel::{ConnectionLost, RecvStream, SendStream, TunnelConnection};
 use rialto_types::id::Role;
 use rialto_types::service::AppProtocol;
-use rialto_wire::identity::{Clients, Expected, Identity, now};
+use rialto_wire::identity::{ClientAuth, ExpectedPeer, Identity, now};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use serde_json::json;
 
@@ -68,21 +68,26 @@ pub(super) enum Shows {
 }
 
 /// Dials `east`; the connection stands before the other side has looked at the certificate.
-pub(super) async fn dial(east: &East, shows: Shows) -> Result<(Endpoint, Connection), String> {
+pub(super) async fn dial(
+    east: &East,
+    shows: Shows,
+) -> Result<(QuicEndpoint, TunnelConnection), String> {
     let svid = east.world.svid(&east.world.west, Role::Gateway, "good", now());
     let identity = Identity::new(svid, east.world.bundle());
-    let mut client = identity.client_config(Expected::Role(Role::Gateway), &[]);
+    let mut client = identity.client_config(ExpectedPeer::Role(Role::Gateway), &[]);
     match shows {
         Shows::Nothing => client.client_auth_cert_resolver = Arc::new(NoCertificate),
         Shows::Certificate(key) => {
             client.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(key));
         }
     }
-    let clients = Clients::Required(Expected::Role(Role::Gateway));
-    let tls =
-        Tls { client: Arc::new(client), server: Arc::new(identity.server_config(clients, &[])) };
+    let clients = ClientAuth::Required(ExpectedPeer::Role(Role::Gateway));
+    let tls = TunnelTls {
+        client: Arc::new(client),
+        server: Arc::new(identity.server_config(clients, &[])),
+    };
     let any = SocketAddr::from(([127, 0, 0, 1], 0));
-    let endpoint = Endpoint::bind(&Settings::new(any), &tls).expect("a socket");
+    let endpoint = QuicEndpoint::bind(&QuicOptions::new(any), &tls).expect("a socket");
     let dialled = endpoint.dial(east.tunnel, "east.rialto").await;
     dialled.map(|connection| (endpoint, connection)).map_err(|error| format!("{error:?}"))
 }
@@ -106,10 +111,10 @@ impl rustls::client::ResolvesClientCert for NoCertificate {
 
 /// A gateway of `west` that was greeted.
 pub(super) struct Peer {
-    connection: Connection,
-    _endpoint: Endpoint,
+    connection: TunnelConnection,
+    _endpoint: QuicEndpoint,
     _control: SendStream,
-    _messages: Reader,
+    _messages: ControlReader,
 }
 
 impl Peer {
@@ -123,7 +128,7 @@ impl Peer {
         let hello: PeerMessage = serde_json::from_str(hello).expect("a greeting");
         let mut control = connection.open_control().await.expect("a stream");
         message::write(&mut control, &hello).await.expect("sent");
-        let mut messages = Reader::new(connection.accept_control().await.expect("a stream"));
+        let mut messages = ControlReader::new(connection.accept_control().await.expect("a stream"));
         let greeting = messages.next().await.expect("a message");
         assert!(matches!(greeting, Some(PeerMessage::Hello { .. })), "{greeting:?}");
         Self { connection, _endpoint: endpoint, _control: control, _messages: messages }
@@ -137,9 +142,9 @@ impl Peer {
     pub(super) async fn call(&self, header: &[u8]) -> String {
         let (mut send, mut recv) = self.open_stream().await;
         send.write_chunk(Bytes::copy_from_slice(header)).await.expect("sent");
-        match header::read_answer(&mut recv).await.expect("an answer") {
-            Answer::Accepted | Answer::Kept => {}
-            Answer::Refused(refusal) => return refusal.code.label().to_owned(),
+        match header::read_response(&mut recv).await.expect("an answer") {
+            OpenResponse::Accepted | OpenResponse::Reusable => {}
+            OpenResponse::Refused(refusal) => return refusal.code.label().to_owned(),
         }
         send.write_chunk("well".into()).await.expect("sent");
         send.finish().expect("an end");
@@ -157,7 +162,7 @@ async fn read(recv: &mut RecvStream) -> String {
 }
 
 /// Waits until the other side has cut a connection, and gives its reason.
-pub(super) async fn cut(connection: &Connection) -> ConnectionLost {
+pub(super) async fn cut(connection: &TunnelConnection) -> ConnectionLost {
     connection.closed().await
 }
 

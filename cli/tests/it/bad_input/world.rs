@@ -17,13 +17,15 @@ use prost::Message as _;
 use rialto_types::cluster::trust_domain;
 use rialto_types::id::{ClusterName, Revision, Role, ServiceName, SpiffeId, Timestamp};
 use rialto_types::limits;
-use rialto_types::local::{Endpoint, EndpointHealth, LocalTable};
+use rialto_types::local::{EndpointHealth, LocalEndpoint, LocalTable};
 use rialto_types::service::{AppProtocol, ServicePort};
-use rialto_types::snapshot::{ClusterEntry, Entry, FailoverEntry, NamesEntry, ServiceEntry};
-use rialto_wire::enroll::{Contacts, Enrolled, Folder};
+use rialto_types::snapshot::{
+    ClusterEntry, FailoverEntry, NamesEntry, ServiceEntry, SnapshotEntry,
+};
+use rialto_wire::enroll::{Enrolled, IdentityDir, PeerAddresses};
 use rialto_wire::grpc::{Delta, Table, delta_entry};
 use rialto_wire::identity::{Issuer, KeyRequest, Svid, TrustBundle, now};
-use rialto_wire::subscribe::Disk;
+use rialto_wire::subscribe::DiskCache;
 use serde_json::Value;
 
 use crate::process::Process;
@@ -76,7 +78,7 @@ impl World {
 
     /// A certificate as the bridge issues it, from this moment on.
     pub(super) fn svid(&self, issuer: &Issuer, role: Role, id: &str, from: Timestamp) -> Svid {
-        let id = SpiffeId::part(issuer.domain(), role, &id.parse().expect("a label"));
+        let id = SpiffeId::component(issuer.domain(), role, &id.parse().expect("a label"));
         let request = KeyRequest::new().expect("a key");
         let life = limits::CERTIFICATE_TTL / 2;
         let chain = issuer.sign(request.csr(), &id, rand::random(), life, from).expect("signed");
@@ -106,19 +108,19 @@ impl World {
     }
 
     fn write_identity(&self, folder: &Path, role: Role) {
-        let contacts = Contacts {
+        let contacts = PeerAddresses {
             cluster: Some(east()),
             bridges: vec![NOBODY.to_owned()],
             agent: Some(self.agent.clone()),
         };
         let svid = self.svid(&self.east, role, "one", now());
         let enrolled = Enrolled { svid, bundle: self.bundle(), contacts };
-        Folder::new(folder).store(&enrolled).expect("kept");
+        IdentityDir::new(folder).store(&enrolled).expect("kept");
     }
 
     fn write_documents(&self, data: &Path) {
         let cluster = |issuer: &Issuer, name: &str| {
-            Entry::Cluster(ClusterEntry {
+            SnapshotEntry::Cluster(ClusterEntry {
                 name: name.parse().expect("a name"),
                 trust_domain: issuer.domain().clone(),
                 anchors: vec![STANDARD.encode(issuer.certificate())],
@@ -130,16 +132,16 @@ impl World {
         let mut entries = vec![
             cluster(&self.east, "east"),
             cluster(&self.west, "west"),
-            Entry::Names(NamesEntry { cluster: east(), namespaces: None }),
+            SnapshotEntry::Names(NamesEntry { cluster: east(), namespaces: None }),
         ];
-        entries.extend(self.services.iter().map(|home| Entry::Service(home.entry())));
+        entries.extend(self.services.iter().map(|home| SnapshotEntry::Service(home.entry())));
         let delta = Delta {
             revision: Some(Revision { epoch: 1, index: 1 }.into()),
             entries: entries.iter().map(delta_entry).collect(),
             removed: Vec::new(),
             last: true,
         };
-        Disk::new(data, "snapshot").store(&delta.encode_to_vec()).expect("kept");
+        DiskCache::new(data, "snapshot").store(&delta.encode_to_vec()).expect("kept");
         let services = self.services.iter().map(|home| (home.name(), [home.endpoint()].into()));
         let table = LocalTable {
             cluster: east(),
@@ -149,7 +151,7 @@ impl World {
             callers: Default::default(),
             usage: Default::default(),
         };
-        Disk::new(data, "local").store(&Table::of(&table).encode_to_vec()).expect("kept");
+        DiskCache::new(data, "local").store(&Table::of(&table).encode_to_vec()).expect("kept");
     }
 }
 
@@ -189,8 +191,8 @@ impl Home {
         }
     }
 
-    fn endpoint(&self) -> Endpoint {
-        Endpoint {
+    fn endpoint(&self) -> LocalEndpoint {
+        LocalEndpoint {
             address: self.endpoint.ip(),
             ports: [(self.port, self.endpoint.port())].into(),
             udp_ports: BTreeMap::new(),

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use rialto_agent::fold::Fold;
-use rialto_agent::gateways::Stated;
-use rialto_agent::link::uplink::{Next, Uplink};
-use rialto_agent::provider::{Endpoint, Port, Registry, Service};
-use rialto_bridge::publish::Cursor;
-use rialto_core::heard::{StreamId, SubscriberKey};
+use rialto_agent::aggregate::Aggregator;
+use rialto_agent::gateways::Advertised;
+use rialto_agent::link::uplink::{Uplink, UplinkAction};
+use rialto_agent::provider::{Registry, RegistryEndpoint, RegistryPort, RegistryService};
+use rialto_bridge::publish::DeltaCursor;
 use rialto_core::join;
+use rialto_core::liveness::{StreamId, SubscriberKey};
 use rialto_core::state::Action;
 use rialto_types::cluster::ContactState;
 use rialto_types::format::Format;
@@ -22,7 +22,7 @@ use rialto_types::limits::{CERTIFICATE_GRACE, CLOCK_SKEW_MAX};
 use rialto_types::local::LocalTable;
 use rialto_types::service::AppProtocol;
 use rialto_types::validity::Validity;
-use rialto_wire::subscribe::Assembly;
+use rialto_wire::subscribe::Assembler;
 
 use super::control_plane::ControlPlane;
 use super::{Time, Without};
@@ -55,7 +55,7 @@ pub(super) struct Stream {
 }
 
 pub(super) struct Agent {
-    fold: Fold,
+    fold: Aggregator,
     uplink: Uplink,
     joined_by: String,
     stream: Option<Stream>,
@@ -65,13 +65,13 @@ pub(super) struct Agent {
 
 pub(super) struct Gateway {
     pub(super) is_running: bool,
-    pub(super) assembly: Assembly,
+    pub(super) assembly: Assembler,
     pub(super) table: Option<Arc<LocalTable>>,
     pub(super) certificate: Validity,
     pub(super) clock: i64,
     pub(super) format: Format,
     /// With the second at which it began.
-    pub(super) subscription: Option<(Stream, Cursor, u64)>,
+    pub(super) subscription: Option<(Stream, DeltaCursor, u64)>,
 }
 
 fn issue(now: Timestamp) -> Validity {
@@ -90,11 +90,11 @@ impl Cluster {
     pub(super) fn new(name: &str, time: Time) -> Self {
         let gateway = Gateway {
             is_running: true,
-            assembly: Assembly::default(),
+            assembly: Assembler::default(),
             table: None,
             certificate: issue(time.wall(0)),
             clock: 0,
-            format: Format::OWN,
+            format: Format::CURRENT,
             subscription: None,
         };
         let first = format!("shop/{name}").parse().expect("a name");
@@ -114,8 +114,8 @@ impl Cluster {
 
     pub(super) fn start_agent(&mut self, time: Time) {
         let epoch = time.wall(self.agent_clock).unix_ms;
-        let mut fold = Fold::new(self.name.clone(), epoch);
-        let stated = Stated { address: Some(([192, 0, 2, 1], 9443).into()), tcp: None };
+        let mut fold = Aggregator::new(self.name.clone(), epoch);
+        let stated = Advertised { address: Some(([192, 0, 2, 1], 9443).into()), tcp: None };
         fold.handle_gateways(BTreeMap::from([(self.gateway_key().id, stated)]));
         let (uplink, joined_by) = (Uplink::new(epoch), self.joined_by.clone());
         self.agent = Some(Agent { fold, uplink, joined_by, stream: None, has_committed: false });
@@ -124,14 +124,19 @@ impl Cluster {
 
     pub(super) fn read_registry(&mut self) {
         let Some(agent) = &mut self.agent else { return };
-        let service = |address| Service {
-            ports: vec![Port { name: None, number: 80, target: 80, protocol: AppProtocol::Tcp }],
+        let service = |address| RegistryService {
+            ports: vec![RegistryPort {
+                name: None,
+                number: 80,
+                target: 80,
+                protocol: AppProtocol::Tcp,
+            }],
             labels: BTreeMap::new(),
             exported: true,
             export: None,
             headless: false,
             client_affinity_s: None,
-            endpoints: vec![Endpoint {
+            endpoints: vec![RegistryEndpoint {
                 address,
                 hostname: None,
                 ports: BTreeMap::from([(80, 80)]),
@@ -181,7 +186,7 @@ impl Cluster {
         let position = |table: &Arc<LocalTable>| (table.epoch, table.revision);
         let held = self.gateway.table.as_ref().map(position).unwrap_or_default();
         if fold.table().map(position) < Some(held) && without != Without::AgentEpochs {
-            fold.handle_held_table(held.0, held.1);
+            fold.handle_table_ahead(held.0, held.1);
             fold.refresh();
         }
         if let Some(newer) = fold.table().filter(|table| position(table) > held) {
@@ -216,12 +221,12 @@ impl Agent {
         self.uplink.handle_disconnected();
         let node = &mut control_plane.nodes[at];
         let view = node.state.as_ref().and_then(|it| it.cluster(cluster)).expect("it exists");
-        if join::check_current(&view, &self.joined_by, Format::OWN).is_err() {
+        if join::check_current(&view, &self.joined_by, Format::CURRENT).is_err() {
             return;
         }
         let position =
             view.position.filter(|_| without != Without::AgentEpochs).unwrap_or_default();
-        self.uplink.handle_format(Format::OWN);
+        self.uplink.handle_format(Format::CURRENT);
         self.uplink.handle_position(position.epoch, position.index);
         let id = node.heard.agent_opened(cluster, time.instant());
         self.stream = Some(Stream { node: at, run: node.run, id });
@@ -230,9 +235,9 @@ impl Agent {
     fn report(&mut self, cluster: &ClusterName, control_plane: &mut ControlPlane, time: Time) {
         let (Some(stream), now) = (self.stream, time.instant()) else { return };
         let heard = &mut control_plane.nodes[stream.node].heard;
-        heard.agent_heard(cluster, stream.id, now);
+        heard.agent_seen(cluster, stream.id, now);
         heard.agent_health(cluster, stream.id, self.fold.summaries().to_vec(), now);
-        let Next::Send(change) = self.uplink.poll(self.fold.report(), now) else { return };
+        let UplinkAction::Send(change) = self.uplink.poll(self.fold.report(), now) else { return };
         let revision = change.revision;
         let applied = control_plane.commit(stream.node, Action::ApplyReport(change.into()), time);
         match applied.map(|applied| applied.outcome) {
@@ -269,8 +274,8 @@ impl Gateway {
         let (None, Some(at)) = (&self.subscription, node) else { return };
         let held = self.assembly.revision();
         let has_lost = control_plane.newest().has_lost(held);
-        if has_lost && self.format == Format::OWN && without != Without::RestoredAddresses {
-            let addresses = self.assembly.snapshot().held_addresses();
+        if has_lost && self.format == Format::CURRENT && without != Without::RestoredAddresses {
+            let addresses = self.assembly.snapshot().assigned_addresses();
             let adopt = Action::AdoptAddresses { cluster: key.cluster.clone(), addresses };
             if control_plane.commit(at, adopt, time).is_none() {
                 return;
@@ -278,7 +283,7 @@ impl Gateway {
         }
         let node = &mut control_plane.nodes[at];
         let id = node.heard.subscriber_opened(key.clone(), time.instant());
-        let cursor = Cursor::new(self.format, held, self.assembly.have());
+        let cursor = DeltaCursor::new(self.format, held, self.assembly.entry_hashes());
         self.subscription = Some((Stream { node: at, run: node.run, id }, cursor, time.seconds));
     }
 
@@ -290,7 +295,7 @@ impl Gateway {
         without: Without,
     ) {
         let Some((stream, cursor, since)) = &mut self.subscription else { return };
-        control_plane.nodes[stream.node].heard.subscriber_heard(key, stream.id, time.instant());
+        control_plane.nodes[stream.node].heard.subscriber_seen(key, stream.id, time.instant());
         let is_restored =
             (1..control_plane.newest().revision().epoch).contains(&self.assembly.revision().epoch);
         if is_restored
@@ -305,7 +310,7 @@ impl Gateway {
         for part in cursor.advance(&control_plane.published(stream.node, &key.cluster)) {
             if self.assembly.receive(part).expect("a delta fits what is held").is_some() {
                 let revision = self.assembly.revision();
-                cursor.taken(revision);
+                cursor.ack(revision);
                 control_plane.nodes[stream.node].heard.subscriber_acked(key, stream.id, revision);
             }
         }

@@ -6,15 +6,15 @@ use std::rc::Rc;
 
 use rand::RngExt as _;
 use rand::rngs::StdRng;
-use rialto_bridge::publish::Published;
-use rialto_core::check::{Seen, Stored};
-use rialto_core::heard::{self, Heard, MemberReport, NodeStanding, Report};
-use rialto_core::state::command::{Bootstrap, Put, Refound};
-use rialto_core::state::trust::{Issuer, Member};
-use rialto_core::state::{Action, Applied, Command, Precondition, State, codec};
+use rialto_bridge::publish::PublishedSnapshot;
+use rialto_core::check::{CheckInput, StoredObjects};
+use rialto_core::liveness::{self, LivenessReport, LivenessTracker, MemberReport, NodeDiagnostics};
+use rialto_core::state::command::{Bootstrap, Put, Restore};
+use rialto_core::state::trust::{Member, SealedCa};
+use rialto_core::state::{Action, ApplyResult, Command, Precondition, State, codec};
 use rialto_core::status;
 use rialto_types::api::MemberRole;
-use rialto_types::check::Checks;
+use rialto_types::check::CheckReport;
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, Revision};
 use rialto_types::object::Document;
@@ -26,7 +26,7 @@ use super::{Time, Without};
 pub(super) struct Node {
     /// `None` while it does not run.
     pub(super) state: Option<State>,
-    pub(super) heard: Heard,
+    pub(super) heard: LivenessTracker,
     pub(super) clock: i64,
     /// Counts its starts: streams end with each.
     pub(super) run: u32,
@@ -37,7 +37,7 @@ pub(super) struct ControlPlane {
     /// An encoded state, and the encoded commands since.
     snapshot: Vec<u8>,
     log: BTreeMap<u64, Vec<u8>>,
-    published: BTreeMap<ClusterName, (Revision, Rc<Published>)>,
+    published: BTreeMap<ClusterName, (Revision, Rc<PublishedSnapshot>)>,
 }
 
 pub(super) fn put(document: Value) -> Action {
@@ -50,8 +50,8 @@ pub(super) fn put(document: Value) -> Action {
     }))
 }
 
-fn issuer() -> Issuer {
-    Issuer { sealed_key: "key".into(), certificate: "certificate".into(), seal: None }
+fn issuer() -> SealedCa {
+    SealedCa { sealed_key: "key".into(), certificate: "certificate".into(), seal: None }
 }
 
 fn member(at: usize) -> Member {
@@ -75,7 +75,7 @@ impl ControlPlane {
             federation: "simulated".into(),
             issuer: issuer(),
             admin_token_hash: String::new(),
-            format: Format::OWN,
+            format: Format::CURRENT,
         });
         let clusters = clusters.map(|name| {
             put(json!({"apiVersion": "rialto.dev/v1alpha1", "kind": "Cluster", "metadata": {"name": name}}))
@@ -93,7 +93,7 @@ impl ControlPlane {
     pub(super) fn start(&mut self, node: usize, time: Time) {
         let Node { state, heard, run, .. } = &mut self.nodes[node];
         *state = Some(codec::decode(&self.snapshot).expect("what was stored can be read"));
-        (*heard, *run) = (Heard::again(time.instant()), *run + 1);
+        (*heard, *run) = (LivenessTracker::after_restart(time.instant()), *run + 1);
         self.catch_up(node);
     }
 
@@ -106,7 +106,7 @@ impl ControlPlane {
     }
 
     /// Returns what the last command did, if there was one to apply.
-    fn catch_up(&mut self, node: usize) -> Option<Applied> {
+    fn catch_up(&mut self, node: usize) -> Option<ApplyResult> {
         let state = self.nodes[node].state.as_mut()?;
         let commands = self.log.range(state.applied_index() + 1..);
         let apply = |(index, bytes): (&u64, &Vec<u8>)| {
@@ -124,7 +124,12 @@ impl ControlPlane {
     }
 
     /// `None` without a quorum.
-    pub(super) fn commit(&mut self, node: usize, action: Action, time: Time) -> Option<Applied> {
+    pub(super) fn commit(
+        &mut self,
+        node: usize,
+        action: Action,
+        time: Time,
+    ) -> Option<ApplyResult> {
         if !self.has_quorum() {
             return None;
         }
@@ -152,7 +157,7 @@ impl ControlPlane {
         let mut state = codec::decode(backup).expect("a backup");
         let (kept, clock) = (state.revision(), self.nodes[0].clock);
         let epoch = (time.wall(clock).unix_ms / 1_000).max(after.epoch + 1);
-        let refound = Action::Refound(Refound { epoch, member: member(0) });
+        let refound = Action::Refound(Restore { epoch, member: member(0) });
         state.apply(state.applied_index() + 1, command(refound, time, clock));
         if without != Without::RestoredAddresses {
             state.reserve_lost_addresses(kept);
@@ -162,18 +167,22 @@ impl ControlPlane {
         (0..3).for_each(|node| self.start(node, time));
     }
 
-    pub(super) fn published(&mut self, node: usize, cluster: &ClusterName) -> Rc<Published> {
+    pub(super) fn published(
+        &mut self,
+        node: usize,
+        cluster: &ClusterName,
+    ) -> Rc<PublishedSnapshot> {
         let state = self.nodes[node].state.as_ref().expect("it runs");
         let held =
             self.published.get(cluster).filter(|(revision, _)| *revision == state.revision());
         let published =
-            held.map_or_else(|| Rc::new(Published::of(state, cluster)), |it| it.1.clone());
+            held.map_or_else(|| Rc::new(PublishedSnapshot::of(state, cluster)), |it| it.1.clone());
         self.published.insert(cluster.clone(), (state.revision(), published.clone()));
         published
     }
 
     /// What all running nodes hear, what they say of themselves, and why somebody may be missing.
-    pub(super) fn gather(&self, time: Time) -> (Report, Vec<MemberReport>, Vec<String>) {
+    pub(super) fn gather(&self, time: Time) -> (LivenessReport, Vec<MemberReport>, Vec<String>) {
         let (mut reports, mut members) = (Vec::new(), Vec::new());
         for at in self.running() {
             let Node { state, heard, .. } = &self.nodes[at];
@@ -185,23 +194,25 @@ impl ControlPlane {
                 term: 1,
                 applied,
                 commit: applied,
-                again_ms: heard.again_ms(time.instant()),
-                own: NodeStanding::default(),
+                again_ms: heard.since_restart_ms(time.instant()),
+                own: NodeDiagnostics::default(),
             });
             reports.push(heard.report(None, time.instant()));
         }
-        let unsettled = heard::unsettled(&[0, 1, 2].map(member), &members);
-        (heard::merge(&reports), members, unsettled)
+        let unsettled = liveness::restart_warnings(&[0, 1, 2].map(member), &members);
+        (liveness::merge(&reports), members, unsettled)
     }
 
     /// As `rialto check`. Some node must run.
-    pub(super) fn check(&mut self, time: Time) -> Checks {
+    pub(super) fn check(&mut self, time: Time) -> CheckReport {
         let ((heard, members, unsettled), has_quorum) = (self.gather(time), self.has_quorum());
-        let members = heard::member_statuses(&[0, 1, 2].map(member), &members);
+        let members = liveness::member_statuses(&[0, 1, 2].map(member), &members);
         let state = self.newest();
-        let stored = has_quorum.then(|| Stored::of(state, &heard));
-        let seen =
-            Seen { stored, ..Seen::new(status::federation(state, &heard, members, &unsettled)) };
-        Checks { items: seen.check("simulated", time.wall(0)) }
+        let stored = has_quorum.then(|| StoredObjects::from_state(state, &heard));
+        let seen = CheckInput {
+            stored,
+            ..CheckInput::new(status::federation(state, &heard, members, &unsettled))
+        };
+        CheckReport { items: seen.check("simulated", time.wall(0)) }
     }
 }

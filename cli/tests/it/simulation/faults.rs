@@ -111,7 +111,7 @@ impl World {
         let (name, gateway) = (self.clusters[at].name.clone(), &mut self.clusters[at].gateway);
         gateway.subscription = None;
         gateway.is_running = !gateway.is_running || self.random.random();
-        gateway.format = if self.random.random() { Format::OWN } else { Format::SEVENTH };
+        gateway.format = if self.random.random() { Format::CURRENT } else { Format::SEVENTH };
         format!(
             "the gateway of {name} runs: {}, format {}",
             gateway.is_running,

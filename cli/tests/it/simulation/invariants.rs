@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use rialto_core::admission::check_access;
-use rialto_core::authorize::{Call, Caller, Operation};
-use rialto_core::check::Stored;
-use rialto_core::heard::Report;
+use rialto_core::authorize::{Call, CallerInfo, Operation};
+use rialto_core::check::StoredObjects;
+use rialto_core::liveness::LivenessReport;
 use rialto_core::status;
 use rialto_types::check::CheckLevel;
 use rialto_types::id::{Revision, ServiceName};
@@ -57,7 +57,7 @@ impl World {
         let trusts =
             |one: &super::cluster::Gateway, other| one.trusts(other, self.time, self.without);
         require(trusts(near, far) && trusts(far, near), "a certificate is not valid")?;
-        let caller = Caller { identity: None, cluster: from.name.clone(), address: None };
+        let caller = CallerInfo { identity: None, cluster: from.name.clone(), address: None };
         let operation = Operation { service, backend: service, http: None };
         let call = Call { caller: &caller, operation, headers: None };
         check_access(far.assembly.snapshot(), &call).map_err(|_| "it is refused")?;
@@ -135,7 +135,9 @@ impl World {
     }
 
     pub(super) fn check_writes(&mut self) -> Result<(), Violation> {
-        let rules = Stored::of(self.control_plane.newest(), &Report::default()).rules;
+        let rules =
+            StoredObjects::from_state(self.control_plane.newest(), &LivenessReport::default())
+                .rules;
         for (service, (denies, revision)) in &self.observer.policies {
             let name = service.to_string().replace("shop/", "");
             let stored = rules.iter().find(|rule| rule.metadata.name.as_str() == name);

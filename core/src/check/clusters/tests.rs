@@ -62,7 +62,7 @@ fn what_agents_found_is_told_with_what_to_do() {
 
         2 failed, 2 warnings, 1 skipped, 1 good
     "#]]
-    .assert_eq(&render(&inside(&documents, "0.0.0")));
+    .assert_eq(&render(&check_each(&documents, "0.0.0")));
 }
 
 fn link(from: &str, from_gateway: &str, to: &str, connections: u32) -> Value {
@@ -72,7 +72,7 @@ fn link(from: &str, from_gateway: &str, to: &str, connections: u32) -> Value {
     })
 }
 
-fn traffic(links: Value) -> Traffic {
+fn traffic(links: Value) -> TrafficSummary {
     let series = json!({
         "stepMs": 2000, "endAgeMs": 0, "requestsPerSecond": [], "errorsPerSecond": [], "p95Ms": [],
     });
@@ -99,8 +99,8 @@ fn clusters_whose_gateways_do_not_connect_are_named_with_their_addresses() {
 
         1 failed, 0 warnings, 0 skipped, 1 good
     "#]]
-    .assert_eq(&render(&between(&documents, Some(&traffic(json!(links))))));
-    let unheard = between(&documents, None);
+    .assert_eq(&render(&check_connectivity(&documents, Some(&traffic(json!(links))))));
+    let unheard = check_connectivity(&documents, None);
     assert!(unheard.iter().all(|finding| finding.level == Level::Skipped), "{unheard:?}");
     assert_eq!(unheard.len(), 3);
 }
@@ -124,5 +124,5 @@ fn a_gateway_that_no_other_cluster_reaches_is_named_with_its_address() {
 
         0 failed, 1 warning, 0 skipped, 1 good
     "#]]
-    .assert_eq(&render(&between(&documents, Some(&traffic(links)))));
+    .assert_eq(&render(&check_connectivity(&documents, Some(&traffic(links)))));
 }

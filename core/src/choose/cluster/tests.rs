@@ -28,16 +28,16 @@ proptest! {
             let (counts, level, is_drained) = *made;
             let rank = Rank { is_drained, is_unknown: counts.is_none(), level };
             let (usable, total) = counts.unwrap_or_default();
-            Candidate { cluster, rank, counts: Counts { usable, total } }
+            Candidate { cluster, rank, counts: HealthCounts { usable, total } }
         }).collect();
         group.sort_by_key(|candidate| candidate.rank);
         let mut chosen: BTreeMap<&ClusterName, u64> = BTreeMap::new();
         for draw in 0..DRAWS {
             let draw = super::super::mix(draw, 7);
-            let key = Key::from_number(draw);
+            let key = AffinityKey::from_number(draw);
             let standing = key.draw(1) % FULL;
             let pick =
-                if is_by_caller { Pick::Caller { key, standing } } else { Pick::Draw(draw) };
+                if is_by_caller { Pick::Affinity { key, position: standing } } else { Pick::Random(draw) };
             if let Some(cluster) = spill(&group, overprovisioning, pick) {
                 *chosen.entry(cluster).or_default() += 1;
             }

@@ -30,7 +30,7 @@ fn an_origin_is_allowed_by_scheme_host_and_port() {
         ("http://localhost:3000", "http://localhost:3000", true),
         ("http://localhost:3000", "http://[::1]:3000", false),
     ] {
-        assert_eq!(fits(allowed, origin), expect, "{allowed} {origin}");
+        assert_eq!(origin_matches(allowed, origin), expect, "{allowed} {origin}");
     }
 }
 
@@ -42,7 +42,7 @@ fn a_browser_is_told_what_it_may_send() {
         ("Access-Control-Request-Headers", b"x-team,x-user"),
     ];
     let http = asks(&headers);
-    assert_eq!(asked_method(&http), Some("PUT"));
+    assert_eq!(requested_method(&http), Some("PUT"));
     let stated = json!({
         "allowOrigins": ["https://shop.example"], "allowMethods": ["PUT", "DELETE"],
         "allowHeaders": ["x-team"], "maxAge": 60,
@@ -94,7 +94,7 @@ fn the_routes_word_replaces_the_services() {
     let cors = cors(json!({
         "allowOrigins": ["https://shop.example"], "exposeHeaders": ["x-total"],
     }));
-    change(&cors, &asks(&headers), &mut answer);
+    apply(&cors, &asks(&headers), &mut answer);
     assert!(answer.replaces(b"Access-Control-Allow-Origin") && answer.replaces(b"x-inner"));
     let written: Vec<HeaderField> = answer.written().cloned().collect();
     assert_eq!(

@@ -2,7 +2,7 @@ use super::*;
 
 #[test]
 fn the_stated_share_of_requests_is_copied() {
-    let mirror = |numerator| Mirror {
+    let mirror = |numerator| MirrorEntry {
         service: "books/v2".parse().expect("a service"),
         port: None,
         numerator,
@@ -11,7 +11,7 @@ fn the_stated_share_of_requests_is_copied() {
     let mirrors = [mirror(0), mirror(250), mirror(1_000)];
     let mut counts = [0; 3];
     for draw in 0..10_000 {
-        for drawn in drawn(&mirrors, draw) {
+        for drawn in sampled(&mirrors, draw) {
             let at = mirrors.iter().position(|it| it.numerator == drawn.numerator);
             counts[at.expect("one of them")] += 1;
         }

@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::choose::{self, Flow, Request, Target, mix};
+use crate::choose::{self, FlowKind, RouteRequest, RouteTarget, mix};
 use crate::testing::world::{World, parse};
 
 fn at(seconds: u64) -> Timestamp {
@@ -17,9 +17,9 @@ fn check(stated: &SessionPersistence, sent: &[(&str, &str)], now_s: u64) -> (u64
     let headers: Vec<(&str, &[u8])> = sent.iter().map(|(n, v)| (*n, v.as_bytes())).collect();
     let http = HttpRequest::new("GET", "/", None, &headers);
     let rule = RouteRule { session: Some(stated.clone()), ..RouteRule::default() };
-    let session = Session::of(&rule, &http, at(now_s), 0xab).expect("the rule has sessions");
+    let session = StickySession::of(&rule, &http, at(now_s), 0xab).expect("the rule has sessions");
     let mut answer = HeaderModifier::default();
-    session.change(&mut answer);
+    session.apply(&mut answer);
     let told = answer.written().next().map(|field| format!("{}: {}", field.name, field.value));
     (session.draw(), told)
 }
@@ -85,7 +85,7 @@ fn shop() -> World {
 fn edit_rules(world: &mut World, edit: impl FnOnce(&mut Vec<RouteRule>)) {
     let mut entry = world.snapshot.routes.get(&parse::<ServiceName>("shop/cart")).cloned();
     edit(&mut entry.as_mut().expect("a route").rules);
-    world.snapshot.insert(rialto_types::snapshot::Entry::Route(entry.expect("a route")));
+    world.snapshot.insert(rialto_types::snapshot::SnapshotEntry::Route(entry.expect("a route")));
 }
 
 fn backend(service: &str, weight: u32) -> WeightedBackend {
@@ -108,23 +108,24 @@ impl Browser {
         let headers = [("cookie", self.cookie.as_bytes())];
         let http = HttpRequest::new("GET", path, None, &headers);
         let service = parse("shop/cart");
-        let changes = choose::changes(&world.snapshot, &service, 80, http).expect("a rule");
+        let changes = choose::route_filters(&world.snapshot, &service, 80, http).expect("a rule");
         self.draw = mix(self.draw, 1);
         let session = changes.session(&http, at(7), self.draw).expect("a session");
-        let flow = Flow::Http(http);
-        let request = Request { service: &service, port: 80, flow, caller: None, excluded: &[] };
+        let flow = FlowKind::Http(http);
+        let request =
+            RouteRequest { service: &service, port: 80, flow, caller: None, excluded: &[] };
         let World { snapshot, table, health, now, .. } = world;
         let choice = choose::choose(snapshot, table, health, &request, *now, session.draw());
         let choice = choice.expect("somebody serves");
         let (cluster, endpoint, name) = match choice.target {
-            Target::Local { endpoint } => {
+            RouteTarget::Local { endpoint } => {
                 (&table.cluster, Some(EndpointId::of(endpoint)), endpoint.ip().to_string())
             }
-            Target::Remote { cluster, .. } => (cluster, None, cluster.to_string()),
+            RouteTarget::Remote { cluster, .. } => (cluster, None, cluster.to_string()),
         };
         let served = ServedBy { backend: choice.backend, port: choice.port, cluster, endpoint };
         let mut response = HeaderModifier::default();
-        session.pinned_to(&served, 80).change(&mut response);
+        session.pinned_to(&served, 80).apply(&mut response);
         if let Some(header) = response.add.first() {
             self.cookie = header.value.split(';').next().expect("a cookie").to_owned();
         }
@@ -197,13 +198,13 @@ fn a_token_hides_its_endpoint_and_cannot_be_altered() {
     assert_eq!(ends.len(), browsers.len(), "sessions at one endpoint have nothing in common");
 
     let (text, secret) = (text(&browsers[0]), Some(SessionSecret([7; 16])));
-    assert_eq!(Token::decode(&text, secret).expect("authentic").pins().len(), 1);
-    assert_eq!(Token::decode(&text, Some(SessionSecret([8; 16]))), None);
+    assert_eq!(SessionToken::decode(&text, secret).expect("authentic").pins().len(), 1);
+    assert_eq!(SessionToken::decode(&text, Some(SessionSecret([8; 16]))), None);
     for at in 0..text.len() {
         let other = if &text[at..=at] == "0" { "1" } else { "0" };
         let altered = format!("{}{other}{}", &text[..at], &text[at + 1..]);
-        assert_eq!(Token::decode(&altered, secret), None, "{altered}");
-        let cut = Token::decode(&text[..at], secret);
+        assert_eq!(SessionToken::decode(&altered, secret), None, "{altered}");
+        let cut = SessionToken::decode(&text[..at], secret);
         assert!(cut.is_none_or(|token| token.pins().is_empty()));
     }
 }
@@ -214,11 +215,12 @@ fn a_response_that_names_no_endpoint_keeps_the_pin() {
     browsers[0].get(&world, "/");
     let headers = [("cookie", browsers[0].cookie.as_bytes())];
     let http = HttpRequest::new("GET", "/", None, &headers);
-    let changes = choose::changes(&world.snapshot, &parse("shop/cart"), 80, http).expect("a rule");
+    let changes =
+        choose::route_filters(&world.snapshot, &parse("shop/cart"), 80, http).expect("a rule");
     let session = changes.session(&http, at(8), 1).expect("a session");
     let backend = &parse("shop/v1");
     let served = ServedBy { backend, port: 80, cluster: &parse("east"), endpoint: None };
     let mut response = HeaderModifier::default();
-    session.pinned_to(&served, 80).change(&mut response);
+    session.pinned_to(&served, 80).apply(&mut response);
     assert_eq!(response, HeaderModifier::default());
 }

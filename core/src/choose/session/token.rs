@@ -17,7 +17,7 @@ use crate::choose::affinity::EndpointId;
 use crate::limits::SESSION_PINS_MAX;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Token {
+pub(super) struct SessionToken {
     pub(super) key: u64,
     /// Seconds since the Unix epoch.
     pub(super) begun_s: u64,
@@ -31,27 +31,27 @@ pub(super) struct Token {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(in crate::choose) struct Pin {
     /// The backend in the upper half, the cluster in the lower.
-    place: u64,
+    target: u64,
     /// 0 if the endpoint is unknown.
     endpoint: u64,
 }
 
 impl Pin {
     pub(super) fn new(served: &ServedBy<'_>) -> Self {
-        let place = backend_hash(served.backend, served.port) << 32 | cluster_hash(served.cluster);
-        Self { place, endpoint: served.endpoint.map_or(0, EndpointId::number) }
+        let target = backend_hash(served.backend, served.port) << 32 | cluster_hash(served.cluster);
+        Self { target, endpoint: served.endpoint.map_or(0, EndpointId::number) }
     }
 
-    pub(super) fn has_place_of(&self, other: &Self) -> bool {
-        self.place == other.place
+    pub(super) fn has_same_target(&self, other: &Self) -> bool {
+        self.target == other.target
     }
 
     pub(super) fn is_backend(&self, service: &ServiceName, port: u16) -> bool {
-        self.place >> 32 == backend_hash(service, port)
+        self.target >> 32 == backend_hash(service, port)
     }
 
     pub(in crate::choose) fn is_cluster(&self, cluster: &ClusterName) -> bool {
-        self.place & u64::from(u32::MAX) == cluster_hash(cluster)
+        self.target & u64::from(u32::MAX) == cluster_hash(cluster)
     }
 
     pub(in crate::choose) fn endpoint(&self) -> Option<EndpointId> {
@@ -74,7 +74,7 @@ fn short_hash(parts: &[&[u8]]) -> u64 {
     hasher.finish() >> 32
 }
 
-impl Token {
+impl SessionToken {
     pub(super) fn new(key: u64, now_s: u64) -> Self {
         let pins = [Pin::default(); SESSION_PINS_MAX];
         Self { key, begun_s: now_s, used_s: now_s, pins, pin_count: 0 }
@@ -124,14 +124,14 @@ impl Token {
             .step_by(16)
             .zip(key_stream(secret, tag))
             .map(|(at, mask)| Some(number(sealed.get(at..at + 16)?)? ^ mask));
-        while let Some(place) = words.next() {
-            token.set_pin(None, Pin { place: place?, endpoint: words.next()?? });
+        while let Some(target) = words.next() {
+            token.set_pin(None, Pin { target: target?, endpoint: words.next()?? });
         }
         (token.tag(secret) == tag).then_some(token)
     }
 
     fn pin_words(&self) -> impl Iterator<Item = u64> {
-        self.pins().iter().flat_map(|pin| [pin.place, pin.endpoint])
+        self.pins().iter().flat_map(|pin| [pin.target, pin.endpoint])
     }
 
     fn tag(&self, secret: SessionSecret) -> u64 {

@@ -8,8 +8,10 @@ use proptest::prelude::*;
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::service::Transport;
 
-use crate::choose::affinity::Key;
-use crate::choose::{EndpointRequest, Excluded, Flow, Request, Target, choose, choose_endpoint};
+use crate::choose::affinity::AffinityKey;
+use crate::choose::{
+    EndpointRequest, Excluded, FlowKind, RouteRequest, RouteTarget, choose, choose_endpoint,
+};
 use crate::testing::world::{World, parse};
 
 /// So many that a part of them that is wrong by a tenth is noticed.
@@ -45,11 +47,11 @@ struct Place {
 fn near(world: &World, caller: IpAddr, excluded: &[Excluded<'_>], draw: u64) -> Place {
     let World { snapshot, table, health, now, .. } = world;
     let (service, caller) = (&parse("b/s"), Some(caller));
-    let request = Request { service, port: 80, flow: Flow::TCP, caller, excluded };
+    let request = RouteRequest { service, port: 80, flow: FlowKind::TCP, caller, excluded };
     let choice = choose(snapshot, table, health, &request, *now, draw).expect("somebody serves");
     let (cluster, endpoint_or_gateway) = match choice.target {
-        Target::Local { endpoint } => (None, endpoint),
-        Target::Remote { cluster, address, .. } => (Some(cluster.clone()), address),
+        RouteTarget::Local { endpoint } => (None, endpoint),
+        RouteTarget::Remote { cluster, address, .. } => (Some(cluster.clone()), address),
     };
     Place { backend: choice.backend.clone(), cluster, endpoint_or_gateway }
 }
@@ -57,7 +59,7 @@ fn near(world: &World, caller: IpAddr, excluded: &[Excluded<'_>], draw: u64) -> 
 fn far(world: &World, caller: IpAddr, draw: u64) -> SocketAddr {
     let World { snapshot, table, health, now, .. } = world;
     let service: ServiceName = parse("b/s");
-    let affinity = Some(Key::of(caller, &service));
+    let affinity = Some(AffinityKey::of(caller, &service));
     let (dialled, excluded) = (&service, &[]);
     let (service, transport) = (&service, Transport::Tcp);
     let request = EndpointRequest { dialled, service, transport, port: 80, affinity, excluded };
@@ -226,7 +228,7 @@ fn what_spills_is_as_much_as_without_affinity() {
 /// Gateways of two releases must agree: a change of the arithmetic is a change of the protocol.
 #[test]
 fn the_arithmetic_stays() {
-    let key = |caller: &str| Key::of(parse(caller), &parse("b/s")).number();
+    let key = |caller: &str| AffinityKey::of(parse(caller), &parse("b/s")).number();
     assert_eq!(key("::ffff:10.1.2.3"), key("10.1.2.3"));
     assert_ne!(key("10.1.2.3"), key("10.1.2.4"));
     assert_eq!(key("10.1.2.3"), 12_496_147_949_927_769_135);

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use proptest::prelude::*;
 use rialto_types::id::ServiceName;
 
-use crate::choose::{Flow, HttpRequest, Request, Target, choose};
+use crate::choose::{FlowKind, HttpRequest, RouteRequest, RouteTarget, choose};
 use crate::testing::world::{World, parse};
 
 fn world(endpoints: impl IntoIterator<Item = usize>, balance: &str) -> World {
@@ -23,12 +23,12 @@ fn chosen(world: &World, user: &str, draw: u64) -> SocketAddr {
     let service: ServiceName = parse("b/s");
     let headers = [("x-user", user.as_bytes())];
     let http = HttpRequest::new("GET", "/", None, &headers);
-    let flow = Flow::Http(http);
-    let request = Request { service: &service, port: 80, flow, caller: None, excluded: &[] };
+    let flow = FlowKind::Http(http);
+    let request = RouteRequest { service: &service, port: 80, flow, caller: None, excluded: &[] };
     let choice = choose(snapshot, table, health, &request, *now, draw).expect("somebody serves");
     match choice.target {
-        Target::Local { endpoint } => endpoint,
-        Target::Remote { cluster, .. } => panic!("{cluster} does not export it"),
+        RouteTarget::Local { endpoint } => endpoint,
+        RouteTarget::Remote { cluster, .. } => panic!("{cluster} does not export it"),
     }
 }
 

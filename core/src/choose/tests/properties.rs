@@ -8,7 +8,8 @@ use rialto_types::local::EndpointHealth;
 use rialto_types::service::Transport;
 
 use crate::choose::{
-    Choice, EndpointRequest, Excluded, Flow, HttpRequest, Request, Target, choose, choose_endpoint,
+    Choice, EndpointRequest, Excluded, FlowKind, HttpRequest, RouteRequest, RouteTarget, choose,
+    choose_endpoint,
 };
 use crate::health::{GatewayState, PeerRef};
 use crate::testing::world::{World, parse};
@@ -141,14 +142,14 @@ impl Truth<'_> {
     fn check(&self, choice: Choice<'_>) {
         let Plan { clusters, tried_clusters, .. } = self.plan;
         let (name, chosen) = match choice.target {
-            Target::Local { endpoint } => {
+            RouteTarget::Local { endpoint } => {
                 let at = (0..self.plan.endpoints.len()).find(|at| address(*at) == endpoint);
                 let at = at.expect("an endpoint of the own cluster");
                 assert_ne!(self.plan.endpoints[at].0, "unhealthy");
                 assert!(!self.is_tried(at), "an endpoint is tried twice");
                 ("east", 0)
             }
-            Target::Remote { cluster, gateway, .. } => {
+            RouteTarget::Remote { cluster, gateway, .. } => {
                 let peer = PeerRef { cluster, gateway };
                 let state = self.world.health.gateway(peer, self.world.now);
                 let is_fit = matches!(state, GatewayState::Up { .. } | GatewayState::Unknown);
@@ -195,8 +196,8 @@ proptest! {
         let excluded: Vec<Excluded<'_>> =
             endpoints.chain(tried.iter().map(Excluded::Cluster)).collect();
         let http = HttpRequest::new("GET", "/", None, &[]);
-        let (service, flow) = (&service, Flow::Http(http));
-        let request = Request { service, port: 80, flow, caller: None, excluded: &excluded };
+        let (service, flow) = (&service, FlowKind::Http(http));
+        let request = RouteRequest { service, port: 80, flow, caller: None, excluded: &excluded };
         let truth = Truth { plan: &plan, world: &world };
         let World { snapshot, table, health, now, .. } = &world;
         let choice = choose(snapshot, table, health, &request, *now, draw);
@@ -239,8 +240,8 @@ proptest! {
         let world = World::of(&format!("{lines}{route}"));
         let service: ServiceName = parse("b/p");
         let http = HttpRequest::new("GET", "/", None, &[]);
-        let (service, flow) = (&service, Flow::Http(http));
-        let request = Request { service, port: 80, flow, caller: None, excluded: &[] };
+        let (service, flow) = (&service, FlowKind::Http(http));
+        let request = RouteRequest { service, port: 80, flow, caller: None, excluded: &[] };
         let total: u64 = weights.iter().map(|weight| u64::from(*weight)).sum();
         let mut counts = vec![0; weights.len()];
         for draw in first..first + total {

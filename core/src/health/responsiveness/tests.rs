@@ -1,7 +1,7 @@
 use rialto_types::service::Transport;
 
 use super::*;
-use crate::health::Event;
+use crate::health::HealthEvent;
 use crate::outcome::{Cause, Outcome};
 use crate::testing::world::{World, parse};
 
@@ -11,14 +11,14 @@ fn is_ejected(latency_ms: Option<u64>, waited_ms: u64, serves_others: bool) -> b
     let World { mut health, mut now, .. } = World::new();
     let address = parse("10.0.0.1:80");
     let response =
-        latency_ms.map(|ms| Event::Responded { address, took: Duration::from_millis(ms) });
+        latency_ms.map(|ms| HealthEvent::Responded { address, took: Duration::from_millis(ms) });
     response.into_iter().for_each(|event| health.observe(event, now));
     let waited = Duration::from_millis(waited_ms);
     (0..20).any(|_| {
         now += waited;
         response.into_iter().filter(|_| serves_others).for_each(|event| health.observe(event, now));
-        let outcome = Outcome::Failed(Cause::Unanswered { waited });
-        health.observe(Event::Call { address, outcome }, now);
+        let outcome = Outcome::Failed(Cause::NoResponse { waited });
+        health.observe(HealthEvent::Call { address, outcome }, now);
         health.endpoints(Transport::Tcp).ejected_until(address, now).is_some()
     })
 }

@@ -8,8 +8,8 @@ const MIB: usize = 1024 * KIB;
 
 /// A gateway's budget and one path, over which senders always have more to send.
 struct Gateway {
-    usage: Usage,
-    path: Path,
+    usage: MemoryUsage,
+    path: PathRtt,
     now: Instant,
 }
 
@@ -18,8 +18,8 @@ impl Gateway {
         let round_trip = Duration::from_micros(round_trip_us);
         #[expect(clippy::disallowed_methods, reason = "an `Instant` has no other origin")]
         let now = Instant::now();
-        let path = Path { round_trip, round_trip_min: round_trip };
-        Self { usage: Usage { limit: 256 * MIB, used: 0 }, path, now }
+        let path = PathRtt { round_trip, round_trip_min: round_trip };
+        Self { usage: MemoryUsage { limit: 256 * MIB, used: 0 }, path, now }
     }
 
     /// One round trip in which the reader takes at most `bytes_max`. Returns what it took.
@@ -157,7 +157,7 @@ proptest! {
                     let taken = bytes.min(unread);
                     unread -= taken;
                     if window.consume(taken) {
-                        let usage = Usage { limit: 256 * MIB, used };
+                        let usage = MemoryUsage { limit: 256 * MIB, used };
                         credit.handle_grant(window.update(path, usage, now));
                     }
                 }

@@ -7,18 +7,18 @@ use std::time::Duration;
 
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::local::LocalTable;
-use rialto_types::quota::{Demands, Shares, WHOLE};
-use rialto_types::snapshot::{Entry, Snapshot};
+use rialto_types::quota::{Demands, QuotaShares, WHOLE};
+use rialto_types::snapshot::{Snapshot, SnapshotEntry};
 use serde_json::{Value, json};
 
-use crate::authorize::{Call, Caller, Operation};
+use crate::authorize::{Call, CallerInfo, Operation};
 use crate::choose::HttpRequest;
 use crate::limits;
-use crate::quota::{Divider, Holder, Told};
+use crate::quota::{DemandReport, QuotaAllocator, QuotaClient};
 use crate::rate;
 use crate::runtime::{GatewayView, Runtime};
 use crate::testing::world::{World, parse};
-use crate::traffic::Gateway;
+use crate::traffic::GatewayKey;
 
 const STEP: Duration = Duration::from_millis(50);
 /// Steps that a message takes.
@@ -29,13 +29,13 @@ pub(in crate::quota) struct Federation {
     limit: Value,
     steps: u32,
     gateways: BTreeMap<String, Member>,
-    leader: Option<Divider>,
+    leader: Option<QuotaAllocator>,
     term: u64,
     /// What the members heard last of each gateway.
-    told: BTreeMap<String, Told>,
+    told: BTreeMap<String, DemandReport>,
     /// When each message arrives.
     to_members: VecDeque<(u32, String, Demands)>,
-    to_gateways: VecDeque<(u32, String, Shares)>,
+    to_gateways: VecDeque<(u32, String, QuotaShares)>,
     /// The most that all gateways had together since it was asked last.
     pub(in crate::quota) most: u32,
 }
@@ -44,7 +44,7 @@ struct Member {
     snapshot: Snapshot,
     runtime: Runtime,
     /// None while the process is down.
-    holder: Option<Holder>,
+    holder: Option<QuotaClient>,
     part: u32,
     is_cut: bool,
     /// By the caller's cluster: requests a second, and those that are due in thousandths.
@@ -109,14 +109,14 @@ impl Federation {
         let mut snapshot = World::of(&format!("{clusters}{service}")).snapshot;
         let limits = json!({ "policy": "limits", "says": [self.limit] });
         let entry = json!({ "service": "b/reviews", "limits": limits });
-        snapshot.insert(Entry::Traffic(serde_json::from_value(entry).expect("an entry")));
+        snapshot.insert(SnapshotEntry::Traffic(serde_json::from_value(entry).expect("an entry")));
         snapshot
     }
 
     /// Another member leads from now on.
     pub(in crate::quota) fn elect(&mut self) {
         self.term += 1;
-        self.leader = Some(Divider::new(self.term, self.world.now));
+        self.leader = Some(QuotaAllocator::new(self.term, self.world.now));
     }
 
     /// Nobody leads.
@@ -134,10 +134,10 @@ impl Federation {
         if member.holder.is_some() {
             return;
         }
-        let mut holder = Holder::new(now);
+        let mut holder = QuotaClient::new(now);
         // What was spent is forgotten, too.
         member.runtime = Runtime::default().for_snapshot(&member.snapshot);
-        holder.serve(&member.snapshot, &member.runtime, &cluster(name), now);
+        holder.handle_snapshot(&member.snapshot, &member.runtime, &cluster(name), now);
         member.part = holder.shares().map(|(_, part)| part).sum();
         member.holder = Some(holder);
     }
@@ -197,14 +197,14 @@ impl Federation {
         while self.to_members.front().is_some_and(|(at, ..)| *at <= steps) {
             let (_, name, demands) = self.to_members.pop_front().expect("seen");
             if !self.gateways[&name].is_cut {
-                self.told.insert(name, Told { heard: now, demands });
+                self.told.insert(name, DemandReport { received_at: now, demands });
             }
         }
         while self.to_gateways.front().is_some_and(|(at, ..)| *at <= steps) {
             let (_, name, shares) = self.to_gateways.pop_front().expect("seen");
             let member = self.gateways.get_mut(&name).expect("a gateway");
             let Some(holder) = member.holder.as_mut().filter(|_| !member.is_cut) else { continue };
-            holder.take(&shares, now);
+            holder.handle_shares(&shares, now);
             member.part = holder.shares().map(|(_, part)| part).sum();
         }
     }
@@ -213,10 +213,10 @@ impl Federation {
         let Some(leader) = &mut self.leader else { return };
         for (name, told) in &self.told {
             let (cluster, id) = name.split_once('/').expect("CLUSTER/ID");
-            let gateway = Gateway { cluster: parse(cluster), id: parse(id) };
-            leader.hear(gateway, told.clone());
+            let gateway = GatewayKey { cluster: parse(cluster), id: parse(id) };
+            leader.handle_report(gateway, told.clone());
         }
-        for (gateway, shares) in leader.divide(self.world.now) {
+        for (gateway, shares) in leader.allocate(self.world.now) {
             let name = format!("{}/{}", gateway.cluster, gateway.id);
             self.to_gateways.push_back((self.steps + WAY, name, shares));
         }
@@ -238,14 +238,14 @@ impl Federation {
             let calls = u32::try_from(callers.len()).expect("few");
             let http = HttpRequest::new("GET", "/", None, &[]);
             let operation = Operation { service: &service, backend: &service, http: Some(http) };
-            let room = || Ok::<_, rate::Exceeded>(());
+            let room = || Ok::<_, rate::RateLimited>(());
             let local = LocalTable { cluster: cluster(name), ..self.world.table.clone() };
             for (call, cluster) in (0..).zip(callers) {
-                let caller = Caller { identity: None, cluster, address: None };
+                let caller = CallerInfo { identity: None, cluster, address: None };
                 let metered = Call { caller: &caller, operation, headers: None };
                 let now = now + STEP * call / calls;
                 let Member { snapshot, runtime, .. } = &*member;
-                let taken = rate::take(
+                let taken = rate::acquire(
                     GatewayView { snapshot, local: &local, runtime },
                     &metered,
                     now,

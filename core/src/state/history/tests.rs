@@ -7,7 +7,7 @@ use super::*;
 fn large_changes_push_out_old_ones_before_memory_fills() {
     let name = || "w".parse().expect("a name");
     let text = "x".repeat(limits::HISTORY_BYTES_MAX / 4);
-    let mut history = History::default();
+    let mut history = HistoryLog::default();
     for index in 1..=5 {
         let after = Document {
             api_version: Kind::Workspace.api_version().into(),
@@ -23,7 +23,7 @@ fn large_changes_push_out_old_ones_before_memory_fills() {
             actor: "token:admin".into(),
             reason: None,
             summary: "changed".into(),
-            changes: vec![Change { key, before: None, after: Some(after) }],
+            changes: vec![ObjectChange { key, before: None, after: Some(after) }],
             refused: None,
         });
     }

@@ -36,7 +36,7 @@ fn services() -> impl Strategy<Value = Vec<Stated>> {
 }
 
 fn merged<'a>(stated: impl IntoIterator<Item = &'a Stated>) -> Definition {
-    let export = |(cluster, since, service): &'a Stated| Export {
+    let export = |(cluster, since, service): &'a Stated| ClusterExport {
         cluster,
         since: Timestamp::from_unix_ms(*since),
         owner: Owner::Bridge,

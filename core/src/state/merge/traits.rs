@@ -3,43 +3,43 @@
 use std::collections::BTreeSet;
 
 use rialto_types::id::ClusterName;
-use rialto_types::import::{Conflict, IpFamily, Reason, Traits};
+use rialto_types::import::{Conflict, ConflictReason, ImportProperties, IpFamily};
 
-use super::Export;
+use super::ClusterExport;
 
 /// What an export states, and for which cluster.
 #[derive(Clone, Copy)]
-struct Stated<'a> {
+struct ExportTraits<'a> {
     cluster: &'a ClusterName,
-    traits: &'a Traits,
+    traits: &'a ImportProperties,
     headless: bool,
 }
 
 /// Everything but the ports. `exports` are sorted by age; those whose registry has no object for
 /// exports state affinity only, which counts where no export is an object.
 pub(super) fn merge(
-    exports: &[Export<'_>],
+    exports: &[ClusterExport<'_>],
     headless: bool,
     conflicts: &mut Vec<Conflict>,
-) -> Traits {
-    let stated: Vec<Stated<'_>> = exports
+) -> ImportProperties {
+    let declared: Vec<ExportTraits<'_>> = exports
         .iter()
         .filter_map(|export| {
             let traits = &export.service.export.as_ref()?.traits;
             let headless = export.service.headless.is_some();
-            Some(Stated { cluster: export.cluster, traits, headless })
+            Some(ExportTraits { cluster: export.cluster, traits, headless })
         })
         .collect();
     let without_object = exports.iter().filter(|export| export.service.export.is_none());
     let mut sticky =
         without_object.filter_map(|it| Some((it.cluster, it.service.client_affinity_s?)));
-    let Some((oldest, younger)) = stated.split_first() else {
+    let Some((oldest, younger)) = declared.split_first() else {
         let client_affinity_s = sticky.next().map(|(_, seconds)| seconds);
-        return Traits { client_affinity_s, ..Traits::default() };
+        return ImportProperties { client_affinity_s, ..ImportProperties::default() };
     };
     if oldest.traits.client_affinity_s.is_none() {
         conflicts.extend(sticky.map(|(cluster, _)| Conflict {
-            reason: Reason::SessionAffinityConflict,
+            reason: ConflictReason::SessionAffinityConflict,
             message: format!(
                 "cluster {cluster}: sessionAffinity is not as in {}, whose ServiceExport counts",
                 oldest.cluster
@@ -55,7 +55,7 @@ pub(super) fn merge(
             conflicts.push(Conflict { reason, message });
         }
     }
-    let mut merged = Traits { ports: Vec::new(), ..oldest.traits.clone() };
+    let mut merged = ImportProperties { ports: Vec::new(), ..oldest.traits.clone() };
     if headless {
         // DNS answers the endpoints of all clusters, each by its own family.
         for other in younger.iter().filter(|other| other.headless) {
@@ -69,37 +69,44 @@ pub(super) fn merge(
     merged
 }
 
-fn differences(oldest: &Stated<'_>, other: &Stated<'_>) -> Vec<(Reason, &'static str)> {
-    let (held, said) = (oldest.traits, other.traits);
-    let affinity = (held.client_affinity_s, said.client_affinity_s);
+fn differences(
+    oldest: &ExportTraits<'_>,
+    other: &ExportTraits<'_>,
+) -> Vec<(ConflictReason, &'static str)> {
+    let (ours, theirs) = (oldest.traits, other.traits);
+    let affinity = (ours.client_affinity_s, theirs.client_affinity_s);
     let all = [
         (
             affinity.0.is_some() != affinity.1.is_some(),
-            Reason::SessionAffinityConflict,
+            ConflictReason::SessionAffinityConflict,
             "sessionAffinity",
         ),
         (
-            matches!(affinity, (Some(held), Some(said)) if held != said),
-            Reason::SessionAffinityConfigConflict,
+            matches!(affinity, (Some(ours), Some(theirs)) if ours != theirs),
+            ConflictReason::SessionAffinityConfigConflict,
             "sessionAffinityConfig",
         ),
-        (held.labels != said.labels, Reason::LabelsConflict, "exportedLabels"),
-        (held.annotations != said.annotations, Reason::AnnotationsConflict, "exportedAnnotations"),
+        (ours.labels != theirs.labels, ConflictReason::LabelsConflict, "exportedLabels"),
         (
-            held.internal_traffic_policy != said.internal_traffic_policy,
-            Reason::InternalTrafficPolicyConflict,
+            ours.annotations != theirs.annotations,
+            ConflictReason::AnnotationsConflict,
+            "exportedAnnotations",
+        ),
+        (
+            ours.internal_traffic_policy != theirs.internal_traffic_policy,
+            ConflictReason::InternalTrafficPolicyConflict,
             "internalTrafficPolicy",
         ),
         (
-            held.traffic_distribution != said.traffic_distribution,
-            Reason::TrafficDistributionConflict,
+            ours.traffic_distribution != theirs.traffic_distribution,
+            ConflictReason::TrafficDistributionConflict,
             "trafficDistribution",
         ),
         // A gateway serves both families of a virtual IP whatever its endpoints have; pods that are
         // dialled themselves are reached by theirs only.
         (
-            oldest.headless && other.headless && families(held) != families(said),
-            Reason::IpFamilyConflict,
+            oldest.headless && other.headless && families(ours) != families(theirs),
+            ConflictReason::IpFamilyConflict,
             "ipFamilies",
         ),
     ];
@@ -107,6 +114,6 @@ fn differences(oldest: &Stated<'_>, other: &Stated<'_>) -> Vec<(Reason, &'static
     differing.map(|(_, reason, what)| (reason, what)).collect()
 }
 
-fn families(traits: &Traits) -> BTreeSet<IpFamily> {
+fn families(traits: &ImportProperties) -> BTreeSet<IpFamily> {
     traits.ip_families.iter().copied().collect()
 }

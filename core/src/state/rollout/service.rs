@@ -6,20 +6,20 @@ use rialto_types::duration;
 use rialto_types::format::Format;
 use rialto_types::id::{ServiceName, Timestamp};
 use rialto_types::object::{Key, Resource};
-use rialto_types::rollout::Plan;
+use rialto_types::rollout::RolloutPlan;
 use rialto_types::route::BackendRef;
 use serde::{Deserialize, Serialize};
 
-use super::{Rollout, begins, has_others, nothing_to_move, refused, serving};
+use super::{RolloutRecord, has_others, nothing_to_move, serving, shift_error, start_summary};
 use crate::limits;
-use crate::state::shift::Proposal;
+use crate::state::shift::ShiftProposal;
 use crate::state::shift::rules::{self, RuleId};
-use crate::state::{Action, At, Effect, Refused, State};
+use crate::state::{Action, ApplyContext, ApplyError, Effect, State};
 
 /// What a rollout moves, and how long a step may take.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub(super) struct Scope {
+pub(super) struct RolloutScope {
     rules: Vec<MovedRule>,
     /// Routes that the rollout created; a rollback deletes them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -41,12 +41,12 @@ struct MovedRule {
     before: Vec<BackendRef>,
 }
 
-impl Scope {
+impl RolloutScope {
     /// The backends of each rule at the rollout's present step.
-    pub(super) fn step(&self, rollout: &Rollout) -> Vec<(RuleId, Vec<BackendRef>)> {
+    pub(super) fn step(&self, rollout: &RolloutRecord) -> Vec<(RuleId, Vec<BackendRef>)> {
         let step = |moved: &MovedRule| {
-            let backends = rollout.divided(&moved.before);
-            (moved.rule.clone(), crate::state::shift::weighted(&moved.before, backends))
+            let backends = rollout.step_weights(&moved.before);
+            (moved.rule.clone(), crate::state::shift::with_weights(&moved.before, backends))
         };
         self.rules.iter().map(step).collect()
     }
@@ -58,10 +58,10 @@ impl State {
         &self,
         parent: &ServiceName,
         to: BackendRef,
-        plan: Plan,
+        plan: RolloutPlan,
         deadline: Option<Duration>,
         stored: Format,
-    ) -> Proposal {
+    ) -> ShiftProposal {
         let warnings = self.shift_warnings(parent, std::slice::from_ref(&to), stored);
         let is_single = deadline.is_none() && self.shifts_single_rule(parent, stored);
         let parent = parent.clone();
@@ -71,21 +71,25 @@ impl State {
             let default = plan.every.saturating_add(limits::ROLLOUT_OVERTIME_DEFAULT);
             Action::BeginServiceRollout { parent, to, plan, deadline: deadline.unwrap_or(default) }
         };
-        Proposal { action, warnings }
+        ShiftProposal { action, warnings }
     }
 
     pub(in crate::state) fn begin_service_rollout(
         &mut self,
         parent: &ServiceName,
         to: BackendRef,
-        plan: Plan,
+        plan: RolloutPlan,
         deadline: Duration,
-        at: At,
-    ) -> Result<Effect, Refused> {
+        at: ApplyContext,
+    ) -> Result<Effect, ApplyError> {
         self.check_new_rollout(parent, &plan)?;
         if deadline < plan.every {
             let reason = format!("`deadline`: expected at least {}", duration::format(plan.every));
-            return Err(refused(parent, reason, "a step lasts at least as long as `every` says"));
+            return Err(shift_error(
+                parent,
+                reason,
+                "a step lasts at least as long as `every` says",
+            ));
         }
         let shift = self.plan_shift(parent, std::slice::from_ref(&to))?;
         let moved = shift.moved.into_iter().filter(|rule| has_others(&rule.backends, &to));
@@ -94,36 +98,42 @@ impl State {
         let Some(first) = rules.first() else { return Err(nothing_to_move(parent, &to)) };
         let max = limits::ROUTE_BACKENDS_MAX;
         let others = |moved: &MovedRule| {
-            moved.before.iter().filter(|held| !super::is_same(held, &to)).count()
+            moved.before.iter().filter(|backend| !super::is_same(backend, &to)).count()
         };
         if rules.iter().any(|moved| others(moved) >= max) {
             let reason = format!("a rule would have more than {max} backends");
-            return Err(refused(parent, reason, "remove backends that get no traffic"));
+            return Err(shift_error(parent, reason, "remove backends that get no traffic"));
         }
         self.make_room_for_rollout(parent)?;
 
-        let mut rollout = Rollout::new(parent, to, plan, first.before.clone(), at);
+        let mut rollout = RolloutRecord::new(parent, to, plan, first.before.clone(), at);
         rollout.route = first.rule.route.clone();
         let created = shift.created.iter().map(Resource::key).collect();
-        let scope = Scope { rules, created, unmoved: shift.unmoved, deadline, resumed: None };
+        let scope =
+            RolloutScope { rules, created, unmoved: shift.unmoved, deadline, resumed: None };
         let mut effect =
             self.rewrite_rules(scope.step(&rollout), &shift.created, &[], at).audited();
-        effect.summary = begins(parent, &rollout);
+        effect.summary = start_summary(parent, &rollout);
         rollout.scope = Some(scope);
         self.rollouts.insert(parent.clone(), rollout);
         Ok(effect)
     }
 
     /// Whether every rule still has the weights that the last step gave it.
-    pub(super) fn has_step_weights(&self, rollout: &Rollout, scope: &Scope) -> bool {
+    pub(super) fn has_step_weights(&self, rollout: &RolloutRecord, scope: &RolloutScope) -> bool {
         scope.step(rollout).iter().all(|(id, backends)| {
-            let mut held = self.objects.get(&id.route).into_iter().flat_map(rules::of);
-            held.any(|rule| rule.id == *id && serving(&rule.backends) == serving(backends))
+            let mut current = self.objects.get(&id.route).into_iter().flat_map(rules::from_route);
+            current.any(|rule| rule.id == *id && serving(&rule.backends) == serving(backends))
         })
     }
 
     /// Gives each rule its backends from before, and deletes the routes that are no longer needed.
-    pub(super) fn restore_rules(&mut self, parent: &ServiceName, scope: &Scope, at: At) -> Effect {
+    pub(super) fn restore_rules(
+        &mut self,
+        parent: &ServiceName,
+        scope: &RolloutScope,
+        at: ApplyContext,
+    ) -> Effect {
         let removed = scope.created.iter().filter(|key| self.is_removable(parent, key));
         let removed: Vec<Key> = removed.cloned().collect();
         let before = scope.rules.iter().map(|moved| (moved.rule.clone(), moved.before.clone()));

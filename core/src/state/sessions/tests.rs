@@ -6,16 +6,16 @@ fn at(unix_ms: u64) -> Timestamp {
 
 #[test]
 fn what_signed_out_is_ended_and_nothing_else() {
-    let mut ended = Ended::default();
+    let mut ended = RevokedSessions::default();
     assert!(ended.is_empty());
     ended.insert("one".into(), at(100));
-    assert!(ended.has("one", at(100)));
-    assert!(!ended.has("another", at(100)));
+    assert!(ended.contains("one", at(100)));
+    assert!(!ended.contains("another", at(100)));
 }
 
 #[test]
 fn beyond_the_bound_the_oldest_end_together_and_none_comes_back() {
-    let mut ended = Ended::default();
+    let mut ended = RevokedSessions::default();
     let count = u64::try_from(limits::SESSIONS_ENDED_MAX).expect("small");
     // Two a moment, so that those of one moment go together.
     let expires = |number: u64| at(1_000 + number / 2);
@@ -24,7 +24,7 @@ fn beyond_the_bound_the_oldest_end_together_and_none_comes_back() {
         assert!(ended.sessions.len() <= limits::SESSIONS_ENDED_MAX);
     }
     for number in 0..2 * count {
-        assert!(ended.has(&number.to_string(), expires(number)), "{number} is good again");
+        assert!(ended.contains(&number.to_string(), expires(number)), "{number} is good again");
     }
-    assert!(!ended.has("later", at(1_000 + count)), "a newer one is not touched");
+    assert!(!ended.contains("later", at(1_000 + count)), "a newer one is not touched");
 }

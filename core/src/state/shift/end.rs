@@ -6,11 +6,11 @@ use rialto_types::object::{Key, Resource, Spec};
 use rialto_types::route::{BY_HEADER, BackendRef};
 
 use super::has_parent;
-use super::rules::{self, Rule};
+use super::rules::{self, ShiftRule};
 
 /// Which shifts end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ending {
+pub enum UnshiftScope {
     All,
     /// Only the shift for callers who send a header.
     ByHeader,
@@ -29,14 +29,14 @@ pub struct Unshift {
 /// than choose backends stays.
 pub fn unshift(
     service: &ServiceName,
-    ending: Ending,
+    scope: UnshiftScope,
     routes: &[Resource],
 ) -> Result<Unshift, Problem> {
     let before: Vec<&Resource> = routes.iter().filter(|it| has_parent(it, service)).collect();
     let mut after: Vec<Resource> = before.iter().map(|route| without_by_header(route)).collect();
     let own = vec![BackendRef::new(service.name.clone(), 1)];
     let mut unshift = Unshift::default();
-    if ending == Ending::All {
+    if scope == UnshiftScope::All {
         let Some(selection) = rules::select(service, &after.iter().collect::<Vec<_>>()) else {
             let text = format!(
                 "{service} has no rule for all requests, and its rules do not share backends"
@@ -44,18 +44,18 @@ pub fn unshift(
             return Err(Problem::new(Code::Conflict, text).with_hint("edit the rule that you mean"));
         };
         for (route, rule) in selection.moved.iter().map(|rule| (&rule.id.route, &rule.id)) {
-            let route = after.iter_mut().find(|held| held.key() == *route);
+            let route = after.iter_mut().find(|candidate| candidate.key() == *route);
             rules::set_backends(route.expect("the rule is of these routes"), rule, own.clone());
         }
         let elsewhere = selection.unmoved.iter().filter(|rule| rule.backends != own);
-        unshift.warnings = elsewhere.map(Rule::stays).collect();
+        unshift.warnings = elsewhere.map(ShiftRule::unmoved_warning).collect();
     }
     let remaining: Vec<&Resource> = after.iter().collect();
     for (before, after) in before.into_iter().zip(&after) {
         let is_changed = before != after;
-        let is_idle = rules::of(after).iter().all(|rule| rule.backends == own)
+        let is_idle = rules::from_route(after).iter().all(|rule| rule.backends == own)
             && (after.spec.backends().is_empty() || rules::is_removable(after, &remaining));
-        let is_removed = is_idle && (is_changed || ending == Ending::All);
+        let is_removed = is_idle && (is_changed || scope == UnshiftScope::All);
         if !is_changed && !is_removed {
             continue;
         }

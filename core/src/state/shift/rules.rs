@@ -22,16 +22,16 @@ pub(in crate::state) struct RuleId {
 
 /// A rule of a route of any kind.
 #[derive(Debug, Clone)]
-pub(in crate::state) struct Rule {
+pub(in crate::state) struct ShiftRule {
     pub(in crate::state) id: RuleId,
     pub(in crate::state) backends: Vec<BackendRef>,
     index: usize,
     name: Option<ResourceName>,
-    selects: Selects,
+    scope: MatchScope,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Selects {
+enum MatchScope {
     Everything,
     /// A part of the service: paths, methods or server names.
     Operations,
@@ -43,22 +43,23 @@ enum Selects {
 #[derive(Debug, Default)]
 pub(super) struct Selection {
     /// The default rule is first.
-    pub(super) moved: Vec<Rule>,
-    pub(super) unmoved: Vec<Rule>,
+    pub(super) moved: Vec<ShiftRule>,
+    pub(super) unmoved: Vec<ShiftRule>,
 }
 
 /// `None` if there are rules, but it is unclear which of them are the service's default.
 pub(super) fn select(service: &ServiceName, routes: &[&Resource]) -> Option<Selection> {
-    let mut rules: Vec<Rule> = routes.iter().flat_map(|route| of(route)).collect();
+    let mut rules: Vec<ShiftRule> = routes.iter().flat_map(|route| from_route(route)).collect();
     if routes.is_empty() {
         return Some(Selection::default());
     }
-    rules.sort_by_key(|rule| (rule.selects != Selects::Everything, rank(rule.id.route.kind)));
+    rules.sort_by_key(|rule| (rule.scope != MatchScope::Everything, rank(rule.id.route.kind)));
     let default = rules.iter().find(|rule| !rule.is_pinned())?.clone();
     rules.retain(|rule| rule.id == default.id || !rule.serving().is_empty());
-    let (moved, unmoved): (Vec<Rule>, Vec<Rule>) =
+    let (moved, unmoved): (Vec<ShiftRule>, Vec<ShiftRule>) =
         rules.into_iter().partition(|rule| rule.follows(&default, service));
-    let is_clear = default.selects == Selects::Everything || unmoved.iter().all(Rule::is_pinned);
+    let is_clear =
+        default.scope == MatchScope::Everything || unmoved.iter().all(ShiftRule::is_pinned);
     is_clear.then_some(Selection { moved, unmoved })
 }
 
@@ -69,33 +70,39 @@ fn rank(kind: Kind) -> Option<usize> {
 
 /// The rules of a route that send traffic to backends. Of rules with the same matches only the
 /// first gets any.
-pub(in crate::state) fn of(route: &Resource) -> Vec<Rule> {
+pub(in crate::state) fn from_route(route: &Resource) -> Vec<ShiftRule> {
     let key = route.key();
     let Some(http) = http_rules(&route.spec) else {
         let is_named = key.kind == Kind::TlsRoute;
-        let rule = |backends: &&[BackendRef]| Rule {
+        let rule = |backends: &&[BackendRef]| ShiftRule {
             id: RuleId { route: key.clone(), matches: Vec::new() },
             backends: backends.to_vec(),
             index: 0,
             name: None,
-            selects: if is_named { Selects::Operations } else { Selects::Everything },
+            scope: if is_named { MatchScope::Operations } else { MatchScope::Everything },
         };
         return route.spec.backends().first().map(rule).into_iter().collect();
     };
-    let mut rules: Vec<Rule> = Vec::new();
+    let mut rules: Vec<ShiftRule> = Vec::new();
     for (index, rule) in http.into_iter().enumerate().filter(|(_, rule)| !rule.redirects()) {
         let selects_callers =
             |it: &HttpMatch| !it.headers.is_empty() || !it.query_params.is_empty();
         let (selects, matches) = if rule.matches_everything() {
-            (Selects::Everything, Vec::new())
+            (MatchScope::Everything, Vec::new())
         } else if rule.matches.iter().all(selects_callers) {
-            (Selects::Callers, rule.matches)
+            (MatchScope::Callers, rule.matches)
         } else {
-            (Selects::Operations, rule.matches)
+            (MatchScope::Operations, rule.matches)
         };
         let id = RuleId { route: key.clone(), matches };
         if rules.iter().all(|earlier| earlier.id != id) {
-            rules.push(Rule { id, backends: rule.backend_refs, index, name: rule.name, selects });
+            rules.push(ShiftRule {
+                id,
+                backends: rule.backend_refs,
+                index,
+                name: rule.name,
+                scope: selects,
+            });
         }
     }
     rules
@@ -111,7 +118,8 @@ fn http_rules(spec: &Spec) -> Option<Vec<HttpRule>> {
 
 /// Replaces the backends of a rule, if the route has that rule.
 pub(super) fn set_backends(route: &mut Resource, id: &RuleId, backends: Vec<BackendRef>) {
-    let Some(Rule { index, .. }) = of(route).into_iter().find(|rule| rule.id == *id) else {
+    let Some(ShiftRule { index, .. }) = from_route(route).into_iter().find(|rule| rule.id == *id)
+    else {
         return;
     };
     match &mut route.spec {
@@ -167,7 +175,7 @@ pub(super) fn is_removable(route: &Resource, routes: &[&Resource]) -> bool {
         && !beside.any(needs_it)
 }
 
-impl Rule {
+impl ShiftRule {
     /// The backends that get traffic.
     fn serving(&self) -> BTreeSet<(&ResourceName, Option<&ClusterName>)> {
         let serving = self.backends.iter().filter(|backend| backend.weight > 0);
@@ -177,25 +185,25 @@ impl Rule {
     /// Whether it gives some callers a backend of their own, such as a preview for testers.
     fn is_pinned(&self) -> bool {
         let is_by_header = self.name.as_ref().is_some_and(|name| name.as_str() == BY_HEADER);
-        is_by_header || (self.selects == Selects::Callers && self.backends.len() == 1)
+        is_by_header || (self.scope == MatchScope::Callers && self.backends.len() == 1)
     }
 
     fn follows(&self, default: &Self, service: &ServiceName) -> bool {
         let own = self.serving();
         let defaults = default.serving();
         let is_unrouted = own == BTreeSet::from([(&service.name, None)]);
-        let is_same = match self.selects {
-            Selects::Everything => own == defaults || !own.is_disjoint(&defaults),
-            Selects::Operations | Selects::Callers => own == defaults,
+        let is_same = match self.scope {
+            MatchScope::Everything => own == defaults || !own.is_disjoint(&defaults),
+            MatchScope::Operations | MatchScope::Callers => own == defaults,
         };
         !self.is_pinned() && (is_same || is_unrouted)
     }
 
     /// The rule's backends after a shift to `shares`.
     pub(super) fn shifted(&self, shares: &[BackendRef]) -> Vec<BackendRef> {
-        let mut backends = super::weighted(&self.backends, shares.to_vec());
+        let mut backends = super::with_weights(&self.backends, shares.to_vec());
         // With a single backend it would look pinned, and the next shift would leave it behind.
-        if let ([only], Selects::Callers) = (&backends[..], self.selects) {
+        if let ([only], MatchScope::Callers) = (&backends[..], self.scope) {
             let former = self.backends.iter().find(|it| it.share_name() != only.share_name());
             backends.extend(former.map(|former| BackendRef { weight: 0, ..former.clone() }));
         }
@@ -213,7 +221,7 @@ impl Rule {
     }
 
     /// Says where its traffic stays.
-    pub(super) fn stays(&self) -> String {
+    pub(super) fn unmoved_warning(&self) -> String {
         let serving = self.backends.iter().filter(|backend| backend.weight > 0);
         let names: Vec<String> = serving.map(|backend| backend.share_name().to_string()).collect();
         format!("{} stays with {}", self.label(), names.join(", "))

@@ -11,15 +11,15 @@ use rialto_types::route::{
 };
 use rialto_types::service::{AppProtocol, ServicePort};
 
-use super::rules::{self, Rule, RuleId};
-use super::{check_weights, has_parent, refused};
+use super::rules::{self, RuleId, ShiftRule};
+use super::{check_weights, has_parent, shift_error};
 use crate::limits;
-use crate::state::objects::Term;
-use crate::state::{Action, At, Done, Effect, Refused, State, object};
+use crate::state::objects::Reference;
+use crate::state::{Action, ApplyContext, ApplyError, Effect, State, Success, object};
 
 /// A command for the log, and what it leaves where it is.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Proposal {
+pub struct ShiftProposal {
     pub action: Action,
     pub warnings: Vec<String>,
 }
@@ -28,7 +28,7 @@ pub struct Proposal {
 #[derive(Debug)]
 pub(in crate::state) struct ShiftPlan {
     /// Rules of existing routes, then those of `created`. Never empty.
-    pub(in crate::state) moved: Vec<Rule>,
+    pub(in crate::state) moved: Vec<ShiftRule>,
     /// Routes for ports that have none, with the service itself as backend.
     pub(in crate::state) created: Vec<Resource>,
     /// One sentence for each rule or port that stays.
@@ -43,8 +43,8 @@ impl State {
         parent: &ServiceName,
         weights: &BTreeMap<ResourceName, u32>,
         stored: Format,
-    ) -> Proposal {
-        let backends = self.shares(parent, weights);
+    ) -> ShiftProposal {
+        let backends = self.resolve_backends(parent, weights);
         let is_single = self.shifts_single_rule(parent, stored);
         let warnings = self.shift_warnings(parent, &backends, stored);
         let (parent, weights) = (parent.clone(), weights.clone());
@@ -53,7 +53,7 @@ impl State {
             (true, true) => Action::ShiftClusters { parent, weights },
             (true, false) => Action::Shift { parent, weights },
         };
-        Proposal { action, warnings }
+        ShiftProposal { action, warnings }
     }
 
     /// Until an upgrade is finished, a shift uses the commands of the release before if they apply.
@@ -78,10 +78,11 @@ impl State {
             return Vec::new();
         };
         if self.shifts_single_rule(parent, stored) {
-            let describe = |rule: &Rule| match created.iter().find(|it| it.key() == rule.id.route) {
-                Some(route) => port_list(&self.routed_ports(parent, route)),
-                None => rule.label(),
-            };
+            let describe =
+                |rule: &ShiftRule| match created.iter().find(|it| it.key() == rule.id.route) {
+                    Some(route) => port_list(&self.routed_ports(parent, route)),
+                    None => rule.label(),
+                };
             unmoved.extend(moved.iter().skip(1).map(|rule| {
                 format!("{} cannot move before `rialto upgrade finish`", describe(rule))
             }));
@@ -91,7 +92,7 @@ impl State {
 
     /// The backends of the service's default rule, or the service itself. `None` if a shift would
     /// be refused.
-    pub fn shiftable(&self, parent: &ServiceName) -> Option<Vec<BackendRef>> {
+    pub fn default_backends(&self, parent: &ServiceName) -> Option<Vec<BackendRef>> {
         let plan = self.plan_shift(parent, &[]).ok()?;
         plan.moved.into_iter().next().map(|rule| rule.backends)
     }
@@ -100,8 +101,8 @@ impl State {
         &mut self,
         parent: &ServiceName,
         backends: &[BackendRef],
-        at: At,
-    ) -> Result<Effect, Refused> {
+        at: ApplyContext,
+    ) -> Result<Effect, ApplyError> {
         let weights = backends.iter().map(|backend| (backend.share_name(), backend.weight));
         let weights: BTreeMap<ResourceName, u32> = weights.collect();
         check_weights(parent, &weights)?;
@@ -116,44 +117,51 @@ impl State {
     }
 
     pub(in crate::state) fn routes_of(&self, parent: &ServiceName) -> Vec<&Resource> {
-        let naming = self.objects.naming(&Term::Service(parent.clone()));
-        naming.filter(|route| has_parent(route, parent)).collect()
+        let referrers = self.objects.referrers(&Reference::Service(parent.clone()));
+        referrers.filter(|route| has_parent(route, parent)).collect()
     }
 
     pub(in crate::state) fn plan_shift(
         &self,
         parent: &ServiceName,
         backends: &[BackendRef],
-    ) -> Result<ShiftPlan, Refused> {
+    ) -> Result<ShiftPlan, ApplyError> {
         let routes = self.routes_of(parent);
         let selection = rules::select(parent, &routes).ok_or_else(|| {
             let reason = "it has no rule for all requests, and its rules do not share backends";
-            refused(parent, reason.into(), "edit the weights in the rule that you mean")
+            shift_error(parent, reason.into(), "edit the weights in the rule that you mean")
         })?;
         let ports = self.definition(parent).all_ports();
         if routes.is_empty() && ports.is_empty() {
             let reason = "nobody exports it, so its protocol is not known".into();
-            return Err(refused(parent, reason, "export it, or apply a route of your own"));
+            return Err(shift_error(parent, reason, "export it, or apply a route of your own"));
         }
-        let mut unmoved: Vec<String> = selection.unmoved.iter().map(Rule::stays).collect();
+        let mut unmoved: Vec<String> =
+            selection.unmoved.iter().map(ShiftRule::unmoved_warning).collect();
         let is_routed = |port: &ServicePort| routes.iter().any(|route| covers(route, parent, port));
         let mut unrouted: Vec<&ServicePort> = ports.iter().filter(|it| !is_routed(it)).collect();
         let mut moved = selection.moved;
 
         // Traffic stays where a backend lacks the port. If that leaves nothing, everything moves
         // and the routes' own warnings say what fails.
-        let lacks_port =
-            |port: &ServicePort| self.without_port(parent, backends, std::slice::from_ref(port));
-        let lacks_ports = |rule: &Rule| {
+        let lacks_port = |port: &ServicePort| {
+            self.backend_without_ports(parent, backends, std::slice::from_ref(port))
+        };
+        let lacks_ports = |rule: &ShiftRule| {
             let route = self.objects.get(&rule.id.route)?;
-            self.without_port(parent, &rule.shifted(backends), &self.routed_ports(parent, route))
+            self.backend_without_ports(
+                parent,
+                &rule.shifted(backends),
+                &self.routed_ports(parent, route),
+            )
         };
         let can_move = moved.iter().any(|rule| lacks_ports(rule).is_none())
             || unrouted.iter().any(|port| lacks_port(port).is_none());
         if can_move {
             moved.retain(|rule| {
                 let Some(backend) = lacks_ports(rule) else { return true };
-                unmoved.push(format!("{}, because {backend} lacks its ports", rule.stays()));
+                unmoved
+                    .push(format!("{}, because {backend} lacks its ports", rule.unmoved_warning()));
                 false
             });
             unrouted.retain(|port| {
@@ -164,7 +172,7 @@ impl State {
             });
         }
         let created = self.new_routes(parent, &ports, &unrouted)?;
-        moved.extend(created.iter().flat_map(rules::of));
+        moved.extend(created.iter().flat_map(rules::from_route));
         Ok(ShiftPlan { moved, created, unmoved })
     }
 
@@ -174,14 +182,14 @@ impl State {
         let kind = route.key().kind;
         let is_of_kind =
             |port: &ServicePort| kind == Kind::HttpRoute && port.app_protocol.is_http();
-        let takes = |port: &ServicePort| {
-            names_port(route, parent, port) && (is_of_kind(port) || carries(kind, port))
+        let applies = |port: &ServicePort| {
+            names_port(route, parent, port) && (is_of_kind(port) || handles_all_traffic(kind, port))
         };
-        ports.filter(takes).collect()
+        ports.filter(applies).collect()
     }
 
     /// A backend that is to get traffic and has none of the ports.
-    fn without_port(
+    fn backend_without_ports(
         &self,
         parent: &ServiceName,
         backends: &[BackendRef],
@@ -208,7 +216,7 @@ impl State {
         parent: &ServiceName,
         all: &[ServicePort],
         unrouted: &[&ServicePort],
-    ) -> Result<Vec<Resource>, Refused> {
+    ) -> Result<Vec<Resource>, ApplyError> {
         let mut created = Vec::new();
         for kind in [Kind::HttpRoute, Kind::TcpRoute, Kind::UdpRoute] {
             let wanted = unrouted.iter().filter(|port| kind_for(port) == kind);
@@ -218,7 +226,8 @@ impl State {
             }
             // A route without ports also takes ports that are added later. It names its ports
             // where it would otherwise take one that is not to move, or has another route.
-            let is_spared = |port: &ServicePort| carries(kind, port) && !unrouted.contains(&port);
+            let is_spared =
+                |port: &ServicePort| handles_all_traffic(kind, port) && !unrouted.contains(&port);
             let ports: Vec<Option<NonZeroU16>> = match all.iter().any(is_spared) {
                 true => wanted.into_iter().map(Some).collect(),
                 false => vec![None],
@@ -226,7 +235,11 @@ impl State {
             if ports.len() > limits::ROUTE_PARENTS_MAX {
                 let max = limits::ROUTE_PARENTS_MAX;
                 let reason = format!("a new {kind} would have to name more than {max} ports");
-                return Err(refused(parent, reason, "apply routes of your own for these ports"));
+                return Err(shift_error(
+                    parent,
+                    reason,
+                    "apply routes of your own for these ports",
+                ));
             }
             self.check_quota(kind)?;
             created.push(new_route(parent, kind, self.free_name(parent, kind)?, &ports));
@@ -234,7 +247,7 @@ impl State {
         Ok(created)
     }
 
-    fn free_name(&self, parent: &ServiceName, kind: Kind) -> Result<ResourceName, Refused> {
+    fn free_name(&self, parent: &ServiceName, kind: Kind) -> Result<ResourceName, ApplyError> {
         let key = |name: &ResourceName| Key {
             kind,
             namespace: Some(parent.namespace.clone()),
@@ -244,7 +257,7 @@ impl State {
         let free = names.into_iter().flatten().find(|name| self.objects.get(&key(name)).is_none());
         free.ok_or_else(|| {
             let reason = format!("some ports need a new route, but {} exists", key(&parent.name));
-            refused(parent, reason, "apply a route of your own under another name")
+            shift_error(parent, reason, "apply a route of your own under another name")
         })
     }
 
@@ -255,7 +268,7 @@ impl State {
         changes: Vec<(RuleId, Vec<BackendRef>)>,
         created: &[Resource],
         removed: &[Key],
-        at: At,
+        at: ApplyContext,
     ) -> Effect {
         let mut routes: Vec<Resource> = Vec::new();
         for (id, backends) in changes {
@@ -267,25 +280,25 @@ impl State {
                 rules::set_backends(route, &id, backends);
             }
         }
-        let mut total = Effect::new(Done::Accepted, String::new());
+        let mut total = Effect::new(Success::Accepted, String::new());
         for route in routes {
             let key = route.key();
-            let held = self.objects.get(&key);
+            let current = self.objects.get(&key);
             let mut warnings = self.warnings(&route);
             let effect = if removed.contains(&key) {
                 warnings.clear();
                 self.remove(&key)
-            } else if held.is_some_and(|held| object::is_same_intent(held, &route)) {
+            } else if current.is_some_and(|current| object::is_same_config(current, &route)) {
                 self.unchanged(&key)
             } else {
                 self.write(route, at)
             };
             let is_first_change = total.changes.is_empty() && !effect.changes.is_empty();
-            if is_first_change || total.done == Done::Accepted {
-                total.done = effect.done.clone();
+            if is_first_change || total.success == Success::Accepted {
+                total.success = effect.success.clone();
                 total.warnings = warnings;
             }
-            total.absorb(effect);
+            total.merge(effect);
         }
         total
     }
@@ -312,7 +325,7 @@ fn kind_for(port: &ServicePort) -> Kind {
 
 /// Whether a route of this kind can take all traffic of a port. An HTTPRoute takes only the
 /// requests of a `detect` port, and leaves its other connections.
-fn carries(kind: Kind, port: &ServicePort) -> bool {
+fn handles_all_traffic(kind: Kind, port: &ServicePort) -> bool {
     match port.app_protocol {
         AppProtocol::Http => kind == Kind::HttpRoute,
         AppProtocol::Http2 | AppProtocol::Auto => kind != Kind::UdpRoute,
@@ -322,7 +335,7 @@ fn carries(kind: Kind, port: &ServicePort) -> bool {
 }
 
 fn covers(route: &Resource, parent: &ServiceName, port: &ServicePort) -> bool {
-    names_port(route, parent, port) && carries(route.key().kind, port)
+    names_port(route, parent, port) && handles_all_traffic(route.key().kind, port)
 }
 
 fn names_port(route: &Resource, parent: &ServiceName, port: &ServicePort) -> bool {

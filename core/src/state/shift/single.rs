@@ -11,19 +11,19 @@ use rialto_types::route::{
 };
 use rialto_types::service::AppProtocol;
 
-use super::{check_weights, has_parent, refused, weighted};
-use crate::state::objects::Term;
-use crate::state::{At, Effect, Refused, State, object};
+use super::{check_weights, has_parent, shift_error, with_weights};
+use crate::state::objects::Reference;
+use crate::state::{ApplyContext, ApplyError, Effect, State, object};
 
 impl State {
     pub(in crate::state) fn shift(
         &mut self,
         parent: &ServiceName,
         weights: &BTreeMap<ResourceName, u32>,
-        at: At,
-    ) -> Result<Effect, Refused> {
+        at: ApplyContext,
+    ) -> Result<Effect, ApplyError> {
         let backends = weights.iter().map(|(name, weight)| BackendRef::new(name.clone(), *weight));
-        self.divide(parent, weights, backends.collect(), at)
+        self.split_traffic(parent, weights, backends.collect(), at)
     }
 
     /// The same between clusters that have the service.
@@ -31,36 +31,37 @@ impl State {
         &mut self,
         parent: &ServiceName,
         weights: &BTreeMap<ResourceName, u32>,
-        at: At,
-    ) -> Result<Effect, Refused> {
+        at: ApplyContext,
+    ) -> Result<Effect, ApplyError> {
         let backends =
             weights.iter().map(|(name, weight)| BackendRef::in_cluster(parent, name, *weight));
-        self.divide(parent, weights, backends.collect(), at)
+        self.split_traffic(parent, weights, backends.collect(), at)
     }
 
-    pub(in crate::state) fn divide(
+    pub(in crate::state) fn split_traffic(
         &mut self,
         parent: &ServiceName,
         weights: &BTreeMap<ResourceName, u32>,
         backends: Vec<BackendRef>,
-        at: At,
-    ) -> Result<Effect, Refused> {
+        at: ApplyContext,
+    ) -> Result<Effect, ApplyError> {
         check_weights(parent, weights)?;
-        let resource = match self.route_of(parent)? {
-            Some(route) => rewritten(parent, route, backends)?,
-            None => self.fresh_route(parent, backends)?,
+        let resource = match self.only_route(parent)? {
+            Some(route) => with_backends(parent, route, backends)?,
+            None => self.default_route(parent, backends)?,
         };
         let key = resource.key();
-        let held = self.objects.get(&key);
+        let current = self.objects.get(&key);
         let warnings = self.warnings(&resource);
-        let mut effect = if held.is_some_and(|held| object::is_same_intent(held, &resource)) {
-            self.unchanged(&key)
-        } else {
-            let mut effect = self.write(resource, at);
-            let shares: Vec<String> = weights.iter().map(|(n, w)| format!("{n}={w}")).collect();
-            effect.summary = format!("shifted {parent} to {} by {key}", shares.join(", "));
-            effect
-        };
+        let mut effect =
+            if current.is_some_and(|current| object::is_same_config(current, &resource)) {
+                self.unchanged(&key)
+            } else {
+                let mut effect = self.write(resource, at);
+                let shares: Vec<String> = weights.iter().map(|(n, w)| format!("{n}={w}")).collect();
+                effect.summary = format!("shifted {parent} to {} by {key}", shares.join(", "));
+                effect
+            };
         effect.warnings = warnings;
         Ok(effect)
     }
@@ -68,19 +69,19 @@ impl State {
     /// The backends whose weights a shift would rewrite: those of the service's one route, or the
     /// service itself. `None` if a shift would be refused.
     pub(in crate::state) fn single_rule(&self, parent: &ServiceName) -> Option<Vec<BackendRef>> {
-        let Some(route) = self.route_of(parent).ok()? else {
+        let Some(route) = self.only_route(parent).ok()? else {
             let fresh = BackendRef::new(parent.name.clone(), 1);
-            return self.fresh_route(parent, Vec::new()).is_ok().then(|| vec![fresh]);
+            return self.default_route(parent, Vec::new()).is_ok().then(|| vec![fresh]);
         };
         match &route.spec {
             Spec::HttpRoute(spec) => {
-                let is_open = spec.rules.iter().map(|rule| rule.matches.is_empty());
-                let rule = open_rule(parent, &route.key(), is_open).ok()?;
+                let is_catch_all = spec.rules.iter().map(|rule| rule.matches.is_empty());
+                let rule = catch_all_rule(parent, &route.key(), is_catch_all).ok()?;
                 Some(spec.rules[rule].backend_refs.clone())
             }
             Spec::GrpcRoute(spec) => {
-                let is_open = spec.rules.iter().map(|rule| rule.matches.is_empty());
-                let rule = open_rule(parent, &route.key(), is_open).ok()?;
+                let is_catch_all = spec.rules.iter().map(|rule| rule.matches.is_empty());
+                let rule = catch_all_rule(parent, &route.key(), is_catch_all).ok()?;
                 Some(spec.rules[rule].backend_refs.clone())
             }
             Spec::TcpRoute(_) | Spec::TlsRoute(_) | Spec::UdpRoute(_) => {
@@ -96,31 +97,31 @@ impl State {
         }
     }
 
-    pub(in crate::state) fn route_of(
+    pub(in crate::state) fn only_route(
         &self,
         parent: &ServiceName,
-    ) -> Result<Option<&Resource>, Refused> {
-        let naming = self.objects.naming(&Term::Service(parent.clone()));
-        let mut routes = naming.filter(|route| has_parent(route, parent));
+    ) -> Result<Option<&Resource>, ApplyError> {
+        let referrers = self.objects.referrers(&Reference::Service(parent.clone()));
+        let mut routes = referrers.filter(|route| has_parent(route, parent));
         let (first, second) = (routes.next(), routes.next());
         match (first, second) {
             (Some(first), Some(second)) => {
                 let reason = format!("both {} and {} route it", first.key(), second.key());
-                Err(refused(parent, reason, "edit the weights in the one that you mean"))
+                Err(shift_error(parent, reason, "edit the weights in the one that you mean"))
             }
             (first, _) => Ok(first),
         }
     }
 
-    pub(in crate::state) fn fresh_route(
+    pub(in crate::state) fn default_route(
         &self,
         parent: &ServiceName,
         backend_refs: Vec<BackendRef>,
-    ) -> Result<Resource, Refused> {
+    ) -> Result<Resource, ApplyError> {
         let ports = self.definition(parent).all_ports();
         if ports.is_empty() {
             let reason = "nobody exports it, so its protocol is not known".into();
-            return Err(refused(parent, reason, "export it, or apply a route of your own"));
+            return Err(shift_error(parent, reason, "export it, or apply a route of your own"));
         }
         let parent_refs = vec![ParentRef {
             group: RefGroup::Multicluster,
@@ -129,7 +130,7 @@ impl State {
             namespace: None,
             port: None,
         }];
-        let is_http = ports.iter().any(|port| port.app_protocol.is_stated_http());
+        let is_http = ports.iter().any(|port| port.app_protocol.is_declared_http());
         let spec = if is_http {
             let rule = HttpRule { backend_refs, ..HttpRule::default() };
             Spec::HttpRoute(HttpRouteSpec { parent_refs, rules: vec![rule] })
@@ -144,7 +145,11 @@ impl State {
         let key: Key = resource.key();
         if self.objects.get(&key).is_some() {
             let reason = format!("no route has it as parent, but {key} exists for another");
-            return Err(refused(parent, reason, "apply a route of your own under another name"));
+            return Err(shift_error(
+                parent,
+                reason,
+                "apply a route of your own under another name",
+            ));
         }
         self.check_quota(key.kind)?;
         Ok(resource)
@@ -152,22 +157,22 @@ impl State {
 }
 
 /// The route with new weights in the one rule that takes what no match of another rule takes.
-fn rewritten(
+fn with_backends(
     parent: &ServiceName,
     route: &Resource,
     fresh: Vec<BackendRef>,
-) -> Result<Resource, Refused> {
+) -> Result<Resource, ApplyError> {
     let mut resource = route.clone();
     let key = route.key();
     let backends = match &mut resource.spec {
         Spec::HttpRoute(spec) => {
-            let is_open = spec.rules.iter().map(|rule| rule.matches.is_empty());
-            let rule = open_rule(parent, &key, is_open)?;
+            let is_catch_all = spec.rules.iter().map(|rule| rule.matches.is_empty());
+            let rule = catch_all_rule(parent, &key, is_catch_all)?;
             &mut spec.rules[rule].backend_refs
         }
         Spec::GrpcRoute(spec) => {
-            let is_open = spec.rules.iter().map(|rule| rule.matches.is_empty());
-            let rule = open_rule(parent, &key, is_open)?;
+            let is_catch_all = spec.rules.iter().map(|rule| rule.matches.is_empty());
+            let rule = catch_all_rule(parent, &key, is_catch_all)?;
             &mut spec.rules[rule].backend_refs
         }
         Spec::TcpRoute(spec) | Spec::UdpRoute(spec) => &mut spec.rules[0].backend_refs,
@@ -180,21 +185,22 @@ fn rewritten(
         | Spec::AccessPolicy(_)
         | Spec::TrafficPolicy(_) => unreachable!("only routes have parents"),
     };
-    *backends = weighted(backends, fresh);
+    *backends = with_weights(backends, fresh);
     Ok(resource)
 }
 
 /// The one rule that takes what no match of another rule takes: of each it is said whether it does.
-fn open_rule(
+fn catch_all_rule(
     parent: &ServiceName,
     key: &Key,
-    is_open: impl Iterator<Item = bool>,
-) -> Result<usize, Refused> {
-    let mut open = is_open.enumerate().filter(|(_, is_open)| *is_open).map(|(at, _)| at);
+    is_catch_all: impl Iterator<Item = bool>,
+) -> Result<usize, ApplyError> {
+    let mut open =
+        is_catch_all.enumerate().filter(|(_, is_catch_all)| *is_catch_all).map(|(at, _)| at);
     let reason = match (open.next(), open.next()) {
         (Some(rule), None) => return Ok(rule),
         (None, _) => format!("every rule of {key} has matches"),
         (Some(_), Some(_)) => format!("{key} has several rules without matches"),
     };
-    Err(refused(parent, reason, "edit the rule that you mean"))
+    Err(shift_error(parent, reason, "edit the rule that you mean"))
 }

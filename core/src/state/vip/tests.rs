@@ -25,11 +25,11 @@ fn service(at: usize) -> ServiceName {
 /// Five numbers for eight services: they run out, rest and come round.
 const CAPACITY: u64 = 5;
 
-fn number(table: &Table<ServiceName>, service: &ServiceName) -> Option<u64> {
+fn number(table: &Allocator<ServiceName>, service: &ServiceName) -> Option<u64> {
     table.number(service)
 }
 
-fn step(table: &mut Table<ServiceName>, now: &mut Timestamp, step: &Step) {
+fn step(table: &mut Allocator<ServiceName>, now: &mut Timestamp, step: &Step) {
     match step {
         Step::Bind(at) => drop(table.bind(&service(*at), CAPACITY, *now)),
         Step::Release(at) => drop(table.release(&service(*at), *now)),
@@ -40,7 +40,7 @@ fn step(table: &mut Table<ServiceName>, now: &mut Timestamp, step: &Step) {
 proptest! {
     #[test]
     fn an_address_has_one_owner_is_stable_and_rests(steps in steps()) {
-        let (mut table, mut now) = (Table::default(), Timestamp::default());
+        let (mut table, mut now) = (Allocator::default(), Timestamp::default());
         // By number: its last owner, and when that gave it up.
         let mut owners: BTreeMap<u64, (ServiceName, Option<Timestamp>)> = BTreeMap::new();
         for at in &steps {
@@ -67,7 +67,7 @@ proptest! {
 
     #[test]
     fn the_same_steps_give_the_same_table(steps in steps()) {
-        let (mut first, mut second) = (Table::default(), Table::default());
+        let (mut first, mut second) = (Allocator::default(), Allocator::default());
         let (mut now, mut later) = (Timestamp::default(), Timestamp::default());
         for at in &steps {
             step(&mut first, &mut now, at);
@@ -82,7 +82,7 @@ proptest! {
 fn the_first_and_last_address_of_a_range_are_never_given() {
     let spec =
         ClusterSpec { vip_range: "10.9.0.0/28".parse().expect("a range"), ..Default::default() };
-    let (mut table, now) = (Table::default(), Timestamp::default());
+    let (mut table, now) = (Allocator::default(), Timestamp::default());
     let capacity = capacity(&spec);
     assert_eq!(capacity, 14);
     for at in 0..20 {
@@ -93,7 +93,7 @@ fn the_first_and_last_address_of_a_range_are_never_given() {
     assert_eq!(v4.len(), 14);
     assert_eq!(v4[0].to_string(), "10.9.0.1");
     assert_eq!(v4[13].to_string(), "10.9.0.14");
-    assert!(table.is_starved(&service(14)));
+    assert!(table.is_waiting(&service(14)));
 }
 
 #[test]
@@ -108,7 +108,7 @@ fn the_smaller_range_counts() {
 
 #[test]
 fn gateway_ports_are_unique_outside_the_ephemeral_range_and_rest_before_reuse() {
-    let (mut table, mut now) = (Table::<PortKey>::default(), Timestamp::default());
+    let (mut table, mut now) = (Allocator::<PortKey>::default(), Timestamp::default());
     assert!(table.set(&service(1), &[80, 443].into(), now));
     assert!(table.set(&service(2), &[80].into(), now));
     assert!(!table.set(&service(2), &[80].into(), now), "it is there");
@@ -132,7 +132,7 @@ fn gateway_ports_are_unique_outside_the_ephemeral_range_and_rest_before_reuse() 
     table.set(&service(100_000), &[80].into(), now);
     assert_eq!(table.gateway_ports(&service(100_000)), [(80, 20_000)].into());
     let text = serde_json::to_string(&table).expect("text keys");
-    let mut read: Table<PortKey> = serde_json::from_str(&text).expect("own text");
+    let mut read: Allocator<PortKey> = serde_json::from_str(&text).expect("own text");
     read.rebuild();
     assert_eq!(read, table);
 }

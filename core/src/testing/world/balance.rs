@@ -5,23 +5,23 @@ use std::time::{Duration, Instant};
 
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::local::LocalTable;
-use rialto_types::policy::{Algorithm, Balancing, Capacity};
-use rialto_types::snapshot::{Entry, Stated, TrafficEntry};
+use rialto_types::policy::{Algorithm, Capacity, LoadBalancing};
+use rialto_types::snapshot::{FromPolicy, SnapshotEntry, TrafficEntry};
 
 use serde_json::Value;
 
 use super::words::Words;
 use super::{World, duration, parse};
-use crate::authorize::{Call, Caller, Operation};
-use crate::capacity::{self, Reserved};
-use crate::choose::{self, Serving};
-use crate::health::Outcome;
-use crate::rate::{self, Exceeded};
+use crate::authorize::{Call, CallerInfo, Operation};
+use crate::capacity::{self, CapacityPermit};
+use crate::choose::{self, LoadGuard};
+use crate::health::EndpointOutcome;
+use crate::rate::{self, RateLimited};
 
 #[derive(Default)]
-pub(super) struct Held {
-    serving: Vec<(SocketAddr, Serving)>,
-    rooms: Vec<Reserved>,
+pub(super) struct BalanceState {
+    in_flight: Vec<(SocketAddr, LoadGuard)>,
+    permits: Vec<CapacityPermit>,
     /// The last table that the gateway took in.
     table: Option<LocalTable>,
 }
@@ -38,16 +38,16 @@ impl World {
             "ConsistentHash" => Algorithm::ConsistentHash,
             other => panic!("`{other}` is no algorithm"),
         };
-        let says = Balancing {
+        let says = LoadBalancing {
             algorithm,
             header: words.option("header").map(Into::into),
             cookie: words.option("cookie").map(Into::into),
             slow_start: words.option("slow").map_or(Duration::ZERO, duration),
-            failback: words.option("failback").map_or(Balancing::DEFAULT.failback, duration),
+            failback: words.option("failback").map_or(LoadBalancing::DEFAULT.failback, duration),
         };
-        let entry = self.treatment(&service);
-        let balancing = Some(Stated { policy: parse("balance"), says: Box::new(says) });
-        self.snapshot.insert(Entry::Traffic(Box::new(TrafficEntry { balancing, ..entry })));
+        let entry = self.traffic_entry(&service);
+        let balancing = Some(FromPolicy { policy: parse("balance"), says: Box::new(says) });
+        self.snapshot.insert(SnapshotEntry::Traffic(Box::new(TrafficEntry { balancing, ..entry })));
     }
 
     /// `capacity NS/NAME CLUSTER [rate=N] [flight=N]`
@@ -58,11 +58,11 @@ impl World {
             requests_per_second: words.option("rate").map(parse),
             requests_in_flight: words.option("flight").map(parse),
         };
-        let entry = self.treatment(&service);
+        let entry = self.traffic_entry(&service);
         let mut says = entry.capacity.clone().map(|stated| stated.says).unwrap_or_default();
         says.insert(cluster, capacity);
-        let capacity = Some(Stated { policy: parse("capacity"), says });
-        self.snapshot.insert(Entry::Traffic(Box::new(TrafficEntry { capacity, ..entry })));
+        let capacity = Some(FromPolicy { policy: parse("capacity"), says });
+        self.snapshot.insert(SnapshotEntry::Traffic(Box::new(TrafficEntry { capacity, ..entry })));
     }
 
     /// `treat NS/NAME JSON`: all that the policies of a service say, as a snapshot has it.
@@ -70,16 +70,17 @@ impl World {
         let service: ServiceName = parse(words.next());
         let mut says: Value = serde_json::from_str(words.next()).expect("JSON without spaces");
         says["service"] = service.to_string().into();
-        self.snapshot.insert(Entry::Traffic(serde_json::from_value(says).expect("an entry")));
+        self.snapshot
+            .insert(SnapshotEntry::Traffic(serde_json::from_value(says).expect("an entry")));
     }
 
-    fn treatment(&self, service: &ServiceName) -> TrafficEntry {
-        let held = self.snapshot.traffic.get(service).cloned();
-        held.unwrap_or_else(|| TrafficEntry::new(service.clone()))
+    fn traffic_entry(&self, service: &ServiceName) -> TrafficEntry {
+        let stored = self.snapshot.traffic.get(service).cloned();
+        stored.unwrap_or_else(|| TrafficEntry::new(service.clone()))
     }
 
     /// `table`: the gateway gets the endpoints as they are now.
-    pub(super) fn take_table(&mut self) {
+    pub(super) fn apply_table(&mut self) {
         if let Some(before) = self.balance.table.replace(self.table.clone()) {
             self.health.handle_table(&self.snapshot, (&before, &self.table), self.now);
         }
@@ -93,34 +94,35 @@ impl World {
         words.end();
         for _ in 0..times {
             let names = (&service, &service);
-            let serving = choose::serve(self.view(), names, (port, address), self.now);
-            self.balance.serving.extend(serving.map(|serving| (address, serving)));
+            let guard = choose::track_load(self.view(), names, (port, address), self.now);
+            self.balance.in_flight.extend(guard.map(|guard| (address, guard)));
         }
         String::new()
     }
 
     /// `sent ADDRESS`: the endpoint has all calls whole; `begins ADDRESS`: its answers begin.
-    pub(super) fn tell_calls(
+    pub(super) fn update_calls(
         &mut self,
         words: &mut Words<'_>,
-        tell: impl Fn(&Serving, Instant),
+        update: impl Fn(&LoadGuard, Instant),
     ) -> String {
         let address: SocketAddr = parse(words.next());
         words.end();
-        let calls = self.balance.serving.iter().filter(|(at, _)| *at == address);
-        calls.for_each(|(_, serving)| tell(serving, self.now));
+        let calls = self.balance.in_flight.iter().filter(|(at, _)| *at == address);
+        calls.for_each(|(_, guard)| update(guard, self.now));
         String::new()
     }
 
     /// `answered ADDRESS [5xx]`: all calls there end.
     pub(super) fn answered(&mut self, words: &mut Words<'_>) -> String {
-        let outcome = if words.flag("5xx") { Outcome::ServerError } else { Outcome::Success };
+        let outcome =
+            if words.flag("5xx") { EndpointOutcome::ServerError } else { EndpointOutcome::Success };
         let address: SocketAddr = parse(words.next());
         words.end();
         let now = self.now;
-        self.balance.serving.retain(|(at, serving)| {
+        self.balance.in_flight.retain(|(at, guard)| {
             if *at == address {
-                serving.end(outcome, now);
+                guard.end(outcome, now);
             }
             *at != address
         });
@@ -132,15 +134,18 @@ impl World {
         let (service, count): (ServiceName, usize) = (parse(words.next()), parse(words.next()));
         let end = self.now + duration(words.next());
         words.end();
-        let caller = Caller { identity: None, cluster: self.table.cluster.clone(), address: None };
+        let caller =
+            CallerInfo { identity: None, cluster: self.table.cluster.clone(), address: None };
         let operation = Operation { service: &service, backend: &service, http: None };
         let call = Call { caller: &caller, operation, headers: None };
         let view = self.view();
         let (mut streams, mut refusal) = (Vec::new(), String::new());
         for _ in 0..count {
-            match rate::take(view, &call, self.now, || Ok(())) {
+            match rate::acquire(view, &call, self.now, || Ok(())) {
                 Ok(()) => streams.push((self.now, 0)),
-                Err(Exceeded { refusal: said, .. }) => refusal = format!("\n{} {said}", said.code),
+                Err(RateLimited { refusal: error, .. }) => {
+                    refusal = format!("\n{} {error}", error.code)
+                }
             }
         }
         let opened = format!("{} of {count} open", streams.len());
@@ -148,7 +153,7 @@ impl World {
             streams.clear();
         }
         while let Some((at, sent)) = streams.iter_mut().min().filter(|(at, _)| *at < end) {
-            let turn = rate::bytes::turn(view, &call, 65_536, *at);
+            let turn = rate::bytes::reserve(view, &call, 65_536, *at);
             *at += turn.wait;
             *sent += if *at <= end { turn.bytes } else { 0 };
         }
@@ -165,7 +170,7 @@ impl World {
     pub(super) fn offer(&mut self, words: &mut Words<'_>) -> String {
         let over = words.option("over").map_or(Duration::ZERO, duration);
         if words.flag("end") {
-            self.balance.rooms.clear();
+            self.balance.permits.clear();
         }
         let (service, from): (ServiceName, ClusterName) =
             (parse(words.next()), parse(words.next()));
@@ -174,10 +179,10 @@ impl World {
         let (mut taken, mut refusal) = (0, None);
         for nth in 0..count {
             let now = self.now + over * nth / count;
-            match capacity::enter(self.view(), (&service, &service), &from, now) {
-                Ok(rooms) => {
+            match capacity::acquire(self.view(), (&service, &service), &from, now) {
+                Ok(permit) => {
                     taken += 1;
-                    self.balance.rooms.push(rooms);
+                    self.balance.permits.push(permit);
                 }
                 Err(error) => refusal = Some(format!("\n{} {error}", error.code)),
             }

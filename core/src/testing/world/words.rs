@@ -1,12 +1,12 @@
 //! One line's words: plain ones in order, options by name.
 
 use rialto_types::service::{AppProtocol, ServicePort};
-use rialto_types::snapshot::UdpPort;
+use rialto_types::snapshot::UdpServicePort;
 
 use super::parse;
 
 pub(super) struct Words<'a> {
-    plain: std::collections::VecDeque<&'a str>,
+    positional: std::collections::VecDeque<&'a str>,
     named: Vec<(&'a str, &'a str)>,
 }
 
@@ -18,21 +18,21 @@ impl<'a> Words<'a> {
         };
         let (named, plain): (Vec<&str>, Vec<&str>) = line.split_whitespace().partition(is_named);
         let named = named.into_iter().filter_map(|word| word.split_once('='));
-        Self { plain: plain.into(), named: named.collect() }
+        Self { positional: plain.into(), named: named.collect() }
     }
 
     pub(super) fn next(&mut self) -> &'a str {
-        self.plain.pop_front().expect("one more word")
+        self.positional.pop_front().expect("one more word")
     }
 
     pub(super) fn next_if_any(&mut self) -> Option<&'a str> {
-        self.plain.pop_front()
+        self.positional.pop_front()
     }
 
     pub(super) fn flag(&mut self, word: &str) -> bool {
-        let count = self.plain.len();
-        self.plain.retain(|plain| *plain != word);
-        self.plain.len() < count
+        let count = self.positional.len();
+        self.positional.retain(|plain| *plain != word);
+        self.positional.len() < count
     }
 
     pub(super) fn option(&mut self, name: &str) -> Option<&'a str> {
@@ -47,22 +47,22 @@ impl<'a> Words<'a> {
 
     /// Nobody may have misspelt a word that then does nothing.
     pub(super) fn end(&self) {
-        assert!(self.plain.is_empty() && self.named.is_empty(), "left over: {self:?}");
+        assert!(self.positional.is_empty() && self.named.is_empty(), "left over: {self:?}");
     }
 }
 
 impl std::fmt::Debug for Words<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{:?} {:?}", self.plain, self.named)
+        write!(f, "{:?} {:?}", self.positional, self.named)
     }
 }
 
 /// `NAME:PORT@CLUSTER+CLUSTER`
-pub(super) fn udp_port(text: &str) -> UdpPort {
+pub(super) fn udp_port(text: &str) -> UdpServicePort {
     let (name, rest) = text.split_once(':').expect("NAME:PORT@CLUSTER");
     let (port, clusters) = rest.split_once('@').expect("PORT@CLUSTER");
     let clusters = clusters.split('+').map(parse).collect();
-    UdpPort { name: Some(parse(name)), port: parse(port), clusters }
+    UdpServicePort { name: Some(parse(name)), port: parse(port), clusters }
 }
 
 /// `PORT=PORT`

@@ -1,10 +1,10 @@
 use rialto_types::view::Level;
 
-use super::Calls;
+use super::CallCounts;
 
 #[test]
 fn few_requests_that_fail_are_no_more_healthy_than_many() {
-    let judged = |requests, errors| Calls { requests, errors }.trouble();
+    let judged = |requests, errors| CallCounts { requests, errors }.problem();
     let expected = |level, text: &str| Some((level, text.to_owned()));
     assert_eq!(judged(0, 0), None);
     // A single one may be chance, and is not hidden.

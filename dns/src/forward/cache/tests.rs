@@ -1,8 +1,8 @@
 use super::*;
 use crate::testing::{name, packet, question, record};
 
-fn key(number: usize) -> Key {
-    Key {
+fn key(number: usize) -> QueryKey {
+    QueryKey {
         question: number.to_be_bytes().to_vec(),
         has_edns: false,
         dnssec_ok: false,
@@ -10,7 +10,7 @@ fn key(number: usize) -> Key {
     }
 }
 
-fn answer(code: u16, records: &[Vec<u8>], soa: Option<(u32, u32)>) -> Bytes {
+fn answer(code: u16, records: &[Vec<u8>], soa: Option<(u32, u32)>) -> ResponseBytes {
     let question = question("example.com", 1, 1);
     let soa = soa.map(|(ttl, minimum)| {
         let data = [&name("ns")[..], &name("root"), &[0; 16], &minimum.to_be_bytes()].concat();

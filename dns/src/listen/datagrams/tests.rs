@@ -9,10 +9,10 @@ fn address(ip: impl Into<IpAddr>, port: u16) -> SocketAddr {
 #[test]
 fn another_resolver_s_address_is_not_shared() {
     let any = address(Ipv4Addr::LOCALHOST, 0);
-    let sockets = Datagrams::bind(any, 3).expect("three sockets");
+    let sockets = DnsUdpSocket::bind(any, 3).expect("three sockets");
     let bound = sockets[0].address().expect("an address");
     assert!(sockets.iter().all(|socket| socket.address().is_ok_and(|address| address == bound)));
-    let refused = Datagrams::bind(bound, 1).expect_err("the address is taken");
+    let refused = DnsUdpSocket::bind(bound, 1).expect_err("the address is taken");
     assert_eq!(refused.kind(), io::ErrorKind::AddrInUse);
 }
 
@@ -26,12 +26,12 @@ fn answers_leave_from_the_address_that_was_asked() {
     ];
     for (listen, asked) in asked {
         // A machine may be without IPv6.
-        let Ok(mut sockets) = Datagrams::bind(address(listen, 0), 1) else { continue };
+        let Ok(mut sockets) = DnsUdpSocket::bind(address(listen, 0), 1) else { continue };
         let socket = sockets.remove(0);
         let port = socket.address().expect("an address").port();
         let local = if asked.is_ipv4() { IpAddr::from([127, 0, 0, 1]) } else { asked };
         let client = UdpSocket::bind(address(local, 0)).expect("a socket");
-        let mut batch = Batch::new(&socket);
+        let mut batch = ReceiveBatch::new(&socket);
         for round in 0..3_u8 {
             for part in 0..3 {
                 client.send_to(&[round, part], address(asked, port)).expect("sent");
@@ -56,10 +56,10 @@ fn answers_leave_from_the_address_that_was_asked() {
 #[test]
 fn who_waits_is_woken() {
     let any = address(Ipv4Addr::LOCALHOST, 0);
-    let socket = std::sync::Arc::new(Datagrams::bind(any, 1).expect("a socket").remove(0));
+    let socket = std::sync::Arc::new(DnsUdpSocket::bind(any, 1).expect("a socket").remove(0));
     let waiting = socket.clone();
     let thread = std::thread::spawn(move || {
-        let mut batch = Batch::new(&waiting);
+        let mut batch = ReceiveBatch::new(&waiting);
         let _ = batch.receive(&waiting, |bytes, _| assert!(bytes.is_empty()));
     });
     socket.wake();

@@ -15,52 +15,52 @@ fn contents_end_where_their_framing_says() {
 
 #[test]
 fn chunk_lines_with_two_readings_are_refused() {
-    let cases: &[(&str, Defect)] = &[
-        ("\r\n", Defect::ChunkSize),
-        (";x\r\n", Defect::ChunkSize),
-        ("x\r\n", Defect::ChunkSize),
-        ("0x4\r\nbody\r\n", Defect::ChunkSize),
-        ("+4\r\nbody\r\n", Defect::ChunkSize),
-        ("-4\r\nbody\r\n", Defect::ChunkSize),
-        (" 4\r\nbody\r\n", Defect::ChunkSize),
-        ("4 \r\nbody\r\n", Defect::ChunkSize),
-        ("4_0\r\nbody\r\n", Defect::ChunkSize),
-        ("4\nbody\r\n", Defect::ChunkSize),
-        ("ffffffffffffffff\r\n", Defect::ChunkSize),
-        ("10000000000000000\r\n", Defect::ChunkSize),
-        ("0000000000000004\r\nbody\r\n", Defect::ChunkSize),
-        ("4\rbody\r\n", Defect::ChunkEnd),
-        ("4\r\r\nbody\r\n", Defect::ChunkEnd),
-        ("4\r\nbody\n0\r\n\r\n", Defect::ChunkEnd),
-        ("4\r\nbody0\r\n\r\n", Defect::ChunkEnd),
-        ("4\r\nbodybody\r\n", Defect::ChunkEnd),
-        ("4\r\nbody\rx", Defect::ChunkEnd),
-        ("4;x\nbody\r\n", Defect::ChunkExtension),
-        ("4;x\0\r\nbody\r\n", Defect::ChunkExtension),
-        ("4;\u{e9}\r\nbody\r\n", Defect::ChunkExtension),
-        ("0\r\n\n", Defect::BareLineFeed),
-        ("0\r\nX: a\n\r\n", Defect::BareLineFeed),
-        ("0\r\nX\r\n\r\n", Defect::TrailerSyntax),
-        ("0\r\nX : a\r\n\r\n", Defect::TrailerSyntax),
-        ("0\r\n: a\r\n\r\n", Defect::TrailerSyntax),
-        ("0\r\nX: a\0\r\n\r\n", Defect::TrailerSyntax),
-        ("0\r\nX: a\rb\r\n\r\n", Defect::TrailerSyntax),
-        ("0\r\nX: a\r\n b\r\n\r\n", Defect::TrailerSyntax),
-        ("0\r\nContent-Length: 5\r\n\r\n", Defect::TrailerField),
-        ("0\r\nTransfer-Encoding: chunked\r\n\r\n", Defect::TrailerField),
-        ("0\r\nX: a\r\nHOST: b\r\n\r\n", Defect::TrailerField),
-        ("0\r\nProxy-Foo: b\r\n\r\n", Defect::TrailerField),
-        ("4\r\nbod", Defect::Truncated),
-        ("4\r\nbody\r\n", Defect::Truncated),
-        ("0\r\n", Defect::Truncated),
-        ("0\r\nX: a\r\n", Defect::Truncated),
+    let cases: &[(&str, CodecError)] = &[
+        ("\r\n", CodecError::ChunkSize),
+        (";x\r\n", CodecError::ChunkSize),
+        ("x\r\n", CodecError::ChunkSize),
+        ("0x4\r\nbody\r\n", CodecError::ChunkSize),
+        ("+4\r\nbody\r\n", CodecError::ChunkSize),
+        ("-4\r\nbody\r\n", CodecError::ChunkSize),
+        (" 4\r\nbody\r\n", CodecError::ChunkSize),
+        ("4 \r\nbody\r\n", CodecError::ChunkSize),
+        ("4_0\r\nbody\r\n", CodecError::ChunkSize),
+        ("4\nbody\r\n", CodecError::ChunkSize),
+        ("ffffffffffffffff\r\n", CodecError::ChunkSize),
+        ("10000000000000000\r\n", CodecError::ChunkSize),
+        ("0000000000000004\r\nbody\r\n", CodecError::ChunkSize),
+        ("4\rbody\r\n", CodecError::ChunkEnd),
+        ("4\r\r\nbody\r\n", CodecError::ChunkEnd),
+        ("4\r\nbody\n0\r\n\r\n", CodecError::ChunkEnd),
+        ("4\r\nbody0\r\n\r\n", CodecError::ChunkEnd),
+        ("4\r\nbodybody\r\n", CodecError::ChunkEnd),
+        ("4\r\nbody\rx", CodecError::ChunkEnd),
+        ("4;x\nbody\r\n", CodecError::ChunkExtension),
+        ("4;x\0\r\nbody\r\n", CodecError::ChunkExtension),
+        ("4;\u{e9}\r\nbody\r\n", CodecError::ChunkExtension),
+        ("0\r\n\n", CodecError::BareLineFeed),
+        ("0\r\nX: a\n\r\n", CodecError::BareLineFeed),
+        ("0\r\nX\r\n\r\n", CodecError::TrailerSyntax),
+        ("0\r\nX : a\r\n\r\n", CodecError::TrailerSyntax),
+        ("0\r\n: a\r\n\r\n", CodecError::TrailerSyntax),
+        ("0\r\nX: a\0\r\n\r\n", CodecError::TrailerSyntax),
+        ("0\r\nX: a\rb\r\n\r\n", CodecError::TrailerSyntax),
+        ("0\r\nX: a\r\n b\r\n\r\n", CodecError::TrailerSyntax),
+        ("0\r\nContent-Length: 5\r\n\r\n", CodecError::ForbiddenTrailer),
+        ("0\r\nTransfer-Encoding: chunked\r\n\r\n", CodecError::ForbiddenTrailer),
+        ("0\r\nX: a\r\nHOST: b\r\n\r\n", CodecError::ForbiddenTrailer),
+        ("0\r\nProxy-Foo: b\r\n\r\n", CodecError::ForbiddenTrailer),
+        ("4\r\nbod", CodecError::Truncated),
+        ("4\r\nbody\r\n", CodecError::Truncated),
+        ("0\r\n", CodecError::Truncated),
+        ("0\r\nX: a\r\n", CodecError::Truncated),
     ];
     for &(input, defect) in cases {
         for cut in 0..=input.len() {
-            let found = relay(Framing::Chunked, Output::AsReceived, input.as_bytes(), cut);
+            let found = relay(Framing::Chunked, BodyOutput::AsReceived, input.as_bytes(), cut);
             assert_eq!(found.err(), Some(defect), "{input:?} cut at {cut}");
         }
-        let data = relay(Framing::Chunked, Output::DataOnly, input.as_bytes(), 0);
+        let data = relay(Framing::Chunked, BodyOutput::DataOnly, input.as_bytes(), 0);
         assert_eq!(data.err(), Some(defect), "{input:?} as data");
     }
 }
@@ -68,32 +68,32 @@ fn chunk_lines_with_two_readings_are_refused() {
 #[test]
 fn extensions_and_trailers_are_bounded() {
     let extension = format!("4;{}", "x".repeat(limits::HTTP_CHUNK_EXTENSION_BYTES_MAX + 1));
-    let found = relay(Framing::Chunked, Output::AsReceived, extension.as_bytes(), 0);
-    assert_eq!(found.err(), Some(Defect::ChunkExtension));
+    let found = relay(Framing::Chunked, BodyOutput::AsReceived, extension.as_bytes(), 0);
+    assert_eq!(found.err(), Some(CodecError::ChunkExtension));
     let many = "1;xx\r\na\r\n".repeat(limits::HTTP_CHUNK_EXTENSION_BYTES_MAX + 1);
-    let found = relay(Framing::Chunked, Output::AsReceived, many.as_bytes(), 0);
-    assert_eq!(found.err(), Some(Defect::ChunkExtension));
+    let found = relay(Framing::Chunked, BodyOutput::AsReceived, many.as_bytes(), 0);
+    assert_eq!(found.err(), Some(CodecError::ChunkExtension));
     let trailers = format!("0\r\n{}", "X: a\r\n".repeat(limits::HTTP1_HEADER_BYTES_MAX as usize));
-    let found = relay(Framing::Chunked, Output::AsReceived, trailers.as_bytes(), 0);
-    assert_eq!(found.err(), Some(Defect::TrailerTooLarge));
+    let found = relay(Framing::Chunked, BodyOutput::AsReceived, trailers.as_bytes(), 0);
+    assert_eq!(found.err(), Some(CodecError::TrailerTooLarge));
 }
 
 #[test]
 fn every_chunk_of_a_long_upload_may_have_a_signature() {
     let chunk = format!("400;chunk-signature={}\r\n{}\r\n", "a".repeat(64), "x".repeat(1024));
     let sent = format!("{}0\r\n\r\n", chunk.repeat(200)).into_bytes();
-    assert_eq!(relay(Framing::Chunked, Output::AsReceived, &sent, 0), Ok((sent, Vec::new())));
+    assert_eq!(relay(Framing::Chunked, BodyOutput::AsReceived, &sent, 0), Ok((sent, Vec::new())));
 }
 
 #[test]
 fn a_response_may_have_any_trailer_that_does_not_affect_framing() {
     let take = |trailer: &str| {
         let limits = HeaderLimits::default();
-        let mut body = Body::of_response(Framing::Chunked, Output::AsReceived, &limits);
-        body.take(&mut format!("0\r\n{trailer}: 1\r\n\r\n").into(), &mut Chunks::default())
+        let mut body = BodyDecoder::for_response(Framing::Chunked, BodyOutput::AsReceived, &limits);
+        body.decode(&mut format!("0\r\n{trailer}: 1\r\n\r\n").into(), &mut Chunks::default())
     };
     assert_eq!(take("Set-Cookie"), Ok(()));
-    assert_eq!(take("Content-Length"), Err(Defect::TrailerField));
+    assert_eq!(take("Content-Length"), Err(CodecError::ForbiddenTrailer));
 }
 
 #[test]
@@ -105,35 +105,35 @@ fn frames_reach_each_kind_of_reader_however_they_are_cut() {
             let found = relay(Framing::Frames(Some(2)), output, &sent, cut);
             assert_eq!(found, Ok((passed.to_vec(), b"rest".to_vec())), "{output:?} cut at {cut}");
         };
-        check(Output::AsReceived, frames);
-        check(Output::DataOnly, b"hi");
+        check(BodyOutput::AsReceived, frames);
+        check(BodyOutput::DataOnly, b"hi");
         let data = if cut == 6 { "1\r\nh\r\n1\r\ni\r\n" } else { "2\r\nhi\r\n" };
-        check(Output::Chunked, format!("{data}0\r\nx-t: 12\r\n\r\n").as_bytes());
+        check(BodyOutput::Chunked, format!("{data}0\r\nx-t: 12\r\n\r\n").as_bytes());
     }
 }
 
 #[test]
 fn frames_that_an_http1_endpoint_would_misread_are_refused() {
-    let cases: [(&[u8], Defect); 6] = [
-        (b"\0\0\0\0\x03abc", Defect::LengthMismatch),
-        (b"\0\0\0\0\x01a\x01\0\0\0\0", Defect::LengthMismatch),
-        (b"\0\0\0\0\0", Defect::Frame),
-        (b"\x07\0\0\0\x01a", Defect::Frame),
-        (b"\0\0\0\0\x02ab\x01\0\0\0\x08\r\nGET \r\n", Defect::TrailerSyntax),
-        (b"\0\0\0\0\x02ab\x02\0\0\0\x04\0\0\0\x08", Defect::Truncated),
+    let cases: [(&[u8], CodecError); 6] = [
+        (b"\0\0\0\0\x03abc", CodecError::LengthMismatch),
+        (b"\0\0\0\0\x01a\x01\0\0\0\0", CodecError::LengthMismatch),
+        (b"\0\0\0\0\0", CodecError::Frame),
+        (b"\x07\0\0\0\x01a", CodecError::Frame),
+        (b"\0\0\0\0\x02ab\x01\0\0\0\x08\r\nGET \r\n", CodecError::TrailerSyntax),
+        (b"\0\0\0\0\x02ab\x02\0\0\0\x04\0\0\0\x08", CodecError::Truncated),
     ];
     for (frames, defect) in cases {
-        let found = relay(Framing::Frames(Some(2)), Output::Chunked, frames, 0);
+        let found = relay(Framing::Frames(Some(2)), BodyOutput::Chunked, frames, 0);
         assert_eq!(found.err(), Some(defect), "{frames:?}");
     }
 }
 
 #[test]
 fn nothing_of_refused_trailers_is_passed_on() {
-    let mut body = Body::new(Framing::Chunked, Output::AsReceived);
+    let mut body = BodyDecoder::new(Framing::Chunked, BodyOutput::AsReceived);
     let mut input = Bytes::from_static(b"0\r\nX-Good: a\r\nContent-Le");
     let mut passed = Chunks::default();
-    body.take(&mut input, &mut passed).expect("not refused yet");
+    body.decode(&mut input, &mut passed).expect("not refused yet");
     assert_eq!(passed.copy_to_bytes(passed.remaining()), "0\r\n");
 }
 
@@ -141,28 +141,28 @@ fn nothing_of_refused_trailers_is_passed_on() {
 fn clients_of_http10_get_the_data_alone() {
     let input = b"4\r\nbody\r\n6;x=y\r\n, more\r\n0\r\nX: a\r\n\r\nrest";
     for cut in 0..=input.len() {
-        let found = relay(Framing::Chunked, Output::DataOnly, input, cut);
+        let found = relay(Framing::Chunked, BodyOutput::DataOnly, input, cut);
         assert_eq!(found, Ok((b"body, more".to_vec(), b"rest".to_vec())), "cut at {cut}");
     }
 }
 
 #[test]
 fn only_contents_without_a_length_may_end_with_their_connection() {
-    let mut until_close = Body::new(Framing::UntilClose, Output::AsReceived);
+    let mut until_close = BodyDecoder::new(Framing::UntilClose, BodyOutput::AsReceived);
     assert!(!until_close.is_complete());
-    assert_eq!(until_close.end(), Ok(()));
+    assert_eq!(until_close.on_eof(), Ok(()));
     assert!(until_close.is_complete());
-    let mut length = Body::new(Framing::Length(1), Output::AsReceived);
-    assert_eq!(length.end(), Err(Defect::Truncated));
+    let mut length = BodyDecoder::new(Framing::Length(1), BodyOutput::AsReceived);
+    assert_eq!(length.on_eof(), Err(CodecError::Truncated));
 }
 
 #[test]
 fn bodies_are_cut_and_not_copied() {
     let input = Bytes::from_static(b"4\r\nbody\r\n0\r\n\r\n");
     let mut rest = input.clone();
-    let mut body = Body::new(Framing::Chunked, Output::AsReceived);
+    let mut body = BodyDecoder::new(Framing::Chunked, BodyOutput::AsReceived);
     let mut out = Chunks::default();
-    body.take(&mut rest, &mut out).expect("a valid content");
+    body.decode(&mut rest, &mut out).expect("a valid content");
     let output = out.pop().expect("one chunk");
     assert_eq!(output.as_ptr(), input.as_ptr());
     assert_eq!(output.len(), input.len());
@@ -175,7 +175,7 @@ proptest! {
         cut in 0usize..256,
     ) {
         let cut = cut.min(bytes.len());
-        for output in [Output::AsReceived, Output::DataOnly] {
+        for output in [BodyOutput::AsReceived, BodyOutput::DataOnly] {
             let _ = relay(Framing::Chunked, output, &bytes, cut);
             let _ = relay(Framing::Frames(None), output, &bytes, cut);
         }
@@ -195,16 +195,16 @@ proptest! {
         sent.push_str(&format!("0\r\n{trailers}\r\n"));
         let input = format!("{sent}{rest}").into_bytes();
         let cut = cut.min(input.len());
-        let relayed = relay(Framing::Chunked, Output::AsReceived, &input, cut);
+        let relayed = relay(Framing::Chunked, BodyOutput::AsReceived, &input, cut);
         prop_assert_eq!(relayed, Ok((sent.into_bytes(), rest.clone().into_bytes())));
-        let data = relay(Framing::Chunked, Output::DataOnly, &input, cut);
+        let data = relay(Framing::Chunked, BodyOutput::DataOnly, &input, cut);
         prop_assert_eq!(data, Ok((chunks.concat().into_bytes(), rest.into_bytes())));
     }
 }
 
 fn check(framing: Framing, input: &str, passed: &str, rest: &str) {
     for cut in 0..=input.len() {
-        let found = relay(framing, Output::AsReceived, input.as_bytes(), cut);
+        let found = relay(framing, BodyOutput::AsReceived, input.as_bytes(), cut);
         let expect = Ok((passed.as_bytes().to_vec(), rest.as_bytes().to_vec()));
         assert_eq!(found, expect, "{framing:?} {input:?} cut at {cut}");
     }
@@ -213,19 +213,19 @@ fn check(framing: Framing, input: &str, passed: &str, rest: &str) {
 /// Feeds `input` in two chunks and then the end; returns what was passed on and what was left.
 fn relay(
     framing: Framing,
-    output: Output,
+    output: BodyOutput,
     input: &[u8],
     cut: usize,
-) -> Result<(Vec<u8>, Vec<u8>), Defect> {
-    let mut body = Body::new(framing, output);
+) -> Result<(Vec<u8>, Vec<u8>), CodecError> {
+    let mut body = BodyDecoder::new(framing, output);
     let mut passed = Chunks::default();
     let mut left = Vec::new();
     for part in [&input[..cut], &input[cut..]] {
         let mut chunk = Bytes::copy_from_slice(part);
-        body.take(&mut chunk, &mut passed)?;
+        body.decode(&mut chunk, &mut passed)?;
         assert!(chunk.is_empty() || body.is_complete());
         left.extend_from_slice(&chunk);
     }
-    body.end()?;
+    body.on_eof()?;
     Ok((passed.copy_to_bytes(passed.remaining()).to_vec(), left))
 }

@@ -1,6 +1,6 @@
 //! Trailers: their syntax, and which names HTTP/1.1 allows (RFC 9112 section 7.1.2).
 
-use crate::http::defect::Defect;
+use crate::http::error::CodecError;
 use crate::http::head::{is_token, neutral};
 
 /// Whether a chunked body's `section`, which grew by one byte since the last call, ends with its
@@ -8,26 +8,26 @@ use crate::http::head::{is_token, neutral};
 pub(super) fn is_complete(
     section: &[u8],
     is_forbidden: impl Fn(&[u8]) -> bool,
-) -> Result<bool, Defect> {
+) -> Result<bool, CodecError> {
     if !section.ends_with(b"\n") {
         return Ok(false);
     }
-    let Some(lines) = section.strip_suffix(b"\r\n") else { return Err(Defect::BareLineFeed) };
+    let Some(lines) = section.strip_suffix(b"\r\n") else { return Err(CodecError::BareLineFeed) };
     let start = lines.iter().rposition(|&byte| byte == b'\n').map_or(0, |feed| feed + 1);
     let line = &lines[start..];
     if line.is_empty() {
         return Ok(true);
     }
     if is_forbidden(checked_name(line)?) {
-        return Err(Defect::TrailerField);
+        return Err(CodecError::ForbiddenTrailer);
     }
     Ok(false)
 }
 
 /// Checks the trailers of a body in the neutral form, which may have any name.
-pub(super) fn check_neutral(mut section: &[u8]) -> Result<(), Defect> {
+pub(super) fn check_neutral(mut section: &[u8]) -> Result<(), CodecError> {
     while !section.is_empty() {
-        let (line, rest) = neutral::split_line(section).map_err(|_| Defect::TrailerSyntax)?;
+        let (line, rest) = neutral::split_line(section).map_err(|_| CodecError::TrailerSyntax)?;
         checked_name(line)?;
         section = rest;
     }
@@ -35,19 +35,19 @@ pub(super) fn check_neutral(mut section: &[u8]) -> Result<(), Defect> {
 }
 
 /// The names and values of a section that was checked.
-pub(super) fn fields(section: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
+pub(super) fn entries(section: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
     section.split(|&byte| byte == b'\n').filter_map(|line| {
         let colon = line.iter().position(|&byte| byte == b':')?;
         Some((&line[..colon], line[colon + 1..].trim_ascii()))
     })
 }
 
-fn checked_name(line: &[u8]) -> Result<&[u8], Defect> {
-    let colon = line.iter().position(|&byte| byte == b':').ok_or(Defect::TrailerSyntax)?;
+fn checked_name(line: &[u8]) -> Result<&[u8], CodecError> {
+    let colon = line.iter().position(|&byte| byte == b':').ok_or(CodecError::TrailerSyntax)?;
     let (name, value) = line.split_at(colon);
     let value_is_plain = value.iter().all(|&byte| byte == b'\t' || (byte >= b' ' && byte != 0x7f));
     if !is_token(name) || !value_is_plain {
-        return Err(Defect::TrailerSyntax);
+        return Err(CodecError::TrailerSyntax);
     }
     Ok(name)
 }
@@ -69,7 +69,7 @@ pub(super) fn affects_framing(name: &[u8]) -> bool {
 
 /// RFC 9110 section 6.5.1: framing, routing, request modifiers, authentication and content format
 /// are decided before the content; a reader that merges trailers would decide again.
-pub(super) fn belongs_in_head(name: &[u8]) -> bool {
+pub(super) fn is_header_only(name: &[u8]) -> bool {
     const NAMES: [&[u8]; 13] = [
         b"authorization",
         b"cache-control",

@@ -92,7 +92,7 @@ proptest! {
             prop_assert_eq!(count, model.len());
             let offered = slices[..count].iter().map(|slice| &slice[..]);
             prop_assert_eq!(&offered.collect::<Vec<_>>().concat(), &whole);
-            let (first, rest) = chunks.parts();
+            let (first, rest) = chunks.as_mut_slices();
             prop_assert_eq!([first.concat(), rest.concat()].concat(), whole);
         }
     }

@@ -4,40 +4,42 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rialto_core::choose::Session;
-use rialto_core::choose::affinity::Key;
+use rialto_core::choose::StickySession;
+use rialto_core::choose::affinity::AffinityKey;
 use rialto_core::refusal::{RefusalCode, Rejection};
 use rialto_core::{detect, retry};
 use rialto_types::error::Code;
 use rialto_types::format::Format;
 use tokio::time::Instant;
 
-use super::Dialler;
-use super::changes::OwnAnswer;
-use crate::call::outbound::{self, Forward, Plan, ToPeer};
-use crate::call::{Failed, Hold, Protocol, Stopped, ToEndpoint};
-use crate::http::alarm::Alarm;
-use crate::http::answer::Answer;
+use super::ClientInfo;
+use super::filters::RouteResponse;
+use crate::call::outbound::{self, PeerAttempt, PeerProtocol, RetryContext};
+use crate::call::{AttemptError, CallAbort, CallProtocol, EndpointAttempt, HoldReason};
+use crate::http::alarm::LazyAlarm;
 use crate::http::endpoint::EndpointCall;
-use crate::http::exchange::{self, Failure, Gap, Request, Response, Silence, Terms};
+use crate::http::exchange::{
+    self, AcceptTimeout, ExchangeError, ExchangeOptions, ProxyRequest, Response, Truncation,
+};
 use crate::http::head::RequestHead;
-use crate::http::kept::{Lane, Way};
+use crate::http::local_response::LocalResponse;
 use crate::http::session::SessionHeaders;
-use crate::http::side::{Sink, Source, TunnelSink, TunnelSource};
-use crate::http::{Http, origin, traced};
-use crate::observe::Flow;
-use crate::tunnel::header::{Mode, Next, Open, Refusal};
-use crate::tunnel::pool::Opened;
+use crate::http::stream_pool::{PoolKey, StreamPool};
+use crate::http::transport::{ChunkSink, ChunkSource, TunnelSink, TunnelSource};
+use crate::http::{HttpContext, propagation, upstream};
+use crate::observe::FlowInfo;
+use crate::tunnel::header::{NextRequestHeader, OpenHeader, StreamMode, StreamRefusal};
+use crate::tunnel::pool::OpenedStream;
 
 /// Why a request ends without a whole response of the service.
-pub(super) enum Ended {
+pub(super) enum RequestAbort {
     /// The gateway responds with an error.
-    Answer(Answer),
+    Local(LocalResponse),
     /// The route has the gateway respond, with a redirect for example.
-    Own(OwnAnswer),
+    Route(RouteResponse),
     Interrupted {
         status: u16,
-        gap: Gap,
+        truncation: Truncation,
     },
     /// A new snapshot has ended it in the middle of its response.
     Revoked(Rejection),
@@ -46,21 +48,22 @@ pub(super) enum Ended {
     Reset,
 }
 
-impl Ended {
-    pub(super) fn of(stopped: Stopped, flow: &Flow) -> Self {
-        match stopped {
-            Stopped::Revoked(rejection) if flow.timing().response().is_some() => {
+impl RequestAbort {
+    pub(super) fn from_abort(abort: CallAbort, flow: &FlowInfo) -> Self {
+        match abort {
+            CallAbort::Revoked(rejection) if flow.timing().response().is_some() => {
                 Self::Revoked(rejection)
             }
-            Stopped::Rejected(rejection) | Stopped::Revoked(rejection) => {
-                Self::Answer(rejection.into())
+            CallAbort::Rejected(rejection) | CallAbort::Revoked(rejection) => {
+                Self::Local(rejection.into())
             }
-            Stopped::FaultResponse { status, text } => {
-                Self::Answer(Answer { status, ..Answer::new(Code::FaultOnDemand, "fault", text) })
-            }
-            Stopped::FaultReset => Self::Reset,
-            Stopped::CallerLeft => {
-                flow.timing().held_since(flow.started().into_std());
+            CallAbort::FaultResponse { status, text } => Self::Local(LocalResponse {
+                status,
+                ..LocalResponse::new(Code::FaultOnDemand, "fault", text)
+            }),
+            CallAbort::FaultReset => Self::Reset,
+            CallAbort::CallerClosed => {
+                flow.timing().set_waiting_since(flow.started().into_std());
                 Self::ClientGone
             }
         }
@@ -68,113 +71,122 @@ impl Ended {
 }
 
 /// What all attempts at a request read from and write to, whichever service they go to.
-pub(super) struct Ends<'a, 'r, 't, R, W> {
-    pub(super) request: &'a mut Request<'r, R>,
+pub(super) struct RequestIo<'a, 'r, 't, R, W> {
+    pub(super) request: &'a mut ProxyRequest<'r, R>,
     pub(super) client: &'a mut W,
-    pub(super) alarm: &'a mut Alarm<'t>,
+    pub(super) alarm: &'a mut LazyAlarm<'t>,
     /// The pool of streams that the client's last request to a peer took.
-    pub(super) lane: &'a mut Option<Rc<Lane>>,
+    pub(super) pool: &'a mut Option<Rc<StreamPool>>,
 }
 
 /// A request on its way to one service.
-pub(super) struct Sending<'s, 'a, 'r, 't, R, W> {
-    pub(super) http: &'s Http,
-    pub(super) dialler: Dialler<'s>,
+pub(super) struct OutboundRequest<'s, 'a, 'r, 't, R, W> {
+    pub(super) http: &'s HttpContext,
+    pub(super) downstream: ClientInfo<'s>,
     /// As the service gets it.
     pub(super) head: &'s RequestHead,
-    pub(super) terms: Terms<'s>,
-    pub(super) session: Option<&'s Session<'s>>,
+    pub(super) options: ExchangeOptions<'s>,
+    pub(super) session: Option<&'s StickySession<'s>>,
     /// The route's limit for each attempt.
-    pub(super) attempt_time_max: Option<Duration>,
-    pub(super) ends: &'s mut Ends<'a, 'r, 't, R, W>,
+    pub(super) per_try_timeout: Option<Duration>,
+    pub(super) io: &'s mut RequestIo<'a, 'r, 't, R, W>,
 }
 
-impl<R: Source, W: Sink> Protocol for Sending<'_, '_, '_, '_, R, W> {
-    type Done = Result<Response, Ended>;
+impl<R: ChunkSource, W: ChunkSink> CallProtocol for OutboundRequest<'_, '_, '_, '_, R, W> {
+    type Done = Result<Response, RequestAbort>;
 
-    async fn to_endpoint(&mut self, attempt: &ToEndpoint<'_>) -> Result<Self::Done, Failed> {
-        let plan = attempt.plan.expect("the outbound loop has a plan");
-        let leaves = |status| plan.retries.retries_status(status, Instant::now().into_std());
+    async fn to_endpoint(
+        &mut self,
+        attempt: &EndpointAttempt<'_>,
+    ) -> Result<Self::Done, AttemptError> {
+        let retry = attempt.retry.expect("the outbound loop has a plan");
+        let should_retry = |status| retry.retries.retries_status(status, Instant::now().into_std());
         let session =
-            self.session.map(|it| SessionHeaders::for_endpoint(it, self.dialler.port, attempt));
-        let terms = Terms {
+            self.session.map(|it| SessionHeaders::for_endpoint(it, self.downstream.port, attempt));
+        let options = ExchangeOptions {
             session: session.as_ref(),
-            leaves: Some(&leaves),
-            deadline: self.deadline(plan),
-            ..self.terms
+            should_retry: Some(&should_retry),
+            deadline: self.deadline(retry),
+            ..self.options
         };
-        let Ends { request, client, alarm, .. } = &mut *self.ends;
-        traced::tell_attempt(attempt.flow, request);
-        let call = EndpointCall::new(self.http, attempt, self.head, self.dialler.is_http2);
-        let result = match call.connect(terms.limits.connect).await {
-            Some(connection) => call.exchange(connection, request, *client, &terms, alarm).await,
-            None => Err(Failure::NotSent),
+        let RequestIo { request, client, alarm, .. } = &mut *self.io;
+        propagation::inject_attempt(attempt.flow, request);
+        let call = EndpointCall::new(self.http, attempt, self.head, self.downstream.is_http2);
+        let result = match call.connect(options.limits.connect).await {
+            Some(connection) => call.exchange(connection, request, *client, &options, alarm).await,
+            None => Err(ExchangeError::NotSent),
         };
-        self.conclude(attempt.flow, result)
+        self.classify(attempt.flow, result)
     }
 
-    async fn hold(&mut self, _: Hold) -> Stopped {
-        self.ends.request.given_up(self.ends.client).await;
-        Stopped::CallerLeft
+    async fn hold(&mut self, _: HoldReason) -> CallAbort {
+        self.io.request.cancelled(self.io.client).await;
+        CallAbort::CallerClosed
     }
 }
 
-impl<R: Source, W: Sink> Forward for Sending<'_, '_, '_, '_, R, W> {
-    async fn to_peer(&mut self, attempt: &ToPeer<'_>) -> Result<Self::Done, Failed> {
+impl<R: ChunkSource, W: ChunkSink> PeerProtocol for OutboundRequest<'_, '_, '_, '_, R, W> {
+    async fn to_peer(&mut self, attempt: &PeerAttempt<'_>) -> Result<Self::Done, AttemptError> {
         let mut is_revoked = false;
         let result = self.exchange_with_peer(attempt, &mut is_revoked).await;
         if is_revoked {
-            return Ok(Err(Ended::of(Stopped::Revoked(outbound::revoked_by_peer()), attempt.flow)));
+            return Ok(Err(RequestAbort::from_abort(
+                CallAbort::Revoked(outbound::revoked_by_peer()),
+                attempt.flow,
+            )));
         }
-        self.conclude(attempt.flow, result)
+        self.classify(attempt.flow, result)
     }
 }
 
-impl<R: Source, W: Sink> Sending<'_, '_, '_, '_, R, W> {
+impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
     async fn exchange_with_peer(
         &mut self,
-        attempt: &ToPeer<'_>,
+        attempt: &PeerAttempt<'_>,
         is_revoked: &mut bool,
-    ) -> Result<Response, Failure> {
-        let ToPeer { flow, plan, .. } = *attempt;
-        self.check_release(attempt)?;
-        traced::tell_attempt(flow, self.ends.request);
-        let deadline = self.deadline(plan);
+    ) -> Result<Response, ExchangeError> {
+        let PeerAttempt { flow, retry, .. } = *attempt;
+        self.check_peer_format(attempt)?;
+        propagation::inject_attempt(flow, self.io.request);
+        let deadline = self.deadline(retry);
         let streams = &self.http.streams;
-        let lane = self.lane(attempt);
-        let deadline_ms = plan.deadline.map(milliseconds_until);
-        let (opened, since, next) = match streams.take(&lane) {
-            Some((opened, since)) => {
-                (opened, since, Next { flow: flow.id(), deadline_ms }.encode())
+        let pool = self.stream_pool(attempt);
+        let deadline_ms = retry.deadline.map(milliseconds_until);
+        let (opened, opened_at, next) = match streams.checkout(&pool) {
+            Some((opened, opened_at)) => {
+                (opened, opened_at, NextRequestHeader { flow: flow.id(), deadline_ms }.encode())
             }
             None => (self.open(attempt, deadline_ms).await?, Instant::now(), Bytes::new()),
         };
-        let Opened { send, recv, connection } = opened;
-        let silence = Silence {
-            answer_time_max: connection.answer_time_max(),
-            heard: &|| connection.stats().bytes_received,
-            leaves: &|| attempt.leaves_silence(),
+        let OpenedStream { send, recv, connection } = opened;
+        let accept_timeout = AcceptTimeout {
+            time_max: connection.response_timeout(),
+            bytes_received: &|| connection.stats().bytes_received,
+            on_timeout: &|| attempt.on_accept_timeout(),
         };
-        let session = SessionHeaders::for_peer(self.session, self.dialler.port, attempt);
-        let terms = Terms {
+        let session = SessionHeaders::for_peer(self.session, self.downstream.port, attempt);
+        let options = ExchangeOptions {
             session: session.as_ref(),
-            silence: Some(silence),
-            leaves: Some(&|status| plan.retries.retries_status(status, Instant::now().into_std())),
+            accept_timeout: Some(accept_timeout),
+            should_retry: Some(&|status| {
+                retry.retries.retries_status(status, Instant::now().into_std())
+            }),
             observer: Some(&flow.observer(None)),
             deadline,
-            ..self.terms
+            ..self.options
         };
         let mut source = TunnelSource::new(recv);
         let mut sink = TunnelSink::new(send);
-        sink.allow_neutral(self.http.shared.pool().reads(attempt.peer, Format::EIGHTH));
-        sink.hold(next);
-        let Ends { request, client, alarm, .. } = &mut *self.ends;
-        let result = exchange::run(request, (&mut source, &mut sink), *client, &terms, alarm).await;
+        sink.allow_neutral(self.http.shared.pool().supports(attempt.peer, Format::EIGHTH));
+        sink.defer(next);
+        let RequestIo { request, client, alarm, .. } = &mut *self.io;
+        let result =
+            exchange::run(request, (&mut source, &mut sink), *client, &options, alarm).await;
         let response = result.inspect_err(|_| *is_revoked = source.is_revoked())?;
-        if response.upstream_is_clean && source.is_kept() {
+        if response.is_reusable && source.is_reusable() {
             let opened =
-                Opened { send: sink.into_stream(), recv: source.into_stream(), connection };
-            streams.put(&lane, opened, since);
+                OpenedStream { send: sink.into_stream(), recv: source.into_stream(), connection };
+            streams.put(&pool, opened, opened_at);
         } else {
             sink.finish();
         }
@@ -182,41 +194,42 @@ impl<R: Source, W: Sink> Sending<'_, '_, '_, '_, R, W> {
     }
 
     /// When this attempt must have ended.
-    fn deadline(&self, plan: Plan<'_>) -> Option<Instant> {
-        let of_attempt = self.attempt_time_max.map(|time_max| Instant::now() + time_max);
-        plan.deadline.into_iter().chain(of_attempt).min()
+    fn deadline(&self, retry: RetryContext<'_>) -> Option<Instant> {
+        let per_try = self.per_try_timeout.map(|time_max| Instant::now() + time_max);
+        retry.deadline.into_iter().chain(per_try).min()
     }
 
     /// A gateway of an earlier release would ask the endpoint in another version of HTTP.
-    fn check_release(&self, attempt: &ToPeer<'_>) -> Result<(), Failure> {
-        let ToPeer { peer, chosen, tables, .. } = attempt;
+    fn check_peer_format(&self, attempt: &PeerAttempt<'_>) -> Result<(), ExchangeError> {
+        let PeerAttempt { peer, chosen, tables, .. } = attempt;
         let pool = self.http.shared.pool();
-        let sent = origin::sent(self.head, self.dialler.is_http2);
-        let spoken = || detect::spoken(&tables.snapshot, &chosen.backend, chosen.port, sent);
-        if pool.reads(peer, Format::OWN) || pool.reads(peer, spoken().format()) {
+        let sent = upstream::client_protocol(self.head, self.downstream.is_http2);
+        let upstream =
+            || detect::upstream_protocol(&tables.snapshot, &chosen.backend, chosen.port, sent);
+        if pool.supports(peer, Format::CURRENT) || pool.supports(peer, upstream().format()) {
             return Ok(());
         }
         let text = format!("{peer} runs an earlier release; connect anew, or upgrade it");
-        Err(Failure::Refused(Refusal::new(RefusalCode::NotUnderstood, text)))
+        Err(ExchangeError::Refused(StreamRefusal::new(RefusalCode::NotUnderstood, text)))
     }
 
     /// Where streams wait that requests like this one have left.
-    fn lane(&mut self, attempt: &ToPeer<'_>) -> Rc<Lane> {
-        let ToPeer { peer, chosen, flow, .. } = *attempt;
+    fn stream_pool(&mut self, attempt: &PeerAttempt<'_>) -> Rc<StreamPool> {
+        let PeerAttempt { peer, chosen, flow, .. } = *attempt;
         let caller = &flow.caller().identity;
-        let affinity = chosen.affinity.map(Key::number);
-        let Dialler { service, port, is_http2, .. } = self.dialler;
+        let affinity = chosen.affinity.map(AffinityKey::number);
+        let ClientInfo { service, port, is_http2, .. } = self.downstream;
         // Compared in place: most requests of a client go where its last one went.
-        let is_same = |way: &Way| {
-            (&way.peer, &way.service, &way.backend, &way.caller)
+        let is_same = |key: &PoolKey| {
+            (&key.peer, &key.service, &key.backend, &key.caller)
                 == (peer, service, &chosen.backend, caller)
-                && (way.port, way.backend_port, way.affinity, way.is_http2)
+                && (key.port, key.backend_port, key.affinity, key.is_http2)
                     == (port, chosen.port, affinity, is_http2)
         };
-        if let Some(lane) = self.ends.lane.as_ref().filter(|lane| is_same(lane.way())) {
-            return Rc::clone(lane);
+        if let Some(pool) = self.io.pool.as_ref().filter(|pool| is_same(pool.key())) {
+            return Rc::clone(pool);
         }
-        let way = Way {
+        let key = PoolKey {
             peer: peer.clone(),
             service: service.clone(),
             port,
@@ -226,74 +239,85 @@ impl<R: Source, W: Sink> Sending<'_, '_, '_, '_, R, W> {
             affinity,
             is_http2,
         };
-        Rc::clone(self.ends.lane.insert(self.http.streams.lane(way)))
+        Rc::clone(self.io.pool.insert(self.http.streams.pool(key)))
     }
 
     async fn open(
         &self,
-        attempt: &ToPeer<'_>,
+        attempt: &PeerAttempt<'_>,
         deadline_ms: Option<u32>,
-    ) -> Result<Opened, Failure> {
+    ) -> Result<OpenedStream, ExchangeError> {
         let trace = self.head.trace_parent().map(str::to_owned);
-        let mode = if self.dialler.is_http2 { Mode::Http2Kept } else { Mode::HttpKept };
-        let header = Open { trace, deadline_ms, ..attempt.flow.header(mode, attempt.chosen) };
-        attempt.open(&header).await.map_err(|_| Failure::NotSent)
+        let mode = if self.downstream.is_http2 {
+            StreamMode::Http2Reusable
+        } else {
+            StreamMode::HttpReusable
+        };
+        let header = OpenHeader { trace, deadline_ms, ..attempt.flow.header(mode, attempt.chosen) };
+        attempt.open(&header).await.map_err(|_| ExchangeError::NotSent)
     }
 
     /// Separates what ends the request from what `core::retry` has to decide on.
-    fn conclude(
+    fn classify(
         &self,
-        flow: &Flow,
-        result: Result<Response, Failure>,
-    ) -> Result<Result<Response, Ended>, Failed> {
-        traced::end_attempt(flow, &result);
+        flow: &FlowInfo,
+        result: Result<Response, ExchangeError>,
+    ) -> Result<Result<Response, RequestAbort>, AttemptError> {
+        propagation::end_attempt(flow, &result);
         let failure = match result {
             Ok(response) => return Ok(Ok(response)),
             Err(failure) => failure,
         };
-        let broken = |failure, reason, text: &str| {
-            Failed::with(failure, Rejection::new(Code::UpstreamFailed, reason, text))
+        let upstream_error = |failure, reason, text: &str| {
+            AttemptError::with_rejection(
+                failure,
+                Rejection::new(Code::UpstreamFailed, reason, text),
+            )
         };
         let failed = match failure {
-            Failure::Refused(refusal) => Failed::refused(refusal),
-            Failure::NotSent => Failed::new(retry::Failure::NotConnected, "not_connected"),
-            Failure::Silent => outbound::silent(),
-            Failure::NotAccepted => {
+            ExchangeError::Refused(refusal) => AttemptError::refused(refusal),
+            ExchangeError::NotSent => {
+                AttemptError::new(retry::AttemptFailure::NotConnected, "not_connected")
+            }
+            ExchangeError::AcceptTimedOut => outbound::peer_timed_out(),
+            ExchangeError::NotAccepted => {
                 let text = "the connection to a gateway of the service's cluster broke before it \
                             answered; the request may have been processed";
-                broken(retry::Failure::NotAccepted, "not_accepted", text)
+                upstream_error(retry::AttemptFailure::NotAccepted, "not_accepted", text)
             }
-            Failure::Unanswered => {
+            ExchangeError::NoResponse => {
                 let text = "the connection broke before an answer came; the request may have been \
                             processed";
-                broken(retry::Failure::Reset, "unanswered", text)
+                upstream_error(retry::AttemptFailure::Reset, "unanswered", text)
             }
-            Failure::Left(status) => {
+            ExchangeError::RetriableStatus(status) => {
                 let text = format!("the service answered {status}, and then nobody did");
-                broken(retry::Failure::Status, "status", &text)
+                upstream_error(retry::AttemptFailure::Status, "status", &text)
             }
-            Failure::TimedOut => {
+            ExchangeError::TimedOut => {
                 let text = "the service did not answer in time; is it overloaded, or the route's \
                             timeout too short?";
                 let rejection = Rejection::new(Code::UpstreamTimeout, "timed_out", text);
-                Failed::with(retry::Failure::TimedOut, rejection)
+                AttemptError::with_rejection(retry::AttemptFailure::TimedOut, rejection)
             }
-            Failure::BadResponse(defect) => {
-                let text = format!("the service's answer is not valid: {defect}");
-                let answer = Answer::new(Code::UpstreamFailed, defect.label(), text);
-                return Ok(Err(Ended::Answer(answer)));
+            ExchangeError::BadResponse(error) => {
+                let text = format!("the service's answer is not valid: {error}");
+                let reply = LocalResponse::new(Code::UpstreamFailed, error.label(), text);
+                return Ok(Err(RequestAbort::Local(reply)));
             }
-            Failure::BadRequest(defect) => {
-                return Ok(Err(Ended::Answer(Answer::of_defect(defect))));
+            ExchangeError::BadRequest(error) => {
+                return Ok(Err(RequestAbort::Local(LocalResponse::from_error(error))));
             }
-            Failure::SlowRequest => return Ok(Err(Ended::Answer(Answer::of_slow_request()))),
-            Failure::ClientGone => return Ok(Err(Ended::ClientGone)),
-            Failure::Interrupted { status, gap } => {
-                return Ok(Err(Ended::Interrupted { status, gap }));
+            ExchangeError::SlowRequest => {
+                return Ok(Err(RequestAbort::Local(LocalResponse::request_timeout())));
+            }
+            ExchangeError::ClientGone => return Ok(Err(RequestAbort::ClientGone)),
+            ExchangeError::Interrupted { status, truncation } => {
+                return Ok(Err(RequestAbort::Interrupted { status, truncation }));
             }
         };
         flow.timing().discard_response();
-        Err(Failed { can_replay: self.ends.request.can_repeat(), ..failed })
+        Err(AttemptError { can_replay: self.io.request.can_replay(), ..failed })
     }
 }
 

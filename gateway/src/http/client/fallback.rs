@@ -14,79 +14,79 @@ use rialto_types::error::Code;
 use rialto_types::id::ServiceName;
 use rialto_types::snapshot::FallbackEntry;
 
-use super::Dialler;
-use super::attempt::{Ended, Ends};
-use super::routed::Routed;
+use super::ClientInfo;
+use super::attempt::{RequestAbort, RequestIo};
+use super::routed::RoutedRequest;
 use crate::call::permit;
-use crate::http::answer::Answer;
-use crate::http::exchange::{Response, Terms};
+use crate::http::exchange::{ExchangeOptions, Response};
+use crate::http::local_response::LocalResponse;
 use crate::http::policy::http_request;
-use crate::http::side::{Sink, Source};
-use crate::http::traced;
-use crate::observe::Flow;
+use crate::http::propagation;
+use crate::http::transport::{ChunkSink, ChunkSource};
+use crate::observe::FlowInfo;
 
-impl Routed<'_> {
+impl RoutedRequest<'_> {
     /// What the caller gets instead of the gateway's `answer`. A fallback has no fallback.
-    pub(super) async fn fall_back<R: Source, W: Sink>(
+    pub(super) async fn fall_back<R: ChunkSource, W: ChunkSink>(
         &self,
-        answer: Answer,
-        flow: &mut Flow,
-        terms: Terms<'_>,
-        ends: &mut Ends<'_, '_, '_, R, W>,
-    ) -> Result<Response, Ended> {
+        error: LocalResponse,
+        flow: &mut FlowInfo,
+        options: ExchangeOptions<'_>,
+        io: &mut RequestIo<'_, '_, '_, R, W>,
+    ) -> Result<Response, RequestAbort> {
         let shared = &self.http.shared;
-        let service = self.dialler.service;
+        let service = self.downstream.service;
         let caller = &flow.caller().clone();
         let http = Some(http_request(self.head(), &[]));
         let operation = Operation { service, backend: service, http };
         let checked = shared.snapshots().count();
         let tables = shared.tables();
-        let stand_in = fallback::of(&tables.snapshot, caller, &operation, answer.code);
-        match stand_in.filter(|_| !flow.has_fallen_back()) {
-            Some(FallbackEntry::Service(other)) if ends.request.can_repeat() => {
+        let entry = fallback::find(&tables.snapshot, caller, &operation, error.code);
+        match entry.filter(|_| !flow.has_fallen_back()) {
+            Some(FallbackEntry::Service(other)) if io.request.can_replay() => {
                 let call = Call { caller, operation, headers: Some(self.head()) };
                 let admitted = admission::admit_fallback(tables.view(), &call, Instant::now());
-                admitted.map_err(|rejection| Ended::Answer(rejection.into()))?;
+                admitted.map_err(|rejection| RequestAbort::Local(rejection.into()))?;
                 let check = |view: GatewayView<'_>| admission::check_access(view.snapshot, &call);
                 let sent = {
-                    let sending = pin!(self.send_to(other, flow, terms, ends));
+                    let sending = pin!(self.send_to(other, flow, options, io));
                     permit::until_revoked(shared, checked, check, sending).await
                 };
                 match sent {
-                    Err(stopped) => Err(Ended::of(stopped, flow)),
+                    Err(abort) => Err(RequestAbort::from_abort(abort, flow)),
                     // The caller asked for the first service, and wants to know why that is down.
-                    Ok(Err(Ended::Answer(second))) if is_unserved(&second) => {
-                        Err(Ended::Answer(answer))
+                    Ok(Err(RequestAbort::Local(second))) if is_unavailable(&second) => {
+                        Err(RequestAbort::Local(error))
                     }
                     Ok(result) => result,
                 }
             }
-            Some(FallbackEntry::Answer(stated)) if !self.head().is_grpc() => {
-                Err(Ended::Answer(answer.replaced_by(stated)))
+            Some(FallbackEntry::Answer(response)) if !self.head().is_grpc() => {
+                Err(RequestAbort::Local(error.with_fallback(response)))
             }
             Some(FallbackEntry::Service(_) | FallbackEntry::Answer(_)) | None => {
-                Err(Ended::Answer(answer))
+                Err(RequestAbort::Local(error))
             }
         }
     }
 
-    async fn send_to<R: Source, W: Sink>(
+    async fn send_to<R: ChunkSource, W: ChunkSink>(
         &self,
         service: &ServiceName,
-        flow: &mut Flow,
-        terms: Terms<'_>,
-        ends: &mut Ends<'_, '_, '_, R, W>,
-    ) -> Result<Response, Ended> {
-        flow.falls_back_to(service.clone());
-        let dialler = Dialler { service, ..self.dialler };
-        let (routed, head) = Routed::new(self.http, self.tables, dialler, self.head())?;
-        ends.request.replace_head(head);
-        traced::tell(flow, ends.request);
-        routed.send(flow, terms, ends).await
+        flow: &mut FlowInfo,
+        options: ExchangeOptions<'_>,
+        io: &mut RequestIo<'_, '_, '_, R, W>,
+    ) -> Result<Response, RequestAbort> {
+        flow.set_fallback(service.clone());
+        let downstream = ClientInfo { service, ..self.downstream };
+        let (routed, head) = RoutedRequest::new(self.http, self.tables, downstream, self.head())?;
+        io.request.replace_head(head);
+        propagation::inject(flow, io.request);
+        routed.send(flow, options, io).await
     }
 }
 
 /// Whether a service could not be tried at all.
-fn is_unserved(answer: &Answer) -> bool {
-    matches!(answer.code, Code::NoHealthyEndpoint | Code::NotExported | Code::RouteWithoutBackend)
+fn is_unavailable(error: &LocalResponse) -> bool {
+    matches!(error.code, Code::NoHealthyEndpoint | Code::NotExported | Code::RouteWithoutBackend)
 }

@@ -7,85 +7,85 @@ use std::pin::pin;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use rialto_core::retry::{Kind, Retries};
+use rialto_core::retry::{Retries, RetryKind};
 use rialto_core::{authorize, choose};
 use rialto_types::id::ServiceName;
-use rialto_types::snapshot::Mirror;
+use rialto_types::snapshot::MirrorEntry;
 use tokio::time::timeout;
 
-use super::Dialler;
-use super::attempt::{Ends, Sending};
+use super::ClientInfo;
+use super::attempt::{OutboundRequest, RequestIo};
 use super::routed::headers_for_routes;
 use crate::call::outbound::Outbound;
-use crate::http::alarm::Alarm;
+use crate::http::alarm::LazyAlarm;
 use crate::http::chunks::Chunks;
-use crate::http::exchange::{Request, Terms};
+use crate::http::exchange::{ExchangeOptions, ProxyRequest};
 use crate::http::head::RequestHead;
-use crate::http::side::{Sink, Source};
-use crate::http::{Http, policy};
+use crate::http::transport::{ChunkSink, ChunkSource};
+use crate::http::{HttpContext, policy};
 use crate::limits;
 use crate::metrics::ReasonLabel;
-use crate::observe::Flow;
-use crate::shared::{Ask, Tables};
+use crate::observe::FlowInfo;
+use crate::shared::{Tables, TargetQuery};
 
 /// Sends each mirror a copy, in a task of its own.
-pub(super) fn send_copies<'a>(
-    http: &Rc<Http>,
+pub(super) fn send<'a>(
+    http: &Rc<HttpContext>,
     tables: &Tables,
-    dialler: Dialler<'_>,
-    mirrors: impl Iterator<Item = &'a Mirror>,
-    request: &Request<'_, impl Source>,
+    downstream: ClientInfo<'_>,
+    mirrors: impl Iterator<Item = &'a MirrorEntry>,
+    request: &ProxyRequest<'_, impl ChunkSource>,
 ) {
     for mirror in mirrors {
-        let Some((head, content)) = request.copy() else {
+        let Some((head, body)) = request.copy() else {
             count(http, "not_kept");
             continue;
         };
-        if http.copies.get() >= limits::MIRRORED_REQUESTS_MAX {
+        if http.active_mirrors.get() >= limits::MIRRORED_REQUESTS_MAX {
             count(http, "too_many");
             continue;
         }
-        let snapshot = choose::alone(&tables.snapshot, &mirror.service);
-        let copy = Copy {
+        let snapshot = choose::mirror_snapshot(&tables.snapshot, &mirror.service);
+        let copy = MirrorRequest {
             tables: Rc::new(Tables { snapshot, ..tables.clone() }),
-            address: dialler.address,
-            is_http2: dialler.is_http2,
+            address: downstream.address,
+            is_http2: downstream.is_http2,
             service: mirror.service.clone(),
-            port: mirror.port.unwrap_or(dialler.port),
+            port: mirror.port.unwrap_or(downstream.port),
             head,
-            content: Content(content.into_iter()),
+            body: BufferedBody(body.into_iter()),
         };
-        let under_way = UnderWay::new(http);
+        let guard = MirrorGuard::new(http);
         http.shared.spawn(async move {
-            let http = &under_way.0;
-            let is_answered = timeout(limits::MIRROR_TIME_MAX, copy.send(http)).await;
-            count(http, if is_answered == Ok(true) { "answered" } else { "failed" });
+            let http = &guard.0;
+            let responded = timeout(limits::MIRROR_TIME_MAX, copy.send(http)).await;
+            count(http, if responded == Ok(true) { "answered" } else { "failed" });
         });
     }
 }
 
-fn count(http: &Http, reason: &'static str) {
+fn count(http: &HttpContext, reason: &'static str) {
     http.shared.metrics().mirrored.get_or_create(&ReasonLabel { reason }).inc();
 }
 
 /// Counts a copy for as long as it lives.
-struct UnderWay(Rc<Http>);
+struct MirrorGuard(Rc<HttpContext>);
 
-impl UnderWay {
-    fn new(http: &Rc<Http>) -> Self {
-        http.copies.set(http.copies.get() + 1);
+impl MirrorGuard {
+    fn new(http: &Rc<HttpContext>) -> Self {
+        http.active_mirrors.set(http.active_mirrors.get() + 1);
         Self(Rc::clone(http))
     }
 }
 
-impl Drop for UnderWay {
+impl Drop for MirrorGuard {
     fn drop(&mut self) {
-        self.0.copies.set(self.0.copies.get() - 1);
+        self.0.active_mirrors.set(self.0.active_mirrors.get() - 1);
     }
 }
 
 /// A request of a client that is served already.
-struct Copy {
+struct MirrorRequest {
     tables: Rc<Tables>,
     address: IpAddr,
     is_http2: bool,
@@ -93,58 +93,58 @@ struct Copy {
     service: ServiceName,
     port: u16,
     head: Bytes,
-    content: Content,
+    body: BufferedBody,
 }
 
-impl Copy {
+impl MirrorRequest {
     /// Whether the mirror answered.
-    async fn send(mut self, http: &Http) -> bool {
+    async fn send(mut self, http: &HttpContext) -> bool {
         let Ok(head) = RequestHead::parse(self.head.clone()) else { return false };
         let tables = &self.tables;
         let caller = authorize::local_caller(&tables.snapshot, &tables.local, self.address);
         let service = self.service.clone();
-        let mut flow = Flow::near(caller, self.address, service, self.port, rand::random());
-        let timer = pin!(Alarm::timer());
-        let mut terms = Terms::of(&head, http.limits.get());
-        terms.may_switch = false;
+        let mut flow = FlowInfo::outbound(caller, self.address, service, self.port, rand::random());
+        let timer = pin!(LazyAlarm::timer());
+        let mut options = ExchangeOptions::new(&head, http.limits.get());
+        options.may_upgrade = false;
         let Self { address, port, is_http2, .. } = self;
         let service = &self.service;
-        let dialler = Dialler { address, service, port, is_http2 };
-        let headers = headers_for_routes(tables, dialler, &head);
-        let kind = choose::Flow::Http(policy::http_request(&head, &headers));
+        let downstream = ClientInfo { address, service, port, is_http2 };
+        let headers = headers_for_routes(tables, downstream, &head);
+        let kind = choose::FlowKind::Http(policy::http_request(&head, &headers));
         let draw = rand::random();
         let outbound = Outbound {
             shared: &http.shared,
             flow: &mut flow,
-            ask: Ask { service, port, flow: kind, caller: address, draw },
+            query: TargetQuery { service, port, flow: kind, caller: address, draw },
             request: Some(policy::view(&head)),
             routed_by: Some(tables),
-            time_max: head.time_max(),
-            retries: Retries::new(Kind::Mirror, draw),
+            timeout: head.grpc_timeout(),
+            retries: Retries::new(RetryKind::Mirror, draw),
         };
-        let ends = &mut Ends {
-            request: &mut Request::new(&mut self.content, self.head, head.framing()),
-            client: &mut Nowhere,
-            alarm: &mut Alarm::new(timer),
-            lane: &mut None,
+        let io = &mut RequestIo {
+            request: &mut ProxyRequest::new(&mut self.body, self.head, head.framing()),
+            client: &mut NullSink,
+            alarm: &mut LazyAlarm::new(timer),
+            pool: &mut None,
         };
-        let mut sending = Sending {
+        let mut sending = OutboundRequest {
             http,
-            dialler,
+            downstream,
             head: &head,
-            terms,
+            options,
             session: None,
-            attempt_time_max: None,
-            ends,
+            per_try_timeout: None,
+            io,
         };
         matches!(outbound.run(&mut sending).await, Ok(Ok(_)))
     }
 }
 
 /// What was kept of a request's content.
-struct Content(std::vec::IntoIter<Bytes>);
+struct BufferedBody(std::vec::IntoIter<Bytes>);
 
-impl Source for Content {
+impl ChunkSource for BufferedBody {
     async fn read(&mut self, chunks: &mut Chunks) -> io::Result<bool> {
         let next = self.0.next();
         let is_open = next.is_some();
@@ -161,9 +161,9 @@ impl Source for Content {
 }
 
 /// Where the answers go.
-struct Nowhere;
+struct NullSink;
 
-impl Sink for Nowhere {
+impl ChunkSink for NullSink {
     async fn write(&mut self, chunks: &mut Chunks) -> io::Result<()> {
         chunks.clear();
         Ok(())
@@ -171,7 +171,7 @@ impl Sink for Nowhere {
 
     fn finish(&mut self) {}
 
-    fn is_abandoned(&mut self) -> bool {
+    fn is_closed(&mut self) -> bool {
         false
     }
 }

@@ -4,125 +4,131 @@
 use std::rc::Rc;
 
 use bytes::{Bytes, BytesMut};
-use rialto_core::choose::{self, Changes};
-use rialto_core::retry::{Kind, Retries};
+use rialto_core::choose::{self, RouteFilters};
+use rialto_core::retry::{Retries, RetryKind};
 use rialto_wire::identity;
 
-use super::attempt::{Ended, Ends, Sending};
-use super::changes::{changes, of_request, own_answer};
-use super::{Dialler, default_host, mirror};
+use super::attempt::{OutboundRequest, RequestAbort, RequestIo};
+use super::filters::{request_changes, route_filters, route_response};
+use super::{ClientInfo, default_host, mirror};
 use crate::call::outbound::Outbound;
-use crate::http::answer::Answer;
-use crate::http::exchange::{Response, Terms};
+use crate::http::exchange::{ExchangeOptions, Response};
 use crate::http::head::RequestHead;
+use crate::http::local_response::LocalResponse;
 use crate::http::policy::{self, http_request};
-use crate::http::side::{Sink, Source};
-use crate::http::{Http, hop};
-use crate::observe::Flow;
-use crate::shared::{Ask, Tables};
+use crate::http::transport::{ChunkSink, ChunkSource};
+use crate::http::{HttpContext, hop};
+use crate::observe::FlowInfo;
+use crate::shared::{Tables, TargetQuery};
 
-pub(super) struct Routed<'a> {
-    pub(super) http: &'a Rc<Http>,
+pub(super) struct RoutedRequest<'a> {
+    pub(super) http: &'a Rc<HttpContext>,
     pub(super) tables: &'a Rc<Tables>,
-    pub(super) dialler: Dialler<'a>,
+    pub(super) downstream: ClientInfo<'a>,
     /// As it came: the route is found by this.
-    asked: &'a RequestHead,
+    original: &'a RequestHead,
     headers: Vec<(&'a str, &'a [u8])>,
-    changes: Option<Changes<'a>>,
+    changes: Option<RouteFilters<'a>>,
     /// Parsed again after the filters, so that policies judge what the service gets.
-    changed: Option<RequestHead>,
+    filtered: Option<RequestHead>,
 }
 
-impl<'a> Routed<'a> {
+impl<'a> RoutedRequest<'a> {
     /// Applies the route's filters, and gives the headers as they are sent on.
     pub(super) fn new(
-        http: &'a Rc<Http>,
+        http: &'a Rc<HttpContext>,
         tables: &'a Rc<Tables>,
-        dialler: Dialler<'a>,
-        asked: &'a RequestHead,
-    ) -> Result<(Self, Bytes), Ended> {
-        let headers = headers_for_routes(tables, dialler, asked);
-        let request = http_request(asked, &headers);
-        let changes = changes(tables, dialler, request);
-        if let Some(own) = own_answer(tables, dialler, changes.as_ref(), (asked, request)) {
-            return Err(Ended::Own(own));
+        downstream: ClientInfo<'a>,
+        original: &'a RequestHead,
+    ) -> Result<(Self, Bytes), RequestAbort> {
+        let headers = headers_for_routes(tables, downstream, original);
+        let request = http_request(original, &headers);
+        let changes = route_filters(tables, downstream, request);
+        if let Some(response) =
+            route_response(tables, downstream, changes.as_ref(), (original, request))
+        {
+            return Err(RequestAbort::Route(response));
         }
-        let default_host = default_host(asked, dialler.service);
+        let default_host = default_host(original, downstream.service);
         let mut bytes = BytesMut::new();
-        let filters = changes.map(|it| of_request(&it, asked)).unwrap_or_default();
-        hop::write_request(asked, default_host.as_bytes(), &filters, &mut bytes);
+        let filters = changes.map(|it| request_changes(&it, original)).unwrap_or_default();
+        hop::write_request(original, default_host.as_bytes(), &filters, &mut bytes);
         let bytes = bytes.freeze();
-        let changed =
-            changes.filter(Changes::has_request).map(|_| RequestHead::parse(bytes.clone()));
-        let changed = changed.transpose().map_err(|it| Ended::Answer(Answer::of_defect(it)))?;
-        Ok((Self { http, tables, dialler, asked, headers, changes, changed }, bytes))
+        let filtered = changes
+            .filter(RouteFilters::modifies_request)
+            .map(|_| RequestHead::parse(bytes.clone()));
+        let filtered = filtered
+            .transpose()
+            .map_err(|it| RequestAbort::Local(LocalResponse::from_error(it)))?;
+        Ok((Self { http, tables, downstream, original, headers, changes, filtered }, bytes))
     }
 
     /// As the service gets it.
     pub(super) fn head(&self) -> &RequestHead {
-        self.changed.as_ref().unwrap_or(self.asked)
+        self.filtered.as_ref().unwrap_or(self.original)
     }
 
     /// Sends the request through the outbound loop, and to the service's fallback if nobody can
     /// serve it. `terms` are the client's, with the response filters of a route passed before.
-    pub(super) async fn send<R: Source, W: Sink>(
+    pub(super) async fn send<R: ChunkSource, W: ChunkSink>(
         &self,
-        flow: &mut Flow,
-        terms: Terms<'_>,
-        ends: &mut Ends<'_, '_, '_, R, W>,
-    ) -> Result<Response, Ended> {
-        let Self { http, tables, dialler, changes, .. } = *self;
+        flow: &mut FlowInfo,
+        options: ExchangeOptions<'_>,
+        io: &mut RequestIo<'_, '_, '_, R, W>,
+    ) -> Result<Response, RequestAbort> {
+        let Self { http, tables, downstream, changes, .. } = *self;
         let head = self.head();
-        let request = http_request(self.asked, &self.headers);
+        let request = http_request(self.original, &self.headers);
         let draw = rand::random();
         let session = changes.and_then(|it| it.session(&request, identity::now(), draw));
-        let mut filters = changes.and_then(|it| it.response_fields(&request));
-        if let (Some(own), Some(outer)) = (&mut filters, terms.changes) {
-            own.to_mut().append(outer);
+        let mut filters = changes.and_then(|it| it.response_headers(&request));
+        if let (Some(inner), Some(outer)) = (&mut filters, options.changes) {
+            inner.to_mut().append(outer);
         }
-        let terms = Terms { changes: filters.as_deref().or(terms.changes), ..terms };
-        let budget = http.budget.of(tables.view(), dialler.service);
+        let options =
+            ExchangeOptions { changes: filters.as_deref().or(options.changes), ..options };
+        let budget = http.retry_budget.for_service(tables.view(), downstream.service);
         budget.deposit();
         let route = changes.and_then(|it| it.retry());
-        let kind = Kind::Request { is_idempotent: head.is_idempotent(), route, budget };
-        let ask = Ask {
-            service: dialler.service,
-            port: dialler.port,
-            flow: choose::Flow::Http(request),
-            caller: dialler.address,
+        let kind = RetryKind::Request { is_idempotent: head.is_idempotent(), route, budget };
+        let ask = TargetQuery {
+            service: downstream.service,
+            port: downstream.port,
+            flow: choose::FlowKind::Http(request),
+            caller: downstream.address,
             draw: session.map_or(draw, |session| session.draw()),
         };
         let outbound = Outbound {
             shared: &http.shared,
             flow: &mut *flow,
-            ask,
+            query: ask,
             request: Some(policy::view(head)),
             routed_by: Some(tables),
-            time_max: head.time_max(),
+            timeout: head.grpc_timeout(),
             retries: Retries::new(kind, draw),
         };
-        let attempt_time_max = changes.and_then(|it| it.attempt_timeout());
-        let mut sending = Sending {
+        let per_try_timeout = changes.and_then(|it| it.attempt_timeout());
+        let mut sending = OutboundRequest {
             http,
-            dialler,
+            downstream,
             head,
-            terms,
+            options,
             session: session.as_ref(),
-            attempt_time_max,
-            ends: &mut *ends,
+            per_try_timeout,
+            io: &mut *io,
         };
         let sent = outbound.run(&mut sending).await;
-        let mut result = sent.unwrap_or_else(|stopped| Err(Ended::of(stopped, flow)));
-        if let Err(Ended::Answer(answer)) = result {
-            result = Box::pin(self.fall_back(answer, flow, terms, ends)).await;
+        let mut result = sent.unwrap_or_else(|abort| Err(RequestAbort::from_abort(abort, flow)));
+        if let Err(RequestAbort::Local(reply)) = result {
+            result = Box::pin(self.fall_back(reply, flow, options, io)).await;
         }
-        ends.request.consume_unread().await;
+        io.request.consume_unread().await;
         match (&mut result, changes) {
-            (Err(Ended::Answer(answer)), Some(changes)) if answer.fields.is_empty() => {
-                answer.fields = changes.own_fields(&request);
+            (Err(RequestAbort::Local(reply)), Some(changes)) if reply.headers.is_empty() => {
+                reply.headers = changes.local_reply_headers(&request);
             }
             (Ok(_), Some(changes)) => {
-                mirror::send_copies(http, tables, dialler, changes.mirrors(draw), ends.request);
+                mirror::send(http, tables, downstream, changes.mirrors(draw), io.request);
             }
             (_, _) => {}
         }
@@ -133,13 +139,13 @@ impl<'a> Routed<'a> {
 /// Only routes and load balancing look at headers, and most services have neither.
 pub(super) fn headers_for_routes<'a>(
     tables: &Tables,
-    dialler: Dialler<'_>,
+    downstream: ClientInfo<'_>,
     head: &'a RequestHead,
 ) -> Vec<(&'a str, &'a [u8])> {
     let snapshot = &tables.snapshot;
-    let service = dialler.service;
+    let service = downstream.service;
     if !snapshot.routes.contains_key(service) && !snapshot.traffic.contains_key(service) {
         return Vec::new();
     }
-    head.fields().end_to_end().collect()
+    head.headers().end_to_end().collect()
 }

@@ -14,7 +14,7 @@ async fn a_client_that_closes_before_its_response_is_noticed() {
     drop(client);
     let mut sink = ClientSink::new(gateway.split().1, NEVER);
     sink.closed().await;
-    assert!(sink.is_abandoned());
+    assert!(sink.is_closed());
 }
 
 #[tokio::test]
@@ -28,10 +28,10 @@ async fn a_client_that_half_closes_gets_each_byte_once() {
         () = sink.closed() => panic!("the client still reads"),
         read = client.read_exact(&mut early) => read.expect("the probe"),
     };
-    assert!(!sink.is_abandoned());
+    assert!(!sink.is_closed());
     write(&mut sink, "HTTP/1.1 200 OK\r\n\r\n").await;
     assert_eq!(sink.closed().now_or_never(), None, "its response may be silent");
-    sink.end().await.expect("ends");
+    sink.shutdown().await.expect("ends");
     let mut all = early.to_vec();
     client.read_to_end(&mut all).await.expect("an end");
     assert_eq!(all, b"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200 OK\r\n\r\n");
@@ -45,7 +45,7 @@ async fn a_client_that_closes_during_a_silent_response_is_given_up() {
     client.read_exact(&mut [0; 19]).await.expect("the head");
     drop(client);
     sink.closed().await;
-    assert!(sink.is_abandoned());
+    assert!(sink.is_closed());
 }
 
 async fn write(sink: &mut ClientSink<'_>, text: &'static str) {

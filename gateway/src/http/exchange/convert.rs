@@ -2,12 +2,12 @@
 
 use bytes::BytesMut;
 
-use super::Terms;
-use crate::http::body::{Body, Output};
+use super::ExchangeOptions;
+use crate::http::body::{BodyDecoder, BodyOutput};
 use crate::http::chunks::Chunks;
-use crate::http::defect::Defect;
+use crate::http::error::CodecError;
 use crate::http::head::neutral::Flags;
-use crate::http::head::{Framing, RequestHead, ResponseHead, Version};
+use crate::http::head::{Framing, HttpVersion, RequestHead, ResponseHead};
 use crate::http::hop::{self, ClientConnection};
 use crate::http::session::response_changes;
 
@@ -16,40 +16,47 @@ use crate::http::session::response_changes;
 #[derive(Debug, Default)]
 pub(super) struct Http1Request {
     /// Once the head is converted.
-    body: Option<Body>,
+    body: Option<BodyDecoder>,
 }
 
 impl Http1Request {
     /// Converts `chunks` in place. The first chunk of the first call is the whole head.
-    pub(super) fn convert(&mut self, chunks: &mut Chunks) -> Result<(), Defect> {
+    pub(super) fn convert(&mut self, chunks: &mut Chunks) -> Result<(), CodecError> {
         let mut neutral = std::mem::take(chunks);
         while let Some(mut chunk) = neutral.pop() {
             if let Some(body) = &mut self.body {
-                body.take(&mut chunk, chunks)?;
+                body.decode(&mut chunk, chunks)?;
                 continue;
             }
             let head = RequestHead::parse(chunk)?;
-            let framing = hop::http1_framing(head.framing(), head.fields());
+            let framing = hop::http1_framing(head.framing(), head.headers());
             let mut bytes = BytesMut::new();
             hop::write_request_as_http1(&head, framing, &mut bytes);
             chunks.push(bytes.freeze());
-            let output =
-                if framing == Framing::Chunked { Output::Chunked } else { Output::DataOnly };
-            self.body = Some(Body::verified(head.framing(), output));
+            let output = if framing == Framing::Chunked {
+                BodyOutput::Chunked
+            } else {
+                BodyOutput::DataOnly
+            };
+            self.body = Some(BodyDecoder::verified(head.framing(), output));
         }
         Ok(())
     }
 }
 
 /// How the client gets the body of a response that came framed as `framing`.
-pub(super) fn client_framing(head: &ResponseHead, framing: Framing, terms: &Terms<'_>) -> Framing {
-    if terms.client_version == Version::Http2 {
+pub(super) fn client_framing(
+    head: &ResponseHead,
+    framing: Framing,
+    options: &ExchangeOptions<'_>,
+) -> Framing {
+    if options.client_version == HttpVersion::Http2 {
         return framing;
     }
     // HTTP/1.1 must say that there is no body, except where none can be.
-    let may_have_body = !terms.is_head_request && !matches!(head.status(), ..200 | 204 | 304);
-    match hop::http1_framing(framing, head.fields()) {
-        Framing::Chunked if terms.client_version == Version::Http10 => Framing::UntilClose,
+    let may_have_body = !options.is_head_request && !matches!(head.status(), ..200 | 204 | 304);
+    match hop::http1_framing(framing, head.headers()) {
+        Framing::Chunked if options.client_version == HttpVersion::Http10 => Framing::UntilClose,
         Framing::None if may_have_body => Framing::Length(0),
         framing @ (Framing::None
         | Framing::Length(_)
@@ -60,13 +67,17 @@ pub(super) fn client_framing(head: &ResponseHead, framing: Framing, terms: &Term
 }
 
 /// Reads a response's body that is framed as `from` for a client that gets it framed as `to`.
-pub(super) fn response_body(from: Framing, to: Framing, terms: &Terms<'_>) -> Body {
+pub(super) fn response_body(
+    from: Framing,
+    to: Framing,
+    options: &ExchangeOptions<'_>,
+) -> BodyDecoder {
     let output = match (from, to) {
-        _ if from == to => Output::AsReceived,
-        (_, Framing::Chunked) => Output::Chunked,
-        _ => Output::DataOnly,
+        _ if from == to => BodyOutput::AsReceived,
+        (_, Framing::Chunked) => BodyOutput::Chunked,
+        _ => BodyOutput::DataOnly,
     };
-    let mut body = Body::of_response(from, output, &terms.limits.headers);
+    let mut body = BodyDecoder::for_response(from, output, &options.limits.headers);
     if matches!(to, Framing::Length(_)) {
         body.end_at_length();
     }
@@ -78,14 +89,14 @@ pub(super) fn response_head(
     head: &ResponseHead,
     client_framing: Framing,
     connection: ClientConnection,
-    terms: &Terms<'_>,
+    options: &ExchangeOptions<'_>,
 ) -> Chunks {
-    let changes = response_changes(terms.changes, terms.session, head);
+    let changes = response_changes(options.changes, options.session, head);
     let changes = changes.as_deref().filter(|_| !head.is_interim());
     let mut bytes = BytesMut::new();
-    if head.version() == Version::Http2 && terms.client_version == Version::Http2 {
+    if head.version() == HttpVersion::Http2 && options.client_version == HttpVersion::Http2 {
         let has_body = client_framing != Framing::None;
-        let flags = Flags { has_body, is_last: connection == ClientConnection::Closes };
+        let flags = Flags { has_body, is_last: connection == ClientConnection::Close };
         hop::write_neutral_response(head, flags, changes, &mut bytes);
     } else {
         hop::write_response(head, client_framing, connection, changes, &mut bytes);

@@ -19,9 +19,9 @@ async fn a_response_is_relayed_and_leaves_its_connection_clean() {
     let clean = Response {
         status: 200,
         grpc_status: None,
-        content_bytes: 2,
-        client_stays: true,
-        upstream_is_clean: true,
+        body_bytes: 2,
+        keep_alive: true,
+        is_reusable: true,
     };
     assert_eq!(response, clean);
     assert_eq!(case.client.text(), "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhi");
@@ -38,12 +38,12 @@ async fn bytes_behind_a_response_never_reach_a_client() {
     ] {
         let mut case = Case::new(GET, [Step::Bytes(response)]);
         let found = case.run().await.expect("a response");
-        assert!(!found.upstream_is_clean, "{response:?}");
+        assert!(!found.is_reusable, "{response:?}");
         assert!(!case.client.text().contains("evil"), "{response:?}");
     }
     let head = GET.replace("GET", "HEAD");
     let mut case = Case::new(&head, [Step::Bytes(OK)]);
-    assert!(!case.run().await.expect("a response").upstream_is_clean);
+    assert!(!case.run().await.expect("a response").is_reusable);
     assert!(!case.client.text().ends_with("hi"));
 }
 
@@ -52,7 +52,7 @@ async fn content_until_close_ends_both_connections() {
     let steps = [Step::Bytes("HTTP/1.1 200 OK\r\n\r\nso"), Step::Bytes(" long"), Step::End];
     let mut case = Case::new(GET, steps);
     let response = case.run().await.expect("a response");
-    assert!(!response.client_stays && !response.upstream_is_clean);
+    assert!(!response.keep_alive && !response.is_reusable);
     assert_eq!(case.client.text(), "HTTP/1.1 200 OK\r\nconnection: close\r\n\r\nso long");
 }
 
@@ -62,7 +62,7 @@ async fn a_client_of_http10_gets_plain_data() {
         [Step::Bytes("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhi\r\n0\r\n\r\n")];
     let mut case = Case::new("GET / HTTP/1.0\r\n\r\n", steps);
     let response = case.run().await.expect("a response");
-    assert!(!response.client_stays && response.upstream_is_clean);
+    assert!(!response.keep_alive && response.is_reusable);
     assert_eq!(case.client.text(), "HTTP/1.1 200 OK\r\nconnection: close\r\n\r\nhi");
 }
 
@@ -78,7 +78,7 @@ async fn interim_responses_are_passed_on_within_bounds() {
     let endless = hints.repeat(limits::HTTP_INTERIM_RESPONSES_MAX as usize + 1);
     let mut case = Case::new(GET, [Step::Bytes(&endless), Step::Bytes(OK)]);
     let failure = case.run().await.expect_err("too many");
-    assert_eq!(failure, Failure::BadResponse(Defect::TooManyInterim));
+    assert_eq!(failure, ExchangeError::BadResponse(CodecError::TooManyInterim));
 }
 
 #[tokio::test]
@@ -86,7 +86,7 @@ async fn an_ambiguous_response_reaches_no_client() {
     let both = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\nTransfer-Encoding: chunked\r\n\r\n";
     let mut case = Case::new(GET, [Step::Bytes(both)]);
     let failure = case.run().await.expect_err("ambiguous");
-    assert_eq!(failure, Failure::BadResponse(Defect::LengthWithChunked));
+    assert_eq!(failure, ExchangeError::BadResponse(CodecError::LengthWithChunked));
     assert_eq!(case.client.text(), "");
 }
 
@@ -94,19 +94,22 @@ async fn an_ambiguous_response_reaches_no_client() {
 async fn how_far_an_upstream_got_is_told_apart() {
     let head = "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n";
     let half = &format!("{head}hi");
-    let interrupted = |gap| Failure::Interrupted { status: 200, gap };
-    let cases: [(&[Step<'_>], Failure); 9] = [
-        (&[Step::End], Failure::Unanswered),
-        (&[Step::Break], Failure::Unanswered),
-        (&[Step::Bytes("HTTP/1.1 2"), Step::End], Failure::BadResponse(Defect::Truncated)),
+    let interrupted = |gap| ExchangeError::Interrupted { status: 200, truncation: gap };
+    let cases: [(&[Step<'_>], ExchangeError); 9] = [
+        (&[Step::End], ExchangeError::NoResponse),
+        (&[Step::Break], ExchangeError::NoResponse),
+        (
+            &[Step::Bytes("HTTP/1.1 2"), Step::End],
+            ExchangeError::BadResponse(CodecError::Truncated),
+        ),
         // Until something was said, the client can be told.
-        (&[Step::Bytes(head), Step::End], Failure::BadResponse(Defect::Truncated)),
-        (&[Step::Bytes(half), Step::End], interrupted(Gap::Shows)),
-        (&[Step::Bytes(half), Step::Break], interrupted(Gap::Shows)),
-        (&[Step::Bytes(half), Step::Pause, Step::End], interrupted(Gap::Shows)),
+        (&[Step::Bytes(head), Step::End], ExchangeError::BadResponse(CodecError::Truncated)),
+        (&[Step::Bytes(half), Step::End], interrupted(Truncation::Detectable)),
+        (&[Step::Bytes(half), Step::Break], interrupted(Truncation::Detectable)),
+        (&[Step::Bytes(half), Step::Pause, Step::End], interrupted(Truncation::Detectable)),
         (
             &[Step::Bytes("HTTP/1.1 200 OK\r\n\r\nhi"), Step::Pause, Step::Break],
-            interrupted(Gap::NeedsReset),
+            interrupted(Truncation::NeedsReset),
         ),
         (
             &[
@@ -114,7 +117,7 @@ async fn how_far_an_upstream_got_is_told_apart() {
                 Step::Pause,
                 Step::Bytes("x"),
             ],
-            interrupted(Gap::Shows),
+            interrupted(Truncation::Detectable),
         ),
     ];
     for (steps, expect) in cases {
@@ -130,23 +133,26 @@ async fn the_last_words_of_a_service_arrive() {
         let steps = [Step::Bytes(head), Step::Pause, Step::Bytes("2\r\n2\n\r\n"), end];
         let mut case = Case::new(GET, steps);
         let failure = case.run().await.expect_err("no last chunk");
-        assert_eq!(failure, Failure::Interrupted { status: 200, gap: Gap::Shows });
+        assert_eq!(
+            failure,
+            ExchangeError::Interrupted { status: 200, truncation: Truncation::Detectable }
+        );
         assert_eq!(case.client.text(), format!("{head}2\r\n2\n\r\n"), "{end:?}");
     }
 }
 
 #[tokio::test]
 async fn a_refusal_is_returned_with_nothing_delivered_to_the_client() {
-    let refusal = Refusal::new(RefusalCode::NoEndpoint, "nobody");
+    let refusal = StreamRefusal::new(RefusalCode::NoEndpoint, "nobody");
     let mut case = Case::new(GET, []);
     case.upstream.accepts = Accepts::Refuses(refusal.clone());
-    assert_eq!(case.run().await, Err(Failure::Refused(refusal)));
+    assert_eq!(case.run().await, Err(ExchangeError::Refused(refusal)));
     let mut case = Case::new(GET, []);
     case.upstream.accepts = Accepts::Breaks;
-    assert_eq!(case.run().await, Err(Failure::NotAccepted));
+    assert_eq!(case.run().await, Err(ExchangeError::NotAccepted));
     let mut case = Case::new(GET, []);
     case.upstream.accepts = Accepts::Resets;
-    assert_eq!(case.run().await, Err(Failure::Unanswered));
+    assert_eq!(case.run().await, Err(ExchangeError::NoResponse));
     assert_eq!(case.client.text(), "");
 }
 
@@ -154,16 +160,16 @@ async fn a_refusal_is_returned_with_nothing_delivered_to_the_client() {
 async fn silence_is_left_only_for_somebody_else() {
     let mut case = Case::new(GET, []);
     case.upstream.accepts = Accepts::Never;
-    let silence = Silence { answer_time_max: BRIEF, heard: &|| 0, leaves: &|| true };
-    assert_eq!(case.run_with(Some(silence)).await, Err(Failure::Silent));
+    let silence = AcceptTimeout { time_max: BRIEF, bytes_received: &|| 0, on_timeout: &|| true };
+    assert_eq!(case.run_with(Some(silence)).await, Err(ExchangeError::AcceptTimedOut));
 
     let count = Cell::new(0);
     let asked = || {
         count.set(count.get() + 1);
         count.get() == 3
     };
-    let silence = Silence { answer_time_max: BRIEF, heard: &|| 0, leaves: &asked };
-    assert_eq!(case.run_with(Some(silence)).await, Err(Failure::Silent));
+    let silence = AcceptTimeout { time_max: BRIEF, bytes_received: &|| 0, on_timeout: &asked };
+    assert_eq!(case.run_with(Some(silence)).await, Err(ExchangeError::AcceptTimedOut));
     assert_eq!(count.get(), 3);
 }
 
@@ -172,14 +178,15 @@ async fn only_a_route_bounds_the_time_of_an_answer() {
     let begun = "HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nhi";
     let steps = [Step::Silence, Step::Bytes(begun), Step::Silence, Step::Bytes("ho")];
     let mut case = Case::new(GET, steps);
-    assert_eq!(case.run().await.expect("a response").content_bytes, 4);
+    assert_eq!(case.run().await.expect("a response").body_bytes, 4);
 
     let mut case = Case::new(GET, steps);
     case.time_max = Some(SILENCE / 2);
-    assert_eq!(case.run().await, Err(Failure::TimedOut));
+    assert_eq!(case.run().await, Err(ExchangeError::TimedOut));
     let mut case = Case::new(GET, steps);
     case.time_max = Some(SILENCE * 3 / 2);
-    let interrupted = Failure::Interrupted { status: 200, gap: Gap::Shows };
+    let interrupted =
+        ExchangeError::Interrupted { status: 200, truncation: Truncation::Detectable };
     assert_eq!(case.run().await, Err(interrupted));
 }
 
@@ -199,7 +206,7 @@ async fn nobody_waits_for_a_client_that_has_left() {
     for steps in [&[Step::Wait][..], &[Step::Bytes(begun), Step::Wait]] {
         let mut case = Case::new(GET, steps.iter().copied());
         case.client.is_abandoned = true;
-        assert_eq!(case.run().await, Err(Failure::ClientGone));
+        assert_eq!(case.run().await, Err(ExchangeError::ClientGone));
     }
 }
 
@@ -207,24 +214,24 @@ async fn nobody_waits_for_a_client_that_has_left() {
 async fn a_client_may_stop_reading_for_as_long_as_it_likes() {
     let mut case = Case::new(GET, [Step::Bytes(OK)]);
     case.client.is_slow = true;
-    assert_eq!(case.run().await.expect("a response").content_bytes, 2);
+    assert_eq!(case.run().await.expect("a response").body_bytes, 2);
 }
 
 #[tokio::test]
 async fn content_that_breaks_the_rules_ends_the_request() {
     let mut case = Case::new(CHUNKED, [Step::Wait]);
     case.content = vec![Step::Bytes("2\r\nhi\r\n"), Step::Bytes("x")];
-    assert_eq!(case.run().await, Err(Failure::BadRequest(Defect::ChunkSize)));
+    assert_eq!(case.run().await, Err(ExchangeError::BadRequest(CodecError::ChunkSize)));
     let mut case = Case::new(POST, [Step::Wait]);
     case.content = vec![Step::Bytes("hi"), Step::End];
-    assert_eq!(case.run().await, Err(Failure::BadRequest(Defect::Truncated)));
+    assert_eq!(case.run().await, Err(ExchangeError::BadRequest(CodecError::Truncated)));
     let mut case = Case::new(POST, [Step::Wait]);
     case.content = vec![Step::Bytes("hi"), Step::Wait];
     case.limits.idle = Duration::from_millis(1);
-    assert_eq!(case.run().await, Err(Failure::SlowRequest));
+    assert_eq!(case.run().await, Err(ExchangeError::SlowRequest));
     let mut case = Case::new(POST, [Step::Wait]);
     case.content = vec![Step::Break];
-    assert_eq!(case.run().await, Err(Failure::ClientGone));
+    assert_eq!(case.run().await, Err(ExchangeError::ClientGone));
 }
 
 #[tokio::test]
@@ -232,7 +239,7 @@ async fn an_answer_before_the_whole_request_closes_both_connections() {
     let mut case = Case::new(POST, [Step::Bytes(OK)]);
     case.content = vec![Step::Bytes("hi"), Step::Wait];
     let response = case.run().await.expect("a response");
-    assert!(!response.client_stays && !response.upstream_is_clean);
+    assert!(!response.keep_alive && !response.is_reusable);
     assert!(case.client.text().contains("connection: close\r\n"));
 }
 
@@ -242,7 +249,7 @@ async fn an_upstream_that_takes_no_more_may_still_answer() {
     case.upstream_sink.is_broken = true;
     case.content = vec![Step::Bytes("body")];
     let response = case.run().await.expect("a response");
-    assert_eq!((response.status, response.upstream_is_clean), (200, false));
+    assert_eq!((response.status, response.is_reusable), (200, false));
 }
 
 #[tokio::test]
@@ -264,10 +271,10 @@ async fn another_attempt_sends_everything_again() {
     let head = parse(POST);
     let mut client_source = Script::new([Step::Bytes("bo"), Step::Bytes("dyGET /next")]);
     let bytes = Bytes::copy_from_slice(POST.as_bytes());
-    let mut request = Request::new(&mut client_source, bytes, head.framing());
-    let terms = Terms::of(&head, RequestLimits::default());
-    let timer = pin!(Alarm::timer());
-    let mut alarm = Alarm::new(timer);
+    let mut request = ProxyRequest::new(&mut client_source, bytes, head.framing());
+    let terms = ExchangeOptions::new(&head, RequestLimits::default());
+    let timer = pin!(LazyAlarm::timer());
+    let mut alarm = LazyAlarm::new(timer);
     for steps in [vec![Step::End], vec![Step::Bytes(OK)]] {
         let (mut upstream, mut sink) = (Script::new(steps), Written::default());
         let mut client = Written::default();
@@ -275,8 +282,8 @@ async fn another_attempt_sends_everything_again() {
         let _ = run(&mut request, upstream, &mut client, &terms, &mut alarm).await;
         assert_eq!(sink.text(), format!("{POST}body"));
     }
-    assert!(request.is_consumed() && request.can_repeat());
-    assert_eq!(request.content_bytes(), 4);
+    assert!(request.is_consumed() && request.can_replay());
+    assert_eq!(request.body_bytes(), 4);
     assert_eq!(client_source.steps.pop_front().map(|step| step.text()), Some("GET /next".into()));
 }
 
@@ -287,8 +294,8 @@ async fn no_more_than_the_bound_is_read_before_somebody_accepts() {
     let mut case = Case::new(&head, []);
     case.content = vec![Step::Bytes(&chunk); 8];
     case.upstream.accepts = Accepts::Never;
-    let silence = Silence { answer_time_max: BRIEF, heard: &|| 0, leaves: &|| true };
-    assert_eq!(case.run_with(Some(silence)).await, Err(Failure::Silent));
+    let silence = AcceptTimeout { time_max: BRIEF, bytes_received: &|| 0, on_timeout: &|| true };
+    assert_eq!(case.run_with(Some(silence)).await, Err(ExchangeError::AcceptTimedOut));
     let sent = case.upstream_sink.bytes.len() - head.len();
     assert!(sent > 0 && sent <= limits::REPLAY_BYTES_MAX, "{sent}");
 }
@@ -321,22 +328,30 @@ impl<'a> Case<'a> {
         }
     }
 
-    async fn run(&mut self) -> Result<Response, Failure> {
+    async fn run(&mut self) -> Result<Response, ExchangeError> {
         self.run_with(None).await
     }
 
-    async fn run_with(&mut self, silence: Option<Silence<'_>>) -> Result<Response, Failure> {
+    async fn run_with(
+        &mut self,
+        silence: Option<AcceptTimeout<'_>>,
+    ) -> Result<Response, ExchangeError> {
         let head = parse(&self.head);
         let mut source = Script::new(self.content.iter().copied());
         let bytes = Bytes::copy_from_slice(self.head.as_bytes());
-        let mut request = Request::new(&mut source, bytes, head.framing());
+        let mut request = ProxyRequest::new(&mut source, bytes, head.framing());
         let deadline = self.time_max.map(|time| Instant::now() + time);
         let is_acceptance_held = self.client.is_holding;
-        let terms = Terms::of(&head, self.limits);
-        let terms = Terms { silence, deadline, is_acceptance_held, ..terms };
+        let terms = ExchangeOptions::new(&head, self.limits);
+        let terms = ExchangeOptions {
+            accept_timeout: silence,
+            deadline,
+            is_accept_deferred: is_acceptance_held,
+            ..terms
+        };
         let upstream = (&mut self.upstream, &mut self.upstream_sink);
-        let timer = pin!(Alarm::timer());
-        let mut alarm = Alarm::new(timer);
+        let timer = pin!(LazyAlarm::timer());
+        let mut alarm = LazyAlarm::new(timer);
         run(&mut request, upstream, &mut self.client, &terms, &mut alarm).await
     }
 }
@@ -380,7 +395,7 @@ impl Owned {
 enum Accepts {
     AtOnce,
     Never,
-    Refuses(Refusal),
+    Refuses(StreamRefusal),
     Breaks,
     Resets,
 }
@@ -406,7 +421,7 @@ impl Script {
     }
 }
 
-impl Source for Script {
+impl ChunkSource for Script {
     async fn read(&mut self, chunks: &mut Chunks) -> io::Result<bool> {
         loop {
             match self.steps.front() {
@@ -447,13 +462,13 @@ impl Source for Script {
         matches!(self.steps.front(), Some(Owned::Bytes(_)))
     }
 
-    async fn accepted(&mut self) -> Result<(), NotAccepted> {
+    async fn accepted(&mut self) -> Result<(), AcceptError> {
         match &self.accepts {
             Accepts::AtOnce => Ok(()),
             Accepts::Never => std::future::pending().await,
-            Accepts::Refuses(refusal) => Err(NotAccepted::Refused(refusal.clone())),
-            Accepts::Breaks => Err(NotAccepted::Broken),
-            Accepts::Resets => Err(NotAccepted::Reset),
+            Accepts::Refuses(refusal) => Err(AcceptError::Refused(refusal.clone())),
+            Accepts::Breaks => Err(AcceptError::Broken),
+            Accepts::Resets => Err(AcceptError::Reset),
         }
     }
 }
@@ -477,7 +492,7 @@ impl Written {
     }
 }
 
-impl Sink for Written {
+impl ChunkSink for Written {
     async fn write(&mut self, chunks: &mut Chunks) -> io::Result<()> {
         if self.is_slow {
             tokio::time::sleep(10 * SILENCE).await;
@@ -496,11 +511,11 @@ impl Sink for Written {
         self.is_finished = true;
     }
 
-    fn is_abandoned(&mut self) -> bool {
+    fn is_closed(&mut self) -> bool {
         self.is_abandoned
     }
 
-    async fn release(&mut self) -> io::Result<bool> {
+    async fn flush_deferred(&mut self) -> io::Result<bool> {
         self.releases += usize::from(self.is_holding);
         Ok(std::mem::take(&mut self.is_holding))
     }

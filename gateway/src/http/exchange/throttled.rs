@@ -3,28 +3,28 @@
 use std::io;
 
 use bytes::Buf;
-use rialto_core::rate::bytes::Turn;
+use rialto_core::rate::bytes::ByteGrant;
 
-use super::Progress;
+use super::ExchangeProgress;
 use crate::http::chunks::Chunks;
-use crate::http::side::Sink;
+use crate::http::transport::ChunkSink;
 use crate::throttle::Throttle;
 
 pub(super) struct Throttled<'a, S> {
     pub(super) sink: &'a mut S,
     pub(super) throttle: Option<&'a Throttle<'a>>,
-    pub(super) progress: &'a Progress,
+    pub(super) progress: &'a ExchangeProgress,
 }
 
-impl<S: Sink> Throttled<'_, S> {
-    async fn write_in_turns(
+impl<S: ChunkSink> Throttled<'_, S> {
+    async fn write_paced(
         &mut self,
         throttle: &Throttle<'_>,
-        mut turn: Turn,
+        mut turn: ByteGrant,
         chunks: &mut Chunks,
     ) -> io::Result<()> {
         // A peer that waits for its acceptance would take the pause for silence.
-        self.sink.release().await?;
+        self.sink.flush_deferred().await?;
         let mut piece = Chunks::default();
         loop {
             piece.push(chunks.copy_to_bytes(throttle.wait(turn).await));
@@ -32,18 +32,18 @@ impl<S: Sink> Throttled<'_, S> {
             if chunks.is_empty() {
                 return Ok(());
             }
-            self.progress.move_on();
-            turn = throttle.book(chunks.remaining());
+            self.progress.record_activity();
+            turn = throttle.reserve(chunks.remaining());
         }
     }
 }
 
-impl<S: Sink> Sink for Throttled<'_, S> {
+impl<S: ChunkSink> ChunkSink for Throttled<'_, S> {
     async fn write(&mut self, chunks: &mut Chunks) -> io::Result<()> {
-        if let Some(throttle) = self.throttle.filter(|throttle| throttle.is_on()) {
-            let turn = throttle.book(chunks.remaining());
+        if let Some(throttle) = self.throttle.filter(|throttle| throttle.is_limited()) {
+            let turn = throttle.reserve(chunks.remaining());
             if turn.bytes < chunks.remaining() || !turn.wait.is_zero() {
-                return Box::pin(self.write_in_turns(throttle, turn, chunks)).await;
+                return Box::pin(self.write_paced(throttle, turn, chunks)).await;
             }
         }
         self.sink.write(chunks).await
@@ -53,23 +53,23 @@ impl<S: Sink> Sink for Throttled<'_, S> {
         self.sink.finish();
     }
 
-    async fn end(&mut self) -> io::Result<()> {
-        self.sink.end().await
+    async fn shutdown(&mut self) -> io::Result<()> {
+        self.sink.shutdown().await
     }
 
-    fn is_abandoned(&mut self) -> bool {
-        self.sink.is_abandoned()
+    fn is_closed(&mut self) -> bool {
+        self.sink.is_closed()
     }
 
     async fn closed(&mut self) {
         self.sink.closed().await;
     }
 
-    fn takes_neutral(&self) -> bool {
-        self.sink.takes_neutral()
+    fn accepts_neutral(&self) -> bool {
+        self.sink.accepts_neutral()
     }
 
-    async fn release(&mut self) -> io::Result<bool> {
-        self.sink.release().await
+    async fn flush_deferred(&mut self) -> io::Result<bool> {
+        self.sink.flush_deferred().await
     }
 }

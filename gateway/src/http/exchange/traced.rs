@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 
-use super::Request;
+use super::ProxyRequest;
 use crate::http::head::RequestHead;
 
-impl<C> Request<'_, C> {
+impl<C> ProxyRequest<'_, C> {
     /// Sends this head from here on, which differs in its fields about traces alone. One that was
     /// full already stays without them.
     pub(crate) fn replace_head(&mut self, head: Bytes) {

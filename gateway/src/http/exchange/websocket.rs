@@ -11,32 +11,36 @@ use std::time::Duration;
 use bytes::{Buf, Bytes};
 use tokio::time::{Instant, sleep_until};
 
-use super::content::read_served;
-use super::{Failure, Progress};
+use super::response_body::read_upstream;
+use super::{ExchangeError, ExchangeProgress};
 use crate::http::chunks::Chunks;
-use crate::http::side::{Sink, Source};
+use crate::http::transport::{ChunkSink, ChunkSource};
 use crate::limits;
-use crate::shared::Shared;
+use crate::shared::WorkerState;
 
 /// A frame that closes, with the status "going away".
-const GOODBYE: [u8; 4] = [0x88, 2, 0x03, 0xe9];
+const CLOSE_FRAME: [u8; 4] = [0x88, 2, 0x03, 0xe9];
 
 /// Resolves when the gateway is about to stop, or nothing has passed for as long as that may be, or
 /// for up to twice as long.
-pub(super) async fn leaving(progress: &Progress, shared: &Shared, idle_max: Option<Duration>) {
-    let quiet = async {
+pub(super) async fn should_close(
+    progress: &ExchangeProgress,
+    shared: &WorkerState,
+    idle_max: Option<Duration>,
+) {
+    let idle = async {
         let Some(idle_max) = idle_max else { return std::future::pending().await };
         loop {
-            let moved = progress.moved.get();
+            let activity = progress.activity.get();
             tokio::time::sleep(idle_max).await;
-            if progress.moved.get() == moved {
+            if progress.activity.get() == activity {
                 return;
             }
         }
     };
     tokio::select! {
         () = shared.draining() => {}
-        () = quiet => {}
+        () = idle => {}
     }
 }
 
@@ -45,67 +49,67 @@ type Sides<'a, S, C> = ((&'a mut S, Chunks), (&'a mut C, Chunks));
 
 /// Relays until the service has ended. Gives the bytes that the service said.
 pub(super) async fn relay(
-    ((source, mut inbox), (client, mut out)): Sides<'_, impl Source, impl Sink>,
-    progress: &Progress,
-    leaving: impl Future<Output = ()>,
-) -> Result<u64, Failure> {
-    let mut leaving = pin!(leaving);
-    let (mut frames, mut bytes) = (Frames::default(), 0);
-    let (mut is_leaving, mut has_left, mut end) = (false, false, Instant::now());
+    ((source, mut inbox), (client, mut out)): Sides<'_, impl ChunkSource, impl ChunkSink>,
+    progress: &ExchangeProgress,
+    shutdown: impl Future<Output = ()>,
+) -> Result<u64, ExchangeError> {
+    let mut shutdown = pin!(shutdown);
+    let (mut frames, mut bytes) = (FrameTracker::default(), 0);
+    let (mut is_closing, mut close_sent, mut deadline) = (false, false, Instant::now());
     loop {
         while let Some(chunk) = inbox.pop() {
             bytes += chunk.remaining() as u64;
-            frames.pass(&chunk);
-            if !has_left {
+            frames.advance(&chunk);
+            if !close_sent {
                 out.push(chunk);
             }
         }
-        if is_leaving && !has_left && frames.is_between() {
-            out.push(Bytes::from_static(&GOODBYE));
-            has_left = true;
+        if is_closing && !close_sent && frames.is_at_boundary() {
+            out.push(Bytes::from_static(&CLOSE_FRAME));
+            close_sent = true;
         }
         if !out.is_empty() {
-            client.write(&mut out).await.map_err(|_| Failure::ClientGone)?;
-            progress.move_on();
+            client.write(&mut out).await.map_err(|_| ExchangeError::ClientGone)?;
+            progress.record_activity();
         }
         let arrived = tokio::select! {
-            arrived = read_served(source, &mut inbox, client, progress) => arrived?,
+            arrived = read_upstream(source, &mut inbox, client, progress) => arrived?,
             // Nobody has to take leave, and the service may have stopped amid a frame.
-            () = sleep_until(end), if is_leaving => return Ok(bytes),
-            () = &mut leaving, if !is_leaving => {
-                is_leaving = true;
-                end = Instant::now() + limits::WEBSOCKET_FAREWELL_TIME_MAX;
+            () = sleep_until(deadline), if is_closing => return Ok(bytes),
+            () = &mut shutdown, if !is_closing => {
+                is_closing = true;
+                deadline = Instant::now() + limits::WEBSOCKET_CLOSE_TIME_MAX;
                 continue;
             }
         };
         match arrived {
             Ok(true) => {
-                progress.move_on();
-                if !has_left {
-                    end = Instant::now() + limits::WEBSOCKET_FAREWELL_TIME_MAX;
+                progress.record_activity();
+                if !close_sent {
+                    deadline = Instant::now() + limits::WEBSOCKET_CLOSE_TIME_MAX;
                 }
             }
             Ok(false) => return Ok(bytes),
-            Err(_) if has_left => return Ok(bytes),
-            Err(_) => return Err(progress.or_interrupted(Failure::Unanswered)),
+            Err(_) if close_sent => return Ok(bytes),
+            Err(_) => return Err(progress.or_interrupted(ExchangeError::NoResponse)),
         }
     }
 }
 
 /// Where in a stream of frames it stands.
 #[derive(Debug, Default)]
-struct Frames {
-    head: [u8; Self::LONGEST_HEAD],
+struct FrameTracker {
+    head: [u8; Self::HEADER_BYTES_MAX],
     /// How much of the frame's head has come.
     seen: usize,
     /// Bytes of its payload that are to come.
     left: u64,
 }
 
-impl Frames {
-    const LONGEST_HEAD: usize = 14;
+impl FrameTracker {
+    const HEADER_BYTES_MAX: usize = 14;
 
-    fn pass(&mut self, mut bytes: &[u8]) {
+    fn advance(&mut self, mut bytes: &[u8]) {
         while let Some((first, rest)) = bytes.split_first() {
             if self.left > 0 {
                 let count =
@@ -123,7 +127,7 @@ impl Frames {
         }
     }
 
-    fn is_between(&self) -> bool {
+    fn is_at_boundary(&self) -> bool {
         self.seen == 0 && self.left == 0
     }
 

@@ -2,7 +2,7 @@ use super::*;
 
 #[test]
 fn small_pieces_and_the_end_share_one_chunk() {
-    let mut writer = Writer::default();
+    let mut writer = FrameEncoder::default();
     for piece in ["a", "", "bc"] {
         writer.data(piece.into());
     }
@@ -14,7 +14,7 @@ fn small_pieces_and_the_end_share_one_chunk() {
 #[test]
 fn a_large_piece_is_not_copied() {
     let large = Bytes::from(vec![7; 16_384]);
-    let mut writer = Writer::default();
+    let mut writer = FrameEncoder::default();
     writer.data(large.clone());
     assert_eq!(writer.pop().expect("its header"), &b"\0\0\0\x40\0"[..]);
     assert_eq!(writer.pop().expect("its data").as_ptr(), large.as_ptr());
@@ -22,23 +22,23 @@ fn a_large_piece_is_not_copied() {
 
 #[test]
 fn a_window_of_single_bytes_takes_little_more_than_its_size() {
-    let mut writer = Writer::default();
+    let mut writer = FrameEncoder::default();
     (0..65_536).for_each(|_| writer.data("x".into()));
     assert!(writer.queued_bytes() < 65_536 + 64, "{}", writer.queued_bytes());
 }
 
 #[test]
 fn a_reset_keeps_its_code_and_its_place() {
-    let mut writer = Writer::default();
+    let mut writer = FrameEncoder::default();
     writer.data("ab".into());
     writer.reset(0x0102_030b);
     let mut bytes = writer.pop().expect("a chunk");
-    let mut reader = Reader::new(Some(9));
+    let mut reader = FrameDecoder::new(Some(9));
     let mut data = Vec::new();
     while !reader.is_complete() {
         let (part, count) = reader.next(&bytes).expect("valid");
         let piece = bytes.split_to(count);
-        if part == Part::Data {
+        if part == FramePart::Data {
             data.extend(piece);
         }
     }

@@ -4,35 +4,35 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::fields::{FieldKind, Fields, SpaceBeforeColon, WEBSOCKET, diagnose, is_token};
+use super::headers::{HeaderKind, HeaderList, SpaceBeforeColon, WEBSOCKET, diagnose, is_token};
 use super::neutral::{self, Flags};
-use super::{Framing, Span, Version};
+use super::{ByteRange, Framing, HttpVersion};
 use crate::grpc;
-use crate::http::defect::Defect;
+use crate::http::error::CodecError;
 use crate::http::target;
 
 /// A request's head of which every reader makes the same.
 #[derive(Debug)]
 pub(crate) struct RequestHead {
     head: Bytes,
-    method: Span,
-    path: Span,
-    query: Option<Span>,
-    host: Option<Span>,
-    version: Version,
+    method: ByteRange,
+    path: ByteRange,
+    query: Option<ByteRange>,
+    host: Option<ByteRange>,
+    version: HttpVersion,
     expects_continue: bool,
-    fields: Fields,
+    headers: HeaderList,
 }
 
 impl RequestHead {
     /// `head` runs from the first byte of the request line to the empty line, as
     /// [`crate::http::collect::Collector`] returns it. It is in HTTP/1.1 or in the neutral form.
-    pub(crate) fn parse(head: Bytes) -> Result<Self, Defect> {
+    pub(crate) fn parse(head: Bytes) -> Result<Self, CodecError> {
         if let Some(flags) = Flags::of(&head) {
             return Self::parse_neutral(&head, flags);
         }
         if head.starts_with(b"PRI * HTTP/2.0\r\n") {
-            return Err(Defect::Http2Preface);
+            return Err(CodecError::Http2Preface);
         }
         let head = match head.iter().position(|&byte| byte == b'\r') {
             Some(end) => target::escape_invalid_utf8(super::as_http11(head, end), end),
@@ -42,37 +42,37 @@ impl RequestHead {
             let mut parsed = httparse::Request::new(&mut []);
             let status = parsed
                 .parse_with_uninit_headers(&head, slots)
-                .map_err(|error| defect_of(error, &head))?;
+                .map_err(|error| convert_error(error, &head))?;
             let (Some(method), Some(target)) = (parsed.method, parsed.path) else {
-                return Err(Defect::RequestLine);
+                return Err(CodecError::RequestLine);
             };
             if !matches!(status, httparse::Status::Complete(length) if length == head.len()) {
-                return Err(Defect::RequestLine);
+                return Err(CodecError::RequestLine);
             }
             if method == "CONNECT" {
-                return Err(Defect::Connect);
+                return Err(CodecError::Connect);
             }
-            let version = Version::of(parsed.version);
-            let fields = Fields::check(head.clone(), parsed.headers, version)?;
-            Self::assemble(&head, method, target, version, fields)
+            let version = HttpVersion::from_minor(parsed.version);
+            let headers = HeaderList::check(head.clone(), parsed.headers, version)?;
+            Self::assemble(&head, method, target, version, headers)
         })
     }
 
-    fn parse_neutral(head: &Bytes, flags: Flags) -> Result<Self, Defect> {
+    fn parse_neutral(head: &Bytes, flags: Flags) -> Result<Self, CodecError> {
         let (line, lines) = neutral::split_line(&head[1..])?;
-        let line = std::str::from_utf8(line).map_err(|_| Defect::RequestLine)?;
-        let (method, target) = line.split_once(' ').ok_or(Defect::RequestLine)?;
+        let line = std::str::from_utf8(line).map_err(|_| CodecError::RequestLine)?;
+        let (method, target) = line.split_once(' ').ok_or(CodecError::RequestLine)?;
         if !is_token(method.as_bytes()) {
-            return Err(Defect::RequestLine);
+            return Err(CodecError::RequestLine);
         }
         if method == "CONNECT" {
-            return Err(Defect::Connect);
+            return Err(CodecError::Connect);
         }
-        let fields = Fields::parse_neutral(head, lines)?;
-        if !flags.has_body && fields.content_length.is_some_and(|length| length > 0) {
-            return Err(Defect::LengthMismatch);
+        let headers = HeaderList::parse_neutral(head, lines)?;
+        if !flags.has_body && headers.content_length.is_some_and(|length| length > 0) {
+            return Err(CodecError::LengthMismatch);
         }
-        Self::assemble(head, method, target, Version::Http2, fields)
+        Self::assemble(head, method, target, HttpVersion::Http2, headers)
     }
 
     /// `method` and `target` are parts of `head`.
@@ -80,23 +80,23 @@ impl RequestHead {
         head: &Bytes,
         method: &str,
         target: &str,
-        version: Version,
-        mut fields: Fields,
-    ) -> Result<Self, Defect> {
+        version: HttpVersion,
+        mut headers: HeaderList,
+    ) -> Result<Self, CodecError> {
         let target = target::parse(method.as_bytes(), target.as_bytes())?;
-        check_host(&fields, version)?;
+        check_host(&headers, version)?;
         if let Some(authority) = target.authority {
-            fields.replace_host(authority);
+            headers.replace_host(authority);
         }
-        let host = fields.of_kind(FieldKind::Host).next();
+        let host = headers.of_kind(HeaderKind::Host).next();
         Ok(Self {
-            method: Span::of(method.as_bytes(), head),
-            path: Span::of(target.path, head),
-            query: target.query.map(|query| Span::of(query, head)),
-            host: host.map(|host| Span::of(host, head)),
+            method: ByteRange::of(method.as_bytes(), head),
+            path: ByteRange::of(target.path, head),
+            query: target.query.map(|query| ByteRange::of(query, head)),
+            host: host.map(|host| ByteRange::of(host, head)),
             version,
-            expects_continue: expects_continue(&fields, version)?,
-            fields,
+            expects_continue: expects_continue(&headers, version)?,
+            headers,
             head: head.clone(),
         })
     }
@@ -129,20 +129,20 @@ impl RequestHead {
         self.host.map(|host| host.get(&self.head))
     }
 
-    pub(crate) fn version(&self) -> Version {
+    pub(crate) fn version(&self) -> HttpVersion {
         self.version
     }
 
-    pub(crate) fn fields(&self) -> &Fields {
-        &self.fields
+    pub(crate) fn headers(&self) -> &HeaderList {
+        &self.headers
     }
 
     pub(crate) fn framing(&self) -> Framing {
-        match self.fields.content_length {
+        match self.headers.content_length {
             length if Flags::of(&self.head).is_some_and(|it| it.has_body) => {
                 Framing::Frames(length)
             }
-            _ if self.fields.chunked => Framing::Chunked,
+            _ if self.headers.chunked => Framing::Chunked,
             None | Some(0) => Framing::None,
             Some(length) => Framing::Length(length),
         }
@@ -156,7 +156,7 @@ impl RequestHead {
     /// Whether another request may follow on this connection. HTTP/1.0 connections end after one
     /// answer: keeping them open was never part of that version, and only few clients ask for it.
     pub(crate) fn is_persistent(&self) -> bool {
-        self.version != Version::Http10 && !self.fields.close
+        self.version != HttpVersion::Http10 && !self.headers.close
     }
 
     /// RFC 9110 section 9.2.2: doing it twice has the effect of doing it once.
@@ -166,29 +166,29 @@ impl RequestHead {
 
     /// What may follow on its connection: a WebSocket, for example. Other offers to upgrade are
     /// ignored (RFC 9110 section 7.8): who makes one for HTTP/2 goes on with HTTP/1.1.
-    pub(crate) fn switch(&self) -> Option<&'static [u8]> {
-        let may_switch = self.version == Version::Http11 && self.framing() == Framing::None;
-        let protocol = self.fields.switch().filter(|_| may_switch)?;
+    pub(crate) fn upgrade(&self) -> Option<&'static [u8]> {
+        let may_upgrade = self.version == HttpVersion::Http11 && self.framing() == Framing::None;
+        let protocol = self.headers.upgrade().filter(|_| may_upgrade)?;
         (protocol != WEBSOCKET || self.method() == "GET").then_some(protocol)
     }
 
     pub(crate) fn is_grpc(&self) -> bool {
         self.method() == "POST"
             && self
-                .fields
+                .headers
                 .value(b"content-type")
                 .is_some_and(|kind| kind.starts_with(b"application/grpc"))
     }
 
     /// How long the client waits for the whole answer, where it says so.
-    pub(crate) fn time_max(&self) -> Option<Duration> {
-        self.fields.value(b"grpc-timeout").and_then(grpc::parse_timeout)
+    pub(crate) fn grpc_timeout(&self) -> Option<Duration> {
+        self.headers.value(b"grpc-timeout").and_then(grpc::parse_timeout)
     }
 
     /// Whether it is part of a login that counts for all that follows on the same connection, as
     /// servers have it with NTLM and often with Kerberos (RFC 4559).
-    pub(crate) fn logs_connection_in(&self) -> bool {
-        let login = self.fields.value(b"authorization").unwrap_or_default();
+    pub(crate) fn has_connection_auth(&self) -> bool {
+        let login = self.headers.value(b"authorization").unwrap_or_default();
         let scheme = login.split(|byte| *byte == b' ').next().unwrap_or_default();
         scheme.eq_ignore_ascii_case(b"ntlm") || scheme.eq_ignore_ascii_case(b"negotiate")
     }
@@ -199,51 +199,51 @@ impl RequestHead {
 
     /// The W3C trace context, passed through as it came; absent if repeated, as that document says.
     pub(crate) fn trace_parent(&self) -> Option<&str> {
-        let mut values = self.fields.of_kind(FieldKind::TraceParent);
+        let mut values = self.headers.of_kind(HeaderKind::TraceParent);
         let value = std::str::from_utf8(values.next()?).ok()?;
         values.next().is_none().then_some(value)
     }
 }
 
-fn text(span: Span, head: &[u8]) -> &str {
+fn text(span: ByteRange, head: &[u8]) -> &str {
     std::str::from_utf8(span.get(head)).expect("methods and targets were checked to be UTF-8")
 }
 
-fn check_host(fields: &Fields, version: Version) -> Result<(), Defect> {
-    let mut hosts = fields.of_kind(FieldKind::Host);
+fn check_host(headers: &HeaderList, version: HttpVersion) -> Result<(), CodecError> {
+    let mut hosts = headers.of_kind(HeaderKind::Host);
     let Some(host) = hosts.next() else {
         // The authority of an absolute form would do, but RFC 9112 section 3.2 demands Host.
         return match version {
-            Version::Http10 | Version::Http2 => Ok(()),
-            Version::Http11 => Err(Defect::HostMissing),
+            HttpVersion::Http10 | HttpVersion::Http2 => Ok(()),
+            HttpVersion::Http11 => Err(CodecError::HostMissing),
         };
     };
     if hosts.next().is_some() {
-        return Err(Defect::HostRepeated);
+        return Err(CodecError::HostRepeated);
     }
     target::check_host(host)
 }
 
 /// HTTP/1.0 has no interim responses: there the expectation is ignored (RFC 9110 section 10.1.1).
-fn expects_continue(fields: &Fields, version: Version) -> Result<bool, Defect> {
+fn expects_continue(headers: &HeaderList, version: HttpVersion) -> Result<bool, CodecError> {
     let mut expected = false;
-    for value in fields.of_kind(FieldKind::Expect) {
-        if version == Version::Http10 {
+    for value in headers.of_kind(HeaderKind::Expect) {
+        if version == HttpVersion::Http10 {
             continue;
         }
         let is_continue = value.eq_ignore_ascii_case(b"100-continue");
-        if !is_continue && version == Version::Http11 {
-            return Err(Defect::Expectation);
+        if !is_continue && version == HttpVersion::Http11 {
+            return Err(CodecError::Expectation);
         }
         expected |= is_continue;
     }
     Ok(expected)
 }
 
-fn defect_of(error: httparse::Error, head: &[u8]) -> Defect {
+fn convert_error(error: httparse::Error, head: &[u8]) -> CodecError {
     let line = head.split(|&byte| byte == b'\r').next().unwrap_or(head);
     match error {
-        httparse::Error::TooManyHeaders => Defect::TooManyFields,
+        httparse::Error::TooManyHeaders => CodecError::TooManyHeaders,
         httparse::Error::HeaderName | httparse::Error::HeaderValue => {
             diagnose(head, SpaceBeforeColon::Refused)
         }
@@ -254,12 +254,12 @@ fn defect_of(error: httparse::Error, head: &[u8]) -> Defect {
     }
 }
 
-fn diagnose_request_line(line: &[u8]) -> Defect {
+fn diagnose_request_line(line: &[u8]) -> CodecError {
     let mut words = line.split(|&byte| byte == b' ');
     let (Some(method), Some(target), Some(version), None) =
         (words.next(), words.next(), words.next(), words.next())
     else {
-        return Defect::RequestLine;
+        return CodecError::RequestLine;
     };
     let version_is_other = matches!(
         version,
@@ -267,12 +267,12 @@ fn diagnose_request_line(line: &[u8]) -> Defect {
             if major.is_ascii_digit() && minor.is_ascii_digit()
     );
     if !is_token(method) {
-        Defect::RequestLine
+        CodecError::RequestLine
     } else if target.is_empty() || target.iter().any(u8::is_ascii_control) {
-        Defect::Target
+        CodecError::Target
     } else if version_is_other {
-        Defect::Version
+        CodecError::Version
     } else {
-        Defect::RequestLine
+        CodecError::RequestLine
     }
 }

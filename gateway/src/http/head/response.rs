@@ -2,66 +2,72 @@
 
 use bytes::Bytes;
 
-use super::fields::{Fields, SpaceBeforeColon, diagnose};
+use super::headers::{HeaderList, SpaceBeforeColon, diagnose};
 use super::neutral::{self, Flags};
-use super::{Framing, Span, Version, as_http11};
+use super::{ByteRange, Framing, HttpVersion, as_http11};
 use crate::grpc;
-use crate::http::defect::Defect;
+use crate::http::error::CodecError;
 
 #[derive(Debug)]
 pub(crate) struct ResponseHead {
     head: Bytes,
-    reason: Span,
+    reason: ByteRange,
     status: u16,
-    version: Version,
-    fields: Fields,
+    version: HttpVersion,
+    headers: HeaderList,
 }
 
 impl ResponseHead {
     /// `head` is what [`crate::http::collect::Collector`] returned.
-    pub(crate) fn parse(head: Bytes) -> Result<Self, Defect> {
+    pub(crate) fn parse(head: Bytes) -> Result<Self, CodecError> {
         const VERSION_END: usize = b"HTTP/1.1".len();
         if let Some(flags) = Flags::of(&head) {
             return Self::parse_neutral(head, flags);
         }
         let head = if head.len() > VERSION_END { as_http11(head, VERSION_END) } else { head };
-        let (status, version, fields) = super::with_header_slots(&head, |slots| {
+        let (status, version, headers) = super::with_header_slots(&head, |slots| {
             let mut parsed = httparse::Response::new(&mut []);
             // A proxy removes such white space (RFC 9112 section 5.1).
             let outcome = httparse::ParserConfig::default()
                 .allow_spaces_after_header_name_in_responses(true)
                 .parse_response_with_uninit_headers(&mut parsed, &head, slots)
-                .map_err(|error| defect_of(error, &head))?;
-            let Some(status) = parsed.code else { return Err(Defect::StatusLine) };
+                .map_err(|error| convert_error(error, &head))?;
+            let Some(status) = parsed.code else { return Err(CodecError::StatusLine) };
             if !matches!(outcome, httparse::Status::Complete(length) if length == head.len())
                 || !(100..=599).contains(&status)
             {
-                return Err(Defect::StatusLine);
+                return Err(CodecError::StatusLine);
             }
-            let version = Version::of(parsed.version);
-            Ok((status, version, Fields::check(head.clone(), parsed.headers, version)?))
+            let version = HttpVersion::from_minor(parsed.version);
+            Ok((status, version, HeaderList::check(head.clone(), parsed.headers, version)?))
         })?;
-        if status == 101 && fields.switch().is_none() {
-            return Err(Defect::UnaskedSwitch);
+        if status == 101 && headers.upgrade().is_none() {
+            return Err(CodecError::UnexpectedUpgrade);
         }
-        Ok(Self { reason: Span::of(reason(&head), &head), status, version, fields, head })
+        Ok(Self { reason: ByteRange::of(reason(&head), &head), status, version, headers, head })
     }
 
-    fn parse_neutral(head: Bytes, flags: Flags) -> Result<Self, Defect> {
+    fn parse_neutral(head: Bytes, flags: Flags) -> Result<Self, CodecError> {
         let (line, lines) = neutral::split_line(&head[1..])?;
         let status = match line {
-            b"101" => return Err(Defect::UnaskedSwitch),
+            b"101" => return Err(CodecError::UnexpectedUpgrade),
             [b'1'..=b'5', b'0'..=b'9', b'0'..=b'9'] => {
                 line.iter().fold(0, |status, digit| status * 10 + u16::from(digit - b'0'))
             }
-            _ => return Err(Defect::StatusLine),
+            _ => return Err(CodecError::StatusLine),
         };
-        let mut fields = Fields::parse_neutral(&head, lines)?;
-        fields.close = flags.is_last;
-        Ok(Self { reason: Span::default(), status, version: Version::Http2, fields, head })
+        let mut headers = HeaderList::parse_neutral(&head, lines)?;
+        headers.close = flags.is_last;
+        Ok(Self {
+            reason: ByteRange::default(),
+            status,
+            version: HttpVersion::Http2,
+            headers,
+            head,
+        })
     }
 
-    pub(crate) fn version(&self) -> Version {
+    pub(crate) fn version(&self) -> HttpVersion {
         self.version
     }
 
@@ -72,7 +78,7 @@ impl ResponseHead {
 
     /// Of an answer of gRPC that has no content; others say it in their trailers.
     pub(crate) fn grpc_status(&self) -> Option<u16> {
-        self.fields.value(b"grpc-status").and_then(grpc::parse_status)
+        self.headers.value(b"grpc-status").and_then(grpc::parse_status)
     }
 
     /// Bytes of the head as it came.
@@ -90,37 +96,37 @@ impl ResponseHead {
 
     /// 1xx: another response to the same request follows.
     pub(crate) fn is_interim(&self) -> bool {
-        self.status < 200 && !self.switches()
+        self.status < 200 && !self.is_upgrade()
     }
 
     /// 101: a WebSocket or the like follows, for as long as the connection lives.
-    pub(crate) fn switches(&self) -> bool {
+    pub(crate) fn is_upgrade(&self) -> bool {
         self.status == 101
     }
 
     /// To what, if it does.
-    pub(crate) fn switch(&self) -> Option<&'static [u8]> {
-        self.fields.switch().filter(|_| self.switches())
+    pub(crate) fn upgrade(&self) -> Option<&'static [u8]> {
+        self.headers.upgrade().filter(|_| self.is_upgrade())
     }
 
-    pub(crate) fn fields(&self) -> &Fields {
-        &self.fields
+    pub(crate) fn headers(&self) -> &HeaderList {
+        &self.headers
     }
 
     /// RFC 9112 section 6.3; the answer to HEAD and 304 may state the length that GET would have.
-    pub(crate) fn framing(&self, answers_head_request: bool) -> Framing {
-        if self.switches() {
+    pub(crate) fn framing(&self, is_head_request: bool) -> Framing {
+        if self.is_upgrade() {
             return Framing::UntilClose;
         }
-        if answers_head_request || self.status < 200 || matches!(self.status, 204 | 304) {
+        if is_head_request || self.status < 200 || matches!(self.status, 204 | 304) {
             return Framing::None;
         }
         if let Some(flags) = Flags::of(&self.head) {
-            let frames = Framing::Frames(self.fields.content_length);
+            let frames = Framing::Frames(self.headers.content_length);
             return if flags.has_body { frames } else { Framing::None };
         }
-        match self.fields.content_length {
-            _ if self.fields.chunked => Framing::Chunked,
+        match self.headers.content_length {
+            _ if self.headers.chunked => Framing::Chunked,
             Some(0) => Framing::None,
             Some(length) => Framing::Length(length),
             None => Framing::UntilClose,
@@ -128,16 +134,18 @@ impl ResponseHead {
     }
 
     /// Whether its connection may carry another request once the content has been read to its end.
-    pub(crate) fn keeps_connection(&self) -> bool {
-        self.version != Version::Http10 && !self.fields.close && !self.announces_what_cannot_be()
+    pub(crate) fn is_persistent(&self) -> bool {
+        self.version != HttpVersion::Http10
+            && !self.headers.close
+            && !self.declares_forbidden_body()
     }
 
     /// A response without content that states some. It ends with its head (RFC 9112 section 6.3),
     /// but its sender may see that differently.
-    fn announces_what_cannot_be(&self) -> bool {
-        let states_content =
-            self.fields.chunked || self.fields.content_length.is_some_and(|length| length > 0);
-        (self.status < 200 || self.status == 204) && states_content
+    fn declares_forbidden_body(&self) -> bool {
+        let declares_body =
+            self.headers.chunked || self.headers.content_length.is_some_and(|length| length > 0);
+        (self.status < 200 || self.status == 204) && declares_body
     }
 }
 
@@ -149,15 +157,15 @@ fn reason(head: &[u8]) -> &[u8] {
     line.get(CODE_END + 1..).unwrap_or_default()
 }
 
-fn defect_of(error: httparse::Error, head: &[u8]) -> Defect {
+fn convert_error(error: httparse::Error, head: &[u8]) -> CodecError {
     match error {
-        httparse::Error::TooManyHeaders => Defect::TooManyFields,
+        httparse::Error::TooManyHeaders => CodecError::TooManyHeaders,
         httparse::Error::HeaderName | httparse::Error::HeaderValue => {
             diagnose(head, SpaceBeforeColon::Removed)
         }
         httparse::Error::Version
         | httparse::Error::Token
         | httparse::Error::Status
-        | httparse::Error::NewLine => Defect::StatusLine,
+        | httparse::Error::NewLine => CodecError::StatusLine,
     }
 }

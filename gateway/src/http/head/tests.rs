@@ -3,58 +3,58 @@ use bytes::Bytes;
 use proptest::prelude::*;
 
 use super::*;
-use crate::http::collect::Collector;
-use crate::http::defect::Defect;
+use crate::http::error::CodecError;
+use crate::http::head_reader::HeadReader;
 
 #[test]
 fn attacks_on_requests_get_their_status_and_reason() {
-    let cases: &[(&str, u16, Defect)] = &[
+    let cases: &[(&str, u16, CodecError)] = &[
         (
             "POST / HTTP/1.0\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n",
             400,
-            Defect::TransferEncodingInHttp10,
+            CodecError::TransferEncodingInHttp10,
         ),
-        ("GET / HTTP/1.1\nHost: a\n\n", 400, Defect::BareLineFeed),
-        ("GET / HTTP/1.1\r\nHost: a\n\r\n", 400, Defect::BareLineFeed),
-        ("GET / HTTP/1.1\r\nHost: a\r\n\n", 400, Defect::BareLineFeed),
-        ("GET / HTTP/1.1\r\nHost: a\r\n\rX", 400, Defect::BareCarriageReturn),
-        ("GET / HTTP/1.1\r\n Host: a\r\n\r\n", 400, Defect::FoldedField),
-        ("\r\n\r\nGET / HTTP/1.1\r\nHost: a\r\n\r\n", 400, Defect::EmptyStartLine),
-        ("\nGET / HTTP/1.1\r\nHost: a\r\n\r\n", 400, Defect::BareLineFeed),
-        ("GET / HTTP/1.1\r\nHost : a\r\n\r\n", 400, Defect::SpaceBeforeColon),
-        ("GET / HTTP/1.1\r\n\r\n", 400, Defect::HostMissing),
-        ("GET http://a/ HTTP/1.1\r\n\r\n", 400, Defect::HostMissing),
-        ("GET / HTTP/1.0\r\nHost: a\r\nhost: b\r\n\r\n", 400, Defect::HostRepeated),
-        ("GET / HTTP/1.1\r\nHost:\r\n\r\n", 400, Defect::HostInvalid),
-        ("GET / HTTP/1.1\r\nHost: a b\r\n\r\n", 400, Defect::HostInvalid),
-        ("GET / HTTP/1.1\r\nHost: a,b\r\n\r\n", 400, Defect::HostInvalid),
-        ("GET / HTTP/1.1\r\nHost: user@a\r\n\r\n", 400, Defect::HostInvalid),
-        ("GET / HTTP/1.1\r\nHost: a/b\r\n\r\n", 400, Defect::HostInvalid),
-        ("GET / HTTP/1.1\r\nHost: a:80:80\r\n\r\n", 400, Defect::HostInvalid),
-        ("GET / HTTP/1.1\r\nHost: a:x\r\n\r\n", 400, Defect::HostInvalid),
-        ("GET / HTTP/1.1\r\nHost: [::1\r\n\r\n", 400, Defect::HostInvalid),
-        ("GET / HTTP/1.1\r\nHost: [::1]x\r\n\r\n", 400, Defect::HostInvalid),
-        ("GET http://user@a/ HTTP/1.1\r\nHost: a\r\n\r\n", 400, Defect::HostInvalid),
-        ("GET /\r\nHost: a\r\n\r\n", 400, Defect::RequestLine),
-        ("GET  / HTTP/1.1\r\nHost: a\r\n\r\n", 400, Defect::RequestLine),
-        ("GET / HTTP/1.1 \r\nHost: a\r\n\r\n", 400, Defect::RequestLine),
-        (" GET / HTTP/1.1\r\nHost: a\r\n\r\n", 400, Defect::RequestLine),
-        ("GET\t/\tHTTP/1.1\r\nHost: a\r\n\r\n", 400, Defect::RequestLine),
-        ("G@T / HTTP/1.1\r\nHost: a\r\n\r\n", 400, Defect::RequestLine),
-        ("GET / http/1.1\r\nHost: a\r\n\r\n", 400, Defect::RequestLine),
-        ("GET / HTTP/11\r\nHost: a\r\n\r\n", 400, Defect::RequestLine),
-        ("GET /a b HTTP/1.1\r\nHost: a\r\n\r\n", 400, Defect::RequestLine),
-        ("GET a HTTP/1.1\r\nHost: a\r\n\r\n", 400, Defect::Target),
-        ("GET * HTTP/1.1\r\nHost: a\r\n\r\n", 400, Defect::Target),
-        ("GET /a#b HTTP/1.1\r\nHost: a\r\n\r\n", 400, Defect::TargetCharacter),
-        ("GET /a\\b HTTP/1.1\r\nHost: a\r\n\r\n", 400, Defect::TargetCharacter),
-        ("GET https://a/ HTTP/1.1\r\nHost: a\r\n\r\n", 400, Defect::Target),
-        ("GET ftp://a/ HTTP/1.1\r\nHost: a\r\n\r\n", 400, Defect::Target),
-        ("GET / HTTP/2.0\r\nHost: a\r\n\r\n", 505, Defect::Version),
-        ("GET / HTTP/0.9\r\nHost: a\r\n\r\n", 505, Defect::Version),
-        ("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", 505, Defect::Http2Preface),
-        ("\x16\x03\x01\x02\0\x01\0\x01\u{fc}\x03\x03", 400, Defect::ControlCharacter),
-        ("CONNECT a:443 HTTP/1.1\r\nHost: a:443\r\n\r\n", 501, Defect::Connect),
+        ("GET / HTTP/1.1\nHost: a\n\n", 400, CodecError::BareLineFeed),
+        ("GET / HTTP/1.1\r\nHost: a\n\r\n", 400, CodecError::BareLineFeed),
+        ("GET / HTTP/1.1\r\nHost: a\r\n\n", 400, CodecError::BareLineFeed),
+        ("GET / HTTP/1.1\r\nHost: a\r\n\rX", 400, CodecError::BareCarriageReturn),
+        ("GET / HTTP/1.1\r\n Host: a\r\n\r\n", 400, CodecError::FoldedHeader),
+        ("\r\n\r\nGET / HTTP/1.1\r\nHost: a\r\n\r\n", 400, CodecError::EmptyStartLine),
+        ("\nGET / HTTP/1.1\r\nHost: a\r\n\r\n", 400, CodecError::BareLineFeed),
+        ("GET / HTTP/1.1\r\nHost : a\r\n\r\n", 400, CodecError::SpaceBeforeColon),
+        ("GET / HTTP/1.1\r\n\r\n", 400, CodecError::HostMissing),
+        ("GET http://a/ HTTP/1.1\r\n\r\n", 400, CodecError::HostMissing),
+        ("GET / HTTP/1.0\r\nHost: a\r\nhost: b\r\n\r\n", 400, CodecError::HostRepeated),
+        ("GET / HTTP/1.1\r\nHost:\r\n\r\n", 400, CodecError::HostInvalid),
+        ("GET / HTTP/1.1\r\nHost: a b\r\n\r\n", 400, CodecError::HostInvalid),
+        ("GET / HTTP/1.1\r\nHost: a,b\r\n\r\n", 400, CodecError::HostInvalid),
+        ("GET / HTTP/1.1\r\nHost: user@a\r\n\r\n", 400, CodecError::HostInvalid),
+        ("GET / HTTP/1.1\r\nHost: a/b\r\n\r\n", 400, CodecError::HostInvalid),
+        ("GET / HTTP/1.1\r\nHost: a:80:80\r\n\r\n", 400, CodecError::HostInvalid),
+        ("GET / HTTP/1.1\r\nHost: a:x\r\n\r\n", 400, CodecError::HostInvalid),
+        ("GET / HTTP/1.1\r\nHost: [::1\r\n\r\n", 400, CodecError::HostInvalid),
+        ("GET / HTTP/1.1\r\nHost: [::1]x\r\n\r\n", 400, CodecError::HostInvalid),
+        ("GET http://user@a/ HTTP/1.1\r\nHost: a\r\n\r\n", 400, CodecError::HostInvalid),
+        ("GET /\r\nHost: a\r\n\r\n", 400, CodecError::RequestLine),
+        ("GET  / HTTP/1.1\r\nHost: a\r\n\r\n", 400, CodecError::RequestLine),
+        ("GET / HTTP/1.1 \r\nHost: a\r\n\r\n", 400, CodecError::RequestLine),
+        (" GET / HTTP/1.1\r\nHost: a\r\n\r\n", 400, CodecError::RequestLine),
+        ("GET\t/\tHTTP/1.1\r\nHost: a\r\n\r\n", 400, CodecError::RequestLine),
+        ("G@T / HTTP/1.1\r\nHost: a\r\n\r\n", 400, CodecError::RequestLine),
+        ("GET / http/1.1\r\nHost: a\r\n\r\n", 400, CodecError::RequestLine),
+        ("GET / HTTP/11\r\nHost: a\r\n\r\n", 400, CodecError::RequestLine),
+        ("GET /a b HTTP/1.1\r\nHost: a\r\n\r\n", 400, CodecError::RequestLine),
+        ("GET a HTTP/1.1\r\nHost: a\r\n\r\n", 400, CodecError::Target),
+        ("GET * HTTP/1.1\r\nHost: a\r\n\r\n", 400, CodecError::Target),
+        ("GET /a#b HTTP/1.1\r\nHost: a\r\n\r\n", 400, CodecError::TargetCharacter),
+        ("GET /a\\b HTTP/1.1\r\nHost: a\r\n\r\n", 400, CodecError::TargetCharacter),
+        ("GET https://a/ HTTP/1.1\r\nHost: a\r\n\r\n", 400, CodecError::Target),
+        ("GET ftp://a/ HTTP/1.1\r\nHost: a\r\n\r\n", 400, CodecError::Target),
+        ("GET / HTTP/2.0\r\nHost: a\r\n\r\n", 505, CodecError::Version),
+        ("GET / HTTP/0.9\r\nHost: a\r\n\r\n", 505, CodecError::Version),
+        ("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", 505, CodecError::Http2Preface),
+        ("\x16\x03\x01\x02\0\x01\0\x01\u{fc}\x03\x03", 400, CodecError::ControlCharacter),
+        ("CONNECT a:443 HTTP/1.1\r\nHost: a:443\r\n\r\n", 501, CodecError::Connect),
     ];
     for &(bytes, status, defect) in cases {
         check_refused(bytes, status, defect);
@@ -63,51 +63,55 @@ fn attacks_on_requests_get_their_status_and_reason() {
 
 #[test]
 fn attacks_by_fields_get_their_status_and_reason() {
-    let cases: &[(&str, u16, Defect)] = &[
-        ("Content-Length: 5\r\nContent-Length: 6", 400, Defect::ContentLengthRepeated),
-        ("Content-Length: 5\r\nContent-Length: 5", 400, Defect::ContentLengthRepeated),
-        ("Content-Length: 5, 5", 400, Defect::ContentLength),
-        ("Content-Length: +5", 400, Defect::ContentLength),
-        ("Content-Length: -5", 400, Defect::ContentLength),
-        ("Content-Length: 0x5", 400, Defect::ContentLength),
-        ("Content-Length: 5 5", 400, Defect::ContentLength),
-        ("Content-Length:", 400, Defect::ContentLength),
-        ("Content-Length: 18446744073709551616", 400, Defect::ContentLength),
-        ("Content-Length: 9223372036854775808", 400, Defect::ContentLength),
-        ("Content-Length: 5\r\nTransfer-Encoding: chunked", 400, Defect::LengthWithChunked),
-        ("Transfer-Encoding: chunked\r\nContent-Length: 0", 400, Defect::LengthWithChunked),
-        ("Transfer-Encoding: xchunked", 400, Defect::TransferEncoding),
-        ("Transfer-Encoding: chunked, identity", 400, Defect::TransferEncoding),
-        ("Transfer-Encoding: gzip, chunked", 400, Defect::TransferEncoding),
-        ("Transfer-Encoding: identity", 400, Defect::TransferEncoding),
-        ("Transfer-Encoding: \"chunked\"", 400, Defect::TransferEncoding),
-        ("Transfer-Encoding:", 400, Defect::TransferEncoding),
-        ("Transfer-Encoding: chunked\r\nTransfer-Encoding: chunked", 400, Defect::TransferEncoding),
+    let cases: &[(&str, u16, CodecError)] = &[
+        ("Content-Length: 5\r\nContent-Length: 6", 400, CodecError::ContentLengthRepeated),
+        ("Content-Length: 5\r\nContent-Length: 5", 400, CodecError::ContentLengthRepeated),
+        ("Content-Length: 5, 5", 400, CodecError::ContentLength),
+        ("Content-Length: +5", 400, CodecError::ContentLength),
+        ("Content-Length: -5", 400, CodecError::ContentLength),
+        ("Content-Length: 0x5", 400, CodecError::ContentLength),
+        ("Content-Length: 5 5", 400, CodecError::ContentLength),
+        ("Content-Length:", 400, CodecError::ContentLength),
+        ("Content-Length: 18446744073709551616", 400, CodecError::ContentLength),
+        ("Content-Length: 9223372036854775808", 400, CodecError::ContentLength),
+        ("Content-Length: 5\r\nTransfer-Encoding: chunked", 400, CodecError::LengthWithChunked),
+        ("Transfer-Encoding: chunked\r\nContent-Length: 0", 400, CodecError::LengthWithChunked),
+        ("Transfer-Encoding: xchunked", 400, CodecError::TransferEncoding),
+        ("Transfer-Encoding: chunked, identity", 400, CodecError::TransferEncoding),
+        ("Transfer-Encoding: gzip, chunked", 400, CodecError::TransferEncoding),
+        ("Transfer-Encoding: identity", 400, CodecError::TransferEncoding),
+        ("Transfer-Encoding: \"chunked\"", 400, CodecError::TransferEncoding),
+        ("Transfer-Encoding:", 400, CodecError::TransferEncoding),
+        (
+            "Transfer-Encoding: chunked\r\nTransfer-Encoding: chunked",
+            400,
+            CodecError::TransferEncoding,
+        ),
         (
             "Transfer-Encoding: chunked\r\nTransfer-Encoding: identity",
             400,
-            Defect::TransferEncoding,
+            CodecError::TransferEncoding,
         ),
-        ("Transfer-Encoding : chunked", 400, Defect::SpaceBeforeColon),
-        ("Transfer-Encoding\t: chunked", 400, Defect::SpaceBeforeColon),
-        ("Transfer-Encoding:\x0bchunked", 400, Defect::ControlCharacter),
-        ("X: b\rContent-Length: 5", 400, Defect::BareCarriageReturn),
-        ("X: b\r", 400, Defect::BareCarriageReturn),
-        ("X: b\0c", 400, Defect::Nul),
-        ("X\0: b", 400, Defect::Nul),
-        ("X: b\r\n c", 400, Defect::FoldedField),
-        ("X: b\r\n\tc", 400, Defect::FoldedField),
-        ("X: \x7f", 400, Defect::ControlCharacter),
-        ("no colon", 400, Defect::FieldName),
-        (": empty", 400, Defect::FieldName),
-        ("X(y): b", 400, Defect::FieldName),
-        ("X Y: b", 400, Defect::FieldName),
-        ("Connection: content-length\r\nContent-Length: 5", 400, Defect::Connection),
-        ("Connection: close, HOST", 400, Defect::Connection),
-        ("Connection: authorization", 400, Defect::Connection),
-        ("Connection: a,a,a,a,a,a,a,a,a,a,a,a,a,a,a,a,a", 400, Defect::Connection),
-        ("Content-Length: 5\r\nExpect: 200-ok", 417, Defect::Expectation),
-        ("Host: a", 400, Defect::HostRepeated),
+        ("Transfer-Encoding : chunked", 400, CodecError::SpaceBeforeColon),
+        ("Transfer-Encoding\t: chunked", 400, CodecError::SpaceBeforeColon),
+        ("Transfer-Encoding:\x0bchunked", 400, CodecError::ControlCharacter),
+        ("X: b\rContent-Length: 5", 400, CodecError::BareCarriageReturn),
+        ("X: b\r", 400, CodecError::BareCarriageReturn),
+        ("X: b\0c", 400, CodecError::Nul),
+        ("X\0: b", 400, CodecError::Nul),
+        ("X: b\r\n c", 400, CodecError::FoldedHeader),
+        ("X: b\r\n\tc", 400, CodecError::FoldedHeader),
+        ("X: \x7f", 400, CodecError::ControlCharacter),
+        ("no colon", 400, CodecError::HeaderName),
+        (": empty", 400, CodecError::HeaderName),
+        ("X(y): b", 400, CodecError::HeaderName),
+        ("X Y: b", 400, CodecError::HeaderName),
+        ("Connection: content-length\r\nContent-Length: 5", 400, CodecError::Connection),
+        ("Connection: close, HOST", 400, CodecError::Connection),
+        ("Connection: authorization", 400, CodecError::Connection),
+        ("Connection: a,a,a,a,a,a,a,a,a,a,a,a,a,a,a,a,a", 400, CodecError::Connection),
+        ("Content-Length: 5\r\nExpect: 200-ok", 417, CodecError::Expectation),
+        ("Host: a", 400, CodecError::HostRepeated),
     ];
     for &(fields, status, defect) in cases {
         check_refused(&format!("POST / HTTP/1.1\r\nHost: a\r\n{fields}\r\n\r\n"), status, defect);
@@ -121,16 +125,16 @@ fn heads_beyond_a_bound_are_refused() {
         many.push_str(&format!("x-{index}: 1\r\n"));
     }
     many.push_str("\r\n");
-    assert_eq!(parse_request(many.as_bytes()).err(), Some(Defect::TooManyFields));
+    assert_eq!(parse_request(many.as_bytes()).err(), Some(CodecError::TooManyHeaders));
 
     let start = "GET / HTTP/1.1\r\nHost: a\r\nX: ";
     let fill = limits::HTTP1_HEADER_BYTES_MAX as usize - start.len() - "\r\n\r\n".len();
     let largest = format!("{start}{}\r\n\r\n", "x".repeat(fill));
     assert!(parse_request(largest.as_bytes()).is_ok());
     let larger = format!("{start}{}\r\n\r\n", "x".repeat(fill + 1));
-    assert_eq!(parse_request(larger.as_bytes()).err(), Some(Defect::HeadTooLarge));
+    assert_eq!(parse_request(larger.as_bytes()).err(), Some(CodecError::HeadTooLarge));
     let endless = vec![b'A'; limits::HTTP1_HEADER_BYTES_MAX as usize + 1];
-    assert_eq!(parse_request(&endless).err(), Some(Defect::HeadTooLarge));
+    assert_eq!(parse_request(&endless).err(), Some(CodecError::HeadTooLarge));
 }
 
 #[test]
@@ -152,31 +156,31 @@ fn targets_that_servers_accept_are_passed_on() {
 fn more_headers_than_fit_on_the_stack_are_read_where_the_limit_allows() {
     let lines = "x: 1\r\n".repeat(500);
     let request = RequestHead::parse(format!("GET / HTTP/1.1\r\nHost: a\r\n{lines}\r\n").into());
-    assert_eq!(request.expect("valid").fields().count(), 501);
+    assert_eq!(request.expect("valid").headers().count(), 501);
     let response = ResponseHead::parse(format!("HTTP/1.1 200 OK\r\n{lines}\r\n").into());
-    assert_eq!(response.expect("valid").fields().count(), 500);
+    assert_eq!(response.expect("valid").headers().count(), 500);
 }
 
 #[test]
 fn an_http1_client_cannot_send_the_neutral_form() {
     let neutral = b"\x10GET /\r\nhost: a\r\n\r\n";
-    assert_eq!(parse_request(neutral).err(), Some(Defect::ControlCharacter));
+    assert_eq!(parse_request(neutral).err(), Some(CodecError::ControlCharacter));
     let head = RequestHead::parse(Bytes::from_static(neutral)).expect("a peer may");
-    assert_eq!((head.version(), head.framing()), (Version::Http2, Framing::None));
+    assert_eq!((head.version(), head.framing()), (HttpVersion::Http2, Framing::None));
 }
 
 #[test]
 fn a_neutral_request_that_http1_would_read_differently_is_refused() {
     let cases = [
-        ("\x10POST /\r\ncontent-length: 5\r\n\r\n", Defect::LengthMismatch),
-        ("\x11POST /\r\ntransfer-encoding: chunked\r\n\r\n", Defect::TransferEncoding),
-        ("\x11POST /\r\ncontent-length : 5\r\n\r\n", Defect::FieldName),
-        ("\x10GET /\r\nconnection: upgrade\r\n\r\n", Defect::Connection),
-        ("\x10GET /\r\nx: a\nhost: b\r\n\r\n", Defect::FieldValue),
-        ("\x10GET /\r\nhost: a\r\nhost: b\r\n\r\n", Defect::HostRepeated),
-        ("\x10GET / HTTP/1.0\r\n\r\n", Defect::TargetCharacter),
-        ("\x10GET /\r\n\r\nGET /next\r\n\r\n", Defect::FieldName),
-        ("\x11CONNECT a:1\r\n\r\n", Defect::Connect),
+        ("\x10POST /\r\ncontent-length: 5\r\n\r\n", CodecError::LengthMismatch),
+        ("\x11POST /\r\ntransfer-encoding: chunked\r\n\r\n", CodecError::TransferEncoding),
+        ("\x11POST /\r\ncontent-length : 5\r\n\r\n", CodecError::HeaderName),
+        ("\x10GET /\r\nconnection: upgrade\r\n\r\n", CodecError::Connection),
+        ("\x10GET /\r\nx: a\nhost: b\r\n\r\n", CodecError::HeaderValue),
+        ("\x10GET /\r\nhost: a\r\nhost: b\r\n\r\n", CodecError::HostRepeated),
+        ("\x10GET / HTTP/1.0\r\n\r\n", CodecError::TargetCharacter),
+        ("\x10GET /\r\n\r\nGET /next\r\n\r\n", CodecError::HeaderName),
+        ("\x11CONNECT a:1\r\n\r\n", CodecError::Connect),
     ];
     for (head, defect) in cases {
         assert_eq!(RequestHead::parse(head.into()).err(), Some(defect), "{head:?}");
@@ -235,7 +239,7 @@ fn fields_named_in_connection_disappear() {
         b"GET / HTTP/1.1\r\nHost: a\r\nX-Hop: 1\r\nX-End: 2\r\nConnection: x-hop, ,close\r\n\r\n",
     )
     .expect("a valid head");
-    let fields: Vec<_> = request.fields().end_to_end().collect();
+    let fields: Vec<_> = request.headers().end_to_end().collect();
     assert_eq!(fields, [("Host", &b"a"[..]), ("X-End", b"2")]);
 }
 
@@ -252,7 +256,7 @@ fn the_trace_context_is_read_if_there_is_one() {
 fn another_protocol_is_asked_for_by_who_can_have_it() {
     let asks = |request: &str| {
         let head = parse_request(request.as_bytes()).expect("a valid head");
-        head.switch()
+        head.upgrade()
     };
     let offer = "Connection: keep-alive, Upgrade\r\nUpgrade: h2c, WebSocket\r\n\r\n";
     let of = |line: &str| asks(&format!("{line}\r\nHost: a\r\n{offer}"));
@@ -274,19 +278,22 @@ fn another_protocol_is_asked_for_by_who_can_have_it() {
 
 #[test]
 fn ambiguous_answers_of_origins_are_refused() {
-    let cases: &[(&str, Defect)] = &[
-        ("HTTP/1.0 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n", Defect::TransferEncodingInHttp10),
-        ("HTTP/1.1 200 OK\nX: a\n\n", Defect::BareLineFeed),
+    let cases: &[(&str, CodecError)] = &[
+        (
+            "HTTP/1.0 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n",
+            CodecError::TransferEncodingInHttp10,
+        ),
+        ("HTTP/1.1 200 OK\nX: a\n\n", CodecError::BareLineFeed),
         (
             "HTTP/1.1 101 Switching Protocols\r\nUpgrade: x\r\nConnection: upgrade\r\n\r\n",
-            Defect::UnaskedSwitch,
+            CodecError::UnexpectedUpgrade,
         ),
-        ("HTTP/1.1 99 Low\r\n\r\n", Defect::StatusLine),
-        ("HTTP/1.1 600 High\r\n\r\n", Defect::StatusLine),
-        ("HTTP/1.1 20 OK\r\n\r\n", Defect::StatusLine),
-        ("HTTP/2 200\r\n\r\n", Defect::StatusLine),
-        ("\r\nHTTP/1.1 200 OK\r\n\r\n", Defect::EmptyStartLine),
-        ("ICY 200 OK\r\n\r\n", Defect::StatusLine),
+        ("HTTP/1.1 99 Low\r\n\r\n", CodecError::StatusLine),
+        ("HTTP/1.1 600 High\r\n\r\n", CodecError::StatusLine),
+        ("HTTP/1.1 20 OK\r\n\r\n", CodecError::StatusLine),
+        ("HTTP/2 200\r\n\r\n", CodecError::StatusLine),
+        ("\r\nHTTP/1.1 200 OK\r\n\r\n", CodecError::EmptyStartLine),
+        ("ICY 200 OK\r\n\r\n", CodecError::StatusLine),
     ];
     for &(bytes, defect) in cases {
         assert_eq!(parse_response(bytes.as_bytes()).err(), Some(defect), "{bytes:?}");
@@ -295,15 +302,15 @@ fn ambiguous_answers_of_origins_are_refused() {
 
 #[test]
 fn ambiguous_fields_of_answers_are_refused() {
-    let cases: &[(&str, Defect)] = &[
-        ("Content-Length: 5\r\nContent-Length: 6", Defect::ContentLengthRepeated),
-        ("Content-Length: 5, 5", Defect::ContentLength),
-        ("Content-Length: 5\r\nTransfer-Encoding: chunked", Defect::LengthWithChunked),
-        ("Transfer-Encoding: gzip, chunked", Defect::TransferEncoding),
-        ("X: a\r\n b", Defect::FoldedField),
-        ("X : a\r\nX Y: b", Defect::FieldName),
-        ("Transfer-Encoding : gzip", Defect::TransferEncoding),
-        ("Connection: transfer-encoding", Defect::Connection),
+    let cases: &[(&str, CodecError)] = &[
+        ("Content-Length: 5\r\nContent-Length: 6", CodecError::ContentLengthRepeated),
+        ("Content-Length: 5, 5", CodecError::ContentLength),
+        ("Content-Length: 5\r\nTransfer-Encoding: chunked", CodecError::LengthWithChunked),
+        ("Transfer-Encoding: gzip, chunked", CodecError::TransferEncoding),
+        ("X: a\r\n b", CodecError::FoldedHeader),
+        ("X : a\r\nX Y: b", CodecError::HeaderName),
+        ("Transfer-Encoding : gzip", CodecError::TransferEncoding),
+        ("Connection: transfer-encoding", CodecError::Connection),
     ];
     for &(fields, defect) in cases {
         let bytes = format!("HTTP/1.1 200 OK\r\n{fields}\r\n\r\n");
@@ -337,7 +344,7 @@ fn the_framing_of_answers_follows_status_and_method() {
 
 #[test]
 fn only_http11_answers_without_close_keep_their_connection() {
-    let keeps = |bytes: &str| parse_response(bytes.as_bytes()).expect(bytes).keeps_connection();
+    let keeps = |bytes: &str| parse_response(bytes.as_bytes()).expect(bytes).is_persistent();
     assert!(keeps("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"));
     assert!(keeps("HTTP/1.1 200 OK\r\nUpgrade: h2\r\nConnection: Upgrade\r\n\r\n"));
     assert!(!keeps("HTTP/1.1 204 Done\r\nTransfer-Encoding: chunked\r\n\r\n"));
@@ -386,7 +393,7 @@ fn every_cut_gives_the_same_head() {
 
 #[test]
 fn a_head_leaves_what_follows_in_its_chunk() {
-    let mut collector = Collector::for_request();
+    let mut collector = HeadReader::for_request();
     let mut chunk = Bytes::from_static(b"GET / HTTP/1.1\r\nHost: a\r\n\r\nGET /next");
     let head = collector.push(&mut chunk).expect("a valid head").expect("a whole head");
     assert_eq!(&head[..], b"GET / HTTP/1.1\r\nHost: a\r\n\r\n");
@@ -413,30 +420,30 @@ const HOSTILE_PARTS: &[&str] = &[
     "x",
 ];
 
-fn check_refused(bytes: &str, status: u16, defect: Defect) {
+fn check_refused(bytes: &str, status: u16, defect: CodecError) {
     let found = parse_request(bytes.as_bytes()).expect_err(bytes);
     assert_eq!((found.status(), found), (status, defect), "{bytes:?}");
 }
 
-fn parse_request(bytes: &[u8]) -> Result<RequestHead, Defect> {
+fn parse_request(bytes: &[u8]) -> Result<RequestHead, CodecError> {
     parse_split(bytes, bytes.len())
 }
 
 /// An end of the bytes inside a head counts as truncation.
-fn parse_split(bytes: &[u8], cut: usize) -> Result<RequestHead, Defect> {
-    let mut collector = Collector::for_request();
+fn parse_split(bytes: &[u8], cut: usize) -> Result<RequestHead, CodecError> {
+    let mut collector = HeadReader::for_request();
     for part in [&bytes[..cut], &bytes[cut..]] {
         let mut chunk = Bytes::copy_from_slice(part);
         if let Some(head) = collector.push(&mut chunk)? {
             return RequestHead::parse(head);
         }
     }
-    Err(Defect::Truncated)
+    Err(CodecError::Truncated)
 }
 
-fn parse_response(bytes: &[u8]) -> Result<ResponseHead, Defect> {
+fn parse_response(bytes: &[u8]) -> Result<ResponseHead, CodecError> {
     let mut chunk = Bytes::copy_from_slice(bytes);
-    let head = Collector::for_response().push(&mut chunk)?.ok_or(Defect::Truncated)?;
+    let head = HeadReader::for_response().push(&mut chunk)?.ok_or(CodecError::Truncated)?;
     ResponseHead::parse(head)
 }
 

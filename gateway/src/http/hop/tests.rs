@@ -1,7 +1,7 @@
 use bytes::Bytes;
 
 use super::*;
-use crate::http::collect::Collector;
+use crate::http::head_reader::HeadReader;
 
 #[test]
 fn requests_lose_what_ends_at_this_connection_and_nothing_else() {
@@ -58,13 +58,13 @@ fn responses_say_what_their_connection_does() {
     check_response(
         origin,
         Framing::Length(5),
-        ClientConnection::Stays,
+        ClientConnection::KeepAlive,
         "HTTP/1.1 200 Fine\r\nContent-Length: 5\r\nSet-Cookie: a=b\r\n\r\n",
     );
     check_response(
         origin,
         Framing::Length(5),
-        ClientConnection::Closes,
+        ClientConnection::Close,
         "HTTP/1.1 200 Fine\r\nconnection: close\r\nContent-Length: 5\r\nSet-Cookie: a=b\r\n\r\n",
     );
 }
@@ -74,19 +74,19 @@ fn interim_and_empty_responses_state_no_length() {
     check_response(
         "HTTP/1.1 204\r\nContent-Length: 0\r\n\r\n",
         Framing::None,
-        ClientConnection::Stays,
+        ClientConnection::KeepAlive,
         "HTTP/1.1 204 \r\n\r\n",
     );
     check_response(
         "HTTP/1.1 100 Continue\r\n\r\n",
         Framing::None,
-        ClientConnection::Closes,
+        ClientConnection::Close,
         "HTTP/1.1 100 Continue\r\n\r\n",
     );
     check_response(
         "HTTP/1.1 304 Not Modified\r\nContent-Length: 7\r\n\r\n",
         Framing::None,
-        ClientConnection::Stays,
+        ClientConnection::KeepAlive,
         "HTTP/1.1 304 Not Modified\r\nContent-Length: 7\r\n\r\n",
     );
 }
@@ -96,7 +96,7 @@ fn white_space_before_a_colon_of_a_response_is_removed() {
     check_response(
         "HTTP/1.1 200 OK\r\nContent-Length : 5\r\nX\t: y\r\n\r\n",
         Framing::Length(5),
-        ClientConnection::Stays,
+        ClientConnection::KeepAlive,
         "HTTP/1.1 200 OK\r\nContent-Length: 5\r\nX: y\r\n\r\n",
     );
 }
@@ -106,7 +106,7 @@ fn chunked_responses_for_http10_lose_their_coding() {
     check_response(
         "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nX: y\r\n\r\n",
         Framing::UntilClose,
-        ClientConnection::Closes,
+        ClientConnection::Close,
         "HTTP/1.1 200 OK\r\nconnection: close\r\nX: y\r\n\r\n",
     );
 }
@@ -119,7 +119,7 @@ fn check_request(input: &str, expect: &str) {
 
 fn check_response(input: &str, framing: Framing, connection: ClientConnection, expect: &str) {
     let mut chunk = Bytes::copy_from_slice(input.as_bytes());
-    let head = Collector::for_response().push(&mut chunk).expect(input).expect("a whole head");
+    let head = HeadReader::for_response().push(&mut chunk).expect(input).expect("a whole head");
     let response = ResponseHead::parse(head).expect(input);
     let mut out = BytesMut::new();
     write_response(&response, framing, connection, None, &mut out);
@@ -128,6 +128,6 @@ fn check_response(input: &str, framing: Framing, connection: ClientConnection, e
 
 fn request(input: &str) -> RequestHead {
     let mut chunk = Bytes::copy_from_slice(input.as_bytes());
-    let head = Collector::for_request().push(&mut chunk).expect(input).expect("a whole head");
+    let head = HeadReader::for_request().push(&mut chunk).expect(input).expect("a whole head");
     RequestHead::parse(head).expect(input)
 }

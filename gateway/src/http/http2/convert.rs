@@ -8,10 +8,10 @@ use ::http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, Stat
 use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::grpc;
-use crate::http::defect::Defect;
+use crate::http::error::CodecError;
 use crate::http::head::neutral::Flags;
-use crate::http::head::{FieldKind, RequestHead, ResponseHead, Version};
-use crate::http::hop::write_field;
+use crate::http::head::{HeaderKind, HttpVersion, RequestHead, ResponseHead};
+use crate::http::hop::write_header;
 use crate::http::target::percent_encoded;
 
 /// What asks for a WebSocket over HTTP/2 (RFC 8441) as HTTP/1.1 asks for one.
@@ -31,12 +31,12 @@ pub(super) fn request_head<T>(request: &Request<T>, has_body: bool) -> Bytes {
         (None, None) => "/",
     };
     let mut head = BytesMut::with_capacity(512);
-    if asks_for_websocket(request) {
+    if is_websocket(request) {
         for part in [b"GET ", target.as_bytes(), b" HTTP/1.1\r\n", WEBSOCKET] {
             head.put_slice(part);
         }
         if !headers.contains_key(KEY.0) {
-            write_field(KEY.0.as_bytes(), KEY.1, &mut head);
+            write_header(KEY.0.as_bytes(), KEY.1, &mut head);
         }
     } else {
         Flags { has_body, is_last: false }.write(&mut head);
@@ -45,7 +45,7 @@ pub(super) fn request_head<T>(request: &Request<T>, has_body: bool) -> Bytes {
         }
     }
     if let Some(authority) = uri.authority() {
-        write_field(b"host", authority.as_str().as_bytes(), &mut head);
+        write_header(b"host", authority.as_str().as_bytes(), &mut head);
     }
     let mut crumbs = Vec::new();
     for (name, value) in headers {
@@ -53,17 +53,17 @@ pub(super) fn request_head<T>(request: &Request<T>, has_body: bool) -> Bytes {
         if name == COOKIE && !is_grpc(headers) {
             crumbs.push(value.as_bytes());
         } else if name != HOST || uri.authority().is_none() {
-            write_field(name.as_str().as_bytes(), value.as_bytes(), &mut head);
+            write_header(name.as_str().as_bytes(), value.as_bytes(), &mut head);
         }
     }
     if !crumbs.is_empty() {
-        write_field(b"cookie", &crumbs.join(&b"; "[..]), &mut head);
+        write_header(b"cookie", &crumbs.join(&b"; "[..]), &mut head);
     }
     head.put_slice(b"\r\n");
     head.freeze()
 }
 
-pub(super) fn asks_for_websocket<T>(request: &Request<T>) -> bool {
+pub(super) fn is_websocket<T>(request: &Request<T>) -> bool {
     let is_websocket = |it: &h2::ext::Protocol| it.as_str().eq_ignore_ascii_case("websocket");
     *request.method() == Method::CONNECT && request.extensions().get().is_some_and(is_websocket)
 }
@@ -78,7 +78,7 @@ pub(super) fn response_head(status: StatusCode, headers: &HeaderMap, has_body: b
     Flags { has_body, is_last: false }.write(&mut head);
     head.put_slice(status.as_str().as_bytes());
     head.put_slice(b"\r\n");
-    pairs(headers).for_each(|(name, value)| write_field(name, value, &mut head));
+    pairs(headers).for_each(|(name, value)| write_header(name, value, &mut head));
     head.put_slice(b"\r\n");
     head.freeze()
 }
@@ -101,35 +101,36 @@ pub(super) fn grpc_trailers(status: u16, message: &str) -> HeaderMap {
 pub(super) fn request(
     head: &RequestHead,
     time_left: impl FnOnce() -> Option<Duration>,
-) -> Result<Request<()>, Defect> {
+) -> Result<Request<()>, CodecError> {
     let uri = Uri::builder()
         .scheme(Scheme::HTTP)
         .authority(head.host().unwrap_or(&b"localhost"[..]))
         .path_and_query(target(head)?)
         .build()
-        .map_err(|_| Defect::HostInvalid)?;
-    let method = Method::from_bytes(head.method().as_bytes()).map_err(|_| Defect::RequestLine)?;
-    let mut headers = HeaderMap::try_with_capacity(head.fields().count()).unwrap_or_default();
-    for (kind, name, value) in head.fields().iter() {
+        .map_err(|_| CodecError::HostInvalid)?;
+    let method =
+        Method::from_bytes(head.method().as_bytes()).map_err(|_| CodecError::RequestLine)?;
+    let mut headers = HeaderMap::try_with_capacity(head.headers().count()).unwrap_or_default();
+    for (kind, name, value) in head.headers().iter() {
         let is_forwarded = match kind {
-            FieldKind::EndToEnd | FieldKind::ContentLength | FieldKind::TraceParent => true,
-            FieldKind::Expect => head.expects_continue() || head.version() == Version::Http2,
-            FieldKind::Host
-            | FieldKind::TransferEncoding
-            | FieldKind::HopByHop
-            | FieldKind::Connection
-            | FieldKind::Upgrade => false,
+            HeaderKind::EndToEnd | HeaderKind::ContentLength | HeaderKind::TraceParent => true,
+            HeaderKind::Expect => head.expects_continue() || head.version() == HttpVersion::Http2,
+            HeaderKind::Host
+            | HeaderKind::TransferEncoding
+            | HeaderKind::HopByHop
+            | HeaderKind::Connection
+            | HeaderKind::Upgrade => false,
         };
         if is_forwarded {
-            put(name, value, &mut headers)?;
+            append_header(name, value, &mut headers)?;
         }
     }
     if head.is_grpc() {
         // By this servers find out about proxies that lose trailers, which we do not.
         headers.try_insert(TE, HeaderValue::from_static("trailers")).map_err(too_many)?;
     }
-    if let (Some(stated), Some(left)) = (head.time_max(), time_left())
-        && left < stated
+    if let (Some(requested), Some(left)) = (head.grpc_timeout(), time_left())
+        && left < requested
         && let Ok(value) = HeaderValue::try_from(grpc::format_timeout(left))
     {
         headers.try_insert(GRPC_TIMEOUT, value).map_err(too_many)?;
@@ -142,7 +143,7 @@ pub(super) fn request(
 }
 
 /// Percent-encodes the few characters that HTTP/1.1 clients send and the `http` crate refuses.
-fn target(head: &RequestHead) -> Result<PathAndQuery, Defect> {
+fn target(head: &RequestHead) -> Result<PathAndQuery, CodecError> {
     let mut target =
         Vec::with_capacity(head.path().len() + head.query().map_or(0, |it| it.len() + 1));
     let mut append = |part: &str, is_refused: fn(u8) -> bool| {
@@ -159,63 +160,67 @@ fn target(head: &RequestHead) -> Result<PathAndQuery, Defect> {
         append("?", |_| false);
         append(query, |byte| matches!(byte, b'<' | b'>' | b'"'));
     }
-    PathAndQuery::from_maybe_shared(Bytes::from(target)).map_err(|_| Defect::Http2TargetTooLong)
+    PathAndQuery::from_maybe_shared(Bytes::from(target)).map_err(|_| CodecError::Http2TargetTooLong)
 }
 
 /// A response for a client that speaks HTTP/2.
-pub(super) fn response(head: &ResponseHead, is_websocket: bool) -> Result<Response<()>, Defect> {
+pub(super) fn response(
+    head: &ResponseHead,
+    is_websocket: bool,
+) -> Result<Response<()>, CodecError> {
     let status = match head.status() {
         101 => 200,
         // Any success tells this client that its WebSocket is open (RFC 8441 section 5).
         200..=299 if is_websocket => 502,
         status => status,
     };
-    let states_length = head.status() >= 200 && head.status() != 204;
-    let mut headers = HeaderMap::try_with_capacity(head.fields().count()).unwrap_or_default();
-    for (kind, name, value) in head.fields().iter() {
+    let allows_length = head.status() >= 200 && head.status() != 204;
+    let mut headers = HeaderMap::try_with_capacity(head.headers().count()).unwrap_or_default();
+    for (kind, name, value) in head.headers().iter() {
         let is_forwarded = match kind {
-            FieldKind::EndToEnd | FieldKind::Host | FieldKind::Expect | FieldKind::TraceParent => {
-                true
-            }
-            FieldKind::ContentLength => states_length,
-            FieldKind::TransferEncoding
-            | FieldKind::HopByHop
-            | FieldKind::Connection
-            | FieldKind::Upgrade => false,
+            HeaderKind::EndToEnd
+            | HeaderKind::Host
+            | HeaderKind::Expect
+            | HeaderKind::TraceParent => true,
+            HeaderKind::ContentLength => allows_length,
+            HeaderKind::TransferEncoding
+            | HeaderKind::HopByHop
+            | HeaderKind::Connection
+            | HeaderKind::Upgrade => false,
         };
         if is_forwarded {
-            put(name, value, &mut headers)?;
+            append_header(name, value, &mut headers)?;
         }
     }
-    if head.version() != Version::Http2 && head.grpc_status().is_some() && is_grpc(&headers) {
+    if head.version() != HttpVersion::Http2 && head.grpc_status().is_some() && is_grpc(&headers) {
         // Only HTTP/1.1 needed a length for a response that is trailers alone.
         headers.remove(CONTENT_LENGTH);
     }
     let mut response = Response::new(());
-    *response.status_mut() = StatusCode::from_u16(status).map_err(|_| Defect::StatusLine)?;
+    *response.status_mut() = StatusCode::from_u16(status).map_err(|_| CodecError::StatusLine)?;
     *response.headers_mut() = headers;
     Ok(response)
 }
 
 pub(super) fn trailers<'a>(
-    fields: impl Iterator<Item = (&'a [u8], &'a [u8])>,
-) -> Result<HeaderMap, Defect> {
+    entries: impl Iterator<Item = (&'a [u8], &'a [u8])>,
+) -> Result<HeaderMap, CodecError> {
     let mut trailers = HeaderMap::new();
-    for (name, value) in fields {
-        put(name, value, &mut trailers)?;
+    for (name, value) in entries {
+        append_header(name, value, &mut trailers)?;
     }
     Ok(trailers)
 }
 
-fn put(name: &[u8], value: &[u8], headers: &mut HeaderMap) -> Result<(), Defect> {
-    let name = HeaderName::from_bytes(name).map_err(|_| Defect::FieldName)?;
-    let value = HeaderValue::from_bytes(value).map_err(|_| Defect::FieldValue)?;
+fn append_header(name: &[u8], value: &[u8], headers: &mut HeaderMap) -> Result<(), CodecError> {
+    let name = HeaderName::from_bytes(name).map_err(|_| CodecError::HeaderName)?;
+    let value = HeaderValue::from_bytes(value).map_err(|_| CodecError::HeaderValue)?;
     headers.try_append(name, value).map_err(too_many)?;
     Ok(())
 }
 
-fn too_many(_: ::http::header::MaxSizeReached) -> Defect {
-    Defect::Http2TooManyFields
+fn too_many(_: ::http::header::MaxSizeReached) -> CodecError {
+    CodecError::Http2TooManyHeaders
 }
 
 #[cfg(test)]

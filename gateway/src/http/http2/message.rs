@@ -8,10 +8,10 @@ use ::http::HeaderMap;
 use bytes::{Buf, Bytes};
 use h2::{Reason, RecvStream, SendStream};
 
-use super::{broken, convert};
-use crate::http::body::{Body, Output};
+use super::{convert, io_error};
+use crate::http::body::{BodyDecoder, BodyOutput};
 use crate::http::chunks::Chunks;
-use crate::http::defect::Defect;
+use crate::http::error::CodecError;
 use crate::http::frames;
 use crate::http::head::Framing;
 use crate::limits;
@@ -22,53 +22,54 @@ use crate::memory::{MemoryBudget, Reservation};
 /// The sender gets its window back only for data that has been passed on, so a stream never holds
 /// more than its window.
 #[derive(Debug)]
-pub(super) struct Incoming<'a> {
+pub(super) struct RecvBody<'a> {
     stream: RecvStream,
     /// A WebSocket's bytes have no frames around them.
     is_framed: bool,
-    pub(super) queue: frames::Writer,
+    pub(super) queue: frames::FrameEncoder,
     /// Bytes that were taken from the stream, and not yet given back to its window.
     unreleased: usize,
     budget: &'a MemoryBudget,
     /// For what is unreleased, once that is more than most messages ever have.
-    charged: Option<Reservation>,
-    state: State,
+    reservation: Option<Reservation>,
+    state: RecvBodyState,
 }
 
 #[derive(Debug)]
-enum State {
+enum RecvBodyState {
     Open,
     /// The stream has ended, and the owner has not asked how.
-    Ending(End),
+    Ending(StreamEnd),
     Ended,
 }
 
 /// How a stream ended: with its trailers, if any, or with an error.
-pub(super) type End = Result<Option<HeaderMap>, h2::Error>;
+pub(super) type StreamEnd = Result<Option<HeaderMap>, h2::Error>;
 
-impl<'a> Incoming<'a> {
+impl<'a> RecvBody<'a> {
     /// The body of a message in the neutral form; `framing` is what its head says.
     pub(super) fn new(stream: RecvStream, framing: Framing, budget: &'a MemoryBudget) -> Self {
-        let state = if framing == Framing::None { State::Ended } else { State::Open };
+        let state =
+            if framing == Framing::None { RecvBodyState::Ended } else { RecvBodyState::Open };
         Self {
             stream,
             is_framed: true,
-            queue: frames::Writer::default(),
+            queue: frames::FrameEncoder::default(),
             unreleased: 0,
             budget,
-            charged: None,
+            reservation: None,
             state,
         }
     }
 
-    pub(super) fn of_websocket(stream: RecvStream, budget: &'a MemoryBudget) -> Self {
+    pub(super) fn for_websocket(stream: RecvStream, budget: &'a MemoryBudget) -> Self {
         Self { is_framed: false, ..Self::new(stream, Framing::UntilClose, budget) }
     }
 
     /// Takes what has arrived out of `h2`. There, each small frame costs hundreds of bytes and
     /// counts as part of a flood, so the owner calls this even while its reader is blocked.
     pub(super) fn fill(&mut self, context: &mut Context<'_>) {
-        while matches!(self.state, State::Open) {
+        while matches!(self.state, RecvBodyState::Open) {
             match self.stream.poll_data(context) {
                 Poll::Pending => return,
                 Poll::Ready(Some(Ok(data))) => {
@@ -79,9 +80,9 @@ impl<'a> Incoming<'a> {
                         self.queue.raw(&data);
                     }
                 }
-                Poll::Ready(Some(Err(error))) => self.state = State::Ending(Err(error)),
+                Poll::Ready(Some(Err(error))) => self.state = RecvBodyState::Ending(Err(error)),
                 Poll::Ready(None) => match self.stream.poll_trailers(context) {
-                    Poll::Ready(end) => self.state = State::Ending(end),
+                    Poll::Ready(end) => self.state = RecvBodyState::Ending(end),
                     Poll::Pending => return,
                 },
             }
@@ -90,20 +91,20 @@ impl<'a> Incoming<'a> {
 
     /// Gives the sender its window back for all that has left the queue.
     pub(super) fn release(&mut self) {
-        let passed_on = self.unreleased.saturating_sub(self.queue.queued_bytes());
-        if passed_on > 0 && matches!(self.state, State::Open) {
-            self.set_unreleased(self.unreleased - passed_on);
+        let forwarded = self.unreleased.saturating_sub(self.queue.queued_bytes());
+        if forwarded > 0 && matches!(self.state, RecvBodyState::Open) {
+            self.set_unreleased(self.unreleased - forwarded);
             // A stream that was reset needs no window.
-            let _ = self.stream.flow_control().release_capacity(passed_on);
+            let _ = self.stream.flow_control().release_capacity(forwarded);
         }
     }
 
     fn set_unreleased(&mut self, bytes: usize) {
         self.unreleased = bytes;
-        match &mut self.charged {
-            Some(charged) => charged.resize(bytes),
+        match &mut self.reservation {
+            Some(reservation) => reservation.resize(bytes),
             None if bytes > limits::READ_COPIED_BYTES_MAX => {
-                self.charged = Some(self.budget.reserve(bytes))
+                self.reservation = Some(self.budget.reserve(bytes))
             }
             None => {}
         }
@@ -115,12 +116,15 @@ impl<'a> Incoming<'a> {
         &mut self,
         context: &mut Context<'_>,
         out: &mut Chunks,
-        on_end: impl FnOnce(End, &mut frames::Writer) -> io::Result<()>,
+        on_end: impl FnOnce(StreamEnd, &mut frames::FrameEncoder) -> io::Result<()>,
     ) -> Poll<io::Result<bool>> {
         self.fill(context);
         let is_drained = self.queue.queued_bytes() == 0;
-        let is_due = matches!(&self.state, State::Ending(end) if end.is_ok() || is_drained);
-        if is_due && let State::Ending(end) = std::mem::replace(&mut self.state, State::Ended) {
+        let is_due = matches!(&self.state, RecvBodyState::Ending(end) if end.is_ok() || is_drained);
+        if is_due
+            && let RecvBodyState::Ending(end) =
+                std::mem::replace(&mut self.state, RecvBodyState::Ended)
+        {
             on_end(end, &mut self.queue)?;
         }
         match self.queue.pop() {
@@ -128,7 +132,7 @@ impl<'a> Incoming<'a> {
                 out.push(chunk);
                 Poll::Ready(Ok(true))
             }
-            None if matches!(self.state, State::Ended) => Poll::Ready(Ok(false)),
+            None if matches!(self.state, RecvBodyState::Ended) => Poll::Ready(Ok(false)),
             None => Poll::Pending,
         }
     }
@@ -140,14 +144,14 @@ impl<'a> Incoming<'a> {
 
 /// What goes out on a stream, from a body in any framing.
 #[derive(Debug)]
-pub(super) struct Outgoing<'a> {
+pub(super) struct SendBody<'a> {
     pub(super) stream: SendStream<Bytes>,
     budget: &'a MemoryBudget,
-    body: Body,
+    body: BodyDecoder,
     has_ended: bool,
 }
 
-impl<'a> Outgoing<'a> {
+impl<'a> SendBody<'a> {
     /// A stream without content has ended with its head.
     pub(super) fn new(
         stream: SendStream<Bytes>,
@@ -155,24 +159,29 @@ impl<'a> Outgoing<'a> {
         budget: &'a MemoryBudget,
     ) -> Self {
         let has_ended = framing == Framing::None;
-        Self { stream, budget, body: Body::verified(framing, Output::DataOnly), has_ended }
+        Self {
+            stream,
+            budget,
+            body: BodyDecoder::verified(framing, BodyOutput::DataOnly),
+            has_ended,
+        }
     }
 
     pub(super) async fn write(&mut self, chunks: &mut Chunks) -> io::Result<()> {
         let mut data = Chunks::default();
         while let Some(mut chunk) = chunks.pop() {
-            self.body.take(&mut chunk, &mut data).map_err(invalid)?;
+            self.body.decode(&mut chunk, &mut data).map_err(invalid)?;
         }
         let is_ending = self.body.is_complete() && !self.has_ended;
         let reset_code = self.body.reset_code();
         let has_more = reset_code.is_some() || self.body.trailers().next().is_some();
         let ends_with_data = is_ending && !has_more && !data.is_empty();
         // A stream that has to wait may have filled its send buffer in `h2`.
-        let mut charged = None;
+        let mut reservation = None;
         poll_fn(|context| {
             let sent = poll_send(&mut self.stream, &mut data, ends_with_data, context);
-            if sent.is_pending() && charged.is_none() {
-                charged = Some(self.budget.reserve(limits::HTTP2_SEND_BUFFER_BYTES_MAX));
+            if sent.is_pending() && reservation.is_none() {
+                reservation = Some(self.budget.reserve(limits::HTTP2_SEND_BUFFER_BYTES_MAX));
             }
             sent
         })
@@ -184,9 +193,9 @@ impl<'a> Outgoing<'a> {
             self.reset(code.into()).await;
         } else if has_more {
             let trailers = convert::trailers(self.body.trailers()).map_err(invalid)?;
-            self.stream.send_trailers(trailers).map_err(broken)?;
+            self.stream.send_trailers(trailers).map_err(io_error)?;
         } else if !ends_with_data {
-            self.stream.send_data(Bytes::new(), true).map_err(broken)?;
+            self.stream.send_data(Bytes::new(), true).map_err(io_error)?;
         }
         self.has_ended = true;
         Ok(())
@@ -220,27 +229,27 @@ fn poll_send(
 ) -> Poll<io::Result<()>> {
     while !data.is_empty() {
         stream.reserve_capacity(data.remaining());
-        let mut room = stream.capacity();
-        if room == 0 {
+        let mut capacity = stream.capacity();
+        if capacity == 0 {
             match ready!(stream.poll_capacity(context)) {
-                Some(room) => room.map_err(broken)?,
+                Some(capacity) => capacity.map_err(io_error)?,
                 None => return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into())),
             };
             continue;
         }
-        while room > 0
+        while capacity > 0
             && let Some(mut piece) = data.pop()
         {
-            if piece.len() > room {
-                data.push_front(piece.split_off(room));
+            if piece.len() > capacity {
+                data.push_front(piece.split_off(capacity));
             }
-            room -= piece.len();
-            stream.send_data(piece, ends && data.is_empty()).map_err(broken)?;
+            capacity -= piece.len();
+            stream.send_data(piece, ends && data.is_empty()).map_err(io_error)?;
         }
     }
     Poll::Ready(Ok(()))
 }
 
-pub(super) fn invalid(defect: Defect) -> io::Error {
+pub(super) fn invalid(defect: CodecError) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, defect)
 }

@@ -13,31 +13,31 @@ use h2::Reason;
 use h2::client::ResponseFuture;
 use tokio::time::Instant;
 
-use super::message::{End, Incoming};
-use super::{broken, convert};
+use super::message::{RecvBody, StreamEnd};
+use super::{convert, io_error};
 use crate::grpc;
 use crate::http::chunks::Chunks;
-use crate::http::defect::Defect;
-use crate::http::exchange::Terms;
+use crate::http::error::CodecError;
+use crate::http::exchange::ExchangeOptions;
 use crate::http::frames;
-use crate::http::head::{Framing, RequestHead, Version};
-use crate::http::side::Source;
+use crate::http::head::{Framing, HttpVersion, RequestHead};
+use crate::http::transport::ChunkSource;
 use crate::memory::MemoryBudget;
 
 /// Shared by the exchange, which reads it as a [`Source`], and by the future around the exchange,
 /// which calls [`Self::fill`].
 pub(super) struct ResponseReader<'a> {
-    state: RefCell<State<'a>>,
+    state: RefCell<ResponseState<'a>>,
     budget: &'a MemoryBudget,
-    terms: &'a Terms<'a>,
+    options: &'a ExchangeOptions<'a>,
     is_grpc: bool,
-    is_untouched: Cell<bool>,
+    is_unprocessed: Cell<bool>,
 }
 
 #[expect(clippy::large_enum_variant, reason = "a box would cost every request an allocation")]
-enum State<'a> {
+enum ResponseState<'a> {
     Head(ResponseFuture),
-    Body(Incoming<'a>),
+    Body(RecvBody<'a>),
     /// The stream was reset before its head.
     Ended,
 }
@@ -46,26 +46,26 @@ impl<'a> ResponseReader<'a> {
     pub(super) fn new(
         response: ResponseFuture,
         request: &RequestHead,
-        terms: &'a Terms<'a>,
+        options: &'a ExchangeOptions<'a>,
         budget: &'a MemoryBudget,
     ) -> Self {
-        let is_grpc = request.fields().value(b"content-type").is_some_and(grpc::is_native);
+        let is_grpc = request.headers().value(b"content-type").is_some_and(grpc::is_native);
         Self {
-            state: RefCell::new(State::Head(response)),
+            state: RefCell::new(ResponseState::Head(response)),
             budget,
-            terms,
+            options,
             is_grpc,
-            is_untouched: Cell::new(false),
+            is_unprocessed: Cell::new(false),
         }
     }
 
     /// Whether the endpoint said that it did not process the request.
-    pub(super) fn is_untouched(&self) -> bool {
-        self.is_untouched.get()
+    pub(super) fn is_unprocessed(&self) -> bool {
+        self.is_unprocessed.get()
     }
 
     pub(super) fn fill(&self, context: &mut Context<'_>) {
-        if let State::Body(body) = &mut *self.state.borrow_mut() {
+        if let ResponseState::Body(body) = &mut *self.state.borrow_mut() {
             body.fill(context);
         }
     }
@@ -76,11 +76,11 @@ impl<'a> ResponseReader<'a> {
         }
         let state = &mut *self.state.borrow_mut();
         let response = match state {
-            State::Head(response) => response,
-            State::Body(body) => {
+            ResponseState::Head(response) => response,
+            ResponseState::Body(body) => {
                 return body.poll_read(context, out, |end, queue| self.queue_end(end, queue));
             }
-            State::Ended => return Poll::Ready(Ok(false)),
+            ResponseState::Ended => return Poll::Ready(Ok(false)),
         };
         // An error shows again when the final response is asked for.
         if let Some(Ok(interim)) = ready!(response.poll_informational(context)) {
@@ -90,41 +90,41 @@ impl<'a> ResponseReader<'a> {
         match ready!(Pin::new(response).poll(context)) {
             Ok(response) => {
                 let (head, stream) = response.into_parts();
-                let is_bodiless = self.terms.is_head_request
+                let is_bodiless = self.options.is_head_request
                     || matches!(head.status, StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED);
                 let has_body = !is_bodiless && !stream.is_end_stream();
                 out.push(convert::response_head(head.status, &head.headers, has_body));
                 let framing = if has_body { Framing::Frames(None) } else { Framing::None };
-                *state = State::Body(Incoming::new(stream, framing, self.budget));
+                *state = ResponseState::Body(RecvBody::new(stream, framing, self.budget));
             }
             Err(error) => {
-                *state = State::Ended;
-                out.push(self.head_for(error)?);
+                *state = ResponseState::Ended;
+                out.push(self.head_for_error(error)?);
             }
         }
         Poll::Ready(Ok(true))
     }
 
     /// What stands for the response of a stream that failed before its head.
-    fn head_for(&self, error: h2::Error) -> io::Result<Bytes> {
+    fn head_for_error(&self, error: h2::Error) -> io::Result<Bytes> {
         let is_refused = error.is_go_away() || error.reason() == Some(Reason::REFUSED_STREAM);
-        self.is_untouched.set(error.is_remote() && is_refused);
+        self.is_unprocessed.set(error.is_remote() && is_refused);
         let trailers = self.grpc_trailers_for(&error).filter(|_| !is_refused);
-        let mut headers = trailers.ok_or_else(|| broken(error))?;
+        let mut headers = trailers.ok_or_else(|| io_error(error))?;
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
         Ok(convert::response_head(StatusCode::OK, &headers, false))
     }
 
-    fn queue_end(&self, end: End, queue: &mut frames::Writer) -> io::Result<()> {
+    fn queue_end(&self, end: StreamEnd, queue: &mut frames::FrameEncoder) -> io::Result<()> {
         let trailers = match end {
-            Ok(trailers) => trailers.map(|trailers| self.within_limit(trailers)),
+            Ok(trailers) => trailers.map(|trailers| self.limit_trailers(trailers)),
             Err(error) => match (self.grpc_trailers_for(&error), reset_code(&error)) {
                 (Some(trailers), _) => Some(trailers),
-                (None, Some(code)) if self.terms.client_version == Version::Http2 => {
+                (None, Some(code)) if self.options.client_version == HttpVersion::Http2 => {
                     queue.reset(code);
                     return Ok(());
                 }
-                (None, _) => return Err(broken(error)),
+                (None, _) => return Err(io_error(error)),
             },
         };
         queue.end(trailers.iter().flat_map(convert::pairs));
@@ -132,14 +132,14 @@ impl<'a> ResponseReader<'a> {
     }
 
     /// A gRPC caller is told which limit its trailers broke. Other responses break off.
-    fn within_limit(&self, trailers: HeaderMap) -> HeaderMap {
+    fn limit_trailers(&self, trailers: HeaderMap) -> HeaderMap {
         let bytes: usize =
             convert::pairs(&trailers).map(|(name, value)| name.len() + value.len() + 4).sum();
-        if !self.is_grpc || bytes <= self.terms.limits.headers.http2.bytes {
+        if !self.is_grpc || bytes <= self.options.limits.headers.http2.bytes {
             return trailers;
         }
-        let defect = Defect::Http2TrailerTooLarge;
-        convert::grpc_trailers(grpc::RESOURCE_EXHAUSTED, &format!("{} {defect}", defect.code()))
+        let error = CodecError::Http2TrailerTooLarge;
+        convert::grpc_trailers(grpc::RESOURCE_EXHAUSTED, &format!("{} {error}", error.code()))
     }
 
     /// The status that a gRPC client would derive from the endpoint's reset. As trailers it reaches
@@ -153,7 +153,7 @@ impl<'a> ResponseReader<'a> {
     /// After the deadline, the endpoint's own timeout races with the exchange's. The exchange's
     /// must win: the call then ends as a timeout, whatever the endpoint made of it.
     fn is_past_deadline(&self) -> bool {
-        self.terms.deadline.is_some_and(|deadline| deadline <= Instant::now())
+        self.options.deadline.is_some_and(|deadline| deadline <= Instant::now())
     }
 }
 
@@ -162,15 +162,15 @@ fn reset_code(error: &h2::Error) -> Option<u32> {
     error.reason().filter(|_| error.is_remote() && error.is_reset()).map(u32::from)
 }
 
-impl Source for &ResponseReader<'_> {
+impl ChunkSource for &ResponseReader<'_> {
     async fn read(&mut self, chunks: &mut Chunks) -> io::Result<bool> {
-        if let State::Body(body) = &mut *self.state.borrow_mut() {
+        if let ResponseState::Body(body) = &mut *self.state.borrow_mut() {
             body.release();
         }
         poll_fn(|context| self.poll_read(context, chunks)).await
     }
 
-    fn read_arrived(&mut self, chunks: &mut Chunks) -> Option<io::Result<bool>> {
+    fn try_read(&mut self, chunks: &mut Chunks) -> Option<io::Result<bool>> {
         match self.poll_read(&mut Context::from_waker(Waker::noop()), chunks) {
             Poll::Ready(arrived) => Some(arrived),
             Poll::Pending => None,

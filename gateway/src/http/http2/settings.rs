@@ -6,7 +6,7 @@
 
 use h2::{client, server};
 
-use crate::config::Http2;
+use crate::config::Http2Config;
 use crate::limits;
 
 /// The smallest frame size that the protocol allows: streams take turns frame by frame.
@@ -18,7 +18,7 @@ const SMALL_FRAME_COST: usize = 256;
 /// The size of the smallest DATA frame that has data.
 const SMALL_FRAME_BYTES: usize = 10;
 
-pub(super) fn for_client(config: &Http2, stream_window: u32) -> server::Builder {
+pub(super) fn for_client(config: &Http2Config, stream_window: u32) -> server::Builder {
     // Streams take their frames after every turn, so only a few turns' worth is ever charged.
     let small_frames = 4 * limits::HTTP2_READ_TURN_BYTES / SMALL_FRAME_BYTES;
     let mut settings = server::Builder::new();
@@ -40,10 +40,10 @@ pub(super) fn for_client(config: &Http2, stream_window: u32) -> server::Builder 
     settings
 }
 
-pub(super) fn for_endpoint(config: &Http2, stream_window: u32) -> client::Builder {
+pub(super) fn for_endpoint(config: &Http2Config, stream_window: u32) -> client::Builder {
     let mut settings = client::Builder::new();
     settings
-        .initial_max_send_streams(limits::HTTP2_ORIGIN_STREAMS_MAX)
+        .initial_max_send_streams(limits::HTTP2_UPSTREAM_STREAMS_MAX)
         .initial_window_size(stream_window)
         .initial_connection_window_size(limits::HTTP2_CONNECTION_WINDOW_BYTES)
         .max_send_buffer_size(limits::HTTP2_SEND_BUFFER_BYTES_MAX)
@@ -55,7 +55,7 @@ pub(super) fn for_endpoint(config: &Http2, stream_window: u32) -> client::Builde
         .max_concurrent_streams(0)
         .max_pending_accept_reset_streams(0)
         .max_concurrent_reset_streams(
-            limits::HTTP2_ORIGIN_STREAMS_MAX + limits::HTTP2_ORIGIN_CANCELS_MAX,
+            limits::HTTP2_UPSTREAM_STREAMS_MAX + limits::HTTP2_UPSTREAM_CANCELS_MAX,
         )
         .reset_stream_duration(limits::HTTP2_RESET_MEMORY)
         .max_local_error_reset_streams(None)
@@ -66,6 +66,6 @@ pub(super) fn for_endpoint(config: &Http2, stream_window: u32) -> client::Builde
 
 /// `h2`'s limit is a multiple of the configured one, because only the gateway's own check can name
 /// the setting. `h2` counts 32 bytes more for each header.
-fn header_list_bytes(config: &Http2, multiple: u32) -> u32 {
+fn header_list_bytes(config: &Http2Config, multiple: u32) -> u32 {
     multiple * config.header_bytes_max + 32 * config.header_count_max
 }

@@ -17,7 +17,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
 use crate::limits;
-use crate::socket::Facts;
+use crate::socket::TcpStats;
 use crate::socket::poll_send_slices;
 
 mod empty_frames;
@@ -26,13 +26,13 @@ use empty_frames::EmptyFrames;
 
 /// Clones are handles on the same connection. It only works inside of [`Socket::drive`].
 #[derive(Debug, Clone)]
-pub(super) struct Socket(Rc<RefCell<State>>);
+pub(super) struct Http2Socket(Rc<RefCell<Http2SocketState>>);
 
 #[derive(Debug)]
-struct State {
+struct Http2SocketState {
     stream: TcpStream,
     /// Read before the connection was known to be HTTP/2.
-    begun: Bytes,
+    prefix: Bytes,
     /// What may still be read in this turn.
     read_bytes_left: usize,
     empty_frames: EmptyFrames,
@@ -40,29 +40,29 @@ struct State {
     is_blocked: bool,
     /// A write failed while `h2` was not asking.
     failure: Option<io::ErrorKind>,
-    signs_of_life: u64,
+    activity: u64,
 }
 
-impl Socket {
+impl Http2Socket {
     /// `begun` is what was read already, from the start of the preface.
-    pub(super) fn of_client(stream: TcpStream, begun: Bytes) -> Self {
-        Self::new(stream, begun, EmptyFrames::of_client())
+    pub(super) fn for_client(stream: TcpStream, prefix: Bytes) -> Self {
+        Self::new(stream, prefix, EmptyFrames::for_client())
     }
 
-    pub(super) fn of_endpoint(stream: TcpStream) -> Self {
-        Self::new(stream, Bytes::new(), EmptyFrames::of_endpoint())
+    pub(super) fn for_endpoint(stream: TcpStream) -> Self {
+        Self::new(stream, Bytes::new(), EmptyFrames::for_endpoint())
     }
 
-    fn new(stream: TcpStream, begun: Bytes, empty_frames: EmptyFrames) -> Self {
-        Self(Rc::new(RefCell::new(State {
+    fn new(stream: TcpStream, prefix: Bytes, empty_frames: EmptyFrames) -> Self {
+        Self(Rc::new(RefCell::new(Http2SocketState {
             stream,
-            begun,
+            prefix,
             read_bytes_left: 0,
             empty_frames,
             unsent: Vec::new(),
             is_blocked: false,
             failure: None,
-            signs_of_life: 0,
+            activity: 0,
         })))
     }
 
@@ -84,12 +84,12 @@ impl Socket {
     }
 
     /// Grows whenever the peer sends something, or reads from a full socket.
-    pub(super) fn signs_of_life(&self) -> u64 {
-        self.0.borrow().signs_of_life
+    pub(super) fn activity(&self) -> u64 {
+        self.0.borrow().activity
     }
 
-    pub(super) fn facts(&self) -> Option<Facts> {
-        Facts::of(&self.0.borrow().stream)
+    pub(super) fn tcp_info(&self) -> Option<TcpStats> {
+        TcpStats::of(&self.0.borrow().stream)
     }
 
     /// Ends both directions; the task that drives the connection then sees its end.
@@ -99,7 +99,7 @@ impl Socket {
     }
 }
 
-impl State {
+impl Http2SocketState {
     fn poll_send_unsent(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         while !self.unsent.is_empty() {
             ready!(self.poll_send(context, &[]))?;
@@ -121,14 +121,14 @@ impl State {
         if count == 0 {
             return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
         }
-        self.signs_of_life += u64::from(was_blocked);
+        self.activity += u64::from(was_blocked);
         let of_unsent = count.min(self.unsent.len());
         self.unsent.drain(..of_unsent);
         Poll::Ready(Ok(count - of_unsent))
     }
 }
 
-impl AsyncRead for Socket {
+impl AsyncRead for Http2Socket {
     fn poll_read(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -140,24 +140,24 @@ impl AsyncRead for Socket {
             return Poll::Pending;
         }
         let start = buffer.filled().len();
-        if state.begun.is_empty() {
+        if state.prefix.is_empty() {
             let polled = Pin::new(&mut state.stream).poll_read(context, buffer);
             if let (Poll::Pending, Some(failure)) = (&polled, state.failure) {
                 return Poll::Ready(Err(failure.into()));
             }
             ready!(polled)?;
         } else {
-            buffer.put_slice(&state.begun.split_to(state.begun.len().min(buffer.remaining())));
+            buffer.put_slice(&state.prefix.split_to(state.prefix.len().min(buffer.remaining())));
         }
         let read = &mut buffer.filled_mut()[start..];
         state.empty_frames.hide(read);
         state.read_bytes_left = state.read_bytes_left.saturating_sub(read.len());
-        state.signs_of_life += 1;
+        state.activity += 1;
         Poll::Ready(Ok(()))
     }
 }
 
-impl AsyncWrite for Socket {
+impl AsyncWrite for Http2Socket {
     fn poll_write(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,

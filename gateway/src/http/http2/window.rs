@@ -4,7 +4,7 @@
 //! window beyond it. So the window has two sizes: the configured one, and a reduced one for as long
 //! as the budget is short.
 
-use rialto_core::memory::{Priority, Usage};
+use rialto_core::memory::{MemoryUsage, Priority};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct StreamWindow {
@@ -15,8 +15,8 @@ pub(super) struct StreamWindow {
 impl StreamWindow {
     /// `full` is at least the protocol's default of 65,535 bytes, which applies until the peer has
     /// acknowledged the settings.
-    pub(super) fn new(full: u32, usage: Usage) -> Self {
-        Self { full, is_reduced: false }.at(usage)
+    pub(super) fn new(full: u32, usage: MemoryUsage) -> Self {
+        Self { full, is_reduced: false }.for_usage(usage)
     }
 
     /// `h2` sends no update for less than a third of a window, and does not look again when the
@@ -27,15 +27,19 @@ impl StreamWindow {
 
     /// Calls `announce` if the window has to change. That fails while the peer has not acknowledged
     /// the last change, and is tried again by the next call.
-    pub(super) fn follow<E>(&mut self, usage: Usage, announce: impl FnOnce(u32) -> Result<(), E>) {
-        let wanted = self.at(usage);
+    pub(super) fn update<E>(
+        &mut self,
+        usage: MemoryUsage,
+        announce: impl FnOnce(u32) -> Result<(), E>,
+    ) {
+        let wanted = self.for_usage(usage);
         if wanted != *self && announce(wanted.bytes()).is_ok() {
             *self = wanted;
         }
     }
 
     /// It is restored at a lower usage than it is reduced at, so that it does not flap.
-    fn at(self, usage: Usage) -> Self {
+    fn for_usage(self, usage: MemoryUsage) -> Self {
         let priority = if self.is_reduced { Priority::Low } else { Priority::Normal };
         Self { is_reduced: usage.free(priority) == 0, ..self }
     }

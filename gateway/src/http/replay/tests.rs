@@ -2,7 +2,7 @@ use super::*;
 
 #[test]
 fn content_within_the_bound_can_be_sent_again() {
-    let mut replay = Replay::default();
+    let mut replay = ReplayBuffer::default();
     replay.record(&Bytes::from_static(b"ab"));
     replay.record(&Bytes::from_static(b"c"));
     let sent: Vec<u8> = replay.chunks().expect("kept").concat();
@@ -11,18 +11,18 @@ fn content_within_the_bound_can_be_sent_again() {
 
 #[test]
 fn content_beyond_the_bound_is_given_up_and_freed() {
-    let mut replay = Replay::default();
+    let mut replay = ReplayBuffer::default();
     replay.record(&Bytes::from(vec![0; limits::REPLAY_BYTES_MAX]));
-    assert!(replay.is_whole() && replay.is_full());
+    assert!(replay.can_replay() && replay.is_full());
     replay.record(&Bytes::from_static(b"x"));
     assert_eq!(replay.chunks(), None);
     replay.record(&Bytes::from_static(b"y"));
-    assert!(!replay.is_whole());
+    assert!(!replay.can_replay());
 }
 
 #[test]
 fn a_client_is_not_read_further_when_the_next_read_could_overrun() {
-    let mut replay = Replay::default();
+    let mut replay = ReplayBuffer::default();
     assert!(!replay.is_full());
     replay.record(&Bytes::from(vec![0; limits::REPLAY_BYTES_MAX - limits::HTTP_READ_BYTES_MAX]));
     assert!(!replay.is_full());
@@ -34,7 +34,7 @@ fn a_client_is_not_read_further_when_the_next_read_could_overrun() {
 fn a_request_can_be_repeated_if_its_method_and_its_content_allow_it() {
     let check = |text: &str, expect: bool| {
         let head = Bytes::from(format!("{text}Host: a\r\n\r\n"));
-        assert_eq!(can_repeat(&RequestHead::parse(head).expect(text)), expect, "{text}");
+        assert_eq!(is_replayable(&RequestHead::parse(head).expect(text)), expect, "{text}");
     };
     check("GET / HTTP/1.1\r\n", true);
     check("PUT / HTTP/1.1\r\nContent-Length: 65536\r\n", true);
@@ -46,10 +46,10 @@ fn a_request_can_be_repeated_if_its_method_and_its_content_allow_it() {
 #[test]
 fn a_larger_body_is_kept_and_charged_until_the_excess_is_dropped() {
     let budget = MemoryBudget::default();
-    let mut replay = Replay::default();
+    let mut replay = ReplayBuffer::default();
     replay.allow_excess(&budget);
     replay.record(&vec![0; limits::REPLAY_UNPROCESSED_BYTES_MAX].into());
-    assert!(replay.chunks().is_some() && !replay.is_whole());
+    assert!(replay.chunks().is_some() && !replay.can_replay());
     assert_eq!(budget.usage().used, limits::REPLAY_UNPROCESSED_BYTES_MAX);
     replay.record(&"x".into());
     assert!(replay.chunks().is_none());

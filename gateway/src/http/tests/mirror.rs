@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rialto_types::id::ServiceName;
-use rialto_types::local::{Endpoint, EndpointHealth};
-use rialto_types::snapshot::Mirror;
+use rialto_types::local::{EndpointHealth, LocalEndpoint};
+use rialto_types::snapshot::MirrorEntry;
 
 use super::*;
 use crate::limits;
@@ -18,7 +18,7 @@ fn shadow() -> ServiceName {
 
 /// A route of which the shadow gets all requests.
 fn mirrored() -> RouteRule {
-    let mirror = Mirror { service: shadow(), port: None, numerator: 1, denominator: 1 };
+    let mirror = MirrorEntry { service: shadow(), port: None, numerator: 1, denominator: 1 };
     RouteRule { mirrors: vec![mirror], ..route() }
 }
 
@@ -35,7 +35,7 @@ impl World {
             let mut local = (*tables.local).clone();
             if *own == cluster {
                 let address = server.origin.address;
-                let endpoint = Endpoint {
+                let endpoint = LocalEndpoint {
                     address: address.ip(),
                     ports: BTreeMap::from([(PORT, address.port())]),
                     udp_ports: BTreeMap::new(),

@@ -1,12 +1,16 @@
 //! Requests are counted as their callers experienced them.
 
-use rialto_types::traffic::Counts;
+use rialto_types::traffic::TrafficCounts;
 
 use super::policies::{STREAM, stalling};
 use super::*;
 
 /// The counts after a caller has waited for `wait` and then reset its connection.
-async fn left_after(cluster: &'static str, response: &'static str, wait: Duration) -> Counts {
+async fn left_after(
+    cluster: &'static str,
+    response: &'static str,
+    wait: Duration,
+) -> TrafficCounts {
     let (origin, progress) = stalling(response).await;
     let mut world = World::of(&[]);
     world.serve(cluster, &origin);
@@ -27,11 +31,11 @@ async fn left_after(cluster: &'static str, response: &'static str, wait: Duratio
 }
 
 /// What the source gateway has counted since it was last asked.
-pub(super) fn counts(world: &World) -> Counts {
+pub(super) fn counts(world: &World) -> TrafficCounts {
     let east = &world.gateways["east"];
     let now = std::time::Instant::now();
     let report = east.worker.shared().traffic().report(&[], &east.metrics.traffic, now);
-    let mut counts = Counts::default();
+    let mut counts = TrafficCounts::default();
     report.entries.iter().for_each(|entry| counts.merge(&entry.counts));
     counts
 }

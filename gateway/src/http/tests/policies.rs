@@ -1,13 +1,13 @@
 //! No way to an endpoint passes by its service's policies.
 
-use rialto_types::snapshot::{AccessEntry, Entry};
+use rialto_types::snapshot::{AccessEntry, SnapshotEntry};
 use serde_json::{Value, json};
 use tokio::sync::Notify;
 
 use super::*;
 use crate::worker::tests::PORT;
 
-fn entry(entry: Value) -> Entry {
+fn entry(entry: Value) -> SnapshotEntry {
     serde_json::from_value(entry).expect("an entry")
 }
 
@@ -38,7 +38,7 @@ async fn falling_back(cluster: &'static str, server: &Server) -> World {
         ],
     });
     let route = entry(json!({ "route": { "service": "books/front", "rules": [rule] } }));
-    world.entries = vec![Entry::Service(front), route];
+    world.entries = vec![SnapshotEntry::Service(front), route];
     world.apply();
     world
 }
@@ -64,7 +64,7 @@ async fn a_fallback_is_a_call_of_its_service_with_that_services_route_and_polici
             assert_eq!(client.answer().await.0, 429, "{cluster}");
 
             let front = "books/front".parse().expect("a service");
-            world.entries.push(Entry::Access(AccessEntry::closed(front)));
+            world.entries.push(SnapshotEntry::Access(AccessEntry::deny_all(front)));
             world.apply();
             client.send(GET).await;
             assert_eq!(client.answer().await.0, 403, "{cluster}");

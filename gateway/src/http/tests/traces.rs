@@ -1,8 +1,8 @@
 //! What requests leave in traces, told to a real receiver of OTLP.
 
-use rialto_core::trace::Share;
-use rialto_wire::otlp::receiver::{Receiver, Told};
-use rialto_wire::otlp::{Collector, Exported, Exporter, Source};
+use rialto_core::trace::SampleRate;
+use rialto_wire::otlp::receiver::{ReceivedRecord, TestCollector};
+use rialto_wire::otlp::{ExportMetrics, Exporter, OtlpCollector, OtlpResource};
 use serde_json::json;
 
 use super::*;
@@ -14,7 +14,7 @@ const PARENT: &str = "00f067aa0ba902b7";
 /// Gateways of which each sends its spans to one collector.
 struct Traced {
     world: World,
-    collector: Receiver,
+    collector: TestCollector,
     _exporters: Vec<Exporter>,
 }
 
@@ -25,19 +25,19 @@ impl Traced {
 
     /// The gateways of a world that has not begun.
     async fn of(mut world: World, share: f64) -> Self {
-        let collector = Receiver::start().await.expect("listens");
+        let collector = TestCollector::start().await.expect("listens");
         let endpoint = format!("http://{}", collector.address).parse().expect("an address");
-        let settings = Collector::at(endpoint);
+        let settings = OtlpCollector::at(endpoint);
         let mut exporters = Vec::new();
         for cluster in ["east", "west", "vms"] {
-            let source = Source {
-                part: "rialto-gateway",
+            let source = OtlpResource {
+                component: "rialto-gateway",
                 id: "g1".parse().expect("a name"),
                 cluster: Some(cluster.parse().expect("a name")),
             };
-            let exporter = Exporter::start(&settings, &source, Exported::default());
+            let exporter = Exporter::start(&settings, &source, ExportMetrics::default());
             let exporter = exporter.expect("starts");
-            let share = Share::try_from(share).expect("a share");
+            let share = SampleRate::try_from(share).expect("a share");
             world.tracers.insert(cluster, Tracer::new(share, exporter.sender()));
             exporters.push(exporter);
         }
@@ -51,7 +51,7 @@ fn with_field(request: &str, field: &str) -> String {
 }
 
 /// The one whose parent is this span.
-fn child<'a>(told: &'a [Told], parent: &str) -> &'a Told {
+fn child<'a>(told: &'a [ReceivedRecord], parent: &str) -> &'a ReceivedRecord {
     let mut children = told.iter().filter(|span| span.parent == parent);
     let child = children.next().unwrap_or_else(|| panic!("no child of {parent}: {told:#?}"));
     assert_eq!(children.next(), None);
@@ -69,12 +69,12 @@ async fn a_request_is_one_trace_from_its_client_to_the_service_of_another_cluste
         let (status, received) = client.answer().await;
         assert_eq!(status, 200);
 
-        let told = traced.collector.told(3).await;
+        let told = traced.collector.records(3).await;
         assert!(told.iter().all(|span| span.trace == TRACE && span.failure.is_none()), "{told:?}");
         let near = child(&told, PARENT);
         let attempt = child(&told, &near.span);
         let far = child(&told, &attempt.span);
-        let seen = |span: &Told, names: &[&str]| -> Vec<String> {
+        let seen = |span: &ReceivedRecord, names: &[&str]| -> Vec<String> {
             names.iter().map(|name| span.get(name).unwrap_or("-").to_owned()).collect()
         };
         let names = ["service.instance.id", "rialto.side", "http.response.status_code"];
@@ -115,7 +115,7 @@ async fn a_trace_begins_here_or_stays_in_b3_and_what_goes_well_is_not_told() {
 
         client.send(&with_field(GET, &format!("b3: {TRACE}-{PARENT}-1"))).await;
         assert_eq!(client.answer().await.0, 200);
-        let told = traced.collector.told(2).await;
+        let told = traced.collector.records(2).await;
         assert_eq!(told.len(), 2, "only the last was to be followed: {told:#?}");
         assert_eq!(child(&told, PARENT).trace, TRACE);
     })
@@ -140,12 +140,13 @@ async fn what_fails_is_told_whatever_the_share_with_each_attempt_and_its_reason(
         client.send(&GET.replace("/reviews/1", "/reviews/broken")).await;
         assert_eq!(client.answer().await.0, 503);
 
-        let told = traced.collector.told(3).await;
+        let told = traced.collector.records(3).await;
         let request = child(&told, "");
         assert_eq!(request.failure.as_deref(), Some("503"));
         assert_eq!(request.get("url.path"), Some("/reviews/broken"));
         assert_eq!(request.get("rialto.route"), Some("HTTPRoute books/reviews rule 0"));
-        let attempts: Vec<&Told> = told.iter().filter(|it| it.parent == request.span).collect();
+        let attempts: Vec<&ReceivedRecord> =
+            told.iter().filter(|it| it.parent == request.span).collect();
         assert_eq!(attempts.len(), 2);
         assert_eq!(attempts[0].failure.as_deref(), Some("status"));
         assert_eq!(attempts[1].get("rialto.retry_reason"), Some("status"));
@@ -155,7 +156,7 @@ async fn what_fails_is_told_whatever_the_share_with_each_attempt_and_its_reason(
         traced.world.apply();
         client.send(GET).await;
         assert_eq!(client.answer().await.0, 503);
-        let told = traced.collector.told(4).await;
+        let told = traced.collector.records(4).await;
         let refused = told.last().expect("four");
         assert_eq!(refused.failure.as_deref(), Some("RIA2003 no_choice"));
         assert_eq!(refused.get("error.type"), Some("RIA2003"));
@@ -181,7 +182,7 @@ async fn a_service_that_speaks_http2_is_told_its_trace_as_well() {
         let mut client = Client::of(&traced.world).await;
         client.send(GET).await;
         let (_, context) = client.answer().await;
-        let told = traced.collector.told(2).await;
+        let told = traced.collector.records(2).await;
         let attempt = child(&told, &child(&told, "").span);
         assert_eq!(context, format!("00-{}-{}-01", attempt.trace, attempt.span));
     })

@@ -17,17 +17,17 @@ use tokio::net::TcpStream;
 use tokio::net::tcp::ReadHalf;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::Broken;
+use super::TcpRelayError;
 use crate::limits;
-use crate::scratch::Scratch;
+use crate::scratch::ScratchBuffer;
 use crate::tunnel::{RecvStream, StreamError};
 
 /// Says whose socket has failed: [`Broken::Client`] or [`Broken::Endpoint`].
-pub(super) type Owner = fn(io::Error) -> Broken;
+pub(super) type WrapError = fn(io::Error) -> TcpRelayError;
 
 /// What the two directions of a relay share about one socket.
-pub(super) struct End {
-    pub(super) owner: Owner,
+pub(super) struct RelaySocket {
+    pub(super) wrap_error: WrapError,
     /// How long its data may take to reach the other end.
     delivery: Duration,
     last_read: Cell<Option<Instant>>,
@@ -35,19 +35,19 @@ pub(super) struct End {
     is_reset: Cell<bool>,
 }
 
-impl End {
+impl RelaySocket {
     /// `round_trip` is that of the path to the other end.
-    pub(super) fn new(owner: Owner, round_trip: Duration) -> Self {
+    pub(super) fn new(wrap_error: WrapError, round_trip: Duration) -> Self {
         let delivery = limits::RELAY_RESET_DELAY + limits::RELAY_RESET_ROUND_TRIPS * round_trip;
-        Self { owner, delivery, last_read: Cell::new(None), is_reset: Cell::new(false) }
+        Self { wrap_error, delivery, last_read: Cell::new(None), is_reset: Cell::new(false) }
     }
 
     /// The next data; empty after a FIN. Fails only when the data before has had time to arrive.
     pub(super) async fn read(
         &self,
-        scratch: &Scratch,
+        scratch: &ScratchBuffer,
         socket: &mut ReadHalf<'_>,
-    ) -> Result<Bytes, Broken> {
+    ) -> Result<Bytes, TcpRelayError> {
         let error = match scratch.read(socket, limits::RELAY_READ_BYTES_MAX).await {
             Ok(chunk) if chunk.is_empty() && self.is_reset.get() => {
                 io::ErrorKind::ConnectionReset.into()
@@ -59,17 +59,17 @@ impl End {
             Err(error) => error,
         };
         self.delivered().await;
-        Err((self.owner)(error))
+        Err((self.wrap_error)(error))
     }
 
     /// Fails only when the other direction has had time to pass on what the socket had received.
-    pub(super) async fn check_write(&self, written: io::Result<()>) -> Result<(), Broken> {
+    pub(super) async fn check_write(&self, written: io::Result<()>) -> Result<(), TcpRelayError> {
         let Err(error) = written else { return Ok(()) };
         // A failed shutdown leaves the socket's error for the next read.
         self.is_reset.set(!follows_fin(&error) && error.kind() != io::ErrorKind::NotConnected);
         Box::pin(sleep(self.delivery)).await;
         self.delivered().await;
-        Err((self.owner)(error))
+        Err((self.wrap_error)(error))
     }
 
     async fn delivered(&self) {
@@ -85,7 +85,7 @@ fn follows_fin(error: &io::Error) -> bool {
 }
 
 /// While a write is blocked, the relay does not read, and would miss the sender's reset.
-pub(super) async fn unless_sender_left<T, F: Future>(
+pub(super) async fn unless_sender_reset<T, F: Future>(
     mut write: Pin<&mut impl Future<Output = T>>,
     failure: impl FnOnce() -> F,
 ) -> Result<T, F::Output> {
@@ -94,16 +94,16 @@ pub(super) async fn unless_sender_left<T, F: Future>(
         return Ok(written);
     }
     // On the heap, so that flows which never wait have no room for it.
-    let left = Box::pin(failure());
+    let failed = Box::pin(failure());
     tokio::select! {
         biased;
         written = write => Ok(written),
-        failure = left => Err(failure),
+        failure = failed => Err(failure),
     }
 }
 
 /// Resolves a moment after the connection was reset or has timed out, even if data is unread.
-pub(super) async fn failure_of(socket: &TcpStream) -> io::Error {
+pub(super) async fn socket_error(socket: &TcpStream) -> io::Error {
     if let Err(error) = socket.ready(Interest::ERROR).await {
         return error;
     }
@@ -115,7 +115,7 @@ pub(super) async fn failure_of(socket: &TcpStream) -> io::Error {
 }
 
 /// Resolves a moment after the peer gateway has reset the stream.
-pub(super) async fn reset_of(recv: &mut RecvStream) -> StreamError {
+pub(super) async fn stream_reset(recv: &mut RecvStream) -> StreamError {
     let error = recv.reset_by_peer().await;
     sleep(limits::RELAY_BROKEN_GRACE).await;
     error

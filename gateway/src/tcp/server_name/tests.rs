@@ -24,11 +24,11 @@ fn greeting(name: &str) -> Vec<u8> {
 fn a_name_is_read_from_a_whole_greeting_only() {
     let greeting = greeting("db.example.com");
     for end in 0..greeting.len() {
-        assert_eq!(find(&greeting[..end]), None, "of {end} bytes");
+        assert_eq!(parse_server_name(&greeting[..end]), None, "of {end} bytes");
     }
-    assert_eq!(find(&greeting), Some(Some("db.example.com".into())));
-    assert_eq!(find(b"GET / HTTP/1.1\r\n"), Some(None));
-    assert_eq!(find(&self::greeting("10.0.0.1")), Some(None), "an address is no name");
+    assert_eq!(parse_server_name(&greeting), Some(Some("db.example.com".into())));
+    assert_eq!(parse_server_name(b"GET / HTTP/1.1\r\n"), Some(None));
+    assert_eq!(parse_server_name(&self::greeting("10.0.0.1")), Some(None), "an address is no name");
 }
 
 #[tokio::test]
@@ -46,9 +46,9 @@ async fn a_greeting_may_come_in_pieces_and_stays_in_the_socket() -> io::Result<(
         }
         io::Result::Ok(())
     };
-    let (asked, sent) = tokio::join!(Asked::read(&mut server), send);
+    let (asked, sent) = tokio::join!(TlsPreread::read(&mut server), send);
     sent?;
-    assert_eq!(asked, Asked { name: Some("db.example.com".into()), is_postgres: false });
+    assert_eq!(asked, TlsPreread { name: Some("db.example.com".into()), is_postgres: false });
     let mut held = vec![0; greeting.len()];
     assert_eq!(server.peek(&mut held).await?, greeting.len());
     Ok(())
@@ -67,8 +67,8 @@ async fn clients_of_postgresql_ask_for_tls_before_they_name_the_server() -> io::
         assert_eq!(answer, [POSTGRES_AGREED]);
         client.write_all(&greeting("ledger.example.com")).await
     };
-    let (asked, sent) = tokio::join!(Asked::read(&mut server), ask);
+    let (asked, sent) = tokio::join!(TlsPreread::read(&mut server), ask);
     sent?;
-    assert_eq!(asked, Asked { name: Some("ledger.example.com".into()), is_postgres: true });
+    assert_eq!(asked, TlsPreread { name: Some("ledger.example.com".into()), is_postgres: true });
     Ok(())
 }

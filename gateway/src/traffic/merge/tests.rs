@@ -1,21 +1,21 @@
 use super::*;
 
-fn entry(service: &str, requests: u64) -> Entry {
-    let key = Key {
+fn entry(service: &str, requests: u64) -> TrafficRecord {
+    let key = TrafficKey {
         service: format!("books/{service}").parse().expect("valid"),
         backend: None,
         cluster: None,
         caller: None,
     };
-    Entry { key, counts: counts(requests) }
+    TrafficRecord { key, counts: counts(requests) }
 }
 
-fn counts(requests: u64) -> Counts {
-    Counts { requests, ..Counts::default() }
+fn counts(requests: u64) -> TrafficCounts {
+    TrafficCounts { requests, ..TrafficCounts::default() }
 }
 
-fn link(gateway: &str, connections: u32, round_trip_us: u64) -> Link {
-    Link {
+fn link(gateway: &str, connections: u32, round_trip_us: u64) -> LinkReport {
+    LinkReport {
         cluster: "west".parse().expect("valid"),
         gateway: gateway.parse().expect("valid"),
         connections,
@@ -28,7 +28,7 @@ fn link(gateway: &str, connections: u32, round_trip_us: u64) -> Link {
 
 #[test]
 fn the_same_traffic_of_two_workers_is_one_entry_and_the_same_peer_one_link() {
-    let first = Report {
+    let first = TrafficReport {
         epoch: 7,
         end_ms: 4_000,
         span_ms: 2_000,
@@ -36,7 +36,7 @@ fn the_same_traffic_of_two_workers_is_one_entry_and_the_same_peer_one_link() {
         other: counts(3),
         links: vec![link("w1", 2, 900)],
     };
-    let second = Report {
+    let second = TrafficReport {
         epoch: 8,
         end_ms: 4_001,
         span_ms: 1_999,
@@ -48,22 +48,22 @@ fn the_same_traffic_of_two_workers_is_one_entry_and_the_same_peer_one_link() {
     assert_eq!((merged.epoch, merged.end_ms, merged.span_ms), (7, 4_000, 2_000));
     assert_eq!(merged.entries, [entry("details", 2), entry("reviews", 11)]);
     assert_eq!(merged.other, counts(33));
-    let of_both = Link { packets_sent: 20, packets_lost: 2, ..link("w1", 3, 700) };
+    let of_both = LinkReport { packets_sent: 20, packets_lost: 2, ..link("w1", 3, 700) };
     assert_eq!(merged.links, [of_both, link("w2", 1, 800)]);
 }
 
 #[test]
 fn what_is_too_much_for_one_report_is_summed_up() {
-    let many = |from: usize, requests| Report {
+    let many = |from: usize, requests| TrafficReport {
         entries: (from..from + limits::TRAFFIC_ENTRIES_MAX)
             .map(|number| entry(&format!("s{number}"), requests))
             .collect(),
         span_ms: 1,
-        ..Report::default()
+        ..TrafficReport::default()
     };
     let merged = merge(vec![many(0, 1), many(limits::TRAFFIC_ENTRIES_MAX - 3, 2)]);
     assert_eq!(merged.entries.len(), limits::TRAFFIC_ENTRIES_MAX);
     assert!(merged.entries.iter().all(|entry| entry.counts.requests >= 2));
     assert_eq!(merged.other.requests, (limits::TRAFFIC_ENTRIES_MAX - 3) as u64);
-    Report::parse(&merged.to_json()).expect("the bridge takes it");
+    TrafficReport::parse(&merged.to_json()).expect("the bridge takes it");
 }

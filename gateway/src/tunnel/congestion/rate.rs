@@ -12,12 +12,12 @@ const ROUNDS: usize = 10;
 /// acknowledgement, by the longer of the times in which that was sent and acknowledged. So
 /// acknowledgements that were held up and arrive together make no rate that the path has not.
 #[derive(Debug, Clone)]
-pub(super) struct Rate {
+pub(super) struct DeliveryRate {
     delivered: f64,
     delivered_at: Instant,
     /// When the latest packet that was acknowledged had left.
     delivered_sent: Instant,
-    departures: VecDeque<Departure>,
+    records: VecDeque<SendRecord>,
     /// The latest departure among the packets of one acknowledgement.
     newest: Option<Instant>,
     best: [f64; ROUNDS],
@@ -26,20 +26,20 @@ pub(super) struct Rate {
 
 /// What had been delivered when packets left.
 #[derive(Debug, Clone, Copy)]
-struct Departure {
+struct SendRecord {
     at: Instant,
     delivered: f64,
     delivered_at: Instant,
     delivered_sent: Instant,
 }
 
-impl Rate {
+impl DeliveryRate {
     pub(super) fn new(now: Instant) -> Self {
         Self {
             delivered: 0.0,
             delivered_at: now,
             delivered_sent: now,
-            departures: VecDeque::new(),
+            records: VecDeque::new(),
             newest: None,
             best: [0.0; ROUNDS],
             round: 0,
@@ -52,18 +52,18 @@ impl Rate {
     }
 
     pub(super) fn on_sent(&mut self, now: Instant) {
-        if self.departures.back().is_some_and(|last| last.at == now) {
+        if self.records.back().is_some_and(|last| last.at == now) {
             return;
         }
-        if self.departures.is_empty() {
+        if self.records.is_empty() {
             // A pause of the sender is no slowness of the path.
             self.delivered_at = now;
             self.delivered_sent = now;
         }
-        if self.departures.len() >= limits::CONGESTION_DEPARTURES_MAX {
-            self.departures.pop_front();
+        if self.records.len() >= limits::CONGESTION_SEND_RECORDS_MAX {
+            self.records.pop_front();
         }
-        self.departures.push_back(Departure {
+        self.records.push_back(SendRecord {
             at: now,
             delivered: self.delivered,
             delivered_at: self.delivered_at,
@@ -79,16 +79,16 @@ impl Rate {
     /// Measures, and says when the newest packet that was acknowledged had left.
     pub(super) fn on_acks_end(&mut self, now: Instant) -> Option<Instant> {
         let newest = self.newest.take()?;
-        let mut departure = None;
-        while self.departures.front().is_some_and(|first| first.at <= newest) {
-            departure = self.departures.pop_front();
+        let mut record = None;
+        while self.records.front().is_some_and(|first| first.at <= newest) {
+            record = self.records.pop_front();
         }
-        if let Some(departure) = departure {
-            let acked_in = now.saturating_duration_since(departure.delivered_at);
-            let sent_in = departure.at.saturating_duration_since(departure.delivered_sent);
+        if let Some(record) = record {
+            let acked_in = now.saturating_duration_since(record.delivered_at);
+            let sent_in = record.at.saturating_duration_since(record.delivered_sent);
             let time = acked_in.max(sent_in).as_secs_f64();
             if time > 0.0 {
-                let rate = (self.delivered - departure.delivered) / time;
+                let rate = (self.delivered - record.delivered) / time;
                 self.best[self.round] = self.best[self.round].max(rate);
             }
         }
@@ -102,7 +102,7 @@ impl Rate {
         self.best[self.round] = 0.0;
     }
 
-    pub(super) fn forget(&mut self) {
+    pub(super) fn reset(&mut self) {
         self.best = [0.0; ROUNDS];
     }
 }

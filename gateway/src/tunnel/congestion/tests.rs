@@ -5,7 +5,7 @@ mod neighbours;
 
 use std::time::{Duration, Instant};
 
-use super::Controller;
+use super::CongestionController;
 use link::{Link, Sender, World};
 use neighbours::{Bbr, Cubic};
 
@@ -89,10 +89,10 @@ fn link(queue_bytes: f64) -> Link {
     }
 }
 
-struct Ours(Controller);
+struct Ours(CongestionController);
 
 fn ours(now: Instant, seed: u64) -> Box<dyn Sender> {
-    Box::new(Ours(Controller::new(1_500, seed.wrapping_mul(0x9E37_79B9_7F4A_7C15), now)))
+    Box::new(Ours(CongestionController::new(1_500, seed.wrapping_mul(0x9E37_79B9_7F4A_7C15), now)))
 }
 
 fn cubic(now: Instant, _seed: u64) -> Box<dyn Sender> {

@@ -12,17 +12,17 @@ struct Pair {
 impl Pair {
     fn open() -> Self {
         let budget = MemoryBudget::default();
-        let side = |budget| (FlowControl::new(Version::V2, budget), StreamCredit::default());
+        let side = |budget| (FlowControl::new(TunnelVersion::V2, budget), StreamCredit::default());
         let other = MemoryBudget::default();
         let mut pair =
             Self { sender: side(&other), receiver: side(&budget), budget: budget.clone() };
         pair.receiver.0.handle_opened();
-        assert_eq!(pair.exchange(), [Kind::GrantSpare]);
+        assert_eq!(pair.exchange(), [CreditKind::GrantSpare]);
         pair
     }
 
     /// Delivers the updates of both sides and returns their kinds.
-    fn exchange(&mut self) -> Vec<Kind> {
+    fn exchange(&mut self) -> Vec<CreditKind> {
         let deliver = |from: &mut FlowControl, to: &mut (FlowControl, StreamCredit)| {
             let delivered = from.take_updates().map(|update| {
                 to.0.handle(update, Some(&mut to.1)).expect("within its credit");
@@ -34,7 +34,7 @@ impl Pair {
         [forth, deliver(&mut self.receiver.0, &mut self.sender)].concat()
     }
 
-    fn transfer(&mut self, bytes: usize) -> Vec<Kind> {
+    fn transfer(&mut self, bytes: usize) -> Vec<CreditKind> {
         self.sender.0.borrow(1, &mut self.sender.1, bytes);
         self.sender.1.send.spend(bytes);
         let borrowed = self.exchange();
@@ -53,7 +53,7 @@ fn a_small_flow_causes_no_update() {
 
 #[test]
 fn a_larger_flow_starts_without_waiting_for_the_receiver() {
-    assert_eq!(Pair::open().transfer(100 * KIB), [Kind::Borrow, Kind::Grant]);
+    assert_eq!(Pair::open().transfer(100 * KIB), [CreditKind::Borrow, CreditKind::Grant]);
 }
 
 #[test]
@@ -80,6 +80,6 @@ fn an_idle_stream_and_an_idle_connection_free_the_budget() {
 #[test]
 fn a_peer_cannot_borrow_what_it_was_not_granted() {
     let mut pair = Pair::open();
-    let update = Update { kind: Kind::Borrow, stream: 1, bytes: u32::MAX };
-    assert_eq!(pair.receiver.0.handle(update, Some(&mut pair.receiver.1)), Err(Overdrawn));
+    let update = CreditUpdate { kind: CreditKind::Borrow, stream: 1, bytes: u32::MAX };
+    assert_eq!(pair.receiver.0.handle(update, Some(&mut pair.receiver.1)), Err(CreditExceeded));
 }

@@ -2,16 +2,16 @@
 
 use super::*;
 
-impl Endpoint {
+impl TunnelEndpoint {
     /// From here on nothing is sent or received, as if the host had lost power.
     pub(crate) fn freeze(&self) {
-        self.quic.iter().for_each(quic::Endpoint::freeze);
+        self.quic.iter().for_each(quic::QuicEndpoint::freeze);
         self.tls.iter().for_each(|tls| tls.freeze(true));
     }
 
     /// As if the host had only been slow.
     pub(crate) fn thaw(&self) {
-        self.quic.iter().for_each(quic::Endpoint::thaw);
+        self.quic.iter().for_each(quic::QuicEndpoint::thaw);
         self.tls.iter().for_each(|tls| tls.freeze(false));
     }
 }

@@ -7,20 +7,20 @@ use rialto_core::refusal::{RefusalCode, Rejection};
 /// A refusal as it is sent: the code for machines, the reason for people.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("refused ({code}): {reason}")]
-pub struct Refusal {
+pub struct StreamRefusal {
     pub code: RefusalCode,
     pub reason: String,
     /// When a rate limit has room again. Gateways before the eighth format ignore it.
     pub retry_after_ms: Option<u32>,
 }
 
-impl Refusal {
+impl StreamRefusal {
     pub fn new(code: RefusalCode, reason: impl Into<String>) -> Self {
         Self { code, reason: reason.into(), retry_after_ms: None }
     }
 }
 
-impl From<Rejection> for Refusal {
+impl From<Rejection> for StreamRefusal {
     fn from(rejection: Rejection) -> Self {
         let milliseconds = rejection.retry_after.map(|wait| wait.as_nanos().div_ceil(1_000_000));
         let retry_after_ms = milliseconds.map(|ms| u32::try_from(ms).unwrap_or(u32::MAX));
@@ -28,8 +28,8 @@ impl From<Rejection> for Refusal {
     }
 }
 
-impl From<Refusal> for Rejection {
-    fn from(refusal: Refusal) -> Self {
+impl From<StreamRefusal> for Rejection {
+    fn from(refusal: StreamRefusal) -> Self {
         let retry_after = refusal.retry_after_ms.map(|ms| Duration::from_millis(ms.into()));
         Self { retry_after, ..Self::of_code(refusal.code, refusal.reason) }
     }

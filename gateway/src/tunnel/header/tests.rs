@@ -2,9 +2,9 @@ use proptest::prelude::*;
 
 use super::*;
 
-fn open() -> Open {
-    Open {
-        mode: Mode::Http,
+fn open() -> OpenHeader {
+    OpenHeader {
+        mode: StreamMode::Http,
         service: "books/reviews".parse().expect("valid"),
         port: 9080,
         backend: Some(Backend { service: "books/reviews-v3".parse().expect("valid"), port: 9081 }),
@@ -18,22 +18,22 @@ fn open() -> Open {
     }
 }
 
-fn decode_open(frame: &[u8]) -> Result<Open, Error> {
+fn decode_open(frame: &[u8]) -> Result<OpenHeader, Error> {
     let (kind, length) = decode_prefix(frame)?.ok_or(Error::Truncated)?;
     assert_eq!(kind, KIND_OPEN);
-    Open::decode(&frame[PREFIX_BYTES..PREFIX_BYTES + length])
+    OpenHeader::decode(&frame[PREFIX_BYTES..PREFIX_BYTES + length])
 }
 
-fn decode_answer(frame: &[u8]) -> Result<Answer, Error> {
+fn decode_answer(frame: &[u8]) -> Result<OpenResponse, Error> {
     let (kind, length) = decode_prefix(frame)?.ok_or(Error::Truncated)?;
-    Answer::decode(kind, &frame[PREFIX_BYTES..PREFIX_BYTES + length])
+    OpenResponse::decode(kind, &frame[PREFIX_BYTES..PREFIX_BYTES + length])
 }
 
 /// A header of the mandatory fields with one field replaced, added or (empty list) left out.
 fn fields(replaced: u8, with: &[(u8, &[u8])]) -> Vec<u8> {
     let mandatory: [(u8, &[u8]); 3] =
         [(FIELD_MODE, &[1]), (FIELD_SERVICE, b"books/reviews"), (FIELD_PORT, &[0x23, 0x78])];
-    let mut writer = Writer::new(KIND_OPEN);
+    let mut writer = FieldWriter::new(KIND_OPEN);
     for (field, value) in mandatory.iter().filter(|(field, _)| *field != replaced) {
         writer.field(*field, value);
     }
@@ -44,14 +44,14 @@ fn fields(replaced: u8, with: &[(u8, &[u8])]) -> Vec<u8> {
 }
 
 fn check(replaced: u8, with: &[(u8, &[u8])], expect: Error) {
-    assert_eq!(Open::decode(&fields(replaced, with)), Err(expect));
+    assert_eq!(OpenHeader::decode(&fields(replaced, with)), Err(expect));
 }
 
 #[test]
 fn round_trip() {
     assert_eq!(decode_open(&open().encode()), Ok(open()));
-    let least = Open {
-        mode: Mode::Tcp,
+    let least = OpenHeader {
+        mode: StreamMode::Tcp,
         backend: None,
         caller: None,
         hops: 0,
@@ -69,31 +69,31 @@ fn round_trip() {
 
 #[test]
 fn a_stream_that_may_be_kept_is_one_of_http_to_who_does_not_know_that() {
-    let kept = Open { mode: Mode::HttpKept, ..open() };
+    let kept = OpenHeader { mode: StreamMode::HttpReusable, ..open() };
     assert_eq!(decode_open(&kept.encode()), Ok(kept.clone()));
     let (plain, kept) = (open().encode(), kept.encode());
     let (known, added) = kept[PREFIX_BYTES..].split_at(plain.len() - PREFIX_BYTES);
     assert_eq!((known, added), (&plain[PREFIX_BYTES..], &[FIELD_KEEP, 0, 0][..]));
-    assert_eq!(FIELD_KEEP & MUST, 0);
+    assert_eq!(FIELD_KEEP & CRITICAL, 0);
 }
 
 #[test]
 fn next_requests_round_trip() {
     for deadline_ms in [None, Some(5_000)] {
-        let next = Next { flow: open().flow, deadline_ms };
-        assert_eq!(Next::decode(&next.encode()[PREFIX_BYTES..]), Ok(next));
+        let next = NextRequestHeader { flow: open().flow, deadline_ms };
+        assert_eq!(NextRequestHeader::decode(&next.encode()[PREFIX_BYTES..]), Ok(next));
     }
 }
 
 #[test]
 fn answers_round_trip() {
-    for answer in [Answer::Accepted, Answer::Kept] {
+    for answer in [OpenResponse::Accepted, OpenResponse::Reusable] {
         assert_eq!(decode_answer(&answer.encode()), Ok(answer));
     }
     for number in 0..20 {
-        let refusal = Refusal::new(RefusalCode::from_number(number), "because");
+        let refusal = StreamRefusal::new(RefusalCode::from_number(number), "because");
         let retry_after_ms = (number % 2 == 0).then_some(1_500);
-        let answer = Answer::Refused(Refusal { retry_after_ms, ..refusal });
+        let answer = OpenResponse::Refused(StreamRefusal { retry_after_ms, ..refusal });
         assert_eq!(decode_answer(&answer.encode()), Ok(answer));
         assert_eq!(RefusalCode::from_number(number).number(), number);
     }
@@ -101,8 +101,9 @@ fn answers_round_trip() {
 
 #[test]
 fn a_long_reason_is_cut_at_a_character() {
-    let refusal = Refusal::new(RefusalCode::Denied, "ä".repeat(5_000));
-    let Ok(Answer::Refused(read)) = decode_answer(&Answer::Refused(refusal).encode()) else {
+    let refusal = StreamRefusal::new(RefusalCode::Denied, "ä".repeat(5_000));
+    let Ok(OpenResponse::Refused(read)) = decode_answer(&OpenResponse::Refused(refusal).encode())
+    else {
         panic!("a refusal was sent");
     };
     assert_eq!(read.reason.len(), limits::REFUSAL_REASON_BYTES_MAX);
@@ -120,7 +121,7 @@ fn every_fault_has_its_error() {
     check(FIELD_SERVICE, &[(FIELD_SERVICE, &[0xff])], Error::NotText("service"));
     check(0, &[(FIELD_MODE, &[1])], Error::Duplicate(FIELD_MODE));
     // The same number without the top bit is the same field.
-    check(0, &[(FIELD_MODE & !MUST, &[1])], Error::Duplicate(FIELD_MODE & !MUST));
+    check(0, &[(FIELD_MODE & !CRITICAL, &[1])], Error::Duplicate(FIELD_MODE & !CRITICAL));
     check(0, &[(FIELD_BACKEND, &[1])], Error::Length { field: "backend", length: 1 });
     check(0, &[(FIELD_BACKEND, b"\0\0books/x")], Error::PortZero("backend"));
     check(0, &[(FIELD_HOPS, &[200])], Error::TooManyHops(200));
@@ -128,17 +129,17 @@ fn every_fault_has_its_error() {
     check(0, &[(FIELD_FLOW, &[1])], Error::Length { field: "flow", length: 1 });
     check(0, &[(FIELD_TRACE, b"no trace")], Error::Trace);
     check(0, &[(FIELD_DEADLINE, &[1])], Error::Length { field: "deadline", length: 1 });
-    check(0, &[(0x7f | MUST, &[])], Error::NotUnderstood(0x7f | MUST));
+    check(0, &[(0x7f | CRITICAL, &[])], Error::NotUnderstood(0x7f | CRITICAL));
     let is_name = |error| matches!(error, Err(Error::Name(..)));
-    assert!(is_name(Open::decode(&fields(FIELD_SERVICE, &[(FIELD_SERVICE, b"Books/x")]))));
-    assert!(is_name(Open::decode(&fields(0, &[(FIELD_CALLER, b"east/books")]))));
-    assert!(is_name(Open::decode(&fields(0, &[(FIELD_BACKEND, b"\0\x01books")]))));
+    assert!(is_name(OpenHeader::decode(&fields(FIELD_SERVICE, &[(FIELD_SERVICE, b"Books/x")]))));
+    assert!(is_name(OpenHeader::decode(&fields(0, &[(FIELD_CALLER, b"east/books")]))));
+    assert!(is_name(OpenHeader::decode(&fields(0, &[(FIELD_BACKEND, b"\0\x01books")]))));
     assert_eq!(decode_answer(&[KIND_REFUSED, 0, 0]), Err(Error::Missing("code")));
 }
 
 #[test]
 fn an_unknown_field_without_the_top_bit_is_skipped() {
-    assert!(Open::decode(&fields(0, &[(0x7f, b"of a newer peer")])).is_ok());
+    assert!(OpenHeader::decode(&fields(0, &[(0x7f, b"of a newer peer")])).is_ok());
 }
 
 #[test]
@@ -152,7 +153,7 @@ fn cut_off_anywhere_it_is_an_error_or_waits_for_more() {
         }
         // Between two optional fields the rest is a header, but never the same one.
         if end > PREFIX_BYTES {
-            assert_ne!(Open::decode(&cut[PREFIX_BYTES..]), Ok(open()), "cut at {end}");
+            assert_ne!(OpenHeader::decode(&cut[PREFIX_BYTES..]), Ok(open()), "cut at {end}");
         }
     }
 }
@@ -176,9 +177,9 @@ proptest! {
     #[test]
     fn random_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
         let _ = decode_prefix(&bytes);
-        let _ = Open::decode(&bytes);
-        let _ = Answer::decode(KIND_REFUSED, &bytes);
-        let _ = Answer::decode(KIND_ACCEPTED, &bytes);
+        let _ = OpenHeader::decode(&bytes);
+        let _ = OpenResponse::decode(KIND_REFUSED, &bytes);
+        let _ = OpenResponse::decode(KIND_ACCEPTED, &bytes);
     }
 
     #[test]
@@ -188,7 +189,7 @@ proptest! {
         frame[at] = with;
         if let Ok(Some((_, length))) = decode_prefix(&frame) {
             let end = (PREFIX_BYTES + length).min(frame.len());
-            let _ = Open::decode(&frame[PREFIX_BYTES..end]);
+            let _ = OpenHeader::decode(&frame[PREFIX_BYTES..end]);
         }
     }
 
@@ -202,8 +203,8 @@ proptest! {
         deadline_ms in any::<Option<u32>>(),
         affinity in any::<Option<u64>>(),
     ) {
-        let header = Open {
-            mode: Mode::Tcp,
+        let header = OpenHeader {
+            mode: StreamMode::Tcp,
             service: service.parse().expect("made valid"),
             port,
             backend: backend.map(|(service, port)| Backend {

@@ -14,10 +14,10 @@ fn summary() -> PeerMessage {
 }
 
 fn hello() -> PeerMessage {
-    let place = Place { worker: u64::MAX, connection: ConnectionId::next() };
+    let place = ConnectionOwner { worker: u64::MAX, connection: ConnectionId::next() };
     PeerMessage::Hello {
         gateway: "gateway-1".parse().expect("valid"),
-        format: Format::OWN,
+        format: Format::CURRENT,
         place: Some(place),
     }
 }

@@ -3,58 +3,60 @@
 use rialto_types::error::Chain;
 use rialto_types::format::Format;
 
-use super::slot::within;
+use super::slot::with_timeout;
 use super::{
-    CarrierKind, Connection, ConnectionLost, Duration, Error, Event, Incoming, Instant, Member,
-    Notify, Peer, PeerId, PeerMessage, Place, Pool, Rc, limits, message, mpsc,
+    ConnectionLost, ConnectionOwner, Duration, Error, Instant, Notify, PeerConnection, PeerId,
+    PeerMessage, PeerState, PoolEvent, Rc, TransportKind, TunnelConnection, TunnelIncoming,
+    TunnelPool, limits, message, mpsc,
 };
 use crate::tunnel::SendStream;
-use crate::tunnel::message::Reader;
+use crate::tunnel::message::ControlReader;
 
-impl Pool {
+impl TunnelPool {
     /// Handshakes run side by side, in a bounded number.
     pub(super) async fn accept(self) {
-        while let Some(incoming) = self.shared.endpoint.accept().await {
+        while let Some(incoming) = self.inner.endpoint.accept().await {
             let address = incoming.remote_address();
-            let under_way =
-                limits::TUNNEL_HANDSHAKES_MAX - self.shared.handshakes.available_permits();
-            if under_way >= limits::TUNNEL_HANDSHAKES_FREE && !incoming.is_validated() {
-                incoming.ask_for_validation();
+            let in_progress =
+                limits::TUNNEL_HANDSHAKES_MAX - self.inner.handshakes.available_permits();
+            if in_progress >= limits::TUNNEL_HANDSHAKES_UNVALIDATED && !incoming.is_validated() {
+                incoming.request_validation();
                 continue;
             }
-            if self.shared.handshakes.available_permits() == 0 {
+            if self.inner.handshakes.available_permits() == 0 {
                 incoming.refuse();
-                self.tell(Event::Refused { address, reason: Error::TooManyHandshakes });
+                self.emit(PoolEvent::Refused { address, reason: Error::TooManyHandshakes });
                 continue;
             }
             let pool = self.clone();
             self.spawn(async move {
                 if let Err(reason) = pool.admit(incoming).await {
-                    pool.tell(Event::Refused { address, reason });
+                    pool.emit(PoolEvent::Refused { address, reason });
                 }
             });
         }
     }
 
-    async fn admit(&self, incoming: Incoming) -> Result<(), Error> {
-        let _permit = self.shared.handshakes.try_acquire().map_err(|_| Error::TooManyHandshakes)?;
-        within(limits::HANDSHAKE_TIME_MAX, async {
+    async fn admit(&self, incoming: TunnelIncoming) -> Result<(), Error> {
+        let _permit = self.inner.handshakes.try_acquire().map_err(|_| Error::TooManyHandshakes)?;
+        with_timeout(limits::HANDSHAKE_TIME_MAX, async {
             let connection = incoming.handshake().await.map_err(Error::Handshake)?;
             let peer = self.identify(&connection)?;
-            let count = self.shared.peers.borrow().get(&peer).map_or(0, |peer| peer.members.len());
+            let count =
+                self.inner.peers.borrow().get(&peer).map_or(0, |peer| peer.connections.len());
             if count >= limits::PEER_CONNECTIONS_MAX {
                 connection.close("too many connections");
                 return Err(Error::TooMany(count));
             }
-            self.greet(peer, connection, None).await
+            self.exchange_hello(peer, connection, None).await
         })
         .await?;
         Ok(())
     }
 
     /// Who the peer is, by its certificate alone.
-    pub(super) fn identify(&self, connection: &Connection) -> Result<PeerId, Error> {
-        (self.shared.authenticate)(connection.peer_certificates()).map_err(|reason| {
+    pub(super) fn identify(&self, connection: &TunnelConnection) -> Result<PeerId, Error> {
+        (self.inner.authenticate)(connection.peer_certificates()).map_err(|reason| {
             connection.close("certificate refused");
             Error::Identity(reason)
         })
@@ -62,64 +64,73 @@ impl Pool {
 
     /// A TLS 1.3 client is done before the server has looked at its certificate, so both sides
     /// greet, and a connection counts only once the other's greeting is here.
-    pub(super) async fn greet(
+    pub(super) async fn exchange_hello(
         &self,
         peer: PeerId,
-        connection: Connection,
+        connection: TunnelConnection,
         renew: Option<Rc<Notify>>,
-    ) -> Result<Connection, Error> {
+    ) -> Result<TunnelConnection, Error> {
         let mut control = connection.open_control().await.map_err(Error::Handshake)?;
         let hello = PeerMessage::Hello {
-            gateway: self.shared.gateway.clone(),
-            format: Format::OWN,
-            place: Some(Place { worker: self.shared.worker, connection: connection.id() }),
+            gateway: self.inner.gateway.clone(),
+            format: Format::CURRENT,
+            place: Some(ConnectionOwner {
+                worker: self.inner.worker_id,
+                connection: connection.id(),
+            }),
         };
-        message::write(&mut control, &hello).await.map_err(Error::Greeting)?;
-        let mut reader = Reader::new(connection.accept_control().await.map_err(Error::Handshake)?);
+        message::write(&mut control, &hello).await.map_err(Error::Hello)?;
+        let mut reader =
+            ControlReader::new(connection.accept_control().await.map_err(Error::Handshake)?);
         let Some(PeerMessage::Hello { format, place, .. }) =
-            reader.next().await.map_err(Error::Greeting)?
+            reader.next().await.map_err(Error::Hello)?
         else {
             connection.close("no greeting");
-            return Err(Error::NoGreeting);
+            return Err(Error::NoHello);
         };
         if place.is_some() {
-            connection.load().moves.allow(connection.id(), self.shared.wishes.clone());
+            connection.load().migrations.enable(connection.id(), self.inner.migrations.clone());
         }
         let (outbox, messages) = mpsc::channel(limits::PEER_OUTBOX_MAX);
         let dialled = renew.is_some();
-        let member = Member {
+        let pooled = PeerConnection {
             connection: connection.clone(),
             dialled,
             format,
-            place,
+            remote: place,
             outbox,
             suspected_at: None,
             packets: (0, 0),
         };
-        member.send(self.summary_message());
-        member.send(self.dead_message());
-        if self.shared.draining.get() {
-            member.send(PeerMessage::Draining);
+        pooled.send(self.summary_message());
+        pooled.send(self.dead_message());
+        if self.inner.draining.get() {
+            pooled.send(PeerMessage::Draining);
         }
         {
-            let mut peers = self.shared.peers.borrow_mut();
+            let mut peers = self.inner.peers.borrow_mut();
             let entry = peers.entry(peer.clone()).or_insert_with(|| self.new_peer());
             entry.draining = false;
-            entry.members.push(member);
+            entry.connections.push(pooled);
         }
-        self.tell(Event::Up { peer: peer.clone(), connection: connection.id(), dialled, format });
+        self.emit(PoolEvent::Up {
+            peer: peer.clone(),
+            connection: connection.id(),
+            dialled,
+            format,
+        });
         self.end_dial(&peer);
-        let lines = Lines { control, messages, reader, renew };
-        self.spawn(self.clone().serve(peer, connection.clone(), lines));
+        let channels = ControlChannels { control, messages, reader, renew };
+        self.spawn(self.clone().serve(peer, connection.clone(), channels));
         Ok(connection)
     }
 
     /// Serves the connection until it is lost, or retired and empty.
-    async fn serve(self, peer: PeerId, connection: Connection, lines: Lines) {
-        let Lines { control, messages, reader, renew } = lines;
+    async fn serve(self, peer: PeerId, connection: TunnelConnection, channels: ControlChannels) {
+        let ControlChannels { control, messages, reader, renew } = channels;
         let reason = tokio::select! {
             reason = connection.closed() => reason,
-            () = self.take_streams(&peer, &connection) => connection.closed().await,
+            () = self.accept_streams(&peer, &connection) => connection.closed().await,
             () = self.read_messages(&peer, &connection, reader, renew.as_deref()) => {
                 // Without messages the peer is not understood any more.
                 connection.close("control stream ended");
@@ -133,37 +144,37 @@ impl Pool {
             }
         };
         {
-            let mut peers = self.shared.peers.borrow_mut();
+            let mut peers = self.inner.peers.borrow_mut();
             if let Some(entry) = peers.get_mut(&peer) {
-                entry.members.retain(|member| member.connection.id() != connection.id());
-                if let ConnectionLost::Silent(silence) = reason {
-                    entry.close_as_silent(connection.carrier(), silence);
+                entry.connections.retain(|pooled| pooled.connection.id() != connection.id());
+                if let ConnectionLost::IdleTimeout(idle_time) = reason {
+                    entry.close_idle(connection.transport(), idle_time);
                 }
-                if !entry.draining && !entry.members.iter().any(Member::is_usable) {
-                    entry.awaited = Some(Instant::now() + limits::DIAL_WAIT_MAX);
+                if !entry.draining && !entry.connections.iter().any(PeerConnection::is_usable) {
+                    entry.dial_deadline = Some(Instant::now() + limits::DIAL_WAIT_MAX);
                     entry.is_lost = true;
-                    self.shared.suspicion.set(true);
+                    self.inner.has_suspects.set(true);
                 }
-                if entry.members.is_empty() && entry.address.is_none() {
+                if entry.connections.is_empty() && entry.address.is_none() {
                     peers.remove(&peer);
                 }
             }
         }
-        self.shared.news.notify_waiters();
-        self.tell(Event::Down { peer, connection: connection.id(), reason });
+        self.inner.changed.notify_waiters();
+        self.emit(PoolEvent::Down { peer, connection: connection.id(), reason });
     }
 
-    async fn take_streams(&self, peer: &PeerId, connection: &Connection) {
+    async fn accept_streams(&self, peer: &PeerId, connection: &TunnelConnection) {
         while let Ok((send, recv)) = connection.accept().await {
-            self.tell(Event::Stream { peer: peer.clone(), send, recv });
+            self.emit(PoolEvent::Stream { peer: peer.clone(), send, recv });
         }
     }
 
     async fn read_messages(
         &self,
         peer: &PeerId,
-        connection: &Connection,
-        mut reader: Reader,
+        connection: &TunnelConnection,
+        mut reader: ControlReader,
         renew: Option<&Notify>,
     ) {
         loop {
@@ -177,11 +188,11 @@ impl Pool {
             };
             match message {
                 PeerMessage::Dead { ports } => {
-                    self.tell(Event::Dead { peer: peer.clone(), ports });
+                    self.emit(PoolEvent::DeadPorts { peer: peer.clone(), ports });
                 }
                 PeerMessage::Summary { services } => {
-                    self.tell(Event::Summary { peer: peer.clone(), services });
-                    self.shared.news.notify_waiters();
+                    self.emit(PoolEvent::Summary { peer: peer.clone(), services });
+                    self.inner.changed.notify_waiters();
                 }
                 PeerMessage::Retiring => {
                     connection.load().retire();
@@ -191,10 +202,10 @@ impl Pool {
                 }
                 PeerMessage::Draining => {
                     // The connection stays: the peer may still open streams of its own flows.
-                    if let Some(entry) = self.shared.peers.borrow_mut().get_mut(peer) {
+                    if let Some(entry) = self.inner.peers.borrow_mut().get_mut(peer) {
                         entry.draining = true;
                     }
-                    self.tell(Event::Draining { peer: peer.clone() });
+                    self.emit(PoolEvent::Draining { peer: peer.clone() });
                 }
                 PeerMessage::Hello { .. } | PeerMessage::Unknown => {}
             }
@@ -202,13 +213,13 @@ impl Pool {
     }
 }
 
-impl Peer {
+impl PeerState {
     /// One connection was given up for silence. Its like ended with it, only their last sign of
     /// life was a little later: flows shall not try one after another.
-    fn close_as_silent(&self, carrier: CarrierKind, silence: Duration) {
-        let alike = self.members.iter().map(|member| &member.connection);
-        for connection in alike.filter(|connection| connection.carrier() == carrier) {
-            if connection.silence() > silence / 2 {
+    fn close_idle(&self, transport: TransportKind, idle_time: Duration) {
+        let connections = self.connections.iter().map(|pooled| &pooled.connection);
+        for connection in connections.filter(|connection| connection.transport() == transport) {
+            if connection.idle_time() > idle_time / 2 {
                 connection.close("silent, as another to the same gateway was");
             }
         }
@@ -216,10 +227,10 @@ impl Peer {
 }
 
 /// The two directions of the control stream, and what asks the dialling side for a new connection.
-struct Lines {
+struct ControlChannels {
     control: SendStream,
     messages: mpsc::Receiver<PeerMessage>,
-    reader: Reader,
+    reader: ControlReader,
     renew: Option<Rc<Notify>>,
 }
 
@@ -233,9 +244,9 @@ async fn write_messages(mut control: SendStream, mut messages: mpsc::Receiver<Pe
 
 /// Has the dialling side replace an idle QUIC connection that once had many streams, because only
 /// its end frees their memory. Never resolves.
-async fn replace_when_grown(connection: &Connection, renew: Option<&Notify>) {
+async fn replace_when_grown(connection: &TunnelConnection, renew: Option<&Notify>) {
     let load = connection.load();
-    if let Some(renew) = renew.filter(|_| connection.carrier() == CarrierKind::Quic) {
+    if let Some(renew) = renew.filter(|_| connection.transport() == TransportKind::Quic) {
         while load.halves() > 0 || load.halves_peak() < limits::TUNNEL_REPLACE_HALVES_MIN {
             tokio::time::sleep(limits::TUNNEL_REPLACE_INTERVAL).await;
         }
@@ -246,7 +257,7 @@ async fn replace_when_grown(connection: &Connection, renew: Option<&Notify>) {
     std::future::pending().await
 }
 
-async fn retired_and_empty(connection: &Connection) {
+async fn retired_and_empty(connection: &TunnelConnection) {
     connection.load().retired().await;
     connection.drained().await;
 }

@@ -10,33 +10,34 @@ use tokio::sync::oneshot;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::{
-    AbortHandle, CarrierKind, Connection, DialError, Error, Event, Instant, Member, Notify, Path,
-    Peer, PeerId, Pool, Rc, SocketAddr, limits, sleep, timeout, trust_domain,
+    AbortHandle, DialError, Error, Instant, Notify, PathSample, PeerConnection, PeerId, PeerState,
+    PoolEvent, Rc, SocketAddr, TransportKind, TunnelConnection, TunnelPool, limits, sleep, timeout,
+    trust_domain,
 };
 use crate::tunnel::ConnectionLost;
 
 /// One connection that is kept up by dialling.
-pub(super) struct Slot {
+pub(super) struct DialSlot {
     pub(super) task: AbortHandle,
-    pub(super) wishes: Rc<Wishes>,
+    pub(super) signals: Rc<SlotSignals>,
 }
 
 /// What is asked of a slot's task.
 #[derive(Default)]
-pub(super) struct Wishes {
+pub(super) struct SlotSignals {
     /// A new connection in place of the present one.
     pub(super) renew: Rc<Notify>,
     /// The same, if the other carrier gets through.
     switch: Notify,
     /// What carries the present connection; `None` while there is none or a new one is dialled.
-    carrier: Cell<Option<CarrierKind>>,
+    transport: Cell<Option<TransportKind>>,
 }
 
 /// What a slot dials.
 #[derive(Clone)]
-struct Target {
+struct DialTarget {
     /// The first slot of a peer is the one that tries things out.
-    number: usize,
+    index: usize,
     peer: PeerId,
     address: SocketAddr,
     renew: Rc<Notify>,
@@ -45,9 +46,9 @@ struct Target {
 /// A connection on its way from the task that dialled it to its slot. If the slot does not take it,
 /// it is retired.
 struct Unclaimed {
-    pool: Pool,
+    pool: TunnelPool,
     peer: PeerId,
-    connection: Option<Connection>,
+    connection: Option<TunnelConnection>,
 }
 
 impl Drop for Unclaimed {
@@ -58,154 +59,176 @@ impl Drop for Unclaimed {
     }
 }
 
-impl Pool {
-    pub(super) fn start_slot(&self, number: usize, peer: PeerId, address: SocketAddr) -> Slot {
-        let wishes = Rc::new(Wishes::default());
-        let target = Target { number, peer, address, renew: Rc::clone(&wishes.renew) };
-        let task = self.spawn(self.clone().keep_dialled(target, Rc::clone(&wishes)));
-        Slot { task, wishes }
+impl TunnelPool {
+    pub(super) fn start_slot(&self, index: usize, peer: PeerId, address: SocketAddr) -> DialSlot {
+        let signals = Rc::new(SlotSignals::default());
+        let target = DialTarget { index, peer, address, renew: Rc::clone(&signals.renew) };
+        let task = self.spawn(self.clone().run_slot(target, Rc::clone(&signals)));
+        DialSlot { task, signals }
     }
 
-    async fn keep_dialled(self, target: Target, wishes: Rc<Wishes>) {
+    async fn run_slot(self, target: DialTarget, signals: Rc<SlotSignals>) {
         let peer = &target.peer;
-        let mut present: Option<Connection> = None;
+        let mut current: Option<TunnelConnection> = None;
         // Whether there must be a new connection, whatever carries it.
         let mut is_due = true;
         let mut delay = limits::DIAL_DELAY_MIN;
         loop {
-            wishes.carrier.set(None);
-            let dialled = match &present {
-                Some(standing) if !is_due => self.try_other(&target, standing).await,
+            signals.transport.set(None);
+            let dialled = match &current {
+                Some(existing) if !is_due => self.try_other(&target, existing).await,
                 _ => self.dial(&target).await,
             };
             match dialled {
                 Ok(connection) => {
-                    if let Some(old) = present.replace(connection) {
+                    if let Some(old) = current.replace(connection) {
                         self.retire(peer, &old);
                     }
                     delay = limits::DIAL_DELAY_MIN;
                 }
                 Err(reason) => {
-                    self.tell(Event::DialFailed { peer: peer.clone(), reason });
+                    self.emit(PoolEvent::DialFailed { peer: peer.clone(), reason });
                     self.end_dial(peer);
                     if is_due {
                         // Spread, so that two gateways that lost each other do not meet in step.
                         sleep(delay.mul_f64(rand::rng().random_range(0.5..1.0))).await;
                         delay = (2 * delay).min(limits::DIAL_DELAY_MAX);
-                        if present.as_ref().is_none_or(Connection::is_closed) {
-                            present = None;
+                        if current.as_ref().is_none_or(TunnelConnection::is_closed) {
+                            current = None;
                         }
                         continue;
                     }
                 }
             }
-            let Some(connection) = &present else { continue };
-            wishes.carrier.set(Some(connection.carrier()));
-            if self.endpoint().has(connection.carrier().other()) {
+            let Some(connection) = &current else { continue };
+            signals.transport.set(Some(connection.transport()));
+            if self.endpoint().supports(connection.transport().other()) {
                 let now = Instant::now().into_std();
-                self.with_peer(&target, |peer| peer.look_early(now));
+                self.with_peer(&target, |peer| peer.evaluate_early(now));
             }
             is_due = tokio::select! {
                 lost = connection.closed() => {
-                    present = None;
-                    if lost != ConnectionLost::ClosedHere {
+                    current = None;
+                    if lost != ConnectionLost::ClosedLocally {
                         sleep(limits::DIAL_DELAY_MIN.mul_f64(rand::rng().random_range(0.0..1.0)))
                             .await;
                     }
                     true
                 }
-                () = wishes.renew.notified() => true,
-                () = wishes.switch.notified() => false,
+                () = signals.renew.notified() => true,
+                () = signals.switch.notified() => false,
             };
         }
     }
 
     /// By the preferred carrier, and by the other if that one takes long or fails.
-    async fn dial(&self, target: &Target) -> Result<Connection, Error> {
-        let first = self.wanted(target);
+    async fn dial(&self, target: &DialTarget) -> Result<TunnelConnection, Error> {
+        let first = self.slot_transport(target);
         let other = first.other();
-        let mut leader = pin!(self.dial_by(first, target));
-        if !self.endpoint().has(other) {
-            return leader.await;
+        let mut primary = pin!(self.dial_with(first, target));
+        if !self.endpoint().supports(other) {
+            return primary.await;
         }
         let has_failed = tokio::select! {
-            dialled = &mut leader => match dialled {
-                Ok(connection) => return Ok(self.reached(target, first, connection)),
+            dialled = &mut primary => match dialled {
+                Ok(connection) => return Ok(self.record_connected(target, first, connection)),
                 Err(reason) => Some(reason),
             },
-            () = sleep(limits::CARRIER_HEAD_START) => None,
+            () = sleep(limits::TRANSPORT_HEAD_START) => None,
         };
-        let follower = pin!(self.dial_by(other, target));
+        let fallback = pin!(self.dial_with(other, target));
         let connection = match has_failed {
             // What the preferred carrier met says more.
-            Some(reason) => follower.await.map_err(|_| reason)?,
+            Some(reason) => fallback.await.map_err(|_| reason)?,
             None => {
-                let both: [std::pin::Pin<&mut dyn Future<Output = _>>; 2] = [leader, follower];
+                let both: [std::pin::Pin<&mut dyn Future<Output = _>>; 2] = [primary, fallback];
                 futures::future::select_ok(both).await?.0
             }
         };
-        Ok(self.reached(target, first, connection))
+        Ok(self.record_connected(target, first, connection))
     }
 
     /// By the other carrier alone: the connection that stands serves meanwhile.
-    async fn try_other(&self, target: &Target, standing: &Connection) -> Result<Connection, Error> {
-        let carrier = standing.carrier().other();
+    async fn try_other(
+        &self,
+        target: &DialTarget,
+        existing: &TunnelConnection,
+    ) -> Result<TunnelConnection, Error> {
+        let transport = existing.transport().other();
         let dialled = tokio::select! {
-            dialled = self.dial_by(carrier, target) => dialled,
-            lost = standing.closed() => return Err(Error::Handshake(lost)),
+            dialled = self.dial_with(transport, target) => dialled,
+            lost = existing.closed() => return Err(Error::Handshake(lost)),
         };
         match dialled {
-            Ok(connection) => Ok(self.reached(target, carrier, connection)),
+            Ok(connection) => Ok(self.record_connected(target, transport, connection)),
             Err(reason) => {
                 let now = Instant::now().into_std();
-                self.with_peer(target, |peer| peer.preference.handle_unreached(carrier, now));
+                self.with_peer(target, |peer| peer.preference.handle_dial_failed(transport, now));
                 Err(reason)
             }
         }
     }
 
-    fn reached(&self, target: &Target, first: CarrierKind, connection: Connection) -> Connection {
+    fn record_connected(
+        &self,
+        target: &DialTarget,
+        first: TransportKind,
+        connection: TunnelConnection,
+    ) -> TunnelConnection {
         let now = Instant::now().into_std();
-        let carrier = connection.carrier();
-        self.with_peer(target, |peer| peer.preference.handle_reached(carrier, first, now));
+        let transport = connection.transport();
+        self.with_peer(target, |peer| peer.preference.handle_connected(transport, first, now));
         connection
     }
 
-    fn wanted(&self, target: &Target) -> CarrierKind {
-        let wanted = self.with_peer(target, |peer| peer.wanted(target.number));
-        wanted.unwrap_or(CarrierKind::Quic)
+    fn slot_transport(&self, target: &DialTarget) -> TransportKind {
+        let wanted = self.with_peer(target, |peer| peer.slot_transport(target.index));
+        wanted.unwrap_or(TransportKind::Quic)
     }
 
-    fn with_peer<T>(&self, target: &Target, work: impl FnOnce(&mut Peer) -> T) -> Option<T> {
-        self.shared.peers.borrow_mut().get_mut(&target.peer).map(work)
+    fn with_peer<T>(
+        &self,
+        target: &DialTarget,
+        work: impl FnOnce(&mut PeerState) -> T,
+    ) -> Option<T> {
+        self.inner.peers.borrow_mut().get_mut(&target.peer).map(work)
     }
 
     /// Safe to cancel, as the loser of a race is. The peer uses a connection as soon as it has our
     /// greeting, so from then on the connection is retired in order and never dropped.
-    async fn dial_by(&self, carrier: CarrierKind, target: &Target) -> Result<Connection, Error> {
-        let closed = || Error::Handshake(ConnectionLost::ClosedHere);
+    async fn dial_with(
+        &self,
+        transport: TransportKind,
+        target: &DialTarget,
+    ) -> Result<TunnelConnection, Error> {
+        let closed = || Error::Handshake(ConnectionLost::ClosedLocally);
         let (mut result, dialled) = oneshot::channel();
         let pool = self.clone();
         let target = target.clone();
         self.spawn(async move {
-            let greeted = within(limits::HANDSHAKE_TIME_MAX, async {
+            let established = with_timeout(limits::HANDSHAKE_TIME_MAX, async {
                 let connection = tokio::select! {
-                    connection = pool.connect(carrier, &target) => connection?,
+                    connection = pool.connect(transport, &target) => connection?,
                     () = result.closed() => return Err(closed()),
                 };
-                pool.greet(target.peer.clone(), connection, Some(Rc::clone(&target.renew))).await
+                pool.exchange_hello(target.peer.clone(), connection, Some(Rc::clone(&target.renew)))
+                    .await
             });
-            let greeted = greeted.await.map(Some);
+            let established = established.await.map(Some);
             let unclaimed = |connection| Unclaimed { pool, peer: target.peer, connection };
-            let _ = result.send(greeted.map(unclaimed));
+            let _ = result.send(established.map(unclaimed));
         });
         dialled.await.map_err(|_| closed())??.connection.take().ok_or_else(closed)
     }
 
-    async fn connect(&self, carrier: CarrierKind, target: &Target) -> Result<Connection, Error> {
-        let Target { peer, address, .. } = target;
+    async fn connect(
+        &self,
+        transport: TransportKind,
+        target: &DialTarget,
+    ) -> Result<TunnelConnection, Error> {
+        let DialTarget { peer, address, .. } = target;
         let name = trust_domain(&peer.cluster);
-        let dialled = self.shared.endpoint.dial(carrier, *address, name.as_str()).await;
+        let dialled = self.inner.endpoint.dial(transport, *address, name.as_str()).await;
         let connection = dialled.map_err(|error| match error {
             DialError::Handshake { source, .. } => Error::Handshake(source),
             DialError::Start { .. } => Error::Dial(error),
@@ -213,83 +236,84 @@ impl Pool {
         let found = self.identify(&connection)?;
         if found != *peer {
             connection.close("another peer was dialled");
-            return Err(Error::OtherPeer { expected: peer.clone(), found });
+            return Err(Error::WrongPeer { expected: peer.clone(), found });
         }
         Ok(connection)
     }
 
     /// Lets a connection end with its flows. `retire` on the member has told the peer.
-    fn retire(&self, peer: &PeerId, connection: &Connection) {
-        let peers = self.shared.peers.borrow();
-        let members = peers.get(peer).map_or(&[][..], |peer| &peer.members);
-        match members.iter().find(|member| member.connection.id() == connection.id()) {
-            Some(member) => member.retire(),
+    fn retire(&self, peer: &PeerId, connection: &TunnelConnection) {
+        let peers = self.inner.peers.borrow();
+        let entries = peers.get(peer).map_or(&[][..], |peer| &peer.connections);
+        match entries.iter().find(|entry| entry.connection.id() == connection.id()) {
+            Some(entry) => entry.retire(),
             None => connection.close("replaced"),
         }
     }
 
     /// Judges every peer's path from time to time, and has its connections follow.
-    pub(super) async fn keep_looking(self) {
-        let mut ticks = interval(limits::CARRIER_LOOK);
+    pub(super) async fn run_transport_checks(self) {
+        let mut ticks = interval(limits::TRANSPORT_CHECK_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let now = ticks.tick().await.into_std();
-            for peer in self.shared.peers.borrow_mut().values_mut() {
-                peer.look(now);
+            for peer in self.inner.peers.borrow_mut().values_mut() {
+                peer.evaluate(now);
             }
         }
     }
 }
 
-impl Peer {
+impl PeerState {
     /// What a slot's connection should be carried by.
-    fn wanted(&self, number: usize) -> CarrierKind {
-        if number == 0 { self.preference.tried() } else { self.preference.carrier() }
+    fn slot_transport(&self, index: usize) -> TransportKind {
+        if index == 0 { self.preference.probe_transport() } else { self.preference.transport() }
     }
 
     /// Flows that come now may stay for long, so a path that a handshake has shown to be short is
     /// not left until the next look. A long one may only have been busy.
-    fn look_early(&mut self, now: std::time::Instant) {
-        let is_short =
-            |member: &Member| member.connection.stats().round_trip_min < limits::CARRIER_SHORT_PATH;
-        if self.preference.is_undecided() && self.members.iter().any(is_short) {
-            self.look(now);
+    fn evaluate_early(&mut self, now: std::time::Instant) {
+        let is_short = |entry: &PeerConnection| {
+            entry.connection.stats().round_trip_min < limits::TRANSPORT_SHORT_PATH
+        };
+        if self.preference.is_undecided() && self.connections.iter().any(is_short) {
+            self.evaluate(now);
         }
     }
 
-    fn look(&mut self, now: std::time::Instant) {
-        let preferred = self.preference.carrier();
-        let members = self.members.iter_mut().filter(|member| member.is_usable());
-        let of_it = members.filter(|member| member.connection.carrier() == preferred);
-        let path = of_it.map(Member::measure).reduce(|one, other| Path {
+    fn evaluate(&mut self, now: std::time::Instant) {
+        let preferred = self.preference.transport();
+        let entries = self.connections.iter_mut().filter(|entry| entry.is_usable());
+        let on_preferred = entries.filter(|entry| entry.connection.transport() == preferred);
+        let path = on_preferred.map(PeerConnection::measure).reduce(|one, other| PathSample {
             round_trip: one.round_trip.min(other.round_trip),
             sent: one.sent + other.sent,
             lost: one.lost + other.lost,
         });
         if let Some(path) = path {
-            self.preference.look(path, now);
+            self.preference.evaluate(path, now);
         }
-        for (number, slot) in self.slots.iter().enumerate() {
-            let carrier = slot.wishes.carrier.get();
-            if carrier.is_some_and(|carrier| carrier != self.wanted(number)) {
-                slot.wishes.switch.notify_one();
+        for (index, slot) in self.slots.iter().enumerate() {
+            let transport = slot.signals.transport.get();
+            if transport.is_some_and(|transport| transport != self.slot_transport(index)) {
+                slot.signals.switch.notify_one();
             }
         }
     }
 }
 
-impl Member {
+impl PeerConnection {
     /// What its path showed since the last time.
-    fn measure(&mut self) -> Path {
+    fn measure(&mut self) -> PathSample {
         let stats = self.connection.stats();
         let packets = (stats.packets_sent, stats.packets_lost);
-        Path::since(std::mem::replace(&mut self.packets, packets), &stats)
+        PathSample::since(std::mem::replace(&mut self.packets, packets), &stats)
     }
 }
 
-pub(super) async fn within<T>(
-    bound: Duration,
+pub(super) async fn with_timeout<T>(
+    limit: Duration,
     work: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, Error> {
-    timeout(bound, work).await.unwrap_or(Err(Error::TimedOut(bound)))
+    timeout(limit, work).await.unwrap_or(Err(Error::TimedOut(limit)))
 }

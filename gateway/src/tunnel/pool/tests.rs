@@ -3,20 +3,20 @@ use tokio::sync::mpsc::{Receiver, channel};
 use tokio::task::LocalSet;
 
 use super::*;
-use crate::tunnel::Carriers;
-use crate::tunnel::header::{self, Answer, Mode, Open, Start};
+use crate::tunnel::TransportMode;
+use crate::tunnel::header::{self, FirstHeader, OpenHeader, OpenResponse, StreamMode};
 use crate::tunnel::tests::{Authority, endpoint};
 
 /// A gateway with its pool, and what its owner was told.
 struct Gateway {
     id: PeerId,
-    pool: Pool,
-    events: Receiver<Event>,
+    pool: TunnelPool,
+    events: Receiver<PoolEvent>,
 }
 
 impl Gateway {
     fn start(
-        carriers: impl Into<Carriers>,
+        carriers: impl Into<TransportMode>,
         authority: &Authority,
         cluster: &str,
         gateway: &str,
@@ -26,7 +26,7 @@ impl Gateway {
 
     /// `admits` decides on the cluster that a certificate names.
     fn start_with(
-        carriers: impl Into<Carriers>,
+        carriers: impl Into<TransportMode>,
         authority: &Authority,
         cluster: &str,
         gateway: &str,
@@ -34,7 +34,7 @@ impl Gateway {
     ) -> Self {
         let id = peer(cluster, gateway);
         let (sender, events) = channel(1_024);
-        let pool = Pool::start(
+        let pool = TunnelPool::start(
             endpoint(carriers, &authority.tls(&format!("{gateway}.{cluster}.rialto"))),
             id.gateway.clone(),
             Box::new(move |certificates| {
@@ -57,7 +57,7 @@ impl Gateway {
     }
 
     /// The first event that `wanted` likes; the others are dropped.
-    async fn until<T>(&mut self, wanted: impl Fn(Event) -> Option<T>) -> T {
+    async fn until<T>(&mut self, wanted: impl Fn(PoolEvent) -> Option<T>) -> T {
         loop {
             let event = self.events.recv().await.expect("the pool lives");
             if let Some(found) = wanted(event) {
@@ -68,7 +68,7 @@ impl Gateway {
 
     async fn up(&mut self, count: usize) {
         for _ in 0..count {
-            self.until(|event| matches!(event, Event::Up { .. }).then_some(())).await;
+            self.until(|event| matches!(event, PoolEvent::Up { .. }).then_some(())).await;
         }
     }
 }
@@ -88,34 +88,34 @@ fn peer_of(certificates: &[CertificateDer<'static>]) -> PeerId {
     peer(cluster, gateway.trim_start_matches(|c: char| c.is_ascii_uppercase()))
 }
 
-fn stream(event: Event) -> Option<(PeerId, SendStream, RecvStream)> {
-    let Event::Stream { peer, send, recv } = event else { return None };
+fn stream(event: PoolEvent) -> Option<(PeerId, SendStream, RecvStream)> {
+    let PoolEvent::Stream { peer, send, recv } = event else { return None };
     Some((peer, send, recv))
 }
 
-fn summary(event: Event) -> Option<(PeerId, Vec<HealthSummary>)> {
-    let Event::Summary { peer, services } = event else { return None };
+fn summary(event: PoolEvent) -> Option<(PeerId, Vec<HealthSummary>)> {
+    let PoolEvent::Summary { peer, services } = event else { return None };
     Some((peer, services))
 }
 
-fn refused(event: Event) -> Option<Error> {
-    let Event::Refused { reason, .. } = event else { return None };
+fn refused(event: PoolEvent) -> Option<Error> {
+    let PoolEvent::Refused { reason, .. } = event else { return None };
     Some(reason)
 }
 
-fn dial_failed(event: Event) -> Option<Error> {
-    let Event::DialFailed { reason, .. } = event else { return None };
+fn dial_failed(event: PoolEvent) -> Option<Error> {
+    let PoolEvent::DialFailed { reason, .. } = event else { return None };
     Some(reason)
 }
 
-fn down(event: Event) -> Option<ConnectionLost> {
-    let Event::Down { reason, .. } = event else { return None };
+fn down(event: PoolEvent) -> Option<ConnectionLost> {
+    let PoolEvent::Down { reason, .. } = event else { return None };
     Some(reason)
 }
 
-fn open_header() -> Open {
-    Open {
-        mode: Mode::Tcp,
+fn open_header() -> OpenHeader {
+    OpenHeader {
+        mode: StreamMode::Tcp,
         service: "books/reviews".parse().expect("valid"),
         port: 9080,
         backend: None,
@@ -130,8 +130,8 @@ fn open_header() -> Open {
 }
 
 /// Runs the test over each carrier.
-async fn local(test: impl AsyncFn(CarrierKind)) {
-    for carrier in CARRIERS {
+async fn local(test: impl AsyncFn(TransportKind)) {
+    for carrier in TRANSPORTS {
         let bounded = timeout(Duration::from_secs(60), test(carrier));
         LocalSet::new().run_until(bounded).await.expect("the test ends in its time");
     }
@@ -149,19 +149,21 @@ async fn two_connections_per_peer_and_a_flow_over_them() {
         assert!(east.pool.is_connected(&west.id));
         assert!(!east.pool.is_connected(&east.id));
 
-        let Opened { mut send, mut recv, .. } = east.pool.open(&west.id).await.expect("opens");
+        let OpenedStream { mut send, mut recv, .. } =
+            east.pool.open(&west.id).await.expect("opens");
         send.write_chunk(open_header().encode()).await.expect("writes");
         let (from, mut far_send, mut far_recv) = west.until(stream).await;
         assert_eq!(from, east.id);
-        let start = header::read_start(&mut far_recv).await.expect("a header");
-        assert_eq!(start, Start::Flow(open_header()));
-        far_send.write_chunk(Answer::Accepted.encode()).await.expect("writes");
-        let answer = header::read_answer(&mut recv).await.expect("an answer");
-        assert_eq!(answer, Answer::Accepted);
+        let start = header::read_first(&mut far_recv).await.expect("a header");
+        assert_eq!(start, FirstHeader::Flow(open_header()));
+        far_send.write_chunk(OpenResponse::Accepted.encode()).await.expect("writes");
+        let answer = header::read_response(&mut recv).await.expect("an answer");
+        assert_eq!(answer, OpenResponse::Accepted);
 
         // The dialled one serves both directions, and the second flow takes the other connection.
         let second = east.pool.open(&west.id).await.expect("opens");
-        let busy: Vec<usize> = east.pool.members().iter().map(|member| member.streams).collect();
+        let busy: Vec<usize> =
+            east.pool.connections().iter().map(|member| member.streams).collect();
         assert_eq!(busy, [1, 1]);
         let back = west.pool.open(&east.id).await.expect("an accepted connection carries ours");
         drop((second, back));
@@ -208,8 +210,8 @@ async fn a_peer_whose_identity_is_refused_gets_nowhere() {
         evil.dial(&west);
         let reason = west.until(refused).await;
         assert!(matches!(reason, Error::Identity(_)), "{reason:?}");
-        evil.until(|event| matches!(event, Event::DialFailed { .. }).then_some(())).await;
-        assert_eq!(evil.pool.members().len(), 0);
+        evil.until(|event| matches!(event, PoolEvent::DialFailed { .. }).then_some(())).await;
+        assert_eq!(evil.pool.connections().len(), 0);
         assert!(matches!(evil.pool.open(&west.id).await, Err(OpenError::NotConnected(_))));
     })
     .await;
@@ -224,7 +226,7 @@ async fn another_gateway_at_the_address_is_not_taken_for_the_dialled_one() {
         let wanted = peer("west", "w1");
         east.pool.set_peers(&BTreeMap::from([(wanted.clone(), west.address())]));
         let reason = east.until(dial_failed).await;
-        let Error::OtherPeer { expected, found } = reason else {
+        let Error::WrongPeer { expected, found } = reason else {
             panic!("{reason:?}");
         };
         assert_eq!((expected, found), (wanted, west.id));
@@ -241,15 +243,16 @@ async fn renewal_opens_new_connections_and_the_old_end_with_their_flows() {
         east.dial(&west);
         east.up(2).await;
         west.up(2).await;
-        let old: Vec<_> = east.pool.members().iter().map(|member| member.connection).collect();
-        let Opened { mut send, mut recv, .. } = east.pool.open(&west.id).await.expect("opens");
+        let old: Vec<_> = east.pool.connections().iter().map(|member| member.connection).collect();
+        let OpenedStream { mut send, mut recv, .. } =
+            east.pool.open(&west.id).await.expect("opens");
         send.write_chunk("before".into()).await.expect("writes");
         let (_, mut far_send, mut far_recv) = west.until(stream).await;
 
         east.pool.renew();
         east.up(2).await;
         // The idle one of the old two goes, the one with the flow stays.
-        east.until(|event| matches!(event, Event::Down { .. }).then_some(())).await;
+        east.until(|event| matches!(event, PoolEvent::Down { .. }).then_some(())).await;
         let fresh = east.pool.open(&west.id).await.expect("opens");
         assert!(!old.contains(&fresh.connection.id()));
 
@@ -263,8 +266,8 @@ async fn renewal_opens_new_connections_and_the_old_end_with_their_flows() {
         assert_eq!(all, b"before and after");
         assert_eq!(recv.read_chunk().await.expect("an end"), None);
         drop((send, recv, far_send, far_recv));
-        east.until(|event| matches!(event, Event::Down { .. }).then_some(())).await;
-        assert!(east.pool.members().iter().all(|m| !old.contains(&m.connection)));
+        east.until(|event| matches!(event, PoolEvent::Down { .. }).then_some(())).await;
+        assert!(east.pool.connections().iter().all(|m| !old.contains(&m.connection)));
     })
     .await;
 }
@@ -278,14 +281,15 @@ async fn drain_tells_the_peer_and_waits_for_the_flows() {
         east.dial(&west);
         east.up(2).await;
         west.up(2).await;
-        let Opened { mut send, mut recv, .. } = east.pool.open(&west.id).await.expect("opens");
+        let OpenedStream { mut send, mut recv, .. } =
+            east.pool.open(&west.id).await.expect("opens");
         send.write_chunk("x".into()).await.expect("writes");
         let (_, mut far_send, far_recv) = west.until(stream).await;
         let draining = tokio::task::spawn_local({
             let pool = west.pool.clone();
             async move { pool.drain().await }
         });
-        east.until(|event| matches!(event, Event::Draining { .. }).then_some(())).await;
+        east.until(|event| matches!(event, PoolEvent::Draining { .. }).then_some(())).await;
         assert!(!draining.is_finished());
         far_send.write_chunk("the last word".into()).await.expect("writes");
         far_send.finish().expect("finishes");
@@ -307,18 +311,18 @@ async fn a_gateway_that_comes_back_is_dialled_again() {
         east.dial(&west);
         east.up(2).await;
         west.up(2).await;
-        for report in west.pool.members() {
+        for report in west.pool.connections() {
             assert_eq!(report.peer, east.id);
         }
-        let cut: Vec<Connection> = {
-            let peers = west.pool.shared.peers.borrow();
-            peers.values().flat_map(|p| &p.members).map(|m| m.connection.clone()).collect()
+        let cut: Vec<TunnelConnection> = {
+            let peers = west.pool.inner.peers.borrow();
+            peers.values().flat_map(|p| &p.connections).map(|m| m.connection.clone()).collect()
         };
         cut.iter().for_each(|connection| connection.close("cut by the test"));
         let reason = east.until(down).await;
         // The pool may let go of a connection whose peer is gone before it reads why.
         let cut = ConnectionLost::ClosedByPeer("cut by the test".into());
-        assert!(reason == cut || reason == ConnectionLost::ClosedHere, "{reason:?}");
+        assert!(reason == cut || reason == ConnectionLost::ClosedLocally, "{reason:?}");
         east.up(2).await;
         assert!(east.pool.is_connected(&west.id));
     })
@@ -358,7 +362,7 @@ async fn bulk_leaves_the_connection_of_small_flows_without_a_byte_lost_or_double
         let small = open_flow(&east, &mut west).await;
         let elsewhere = open_flow(&east, &mut west).await;
         let mut flow = open_flow(&east, &mut west).await;
-        let Opened { send, recv, connection } = &mut flow.near;
+        let OpenedStream { send, recv, connection } = &mut flow.near;
         assert_eq!(connection.id(), small.near.connection.id());
         let empty = elsewhere.near.connection.clone();
         drop(elsewhere);
@@ -372,7 +376,7 @@ async fn bulk_leaves_the_connection_of_small_flows_without_a_byte_lost_or_double
                 () = take_rests(&mut west) => unreachable!("they go on coming"),
             };
             assert_eq!(received, sent);
-            assert!(recv.has_moved());
+            assert!(recv.has_migrated());
         }
         assert_eq!(connection.load().bulk(), 0);
     })
@@ -389,7 +393,7 @@ async fn bulk_stays_where_it_is_alone_and_new_flows_keep_away() {
         east.up(2).await;
         west.up(2).await;
         let mut flow = open_flow(&east, &mut west).await;
-        let Opened { recv, connection, .. } = &mut flow.near;
+        let OpenedStream { recv, connection, .. } = &mut flow.near;
         let chunk = Bytes::from(vec![0; 64 * 1024]);
         let writes = async { while flow.far.0.write_chunk(chunk.clone()).await.is_ok() {} };
         let reads = async {
@@ -405,7 +409,7 @@ async fn bulk_stays_where_it_is_alone_and_new_flows_keep_away() {
             let next = open_flow(&east, &mut west).await;
             assert_ne!(next.near.connection.id(), connection.id());
         }
-        assert!(!flow.far.0.has_moved());
+        assert!(!flow.far.0.has_migrated());
     })
     .await;
 }
@@ -425,7 +429,7 @@ async fn a_dial_that_is_given_up_keeps_the_flows_that_the_peer_has_opened() {
         let (_, mut send, recv) = east.until(stream).await;
         send.write_chunk("done".into()).await.expect("writes");
         assert_eq!(opened.recv.read_chunk().await.expect("reads"), Some("done".into()));
-        let Opened { send: far_send, recv: far_recv, connection } = opened;
+        let OpenedStream { send: far_send, recv: far_recv, connection } = opened;
         drop((send, recv, far_send, far_recv));
         connection.closed().await;
     })
@@ -441,13 +445,13 @@ async fn all_connections_of_a_peer_end_together_unless_one_has_a_valid_certifica
         east.dial(&west);
         east.up(2).await;
         let open = || {
-            let peers = east.pool.shared.peers.borrow();
-            peers[&west.id].members.iter().filter(|member| member.is_usable()).count()
+            let peers = east.pool.inner.peers.borrow();
+            peers[&west.id].connections.iter().filter(|member| member.is_usable()).count()
         };
         let is_first = Cell::new(true);
-        east.pool.cut_expired(|_| is_first.replace(false));
+        east.pool.close_expired(|_| is_first.replace(false));
         assert_eq!(open(), 2);
-        east.pool.cut_expired(|_| true);
+        east.pool.close_expired(|_| true);
         assert_eq!(open(), 0);
     })
     .await;
@@ -457,8 +461,8 @@ async fn all_connections_of_a_peer_end_together_unless_one_has_a_valid_certifica
 async fn a_quic_connection_that_had_many_streams_is_replaced_when_it_is_idle() {
     once(async {
         let authority = Authority::new();
-        let west = Gateway::start(Carriers::Quic, &authority, "west", "w1");
-        let mut east = Gateway::start(Carriers::Quic, &authority, "east", "e1");
+        let west = Gateway::start(TransportMode::Quic, &authority, "west", "w1");
+        let mut east = Gateway::start(TransportMode::Quic, &authority, "east", "e1");
         east.dial(&west);
         east.up(2).await;
         let connection = east.pool.open(&west.id).await.expect("connected").connection;
@@ -473,7 +477,7 @@ async fn a_quic_connection_that_had_many_streams_is_replaced_when_it_is_idle() {
 
 /// Both ends of a flow.
 struct Both {
-    near: Opened,
+    near: OpenedStream,
     far: (SendStream, RecvStream),
 }
 
@@ -481,7 +485,7 @@ async fn open_flow(near: &Gateway, far: &mut Gateway) -> Both {
     let mut opened = near.pool.open(&far.id).await.expect("connected");
     opened.send.write_chunk(open_header().encode()).await.expect("writes");
     let (_, send, mut recv) = far.until(stream).await;
-    header::read_start(&mut recv).await.expect("a header");
+    header::read_first(&mut recv).await.expect("a header");
     Both { near: opened, far: (send, recv) }
 }
 
@@ -489,9 +493,9 @@ async fn open_flow(near: &Gateway, far: &mut Gateway) -> Both {
 async fn take_rests(gateway: &mut Gateway) {
     loop {
         let (peer, send, mut recv) = gateway.until(stream).await;
-        let start = header::read_start(&mut recv).await.expect("a header");
-        let Start::Rest(rest) = start else { panic!("no flow was opened: {start:?}") };
-        gateway.pool.take_rest(&peer, rest, send, recv).await;
+        let start = header::read_first(&mut recv).await.expect("a header");
+        let FirstHeader::Migration(rest) = start else { panic!("no flow was opened: {start:?}") };
+        gateway.pool.accept_migration(&peer, rest, send, recv).await;
     }
 }
 
@@ -503,7 +507,7 @@ async fn send_until_moved(send: &mut SendStream) -> u64 {
         let numbers: Vec<u8> = (count..count + 4_096).flat_map(u64::to_be_bytes).collect();
         send.write_chunk(numbers.into()).await.expect("writes");
         count += 4_096;
-        left -= u32::from(send.has_moved());
+        left -= u32::from(send.has_migrated());
     }
     send.finish().expect("finishes");
     count
@@ -532,23 +536,23 @@ async fn once(test: impl Future<Output = ()>) {
 
 /// As if its peers were next door: on a busy machine loopback is not.
 fn be_near(gateway: &Gateway) {
-    let path = Path { round_trip: Duration::from_micros(100), sent: 1_000, lost: 0 };
+    let path = PathSample { round_trip: Duration::from_micros(100), sent: 1_000, lost: 0 };
     let now = std::time::Instant::now();
-    for peer in gateway.pool.shared.peers.borrow_mut().values_mut() {
-        while peer.preference.carrier() == CarrierKind::Quic {
-            peer.preference.look(path, now);
+    for peer in gateway.pool.inner.peers.borrow_mut().values_mut() {
+        while peer.preference.transport() == TransportKind::Quic {
+            peer.preference.evaluate(path, now);
         }
     }
 }
 
-fn carried(gateway: &Gateway) -> Vec<(CarrierKind, String)> {
-    let members = gateway.pool.members();
-    members.iter().map(|member| (member.carrier, member.preferred.to_string())).collect()
+fn carried(gateway: &Gateway) -> Vec<(TransportKind, String)> {
+    let members = gateway.pool.connections();
+    members.iter().map(|member| (member.transport, member.preferred.to_string())).collect()
 }
 
 /// One word there and one back, on a new flow; returns what carried them.
-async fn ask(near: &Gateway, far: &mut Gateway) -> CarrierKind {
-    let Opened { mut send, mut recv, connection } =
+async fn ask(near: &Gateway, far: &mut Gateway) -> TransportKind {
+    let OpenedStream { mut send, mut recv, connection } =
         near.pool.open(&far.id).await.expect("connected");
     send.write_chunk("question".into()).await.expect("writes");
     let (_, mut far_send, mut far_recv) = far.until(stream).await;
@@ -556,19 +560,19 @@ async fn ask(near: &Gateway, far: &mut Gateway) -> CarrierKind {
     far_send.write_chunk("answer".into()).await.expect("writes");
     far_send.finish().expect("finishes");
     assert_eq!(recv.read_chunk().await.expect("reads"), Some("answer".into()));
-    connection.carrier()
+    connection.transport()
 }
 
 #[tokio::test]
 async fn where_udp_finds_no_answer_tcp_serves() {
     once(async {
         let authority = Authority::new();
-        let mut west = Gateway::start(Carriers::Tcp, &authority, "west", "w1");
-        let mut east = Gateway::start(Carriers::Auto, &authority, "east", "e1");
+        let mut west = Gateway::start(TransportMode::Tcp, &authority, "west", "w1");
+        let mut east = Gateway::start(TransportMode::Auto, &authority, "east", "e1");
         east.dial(&west);
         east.up(2).await;
-        assert_eq!(ask(&east, &mut west).await, CarrierKind::Tcp);
-        let blocked = (CarrierKind::Tcp, "tcp (udp blocked)".to_owned());
+        assert_eq!(ask(&east, &mut west).await, TransportKind::Tcp);
+        let blocked = (TransportKind::Tcp, "tcp (udp blocked)".to_owned());
         assert_eq!(carried(&east), [blocked.clone(), blocked]);
     })
     .await;
@@ -578,15 +582,16 @@ async fn where_udp_finds_no_answer_tcp_serves() {
 async fn on_a_short_path_new_flows_take_tcp_and_the_old_go_on() {
     once(async {
         let authority = Authority::new();
-        let mut west = Gateway::start(Carriers::Auto, &authority, "west", "w1");
-        let mut east = Gateway::start(Carriers::Auto, &authority, "east", "e1");
+        let mut west = Gateway::start(TransportMode::Auto, &authority, "west", "w1");
+        let mut east = Gateway::start(TransportMode::Auto, &authority, "east", "e1");
         east.dial(&west);
         east.up(2).await;
-        let Opened { mut send, recv, connection } = east.pool.open(&west.id).await.expect("opens");
+        let OpenedStream { mut send, recv, connection } =
+            east.pool.open(&west.id).await.expect("opens");
         send.write_chunk("before".into()).await.expect("writes");
         let (_, far_send, mut far_recv) = west.until(stream).await;
         be_near(&east);
-        while ask(&east, &mut west).await != CarrierKind::Tcp {
+        while ask(&east, &mut west).await != TransportKind::Tcp {
             tokio::task::yield_now().await;
         }
         send.write_chunk(" and after".into()).await.expect("the old flow goes on");
@@ -598,12 +603,12 @@ async fn on_a_short_path_new_flows_take_tcp_and_the_old_go_on() {
         assert_eq!(all, b"before and after");
         let text = format!("w1 at {}: Up", west.address());
         let mut steps = [ExplainStep { stage: "gateway".into(), text }];
-        east.pool.explain_carriers(&mut steps);
+        east.pool.explain_transports(&mut steps);
         assert!(steps[0].text.contains(": Up, by tcp ("), "{steps:?}");
         drop((send, recv, far_send, far_recv));
         // Nothing is kept up that nobody needs.
         connection.closed().await;
-        while carried(&east).iter().any(|(carrier, _)| *carrier == CarrierKind::Quic) {
+        while carried(&east).iter().any(|(carrier, _)| *carrier == TransportKind::Quic) {
             east.until(down).await;
         }
     })
@@ -614,16 +619,18 @@ async fn on_a_short_path_new_flows_take_tcp_and_the_old_go_on() {
 async fn an_older_gateway_is_served_by_quic_and_loses_nothing_by_the_attempt() {
     once(async {
         let authority = Authority::new();
-        let mut west = Gateway::start(Carriers::Quic, &authority, "west", "w1");
-        let mut east = Gateway::start(Carriers::Auto, &authority, "east", "e1");
+        let mut west = Gateway::start(TransportMode::Quic, &authority, "west", "w1");
+        let mut east = Gateway::start(TransportMode::Auto, &authority, "east", "e1");
         east.dial(&west);
         east.up(2).await;
-        let before: Vec<_> = east.pool.members().iter().map(|member| member.connection).collect();
+        let before: Vec<_> =
+            east.pool.connections().iter().map(|member| member.connection).collect();
         be_near(&east);
         let reason = east.until(dial_failed).await;
         assert!(matches!(reason, Error::Dial(_)), "{reason:?}");
-        assert_eq!(ask(&east, &mut west).await, CarrierKind::Quic);
-        let after: Vec<_> = east.pool.members().iter().map(|member| member.connection).collect();
+        assert_eq!(ask(&east, &mut west).await, TransportKind::Quic);
+        let after: Vec<_> =
+            east.pool.connections().iter().map(|member| member.connection).collect();
         assert_eq!(before, after);
         assert!(carried(&east)[0].1.starts_with("quic "), "{:?}", carried(&east));
     })

@@ -11,22 +11,22 @@ use crate::tunnel::congestion;
 
 /// Makes a controller for each path of each connection.
 #[derive(Debug)]
-pub(super) struct Factory;
+pub(super) struct CongestionFactory;
 
-impl ControllerFactory for Factory {
+impl ControllerFactory for CongestionFactory {
     fn build(self: Arc<Self>, now: Instant, current_mtu: u16) -> Box<dyn Controller> {
-        let controller = congestion::Controller::new(current_mtu, rand::random(), now);
-        Box::new(Adapter { initial_window: controller.window(), controller })
+        let controller = congestion::CongestionController::new(current_mtu, rand::random(), now);
+        Box::new(CongestionAdapter { initial_window: controller.window(), controller })
     }
 }
 
 #[derive(Debug, Clone)]
-struct Adapter {
-    controller: congestion::Controller,
+struct CongestionAdapter {
+    controller: congestion::CongestionController,
     initial_window: u64,
 }
 
-impl Controller for Adapter {
+impl Controller for CongestionAdapter {
     fn on_sent(&mut self, now: Instant, _bytes: u64, _last_packet_number: u64) {
         self.controller.on_sent(now);
     }

@@ -9,21 +9,21 @@ use quinn_proto::ConnectionHandle;
 /// A connection's deadline moves with nearly every packet, mostly further away. So it is noted once
 /// and looked at when that moment has come, and the queue is left alone meanwhile.
 #[derive(Debug, Default)]
-pub(super) struct Deadlines {
+pub(super) struct DeadlineQueue {
     queue: BinaryHeap<Reverse<(Instant, usize)>>,
     /// By connection, the entry that counts; earlier notes left others behind.
-    noted: Vec<Option<Instant>>,
+    scheduled: Vec<Option<Instant>>,
 }
 
-impl Deadlines {
+impl DeadlineQueue {
     /// Asks for a look at the connection at this time, unless one is due sooner.
-    pub(super) fn note(&mut self, ConnectionHandle(index): ConnectionHandle, at: Instant) {
-        if self.noted.len() <= index {
-            self.noted.resize(index + 1, None);
+    pub(super) fn schedule(&mut self, ConnectionHandle(index): ConnectionHandle, at: Instant) {
+        if self.scheduled.len() <= index {
+            self.scheduled.resize(index + 1, None);
         }
-        let noted = &mut self.noted[index];
-        if noted.is_none_or(|earlier| at < earlier) {
-            *noted = Some(at);
+        let scheduled = &mut self.scheduled[index];
+        if scheduled.is_none_or(|earlier| at < earlier) {
+            *scheduled = Some(at);
             self.queue.push(Reverse((at, index)));
         }
     }
@@ -36,8 +36,8 @@ impl Deadlines {
     pub(super) fn pop(&mut self, now: Instant) -> Option<ConnectionHandle> {
         while self.next().is_some_and(|at| at <= now) {
             let Reverse((at, index)) = self.queue.pop()?;
-            if self.noted[index] == Some(at) {
-                self.noted[index] = None;
+            if self.scheduled[index] == Some(at) {
+                self.scheduled[index] = None;
                 return Some(ConnectionHandle(index));
             }
         }

@@ -21,35 +21,35 @@ use crate::limits;
 use bytes::BytesMut;
 use quinn_proto::{ConnectionHandle, DatagramEvent, Transmit};
 
-use super::alarm::Alarm;
-use super::deadlines::Deadlines;
-use super::gather::Gather;
-use super::link::{Link, Queue, State, lock};
-use super::repeat::{Repeats, Small};
-use super::socket::{Buffers, Sent, Socket, from_kernel};
-use super::stray::{OwnIds, Strays};
-use super::wait::Waiters;
-use super::windows::Windows;
-use super::{CLOSE_NORMAL, CLOSE_SILENT, Settings, silence_max};
+use super::batching::ReceiveBatching;
+use super::deadlines::DeadlineQueue;
+use super::duplicate::{DuplicateQueue, TransmitSize};
+use super::socket::{QuicSocket, ReceiveBuffers, SendStatus, from_kernel};
+use super::state::{QuicState, SharedConnection, TransmitQueue, lock};
+use super::stray::{ConnectionIdKey, StrayDatagrams};
+use super::timer::PreciseTimer;
+use super::wait::WakerSet;
+use super::windows::QuicWindows;
+use super::{CLOSE_IDLE, CLOSE_NORMAL, QuicOptions, idle_timeout};
 use crate::memory::MemoryBudget;
 use crate::tunnel::ConnectionLost;
 
 /// What the endpoint's handles and its driver have in common.
-pub(super) struct Shared {
-    pub(super) socket: Socket,
-    pub(super) queue: Arc<Queue>,
-    pub(super) table: Mutex<Table>,
+pub(super) struct EndpointShared {
+    pub(super) socket: QuicSocket,
+    pub(super) queue: Arc<TransmitQueue>,
+    pub(super) table: Mutex<ConnectionTable>,
 }
 
 /// All connections, and the part of the protocol that tells them apart.
-pub(super) struct Table {
+pub(super) struct ConnectionTable {
     pub(super) endpoint: quinn_proto::Endpoint,
-    links: Vec<Option<Arc<Link>>>,
+    connections: Vec<Option<Arc<SharedConnection>>>,
     /// Peers that sent their first packet, at most `TUNNEL_HANDSHAKES_MAX`.
     pub(super) incoming: VecDeque<quinn_proto::Incoming>,
-    pub(super) accepting: Waiters,
+    pub(super) accepting: WakerSet,
     /// For the end of the last connection.
-    pub(super) emptying: Waiters,
+    pub(super) emptying: WakerSet,
     pub(super) is_closed: bool,
     /// Handles by which connections can still be made.
     pub(super) handles: usize,
@@ -57,24 +57,24 @@ pub(super) struct Table {
     send_window_bytes: u64,
 }
 
-impl fmt::Debug for Shared {
+impl fmt::Debug for EndpointShared {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Shared").field("socket", &self.socket).finish_non_exhaustive()
     }
 }
 
-impl Table {
-    pub(super) fn new(endpoint: quinn_proto::Endpoint, settings: &Settings) -> Self {
+impl ConnectionTable {
+    pub(super) fn new(endpoint: quinn_proto::Endpoint, options: &QuicOptions) -> Self {
         Self {
             endpoint,
-            links: Vec::new(),
+            connections: Vec::new(),
             incoming: VecDeque::new(),
-            accepting: Waiters::default(),
-            emptying: Waiters::default(),
+            accepting: WakerSet::default(),
+            emptying: WakerSet::default(),
             is_closed: false,
             handles: 0,
-            budget: settings.budget.clone(),
-            send_window_bytes: settings.send_window_bytes,
+            budget: options.budget.clone(),
+            send_window_bytes: options.send_window_bytes,
         }
     }
 
@@ -82,124 +82,134 @@ impl Table {
         &mut self,
         handle: ConnectionHandle,
         connection: quinn_proto::Connection,
-        queue: &Arc<Queue>,
+        queue: &Arc<TransmitQueue>,
         now: Instant,
-    ) -> Arc<Link> {
-        let windows = Windows::new(&self.budget, self.send_window_bytes);
-        let link = Arc::new(Link::new(connection, handle, windows, Arc::clone(queue), now));
-        if self.links.len() <= handle.0 {
-            self.links.resize(handle.0 + 1, None);
+    ) -> Arc<SharedConnection> {
+        let windows = QuicWindows::new(&self.budget, self.send_window_bytes);
+        let entry =
+            Arc::new(SharedConnection::new(connection, handle, windows, Arc::clone(queue), now));
+        if self.connections.len() <= handle.0 {
+            self.connections.resize(handle.0 + 1, None);
         }
-        self.links[handle.0] = Some(Arc::clone(&link));
+        self.connections[handle.0] = Some(Arc::clone(&entry));
         if self.is_closed {
-            link.close(CLOSE_NORMAL, b"", ConnectionLost::ClosedHere, now);
+            entry.close(CLOSE_NORMAL, b"", ConnectionLost::ClosedLocally, now);
         }
-        link
+        entry
     }
 
-    pub(super) fn links(&self) -> impl Iterator<Item = &Arc<Link>> {
-        self.links.iter().flatten()
+    pub(super) fn connections(&self) -> impl Iterator<Item = &Arc<SharedConnection>> {
+        self.connections.iter().flatten()
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.links().next().is_none()
+        self.connections().next().is_none()
     }
 
     /// Passes messages between the connection and what tells connections apart, and wakes flows.
-    fn settle(&mut self, state: &mut State) {
+    fn process_events(&mut self, state: &mut QuicState) {
         while let Some(event) = state.connection.poll_endpoint_events() {
             if event.is_drained() {
-                self.links[state.handle.0] = None;
+                self.connections[state.handle.0] = None;
                 if self.is_empty() {
                     self.emptying.wake();
                 }
             }
-            if let Some(answer) = self.endpoint.handle_event(state.handle, event) {
-                state.connection.handle_event(answer);
+            if let Some(response) = self.endpoint.handle_event(state.handle, event) {
+                state.connection.handle_event(response);
             }
         }
-        state.tell();
+        state.dispatch_events();
     }
 }
 
-pub(super) struct Driver {
-    shared: Arc<Shared>,
-    turn: Turn,
+pub(super) struct QuicDriver {
+    shared: Arc<EndpointShared>,
+    inner: DriverState,
 }
 
-impl Driver {
+impl QuicDriver {
     /// Must be called on the runtime that will run it.
-    pub(super) fn new(shared: Arc<Shared>, ids: OwnIds, settings: &Settings) -> io::Result<Self> {
-        let turn = Turn {
+    pub(super) fn new(
+        shared: Arc<EndpointShared>,
+        ids: ConnectionIdKey,
+        options: &QuicOptions,
+    ) -> io::Result<Self> {
+        let inner = DriverState {
             ids,
-            strays: Arc::clone(&settings.strays),
-            alarm: Alarm::new(super::now())?,
+            stray_datagrams: Arc::clone(&options.stray_datagrams),
+            timer: PreciseTimer::new(super::now())?,
             queued: Vec::new(),
-            heard: Vec::new(),
-            deadlines: Deadlines::default(),
-            next_watch: super::now(),
-            buffers: Buffers::default(),
+            received: Vec::new(),
+            deadlines: DeadlineQueue::default(),
+            next_tick: super::now(),
+            buffers: ReceiveBuffers::default(),
             packets: Vec::new(),
             unsent: None,
-            repeats: Repeats::default(),
-            gather: Gather::new(super::now()),
+            duplicates: DuplicateQueue::default(),
+            batching: ReceiveBatching::new(super::now()),
         };
-        Ok(Self { shared, turn })
+        Ok(Self { shared, inner })
     }
 }
 
-impl Future for Driver {
+impl Future for QuicDriver {
     type Output = ();
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
-        let Self { shared, turn } = self.get_mut();
-        turn.run(shared, &mut lock(&shared.table), context)
+        let Self { shared, inner } = self.get_mut();
+        inner.run(shared, &mut lock(&shared.table), context)
     }
 }
 
-impl Drop for Driver {
+impl Drop for QuicDriver {
     /// The runtime is ending: nobody will answer those who still wait.
     fn drop(&mut self) {
         let mut table = lock(&self.shared.table);
-        for link in table.links() {
-            link.lock().end(ConnectionLost::Carrier("the tunnel's task has ended".into()));
+        for entry in table.connections() {
+            entry.lock().end(ConnectionLost::Transport("the tunnel's task has ended".into()));
         }
-        let Table { incoming, endpoint, .. } = &mut *table;
+        let ConnectionTable { incoming, endpoint, .. } = &mut *table;
         incoming.drain(..).for_each(|incoming| endpoint.ignore(incoming));
         table.is_closed = true;
-        table.links.clear();
+        table.connections.clear();
         table.accepting.wake();
         table.emptying.wake();
     }
 }
 
 /// What one turn hands to the next.
-struct Turn {
-    ids: OwnIds,
-    strays: Arc<Strays>,
-    alarm: Alarm,
+struct DriverState {
+    ids: ConnectionIdKey,
+    stray_datagrams: Arc<StrayDatagrams>,
+    timer: PreciseTimer,
     /// Connections with something to send.
     queued: Vec<ConnectionHandle>,
     /// Connections that received something, for as long as one call.
-    heard: Vec<ConnectionHandle>,
-    deadlines: Deadlines,
-    next_watch: Instant,
-    buffers: Buffers,
+    received: Vec<ConnectionHandle>,
+    deadlines: DeadlineQueue,
+    next_tick: Instant,
+    buffers: ReceiveBuffers,
     packets: Vec<u8>,
     /// What is in `packets` and had no room in the kernel.
     unsent: Option<Transmit>,
-    repeats: Repeats,
-    gather: Gather,
+    duplicates: DuplicateQueue,
+    batching: ReceiveBatching,
 }
 
-impl Turn {
-    fn run(&mut self, shared: &Shared, table: &mut Table, context: &mut Context<'_>) -> Poll<()> {
+impl DriverState {
+    fn run(
+        &mut self,
+        shared: &EndpointShared,
+        table: &mut ConnectionTable,
+        context: &mut Context<'_>,
+    ) -> Poll<()> {
         shared.queue.take(&mut self.queued, context.waker());
         let now = super::now();
-        self.pass_time(table, now);
-        let is_full = self.send(shared, table, now) == Sent::Full;
-        let look = self.gather.until(now);
-        let has_received = look.is_none() && self.receive(shared, table, now, context);
+        self.handle_timeouts(table, now);
+        let is_full = self.send(shared, table, now) == SendStatus::Full;
+        let next_read = self.batching.next_read(now);
+        let has_received = next_read.is_none() && self.receive(shared, table, now, context);
         if table.handles == 0 && table.is_empty() {
             return Poll::Ready(());
         }
@@ -211,35 +221,37 @@ impl Turn {
         if is_full && shared.socket.poll_writable(context).is_ready() {
             context.waker().wake_by_ref();
         }
-        let watch = (!table.is_empty()).then_some(self.next_watch);
-        let deadlines = [self.deadlines.next(), self.repeats.next(), look, watch];
+        let tick = (!table.is_empty()).then_some(self.next_tick);
+        let deadlines = [self.deadlines.next(), self.duplicates.next(), next_read, tick];
         if let Some(at) = deadlines.into_iter().flatten().min() {
-            ready!(self.alarm.poll(context, at, now));
+            ready!(self.timer.poll(context, at, now));
             context.waker().wake_by_ref();
         }
         Poll::Pending
     }
 
-    fn pass_time(&mut self, table: &mut Table, now: Instant) {
+    fn handle_timeouts(&mut self, table: &mut ConnectionTable, now: Instant) {
         while let Some(handle) = self.deadlines.pop(now) {
-            let Some(link) = table.links.get(handle.0).and_then(Option::as_ref) else { continue };
-            let mut state = link.lock();
+            let Some(entry) = table.connections.get(handle.0).and_then(Option::as_ref) else {
+                continue;
+            };
+            let mut state = entry.lock();
             match state.connection.poll_timeout() {
                 Some(at) if at <= now => {
                     state.connection.handle_timeout(now);
                     self.queue(&mut state);
                 }
-                Some(at) => self.deadlines.note(handle, at),
+                Some(at) => self.deadlines.schedule(handle, at),
                 None => {}
             }
         }
-        if now >= self.next_watch {
-            self.next_watch = now + limits::TUNNEL_WATCH_INTERVAL;
-            table.links().for_each(|link| watch(link, now));
+        if now >= self.next_tick {
+            self.next_tick = now + limits::TUNNEL_TICK;
+            table.connections().for_each(|entry| tick_connection(entry, now));
         }
     }
 
-    fn queue(&mut self, state: &mut State) {
+    fn queue(&mut self, state: &mut QuicState) {
         if !state.is_queued {
             state.is_queued = true;
             self.queued.push(state.handle);
@@ -247,14 +259,19 @@ impl Turn {
     }
 
     /// Sends what the queued connections have, each up to a bound, so that none waits for another.
-    fn send(&mut self, shared: &Shared, table: &mut Table, now: Instant) -> Sent {
+    fn send(
+        &mut self,
+        shared: &EndpointShared,
+        table: &mut ConnectionTable,
+        now: Instant,
+    ) -> SendStatus {
         if let Some(transmit) = self.unsent.take()
-            && shared.socket.send(&transmit, &self.packets) == Sent::Full
+            && shared.socket.send(&transmit, &self.packets) == SendStatus::Full
         {
             self.unsent = Some(transmit);
-            return Sent::Full;
+            return SendStatus::Full;
         }
-        while let Some((transmit, packets)) = self.repeats.pop(now) {
+        while let Some((transmit, packets)) = self.duplicates.pop(now) {
             // It has gone once; where there is no room, once is enough.
             shared.socket.send(&transmit, &packets);
         }
@@ -262,25 +279,30 @@ impl Turn {
         let queued = self.queued.len();
         for index in 0..queued {
             let handle = self.queued[index];
-            let Some(link) = table.links.get(handle.0).cloned().flatten() else { continue };
-            let mut state = link.lock();
+            let Some(entry) = table.connections.get(handle.0).cloned().flatten() else { continue };
+            let mut state = entry.lock();
             state.is_queued = false;
-            let sent = self.send_all_of(shared, &mut state, now);
-            table.settle(&mut state);
+            let sent = self.send_connection(shared, &mut state, now);
+            table.process_events(&mut state);
             if let Some(at) = state.connection.poll_timeout() {
-                self.deadlines.note(handle, at);
+                self.deadlines.schedule(handle, at);
             }
-            if sent == Sent::Full {
+            if sent == SendStatus::Full {
                 self.queue(&mut state);
                 self.queued.drain(..=index);
-                return Sent::Full;
+                return SendStatus::Full;
             }
         }
         self.queued.drain(..queued);
-        Sent::Gone
+        SendStatus::Sent
     }
 
-    fn send_all_of(&mut self, shared: &Shared, state: &mut State, now: Instant) -> Sent {
+    fn send_connection(
+        &mut self,
+        shared: &EndpointShared,
+        state: &mut QuicState,
+        now: Instant,
+    ) -> SendStatus {
         state.send_credit();
         let mut lone = None;
         for count in 0..limits::TUNNEL_SENDS_PER_TURN {
@@ -290,26 +312,27 @@ impl Turn {
             let packets = state.connection.poll_transmit(now, segments, &mut self.packets);
             let Some(transmit) = packets else {
                 if let Some((transmit, packets)) = lone {
-                    self.repeats.push(transmit, packets, now);
+                    self.duplicates.push(transmit, packets, now);
                 }
-                return Sent::Gone;
+                return SendStatus::Sent;
             };
-            if shared.socket.send(&transmit, &self.packets) == Sent::Full {
+            if shared.socket.send(&transmit, &self.packets) == SendStatus::Full {
                 self.unsent = Some(transmit);
-                return Sent::Full;
+                return SendStatus::Full;
             }
-            let small = Small::new(&transmit, mtu);
-            lone = (count == 0 && state.repeats(small)).then(|| (transmit, self.packets.clone()));
+            let size = TransmitSize::new(&transmit, mtu);
+            lone = (count == 0 && state.should_duplicate(size))
+                .then(|| (transmit, self.packets.clone()));
         }
         self.queue(state);
-        Sent::Gone
+        SendStatus::Sent
     }
 
     /// Reads what has come, hands it to the connections, and wakes flows. `false` if nothing had.
     fn receive(
         &mut self,
-        shared: &Shared,
-        table: &mut Table,
+        shared: &EndpointShared,
+        table: &mut ConnectionTable,
         now: Instant,
         context: &mut Context<'_>,
     ) -> bool {
@@ -323,91 +346,99 @@ impl Turn {
             };
             has_received = true;
             for message in 0..count {
-                self.take_message(message, shared, table, now);
+                self.handle_message(message, shared, table, now);
             }
         }
         if !has_received {
             return false;
         }
-        for handle in self.heard.drain(..) {
-            if let Some(link) = table.links.get(handle.0).cloned().flatten() {
-                table.settle(&mut link.lock());
+        for handle in self.received.drain(..) {
+            if let Some(entry) = table.connections.get(handle.0).cloned().flatten() {
+                table.process_events(&mut entry.lock());
             }
         }
         if !table.incoming.is_empty() {
             table.accepting.wake();
         }
         if is_empty {
-            self.gather.handle_look(now);
+            self.batching.handle_drained(now);
         }
         true
     }
 
     /// One message holds one datagram, or several of one length that the kernel joined.
-    fn take_message(&mut self, message: usize, shared: &Shared, table: &mut Table, now: Instant) {
+    fn handle_message(
+        &mut self,
+        message: usize,
+        shared: &EndpointShared,
+        table: &mut ConnectionTable,
+        now: Instant,
+    ) {
         let meta = self.buffers.meta[message];
         let received = &self.buffers.bytes[message][..meta.len];
         if received.is_empty() {
-            self.strays.count_untaken(received, self.ids);
+            self.stray_datagrams.count_unrouted(received, self.ids);
             return;
         }
-        let mut answer = Vec::new();
+        let mut response = Vec::new();
         for datagram in received.chunks(meta.stride.max(1)) {
             // A buffer for each, or one unread datagram would keep the whole message allocated.
             let data = BytesMut::from(datagram);
             let ecn = meta.ecn.map(from_kernel);
-            let event = table.endpoint.handle(now, meta.addr, meta.dst_ip, ecn, data, &mut answer);
+            let event =
+                table.endpoint.handle(now, meta.addr, meta.dst_ip, ecn, data, &mut response);
             match event {
                 Some(DatagramEvent::ConnectionEvent(handle, event)) => {
-                    let Some(link) = table.links.get(handle.0).and_then(Option::as_ref) else {
+                    let Some(entry) = table.connections.get(handle.0).and_then(Option::as_ref)
+                    else {
                         continue;
                     };
-                    let mut state = link.lock();
+                    let mut state = entry.lock();
                     state.connection.handle_event(event);
-                    self.gather.count(state.connection.rtt());
+                    self.batching.count(state.connection.rtt());
                     if !state.is_queued {
                         state.is_queued = true;
                         self.queued.push(handle);
                     }
-                    if self.heard.last() != Some(&handle) {
-                        self.heard.push(handle);
+                    if self.received.last() != Some(&handle) {
+                        self.received.push(handle);
                     }
                 }
                 Some(DatagramEvent::NewConnection(incoming)) if !table.is_closed => {
                     table.incoming.push_back(incoming);
                 }
                 Some(DatagramEvent::NewConnection(incoming)) => {
-                    let transmit = table.endpoint.refuse(incoming, &mut answer);
-                    shared.socket.send(&transmit, &answer);
+                    let transmit = table.endpoint.refuse(incoming, &mut response);
+                    shared.socket.send(&transmit, &response);
                 }
                 Some(DatagramEvent::Response(transmit)) => {
                     // Whoever is not answered now asks again.
-                    shared.socket.send(&transmit, &answer);
-                    self.strays.count_untaken(datagram, self.ids);
+                    shared.socket.send(&transmit, &response);
+                    self.stray_datagrams.count_unrouted(datagram, self.ids);
                 }
-                None => self.strays.count_untaken(datagram, self.ids),
+                None => self.stray_datagrams.count_unrouted(datagram, self.ids),
             }
-            answer.clear();
+            response.clear();
         }
     }
 }
 
 /// Ends the connection after max(1 s, 3 probe timeouts) in which nothing was received, and fits the
 /// windows to the path and the memory budget.
-fn watch(link: &Link, now: Instant) {
-    let mut state = link.lock();
+fn tick_connection(entry: &SharedConnection, now: Instant) {
+    let mut state = entry.lock();
     if !state.is_connected() || state.lost().is_some() {
         return;
     }
     let stats = state.connection.stats();
-    let silence = state.watch.look(stats.udp_rx.datagrams, now);
-    if silence >= silence_max(stats.path.rtt) {
+    let idle_time = state.liveness.update(stats.udp_rx.datagrams, now);
+    if idle_time >= idle_timeout(stats.path.rtt) {
         drop(state);
-        link.close(CLOSE_SILENT, b"nothing received", ConnectionLost::Silent(silence), now);
+        entry.close(CLOSE_IDLE, b"nothing received", ConnectionLost::IdleTimeout(idle_time), now);
         return;
     }
-    state.loss.look(stats.path.sent_packets, stats.path.lost_packets);
+    state.loss.update(stats.path.sent_packets, stats.path.lost_packets);
     if state.resize_windows(&stats.path, now) {
-        link.queue(&mut state);
+        entry.queue(&mut state);
     }
 }

@@ -9,24 +9,24 @@ use crate::limits;
 use quinn_proto::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use quinn_proto::{TransportConfig, VarInt};
 
-use super::driver::{Driver, Shared, Table};
-use super::link::{Held, Queue, lock};
-use super::settings::Settings;
-use super::socket::Socket;
-use super::steer::Seat;
-use super::stray::{self, OwnIds};
-use super::{CLOSE_NORMAL, Connection, congestion, convert_lost};
-use crate::tunnel::credit::Protocols;
-use crate::tunnel::{ConnectionLost, Version};
+use super::driver::{ConnectionTable, EndpointShared, QuicDriver};
+use super::options::QuicOptions;
+use super::socket::QuicSocket;
+use super::state::{ConnectionGuard, TransmitQueue, lock};
+use super::steer::WorkerSocket;
+use super::stray::{self, ConnectionIdKey};
+use super::{CLOSE_NORMAL, QuicConnection, congestion, convert_lost};
+use crate::tunnel::credit::AlpnProtocols;
+use crate::tunnel::{ConnectionLost, TunnelVersion};
 
 /// A change to flow control or to the stream header's meaning needs a new version.
-pub(super) const PROTOCOLS: Protocols =
-    Protocols([(Version::V2, b"rialto/2"), (Version::V1, b"rialto/1")]);
+pub(super) const PROTOCOLS: AlpnProtocols =
+    AlpnProtocols([(TunnelVersion::V2, b"rialto/2"), (TunnelVersion::V1, b"rialto/1")]);
 
 /// The two sides' TLS settings. Verifiers and certificates are the caller's; protocol name and
 /// resumption are set here, because a resumed handshake would skip the verifiers.
 #[derive(Debug, Clone)]
-pub struct Tls {
+pub struct TunnelTls {
     pub client: Arc<rustls::ClientConfig>,
     pub server: Arc<rustls::ServerConfig>,
 }
@@ -57,32 +57,36 @@ pub enum DialError {
 
 /// The UDP socket and everything that runs over it.
 #[derive(Debug)]
-pub(super) struct Endpoint {
-    handle: Handle,
+pub(super) struct SocketEndpoint {
+    handle: EndpointHandle,
     client: quinn_proto::ClientConfig,
 }
 
-impl Endpoint {
+impl SocketEndpoint {
     /// Must be called on the runtime that will drive the endpoint.
-    pub(super) fn bind(settings: &Settings, seat: &Seat, tls: &Tls) -> Result<Self, BindError> {
-        let socket_error = |source| BindError::Socket { address: settings.listen, source };
-        let socket = seat.socket().and_then(Socket::new).map_err(socket_error)?;
-        let transport = Arc::new(transport(settings));
-        let ids = settings.secret.ids().of(seat.lane);
+    pub(super) fn bind(
+        options: &QuicOptions,
+        worker: &WorkerSocket,
+        tls: &TunnelTls,
+    ) -> Result<Self, BindError> {
+        let socket_error = |source| BindError::Socket { address: options.listen, source };
+        let socket = worker.socket().and_then(QuicSocket::new).map_err(socket_error)?;
+        let transport = Arc::new(transport(options));
+        let ids = options.secret.ids().for_worker(worker.steering);
         let endpoint = quinn_proto::Endpoint::new(
-            Arc::new(endpoint_config(settings, ids)),
-            Some(Arc::new(server_config(&tls.server, &transport, settings.version_max)?)),
+            Arc::new(endpoint_config(options, ids)),
+            Some(Arc::new(server_config(&tls.server, &transport, options.version_max)?)),
             !socket.may_fragment(),
             None,
         );
-        let mut client = client_config(&tls.client, &transport, settings.version_max)?;
-        let lane = seat.lane;
-        client.initial_dst_cid_provider(Arc::new(move || lane.first_id()));
-        let queue = Arc::new(Queue::default());
-        let table = Mutex::new(Table::new(endpoint, settings));
-        let shared = Arc::new(Shared { socket, queue, table });
-        let handle = Handle::new(Arc::clone(&shared));
-        tokio::spawn(Driver::new(shared, ids, settings).map_err(socket_error)?);
+        let mut client = client_config(&tls.client, &transport, options.version_max)?;
+        let steering = worker.steering;
+        client.initial_dst_cid_provider(Arc::new(move || steering.initial_id()));
+        let queue = Arc::new(TransmitQueue::default());
+        let table = Mutex::new(ConnectionTable::new(endpoint, options));
+        let shared = Arc::new(EndpointShared { socket, queue, table });
+        let handle = EndpointHandle::new(Arc::clone(&shared));
+        tokio::spawn(QuicDriver::new(shared, ids, options).map_err(socket_error)?);
         Ok(Self { handle, client })
     }
 
@@ -94,28 +98,28 @@ impl Endpoint {
         &self,
         address: SocketAddr,
         server_name: &str,
-    ) -> Result<crate::tunnel::Connection, DialError> {
+    ) -> Result<crate::tunnel::TunnelConnection, DialError> {
         let start_error = |reason| DialError::Start { address, reason };
         let local = self.local_address().map_err(|error| start_error(error.to_string()))?;
-        let remote = as_seen_from(local, address)
+        let remote = to_socket_family(local, address)
             .ok_or_else(|| start_error("the tunnel listens on IPv4 only".into()))?;
-        let link = {
+        let shared = {
             let now = super::now();
             let mut table = lock(&self.handle.0.table);
             let (connection, state) = table
                 .endpoint
                 .connect(now, self.client.clone(), remote, server_name)
                 .map_err(|error| start_error(error.to_string()))?;
-            Held(table.insert(connection, state, &self.handle.0.queue, now))
+            ConnectionGuard(table.insert(connection, state, &self.handle.0.queue, now))
         };
-        match link.connected().await {
-            Ok(()) => Ok(Connection::start(link)),
+        match shared.connected().await {
+            Ok(()) => Ok(QuicConnection::start(shared)),
             Err(source) => Err(DialError::Handshake { address, source }),
         }
     }
 
     /// The next peer that dials; `None` once the endpoint is closed.
-    pub(super) async fn accept(&self) -> Option<Incoming> {
+    pub(super) async fn accept(&self) -> Option<QuicIncoming> {
         std::future::poll_fn(|context| {
             let mut table = lock(&self.handle.0.table);
             match table.incoming.pop_front() {
@@ -128,7 +132,7 @@ impl Endpoint {
             }
         })
         .await
-        .map(|incoming| Incoming { incoming: Some(incoming), handle: self.handle.clone() })
+        .map(|incoming| QuicIncoming { incoming: Some(incoming), handle: self.handle.clone() })
     }
 
     /// Accepts nobody from here on. Standing connections are untouched.
@@ -143,8 +147,8 @@ impl Endpoint {
             let mut table = lock(&self.handle.0.table);
             table.is_closed = true;
             table.accepting.wake();
-            for link in table.links() {
-                link.close(CLOSE_NORMAL, reason.as_bytes(), ConnectionLost::ClosedHere, now);
+            for shared in table.connections() {
+                shared.close(CLOSE_NORMAL, reason.as_bytes(), ConnectionLost::ClosedLocally, now);
             }
         }
         std::future::poll_fn(|context| {
@@ -160,7 +164,7 @@ impl Endpoint {
 }
 
 /// The socket serves IPv4 peers under IPv6 addresses if it has one itself.
-fn as_seen_from(local: SocketAddr, remote: SocketAddr) -> Option<SocketAddr> {
+fn to_socket_family(local: SocketAddr, remote: SocketAddr) -> Option<SocketAddr> {
     match (local, remote) {
         (SocketAddr::V4(_), SocketAddr::V6(_)) => None,
         (SocketAddr::V6(_), SocketAddr::V4(remote)) => {
@@ -174,22 +178,22 @@ fn as_seen_from(local: SocketAddr, remote: SocketAddr) -> Option<SocketAddr> {
 
 /// What can make connections. The driver ends when there is none, and no connection.
 #[derive(Debug)]
-struct Handle(Arc<Shared>);
+struct EndpointHandle(Arc<EndpointShared>);
 
-impl Handle {
-    fn new(shared: Arc<Shared>) -> Self {
+impl EndpointHandle {
+    fn new(shared: Arc<EndpointShared>) -> Self {
         lock(&shared.table).handles += 1;
         Self(shared)
     }
 }
 
-impl Clone for Handle {
+impl Clone for EndpointHandle {
     fn clone(&self) -> Self {
         Self::new(Arc::clone(&self.0))
     }
 }
 
-impl Drop for Handle {
+impl Drop for EndpointHandle {
     fn drop(&mut self) {
         lock(&self.0.table).handles -= 1;
         self.0.queue.wake();
@@ -198,13 +202,13 @@ impl Drop for Handle {
 
 /// A peer that has sent its first packet and proved nothing yet.
 #[derive(Debug)]
-pub struct Incoming {
+pub struct QuicIncoming {
     /// Taken by what decides on it.
     incoming: Option<quinn_proto::Incoming>,
-    handle: Handle,
+    handle: EndpointHandle,
 }
 
-impl Incoming {
+impl QuicIncoming {
     fn incoming(&self) -> &quinn_proto::Incoming {
         self.incoming.as_ref().expect("it is there until it is decided on")
     }
@@ -219,13 +223,13 @@ impl Incoming {
     }
 
     /// Asks the peer to come again with proof of its address; costs us no state.
-    pub fn ask_for_validation(mut self) {
+    pub fn request_validation(mut self) {
         let Some(incoming) = self.incoming.take() else { return };
-        let mut answer = Vec::new();
-        let retried = lock(&self.handle.0.table).endpoint.retry(incoming, &mut answer);
+        let mut response = Vec::new();
+        let retried = lock(&self.handle.0.table).endpoint.retry(incoming, &mut response);
         match retried {
             Ok(transmit) => {
-                self.handle.0.socket.send(&transmit, &answer);
+                self.handle.0.socket.send(&transmit, &response);
             }
             // It has proof already; dropped with a refusal, it simply tries again.
             Err(error) => self.incoming = Some(error.into_incoming()),
@@ -235,23 +239,25 @@ impl Incoming {
     /// So does dropping it.
     pub fn refuse(self) {}
 
-    pub async fn handshake(mut self) -> Result<crate::tunnel::Connection, ConnectionLost> {
-        let link = self.accept()?;
-        link.connected().await?;
-        Ok(Connection::start(link))
+    pub async fn handshake(mut self) -> Result<crate::tunnel::TunnelConnection, ConnectionLost> {
+        let shared = self.accept()?;
+        shared.connected().await?;
+        Ok(QuicConnection::start(shared))
     }
 
-    fn accept(&mut self) -> Result<Held, ConnectionLost> {
+    fn accept(&mut self) -> Result<ConnectionGuard, ConnectionLost> {
         let incoming = self.incoming.take().expect("it is there until it is decided on");
-        let Shared { socket, queue, table } = &*self.handle.0;
+        let EndpointShared { socket, queue, table } = &*self.handle.0;
         let now = super::now();
-        let mut answer = Vec::new();
+        let mut response = Vec::new();
         let mut table = lock(table);
-        match table.endpoint.accept(incoming, now, &mut answer, None) {
-            Ok((connection, state)) => Ok(Held(table.insert(connection, state, queue, now))),
+        match table.endpoint.accept(incoming, now, &mut response, None) {
+            Ok((connection, state)) => {
+                Ok(ConnectionGuard(table.insert(connection, state, queue, now)))
+            }
             Err(error) => {
                 if let Some(transmit) = error.response {
-                    socket.send(&transmit, &answer);
+                    socket.send(&transmit, &response);
                 }
                 Err(convert_lost(&error.cause))
             }
@@ -259,21 +265,21 @@ impl Incoming {
     }
 }
 
-impl Drop for Incoming {
+impl Drop for QuicIncoming {
     fn drop(&mut self) {
         if let Some(incoming) = self.incoming.take() {
-            let mut answer = Vec::new();
-            let transmit = lock(&self.handle.0.table).endpoint.refuse(incoming, &mut answer);
-            self.handle.0.socket.send(&transmit, &answer);
+            let mut response = Vec::new();
+            let transmit = lock(&self.handle.0.table).endpoint.refuse(incoming, &mut response);
+            self.handle.0.socket.send(&transmit, &response);
         }
     }
 }
 
-fn endpoint_config(settings: &Settings, ids: OwnIds) -> quinn_proto::EndpointConfig {
-    let mut config = quinn_proto::EndpointConfig::new(settings.secret.reset_key());
+fn endpoint_config(options: &QuicOptions, ids: ConnectionIdKey) -> quinn_proto::EndpointConfig {
+    let mut config = quinn_proto::EndpointConfig::new(options.secret.reset_key());
     config
         // Peers send no larger ones than they are told, whatever the path carries.
-        .max_udp_payload_size(settings.mtu_max.max(limits::TUNNEL_MTU_MAX))
+        .max_udp_payload_size(options.mtu_max.max(limits::TUNNEL_MTU_MAX))
         .expect("from 1,472 to 65,527")
         .cid_generator(move || Box::new(ids.generator()))
         .grease_quic_bit(false)
@@ -284,7 +290,7 @@ fn endpoint_config(settings: &Settings, ids: OwnIds) -> quinn_proto::EndpointCon
 fn server_config(
     tls: &rustls::ServerConfig,
     transport: &Arc<TransportConfig>,
-    version_max: Version,
+    version_max: TunnelVersion,
 ) -> Result<quinn_proto::ServerConfig, BindError> {
     let mut tls = tls.clone();
     tls.alpn_protocols = PROTOCOLS.up_to(version_max);
@@ -301,7 +307,7 @@ fn server_config(
 fn client_config(
     tls: &rustls::ClientConfig,
     transport: &Arc<TransportConfig>,
-    version_max: Version,
+    version_max: TunnelVersion,
 ) -> Result<quinn_proto::ClientConfig, BindError> {
     let mut tls = tls.clone();
     tls.alpn_protocols = PROTOCOLS.up_to(version_max);
@@ -313,9 +319,9 @@ fn client_config(
     Ok(config)
 }
 
-fn transport(settings: &Settings) -> TransportConfig {
+fn transport(options: &QuicOptions) -> TransportConfig {
     let mut discovery = quinn_proto::MtuDiscoveryConfig::default();
-    discovery.upper_bound(settings.mtu_max);
+    discovery.upper_bound(options.mtu_max);
     let idle = VarInt::from_u32(limits::TUNNEL_IDLE_TIMEOUT_MS).into();
     let mut transport = TransportConfig::default();
     transport
@@ -325,14 +331,14 @@ fn transport(settings: &Settings) -> TransportConfig {
         .stream_receive_window(limits::TUNNEL_STREAM_WINDOW_BYTES.into())
         // Raised when the handshake has shown the version; it could not be lowered.
         .receive_window(limits::TUNNEL_V1_CONNECTION_WINDOW_BYTES.into())
-        .send_window(settings.send_window_bytes)
+        .send_window(options.send_window_bytes)
         .max_idle_timeout(Some(idle))
         .keep_alive_interval(Some(limits::TUNNEL_KEEP_ALIVE))
         .initial_rtt(limits::TUNNEL_INITIAL_ROUND_TRIP)
         .mtu_discovery_config(Some(discovery))
         .datagram_receive_buffer_size(Some(limits::TUNNEL_DATAGRAMS_BYTES_MAX))
         .datagram_send_buffer_size(limits::TUNNEL_DATAGRAMS_BYTES_MAX)
-        .congestion_controller_factory(Arc::new(congestion::Factory));
+        .congestion_controller_factory(Arc::new(congestion::CongestionFactory));
     transport
 }
 

@@ -4,47 +4,47 @@
 use std::io;
 use std::net::SocketAddr;
 
-use super::endpoint::{self, BindError, DialError, Incoming, Tls};
-use super::secret::Secret;
-use super::settings::Settings;
-use super::steer::Seat;
-use crate::tunnel::Connection;
+use super::endpoint::{self, BindError, DialError, QuicIncoming, TunnelTls};
+use super::options::QuicOptions;
+use super::secret::ResetSecret;
+use super::steer::WorkerSocket;
+use crate::tunnel::TunnelConnection;
 
 /// The worker's end of the tunnel.
 #[derive(Debug)]
-pub struct Endpoint {
-    shared: endpoint::Endpoint,
+pub struct QuicEndpoint {
+    listener: endpoint::SocketEndpoint,
     /// Absent if nobody else is at the address.
-    own: Option<endpoint::Endpoint>,
+    dialer: Option<endpoint::SocketEndpoint>,
     peer_connections: usize,
 }
 
-impl Endpoint {
+impl QuicEndpoint {
     /// Must be called on the runtime that will drive the endpoint.
-    pub fn bind(settings: &Settings, tls: &Tls) -> Result<Self, BindError> {
-        let failed = |source| BindError::Socket { address: settings.listen, source };
-        let seat = match &settings.seat {
-            Some(seat) => seat.clone(),
-            None => Seat::alone(settings.listen).map_err(failed)?,
+    pub fn bind(options: &QuicOptions, tls: &TunnelTls) -> Result<Self, BindError> {
+        let failed = |source| BindError::Socket { address: options.listen, source };
+        let socket = match &options.socket {
+            Some(socket) => socket.clone(),
+            None => WorkerSocket::bind_exclusive(options.listen).map_err(failed)?,
         };
-        let own = match seat.to_dial().map_err(failed)? {
-            Some(seat) => {
+        let dialer = match socket.bind_dialer().map_err(failed)? {
+            Some(socket) => {
                 // With the listener's key, this port would hand out the reset token of any of the
                 // listener's connections (RFC 9000 21.11). The port ends with the process anyway.
-                let settings = Settings { secret: Secret::draw(), ..settings.clone() };
-                let endpoint = endpoint::Endpoint::bind(&settings, &seat, tls)?;
+                let options = QuicOptions { secret: ResetSecret::random(), ..options.clone() };
+                let endpoint = endpoint::SocketEndpoint::bind(&options, &socket, tls)?;
                 endpoint.stop_accepting();
                 Some(endpoint)
             }
             None => None,
         };
-        let shared = endpoint::Endpoint::bind(settings, &seat, tls)?;
-        Ok(Self { shared, own, peer_connections: seat.peer_connections() })
+        let listener = endpoint::SocketEndpoint::bind(options, &socket, tls)?;
+        Ok(Self { listener, dialer, peer_connections: socket.peer_connections() })
     }
 
     /// Where peers dial.
     pub fn local_address(&self) -> io::Result<SocketAddr> {
-        self.shared.local_address()
+        self.listener.local_address()
     }
 
     /// How many connections to keep to each peer gateway.
@@ -56,28 +56,28 @@ impl Endpoint {
         &self,
         address: SocketAddr,
         server_name: &str,
-    ) -> Result<Connection, DialError> {
-        self.own.as_ref().unwrap_or(&self.shared).dial(address, server_name).await
+    ) -> Result<TunnelConnection, DialError> {
+        self.dialer.as_ref().unwrap_or(&self.listener).dial(address, server_name).await
     }
 
     /// The next peer that dials; `None` once the endpoint is closed.
-    pub async fn accept(&self) -> Option<Incoming> {
-        self.shared.accept().await
+    pub async fn accept(&self) -> Option<QuicIncoming> {
+        self.listener.accept().await
     }
 
     /// Accepts nobody from here on. Standing connections are untouched.
     pub fn stop_accepting(&self) {
-        self.shared.stop_accepting();
+        self.listener.stop_accepting();
     }
 
     /// Cuts what is left and waits until the peers have been told.
     pub async fn close(&self, reason: &str) {
-        let own = async {
-            if let Some(own) = &self.own {
-                own.close(reason).await;
+        let dialer = async {
+            if let Some(dialer) = &self.dialer {
+                dialer.close(reason).await;
             }
         };
-        tokio::join!(self.shared.close(reason), own);
+        tokio::join!(self.listener.close(reason), dialer);
     }
 }
 

@@ -9,17 +9,17 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 #[derive(Debug, Default)]
-pub(super) struct Reorder {
+pub(super) struct ReorderBuffer {
     /// Where what is to be read next begins.
     next: u64,
     /// The piece that begins there: most never meet the map.
-    turn: Bytes,
+    front: Bytes,
     /// The others by where each begins; no two share a byte.
     pieces: BTreeMap<u64, Bytes>,
     bytes: usize,
 }
 
-impl Reorder {
+impl ReorderBuffer {
     /// Bytes that wait.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
@@ -31,27 +31,27 @@ impl Reorder {
 
     pub(super) fn put(&mut self, offset: u64, piece: Bytes) {
         self.bytes += piece.len();
-        if self.is_next(offset) && self.turn.is_empty() {
-            self.turn = piece;
+        if self.is_next(offset) && self.front.is_empty() {
+            self.front = piece;
         } else {
             self.pieces.insert(offset, piece);
         }
     }
 
     /// Moves what has its turn into `room`, and says how many pieces there were.
-    pub(super) fn take(&mut self, room: &mut [Bytes]) -> usize {
+    pub(super) fn take(&mut self, out: &mut [Bytes]) -> usize {
         let mut taken = 0;
-        while let Some(place) = room.get_mut(taken) {
-            let piece = if self.turn.is_empty() {
+        while let Some(slot) = out.get_mut(taken) {
+            let piece = if self.front.is_empty() {
                 let first = self.pieces.first_entry().filter(|first| *first.key() == self.next);
                 let Some(first) = first else { break };
                 first.remove()
             } else {
-                std::mem::take(&mut self.turn)
+                std::mem::take(&mut self.front)
             };
             self.next += piece.len() as u64;
             self.bytes -= piece.len();
-            *place = piece;
+            *slot = piece;
             taken += 1;
         }
         taken

@@ -20,7 +20,7 @@ const MESSAGE_BYTES: usize = 65_507;
 /// Messages read in one call.
 pub(super) const MESSAGES: usize = 4;
 
-pub(super) struct Socket {
+pub(super) struct QuicSocket {
     io: tokio::net::UdpSocket,
     state: UdpSocketState,
     /// A host that lost power, for tests of what its peers do.
@@ -30,18 +30,18 @@ pub(super) struct Socket {
 
 /// Whether the kernel took it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Sent {
-    Gone,
+pub(super) enum SendStatus {
+    Sent,
     Full,
 }
 
 /// Where datagrams are read into.
-pub(super) struct Buffers {
+pub(super) struct ReceiveBuffers {
     pub(super) bytes: [Box<[u8]>; MESSAGES],
     pub(super) meta: [RecvMeta; MESSAGES],
 }
 
-impl Default for Buffers {
+impl Default for ReceiveBuffers {
     fn default() -> Self {
         Self {
             bytes: std::array::from_fn(|_| vec![0; limits::TUNNEL_RECEIVE_BYTES].into()),
@@ -50,13 +50,13 @@ impl Default for Buffers {
     }
 }
 
-impl fmt::Debug for Socket {
+impl fmt::Debug for QuicSocket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Socket").field("io", &self.io).finish_non_exhaustive()
     }
 }
 
-impl Socket {
+impl QuicSocket {
     /// Must be called on the runtime that will wait for the socket.
     pub(super) fn new(socket: std::net::UdpSocket) -> io::Result<Self> {
         Ok(Self {
@@ -83,10 +83,10 @@ impl Socket {
 
     /// Hands over one or several datagrams. What the network refuses counts as sent and lost: QUIC
     /// repeats it, and learns from it how large a datagram may be.
-    pub(super) fn send(&self, transmit: &Transmit, contents: &[u8]) -> Sent {
+    pub(super) fn send(&self, transmit: &Transmit, contents: &[u8]) -> SendStatus {
         #[cfg(test)]
         if self.is_frozen.load(Ordering::Relaxed) {
-            return Sent::Gone;
+            return SendStatus::Sent;
         }
         let transmit = quinn_udp::Transmit {
             destination: transmit.destination,
@@ -97,8 +97,8 @@ impl Socket {
         };
         let send = || self.state.send(UdpSockRef::from(&self.io), &transmit);
         match self.io.try_io(Interest::WRITABLE, send) {
-            Ok(()) => Sent::Gone,
-            Err(_) => Sent::Full,
+            Ok(()) => SendStatus::Sent,
+            Err(_) => SendStatus::Full,
         }
     }
 
@@ -110,7 +110,7 @@ impl Socket {
     pub(super) fn poll_receive(
         &self,
         context: &mut Context<'_>,
-        buffers: &mut Buffers,
+        buffers: &mut ReceiveBuffers,
     ) -> Poll<usize> {
         #[cfg(test)]
         if self.is_frozen.load(Ordering::Relaxed) {
@@ -187,8 +187,8 @@ pub(super) fn new_socket(address: SocketAddr) -> io::Result<socket2::Socket> {
     let granted_send = socket.send_buffer_size()? / 2;
     if granted_receive < wanted || granted_send < wanted {
         // Each worker has such sockets, and all get the same.
-        static TOLD: Once = Once::new();
-        TOLD.call_once(|| {
+        static WARNED: Once = Once::new();
+        WARNED.call_once(|| {
             tracing::warn!(
                 wanted,
                 granted_receive,

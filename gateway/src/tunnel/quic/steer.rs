@@ -32,48 +32,48 @@ const ID_BYTES: u8 = 8;
 
 /// One worker among those that share the tunnel's address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Lane {
+pub(super) struct Steering {
     index: u8,
     count: u8,
     /// What the ids begin with by which this worker dials: one worker of each peer.
-    towards: u8,
+    dial_prefix: u8,
 }
 
 /// A worker's place at the tunnel's address.
 #[derive(Debug, Clone)]
-pub struct Seat {
-    pub(super) lane: Lane,
+pub struct WorkerSocket {
+    pub(super) steering: Steering,
     socket: Arc<std::net::UdpSocket>,
 }
 
-impl Lane {
-    pub(super) fn only(towards: u8) -> Self {
-        Self { index: 0, count: 1, towards }
+impl Steering {
+    pub(super) fn single(dial_prefix: u8) -> Self {
+        Self { index: 0, count: 1, dial_prefix }
     }
 
     /// The first id of a connection to a peer (RFC 9000 7.2: 8 bytes at least, unpredictable).
-    pub(super) fn first_id(self) -> ConnectionId {
+    pub(super) fn initial_id(self) -> ConnectionId {
         let mut id: [u8; ID_BYTES as usize] = rand::random();
-        id[0] = self.towards;
+        id[0] = self.dial_prefix;
         ConnectionId::new(&id)
     }
 }
 
-impl Seat {
+impl WorkerSocket {
     /// For a socket that no other worker shares.
-    pub(super) fn alone(address: SocketAddr) -> io::Result<Self> {
+    pub(super) fn bind_exclusive(address: SocketAddr) -> io::Result<Self> {
         let socket = Arc::new(open_socket(address)?);
-        Ok(Self { lane: Lane::only(rand::random()), socket })
+        Ok(Self { steering: Steering::single(rand::random()), socket })
     }
 
     /// For a worker that shares its address: a port of its own from which it dials.
-    pub(super) fn to_dial(&self) -> io::Result<Option<Self>> {
-        if self.lane.count == 1 {
+    pub(super) fn bind_dialer(&self) -> io::Result<Option<Self>> {
+        if self.steering.count == 1 {
             return Ok(None);
         }
         let address = SocketAddr::new(self.local_address()?.ip(), 0);
         let socket = Arc::new(open_socket(address)?);
-        Ok(Some(Self { lane: Lane::only(self.lane.towards), socket }))
+        Ok(Some(Self { steering: Steering::single(self.steering.dial_prefix), socket }))
     }
 
     pub fn local_address(&self) -> io::Result<SocketAddr> {
@@ -86,17 +86,17 @@ impl Seat {
 
     /// How many connections this worker keeps to each peer gateway.
     pub(super) fn peer_connections(&self) -> usize {
-        let share = limits::PEER_CONNECTIONS_OF_ALL / usize::from(self.lane.count);
+        let share = limits::PEER_CONNECTIONS_TOTAL / usize::from(self.steering.count);
         share.clamp(1, limits::PEER_CONNECTIONS)
     }
 }
 
 /// Binds a socket for each worker, all to one address. Keep a copy of every seat until the last
 /// worker has ended: when one leaves, the kernel gives its number to another.
-pub fn bind_seats(address: SocketAddr, workers: usize) -> io::Result<Vec<Seat>> {
+pub fn bind_worker_sockets(address: SocketAddr, workers: usize) -> io::Result<Vec<WorkerSocket>> {
     let count = u8::try_from(workers).map_err(|_| io::ErrorKind::InvalidInput)?;
     if count <= 1 {
-        return Ok(vec![Seat::alone(address)?]);
+        return Ok(vec![WorkerSocket::bind_exclusive(address)?]);
     }
     // Bound alone and then shared: a second gateway on the same address must be an error.
     let first = open_socket(address)?;
@@ -111,12 +111,12 @@ pub fn bind_seats(address: SocketAddr, workers: usize) -> io::Result<Vec<Seat>> 
     let sockets: Vec<std::net::UdpSocket> =
         std::iter::once(Ok(first)).chain((1..count).map(join)).collect::<io::Result<_>>()?;
     attach(&sockets[0], count)?;
-    let first_towards: u8 = rand::random();
-    let seat = |(index, socket)| {
-        let lane = Lane { index, count, towards: first_towards.wrapping_add(index) };
-        Seat { lane, socket: Arc::new(socket) }
+    let first_prefix: u8 = rand::random();
+    let worker_socket = |(index, socket)| {
+        let steering = Steering { index, count, dial_prefix: first_prefix.wrapping_add(index) };
+        WorkerSocket { steering, socket: Arc::new(socket) }
     };
-    Ok((0..count).zip(sockets).map(seat).collect())
+    Ok((0..count).zip(sockets).map(worker_socket).collect())
 }
 
 fn attach(socket: &std::net::UdpSocket, workers: u8) -> io::Result<()> {
@@ -151,23 +151,23 @@ fn program(workers: u8) -> [sock_filter; 10] {
 }
 
 /// Makes ids that are known again and carry their worker's number.
-pub(super) struct Ids {
+pub(super) struct WorkerIdGenerator {
     ids: HashedConnectionIdGenerator,
-    lane: Lane,
+    steering: Steering,
 }
 
-impl Ids {
-    pub(super) fn new(key: u64, lane: Lane) -> Self {
-        Self { ids: HashedConnectionIdGenerator::from_key(key), lane }
+impl WorkerIdGenerator {
+    pub(super) fn new(key: u64, steering: Steering) -> Self {
+        Self { ids: HashedConnectionIdGenerator::from_key(key), steering }
     }
 }
 
-impl ConnectionIdGenerator for Ids {
+impl ConnectionIdGenerator for WorkerIdGenerator {
     fn generate_cid(&mut self) -> ConnectionId {
         // One in as many as there are workers fits.
         loop {
             let id = self.ids.generate_cid();
-            if id[0] % self.lane.count == self.lane.index {
+            if id[0] % self.steering.count == self.steering.index {
                 return id;
             }
         }
@@ -176,7 +176,7 @@ impl ConnectionIdGenerator for Ids {
     /// Workers share the key for stateless resets, so none may answer for another's connection
     /// (RFC 9000 21.11). A datagram that was joined with others can reach the wrong one.
     fn validate(&self, id: &ConnectionId) -> Result<(), InvalidCid> {
-        if id.first().is_none_or(|first| first % self.lane.count != self.lane.index) {
+        if id.first().is_none_or(|first| first % self.steering.count != self.steering.index) {
             return Err(InvalidCid);
         }
         self.ids.validate(id)

@@ -10,7 +10,7 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use quinn_proto::{ConnectionId, ConnectionIdGenerator};
 
-use super::steer::{Ids, Lane};
+use super::steer::{Steering, WorkerIdGenerator};
 
 /// RFC 9000 15: the one version that gateways speak.
 pub(super) const VERSION: u32 = 1;
@@ -23,7 +23,7 @@ const LONG_HEADER_BYTES: usize = 6;
 
 /// Why a datagram is nobody's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Reason {
+enum StrayReason {
     /// No packet of QUIC has this form.
     NotQuic,
     /// A version of QUIC that gateways do not speak.
@@ -34,7 +34,7 @@ enum Reason {
     ShortInitial,
 }
 
-impl Reason {
+impl StrayReason {
     const ALL: [Self; 4] =
         [Self::NotQuic, Self::Version, Self::UnknownConnection, Self::ShortInitial];
 
@@ -50,20 +50,20 @@ impl Reason {
 
 /// Stray datagrams since the start, as a counter `stray_datagrams` by reason.
 #[derive(Debug, Default)]
-pub struct Strays([AtomicU64; Reason::ALL.len()]);
+pub struct StrayDatagrams([AtomicU64; StrayReason::ALL.len()]);
 
-impl Strays {
-    fn count(&self, reason: Reason) {
+impl StrayDatagrams {
+    fn count(&self, reason: StrayReason) {
         self.0[reason as usize].fetch_add(1, Ordering::Relaxed);
     }
 
     /// Counts a datagram that no connection took, unless it opens one.
-    pub(super) fn count_untaken(&self, datagram: &[u8], ids: OwnIds) {
+    pub(super) fn count_unrouted(&self, datagram: &[u8], ids: ConnectionIdKey) {
         let is_short = datagram.first().is_some_and(|first| first & 0xc0 == 0x40);
-        let reason = match stray(datagram, &ids.generator()) {
+        let reason = match classify(datagram, &ids.generator()) {
             // It has an ID of this endpoint, and the connection is gone.
-            None if is_short => Some(Reason::UnknownConnection),
-            None if datagram.is_empty() => Some(Reason::NotQuic),
+            None if is_short => Some(StrayReason::UnknownConnection),
+            None if datagram.is_empty() => Some(StrayReason::NotQuic),
             reason => reason,
         };
         if let Some(reason) = reason {
@@ -72,12 +72,12 @@ impl Strays {
     }
 }
 
-impl Collector for Strays {
+impl Collector for StrayDatagrams {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let help = "datagrams at the tunnel's port that belong to no connection and open none";
         let mut metric =
             encoder.encode_descriptor("stray_datagrams", help, None, MetricType::Counter)?;
-        for reason in Reason::ALL {
+        for reason in StrayReason::ALL {
             let count = self.0[reason as usize].load(Ordering::Relaxed);
             let labels = [("reason", reason.label())];
             ConstCounter::new(count).encode(metric.encode_family(&labels)?)?;
@@ -88,56 +88,56 @@ impl Collector for Strays {
 
 /// The connection IDs of one endpoint, which it knows again by a key of its own.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct OwnIds {
+pub(super) struct ConnectionIdKey {
     key: u64,
-    lane: Lane,
+    steering: Steering,
 }
 
-impl OwnIds {
+impl ConnectionIdKey {
     pub(super) fn new(key: u64) -> Self {
-        Self { key, lane: Lane::only(0) }
+        Self { key, steering: Steering::single(0) }
     }
 
     /// The same for one of several workers.
-    pub(super) fn of(self, lane: Lane) -> Self {
-        Self { lane, ..self }
+    pub(super) fn for_worker(self, steering: Steering) -> Self {
+        Self { steering, ..self }
     }
 
-    pub(super) fn generator(self) -> Ids {
-        Ids::new(self.key, self.lane)
+    pub(super) fn generator(self) -> WorkerIdGenerator {
+        WorkerIdGenerator::new(self.key, self.steering)
     }
 }
 
 /// Why nobody will take the datagram; `None` if it is of a connection or may open one.
-fn stray(datagram: &[u8], ids: &dyn ConnectionIdGenerator) -> Option<Reason> {
+fn classify(datagram: &[u8], ids: &dyn ConnectionIdGenerator) -> Option<StrayReason> {
     let is_own =
         |id: &[u8]| id.len() == ids.cid_len() && ids.validate(&ConnectionId::new(id)).is_ok();
     let (&first, rest) = datagram.split_first()?;
     // Both headers have the fixed bit; gateways do not grease it (RFC 9287).
     if first & 0x40 == 0 {
-        return Some(Reason::NotQuic);
+        return Some(StrayReason::NotQuic);
     }
     // RFC 9000 17.3: the connection ID follows at once, of the length that this endpoint chose.
     if first & 0x80 == 0 {
         let id = rest.get(..ids.cid_len());
-        return id.map_or(Some(Reason::NotQuic), |id| {
-            (!is_own(id)).then_some(Reason::UnknownConnection)
+        return id.map_or(Some(StrayReason::NotQuic), |id| {
+            (!is_own(id)).then_some(StrayReason::UnknownConnection)
         });
     }
     let Some((header, rest)) = datagram.split_at_checked(LONG_HEADER_BYTES) else {
-        return Some(Reason::NotQuic);
+        return Some(StrayReason::NotQuic);
     };
     if header[1..5] != VERSION.to_be_bytes() {
-        return Some(Reason::Version);
+        return Some(StrayReason::Version);
     }
     let Some(id) = rest.get(..usize::from(header[5])) else {
-        return Some(Reason::NotQuic);
+        return Some(StrayReason::NotQuic);
     };
     let is_initial = first & 0x30 == 0;
     match is_own(id) {
         true => None,
-        false if !is_initial => Some(Reason::UnknownConnection),
-        false if datagram.len() < FIRST_DATAGRAM_BYTES => Some(Reason::ShortInitial),
+        false if !is_initial => Some(StrayReason::UnknownConnection),
+        false if datagram.len() < FIRST_DATAGRAM_BYTES => Some(StrayReason::ShortInitial),
         false => None,
     }
 }

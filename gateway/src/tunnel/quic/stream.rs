@@ -7,25 +7,25 @@ use std::time::Duration;
 use bytes::{Buf, Bytes, BytesMut};
 use quinn_proto::coding::Codec;
 use quinn_proto::{ReadError, StreamId, VarInt, WriteError};
-use rialto_core::memory::{ReceiveWindow, Usage};
+use rialto_core::memory::{MemoryUsage, ReceiveWindow};
 
-use super::Connection;
-use super::link::{Link, State};
-use super::reorder::Reorder;
+use super::QuicConnection;
+use super::reorder::ReorderBuffer;
+use super::state::{QuicState, SharedConnection};
 use crate::limits;
-use crate::tunnel::waker::keep;
-use crate::tunnel::{ResetCode, StreamError, Written};
+use crate::tunnel::waker::store_waker;
+use crate::tunnel::{ChunksWritten, ResetCode, StreamError};
 
 #[derive(Debug)]
-pub(in crate::tunnel) struct SendStream {
+pub(in crate::tunnel) struct QuicSendStream {
     id: StreamId,
-    connection: Arc<Connection>,
+    connection: Arc<QuicConnection>,
     ended: bool,
 }
 
-impl SendStream {
-    pub(super) fn new(id: StreamId, connection: Arc<Connection>) -> Self {
-        connection.link.lock().slot(id).halves += 1;
+impl QuicSendStream {
+    pub(super) fn new(id: StreamId, connection: Arc<QuicConnection>) -> Self {
+        connection.shared.lock().slot(id).halves += 1;
         Self { id, connection, ended: false }
     }
 
@@ -41,9 +41,9 @@ impl SendStream {
         &mut self,
         context: &mut Context<'_>,
         chunks: &mut [Bytes],
-    ) -> Poll<Result<Written, StreamError>> {
-        let link: &Link = &self.connection.link;
-        let mut state = link.lock();
+    ) -> Poll<Result<ChunksWritten, StreamError>> {
+        let shared: &SharedConnection = &self.connection.shared;
+        let mut state = shared.lock();
         if let Some(lost) = state.lost() {
             return Poll::Ready(Err(StreamError::ConnectionLost(lost.clone())));
         }
@@ -56,10 +56,10 @@ impl SendStream {
         } else {
             write(&mut state, self.id, chunks, wanted)
         };
-        link.queue_credit(&mut state);
+        shared.queue_credit(&mut state);
         match written {
             Ok(written) => {
-                link.queue(&mut state);
+                shared.queue(&mut state);
                 Poll::Ready(Ok(written))
             }
             Err(WriteError::Blocked) => {
@@ -75,8 +75,8 @@ impl SendStream {
 
     /// Sends a datagram beside the stream; `false` if the way or the peer has no room for it.
     pub(in crate::tunnel) fn send_datagram(&mut self, datagram: &[u8]) -> bool {
-        let link: &Link = &self.connection.link;
-        let mut state = link.lock();
+        let shared: &SharedConnection = &self.connection.shared;
+        let mut state = shared.lock();
         let max = state.connection.datagrams().max_size();
         let mut framed = BytesMut::with_capacity(VarInt::MAX_SIZE + datagram.len());
         VarInt::from(self.id).encode(&mut framed);
@@ -86,45 +86,45 @@ impl SendStream {
         framed.extend_from_slice(datagram);
         // The oldest gives way where the network takes less than comes.
         let sent = state.connection.datagrams().send(framed.freeze(), true);
-        link.queue(&mut state);
+        shared.queue(&mut state);
         sent.is_ok()
     }
 
     pub(in crate::tunnel) fn finish(&mut self) -> Result<(), StreamError> {
-        let link: &Link = &self.connection.link;
-        let mut state = link.lock();
+        let shared: &SharedConnection = &self.connection.shared;
+        let mut state = shared.lock();
         let finished = state.connection.send_stream(self.id).finish();
         // What the peer has stopped ends by a reset alone, and would be waited for without one.
         self.ended = finished.is_ok();
-        link.queue(&mut state);
+        shared.queue(&mut state);
         finished.map_err(|_| StreamError::Closed)
     }
 
     pub(in crate::tunnel) fn reset(&mut self, code: ResetCode) {
         self.ended = true;
-        let link: &Link = &self.connection.link;
-        let mut state = link.lock();
+        let shared: &SharedConnection = &self.connection.shared;
+        let mut state = shared.lock();
         // Already ended means that there is nothing left to break off.
         if state.connection.send_stream(self.id).reset(code.number().into()).is_ok() {
-            link.queue(&mut state);
+            shared.queue(&mut state);
         }
     }
 }
 
 /// Writes as much as the stream's credit and QUIC's own windows allow.
 fn write(
-    state: &mut State,
+    state: &mut QuicState,
     id: StreamId,
     chunks: &mut [Bytes],
     wanted: usize,
-) -> Result<Written, WriteError> {
-    let State { connection, windows, slots, .. } = state;
+) -> Result<ChunksWritten, WriteError> {
+    let QuicState { connection, windows, slots, .. } = state;
     let mut stream = connection.send_stream(id);
     let slot = slots.get_mut(&id).ok_or(WriteError::ClosedStream)?;
     if !windows.has_credit_stream() {
         let written = stream.write_chunks(chunks)?;
         slot.ticket = None;
-        return Ok(Written { bytes: written.bytes, chunks: written.chunks });
+        return Ok(ChunksWritten { bytes: written.bytes, chunks: written.chunks });
     }
     windows.flow_control.borrow(id.into(), &mut slot.credit, wanted);
     let mut left = slot.credit.send.available();
@@ -133,11 +133,11 @@ fn write(
     let whole = chunks.iter().take_while(fits).count();
     let written = if whole > 0 || chunks.is_empty() {
         let written = stream.write_chunks(&mut chunks[..whole])?;
-        Written { bytes: written.bytes, chunks: written.chunks }
+        ChunksWritten { bytes: written.bytes, chunks: written.chunks }
     } else if left > 0 {
         let bytes = stream.write_chunks(&mut [chunks[0].slice(..left)])?.bytes;
         chunks[0].advance(bytes);
-        Written { bytes, chunks: 0 }
+        ChunksWritten { bytes, chunks: 0 }
     } else {
         return Err(match stream.stopped() {
             Ok(None) => WriteError::Blocked,
@@ -150,34 +150,34 @@ fn write(
     Ok(written)
 }
 
-impl Drop for SendStream {
+impl Drop for QuicSendStream {
     fn drop(&mut self) {
         if !self.ended {
             // A flow cut short must not look complete.
             self.reset(ResetCode::Cancelled);
         }
-        self.connection.link.lock().leave(self.id);
+        self.connection.shared.lock().release_half(self.id);
     }
 }
 
 #[derive(Debug)]
-pub(in crate::tunnel) struct RecvStream {
+pub(in crate::tunnel) struct QuicRecvStream {
     id: StreamId,
-    connection: Arc<Connection>,
-    reorder: Reorder,
+    connection: Arc<QuicConnection>,
+    reorder: ReorderBuffer,
     /// Nothing more will come, and why.
-    end: Option<End>,
+    end: Option<RecvEnd>,
 }
 
 #[derive(Debug, Clone, Copy)]
-enum End {
+enum RecvEnd {
     Finished,
     Reset(VarInt),
     /// By us.
     Stopped,
 }
 
-impl End {
+impl RecvEnd {
     fn result<T>(self) -> Result<Option<T>, StreamError> {
         match self {
             Self::Finished => Ok(None),
@@ -187,10 +187,10 @@ impl End {
     }
 }
 
-impl RecvStream {
-    pub(super) fn new(id: StreamId, connection: Arc<Connection>) -> Self {
-        connection.link.lock().slot(id).halves += 1;
-        Self { id, connection, reorder: Reorder::default(), end: None }
+impl QuicRecvStream {
+    pub(super) fn new(id: StreamId, connection: Arc<QuicConnection>) -> Self {
+        connection.shared.lock().slot(id).halves += 1;
+        Self { id, connection, reorder: ReorderBuffer::default(), end: None }
     }
 
     pub(in crate::tunnel) fn id(&self) -> u64 {
@@ -202,22 +202,22 @@ impl RecvStream {
     pub(in crate::tunnel) fn poll_read_chunks(
         &mut self,
         context: &mut Context<'_>,
-        room: &mut [Bytes],
+        out: &mut [Bytes],
     ) -> Poll<Result<Option<usize>, StreamError>> {
-        let link: &Link = &self.connection.link;
-        let mut state = link.lock();
-        let held = self.reorder.bytes();
-        let mut taken = self.reorder.take(room);
+        let shared: &SharedConnection = &self.connection.shared;
+        let mut state = shared.lock();
+        let buffered = self.reorder.bytes();
+        let mut taken = self.reorder.take(out);
         let mut is_drained = state.slot(self.id).is_drained;
-        if self.end.is_none() && taken < room.len() && !is_drained {
-            let may_hold = state.reordered < limits::TUNNEL_REORDER_BYTES_MAX;
+        if self.end.is_none() && taken < out.len() && !is_drained {
+            let may_buffer = state.reordered < limits::TUNNEL_REORDER_BYTES_MAX;
             let mut stream = state.connection.recv_stream(self.id);
             let Ok(mut chunks) = stream.read(false) else {
                 return Poll::Ready(Err(StreamError::Closed));
             };
-            while self.end.is_none() && taken < room.len() {
+            while self.end.is_none() && taken < out.len() {
                 // What would have to wait stays where it is if too much waits already.
-                if !may_hold
+                if !may_buffer
                     && let Ok(Some(first)) = chunks.next(0)
                     && !self.reorder.is_next(first.offset)
                 {
@@ -226,10 +226,10 @@ impl RecvStream {
                 match chunks.next(usize::MAX) {
                     Ok(Some(chunk)) => {
                         self.reorder.put(chunk.offset, chunk.bytes);
-                        taken += self.reorder.take(&mut room[taken..]);
+                        taken += self.reorder.take(&mut out[taken..]);
                     }
-                    Ok(None) => self.end = Some(End::Finished),
-                    Err(ReadError::Reset(code)) => self.end = Some(End::Reset(code)),
+                    Ok(None) => self.end = Some(RecvEnd::Finished),
+                    Err(ReadError::Reset(code)) => self.end = Some(RecvEnd::Reset(code)),
                     Err(ReadError::Blocked) => {
                         is_drained = true;
                         break;
@@ -237,17 +237,17 @@ impl RecvStream {
                 }
             }
             if chunks.finalize().should_transmit() {
-                link.queue(&mut state);
+                shared.queue(&mut state);
             }
             state.slot(self.id).is_drained = is_drained;
         }
-        state.reordered = state.reordered + self.reorder.bytes() - held;
-        self.count(&mut state, &room[..taken]);
-        link.queue_credit(&mut state);
+        state.reordered = state.reordered + self.reorder.bytes() - buffered;
+        self.record_read(&mut state, &out[..taken]);
+        shared.queue_credit(&mut state);
         match self.end {
             _ if taken > 0 => {
                 let usage = state.windows.flow_control.usage();
-                Poll::Ready(Ok(Some(compact_if_short(&mut room[..taken], usage))))
+                Poll::Ready(Ok(Some(compact_if_short(&mut out[..taken], usage))))
             }
             Some(end) => Poll::Ready(end.result()),
             None => wait(&mut state, self.id, context),
@@ -256,24 +256,24 @@ impl RecvStream {
 
     /// Reads nothing, and is ready only if the peer has reset the stream.
     pub(in crate::tunnel) fn poll_reset(&mut self, context: &Context<'_>) -> Poll<ResetCode> {
-        let link: &Link = &self.connection.link;
-        let mut state = link.lock();
+        let shared: &SharedConnection = &self.connection.shared;
+        let mut state = shared.lock();
         if self.end.is_none()
             && let Ok(Some(code)) = state.connection.recv_stream(self.id).received_reset()
         {
-            self.end = Some(End::Reset(code));
-            link.queue(&mut state);
+            self.end = Some(RecvEnd::Reset(code));
+            shared.queue(&mut state);
         }
-        if let Some(End::Reset(code)) = self.end {
+        if let Some(RecvEnd::Reset(code)) = self.end {
             return Poll::Ready(convert_code(code));
         }
-        keep(&mut state.slot(self.id).reset_watcher, context.waker());
+        store_waker(&mut state.slot(self.id).reset_watcher, context.waker());
         Poll::Pending
     }
 
     /// Grants credit for the read before this one, and notes what this one took.
-    fn count(&self, state: &mut State, taken: &[Bytes]) {
-        let State { windows, slots, .. } = state;
+    fn record_read(&self, state: &mut QuicState, taken: &[Bytes]) {
+        let QuicState { windows, slots, .. } = state;
         let Some(slot) = slots.get_mut(&self.id) else { return };
         let bytes: usize = taken.iter().map(Bytes::len).sum();
         slot.read += bytes as u64;
@@ -290,19 +290,19 @@ impl RecvStream {
         &self,
         work: impl FnOnce(&mut ReceiveWindow) -> T,
     ) -> Option<T> {
-        self.connection.link.lock().slot_of(self.id).map(|slot| work(&mut slot.credit.window))
+        self.connection.shared.lock().slot_of(self.id).map(|slot| work(&mut slot.credit.window))
     }
 
     /// What has come beside the stream; the waker is the one that waits for the stream.
     pub(in crate::tunnel) fn take_datagrams(&mut self, into: &mut Vec<Bytes>) {
-        let mut state = self.connection.link.lock();
+        let mut state = self.connection.shared.lock();
         let waiting = state.slot_of(self.id).and_then(|slot| slot.datagrams.as_mut());
         into.extend(waiting.into_iter().flat_map(|waiting| waiting.drain(..)));
     }
 
     /// From here on what comes beside the stream is kept.
     pub(in crate::tunnel) fn expect_datagrams(&mut self) {
-        if let Some(slot) = self.connection.link.lock().slot_of(self.id) {
+        if let Some(slot) = self.connection.shared.lock().slot_of(self.id) {
             slot.datagrams.get_or_insert_default();
         }
     }
@@ -311,19 +311,19 @@ impl RecvStream {
         if self.end.is_some() {
             return;
         }
-        self.end = Some(End::Stopped);
-        let link: &Link = &self.connection.link;
-        let mut state = link.lock();
+        self.end = Some(RecvEnd::Stopped);
+        let shared: &SharedConnection = &self.connection.shared;
+        let mut state = shared.lock();
         // Already ended means that the peer has nothing left to stop.
         if state.connection.recv_stream(self.id).stop(code.number().into()).is_ok() {
-            link.queue(&mut state);
+            shared.queue(&mut state);
         }
     }
 }
 
 /// While its reader waits, each chunk holds a packet's allocation, and in `h2` a frame as well.
 /// When memory is short, the chunks are copied into one. Returns how many are left.
-fn compact_if_short(chunks: &mut [Bytes], usage: Usage) -> usize {
+fn compact_if_short(chunks: &mut [Bytes], usage: MemoryUsage) -> usize {
     if usage.has_room_for(limits::TUNNEL_RECEIVE_BYTES) {
         return chunks.len();
     }
@@ -334,21 +334,25 @@ fn compact_if_short(chunks: &mut [Bytes], usage: Usage) -> usize {
 }
 
 /// What came before the end of the connection is still read.
-fn wait<T>(state: &mut State, id: StreamId, context: &Context<'_>) -> Poll<Result<T, StreamError>> {
+fn wait<T>(
+    state: &mut QuicState,
+    id: StreamId,
+    context: &Context<'_>,
+) -> Poll<Result<T, StreamError>> {
     if let Some(lost) = state.lost() {
         return Poll::Ready(Err(StreamError::ConnectionLost(lost.clone())));
     }
-    keep(&mut state.slot(id).reader, context.waker());
+    store_waker(&mut state.slot(id).reader, context.waker());
     Poll::Pending
 }
 
-impl Drop for RecvStream {
+impl Drop for QuicRecvStream {
     fn drop(&mut self) {
         self.stop(ResetCode::Cancelled);
-        let mut state = self.connection.link.lock();
+        let mut state = self.connection.shared.lock();
         state.reordered -= self.reorder.bytes();
-        self.count(&mut state, &[]);
-        state.leave(self.id);
+        self.record_read(&mut state, &[]);
+        state.release_half(self.id);
     }
 }
 

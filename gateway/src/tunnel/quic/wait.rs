@@ -4,9 +4,9 @@ use std::task::Waker;
 
 /// Tasks that wait for one thing. Each is there once, however often it asked.
 #[derive(Debug, Default)]
-pub(super) struct Waiters(Vec<Waker>);
+pub(super) struct WakerSet(Vec<Waker>);
 
-impl Waiters {
+impl WakerSet {
     pub(super) fn add(&mut self, waker: &Waker) {
         if !self.0.iter().any(|known| known.will_wake(waker)) {
             self.0.push(waker.clone());

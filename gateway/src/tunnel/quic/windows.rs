@@ -10,22 +10,22 @@ use std::time::Instant;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use quinn_proto::crypto::rustls::HandshakeData;
 use quinn_proto::{Dir, PathStats, StreamId, VarInt};
-use rialto_core::memory::{Path, Priority, Usage};
+use rialto_core::memory::{MemoryUsage, PathRtt, Priority};
 
 use super::CLOSE_PROTOCOL;
 use super::endpoint::PROTOCOLS;
-use super::link::State;
+use super::state::QuicState;
 use crate::limits;
 use crate::memory::{MemoryBudget, Reservation};
-use crate::tunnel::credit::{FlowControl, Kind, Update};
-use crate::tunnel::{ConnectionLost, Version};
+use crate::tunnel::credit::{CreditKind, CreditUpdate, FlowControl};
+use crate::tunnel::{ConnectionLost, TunnelVersion};
 
 /// Which of each side's unidirectional streams carries credit.
 pub(super) const CREDIT_STREAM_INDEX: u64 = 0;
 const RECORD_BYTES: usize = 13;
 
 #[derive(Debug)]
-pub(super) struct Windows {
+pub(super) struct QuicWindows {
     pub(super) flow_control: FlowControl,
     budget: MemoryBudget,
     /// Only in version 2.
@@ -34,7 +34,7 @@ pub(super) struct Windows {
     send_window: u64,
     send_window_min: u64,
     /// Only in version 1.
-    shared: SharedWindow,
+    shared: QuicV1Window,
 }
 
 #[derive(Debug)]
@@ -47,22 +47,22 @@ struct CreditStream {
 
 /// What the budget adds to the connection's receive window.
 #[derive(Debug)]
-struct SharedWindow {
+struct QuicV1Window {
     reservation: Reservation,
     /// Bytes of UDP received until the last tick.
     received: u64,
     is_short: bool,
 }
 
-impl Windows {
+impl QuicWindows {
     pub(super) fn new(budget: &MemoryBudget, send_window: u64) -> Self {
         Self {
-            flow_control: FlowControl::new(Version::V1, budget),
+            flow_control: FlowControl::new(TunnelVersion::V1, budget),
             budget: budget.clone(),
             credit_stream: None,
             send_window,
             send_window_min: send_window,
-            shared: SharedWindow { reservation: budget.reserve(0), received: 0, is_short: false },
+            shared: QuicV1Window { reservation: budget.reserve(0), received: 0, is_short: false },
         }
     }
 
@@ -75,12 +75,12 @@ impl Windows {
     }
 }
 
-impl State {
+impl QuicState {
     /// The handshake is done: opens the credit stream if both sides speak version 2.
     pub(super) fn start_credit(&mut self) {
         let handshake = self.connection.crypto_session().handshake_data();
         let protocol = handshake.and_then(|data| data.downcast::<HandshakeData>().ok()?.protocol);
-        if protocol.and_then(|name| PROTOCOLS.version_of(&name)) != Some(Version::V2) {
+        if protocol.and_then(|name| PROTOCOLS.version_of(&name)) != Some(TunnelVersion::V2) {
             return;
         }
         let Some(id) = self.connection.streams().open(Dir::Uni) else {
@@ -91,7 +91,7 @@ impl State {
         let windows = &mut self.windows;
         windows.credit_stream =
             Some(CreditStream { id, unsent: Vec::new(), received: BytesMut::new() });
-        windows.flow_control = FlowControl::new(Version::V2, &windows.budget);
+        windows.flow_control = FlowControl::new(TunnelVersion::V2, &windows.budget);
         windows.flow_control.set_path(path(&self.connection.stats().path));
         let window = windows.budget.usage().limit.saturating_mul(2);
         self.set_receive_window(window.max(limits::TUNNEL_CONNECTION_WINDOW_BYTES));
@@ -100,12 +100,12 @@ impl State {
     /// Writes the updates that are due. A full send window does not hold them back, or an upload
     /// would stall the downloads of the same connection.
     pub(super) fn send_credit(&mut self) {
-        let Windows { flow_control, credit_stream: Some(stream), send_window, .. } =
+        let QuicWindows { flow_control, credit_stream: Some(stream), send_window, .. } =
             &mut self.windows
         else {
             return;
         };
-        for Update { kind, stream: id, bytes } in flow_control.take_updates() {
+        for CreditUpdate { kind, stream: id, bytes } in flow_control.take_updates() {
             stream.unsent.put_u8(kind as u8);
             stream.unsent.put_u64(id);
             stream.unsent.put_u32(bytes);
@@ -143,28 +143,28 @@ impl State {
         let mut records =
             stream.received.split_to(stream.received.len() / RECORD_BYTES * RECORD_BYTES);
         while records.has_remaining() {
-            let kind = Kind::from_number(records.get_u8());
+            let kind = CreditKind::from_number(records.get_u8());
             let stream = records.get_u64();
             let bytes = records.get_u32();
             // A kind of a newer peer is skipped.
             if let Some(kind) = kind {
-                self.handle_update(Update { kind, stream, bytes });
+                self.handle_update(CreditUpdate { kind, stream, bytes });
             }
         }
     }
 
-    fn handle_update(&mut self, update: Update) {
+    fn handle_update(&mut self, update: CreditUpdate) {
         let Ok(id) = VarInt::from_u64(update.stream).map(StreamId::from) else {
             return self.fail("peer named an invalid stream in its credit");
         };
         let ahead = id.index().checked_sub(self.accepted[id.dir() as usize]);
         let is_unaccepted = id.initiator() != self.connection.side()
             && ahead.is_some_and(|ahead| ahead < limits::TUNNEL_STREAMS_MAX.into());
-        if update.kind == Kind::Borrow && is_unaccepted {
+        if update.kind == CreditKind::Borrow && is_unaccepted {
             // The loan has overtaken the task that accepts the stream.
             self.slot(id);
         }
-        if update.kind == Kind::Grant {
+        if update.kind == CreditKind::Grant {
             self.unblock_writer(id);
         }
         let slot = self.slots.get_mut(&id);
@@ -203,15 +203,14 @@ impl State {
         let shared = &mut self.windows.shared;
         let total = self.connection.stats().udp_rx.bytes;
         let received = u128::from(total - std::mem::replace(&mut shared.received, total));
-        let in_flight =
-            received * stats.rtt.as_micros() / limits::TUNNEL_WATCH_INTERVAL.as_micros();
+        let in_flight = received * stats.rtt.as_micros() / limits::TUNNEL_TICK.as_micros();
         let in_flight = usize::try_from(in_flight).unwrap_or(usize::MAX);
         // `quinn-proto` renews the window only once an eighth of it has been read.
         let wanted = in_flight.saturating_mul(2).saturating_add(stalled / 7 * 8);
-        let held = shared.reservation.bytes();
-        let size = shared.reservation.usage().shared_window(held, wanted);
+        let current = shared.reservation.bytes();
+        let size = shared.reservation.usage().shared_window(current, wanted);
         shared.reservation.resize(size);
-        let is_short = size < stalled && size - held.min(size) < limits::TUNNEL_READ_BYTES_MIN;
+        let is_short = size < stalled && size - current.min(size) < limits::TUNNEL_READ_BYTES_MIN;
         if is_short && !shared.is_short {
             tracing::warn!(
                 peer = %self.connection.remote_address(),
@@ -221,7 +220,7 @@ impl State {
         }
         shared.is_short = is_short || (shared.is_short && stalled > 0);
         self.set_receive_window(size + limits::TUNNEL_V1_CONNECTION_WINDOW_BYTES as usize);
-        size > held
+        size > current
     }
 
     fn set_receive_window(&mut self, bytes: usize) {
@@ -232,16 +231,16 @@ impl State {
 
     fn fail(&mut self, reason: &'static str) {
         self.connection.close(super::now(), CLOSE_PROTOCOL, Bytes::from_static(reason.as_bytes()));
-        self.end(ConnectionLost::Carrier(reason.into()));
+        self.end(ConnectionLost::Transport(reason.into()));
     }
 }
 
-fn path(stats: &PathStats) -> Path {
-    Path { round_trip: stats.rtt, round_trip_min: stats.min_rtt }
+fn path(stats: &PathStats) -> PathRtt {
+    PathRtt { round_trip: stats.rtt, round_trip_min: stats.min_rtt }
 }
 
 /// On a long path the sender must hold what is in flight and what may have to be repeated.
-fn send_window(path: Path, congestion_window: u64, minimum: u64, usage: Usage) -> u64 {
+fn send_window(path: PathRtt, congestion_window: u64, minimum: u64, usage: MemoryUsage) -> u64 {
     if path.round_trip < limits::TUNNEL_SHORT_PATH {
         return minimum;
     }

@@ -12,7 +12,7 @@ const MIB: usize = 1024 * KIB;
 async fn stalled_readers_stay_within_the_budget_and_hold_up_nobody() {
     on_each_carrier(async |carrier| {
         let budget = MemoryBudget::new(16 * MIB);
-        let (near, far) = connected_as(carrier, [Version::V2; 2], &budget).await;
+        let (near, far) = connected_as(carrier, [TunnelVersion::V2; 2], &budget).await;
         let mut stalled = Vec::new();
         let mut unread = 0;
         for _ in 0..200 {
@@ -37,7 +37,7 @@ async fn flows_make_progress_when_the_budget_is_used_up() {
     on_each_carrier(async |carrier| {
         let budget = MemoryBudget::new(16 * MIB);
         let _all = budget.reserve(16 * MIB);
-        let (near, far) = connected_as(carrier, [Version::V2; 2], &budget).await;
+        let (near, far) = connected_as(carrier, [TunnelVersion::V2; 2], &budget).await;
         Flow::open(&near, &far).await.download(MIB).await;
     })
     .await;
@@ -72,7 +72,9 @@ async fn a_stalled_reader_learns_that_its_writer_reset() {
 #[tokio::test]
 async fn version_1_is_spoken_with_an_older_peer_whoever_dials() {
     on_each_carrier(async |carrier| {
-        for versions in [[Version::V1, Version::V2], [Version::V2, Version::V1]] {
+        for versions in
+            [[TunnelVersion::V1, TunnelVersion::V2], [TunnelVersion::V2, TunnelVersion::V1]]
+        {
             let (near, far) = connected_as(carrier, versions, &MemoryBudget::default()).await;
             let mut flow = Flow::open(&near, &far).await;
             // More than version 2 allows without a reader.
@@ -86,7 +88,8 @@ async fn version_1_is_spoken_with_an_older_peer_whoever_dials() {
 #[tokio::test]
 async fn the_window_for_an_older_peer_makes_room_for_its_stalled_readers() {
     let budget = MemoryBudget::default();
-    let (near, far) = connected_as(CarrierKind::Quic, [Version::V2, Version::V1], &budget).await;
+    let (near, far) =
+        connected_as(TransportKind::Quic, [TunnelVersion::V2, TunnelVersion::V1], &budget).await;
     let mut stalled = Vec::new();
     for _ in 0..2 {
         let mut flow = Flow::open(&near, &far).await;
@@ -104,7 +107,7 @@ async fn the_window_for_an_older_peer_makes_room_for_its_stalled_readers() {
 async fn writers_that_wait_for_the_send_window_take_turns() {
     const WRITERS: usize = 40;
     let (near, far) =
-        connected_as(CarrierKind::Quic, [Version::V1; 2], &MemoryBudget::default()).await;
+        connected_as(TransportKind::Quic, [TunnelVersion::V1; 2], &MemoryBudget::default()).await;
     let (wrote, mut order) = tokio::sync::mpsc::channel(3 * WRITERS);
     let mut flows = Vec::new();
     for _ in 0..=WRITERS {
@@ -144,7 +147,7 @@ struct Flow {
 }
 
 impl Flow {
-    async fn open(near: &Connection, far: &Connection) -> Self {
+    async fn open(near: &TunnelConnection, far: &TunnelConnection) -> Self {
         let mut near = near.open().await.expect("opens");
         near.0.write_chunk("request".into()).await.expect("writes");
         Self { near, far: far.accept().await.expect("accepts") }
@@ -170,16 +173,16 @@ impl Flow {
 
 /// A connection whose dialling side has this budget.
 async fn connected_as(
-    carrier: CarrierKind,
-    [near, far]: [Version; 2],
+    carrier: TransportKind,
+    [near, far]: [TunnelVersion; 2],
     budget: &MemoryBudget,
-) -> (Connection, Connection) {
+) -> (TunnelConnection, TunnelConnection) {
     let authority = Authority::new();
     let bind = |name, version_max, budget| {
         let any = (Ipv4Addr::LOCALHOST, 0).into();
-        let quic = quic::Settings { version_max, budget, ..quic::Settings::new(any) };
-        let settings = Settings { carriers: carrier.into(), quic };
-        Endpoint::bind(&settings, &authority.tls(name)).expect("binds")
+        let quic = quic::QuicOptions { version_max, budget, ..quic::QuicOptions::new(any) };
+        let settings = TunnelOptions { transports: carrier.into(), quic };
+        TunnelEndpoint::bind(&settings, &authority.tls(name)).expect("binds")
     };
     let near = bind("east.rialto", near, budget.clone());
     connect(&near, &bind("west.rialto", far, MemoryBudget::default())).await

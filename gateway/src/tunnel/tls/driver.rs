@@ -12,13 +12,13 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, Interval, MissedTickBehavior, timeout};
 
-use super::Shared;
-use super::flows::Ended;
-use super::frame::{Decoder, Frame};
-use super::record::Record;
-use super::session::{Session, poll_receive};
+use super::TlsShared;
+use super::frame::{ControlFrame, TlsFrameDecoder};
+use super::mux::MuxError;
+use super::record::RecordBuilder;
+use super::session::{TlsSession, poll_receive};
 use crate::limits;
-use crate::socket::Facts;
+use crate::socket::TcpStats;
 use crate::tunnel::ConnectionLost;
 
 thread_local! {
@@ -27,117 +27,122 @@ thread_local! {
 }
 
 /// Why a turn is the last.
-enum End {
-    Frames(Ended),
+enum DriverError {
+    Frames(MuxError),
     Io(io::Error),
 }
 
-impl From<io::Error> for End {
+impl From<io::Error> for DriverError {
     fn from(error: io::Error) -> Self {
         Self::Io(error)
     }
 }
 
-impl End {
+impl DriverError {
     fn into_lost(self) -> ConnectionLost {
         match self {
-            Self::Frames(Ended::Closed(reason)) => ConnectionLost::ClosedByPeer(reason),
-            Self::Frames(error) => ConnectionLost::Carrier(error.to_string()),
-            Self::Io(error) => ConnectionLost::Carrier(error.to_string()),
+            Self::Frames(MuxError::Closed(reason)) => ConnectionLost::ClosedByPeer(reason),
+            Self::Frames(error) => ConnectionLost::Transport(error.to_string()),
+            Self::Io(error) => ConnectionLost::Transport(error.to_string()),
         }
     }
 }
 
-pub(super) struct Driver {
+pub(super) struct TlsDriver {
     socket: TcpStream,
-    session: Session,
-    decoder: Decoder,
-    record: Record,
-    shared: Arc<Shared>,
-    watch: Watch,
+    session: TlsSession,
+    decoder: TlsFrameDecoder,
+    record: RecordBuilder,
+    shared: Arc<TlsShared>,
+    liveness: IdleMonitor,
 }
 
 /// Ends the connection when nothing is received for too long.
-struct Watch {
+struct IdleMonitor {
     ticks: Interval,
     received: u64,
-    silence: Duration,
-    before: Instant,
+    idle_time: Duration,
+    last_tick: Instant,
 }
 
-impl Driver {
-    pub(super) fn new(socket: TcpStream, session: Session, shared: Arc<Shared>) -> Self {
-        let mut ticks = tokio::time::interval(limits::TUNNEL_WATCH_INTERVAL);
+impl TlsDriver {
+    pub(super) fn new(socket: TcpStream, session: TlsSession, shared: Arc<TlsShared>) -> Self {
+        let mut ticks = tokio::time::interval(limits::TUNNEL_TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let watch = Watch { ticks, received: 0, silence: Duration::ZERO, before: Instant::now() };
+        let liveness = IdleMonitor {
+            ticks,
+            received: 0,
+            idle_time: Duration::ZERO,
+            last_tick: Instant::now(),
+        };
         let (decoder, record) = Default::default();
-        Self { socket, session, decoder, record, shared, watch }
+        Self { socket, session, decoder, record, shared, liveness }
     }
 
     pub(super) async fn run(mut self) {
-        let received_early = self.take_early();
+        let received_early = self.handle_early_frames();
         let lost = match received_early {
             Ok(()) => std::future::poll_fn(|context| self.poll_turn(context)).await,
-            Err(end) => end.into_lost(),
+            Err(error) => error.into_lost(),
         };
-        self.shared.lose(lost.clone());
+        self.shared.set_lost(lost.clone());
         match lost {
-            ConnectionLost::ClosedHere => {
+            ConnectionLost::ClosedLocally => {
                 // A peer that does not read learns it from the reset.
-                let _ = timeout(limits::TLS_FAREWELL_TIME_MAX, self.say_farewell()).await;
+                let _ = timeout(limits::TLS_CLOSE_TIME_MAX, self.close_gracefully()).await;
             }
             ConnectionLost::ClosedByPeer(_) => {}
-            ConnectionLost::Silent(_) | ConnectionLost::Carrier(_) => {
+            ConnectionLost::IdleTimeout(_) | ConnectionLost::Transport(_) => {
                 crate::socket::reset(&self.socket);
             }
         }
     }
 
     /// The peer's first frames may have come with the end of its handshake.
-    fn take_early(&mut self) -> Result<(), End> {
+    fn handle_early_frames(&mut self) -> Result<(), DriverError> {
         let Self { session, decoder, shared, .. } = self;
-        session.hand_out(&mut |plaintext| take_frames(decoder, shared, plaintext))
+        session.drain_plaintext(&mut |plaintext| handle_frames(decoder, shared, plaintext))
     }
 
     fn poll_turn(&mut self, context: &mut Context<'_>) -> Poll<ConnectionLost> {
         #[cfg(test)]
         if self.shared.is_frozen() {
-            while self.watch.ticks.poll_tick(context).is_ready() {}
+            while self.liveness.ticks.poll_tick(context).is_ready() {}
             return Poll::Pending;
         }
-        if let Some(lost) = self.poll_watch(context) {
+        if let Some(lost) = self.poll_liveness(context) {
             return Poll::Ready(lost);
         }
         {
-            let mut flows = self.shared.flows();
-            flows.begin_turn(context);
-            if let Some(lost) = flows.lost() {
+            let mut mux = self.shared.mux();
+            mux.begin_turn(context);
+            if let Some(lost) = mux.lost() {
                 return Poll::Ready(lost.clone());
             }
         }
-        let done = self.receive(context).and_then(|()| self.send(context).map_err(End::Io));
+        let done = self.receive(context).and_then(|()| self.send(context).map_err(DriverError::Io));
         match done {
             Ok(()) => Poll::Pending,
-            Err(end) => Poll::Ready(end.into_lost()),
+            Err(error) => Poll::Ready(error.into_lost()),
         }
     }
 
-    fn receive(&mut self, context: &mut Context<'_>) -> Result<(), End> {
+    fn receive(&mut self, context: &mut Context<'_>) -> Result<(), DriverError> {
         let Self { socket, session, decoder, shared, .. } = self;
         let mut left = limits::TLS_TURN_BYTES_MAX;
-        while !shared.flows().is_flooded() {
+        while !shared.mux().is_flooded() {
             let count = RECEIVED.with_borrow_mut(|buffer| {
                 let Poll::Ready(read) = poll_receive(socket, context, buffer) else {
                     return Ok(None);
                 };
                 let count = read?;
-                let handle = |plaintext: &[u8]| take_frames(decoder, shared, plaintext);
+                let handle = |plaintext: &[u8]| handle_frames(decoder, shared, plaintext);
                 session.receive(&buffer[..count], handle)?;
-                Ok::<_, End>(Some(count))
+                Ok::<_, DriverError>(Some(count))
             })?;
             let Some(count) = count else { return Ok(()) };
             if count == 0 {
-                return Err(End::Io(io::ErrorKind::UnexpectedEof.into()));
+                return Err(DriverError::Io(io::ErrorKind::UnexpectedEof.into()));
             }
             shared.received.fetch_add(count as u64, Ordering::Relaxed);
             left = left.saturating_sub(count);
@@ -153,9 +158,9 @@ impl Driver {
     fn send(&mut self, context: &mut Context<'_>) -> io::Result<()> {
         loop {
             {
-                let mut flows = self.shared.flows();
+                let mut mux = self.shared.mux();
                 while self.session.unsent() < limits::TLS_UNSENT_BYTES_MAX
-                    && flows.fill(&mut self.record)
+                    && mux.fill(&mut self.record)
                 {
                     self.session.write(&self.record)?;
                 }
@@ -175,24 +180,24 @@ impl Driver {
         }
     }
 
-    fn poll_watch(&mut self, context: &mut Context<'_>) -> Option<ConnectionLost> {
-        while let Poll::Ready(now) = self.watch.ticks.poll_tick(context) {
-            let Watch { received, silence, before, .. } = &mut self.watch;
+    fn poll_liveness(&mut self, context: &mut Context<'_>) -> Option<ConnectionLost> {
+        while let Poll::Ready(now) = self.liveness.ticks.poll_tick(context) {
+            let IdleMonitor { received, idle_time, last_tick, .. } = &mut self.liveness;
             // A longer step means that this process did not run; that is not the peer's silence.
-            *silence += now.duration_since(*before).min(2 * limits::TUNNEL_WATCH_INTERVAL);
-            *before = now;
+            *idle_time += now.duration_since(*last_tick).min(2 * limits::TUNNEL_TICK);
+            *last_tick = now;
             let now_received = self.shared.received.load(Ordering::Relaxed);
             if now_received != *received {
                 *received = now_received;
-                *silence = Duration::ZERO;
+                *idle_time = Duration::ZERO;
             }
-            let silence = *silence;
-            let timeout = self.shared.handle_facts(Facts::of(&self.socket), silence);
-            if silence >= limits::PEER_SILENCE_MIN.max(limits::PEER_SILENCE_PTOS * timeout) {
-                return Some(ConnectionLost::Silent(silence));
+            let idle_time = *idle_time;
+            let timeout = self.shared.update_stats(TcpStats::of(&self.socket), idle_time);
+            if idle_time >= limits::PEER_SILENCE_MIN.max(limits::PEER_SILENCE_PTOS * timeout) {
+                return Some(ConnectionLost::IdleTimeout(idle_time));
             }
-            if silence >= limits::TUNNEL_KEEP_ALIVE {
-                self.shared.flows().ping();
+            if idle_time >= limits::TUNNEL_KEEP_ALIVE {
+                self.shared.mux().ping();
             }
         }
         None
@@ -200,10 +205,10 @@ impl Driver {
 
     /// Tells the peer why, and waits until it has closed its side: with bytes unread here, the
     /// kernel would send a reset that overtakes what the peer has yet to read.
-    async fn say_farewell(&mut self) {
-        let reason = self.shared.farewell();
+    async fn close_gracefully(&mut self) {
+        let reason = self.shared.take_close_reason();
         let mut frame = Vec::new();
-        Frame::Close { reason }.encode(&mut frame);
+        ControlFrame::Close { reason }.encode(&mut frame);
         self.record.clear();
         self.record.put_frames(&frame);
         if self.session.write(&self.record).is_err() {
@@ -221,12 +226,18 @@ impl Driver {
     }
 }
 
-fn take_frames(decoder: &mut Decoder, shared: &Shared, mut plaintext: &[u8]) -> Result<(), End> {
-    let mut flows = shared.flows();
-    while let Some(part) = decoder.next(&mut plaintext).map_err(|e| End::Frames(e.into()))? {
-        flows.handle(part).map_err(End::Frames)?;
+fn handle_frames(
+    decoder: &mut TlsFrameDecoder,
+    shared: &TlsShared,
+    mut plaintext: &[u8],
+) -> Result<(), DriverError> {
+    let mut mux = shared.mux();
+    while let Some(part) =
+        decoder.next(&mut plaintext).map_err(|e| DriverError::Frames(e.into()))?
+    {
+        mux.handle(part).map_err(DriverError::Frames)?;
     }
-    if flows.is_drained() {
+    if mux.is_drained() {
         shared.changed.notify_waiters();
     }
     Ok(())

@@ -10,44 +10,44 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio_util::task::TaskTracker;
 
-use super::{Connection, Flows, Session};
+use super::{Mux, TlsConnection, TlsSession};
 use crate::limits;
 use crate::memory::MemoryBudget;
-use crate::tunnel::credit::Protocols;
-use crate::tunnel::quic::{DialError, Settings, Tls};
-use crate::tunnel::{ConnectionLost, Version};
+use crate::tunnel::credit::AlpnProtocols;
+use crate::tunnel::quic::{DialError, QuicOptions, TunnelTls};
+use crate::tunnel::{ConnectionLost, TunnelVersion};
 
 /// A change to the meaning of frames or of the stream header needs a new version.
-const PROTOCOLS: Protocols =
-    Protocols([(Version::V2, b"rialto-tcp/2"), (Version::V1, b"rialto-tcp/1")]);
+const PROTOCOLS: AlpnProtocols =
+    AlpnProtocols([(TunnelVersion::V2, b"rialto-tcp/2"), (TunnelVersion::V1, b"rialto-tcp/1")]);
 
 /// The listener and everything that runs over TCP.
 #[derive(Debug)]
-pub struct Endpoint {
+pub struct TlsEndpoint {
     listener: TcpListener,
     is_accepting: watch::Sender<bool>,
-    common: Common,
+    common: TlsContext,
 }
 
 /// What every connection of an endpoint needs.
 #[derive(Debug, Clone)]
-struct Common {
+struct TlsContext {
     client: Arc<rustls::ClientConfig>,
     server: Arc<rustls::ServerConfig>,
     budget: MemoryBudget,
     drivers: TaskTracker,
-    connections: Arc<Mutex<Vec<Weak<Connection>>>>,
+    connections: Arc<Mutex<Vec<Weak<TlsConnection>>>>,
     #[cfg(test)]
     frozen: Arc<std::sync::atomic::AtomicBool>,
 }
 
-impl Endpoint {
+impl TlsEndpoint {
     /// Must be called on the runtime that will drive the endpoint.
-    pub fn bind(address: SocketAddr, settings: &Settings, tls: &Tls) -> io::Result<Self> {
-        let common = Common {
-            client: client_config(&tls.client, settings.version_max),
-            server: server_config(&tls.server, settings.version_max),
-            budget: settings.budget.clone(),
+    pub fn bind(address: SocketAddr, options: &QuicOptions, tls: &TunnelTls) -> io::Result<Self> {
+        let common = TlsContext {
+            client: client_config(&tls.client, options.version_max),
+            server: server_config(&tls.server, options.version_max),
+            budget: options.budget.clone(),
             drivers: TaskTracker::new(),
             connections: Arc::default(),
             #[cfg(test)]
@@ -65,7 +65,7 @@ impl Endpoint {
         &self,
         address: SocketAddr,
         server_name: &str,
-    ) -> Result<super::super::Connection, DialError> {
+    ) -> Result<super::super::TunnelConnection, DialError> {
         let start = |reason: String| DialError::Start { address, reason };
         let name = ServerName::try_from(server_name.to_owned());
         let name = name.map_err(|error| start(error.to_string()))?;
@@ -78,7 +78,7 @@ impl Endpoint {
     }
 
     /// The next peer that dials; never again once accepting was stopped.
-    pub async fn accept(&self) -> Incoming {
+    pub async fn accept(&self) -> TlsIncoming {
         loop {
             if !*self.is_accepting.borrow() {
                 return std::future::pending().await;
@@ -90,7 +90,7 @@ impl Endpoint {
             };
             match accepted {
                 Ok((socket, address)) => {
-                    return Incoming { socket, address, common: self.common.clone() };
+                    return TlsIncoming { socket, address, common: self.common.clone() };
                 }
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept a peer; are file descriptors left?");
@@ -125,44 +125,44 @@ impl Endpoint {
 
 /// A peer that has connected and proved nothing yet.
 #[derive(Debug)]
-pub struct Incoming {
+pub struct TlsIncoming {
     socket: TcpStream,
     address: SocketAddr,
-    common: Common,
+    common: TlsContext,
 }
 
-impl Incoming {
+impl TlsIncoming {
     pub fn remote_address(&self) -> SocketAddr {
         self.address
     }
 
-    pub async fn handshake(self) -> Result<super::super::Connection, ConnectionLost> {
+    pub async fn handshake(self) -> Result<super::super::TunnelConnection, ConnectionLost> {
         let server = rustls::ServerConnection::new(Arc::clone(&self.common.server));
-        let server = server.map_err(|error| ConnectionLost::Carrier(error.to_string()))?;
+        let server = server.map_err(|error| ConnectionLost::Transport(error.to_string()))?;
         self.common.start(self.socket, self.address, server.into()).await
     }
 }
 
-impl Common {
+impl TlsContext {
     async fn start(
         &self,
         socket: TcpStream,
         address: SocketAddr,
         tls: rustls::Connection,
-    ) -> Result<super::super::Connection, ConnectionLost> {
-        let failed = |error: io::Error| ConnectionLost::Carrier(error.to_string());
+    ) -> Result<super::super::TunnelConnection, ConnectionLost> {
+        let failed = |error: io::Error| ConnectionLost::Transport(error.to_string());
         prepare(&socket).map_err(failed)?;
-        let mut session = Session::new(tls);
+        let mut session = TlsSession::new(tls);
         session.handshake(&socket).await.map_err(failed)?;
         let version = session.tls().alpn_protocol().and_then(|name| PROTOCOLS.version_of(name));
         let Some(version) = version else {
-            return Err(ConnectionLost::Carrier("peer speaks another protocol".into()));
+            return Err(ConnectionLost::Transport("peer speaks another protocol".into()));
         };
         let has_dialled = matches!(session.tls(), rustls::Connection::Client(_));
-        let connection = Connection::start(
+        let connection = TlsConnection::start(
             socket,
             session,
-            Flows::new(has_dialled, version, &self.budget),
+            Mux::new(has_dialled, version, &self.budget),
             address,
             &self.drivers,
             #[cfg(test)]
@@ -171,16 +171,19 @@ impl Common {
         let mut connections = self.connections();
         connections.retain(|connection| connection.strong_count() > 0);
         connections.push(Arc::downgrade(&connection));
-        Ok(super::super::Connection::tls(connection))
+        Ok(super::super::TunnelConnection::tls(connection))
     }
 
-    fn connections(&self) -> std::sync::MutexGuard<'_, Vec<Weak<Connection>>> {
+    fn connections(&self) -> std::sync::MutexGuard<'_, Vec<Weak<TlsConnection>>> {
         self.connections.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// A resumed handshake would skip the verifiers, so there is none, here and below.
-fn server_config(tls: &rustls::ServerConfig, version_max: Version) -> Arc<rustls::ServerConfig> {
+fn server_config(
+    tls: &rustls::ServerConfig,
+    version_max: TunnelVersion,
+) -> Arc<rustls::ServerConfig> {
     let mut tls = tls.clone();
     tls.alpn_protocols = PROTOCOLS.up_to(version_max);
     tls.send_tls13_tickets = 0;
@@ -189,7 +192,10 @@ fn server_config(tls: &rustls::ServerConfig, version_max: Version) -> Arc<rustls
     Arc::new(tls)
 }
 
-fn client_config(tls: &rustls::ClientConfig, version_max: Version) -> Arc<rustls::ClientConfig> {
+fn client_config(
+    tls: &rustls::ClientConfig,
+    version_max: TunnelVersion,
+) -> Arc<rustls::ClientConfig> {
     let mut tls = tls.clone();
     tls.alpn_protocols = PROTOCOLS.up_to(version_max);
     tls.resumption = rustls::client::Resumption::disabled();

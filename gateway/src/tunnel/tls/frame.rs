@@ -6,10 +6,10 @@
 use bytes::BufMut;
 
 use crate::limits;
-use crate::tunnel::credit::{self, Update};
+use crate::tunnel::credit::{self, CreditUpdate};
 
 /// Bytes in front of each payload.
-pub(super) const HEAD_BYTES: usize = 8;
+pub(super) const HEADER_BYTES: usize = 8;
 
 /// The stream whose two directions carry messages about the connection itself.
 pub(super) const CONTROL: u32 = 0;
@@ -22,7 +22,7 @@ const PING: u8 = 6;
 const PONG: u8 = 7;
 const CLOSE: u8 = 8;
 /// 4, and 9 up to this one, are the kinds of credit updates.
-const LAST_KIND: u8 = credit::Kind::ReturnSpare as u8;
+const LAST_KIND: u8 = credit::CreditKind::ReturnSpare as u8;
 
 /// Marks the first frame of a flow: ids may be used again, so it is never inferred from them.
 const FIRST: u8 = 1;
@@ -31,7 +31,7 @@ const LAST: u8 = 2;
 
 /// What stands in front of a flow's bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Data {
+pub(super) struct DataHeader {
     pub(super) stream: u32,
     pub(super) is_first: bool,
     pub(super) is_last: bool,
@@ -39,7 +39,7 @@ pub(super) struct Data {
 
 /// A frame without a flow's bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Frame {
+pub(super) enum ControlFrame {
     /// The sender breaks its direction off.
     Reset {
         stream: u32,
@@ -50,7 +50,7 @@ pub(super) enum Frame {
         stream: u32,
         code: u32,
     },
-    Credit(Update),
+    Credit(CreditUpdate),
     /// So many bytes more may be sent on all streams together; only in version 1.
     ConnectionCredit {
         bytes: u32,
@@ -70,10 +70,10 @@ pub(super) enum Frame {
 
 /// What the decoder finds.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Part<'a> {
+pub(super) enum DecodedFrame<'a> {
     /// A piece of a data frame; only its first and last piece bear the marks.
-    Data(Data, &'a [u8]),
-    Frame(Frame),
+    Data(DataHeader, &'a [u8]),
+    Frame(ControlFrame),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -82,19 +82,19 @@ pub(super) enum Error {
     Length { kind: u8, length: usize },
 }
 
-impl Data {
-    pub(super) fn encode_head(self, length: usize, buffer: &mut impl BufMut) {
+impl DataHeader {
+    pub(super) fn encode(self, length: usize, buffer: &mut impl BufMut) {
         let flags = if self.is_first { FIRST } else { 0 } | if self.is_last { LAST } else { 0 };
-        put_head(buffer, DATA, flags, length, self.stream);
+        put_header(buffer, DATA, flags, length, self.stream);
     }
 }
 
-impl Frame {
+impl ControlFrame {
     pub(super) fn encode(&self, buffer: &mut impl BufMut) {
         let (kind, stream, number) = match self {
             Self::Reset { stream, code } => (RESET, *stream, *code),
             Self::Stop { stream, code } => (STOP, *stream, *code),
-            Self::Credit(Update { kind, stream, bytes }) => {
+            Self::Credit(CreditUpdate { kind, stream, bytes }) => {
                 (*kind as u8, u32::try_from(*stream).expect("an id of this transport"), *bytes)
             }
             Self::ConnectionCredit { bytes } => (CONNECTION_CREDIT, CONTROL, *bytes),
@@ -102,17 +102,17 @@ impl Frame {
             Self::Pong { number } => (PONG, CONTROL, *number),
             Self::Close { reason } => {
                 let reason = &reason.as_bytes()[..reason.len().min(limits::TLS_CLOSE_BYTES_MAX)];
-                put_head(buffer, CLOSE, 0, reason.len(), CONTROL);
+                put_header(buffer, CLOSE, 0, reason.len(), CONTROL);
                 buffer.put_slice(reason);
                 return;
             }
         };
-        put_head(buffer, kind, 0, 4, stream);
+        put_header(buffer, kind, 0, 4, stream);
         buffer.put_u32(number);
     }
 }
 
-fn put_head(buffer: &mut impl BufMut, kind: u8, flags: u8, length: usize, stream: u32) {
+fn put_header(buffer: &mut impl BufMut, kind: u8, flags: u8, length: usize, stream: u32) {
     buffer.put_u8(kind);
     buffer.put_u8(flags);
     buffer.put_u16(u16::try_from(length).expect("a frame fits a record"));
@@ -121,18 +121,21 @@ fn put_head(buffer: &mut impl BufMut, kind: u8, flags: u8, length: usize, stream
 
 /// Takes frames off a stream of bytes that comes in any pieces.
 #[derive(Debug, Default)]
-pub(super) struct Decoder {
+pub(super) struct TlsFrameDecoder {
     /// The part of a head, or of a frame without data, that has come.
-    held: Vec<u8>,
+    partial: Vec<u8>,
     /// The data frame whose payload is under way, and what is left of it.
-    data: Option<(Data, usize)>,
+    data: Option<(DataHeader, usize)>,
     /// What is left of a frame that is skipped.
     skipped: usize,
 }
 
-impl Decoder {
+impl TlsFrameDecoder {
     /// The next part; `None` when `input` is used up.
-    pub(super) fn next<'a>(&mut self, input: &mut &'a [u8]) -> Result<Option<Part<'a>>, Error> {
+    pub(super) fn next<'a>(
+        &mut self,
+        input: &mut &'a [u8],
+    ) -> Result<Option<DecodedFrame<'a>>, Error> {
         loop {
             if let Some((data, left)) = self.data.take() {
                 if input.is_empty() {
@@ -142,65 +145,65 @@ impl Decoder {
                 let piece = take(input, left);
                 let left = left - piece.len();
                 if left > 0 {
-                    self.data = Some((Data { is_first: false, ..data }, left));
+                    self.data = Some((DataHeader { is_first: false, ..data }, left));
                 }
-                return Ok(Some(Part::Data(
-                    Data { is_last: data.is_last && left == 0, ..data },
+                return Ok(Some(DecodedFrame::Data(
+                    DataHeader { is_last: data.is_last && left == 0, ..data },
                     piece,
                 )));
             }
             self.skipped -= take(input, self.skipped).len();
-            if self.skipped > 0 || !self.hold(HEAD_BYTES, input) {
+            if self.skipped > 0 || !self.fill(HEADER_BYTES, input) {
                 return Ok(None);
             }
-            let head = Head::of(&self.held);
-            match head.kind {
+            let header = TlsFrameHeader::parse(&self.partial);
+            match header.kind {
                 DATA => {
-                    self.held.clear();
-                    let data = head.data();
-                    if head.length == 0 {
-                        return Ok(Some(Part::Data(data, &[])));
+                    self.partial.clear();
+                    let data = header.data();
+                    if header.length == 0 {
+                        return Ok(Some(DecodedFrame::Data(data, &[])));
                     }
-                    self.data = Some((data, head.length));
+                    self.data = Some((data, header.length));
                 }
                 RESET..=LAST_KIND => {
-                    if head.length > limits::TLS_CLOSE_BYTES_MAX
-                        || (head.length != 4 && head.kind != CLOSE)
+                    if header.length > limits::TLS_CLOSE_BYTES_MAX
+                        || (header.length != 4 && header.kind != CLOSE)
                     {
-                        return Err(Error::Length { kind: head.kind, length: head.length });
+                        return Err(Error::Length { kind: header.kind, length: header.length });
                     }
-                    if !self.hold(HEAD_BYTES + head.length, input) {
+                    if !self.fill(HEADER_BYTES + header.length, input) {
                         return Ok(None);
                     }
-                    let frame = head.frame(&self.held[HEAD_BYTES..]);
-                    self.held.clear();
-                    return Ok(Some(Part::Frame(frame)));
+                    let frame = header.frame(&self.partial[HEADER_BYTES..]);
+                    self.partial.clear();
+                    return Ok(Some(DecodedFrame::Frame(frame)));
                 }
                 _ => {
-                    self.held.clear();
-                    self.skipped = head.length;
+                    self.partial.clear();
+                    self.skipped = header.length;
                 }
             }
         }
     }
 
     /// Gathers so many bytes; `false` if they have not all come.
-    fn hold(&mut self, length: usize, input: &mut &[u8]) -> bool {
-        let missing = length.saturating_sub(self.held.len());
-        self.held.extend_from_slice(take(input, missing));
-        self.held.len() >= length
+    fn fill(&mut self, length: usize, input: &mut &[u8]) -> bool {
+        let missing = length.saturating_sub(self.partial.len());
+        self.partial.extend_from_slice(take(input, missing));
+        self.partial.len() >= length
     }
 }
 
 /// Any bytes as frames: what is read must not depend on how they are cut.
-pub(in crate::tunnel) fn read_any(bytes: &[u8]) {
+pub(in crate::tunnel) fn fuzz_decode(bytes: &[u8]) {
     let read = |pieces: [&[u8]; 2]| {
-        let (mut decoder, mut frames, mut data) = (Decoder::default(), Vec::new(), 0);
+        let (mut decoder, mut frames, mut data) = (TlsFrameDecoder::default(), Vec::new(), 0);
         for mut piece in pieces {
             loop {
                 match decoder.next(&mut piece) {
-                    Ok(Some(Part::Frame(frame))) => frames.push(frame),
-                    Ok(Some(Part::Data(_, bytes))) => data += bytes.len(),
+                    Ok(Some(DecodedFrame::Frame(frame))) => frames.push(frame),
+                    Ok(Some(DecodedFrame::Data(_, bytes))) => data += bytes.len(),
                     Ok(None) => break,
                     Err(error) => return (frames, data, Some(error)),
                 }
@@ -211,54 +214,58 @@ pub(in crate::tunnel) fn read_any(bytes: &[u8]) {
     assert_eq!(read([bytes, &[]]), read([&bytes[..bytes.len() / 2], &bytes[bytes.len() / 2..]]));
 }
 
-fn take<'a>(input: &mut &'a [u8], most: usize) -> &'a [u8] {
-    let (taken, rest) = input.split_at(most.min(input.len()));
+fn take<'a>(input: &mut &'a [u8], limit: usize) -> &'a [u8] {
+    let (taken, rest) = input.split_at(limit.min(input.len()));
     *input = rest;
     taken
 }
 
-struct Head {
+struct TlsFrameHeader {
     kind: u8,
     flags: u8,
     length: usize,
     stream: u32,
 }
 
-impl Head {
-    fn of(held: &[u8]) -> Self {
+impl TlsFrameHeader {
+    fn parse(bytes: &[u8]) -> Self {
         Self {
-            kind: held[0],
-            flags: held[1],
-            length: usize::from(u16::from_be_bytes([held[2], held[3]])),
-            stream: number(&held[4..]),
+            kind: bytes[0],
+            flags: bytes[1],
+            length: usize::from(u16::from_be_bytes([bytes[2], bytes[3]])),
+            stream: read_u32(&bytes[4..]),
         }
     }
 
-    fn data(&self) -> Data {
-        Data {
+    fn data(&self) -> DataHeader {
+        DataHeader {
             stream: self.stream,
             is_first: self.flags & FIRST != 0,
             is_last: self.flags & LAST != 0,
         }
     }
 
-    fn frame(&self, payload: &[u8]) -> Frame {
+    fn frame(&self, payload: &[u8]) -> ControlFrame {
         let stream = self.stream;
-        if let Some(kind) = credit::Kind::from_number(self.kind) {
-            return Frame::Credit(Update { kind, stream: stream.into(), bytes: number(payload) });
+        if let Some(kind) = credit::CreditKind::from_number(self.kind) {
+            return ControlFrame::Credit(CreditUpdate {
+                kind,
+                stream: stream.into(),
+                bytes: read_u32(payload),
+            });
         }
         match self.kind {
-            RESET => Frame::Reset { stream, code: number(payload) },
-            STOP => Frame::Stop { stream, code: number(payload) },
-            CONNECTION_CREDIT => Frame::ConnectionCredit { bytes: number(payload) },
-            PING => Frame::Ping { number: number(payload) },
-            PONG => Frame::Pong { number: number(payload) },
-            _ => Frame::Close { reason: String::from_utf8_lossy(payload).into_owned() },
+            RESET => ControlFrame::Reset { stream, code: read_u32(payload) },
+            STOP => ControlFrame::Stop { stream, code: read_u32(payload) },
+            CONNECTION_CREDIT => ControlFrame::ConnectionCredit { bytes: read_u32(payload) },
+            PING => ControlFrame::Ping { number: read_u32(payload) },
+            PONG => ControlFrame::Pong { number: read_u32(payload) },
+            _ => ControlFrame::Close { reason: String::from_utf8_lossy(payload).into_owned() },
         }
     }
 }
 
-fn number(bytes: &[u8]) -> u32 {
+fn read_u32(bytes: &[u8]) -> u32 {
     bytes.first_chunk().map_or(0, |bytes| u32::from_be_bytes(*bytes))
 }
 

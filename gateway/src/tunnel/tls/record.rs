@@ -4,7 +4,7 @@ use std::io::IoSlice;
 
 use bytes::Bytes;
 
-use super::frame::{Data, HEAD_BYTES};
+use super::frame::{DataHeader, HEADER_BYTES};
 use crate::limits;
 
 /// RFC 8446 5.1: the most bytes of a record.
@@ -17,7 +17,7 @@ const PAYLOADS: usize = 31;
 pub(super) const SLICES: usize = 2 * PAYLOADS + 1;
 
 #[derive(Debug, Default)]
-pub(super) struct Record {
+pub(super) struct RecordBuilder {
     /// Heads, frames without data, and small payloads.
     copied: Vec<u8>,
     /// The others, and how much of `copied` goes before each.
@@ -25,7 +25,7 @@ pub(super) struct Record {
     length: usize,
 }
 
-impl Record {
+impl RecordBuilder {
     pub(super) fn clear(&mut self) {
         self.copied.clear();
         self.payloads.clear();
@@ -45,7 +45,7 @@ impl Record {
         if self.payloads.len() == PAYLOADS {
             return 0;
         }
-        (RECORD_BYTES - self.length).saturating_sub(HEAD_BYTES)
+        (RECORD_BYTES - self.length).saturating_sub(HEADER_BYTES)
     }
 
     /// Takes what fits of frames without data, and says how much that was.
@@ -56,9 +56,9 @@ impl Record {
         taken
     }
 
-    pub(super) fn put_head(&mut self, data: Data, length: usize) {
-        data.encode_head(length, &mut self.copied);
-        self.length += HEAD_BYTES;
+    pub(super) fn put_header(&mut self, data: DataHeader, length: usize) {
+        data.encode(length, &mut self.copied);
+        self.length += HEADER_BYTES;
     }
 
     pub(super) fn put_payload(&mut self, payload: Bytes) {

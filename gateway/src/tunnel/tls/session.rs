@@ -6,7 +6,7 @@ use std::task::{Context, Poll, ready};
 
 use tokio::net::TcpStream;
 
-use super::record::{Record, SLICES};
+use super::record::{RecordBuilder, SLICES};
 use crate::socket::poll_send_slices;
 
 /// Bytes that TLS 1.3 adds to a record: head, content type and tag.
@@ -14,12 +14,12 @@ const OVERHEAD_BYTES: usize = 22;
 
 /// A TLS connection and what it has not yet sent.
 #[derive(Debug)]
-pub(super) struct Session {
+pub(super) struct TlsSession {
     tls: rustls::Connection,
     unsent: usize,
 }
 
-impl Session {
+impl TlsSession {
     pub(super) fn new(mut tls: rustls::Connection) -> Self {
         // The driver keeps the bound.
         tls.set_buffer_limit(None);
@@ -35,10 +35,10 @@ impl Session {
         while self.tls.is_handshaking() || self.tls.wants_write() {
             let done = if self.tls.wants_write() {
                 socket.writable().await?;
-                self.tls.write_tls(&mut Direct(socket))
+                self.tls.write_tls(&mut TryIo(socket))
             } else {
                 socket.readable().await?;
-                self.tls.read_tls(&mut Direct(socket))
+                self.tls.read_tls(&mut TryIo(socket))
             };
             match done {
                 Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
@@ -48,7 +48,7 @@ impl Session {
             }
             if let Err(error) = self.tls.process_new_packets() {
                 // Best effort: the peer may be gone.
-                let _ = self.tls.write_tls(&mut Direct(socket));
+                let _ = self.tls.write_tls(&mut TryIo(socket));
                 return Err(io::Error::new(io::ErrorKind::InvalidData, error));
             }
         }
@@ -65,7 +65,7 @@ impl Session {
             let taken = self.tls.read_tls(&mut bytes)?;
             let processed = self.tls.process_new_packets();
             processed.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
-            self.hand_out(&mut handle)?;
+            self.drain_plaintext(&mut handle)?;
             if taken == 0 {
                 // Nothing is read behind the end of a TLS connection.
                 return Ok(());
@@ -75,7 +75,7 @@ impl Session {
     }
 
     /// Hands out plaintext that has come already, with the end of the handshake for example.
-    pub(super) fn hand_out<E: From<io::Error>>(
+    pub(super) fn drain_plaintext<E: From<io::Error>>(
         &mut self,
         handle: &mut impl FnMut(&[u8]) -> Result<(), E>,
     ) -> Result<(), E> {
@@ -101,7 +101,7 @@ impl Session {
         self.unsent
     }
 
-    pub(super) fn write(&mut self, record: &Record) -> io::Result<()> {
+    pub(super) fn write(&mut self, record: &RecordBuilder) -> io::Result<()> {
         let mut slices = [IoSlice::new(&[]); SLICES];
         let count = record.slices(&mut slices);
         let written = self.tls.writer().write_vectored(&slices[..count])?;
@@ -124,8 +124,8 @@ impl Session {
         sent: &mut u64,
     ) -> Poll<io::Result<()>> {
         while self.tls.wants_write() {
-            let mut waiting = Waiting { socket, context };
-            match self.tls.write_tls(&mut waiting) {
+            let mut writer = PollWriter { socket, context };
+            match self.tls.write_tls(&mut writer) {
                 Ok(count) => {
                     *sent += count as u64;
                     self.unsent = self.unsent.saturating_sub(count);
@@ -140,15 +140,15 @@ impl Session {
 }
 
 /// Reads and writes at once or not at all.
-struct Direct<'a>(&'a TcpStream);
+struct TryIo<'a>(&'a TcpStream);
 
-impl io::Read for Direct<'_> {
+impl io::Read for TryIo<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         self.0.try_read(buffer)
     }
 }
 
-impl io::Write for Direct<'_> {
+impl io::Write for TryIo<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.0.try_write(bytes)
     }
@@ -163,12 +163,12 @@ impl io::Write for Direct<'_> {
 }
 
 /// Writes, and has the task woken where that would block.
-struct Waiting<'a, 'b, 'c> {
+struct PollWriter<'a, 'b, 'c> {
     socket: &'a mut TcpStream,
     context: &'b mut Context<'c>,
 }
 
-impl Waiting<'_, '_, '_> {
+impl PollWriter<'_, '_, '_> {
     fn block(poll: Poll<io::Result<usize>>) -> io::Result<usize> {
         match poll {
             Poll::Ready(result) => result,
@@ -177,7 +177,7 @@ impl Waiting<'_, '_, '_> {
     }
 }
 
-impl io::Write for Waiting<'_, '_, '_> {
+impl io::Write for PollWriter<'_, '_, '_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.write_vectored(&[IoSlice::new(bytes)])
     }

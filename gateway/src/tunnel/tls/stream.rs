@@ -7,18 +7,18 @@ use std::time::Duration;
 use bytes::Bytes;
 use rialto_core::memory::ReceiveWindow;
 
-use super::Connection;
-use crate::tunnel::{ResetCode, StreamError, Written};
+use super::TlsConnection;
+use crate::tunnel::{ChunksWritten, ResetCode, StreamError};
 
 #[derive(Debug)]
-pub(in crate::tunnel) struct SendStream {
+pub(in crate::tunnel) struct TlsSendStream {
     id: u32,
-    connection: Arc<Connection>,
+    connection: Arc<TlsConnection>,
     has_ended: bool,
 }
 
-impl SendStream {
-    pub(super) fn new(id: u32, connection: Arc<Connection>) -> Self {
+impl TlsSendStream {
+    pub(super) fn new(id: u32, connection: Arc<TlsConnection>) -> Self {
         Self { id, connection, has_ended: false }
     }
 
@@ -34,39 +34,39 @@ impl SendStream {
         &mut self,
         context: &mut Context<'_>,
         chunks: &mut [Bytes],
-    ) -> Poll<Result<Written, StreamError>> {
-        self.connection.flows().poll_write(self.id, context, chunks)
+    ) -> Poll<Result<ChunksWritten, StreamError>> {
+        self.connection.mux().poll_write(self.id, context, chunks)
     }
 
     pub(in crate::tunnel) fn finish(&mut self) -> Result<(), StreamError> {
         self.has_ended = true;
-        self.connection.flows().finish(self.id)
+        self.connection.mux().finish(self.id)
     }
 
     pub(in crate::tunnel) fn reset(&mut self, code: ResetCode) {
         self.has_ended = true;
-        self.connection.flows().reset(self.id, code);
+        self.connection.mux().reset(self.id, code);
     }
 }
 
-impl Drop for SendStream {
+impl Drop for TlsSendStream {
     fn drop(&mut self) {
-        let mut flows = self.connection.flows();
+        let mut mux = self.connection.mux();
         if !self.has_ended {
-            flows.reset(self.id, ResetCode::Cancelled);
+            mux.reset(self.id, ResetCode::Cancelled);
         }
-        flows.drop_sender(self.id);
+        mux.drop_sender(self.id);
     }
 }
 
 #[derive(Debug)]
-pub(in crate::tunnel) struct RecvStream {
+pub(in crate::tunnel) struct TlsRecvStream {
     id: u32,
-    connection: Arc<Connection>,
+    connection: Arc<TlsConnection>,
 }
 
-impl RecvStream {
-    pub(super) fn new(id: u32, connection: Arc<Connection>) -> Self {
+impl TlsRecvStream {
+    pub(super) fn new(id: u32, connection: Arc<TlsConnection>) -> Self {
         Self { id, connection }
     }
 
@@ -79,28 +79,28 @@ impl RecvStream {
         context: &mut Context<'_>,
         chunks: &mut [Bytes],
     ) -> Poll<Result<Option<usize>, StreamError>> {
-        self.connection.flows().poll_read(self.id, context, chunks)
+        self.connection.mux().poll_read(self.id, context, chunks)
     }
 
     /// Reads nothing, and is ready only if the peer has reset the stream.
     pub(in crate::tunnel) fn poll_reset(&mut self, context: &Context<'_>) -> Poll<ResetCode> {
-        self.connection.flows().poll_reset(self.id, context)
+        self.connection.mux().poll_reset(self.id, context)
     }
 
     pub(in crate::tunnel) fn with_window<T>(
         &self,
         work: impl FnOnce(&mut ReceiveWindow) -> T,
     ) -> Option<T> {
-        self.connection.flows().window(self.id).map(work)
+        self.connection.mux().window(self.id).map(work)
     }
 
     pub(in crate::tunnel) fn stop(&mut self, code: ResetCode) {
-        self.connection.flows().stop(self.id, code);
+        self.connection.mux().stop(self.id, code);
     }
 }
 
-impl Drop for RecvStream {
+impl Drop for TlsRecvStream {
     fn drop(&mut self) {
-        self.connection.flows().drop_receiver(self.id);
+        self.connection.mux().drop_receiver(self.id);
     }
 }

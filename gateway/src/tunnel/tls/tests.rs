@@ -3,23 +3,23 @@ use std::net::Ipv4Addr;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::*;
-use crate::tunnel::CarrierKind;
+use crate::tunnel::TransportKind;
 use crate::tunnel::tests::{Authority, endpoint};
 
 #[tokio::test]
 async fn garbage_and_silence_of_strangers_hurt_nobody() {
     let authority = Authority::new();
-    let far = endpoint(CarrierKind::Tcp, &authority.tls("west.rialto"));
-    let near = endpoint(CarrierKind::Tcp, &authority.tls("east.rialto"));
+    let far = endpoint(TransportKind::Tcp, &authority.tls("west.rialto"));
+    let near = endpoint(TransportKind::Tcp, &authority.tls("east.rialto"));
     let address = far.local_address().expect("bound");
     let mut garbage = TcpStream::connect(address).await.expect("connects");
     garbage.write_all(&[0xfe; 5_000]).await.expect("writes");
     let mut silent = TcpStream::connect(address).await.expect("connects");
     let refused = far.accept().await.expect("somebody knocks").handshake().await;
-    assert!(matches!(refused, Err(ConnectionLost::Carrier(_))), "{refused:?}");
+    assert!(matches!(refused, Err(ConnectionLost::Transport(_))), "{refused:?}");
     let waiting = far.accept().await.expect("somebody knocks");
     let (dialled, accepted) =
-        tokio::join!(near.dial(CarrierKind::Tcp, address, "west.rialto"), async {
+        tokio::join!(near.dial(TransportKind::Tcp, address, "west.rialto"), async {
             far.accept().await.expect("somebody knocks").handshake().await
         });
     assert_eq!(dialled.expect("dials").peer_certificates().len(), 2);
@@ -31,7 +31,7 @@ async fn garbage_and_silence_of_strangers_hurt_nobody() {
 #[tokio::test]
 async fn a_client_of_another_protocol_is_refused() {
     let authority = Authority::new();
-    let far = endpoint(CarrierKind::Tcp, &authority.tls("west.rialto"));
+    let far = endpoint(TransportKind::Tcp, &authority.tls("west.rialto"));
     let address = far.local_address().expect("bound");
     let client = authority.tls("east.rialto").client;
     let name = "west.rialto".try_into().expect("valid");
@@ -39,12 +39,12 @@ async fn a_client_of_another_protocol_is_refused() {
         let client = rustls::ClientConnection::new(client, name).expect("valid");
         let socket = TcpStream::connect(address).await.expect("connects");
         // Without a protocol's name TLS itself has nothing to object to.
-        Session::new(client.into()).handshake(&socket).await
+        TlsSession::new(client.into()).handshake(&socket).await
     };
     let (_, accepted) = tokio::join!(stranger, async {
         far.accept().await.expect("somebody knocks").handshake().await
     });
-    assert!(matches!(accepted, Err(ConnectionLost::Carrier(_))), "{accepted:?}");
+    assert!(matches!(accepted, Err(ConnectionLost::Transport(_))), "{accepted:?}");
 }
 
 #[tokio::test]
@@ -55,10 +55,10 @@ async fn the_kernel_tells_of_the_path() {
     let (mut near, mut far) = (near.expect("connects"), far.expect("accepts").0);
     near.write_all(b"x").await.expect("writes");
     far.read_exact(&mut [0]).await.expect("reads");
-    let facts = Facts::of(&near).expect("known");
+    let facts = TcpStats::of(&near).expect("known");
     assert!(facts.round_trip > Duration::ZERO && facts.round_trip < Duration::from_secs(1));
     assert!(facts.round_trip_min > Duration::ZERO && facts.round_trip_min <= facts.round_trip);
     assert!(facts.timeout >= Duration::from_millis(100), "{facts:?}");
-    assert!(facts.segments_sent > 0 && facts.segments_repeated <= facts.segments_sent);
+    assert!(facts.segments_sent > 0 && facts.segments_retransmitted <= facts.segments_sent);
     assert!(facts.mtu > 500, "{facts:?}");
 }

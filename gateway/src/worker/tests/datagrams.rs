@@ -7,7 +7,7 @@ use tokio::net::UdpSocket;
 
 use super::*;
 use crate::datagrams;
-use crate::ingress::{Callers, UdpPort as Port};
+use crate::ingress::{HostAddress, UdpListener as Port};
 use crate::metrics::SideReason;
 
 /// Answers each datagram with its own name in front.
@@ -43,8 +43,9 @@ pub(super) fn open(world: &World, cluster: &str) -> SocketAddr {
     socket.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, 0)).into()).expect("binds");
     let socket = UdpSocket::from_std(socket.into()).expect("registers");
     let address = socket.local_addr().expect("bound");
-    let port = Port { socket, service: service(), port: PORT, callers: Callers::default() };
-    tokio::task::spawn_local(world.gateways[cluster].worker.read(port));
+    let port =
+        Port { socket, service: service(), port: PORT, host_address: HostAddress::default() };
+    tokio::task::spawn_local(world.gateways[cluster].worker.serve_udp(port));
     address
 }
 
@@ -63,7 +64,7 @@ async fn ask(client: &UdpSocket, question: &[u8]) -> io::Result<String> {
     Ok(String::from_utf8_lossy(name).into_owned())
 }
 
-async fn datagrams_pass(carriers: Carriers) -> io::Result<()> {
+async fn datagrams_pass(carriers: TransportMode) -> io::Result<()> {
     let mut world = World::new(&["east", "west"]);
     (world.protocol, world.carriers) = (AppProtocol::Udp, carriers);
     let servers = [Server::start("one").await, Server::start("two").await];
@@ -86,12 +87,12 @@ async fn datagrams_pass(carriers: Carriers) -> io::Result<()> {
 
 #[tokio::test]
 async fn a_flow_of_datagrams_of_any_size_stays_with_one_endpoint_of_another_cluster() {
-    local(async { datagrams_pass(Carriers::default()).await.expect("answered") }).await;
+    local(async { datagrams_pass(TransportMode::default()).await.expect("answered") }).await;
 }
 
 #[tokio::test]
 async fn the_same_over_tcp() {
-    local(async { datagrams_pass(Carriers::Tcp).await.expect("answered") }).await;
+    local(async { datagrams_pass(TransportMode::Tcp).await.expect("answered") }).await;
 }
 
 #[tokio::test]

@@ -3,7 +3,7 @@
 use rialto_types::snapshot::WeightedBackend;
 
 use super::*;
-use crate::worker::detect::{Detector, Found};
+use crate::worker::detect::{DetectedProtocol, ProtocolDetector};
 
 #[tokio::test]
 async fn a_silent_client_is_carried_as_tcp_only_once_either_end_shows_another_protocol() {
@@ -29,17 +29,22 @@ async fn a_silent_client_is_carried_as_tcp_only_once_either_end_shows_another_pr
             world.rules = vec![http_rule()];
             world.serve(cluster, &origin);
             world.start().await;
-            let (shared, detector) = (world.gateways["east"].worker.shared(), Detector::default());
+            let (shared, detector) =
+                (world.gateways["east"].worker.shared(), ProtocolDetector::default());
             let (mut client, near) = silent_client().await;
-            let Found::Silence(detection) = detector.look(shared, &near).await else {
+            let DetectedProtocol::Undecided(detection) = detector.detect(shared, &near).await
+            else {
                 panic!("the client has said nothing");
             };
             client.write_all(sent_late.as_bytes()).await.expect("writes");
-            let served = crate::tcp::near::serve(shared.clone(), near, Some(&detection));
+            let served = crate::tcp::outbound::serve(shared.clone(), near, Some(&detection));
             if is_http {
                 let near = served.await.expect("the connection is returned");
                 client.write_all(b"GET / HTTP/1.1\r\n").await.expect("writes");
-                assert!(matches!(detector.wait_for_client(shared, &near).await, Found::Requests));
+                assert!(matches!(
+                    detector.wait_for_client(shared, &near).await,
+                    DetectedProtocol::Http
+                ));
             } else {
                 let client = async move {
                     let mut received = vec![0; greeting.len()];
@@ -67,7 +72,7 @@ async fn a_silent_client_is_reset_if_no_endpoint_serves() {
         let (_client, near) = silent_client().await;
         let detection = crate::tcp::detection::Detection::new(service(), PORT);
         let shared = world.gateways["east"].worker.shared().clone();
-        assert!(crate::tcp::near::serve(shared, near, Some(&detection)).await.is_none());
+        assert!(crate::tcp::outbound::serve(shared, near, Some(&detection)).await.is_none());
     })
     .await;
 }
@@ -82,11 +87,11 @@ fn uninspected(world: &World) -> u64 {
     world.gateways["east"].metrics.uninspected_connections.get()
 }
 
-async fn silent_client() -> (TcpStream, Near) {
+async fn silent_client() -> (TcpStream, Downstream) {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("binds");
     let client = TcpStream::connect(listener.local_addr().expect("bound")).await.expect("connects");
     let (stream, source) = listener.accept().await.expect("accepts");
-    (client, Near { stream, source, service: service(), port: PORT })
+    (client, Downstream { stream, source, service: service(), port: PORT })
 }
 
 #[tokio::test]

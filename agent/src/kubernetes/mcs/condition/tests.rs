@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use rialto_types::import::{Conflict, Protocol, Traits};
+use rialto_types::import::{Conflict, ImportProperties, PortProtocol};
 
 use super::*;
 
@@ -8,35 +8,35 @@ fn cluster(name: &str) -> ClusterName {
     name.parse().expect("a cluster")
 }
 
-fn port(name: &str, protocol: Protocol, number: u16) -> Port {
+fn port(name: &str, protocol: PortProtocol, number: u16) -> ImportPort {
     let (name, port) = (name.parse().ok(), number.try_into().expect("a port"));
-    Port { name, protocol, port, app_protocol: None }
+    ImportPort { name, protocol, port, app_protocol: None }
 }
 
 /// Exported by east, whose ports those are, and by west, which serves none.
-fn entry(ports: Vec<Port>, conflicts: &[(Reason, &str)]) -> ImportEntry {
-    let conflict = |(reason, message): &(Reason, &str)| Conflict {
+fn entry(ports: Vec<ImportPort>, conflicts: &[(ConflictReason, &str)]) -> ImportEntry {
+    let conflict = |(reason, message): &(ConflictReason, &str)| Conflict {
         reason: *reason,
         message: (*message).into(),
     };
     ImportEntry {
         service: "shop/web".parse().expect("a service"),
         headless: false,
-        traits: Traits { ports: ports.clone(), ..Traits::default() },
+        traits: ImportProperties { ports: ports.clone(), ..ImportProperties::default() },
         clusters: BTreeMap::from([(cluster("east"), ports), (cluster("west"), Vec::new())]),
         conflicts: conflicts.iter().map(conflict).collect(),
     }
 }
 
-fn state(validity: Validity) -> ExportState {
+fn state(validity: ExportValidity) -> ExportState {
     ExportState { validity, generation: 3, conditions: Vec::new() }
 }
 
 /// `TYPE=STATUS REASON: MESSAGE` of each.
-fn told(validity: Validity, entry: Option<&ImportEntry>, of: &str) -> Vec<String> {
-    let claims = of_export(&state(validity), entry, &cluster(of));
-    let line = |claim: &Claim| {
-        let Claim { kind, holds, reason, message } = claim;
+fn told(validity: ExportValidity, entry: Option<&ImportEntry>, of: &str) -> Vec<String> {
+    let claims = for_export(&state(validity), entry, &cluster(of));
+    let line = |claim: &ConditionSpec| {
+        let ConditionSpec { kind, holds, reason, message } = claim;
         format!("{kind}={holds} {reason}: {message}")
     };
     claims.iter().map(line).collect()
@@ -44,7 +44,7 @@ fn told(validity: Validity, entry: Option<&ImportEntry>, of: &str) -> Vec<String
 
 #[test]
 fn an_export_without_a_service_is_not_valid() {
-    let told = told(Validity::NoService, None, "east");
+    let told = told(ExportValidity::NoService, None, "east");
     assert_eq!(
         told,
         [
@@ -56,13 +56,13 @@ fn an_export_without_a_service_is_not_valid() {
 
 #[test]
 fn an_external_name_is_refused() {
-    let told = told(Validity::InvalidServiceType, None, "east");
+    let told = told(ExportValidity::InvalidServiceType, None, "east");
     assert!(told[0].starts_with("Valid=false InvalidServiceType: "), "{told:?}");
 }
 
 #[test]
 fn an_export_is_pending_until_the_bridge_has_it() {
-    let told = told(Validity::Valid, None, "east");
+    let told = told(ExportValidity::Valid, None, "east");
     assert_eq!(told[0], "Valid=true Valid: ");
     assert!(told[1].starts_with("Ready=false Pending: "), "{told:?}");
     assert_eq!(told.len(), 2, "nothing is known of conflicts");
@@ -70,8 +70,8 @@ fn an_export_is_pending_until_the_bridge_has_it() {
 
 #[test]
 fn what_every_cluster_agrees_on_has_no_conflict() {
-    let entry = entry(vec![port("http", Protocol::Tcp, 80)], &[]);
-    let told = told(Validity::Valid, Some(&entry), "east");
+    let entry = entry(vec![port("http", PortProtocol::Tcp, 80)], &[]);
+    let told = told(ExportValidity::Valid, Some(&entry), "east");
     assert_eq!(
         told,
         ["Valid=true Valid: ", "Ready=true Exported: ", "Conflict=false NoConflicts: "]
@@ -80,37 +80,43 @@ fn what_every_cluster_agrees_on_has_no_conflict() {
 
 #[test]
 fn conflicts_are_told_on_all_exporting_clusters_each_reason_once() {
-    let conflicts =
-        [(Reason::TypeConflict, "a"), (Reason::PortConflict, "b"), (Reason::PortConflict, "c")];
-    let entry = entry(vec![port("http", Protocol::Tcp, 80)], &conflicts);
+    let conflicts = [
+        (ConflictReason::TypeConflict, "a"),
+        (ConflictReason::PortConflict, "b"),
+        (ConflictReason::PortConflict, "c"),
+    ];
+    let entry = entry(vec![port("http", PortProtocol::Tcp, 80)], &conflicts);
     for of in ["east", "west"] {
-        let told = told(Validity::Valid, Some(&entry), of);
+        let told = told(ExportValidity::Valid, Some(&entry), of);
         assert_eq!(told[2], "Conflict=true PortConflict,TypeConflict: a; b; c");
     }
-    let west = told(Validity::Valid, Some(&entry), "west");
+    let west = told(ExportValidity::Valid, Some(&entry), "west");
     assert!(west[1].starts_with("Ready=false Failed: "), "nothing of it is served: {west:?}");
 }
 
 #[test]
 fn a_port_that_gateways_do_not_carry_is_named() {
-    let ports = vec![port("dns", Protocol::Udp, 42), port("calls", Protocol::Sctp, 42)];
+    let ports = vec![port("dns", PortProtocol::Udp, 42), port("calls", PortProtocol::Sctp, 42)];
     let mut entry = entry(ports, &[]);
-    let ready = told(Validity::Valid, Some(&entry), "east")[1].clone();
+    let ready = told(ExportValidity::Valid, Some(&entry), "east")[1].clone();
     assert!(ready.starts_with("Ready=true Exported: ") && ready.ends_with(": calls 42/SCTP"));
     entry.headless = true;
-    let ready = told(Validity::Valid, Some(&entry), "east")[1].clone();
+    let ready = told(ExportValidity::Valid, Some(&entry), "east")[1].clone();
     assert_eq!(ready, "Ready=true Exported: ", "pods are dialled themselves");
 }
 
 #[test]
 fn a_condition_keeps_its_time_while_its_status_stays() {
-    let claim = |holds, reason: &str| Claim::new("Ready", holds, reason, String::new());
-    let first = settle(&[claim(false, "Pending")], &[], 1, Timestamp::from_unix_ms(1_500));
+    let claim = |holds, reason: &str| ConditionSpec::new("Ready", holds, reason, String::new());
+    let first =
+        merge_conditions(&[claim(false, "Pending")], &[], 1, Timestamp::from_unix_ms(1_500));
     assert_eq!(first[0].last_transition_time, "1970-01-01T00:00:01Z");
-    let same = settle(&[claim(false, "Failed")], &first, 2, Timestamp::from_unix_ms(9_000));
+    let same =
+        merge_conditions(&[claim(false, "Failed")], &first, 2, Timestamp::from_unix_ms(9_000));
     assert_eq!(same[0].last_transition_time, "1970-01-01T00:00:01Z");
     assert_eq!((&*same[0].reason, same[0].observed_generation), ("Failed", 2));
-    let turned = settle(&[claim(true, "Exported")], &same, 2, Timestamp::from_unix_ms(9_000));
+    let turned =
+        merge_conditions(&[claim(true, "Exported")], &same, 2, Timestamp::from_unix_ms(9_000));
     assert_eq!(turned[0].last_transition_time, "1970-01-01T00:00:09Z");
 }
 
@@ -124,8 +130,8 @@ fn conditions_of_others_are_theirs() {
         reason: "Fine".into(),
         message: String::new(),
     };
-    let claim = Claim::new("Ready", true, "Exported", String::new());
-    let wanted = settle(&[claim], std::slice::from_ref(&others), 1, Timestamp::default());
+    let claim = ConditionSpec::new("Ready", true, "Exported", String::new());
+    let wanted = merge_conditions(&[claim], std::slice::from_ref(&others), 1, Timestamp::default());
     assert_eq!(wanted.len(), 1, "we write our own only");
     let held = [vec![others], wanted.clone()].concat();
     assert!(has_all(&held, &wanted), "and are content beside them");

@@ -1,23 +1,25 @@
 use rialto_types::id::ClusterName;
-use rialto_types::import::{Protocol, Traits};
-use rialto_types::snapshot::{Entry, FailoverEntry, HeadlessEndpoint, NamesEntry, UdpPort};
+use rialto_types::import::{ImportProperties, PortProtocol};
+use rialto_types::snapshot::{
+    FailoverEntry, HeadlessEndpoint, NamesEntry, SnapshotEntry, UdpServicePort,
+};
 
-use super::super::held::{HeldImport, HeldSlice};
-use super::super::{ExportState, Validity};
+use super::super::live::{LiveImport, LiveSlice};
+use super::super::{ExportState, ExportValidity};
 use super::*;
 
 fn parse<T: std::str::FromStr<Err: std::fmt::Debug>>(text: &str) -> T {
     text.parse().expect("a word")
 }
 
-fn port(name: &str, protocol: Protocol, number: u16) -> Port {
+fn port(name: &str, protocol: PortProtocol, number: u16) -> ImportPort {
     let (name, port) = (name.parse().ok(), number.try_into().expect("a port"));
-    Port { name, protocol, port, app_protocol: None }
+    ImportPort { name, protocol, port, app_protocol: None }
 }
 
-fn traits() -> Traits {
-    Traits {
-        ports: vec![port("dns", Protocol::Tcp, 42), port("dns-udp", Protocol::Udp, 42)],
+fn traits() -> ImportProperties {
+    ImportProperties {
+        ports: vec![port("dns", PortProtocol::Tcp, 42), port("dns-udp", PortProtocol::Udp, 42)],
         ip_families: vec![IpFamily::V4],
         client_affinity_s: Some(10),
         internal_traffic_policy: Some("Cluster".into()),
@@ -28,12 +30,12 @@ fn traits() -> Traits {
 }
 
 /// `shop/web`, exported by east with all ports and by west with the first one, seen from north.
-fn snapshot(headless: Option<Vec<HeadlessEndpoint>>, traits: Traits) -> Snapshot {
+fn snapshot(headless: Option<Vec<HeadlessEndpoint>>, traits: ImportProperties) -> Snapshot {
     let ports = traits.ports.clone();
-    let clusters: BTreeMap<ClusterName, Vec<Port>> =
+    let clusters: BTreeMap<ClusterName, Vec<ImportPort>> =
         [(parse("east"), ports.clone()), (parse("west"), ports[..1].to_vec())].into();
-    let numbers = |ports: &Vec<Port>| {
-        let carried = ports.iter().filter(|port| port.is_carried());
+    let numbers = |ports: &Vec<ImportPort>| {
+        let carried = ports.iter().filter(|port| port.is_supported());
         carried.map(|port| port.port.get()).collect::<Vec<u16>>()
     };
     let service = ServiceEntry {
@@ -46,8 +48,8 @@ fn snapshot(headless: Option<Vec<HeadlessEndpoint>>, traits: Traits) -> Snapshot
         udp_ports: traits
             .ports
             .iter()
-            .filter(|port| port.protocol == Protocol::Udp)
-            .map(|port| UdpPort { name: None, port: port.port, clusters: Vec::new() })
+            .filter(|port| port.protocol == PortProtocol::Udp)
+            .map(|port| UdpServicePort { name: None, port: port.port, clusters: Vec::new() })
             .collect(),
         client_affinity: false,
         failover: FailoverEntry { policy: None, order: Vec::new(), overprovisioning_percent: 140 },
@@ -60,7 +62,11 @@ fn snapshot(headless: Option<Vec<HeadlessEndpoint>>, traits: Traits) -> Snapshot
         conflicts: Vec::new(),
     };
     let names = NamesEntry { cluster: parse("north"), namespaces: None };
-    let entries = [Entry::Names(names), Entry::Service(service), Entry::Import(import)];
+    let entries = [
+        SnapshotEntry::Names(names),
+        SnapshotEntry::Service(service),
+        SnapshotEntry::Import(import),
+    ];
     Snapshot::from_entries(rialto_types::id::Revision::new(1, 1), entries)
 }
 
@@ -86,7 +92,7 @@ fn only(desired: &Desired) -> &Import {
 
 #[test]
 fn an_import_has_what_the_exporting_service_has() {
-    let desired = of(&snapshot(None, traits()), &address("10.0.0.9"), &Exports::new());
+    let desired = build(&snapshot(None, traits()), &address("10.0.0.9"), &Exports::new());
     let import = only(&desired);
     let expected = json!({
         "type": "ClusterSetIP",
@@ -110,7 +116,7 @@ fn an_import_has_what_the_exporting_service_has() {
 
 #[test]
 fn without_its_address_an_import_is_not_ready() {
-    let desired = of(&snapshot(None, traits()), &VirtualIps::new(), &Exports::new());
+    let desired = build(&snapshot(None, traits()), &VirtualIps::new(), &Exports::new());
     let import = only(&desired);
     assert_eq!((import.ready.holds, &*import.ready.reason), (false, "Pending"));
     assert_eq!(import.spec.get("ips"), None);
@@ -121,7 +127,7 @@ fn without_its_address_an_import_is_not_ready() {
 fn a_headless_import_has_no_address_ever() {
     let pods =
         vec![endpoint("east", Some("web-0"), "10.1.0.1"), endpoint("west", None, "10.2.0.1")];
-    let desired = of(&snapshot(Some(pods), traits()), &address("10.0.0.9"), &Exports::new());
+    let desired = build(&snapshot(Some(pods), traits()), &address("10.0.0.9"), &Exports::new());
     let import = only(&desired);
     assert_eq!(import.spec["type"], "Headless");
     assert_eq!(import.spec.get("ips"), None);
@@ -132,15 +138,15 @@ fn a_headless_import_has_no_address_ever() {
 fn a_label_that_is_none_keeps_no_import_from_being_written() {
     let labels = [("app", "web"), ("no label", "x"), ("a", "-"), ("Example.com/x", "y"), ("b", "")];
     let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
-    let traits = Traits { labels, ..traits() };
-    let desired = of(&snapshot(None, traits), &address("10.0.0.9"), &Exports::new());
+    let traits = ImportProperties { labels, ..traits() };
+    let desired = build(&snapshot(None, traits), &address("10.0.0.9"), &Exports::new());
     let kept: Vec<&str> = only(&desired).labels.keys().map(String::as_str).collect();
     assert_eq!(kept, ["app", MANAGED_BY, "b"]);
 }
 
 /// `CLUSTER FAMILY ENDPOINTS PORTS` of each, as it is applied.
 fn slices(desired: &Desired) -> Vec<String> {
-    let owner = Owner {
+    let owner = OwnerRef {
         api_version: "multicluster.x-k8s.io/v1beta1".into(),
         kind: "ServiceImport",
         name: "web".into(),
@@ -167,7 +173,7 @@ fn slices(desired: &Desired) -> Vec<String> {
 
 #[test]
 fn each_source_cluster_has_a_slice_with_the_ports_that_it_serves() {
-    let desired = of(&snapshot(None, traits()), &address("10.0.0.9"), &Exports::new());
+    let desired = build(&snapshot(None, traits()), &address("10.0.0.9"), &Exports::new());
     assert_eq!(
         slices(&desired),
         [
@@ -184,7 +190,7 @@ fn slices_of_a_headless_service_have_its_pods_and_their_host_names() {
         endpoint("east", Some("web-0"), "fd00::1"),
         endpoint("west", None, "10.2.0.1"),
     ];
-    let desired = of(&snapshot(Some(pods), traits()), &VirtualIps::new(), &Exports::new());
+    let desired = build(&snapshot(Some(pods), traits()), &VirtualIps::new(), &Exports::new());
     let mut slices = slices(&desired);
     slices.sort();
     assert_eq!(
@@ -206,7 +212,7 @@ fn pods_that_listen_elsewhere_have_slices_of_their_own() {
     let mut moved_by_udp = endpoint("east", None, "10.1.0.1");
     moved_by_udp.udp_ports = [(42, 4343)].into();
     let pods = vec![moved, endpoint("west", None, "10.2.0.2"), moved_by_udp];
-    let desired = of(&snapshot(Some(pods), traits()), &VirtualIps::new(), &Exports::new());
+    let desired = build(&snapshot(Some(pods), traits()), &VirtualIps::new(), &Exports::new());
     let mut slices = slices(&desired);
     slices.sort();
     assert_eq!(
@@ -222,7 +228,7 @@ fn pods_that_listen_elsewhere_have_slices_of_their_own() {
 #[test]
 fn a_large_headless_service_has_several_slices() {
     let pod = |at: u8| endpoint("east", None, &format!("10.1.0.{at}"));
-    let desired = of(
+    let desired = build(
         &snapshot(Some((0..150).map(pod).collect()), traits()),
         &VirtualIps::new(),
         &Exports::new(),
@@ -236,64 +242,64 @@ fn a_large_headless_service_has_several_slices() {
 #[test]
 fn ports_that_lead_nowhere_and_a_pod_of_each_other_cluster_are_known() {
     let mut with_sctp = traits();
-    with_sctp.ports.push(port("calls", Protocol::Sctp, 42));
-    let desired = of(&snapshot(None, with_sctp), &VirtualIps::new(), &Exports::new());
-    assert_eq!(desired.left_off, ["shop/web calls 42/SCTP"]);
+    with_sctp.ports.push(port("calls", PortProtocol::Sctp, 42));
+    let desired = build(&snapshot(None, with_sctp), &VirtualIps::new(), &Exports::new());
+    assert_eq!(desired.unsupported, ["shop/web calls 42/SCTP"]);
     assert!(desired.pods.is_empty());
     let mut moved = endpoint("west", None, "10.2.0.1");
     moved.ports = [(42, 4242)].into();
     let pods = vec![endpoint("north", None, "10.9.0.1"), moved, endpoint("west", None, "10.2.0.2")];
-    let desired = of(&snapshot(Some(pods), traits()), &VirtualIps::new(), &Exports::new());
+    let desired = build(&snapshot(Some(pods), traits()), &VirtualIps::new(), &Exports::new());
     let told: Vec<String> = desired.pods.iter().map(|(of, at)| format!("{of} {at}")).collect();
     assert_eq!(told, ["west 10.2.0.1:4242"], "the own cluster's are not asked");
-    assert!(desired.left_off.is_empty(), "pods are dialled themselves");
+    assert!(desired.unsupported.is_empty(), "pods are dialled themselves");
 }
 
 #[test]
 fn exports_are_told_how_they_fare() {
     let state =
-        ExportState { validity: Validity::NoService, generation: 1, conditions: Vec::new() };
+        ExportState { validity: ExportValidity::NoService, generation: 1, conditions: Vec::new() };
     let exports: Exports = [(parse("shop/missing"), state)].into();
-    let desired = of(&snapshot(None, traits()), &VirtualIps::new(), &exports);
+    let desired = build(&snapshot(None, traits()), &VirtualIps::new(), &exports);
     assert_eq!(desired.exports[&parse("shop/missing")][0].reason, "NoService");
 }
 
 #[test]
 fn what_stands_as_written_is_not_written_again_and_what_was_changed_is() {
-    let desired = of(&snapshot(None, traits()), &address("10.0.0.9"), &Exports::new());
+    let desired = build(&snapshot(None, traits()), &address("10.0.0.9"), &Exports::new());
     let name: ServiceName = parse("shop/web");
-    let owner = Owner {
+    let owner = OwnerRef {
         api_version: "rbac.authorization.k8s.io/v1".into(),
         kind: "ClusterRole",
         name: "rialto-agent".into(),
         uid: "7".into(),
     };
     let version = "multicluster.x-k8s.io/v1beta1";
-    let wanted = manifest(version, Form::Current, &name, only(&desired), Some(&owner));
-    let held = |value: &Value| -> HeldImport {
+    let wanted = manifest(version, CrdVersion::Current, &name, only(&desired), Some(&owner));
+    let held = |value: &Value| -> LiveImport {
         serde_json::from_value(value.clone()).expect("a ServiceImport")
     };
-    assert!(held(&wanted).is_as(&wanted) && held(&wanted).metadata.is_ours());
+    assert!(held(&wanted).matches(&wanted) && held(&wanted).metadata.is_ours());
     let mut edited = wanted.clone();
     edited["spec"]["sessionAffinity"] = json!("None");
-    assert!(!held(&edited).is_as(&wanted), "somebody changed it");
-    let old = manifest(version, Form::Before0_4_0, &name, only(&desired), Some(&owner));
+    assert!(!held(&edited).matches(&wanted), "somebody changed it");
+    let old = manifest(version, CrdVersion::Before0_4_0, &name, only(&desired), Some(&owner));
     let spec = old["spec"].as_object().expect("a spec");
     let fields: Vec<&str> = spec.keys().map(String::as_str).collect();
     assert_eq!(fields, ["ips", "ports", "sessionAffinity", "sessionAffinityConfig", "type"]);
-    let other = Owner { uid: "8".into(), ..owner };
-    let again = manifest(version, Form::Current, &name, only(&desired), Some(&other));
-    assert!(!held(&wanted).is_as(&again), "the release was installed anew");
+    let other = OwnerRef { uid: "8".into(), ..owner };
+    let again = manifest(version, CrdVersion::Current, &name, only(&desired), Some(&other));
+    assert!(!held(&wanted).matches(&again), "the release was installed anew");
 
     let (key, slice) = desired.slices.iter().next().expect("a slice");
     let wanted = slice::manifest(&key.1, slice, &other);
-    let held: HeldSlice = serde_json::from_value(wanted.clone()).expect("an EndpointSlice");
-    assert!(held.is_as(&wanted));
+    let held: LiveSlice = serde_json::from_value(wanted.clone()).expect("an EndpointSlice");
+    assert!(held.matches(&wanted));
 }
 
 #[test]
 fn an_import_that_somebody_else_made_is_his() {
-    let held: HeldImport = serde_json::from_value(json!({
+    let held: LiveImport = serde_json::from_value(json!({
         "metadata": {
             "name": "web", "namespace": "shop",
             "managedFields": [

@@ -11,10 +11,10 @@ fn quantities_are_read_as_kubernetes_writes_them() {
         ("64Mi", 67_108_864.0),
         ("1M", 1_000_000.0),
     ] {
-        let read = Quantity::read(text).unwrap_or_else(|| panic!("{text}")).0;
+        let read = Quantity::parse(text).unwrap_or_else(|| panic!("{text}")).0;
         assert!((read - number).abs() < number * 1e-9, "{text}: {read}");
     }
     for text in ["", "m", "-1", "lots", "NaN", "1 Gi"] {
-        assert_eq!(Quantity::read(text), None, "{text}");
+        assert_eq!(Quantity::parse(text), None, "{text}");
     }
 }

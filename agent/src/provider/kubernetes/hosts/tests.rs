@@ -20,10 +20,10 @@ async fn a_name_is_looked_up_when_it_is_wanted_and_told_once() {
     let (updates, mut told) = mpsc::channel(4);
     let resolving = tokio::spawn(resolve(wanted, updates));
     want.send_replace(BTreeSet::from(["localhost".into()]));
-    let Some(Update::Hosts(hosts)) = told.recv().await else { panic!("hosts are told") };
+    let Some(CacheUpdate::Hosts(hosts)) = told.recv().await else { panic!("hosts are told") };
     assert!(hosts["localhost"].is_loopback(), "{hosts:?}");
     want.send_replace(BTreeSet::new());
-    let Some(Update::Hosts(hosts)) = told.recv().await else { panic!("hosts are told") };
+    let Some(CacheUpdate::Hosts(hosts)) = told.recv().await else { panic!("hosts are told") };
     assert!(hosts.is_empty(), "{hosts:?}");
     drop(want);
     resolving.await.expect("it ends with who wants");

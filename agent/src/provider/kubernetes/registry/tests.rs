@@ -8,8 +8,8 @@ use tokio::time::Instant;
 
 use super::*;
 use crate::kubernetes::object::{Pod, Watched};
-use crate::provider::kubernetes::callers::Callers;
-use crate::provider::kubernetes::lost::Doubt;
+use crate::provider::kubernetes::callers::CallerIndex;
+use crate::provider::kubernetes::node_grace::NodeGrace;
 
 /// Each block: Kubernetes objects as a YAML list, `----`, and what becomes of them.
 #[test]
@@ -47,26 +47,34 @@ struct Held {
 }
 
 impl Held {
-    fn sources<'a>(&'a self, home: &'a Home, vouched: &'a BTreeSet<IpAddr>) -> Sources<'a> {
-        Sources {
+    fn sources<'a>(
+        &'a self,
+        home: &'a AgentContext,
+        vouched: &'a BTreeSet<IpAddr>,
+    ) -> RegistryInputs<'a> {
+        RegistryInputs {
             home,
             namespaces: &self.namespaces,
             services: &self.services,
             slices: &self.slices,
             exports: &self.exports,
             hosts: &self.hosts,
-            vouched,
+            presumed_ready: vouched,
         }
     }
 
-    fn registry(&self) -> Result<Registry, Vec<Fault>> {
-        let (mut services, mut callers) = (Services::default(), Callers::default());
-        let home = Home { namespace: "rialto".into(), pod: "agent".into(), mode: Mode::Control };
-        let mut doubt = Doubt::default();
-        doubt.notice(None);
-        let vouched = doubt.vouched(&self.pods, &home.key(), Instant::now(), false);
+    fn registry(&self) -> Result<Registry, Vec<RegistryError>> {
+        let (mut services, mut callers) = (ServiceCache::default(), CallerIndex::default());
+        let home = AgentContext {
+            namespace: "rialto".into(),
+            pod: "agent".into(),
+            mode: AgentMode::Control,
+        };
+        let mut doubt = NodeGrace::default();
+        doubt.handle_pod(None);
+        let vouched = doubt.presumed_ready(&self.pods, &home.key(), Instant::now(), false);
         let sources = self.sources(&home, &vouched);
-        services.refresh(&sources, &Stale::All);
+        services.refresh(&sources, &Dirty::All);
         callers.replace(&self.pods);
         build(&sources, &services, callers.known())
     }
@@ -99,7 +107,7 @@ fn put<T: Watched + DeserializeOwned>(objects: &mut HashMap<ObjectKey, T>, objec
     objects.insert(object.key(), object);
 }
 
-fn tell(built: Result<Registry, Vec<Fault>>) -> String {
+fn tell(built: Result<Registry, Vec<RegistryError>>) -> String {
     let registry = match built {
         Ok(registry) => registry,
         Err(faults) => return faults.iter().map(|fault| format!("fault: {fault}\n")).collect(),

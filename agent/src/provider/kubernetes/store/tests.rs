@@ -7,11 +7,11 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::config::Mode;
-use crate::kubernetes::object::{Metadata, Watched};
+use crate::config::AgentMode;
+use crate::kubernetes::object::{ObjectMeta, Watched};
 
 fn namespace(name: &str) -> (ObjectKey, Namespace) {
-    let metadata = Metadata { name: name.into(), ..Metadata::default() };
+    let metadata = ObjectMeta { name: name.into(), ..ObjectMeta::default() };
     (("".into(), name.into()), Namespace { metadata })
 }
 
@@ -21,24 +21,36 @@ fn now() -> Instant {
 }
 
 /// One of the pods that may come and go.
-fn home() -> Home {
-    Home { namespace: "shop".into(), pod: "stock".into(), mode: Mode::Control }
+fn home() -> AgentContext {
+    AgentContext { namespace: "shop".into(), pod: "stock".into(), mode: AgentMode::Control }
 }
 
-fn list_all(store: &mut Store) {
-    assert_eq!(store.handle(Update::Namespaces(Delta::All(HashMap::new()))), Outcome::Registry);
-    assert_eq!(store.handle(Update::Services(Delta::All(HashMap::new()))), Outcome::Registry);
-    assert_eq!(store.handle(Update::Slices(Delta::All(HashMap::new()))), Outcome::Registry);
-    assert_eq!(store.handle(Update::Pods(Delta::All(HashMap::new()))), Outcome::Registry);
+fn list_all(store: &mut ObjectCache) {
+    assert_eq!(
+        store.handle(CacheUpdate::Namespaces(Delta::All(HashMap::new()))),
+        CacheEffect::Registry
+    );
+    assert_eq!(
+        store.handle(CacheUpdate::Services(Delta::All(HashMap::new()))),
+        CacheEffect::Registry
+    );
+    assert_eq!(
+        store.handle(CacheUpdate::Slices(Delta::All(HashMap::new()))),
+        CacheEffect::Registry
+    );
+    assert_eq!(store.handle(CacheUpdate::Pods(Delta::All(HashMap::new()))), CacheEffect::Registry);
     assert!(store.registry(&home(), now()).is_none(), "a kind is missing");
-    assert_eq!(store.handle(Update::Exports(Delta::All(HashMap::new()))), Outcome::Registry);
+    assert_eq!(
+        store.handle(CacheUpdate::Exports(Delta::All(HashMap::new()))),
+        CacheEffect::Registry
+    );
 }
 
 #[test]
 fn there_is_no_registry_before_every_kind_was_listed() {
-    let mut store = Store::default();
+    let mut store = ObjectCache::default();
     let (key, object) = namespace("early");
-    store.handle(Update::Namespaces(Delta::Put(key, object)));
+    store.handle(CacheUpdate::Namespaces(Delta::Put(key, object)));
     list_all(&mut store);
     let registry = store.registry(&home(), now()).expect("all listed").expect("no fault");
     assert_eq!(registry.namespaces.map(|known| known.len()), Some(0), "the list counts");
@@ -46,35 +58,35 @@ fn there_is_no_registry_before_every_kind_was_listed() {
 
 #[test]
 fn changes_and_lists_replace_what_was_known() {
-    let mut store = Store::default();
+    let mut store = ObjectCache::default();
     list_all(&mut store);
-    let names = |store: &mut Store| -> Vec<String> {
+    let names = |store: &mut ObjectCache| -> Vec<String> {
         let registry = store.registry(&home(), now()).expect("all listed").expect("no fault");
         registry.namespaces.into_iter().flatten().map(|name| name.to_string()).collect()
     };
     let (books, object) = namespace("books");
-    store.handle(Update::Namespaces(Delta::Put(books.clone(), object)));
+    store.handle(CacheUpdate::Namespaces(Delta::Put(books.clone(), object)));
     let (shop, object) = namespace("shop");
-    store.handle(Update::Namespaces(Delta::Put(shop, object)));
+    store.handle(CacheUpdate::Namespaces(Delta::Put(shop, object)));
     assert_eq!(names(&mut store), ["books", "shop"]);
-    store.handle(Update::Namespaces(Delta::Deleted(books)));
+    store.handle(CacheUpdate::Namespaces(Delta::Deleted(books)));
     assert_eq!(names(&mut store), ["shop"]);
-    store.handle(Update::Namespaces(Delta::All([namespace("new")].into())));
+    store.handle(CacheUpdate::Namespaces(Delta::All([namespace("new")].into())));
     assert_eq!(names(&mut store), ["new"]);
 }
 
 #[test]
 fn trouble_is_told_once_and_ends_when_the_kind_is_watched_again() {
-    let mut store = Store::default();
+    let mut store = ObjectCache::default();
     list_all(&mut store);
-    let trouble = || Update::Trouble { kind: "Pod", what: "it is gone".into() };
-    assert_eq!(store.handle(trouble()), Outcome::Faults);
-    assert_eq!(store.handle(trouble()), Outcome::Nothing);
-    let faults: Vec<String> = store.faults().iter().map(ToString::to_string).collect();
+    let trouble = || CacheUpdate::Failed { kind: "Pod", what: "it is gone".into() };
+    assert_eq!(store.handle(trouble()), CacheEffect::Errors);
+    assert_eq!(store.handle(trouble()), CacheEffect::Nothing);
+    let faults: Vec<String> = store.errors().iter().map(ToString::to_string).collect();
     assert_eq!(faults, ["Kubernetes Pod: it is gone"]);
-    assert_eq!(store.handle(Update::Watching("Service")), Outcome::Nothing);
-    assert_eq!(store.handle(Update::Watching("Pod")), Outcome::Registry);
-    assert!(store.faults().is_empty());
+    assert_eq!(store.handle(CacheUpdate::Watching("Service")), CacheEffect::Nothing);
+    assert_eq!(store.handle(CacheUpdate::Watching("Pod")), CacheEffect::Registry);
+    assert!(store.errors().is_empty());
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -147,15 +159,15 @@ struct Lists {
 }
 
 impl Lists {
-    fn take(&mut self, step: &Step) -> Option<Update> {
+    fn take(&mut self, step: &Step) -> Option<CacheUpdate> {
         Some(match step {
             Step::Namespace(name, is_there) => {
                 let object = is_there.then(|| json!({}));
-                Update::Namespaces(change(&mut self.namespaces, "", name, object))
+                CacheUpdate::Namespaces(change(&mut self.namespaces, "", name, object))
             }
             Step::Service(namespace, name, port) => {
                 let object = port.map(|port| json!({ "spec": { "ports": [{ "port": port }] } }));
-                Update::Services(change(&mut self.services, namespace, name, object))
+                CacheUpdate::Services(change(&mut self.services, namespace, name, object))
             }
             Step::Slice(namespace, name, slice) => {
                 let object = slice.as_ref().map(|(service, endpoints)| {
@@ -170,7 +182,7 @@ impl Lists {
                         "ports": [{ "name": "", "port": 8080 }],
                     })
                 });
-                Update::Slices(change(&mut self.slices, namespace, name, object))
+                CacheUpdate::Slices(change(&mut self.slices, namespace, name, object))
             }
             Step::Pod(namespace, name, pod) => {
                 let object = pod.as_ref().map(|(last, account, state)| {
@@ -189,24 +201,24 @@ impl Lists {
                         "status": { "phase": phase, "podIPs": [address], "conditions": conditions },
                     })
                 });
-                Update::Pods(change(&mut self.pods, namespace, name, object))
+                CacheUpdate::Pods(change(&mut self.pods, namespace, name, object))
             }
             Step::Export(namespace, name, is_there) => {
                 let object = is_there.then(|| json!({}));
-                Update::Exports(change(&mut self.exports, namespace, name, object))
+                CacheUpdate::Exports(change(&mut self.exports, namespace, name, object))
             }
             Step::Look => return None,
         })
     }
 
     /// A store that knows nothing but these lists.
-    fn store(self) -> Store {
-        let mut store = Store::default();
-        store.handle(Update::Namespaces(Delta::All(self.namespaces)));
-        store.handle(Update::Services(Delta::All(self.services)));
-        store.handle(Update::Slices(Delta::All(self.slices)));
-        store.handle(Update::Pods(Delta::All(self.pods)));
-        store.handle(Update::Exports(Delta::All(self.exports)));
+    fn store(self) -> ObjectCache {
+        let mut store = ObjectCache::default();
+        store.handle(CacheUpdate::Namespaces(Delta::All(self.namespaces)));
+        store.handle(CacheUpdate::Services(Delta::All(self.services)));
+        store.handle(CacheUpdate::Slices(Delta::All(self.slices)));
+        store.handle(CacheUpdate::Pods(Delta::All(self.pods)));
+        store.handle(CacheUpdate::Exports(Delta::All(self.exports)));
         store
     }
 }
@@ -214,7 +226,7 @@ impl Lists {
 proptest! {
     #[test]
     fn changes_lead_to_the_registry_that_a_list_would_give(steps in vec(step(), 0..60)) {
-        let (mut store, mut lists) = (Store::default(), Lists::default());
+        let (mut store, mut lists) = (ObjectCache::default(), Lists::default());
         list_all(&mut store);
         for step in &steps {
             match lists.take(step) {
@@ -223,7 +235,7 @@ proptest! {
             }
         }
         // What was doubted on the way is not any more.
-        let later = now() + 2 * limits::KUBERNETES_DOUBT;
+        let later = now() + 2 * limits::KUBERNETES_NODE_GRACE;
         let listed = lists.store().registry(&home(), later);
         prop_assert_eq!(store.registry(&home(), later), listed);
     }

@@ -16,14 +16,14 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
 use super::*;
-use crate::kubernetes::api::Server;
+use crate::kubernetes::api::ApiServerConfig;
 use crate::kubernetes::object::{Namespace, ServiceExport};
 
 /// What is answered to the next request: status, headers, body.
 type Answer = (u16, &'static [(&'static str, &'static str)], String);
 
 struct Stub {
-    api: Api,
+    api: KubeClient,
     /// The paths that were asked for.
     asked: Arc<Mutex<Vec<String>>>,
     _folder: tempfile::TempDir,
@@ -68,7 +68,7 @@ async fn stub(answers: Vec<Answer>) -> Stub {
             });
         }
     });
-    let api = Api::new(&Server { address: Some(address), ca_file, token_file });
+    let api = KubeClient::new(&ApiServerConfig { address: Some(address), ca_file, token_file });
     Stub { api: api.expect("an API server"), asked, _folder: folder, _serving: serving }
 }
 
@@ -122,11 +122,11 @@ fn status(code: u16, message: &str) -> serde_json::Value {
 async fn told<T: Watched>(
     answers: Vec<Answer>,
     count: usize,
-    wrap: fn(Delta<T>) -> Update,
+    wrap: fn(Delta<T>) -> CacheUpdate,
 ) -> (Vec<String>, Vec<String>) {
     let stub = stub(answers).await;
     let (sender, mut updates) = mpsc::channel(limits::KUBERNETES_UPDATES_MAX);
-    let following = tokio::spawn(follow(stub.api.clone(), sender, wrap));
+    let following = tokio::spawn(run(stub.api.clone(), sender, wrap));
     let mut told = Vec::new();
     for _ in 0..count {
         told.push(tell(updates.recv().await.expect("it follows for ever")));
@@ -136,24 +136,24 @@ async fn told<T: Watched>(
     (told, asked)
 }
 
-fn tell(update: Update) -> String {
+fn tell(update: CacheUpdate) -> String {
     match update {
-        Update::Namespaces(Delta::All(all)) => {
+        CacheUpdate::Namespaces(Delta::All(all)) => {
             let mut names: Vec<String> = all.into_keys().map(|(_, name)| name.into()).collect();
             names.sort();
             format!("all {}", names.join(" "))
         }
-        Update::Namespaces(Delta::Put((_, name), _)) => format!("put {name}"),
-        Update::Namespaces(Delta::Deleted((_, name))) => format!("deleted {name}"),
-        Update::Exports(Delta::All(all)) => format!("all exports: {}", all.len()),
-        Update::Unreadable { objects, .. } => format!("unreadable: {}", objects.join(", ")),
-        Update::Watching(kind) => format!("watching {kind}"),
-        Update::Trouble { kind, what } => format!("trouble with {kind}: {what}"),
-        other @ (Update::Services(_)
-        | Update::Slices(_)
-        | Update::Pods(_)
-        | Update::Exports(_)
-        | Update::Hosts(_)) => {
+        CacheUpdate::Namespaces(Delta::Put((_, name), _)) => format!("put {name}"),
+        CacheUpdate::Namespaces(Delta::Deleted((_, name))) => format!("deleted {name}"),
+        CacheUpdate::Exports(Delta::All(all)) => format!("all exports: {}", all.len()),
+        CacheUpdate::Unreadable { objects, .. } => format!("unreadable: {}", objects.join(", ")),
+        CacheUpdate::Watching(kind) => format!("watching {kind}"),
+        CacheUpdate::Failed { kind, what } => format!("trouble with {kind}: {what}"),
+        other @ (CacheUpdate::Services(_)
+        | CacheUpdate::Slices(_)
+        | CacheUpdate::Pods(_)
+        | CacheUpdate::Exports(_)
+        | CacheUpdate::Hosts(_)) => {
             panic!("not of this test: {other:?}")
         }
     }
@@ -174,7 +174,7 @@ async fn a_watch_that_ends_goes_on_from_its_last_bookmark_without_a_list() {
         ]),
         changes(&[("MODIFIED", object("books", "10"))]),
     ];
-    let (told, asked) = told::<Namespace>(answers, 6, Update::Namespaces).await;
+    let (told, asked) = told::<Namespace>(answers, 6, CacheUpdate::Namespaces).await;
     let expected =
         ["all books shop", "watching Namespace", "put new", "deleted shop", "watching Namespace"];
     assert_eq!(told, [&expected[..], &["put books"]].concat());
@@ -195,7 +195,7 @@ async fn a_position_that_is_gone_is_answered_by_one_list() {
         page("90", "", &["books", "shop"]),
         changes(&[]),
     ];
-    let (told, asked) = told::<Namespace>(answers, 4, Update::Namespaces).await;
+    let (told, asked) = told::<Namespace>(answers, 4, CacheUpdate::Namespaces).await;
     assert_eq!(told[0], "all books");
     assert_eq!(told[2..], ["all books shop", "watching Namespace"]);
     assert_eq!(asked[..4], [LIST, &format!("{WATCH} from 5"), LIST, &format!("{WATCH} from 90")]);
@@ -212,7 +212,7 @@ async fn errors_keep_the_position_and_waits_are_as_long_as_the_server_asks() {
         changes(&[("ADDED", object("new", "6"))]),
     ];
     let began = std::time::Instant::now();
-    let (told, asked) = told::<Namespace>(answers, 4, Update::Namespaces).await;
+    let (told, asked) = told::<Namespace>(answers, 4, CacheUpdate::Namespaces).await;
     assert!(told[1].contains("500 not JSON"), "{told:?}");
     assert_eq!(told[2..], ["watching Namespace", "put new"]);
     let again = format!("{WATCH} from 5");
@@ -228,7 +228,7 @@ async fn a_line_that_is_cut_or_no_json_is_trouble_and_not_a_change() {
         (200, &[], "no JSON\n".into()),
         changes(&[("ADDED", object("whole", "6"))]),
     ];
-    let (told, _) = told::<Namespace>(answers, 6, Update::Namespaces).await;
+    let (told, _) = told::<Namespace>(answers, 6, CacheUpdate::Namespaces).await;
     assert_eq!(told[..3], ["all ", "watching Namespace", "watching Namespace"]);
     assert!(told[3].contains("cannot be read"), "{told:?}");
     assert_eq!(told[4..], ["watching Namespace", "put whole"]);
@@ -237,7 +237,7 @@ async fn a_line_that_is_cut_or_no_json_is_trouble_and_not_a_change() {
 #[tokio::test]
 async fn a_refusal_by_rbac_says_what_is_missing() {
     let answers = vec![(403, &[][..], status(403, "forbidden").to_string())];
-    let (told, _) = told::<Namespace>(answers, 1, Update::Namespaces).await;
+    let (told, _) = told::<Namespace>(answers, 1, CacheUpdate::Namespaces).await;
     assert!(told[0].contains("let the agent's ClusterRole get, list and watch Namespaces"));
 }
 
@@ -245,12 +245,13 @@ async fn a_refusal_by_rbac_says_what_is_missing() {
 async fn an_older_version_is_used_and_a_kind_that_is_not_there_is_empty() {
     let missing = || (404, &[][..], "404 page not found".to_owned());
     let listed = vec![missing(), page("5", "", &["a", "b"])];
-    let (told_of, asked) = told::<ServiceExport>(listed, 1, Update::Exports).await;
+    let (told_of, asked) = told::<ServiceExport>(listed, 1, CacheUpdate::Exports).await;
     assert_eq!(told_of, ["all exports: 2"]);
     let versions = ["v1beta1", "v1alpha1"]
         .map(|it| format!("/apis/multicluster.x-k8s.io/{it}/serviceexports?limit=500"));
     assert_eq!(asked[..2], versions);
-    let (told, _) = told::<ServiceExport>(vec![missing(), missing()], 2, Update::Exports).await;
+    let (told, _) =
+        told::<ServiceExport>(vec![missing(), missing()], 2, CacheUpdate::Exports).await;
     assert_eq!(told, ["all exports: 0", "watching ServiceExport"]);
 }
 
@@ -259,14 +260,14 @@ async fn a_kind_that_is_no_longer_served_is_empty_and_in_another_version_it_is_r
     let missing = || (404, &[][..], "404 page not found".to_owned());
     let (listed, ended) = (page("5", "", &["a", "b"]), changes(&[]));
     let answers = vec![listed.clone(), ended.clone(), missing(), missing(), missing()];
-    let (told_of, _) = told::<ServiceExport>(answers, 5, Update::Exports).await;
+    let (told_of, _) = told::<ServiceExport>(answers, 5, CacheUpdate::Exports).await;
     let watching = "watching ServiceExport";
     assert_eq!(told_of[..2], ["all exports: 2", watching]);
     assert!(told_of[2].contains("404 page not found"), "{told_of:?}");
     assert_eq!(told_of[3..], ["all exports: 0", watching], "and it is ready again");
 
     let answers = vec![listed, ended.clone(), missing(), missing(), page("7", "", &["a"]), ended];
-    let (told_of, asked) = told::<ServiceExport>(answers, 5, Update::Exports).await;
+    let (told_of, asked) = told::<ServiceExport>(answers, 5, CacheUpdate::Exports).await;
     assert_eq!(told_of[3..], ["all exports: 1", watching]);
     assert!(asked[5].contains("/v1alpha1/serviceexports?watch=1"), "{asked:?}");
 }
@@ -284,8 +285,8 @@ async fn an_object_that_cannot_be_read_costs_only_itself_and_is_named_until_it_i
     let list = serde_json::json!({"metadata": {"resourceVersion": "5"}, "items": items});
     let answers =
         vec![(200, &[][..], list.to_string()), changes(&[("DELETED", slice("typo", 80800))])];
-    let wrap: fn(Delta<EndpointSlice>) -> Update = |delta| {
-        Update::Namespaces(match delta {
+    let wrap: fn(Delta<EndpointSlice>) -> CacheUpdate = |delta| {
+        CacheUpdate::Namespaces(match delta {
             Delta::All(all) => Delta::Deleted(all.into_keys().next().expect("the good one")),
             Delta::Put(key, _) | Delta::Deleted(key) => Delta::Deleted(key),
         })

@@ -33,7 +33,7 @@ fn defaults() {
     let yaml = "services:\n- {namespace: books, name: details, ports: [{port: 80}]}\n";
     let registry = parse("fleet.yaml", yaml).expect("a good file");
     let service = registry.services.values().next().expect("one service");
-    assert_eq!(service.check, Some(CheckSpec::tcp(80)));
+    assert_eq!(service.check, Some(HealthCheckSpec::tcp(80)));
     assert!(!service.exported, "nothing is offered to others unless somebody says so");
     assert_eq!(service.ports[0].target, 80);
     assert_eq!(registry.namespaces, None);
@@ -81,5 +81,5 @@ fn too_many_faults_are_cut() {
         yaml += "- {namespace: books, name: details, ports: [{port: 80}]}\n";
     }
     let faults = parse("fleet.yaml", &yaml).expect_err("duplicates");
-    assert_eq!(faults.len(), limits::STATIC_FILE_FAULTS_MAX);
+    assert_eq!(faults.len(), limits::STATIC_FILE_ERRORS_MAX);
 }

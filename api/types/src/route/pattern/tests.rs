@@ -17,8 +17,8 @@ fn a_regular_expression_fits_a_whole_value() {
     ] {
         assert_eq!(check("f", pattern), Ok(()), "{pattern}");
         let patterns = Patterns::of(&of_path(pattern));
-        assert!(patterns.fits_path(fitting.as_bytes()), "{pattern} {fitting}");
-        assert!(!patterns.fits_path(other.as_bytes()), "{pattern} {other}");
+        assert!(patterns.matches_path(fitting.as_bytes()), "{pattern} {fitting}");
+        assert!(!patterns.matches_path(other.as_bytes()), "{pattern} {other}");
     }
 }
 

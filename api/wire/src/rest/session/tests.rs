@@ -30,7 +30,7 @@ fn the_cookie_is_found_among_others() {
 
 #[test]
 fn a_write_shows_what_only_the_page_knows() {
-    let session = Session {
+    let session = BrowserSession {
         actor: "token:admin".into(),
         expires_at: Default::default(),
         csrf: "s3cret".into(),
@@ -61,8 +61,8 @@ fn a_write_shows_what_only_the_page_knows() {
 
 #[test]
 fn a_cookie_over_a_plain_connection_can_be_kept() {
-    let plain = cookie_text("abc", 60, Peer::default());
+    let plain = cookie_text("abc", 60, RestPeer::default());
     assert_eq!(plain, "rialto_session=abc; HttpOnly; SameSite=Strict; Path=/; Max-Age=60");
-    let encrypted = Peer { is_encrypted: true, ..Peer::default() };
+    let encrypted = RestPeer { is_encrypted: true, ..RestPeer::default() };
     assert!(cookie_text("abc", 60, encrypted).ends_with("; Secure"));
 }

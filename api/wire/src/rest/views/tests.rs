@@ -4,35 +4,41 @@ use super::*;
 
 #[test]
 fn a_view_is_named_as_in_its_path() {
-    let services = services::Query { search: "a b".into(), limit: Some(5), ..Default::default() };
+    let services =
+        services::ServicesQuery { search: "a b".into(), limit: Some(5), ..Default::default() };
     let cases = [
-        ("overview", view::Query::Overview(Default::default())),
-        ("clusters", view::Query::Clusters(Default::default())),
+        ("overview", view::ViewQuery::Overview(Default::default())),
+        ("clusters", view::ViewQuery::Clusters(Default::default())),
         (
             "clusters/east",
-            view::Query::Cluster("east".parse().expect("a name"), Default::default()),
+            view::ViewQuery::Cluster("east".parse().expect("a name"), Default::default()),
         ),
         (
             "clusters?over=1m",
-            view::Query::Clusters(clusters::Query { over: Some(Duration::from_secs(60)) }),
+            view::ViewQuery::Clusters(clusters::ClustersQuery {
+                over: Some(Duration::from_secs(60)),
+            }),
         ),
-        ("services?search=a%20b&limit=5", view::Query::Services(services)),
+        ("services?search=a%20b&limit=5", view::ViewQuery::Services(services)),
         (
             "namespaces/books/services/reviews?cluster=east",
-            view::Query::Service(
+            view::ViewQuery::Service(
                 "books/reviews".parse().expect("a name"),
-                service::Query { cluster: Some("east".parse().expect("a name")), over: None },
+                service::ServicePageQuery {
+                    cluster: Some("east".parse().expect("a name")),
+                    over: None,
+                },
             ),
         ),
         (
             "topology?group=none&workspace=-",
-            view::Query::Topology(topology::Query {
+            view::ViewQuery::Topology(topology::TopologyQuery {
                 group: topology::Grouping::None,
                 workspace: Some(view::WorkspaceFilter::None),
                 ..Default::default()
             }),
         ),
-        ("changes", view::Query::Changes(changes::Query::default())),
+        ("changes", view::ViewQuery::Changes(changes::ChangesQuery::default())),
     ];
     for (text, expected) in cases {
         assert_eq!(parse(text).expect(text), expected);
@@ -54,7 +60,7 @@ fn a_view_is_named_as_in_its_path() {
 }
 
 fn rendered(json: &str) -> u64 {
-    let rendered = Rendered { json: json.to_string().into(), fingerprint: OnceLock::new() };
+    let rendered = RenderedView { json: json.to_string().into(), fingerprint: OnceLock::new() };
     rendered.fingerprint()
 }
 

@@ -17,7 +17,7 @@ async fn only_a_bookmark_is_a_position_to_resume_from() {
     };
     let put = WatchEvent::Put(Box::new(document));
     let events = futures::stream::iter([put, WatchEvent::Bookmark(Revision::new(7, 4))]);
-    let body = to_bytes(answer(events).into_body(), 4_096).await.expect("a short answer");
+    let body = to_bytes(sse_response(events).into_body(), 4_096).await.expect("a short answer");
     let text = String::from_utf8(body.to_vec()).expect("text");
     let ids: Vec<&str> = text.lines().filter_map(|line| line.strip_prefix("id:")).collect();
     assert_eq!(ids.iter().map(|id| id.trim()).collect::<Vec<_>>(), ["7.4"], "{text}");

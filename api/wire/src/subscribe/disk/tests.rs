@@ -3,7 +3,7 @@ use super::*;
 #[test]
 fn the_newest_good_document_comes_first() {
     let folder = tempfile::tempdir().expect("a temp folder");
-    let disk = Disk::new(folder.path(), "snapshot");
+    let disk = DiskCache::new(folder.path(), "snapshot");
     assert!(disk.load().is_empty());
     disk.store(b"one").expect("stored");
     disk.store(b"two").expect("stored");
@@ -13,7 +13,7 @@ fn the_newest_good_document_comes_first() {
 #[test]
 fn a_flipped_bit_falls_back_to_the_generation_before() {
     let folder = tempfile::tempdir().expect("a temp folder");
-    let disk = Disk::new(folder.path(), "snapshot");
+    let disk = DiskCache::new(folder.path(), "snapshot");
     disk.store(b"one").expect("stored");
     disk.store(b"two").expect("stored");
     let path = folder.path().join("snapshot.good");

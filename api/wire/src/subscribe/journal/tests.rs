@@ -3,7 +3,7 @@ use super::*;
 fn kept(folder: &Path) -> Vec<(String, Vec<String>)> {
     let text = |bytes: Vec<u8>| String::from_utf8(bytes).expect("text");
     let kept = Journal::new(folder, "snapshot").load().into_iter();
-    kept.map(|kept| (text(kept.whole), kept.deltas.into_iter().map(text).collect())).collect()
+    kept.map(|kept| (text(kept.base), kept.deltas.into_iter().map(text).collect())).collect()
 }
 
 /// A whole document and two deltas.
@@ -22,7 +22,7 @@ fn deltas_follow_the_document_to_which_they_belong() {
     let (whole, deltas) = kept(folder.path()).remove(0);
     assert_eq!((whole.as_str(), &deltas[..]), ("whole", &["one".to_owned(), "two".into()][..]));
     // An older release knows whole documents only; what it leaves is not continued.
-    Disk::new(folder.path(), "snapshot").store(b"another").expect("a writable folder");
+    DiskCache::new(folder.path(), "snapshot").store(b"another").expect("a writable folder");
     assert_eq!(kept(folder.path())[0], ("another".to_owned(), vec![]));
     journal.open = None;
     journal.store(b"", || b"newest".to_vec()).expect("a writable folder");

@@ -8,23 +8,23 @@ use expect_test::{Expect, expect};
 
 use rialto_types::service::AppProtocol;
 
-use super::super::Disk;
+use super::super::DiskCache;
 use super::*;
 use crate::grpc::Table;
 
 /// What a part begins with that finds this folder.
-fn served(format: &str) -> (Revision, Assembled) {
+fn served(format: &str) -> (Revision, AssembledSnapshot) {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata").join(format);
-    let table = Disk::new(&folder, "local").load().remove(0);
-    Table::decode(table.as_slice()).expect("a table").open().expect("of a form that is known");
+    let table = DiskCache::new(&folder, "local").load().remove(0);
+    Table::decode(table.as_slice()).expect("a table").to_table().expect("of a form that is known");
     let kept = Journal::new(&folder, "snapshot").load().remove(0);
-    let whole = Delta::decode(kept.whole.as_slice()).expect("a snapshot").revision;
-    (whole.expect("stated").into(), assembled(&kept).expect("a snapshot").1)
+    let whole = Delta::decode(kept.base.as_slice()).expect("a snapshot").revision;
+    (whole.expect("stated").into(), replay(&kept).expect("a snapshot").1)
 }
 
 /// Names of entries, below the revision of the whole document and that with its changes.
 fn check(format: &str, expected: &Expect) {
-    let (whole, Assembled { snapshot, unreadable, .. }) = served(format);
+    let (whole, AssembledSnapshot { snapshot, unreadable, .. }) = served(format);
     assert_eq!(unreadable, Vec::<String>::new());
     let names = snapshot.entries().into_iter().map(|entry| format!("{}\n", entry.name()));
     expected.assert_eq(&format!("{whole} {}\n{}", snapshot.revision, names.collect::<String>()));
@@ -125,7 +125,7 @@ fn what_was_kept_with_a_port_of_http2_is_served() {
         route/books/reviews
     "#]],
     );
-    let (_, Assembled { snapshot, .. }) = served("format-4");
+    let (_, AssembledSnapshot { snapshot, .. }) = served("format-4");
     let stock = snapshot.services.get(&"books/stock".parse().expect("a name")).expect("kept");
     assert_eq!(stock.ports[0].app_protocol, AppProtocol::Http2);
 }
@@ -155,7 +155,7 @@ fn what_was_kept_with_ports_of_udp_and_policies_of_traffic_is_served() {
         traffic/books/reviews
     "#]],
     );
-    let (_, Assembled { snapshot, .. }) = served("format-5");
+    let (_, AssembledSnapshot { snapshot, .. }) = served("format-5");
     let details = "books/details".parse().expect("a name");
     assert_eq!(snapshot.services.get(&details).expect("kept").udp_ports.len(), 1);
     assert!(snapshot.traffic.get(&details).expect("kept").limits.is_some());
@@ -184,7 +184,7 @@ fn what_was_kept_with_more_ways_to_treat_calls_is_served() {
         traffic/books/reviews
     "#]],
     );
-    let (_, Assembled { snapshot, .. }) = served("format-6");
+    let (_, AssembledSnapshot { snapshot, .. }) = served("format-6");
     let entry = |service: &str| snapshot.traffic.get(&service.parse().expect("a name"));
     let reviews = entry("books/reviews").expect("kept");
     assert!(reviews.balancing.is_some() && reviews.capacity.is_some());
@@ -216,7 +216,7 @@ fn what_was_kept_with_a_limit_for_busy_endpoints_is_served() {
         owners
     "#]],
     );
-    let (_, Assembled { snapshot, .. }) = served("format-7");
+    let (_, AssembledSnapshot { snapshot, .. }) = served("format-7");
     let details = snapshot.traffic.get(&"books/details".parse().expect("a name")).expect("kept");
     assert!(details.limits.as_ref().expect("kept").says[0].above.is_some());
     assert_eq!(details.importance.as_ref().expect("kept").says[0].headers.len(), 1);
@@ -241,7 +241,7 @@ fn what_was_kept_with_a_secret_for_sessions_is_served() {
         route/books/reviews
     "#]],
     );
-    let (_, Assembled { snapshot, .. }) = served("format-8");
+    let (_, AssembledSnapshot { snapshot, .. }) = served("format-8");
     let rules = |service: &str| {
         &snapshot.routes.get(&service.parse().expect("a name")).expect("kept").rules
     };

@@ -26,7 +26,7 @@ fn a_clusters_capacity_stands_beside_what_it_serves() {
         "flows": [flow("east", "west", rates(40.0, 5.0)), flow("west", "west", rates(22.0, 0.0)),
                   flow("east", "east", rates(5.0, 0.0))],
     });
-    let traffic: Traffic = serde_json::from_value(traffic).expect("traffic");
+    let traffic: TrafficSummary = serde_json::from_value(traffic).expect("traffic");
     let text = render(&used(stated.clone(), Some(&traffic)), Style::default());
     assert!(text.contains("100 requests a second  62.0 a second, 62 %"), "{text}");
     assert!(text.contains("20 requests at a time  5.0 a second\n"), "{text}");

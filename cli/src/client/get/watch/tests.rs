@@ -7,11 +7,16 @@ use crate::print::Style;
 #[test]
 fn a_watch_resumes_from_its_last_bookmark_and_not_from_an_object() {
     let style = Style { colour: false };
-    let format = Format::Table;
-    let printer = Printer { format, style, is_read_by_a_person: false, watched: false };
+    let format = OutputFormat::Table;
+    let printer = Printer { format, style, stdout_is_terminal: false, stderr_is_terminal: false };
     let first = Some(Vec::new());
-    let mut watch =
-        Watch { kind: Kind::Workspace, key: None, printer: &printer, seen: None, first };
+    let mut watch = WatchPrinter {
+        kind: Kind::Workspace,
+        key: None,
+        printer: &printer,
+        bookmark: None,
+        initial: first,
+    };
     let mut metadata = Metadata::new(None, "a".parse().expect("a name"));
     metadata.resource_version = Some(Revision::new(7, 3));
     let document = Document {
@@ -22,7 +27,7 @@ fn a_watch_resumes_from_its_last_bookmark_and_not_from_an_object() {
         status: None,
     };
     watch.event(WatchEvent::Put(Box::new(document))).expect("kept for the table");
-    assert_eq!(watch.seen, None);
-    watch.broke_off();
-    assert_eq!(watch.first, Some(Vec::new()), "the list comes again");
+    assert_eq!(watch.bookmark, None);
+    watch.on_disconnect();
+    assert_eq!(watch.initial, Some(Vec::new()), "the list comes again");
 }

@@ -76,7 +76,7 @@ fn whether_coredns_reloads_is_seen() {
 
 #[test]
 fn only_files_between_the_blocks_can_bring_more_blocks() {
-    let check = |text: &str, expected| assert_eq!(takes_custom_blocks(text), expected, "{text}");
+    let check = |text: &str, expected| assert_eq!(imports_custom_blocks(text), expected, "{text}");
     check(USUAL, false);
     check(&format!("{USUAL}import custom/*.server\n"), true);
     check(&format!("{USUAL}import /etc/coredns/custom/*.server # ours\n"), true);

@@ -3,20 +3,20 @@ use expect_test::{Expect, expect};
 use super::*;
 
 /// The ConfigMaps of kube-system are a list in YAML, as far as they matter.
-fn found(maps: &str) -> Found {
+fn found(maps: &str) -> DnsSetup {
     let maps: Vec<ConfigMap> = serde_saphyr::from_str(maps).expect("ConfigMaps");
     let named = maps.into_iter().map(|map| (map.metadata.name.clone().expect("a name"), map));
-    Found { maps: named.collect(), ..Found::default() }
+    DnsSetup { maps: named.collect(), ..DnsSetup::default() }
 }
 
-fn tell(found: &Found) -> String {
-    match instead(found, "10.0.0.9".parse().expect("an address")) {
+fn tell(found: &DnsSetup) -> String {
+    match manual_steps(found, "10.0.0.9".parse().expect("an address")) {
         None => "ours to write\n".into(),
-        Some(Instead { why, what }) => format!("{why}\n\n{what}"),
+        Some(ManualSteps { why, what }) => format!("{why}\n\n{what}"),
     }
 }
 
-fn check(found: &Found, expected: &Expect) {
+fn check(found: &DnsSetup, expected: &Expect) {
     expected.assert_eq(&tell(found));
 }
 
@@ -106,7 +106,7 @@ fn kube_dns_gets_a_stub_domain_which_its_caches_take_too() {
 - metadata: {name: kube-dns}
   data: {stubDomains: '{"corp.example": ["10.1.0.53"]}'}
 "#;
-    let gke = Found { kube_dns: true, ..found(stubs) };
+    let gke = DnsSetup { kube_dns: true, ..found(stubs) };
     let expected = expect![[r#"
         the cluster's DNS is kube-dns, not CoreDNS
 
@@ -121,7 +121,7 @@ fn kube_dns_gets_a_stub_domain_which_its_caches_take_too() {
     "#]];
     check(&gke, &expected);
     let cached = stubs.to_owned() + &coredns("node-local-dns", "", "bind 169.254.20.10", "");
-    check(&Found { kube_dns: true, ..found(&cached) }, &expected);
+    check(&DnsSetup { kube_dns: true, ..found(&cached) }, &expected);
 }
 
 #[test]
@@ -155,7 +155,7 @@ fn elsewhere_a_person_is_told_what_does_the_same() {
     "#]],
     );
     check(
-        &Found::default(),
+        &DnsSetup::default(),
         &expect![[r#"
         there is no ConfigMap `coredns` in kube-system
 
@@ -171,8 +171,9 @@ fn elsewhere_a_person_is_told_what_does_the_same() {
 
 #[test]
 fn no_patch_replaces_a_list_of_servers() {
-    let found = Found { openshift: true, ..Found::default() };
-    let told = instead(&found, "10.0.0.9".parse().expect("an address")).expect("OpenShift writes");
+    let found = DnsSetup { openshift: true, ..DnsSetup::default() };
+    let told =
+        manual_steps(&found, "10.0.0.9".parse().expect("an address")).expect("OpenShift writes");
     let patches: Vec<Value> = told
         .what
         .split('\'')

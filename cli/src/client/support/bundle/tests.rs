@@ -8,7 +8,7 @@ fn tar_reads_what_was_added_and_what_is_missing() {
     bundle.add("a.txt", "one my-token two");
     let deep = format!("parts/{}/b.txt", "f".repeat(100));
     bundle.add(&deep, &"x".repeat(BLOCK + 1));
-    bundle.lacks("c.txt", "nobody has it");
+    bundle.add_missing("c.txt", "nobody has it");
     let (count, bytes) = bundle.into_archive("case", Timestamp::from_unix_ms(1_000));
     assert_eq!(count, 3);
     let folder = tempfile::tempdir().expect("a folder");

@@ -16,7 +16,7 @@ fn tokens_and_keys_go_and_everything_else_stays() {
         ("cut -----BEGIN EC PRIVATE KEY-----\nMIGH", "cut (left out)"),
     ];
     for (text, expected) in cases {
-        assert_eq!(without(text, "mine"), expected);
+        assert_eq!(redact(text, "mine"), expected);
     }
 }
 
@@ -26,7 +26,7 @@ fn fields_that_prove_an_identity_lose_their_values() {
         "spec": { "secretHash": "ab", "role": "agent" },
         "set": [{ "name": "x-tier", "value": "gold" }],
     });
-    leave_out_of(&mut value);
+    redact_json(&mut value);
     let expected = json!({
         "spec": { "secretHash": "(left out)", "role": "agent" },
         "set": [{ "name": "x-tier", "value": "(left out)" }],

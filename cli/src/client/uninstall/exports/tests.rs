@@ -24,7 +24,7 @@ const EXPORT: &str = r#"{
   ]}
 }"#;
 
-fn read(change: impl FnOnce(&mut Value)) -> Export {
+fn read(change: impl FnOnce(&mut Value)) -> ExportObject {
     let mut export: Value = serde_json::from_str(EXPORT).expect("JSON");
     change(&mut export);
     serde_json::from_value(export).expect("an export")

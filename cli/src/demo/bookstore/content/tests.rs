@@ -1,7 +1,7 @@
 use super::*;
 
 fn whole(size: u64) -> Vec<u8> {
-    Content::new(size).flatten().collect()
+    TestPayload::new(size).flatten().collect()
 }
 
 fn sum(pieces: &[&[u8]]) -> u64 {

@@ -2,18 +2,18 @@ use super::*;
 
 const MS: Duration = Duration::from_millis(1);
 
-fn line(shape: Shape) -> (Line<Vec<u8>>, Instant) {
+fn line(shape: Shape) -> (Shaper<Vec<u8>>, Instant) {
     let now = Instant::now();
-    (Line::new(shape, 7, now), now)
+    (Shaper::new(shape, 7, now), now)
 }
 
-fn due(line: &mut Line<Vec<u8>>, now: Instant) -> Vec<u8> {
+fn due(line: &mut Shaper<Vec<u8>>, now: Instant) -> Vec<u8> {
     std::iter::from_fn(|| line.poll_packet(now)).map(|packet| packet[0]).collect()
 }
 
 fn which_are_lost(seed: u64, loss_ppm: u32, count: u32) -> Vec<u32> {
     let now = Instant::now();
-    let mut line = Line::new(Shape { loss_ppm, ..Shape::default() }, seed, now);
+    let mut line = Shaper::new(Shape { loss_ppm, ..Shape::default() }, seed, now);
     (0..count).filter(|_| line.handle_packet(vec![0; 10], now).is_err()).collect()
 }
 

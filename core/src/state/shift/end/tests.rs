@@ -2,7 +2,7 @@ use expect_test::{Expect, expect};
 use rialto_types::object::{Document, Key, Kind, Resource};
 use serde_json::{Value, json};
 
-use super::{Ending, unshift};
+use super::{UnshiftScope, unshift};
 
 fn reference(name: &str) -> Value {
     json!({ "group": "multicluster.x-k8s.io", "kind": "ServiceImport", "name": name })
@@ -21,10 +21,10 @@ fn route(name: &str, parents: &[&str], rules: Value) -> Document {
 
 /// What becomes of the route; of one that is kept, the backends of each rule.
 fn check(routes: &[Document], expect: Expect) {
-    check_end(routes, Ending::All, expect);
+    check_end(routes, UnshiftScope::All, expect);
 }
 
-fn check_end(routes: &[Document], ending: Ending, expect: Expect) {
+fn check_end(routes: &[Document], ending: UnshiftScope, expect: Expect) {
     let service = "books/reviews".parse().expect("a name");
     let routes = routes.iter().map(|route| route.clone().into_resource().expect("a route"));
     let backends = |rule: &Value| rule["backendRefs"].as_array().map(|them| names(them));
@@ -75,17 +75,17 @@ fn the_end_of_a_shift_takes_away_what_the_shift_made_and_nothing_else() {
     let steady = route("reviews", &["reviews"], json!([canary, shares]));
     check_end(
         &[steady],
-        Ending::ByHeader,
+        UnshiftScope::ByHeader,
         expect!["HTTPRoute books/reviews keeps reviews-v1,reviews-v3"],
     );
-    check_end(std::slice::from_ref(&shifted), Ending::ByHeader, expect!["nothing to end"]);
+    check_end(std::slice::from_ref(&shifted), UnshiftScope::ByHeader, expect!["nothing to end"]);
     let mut by_tcp = shifted.clone();
     by_tcp.kind = "TCPRoute".into();
     by_tcp.api_version = Kind::TcpRoute.api_version().into();
     check(std::slice::from_ref(&by_tcp), expect!["delete TCPRoute books/reviews"]);
-    check_end(std::slice::from_ref(&by_tcp), Ending::ByHeader, expect!["nothing to end"]);
+    check_end(std::slice::from_ref(&by_tcp), UnshiftScope::ByHeader, expect!["nothing to end"]);
     let alone = route("reviews", &["reviews"], json!([canary, rest]));
-    check_end(&[alone], Ending::ByHeader, expect!["delete HTTPRoute books/reviews"]);
+    check_end(&[alone], UnshiftScope::ByHeader, expect!["delete HTTPRoute books/reviews"]);
 
     check(
         &[shifted.clone(), by_tcp],

@@ -35,10 +35,10 @@ proptest! {
         }));
         let all = frames.concat();
         let cut = cut.index(all.len() + 1);
-        let mut passed = Frames::default();
-        passed.pass(&all[..cut]);
-        prop_assert_eq!(passed.is_between(), ends.contains(&cut));
-        passed.pass(&all[cut..]);
-        prop_assert!(passed.is_between());
+        let mut passed = FrameTracker::default();
+        passed.advance(&all[..cut]);
+        prop_assert_eq!(passed.is_at_boundary(), ends.contains(&cut));
+        passed.advance(&all[cut..]);
+        prop_assert!(passed.is_at_boundary());
     }
 }

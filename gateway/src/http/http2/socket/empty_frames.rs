@@ -27,11 +27,11 @@ pub(super) struct EmptyFrames {
 }
 
 impl EmptyFrames {
-    pub(super) fn of_client() -> Self {
+    pub(super) fn for_client() -> Self {
         Self::new(PREFACE_BYTES, limits::HTTP2_EMPTY_FRAMES_MAX)
     }
 
-    pub(super) fn of_endpoint() -> Self {
+    pub(super) fn for_endpoint() -> Self {
         Self::new(0, usize::MAX)
     }
 

@@ -1,7 +1,7 @@
 use super::*;
 
-fn percent(used: usize) -> Usage {
-    Usage { limit: 800, used: 8 * used }
+fn percent(used: usize) -> MemoryUsage {
+    MemoryUsage { limit: 800, used: 8 * used }
 }
 
 #[test]
@@ -9,7 +9,7 @@ fn the_window_shrinks_when_the_budget_is_short_and_returns_when_it_is_ample() {
     let mut window = StreamWindow::new(65_536, percent(0));
     let mut announced = Vec::new();
     for used in [30, 40, 90, 30, 20, 30] {
-        window.follow(percent(used), |bytes| {
+        window.update(percent(used), |bytes| {
             announced.push((used, bytes));
             Ok::<(), ()>(())
         });
@@ -21,8 +21,8 @@ fn the_window_shrinks_when_the_budget_is_short_and_returns_when_it_is_ample() {
 #[test]
 fn a_change_that_cannot_be_announced_is_tried_again() {
     let mut window = StreamWindow::new(65_536, percent(0));
-    window.follow(percent(90), |_| Err(()));
+    window.update(percent(90), |_| Err(()));
     assert_eq!(window.bytes(), 65_536);
-    window.follow(percent(90), |_| Ok::<(), ()>(()));
+    window.update(percent(90), |_| Ok::<(), ()>(()));
     assert_eq!(window.bytes(), 24_576);
 }

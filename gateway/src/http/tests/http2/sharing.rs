@@ -67,7 +67,7 @@ async fn a_connection_with_many_cancelled_streams_takes_no_new_ones() {
         let world = world(AppProtocol::Http2, "east", &[origin]).await;
         let caller = Caller::of(&world).await;
         let bystander = watch(&caller, "/bystander").await;
-        for _ in 0..crate::limits::HTTP2_ORIGIN_CANCELS_MAX + 10 {
+        for _ in 0..crate::limits::HTTP2_UPSTREAM_CANCELS_MAX + 10 {
             drop(watch(&caller, "/cancelled").await);
         }
         assert_eq!(connections.get(), 2);

@@ -1,27 +1,27 @@
-use CarrierKind::{Quic, Tcp};
+use TransportKind::{Quic, Tcp};
 
 use super::*;
 
 /// A preference and its clock.
 struct Peer {
-    preference: Preference,
+    preference: TransportPreference,
     now: Instant,
 }
 
 impl Peer {
     fn new() -> Self {
-        Self { preference: Preference::new(Quic), now: Instant::now() }
+        Self { preference: TransportPreference::new(Quic), now: Instant::now() }
     }
 
-    fn look(&mut self, round_trip_us: u64, lost: u64) -> (CarrierKind, Reason) {
-        self.now += limits::CARRIER_LOOK;
+    fn look(&mut self, round_trip_us: u64, lost: u64) -> (TransportKind, Reason) {
+        self.now += limits::TRANSPORT_CHECK_INTERVAL;
         let round_trip = Duration::from_micros(round_trip_us);
-        self.preference.look(Path { round_trip, sent: 1_000, lost }, self.now);
+        self.preference.evaluate(PathSample { round_trip, sent: 1_000, lost }, self.now);
         self.told()
     }
 
-    fn told(&self) -> (CarrierKind, Reason) {
-        (self.preference.carrier(), self.preference.told().because)
+    fn told(&self) -> (TransportKind, Reason) {
+        (self.preference.transport(), self.preference.report().because)
     }
 }
 
@@ -41,8 +41,8 @@ fn late_acknowledgements_do_not_make_a_short_path_long() {
         round_trip_min: Duration::from_micros(100),
         ..ConnectionStats::default()
     };
-    for _ in 0..2 * limits::CARRIER_LOOKS {
-        peer.preference.look(Path::since((0, 0), &stats), peer.now);
+    for _ in 0..2 * limits::TRANSPORT_SWITCH_CHECKS {
+        peer.preference.evaluate(PathSample::since((0, 0), &stats), peer.now);
         assert_eq!(peer.told(), (Tcp, Reason::ShortPath));
     }
 }
@@ -57,12 +57,12 @@ fn one_odd_second_changes_nothing() {
         // Between the two bounds nothing moves in either direction.
         assert_eq!(peer.look(2_500, 0), (Tcp, Reason::ShortPath));
     }
-    for _ in 1..limits::CARRIER_LOOKS {
+    for _ in 1..limits::TRANSPORT_SWITCH_CHECKS {
         assert_eq!(peer.look(9_000, 0), (Tcp, Reason::ShortPath));
     }
     assert_eq!(peer.look(9_000, 0), (Quic, Reason::LongPath));
     assert_eq!(peer.look(2_500, 0), (Quic, Reason::LongPath));
-    for _ in 1..limits::CARRIER_LOOKS {
+    for _ in 1..limits::TRANSPORT_SWITCH_CHECKS {
         assert_eq!(peer.look(300, 0), (Quic, Reason::LongPath));
     }
     assert_eq!(peer.look(300, 0), (Tcp, Reason::ShortPath));
@@ -72,29 +72,29 @@ fn one_odd_second_changes_nothing() {
 fn a_dial_that_began_before_the_choice_changed_says_nothing_of_it() {
     let mut peer = Peer::new();
     assert_eq!(peer.look(100, 0), (Tcp, Reason::ShortPath));
-    peer.preference.handle_reached(Quic, Quic, peer.now);
+    peer.preference.handle_connected(Quic, Quic, peer.now);
     assert_eq!(peer.told(), (Tcp, Reason::ShortPath));
 }
 
 #[test]
 fn where_udp_is_blocked_tcp_serves_and_quic_is_tried_again() {
     let mut peer = Peer::new();
-    peer.preference.handle_reached(Tcp, Quic, peer.now);
+    peer.preference.handle_connected(Tcp, Quic, peer.now);
     let blocked = (Tcp, Reason::UdpBlocked);
     assert_eq!(peer.told(), blocked);
     let mut tries = Vec::new();
     for second in 1..200 {
         assert_eq!(peer.look(40_000, 0), blocked);
-        if peer.preference.tried() == Quic {
+        if peer.preference.probe_transport() == Quic {
             tries.push(second);
-            peer.preference.handle_unreached(Quic, peer.now);
-            assert_eq!(peer.preference.tried(), Tcp);
+            peer.preference.handle_dial_failed(Quic, peer.now);
+            assert_eq!(peer.preference.probe_transport(), Tcp);
         }
     }
     assert_eq!(tries, [5, 15, 35, 75, 135, 195]);
-    peer.now += limits::CARRIER_RETRY_MAX;
+    peer.now += limits::TRANSPORT_RETRY_MAX;
     peer.look(40_000, 0);
-    peer.preference.handle_reached(Quic, Quic, peer.now);
+    peer.preference.handle_connected(Quic, Quic, peer.now);
     assert_eq!(peer.told(), (Quic, Reason::Usual));
     assert_eq!(peer.look(40_000, 0), (Quic, Reason::LongPath));
 }
@@ -103,7 +103,7 @@ fn where_udp_is_blocked_tcp_serves_and_quic_is_tried_again() {
 fn a_peer_without_tcp_keeps_quic_on_a_short_path() {
     let mut peer = Peer::new();
     assert_eq!(peer.look(300, 0), (Tcp, Reason::ShortPath));
-    peer.preference.handle_unreached(Tcp, peer.now);
+    peer.preference.handle_dial_failed(Tcp, peer.now);
     for _ in 0..4 {
         assert_eq!(peer.look(300, 0), (Quic, Reason::TcpBlocked));
     }

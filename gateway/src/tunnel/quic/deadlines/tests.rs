@@ -7,12 +7,12 @@ fn the_earliest_note_counts_and_each_is_due_once() {
     let start = Instant::now();
     let at = |ms| start + Duration::from_millis(ms);
     let (first, second) = (ConnectionHandle(0), ConnectionHandle(7));
-    let mut deadlines = Deadlines::default();
+    let mut deadlines = DeadlineQueue::default();
     assert_eq!(deadlines.next(), None);
-    deadlines.note(first, at(20));
-    deadlines.note(second, at(15));
-    deadlines.note(first, at(30));
-    deadlines.note(first, at(10));
+    deadlines.schedule(first, at(20));
+    deadlines.schedule(second, at(15));
+    deadlines.schedule(first, at(30));
+    deadlines.schedule(first, at(10));
     assert_eq!(deadlines.next(), Some(at(10)));
     assert_eq!(deadlines.pop(at(9)), None);
     assert_eq!(deadlines.pop(at(20)), Some(first));

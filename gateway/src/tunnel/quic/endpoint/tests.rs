@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use super::*;
 
-impl Endpoint {
+impl SocketEndpoint {
     /// From here on nothing is sent or received.
     pub(crate) fn freeze(&self) {
         self.handle.0.socket.is_frozen.store(true, Ordering::Relaxed);

@@ -6,22 +6,22 @@ use tokio::sync::Notify;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::*;
-use crate::tunnel::quic::bind_seats;
+use crate::tunnel::quic::bind_worker_sockets;
 use crate::tunnel::tests::Authority;
 
-impl Endpoint {
+impl QuicEndpoint {
     /// From here on nothing is sent or received.
     pub(crate) fn freeze(&self) {
-        self.each(endpoint::Endpoint::freeze);
+        self.each(endpoint::SocketEndpoint::freeze);
     }
 
     /// As if the host had only been slow.
     pub(crate) fn thaw(&self) {
-        self.each(endpoint::Endpoint::thaw);
+        self.each(endpoint::SocketEndpoint::thaw);
     }
 
-    fn each(&self, act: impl Fn(&endpoint::Endpoint)) {
-        [Some(&self.shared), self.own.as_ref()].into_iter().flatten().for_each(act);
+    fn each(&self, act: impl Fn(&endpoint::SocketEndpoint)) {
+        [Some(&self.listener), self.dialer.as_ref()].into_iter().flatten().for_each(act);
     }
 }
 
@@ -30,13 +30,13 @@ async fn a_connection_stays_with_its_worker_when_the_clients_address_changes() {
     let authority = Authority::new();
     let (near, far) = (authority.tls("near"), authority.tls("far"));
     let any = (Ipv4Addr::LOCALHOST, 0).into();
-    let workers: Vec<Endpoint> = bind_seats(any, 2)
+    let workers: Vec<QuicEndpoint> = bind_worker_sockets(any, 2)
         .expect("binds")
         .into_iter()
-        .map(|seat| Settings { seat: Some(seat), ..Settings::new(any) })
-        .map(|settings| Endpoint::bind(&settings, &far).expect("binds"))
+        .map(|seat| QuicOptions { socket: Some(seat), ..QuicOptions::new(any) })
+        .map(|settings| QuicEndpoint::bind(&settings, &far).expect("binds"))
         .collect();
-    let client = Endpoint::bind(&Settings::new(any), &near).expect("binds");
+    let client = QuicEndpoint::bind(&QuicOptions::new(any), &near).expect("binds");
     let address = workers[0].local_address().expect("bound");
     assert_eq!(workers[1].local_address().expect("bound"), address);
 
@@ -69,15 +69,16 @@ async fn a_connection_stays_with_its_worker_when_the_clients_address_changes() {
 async fn two_workers_dial_both_workers_of_a_peer() {
     let authority = Authority::new();
     let any = (Ipv4Addr::LOCALHOST, 0).into();
-    let gateway = |name: &str| -> Vec<Endpoint> {
+    let gateway = |name: &str| -> Vec<QuicEndpoint> {
         let tls = authority.tls(name);
-        let seats = bind_seats(any, 2).expect("binds").into_iter();
-        let settings = seats.map(|seat| Settings { seat: Some(seat), ..Settings::new(any) });
-        settings.map(|settings| Endpoint::bind(&settings, &tls).expect("binds")).collect()
+        let seats = bind_worker_sockets(any, 2).expect("binds").into_iter();
+        let settings =
+            seats.map(|seat| QuicOptions { socket: Some(seat), ..QuicOptions::new(any) });
+        settings.map(|settings| QuicEndpoint::bind(&settings, &tls).expect("binds")).collect()
     };
     let (near, far) = (gateway("near"), gateway("far"));
     let address = far[0].local_address().expect("bound");
-    let accept = async |worker: &Endpoint| {
+    let accept = async |worker: &QuicEndpoint| {
         let mut accepted = Vec::new();
         for _ in 0..2 {
             let incoming = worker.accept().await.expect("a peer");
@@ -86,7 +87,7 @@ async fn two_workers_dial_both_workers_of_a_peer() {
         accepted
     };
     // Each dials twice: both connections come to one worker, those of the other to the other.
-    let dial = async |worker: &Endpoint| {
+    let dial = async |worker: &QuicEndpoint| {
         let (first, second) =
             (worker.dial(address, "far").await, worker.dial(address, "far").await);
         [first.expect("connects"), second.expect("connects")]
@@ -98,13 +99,13 @@ async fn two_workers_dial_both_workers_of_a_peer() {
 async fn the_dialling_port_sends_no_reset_for_a_connection_of_the_listener() {
     use quinn_proto::ConnectionIdGenerator as _;
     let any = (Ipv4Addr::LOCALHOST, 0).into();
-    let seat = bind_seats(any, 2).expect("binds").remove(0);
-    let settings = Settings { seat: Some(seat.clone()), ..Settings::new(any) };
-    let worker = Endpoint::bind(&settings, &Authority::new().tls("far")).expect("binds");
-    let id = settings.secret.ids().of(seat.lane).generator().generate_cid();
+    let seat = bind_worker_sockets(any, 2).expect("binds").remove(0);
+    let settings = QuicOptions { socket: Some(seat.clone()), ..QuicOptions::new(any) };
+    let worker = QuicEndpoint::bind(&settings, &Authority::new().tls("far")).expect("binds");
+    let id = settings.secret.ids().for_worker(seat.steering).generator().generate_cid();
     let packet = [&[0x40][..], &id, &[0; 100]].concat();
     let client = UdpSocket::bind(any).await.expect("binds");
-    let own = worker.own.as_ref().expect("two workers").local_address().expect("bound");
+    let own = worker.dialer.as_ref().expect("two workers").local_address().expect("bound");
     let listener = worker.local_address().expect("bound");
     for address in [own, listener] {
         client.send_to(&packet, address).await.expect("sends");

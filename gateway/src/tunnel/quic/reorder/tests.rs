@@ -20,7 +20,7 @@ proptest! {
         let mut order: Vec<usize> = (0..pieces.len()).collect();
         order.sort_by_key(|index| keys[*index]);
 
-        let (mut reorder, mut read) = (Reorder::default(), Vec::new());
+        let (mut reorder, mut read) = (ReorderBuffer::default(), Vec::new());
         for index in order {
             let (offset, piece) = pieces[index].clone();
             reorder.put(offset, piece);

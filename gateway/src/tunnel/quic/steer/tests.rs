@@ -39,54 +39,57 @@ fn nobody_else_can_join_the_address() {
     let group = Group::bind();
     let address = group.address();
     for workers in [1, 2] {
-        let error = bind_seats(address, workers).expect_err("the address is in use");
+        let error = bind_worker_sockets(address, workers).expect_err("the address is in use");
         assert_eq!(error.kind(), io::ErrorKind::AddrInUse);
     }
     drop(group);
-    bind_seats(address, 2).expect("free again");
+    bind_worker_sockets(address, 2).expect("free again");
 }
 
 #[test]
 fn ids_carry_their_workers_number_and_are_known_again() {
     for index in 0..WORKERS {
-        let lane = Lane { index, count: WORKERS, towards: 7 };
-        let mut ids = Ids::new(1, lane);
+        let lane = Steering { index, count: WORKERS, dial_prefix: 7 };
+        let mut ids = WorkerIdGenerator::new(1, lane);
         for _ in 0..100 {
             let id = ids.generate_cid();
             assert_eq!((id.len(), id[0] % WORKERS), (usize::from(ID_BYTES), index));
             ids.validate(&id).expect("ours");
         }
-        let first = lane.first_id();
+        let first = lane.initial_id();
         assert_eq!((first.len(), first[0]), (8, 7));
-        assert_ne!(first, lane.first_id());
+        assert_ne!(first, lane.initial_id());
     }
 }
 
 #[test]
 fn workers_dial_different_workers_and_keep_to_a_bound_together() {
-    let seats = bind_seats((Ipv4Addr::LOCALHOST, 0).into(), 2).expect("binds");
+    let seats = bind_worker_sockets((Ipv4Addr::LOCALHOST, 0).into(), 2).expect("binds");
     let [first, second] = &seats[..] else { panic!("two") };
-    assert_eq!(first.lane.towards.wrapping_add(1), second.lane.towards);
-    let own = first.to_dial().expect("binds").expect("the address is shared");
-    assert_eq!(own.lane, Lane::only(first.lane.towards));
-    assert!(own.to_dial().expect("binds").is_none(), "one port is enough");
+    assert_eq!(first.steering.dial_prefix.wrapping_add(1), second.steering.dial_prefix);
+    let own = first.bind_dialer().expect("binds").expect("the address is shared");
+    assert_eq!(own.steering, Steering::single(first.steering.dial_prefix));
+    assert!(own.bind_dialer().expect("binds").is_none(), "one port is enough");
 
     for (count, each) in [(1, 2), (2, 2), (4, 2), (5, 1), (12, 1)] {
-        let seat = Seat { lane: Lane { index: 0, count, towards: 0 }, ..first.clone() };
+        let seat = WorkerSocket {
+            steering: Steering { index: 0, count, dial_prefix: 0 },
+            ..first.clone()
+        };
         assert_eq!(seat.peer_connections(), each, "{count}");
     }
 }
 
 /// Sockets that nobody reads but the test.
 struct Group {
-    seats: Vec<Seat>,
+    seats: Vec<WorkerSocket>,
     client: UdpSocket,
 }
 
 impl Group {
     fn bind() -> Self {
         let any = (Ipv4Addr::LOCALHOST, 0).into();
-        let seats = bind_seats(any, WORKERS.into()).expect("binds");
+        let seats = bind_worker_sockets(any, WORKERS.into()).expect("binds");
         Self { seats, client: client() }
     }
 
@@ -122,7 +125,8 @@ fn long(kind: u8, id: &[u8]) -> Vec<u8> {
 
 #[test]
 fn a_worker_does_not_answer_for_the_ids_of_another() {
-    let [mut first, second] = [0, 1].map(|index| Ids::new(7, Lane { index, count: 2, towards: 0 }));
+    let [mut first, second] =
+        [0, 1].map(|index| WorkerIdGenerator::new(7, Steering { index, count: 2, dial_prefix: 0 }));
     let id = first.generate_cid();
     assert!(first.validate(&id).is_ok());
     assert!(second.validate(&id).is_err());

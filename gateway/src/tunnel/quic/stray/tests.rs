@@ -14,9 +14,9 @@ fn short(id: &[u8]) -> Vec<u8> {
 
 #[test]
 fn only_what_nobody_will_take_is_stray() {
-    let mut ids = OwnIds::new(7).generator();
+    let mut ids = ConnectionIdKey::new(7).generator();
     let own = ids.generate_cid();
-    let foreign = OwnIds::new(8).generator().generate_cid();
+    let foreign = ConnectionIdKey::new(8).generator().generate_cid();
     let (initial, handshake) = (0, 2);
     let cases = [
         ("a packet of a connection", short(&own), None),
@@ -26,38 +26,38 @@ fn only_what_nobody_will_take_is_stray() {
         (
             "a first initial that is short",
             long(initial, 1, &foreign, 1_199),
-            Some(Reason::ShortInitial),
+            Some(StrayReason::ShortInitial),
         ),
-        ("a packet of nobody", short(&foreign), Some(Reason::UnknownConnection)),
+        ("a packet of nobody", short(&foreign), Some(StrayReason::UnknownConnection)),
         (
             "a handshake packet of nobody",
             long(handshake, 1, &foreign, 1_200),
-            Some(Reason::UnknownConnection),
+            Some(StrayReason::UnknownConnection),
         ),
-        ("early data", long(1, 1, &foreign, 1_200), Some(Reason::UnknownConnection)),
-        ("version 2", long(initial, 0x6b33_43cf, &own, 1_200), Some(Reason::Version)),
-        ("version negotiation", long(initial, 0, &own, 100), Some(Reason::Version)),
-        ("no fixed bit", vec![0x3f; 1_200], Some(Reason::NotQuic)),
-        ("a cut short header", vec![0x40, 1, 2], Some(Reason::NotQuic)),
-        ("a cut long header", vec![0xc0, 0, 0, 0], Some(Reason::NotQuic)),
-        ("a cut connection ID", vec![0xc0, 0, 0, 0, 1, 20, 1], Some(Reason::NotQuic)),
+        ("early data", long(1, 1, &foreign, 1_200), Some(StrayReason::UnknownConnection)),
+        ("version 2", long(initial, 0x6b33_43cf, &own, 1_200), Some(StrayReason::Version)),
+        ("version negotiation", long(initial, 0, &own, 100), Some(StrayReason::Version)),
+        ("no fixed bit", vec![0x3f; 1_200], Some(StrayReason::NotQuic)),
+        ("a cut short header", vec![0x40, 1, 2], Some(StrayReason::NotQuic)),
+        ("a cut long header", vec![0xc0, 0, 0, 0], Some(StrayReason::NotQuic)),
+        ("a cut connection ID", vec![0xc0, 0, 0, 0, 1, 20, 1], Some(StrayReason::NotQuic)),
     ];
     for (what, datagram, expected) in cases {
-        assert_eq!(stray(&datagram, &ids), expected, "{what}");
+        assert_eq!(classify(&datagram, &ids), expected, "{what}");
     }
 }
 
 #[test]
 fn what_no_connection_took_is_counted_unless_it_opens_one() {
-    let strays = Strays::default();
-    let ids = OwnIds::new(7);
-    let count = |reason: Reason| strays.0[reason as usize].load(Ordering::Relaxed);
-    strays.count_untaken(&[], ids);
-    strays.count_untaken(&[0; 1_000], ids);
-    assert_eq!(count(Reason::NotQuic), 2);
-    strays.count_untaken(&short(&ids.generator().generate_cid()), ids);
-    assert_eq!(count(Reason::UnknownConnection), 1);
-    strays.count_untaken(&long(0, 1, &[1; 8], 1_200), ids);
-    let total: u64 = Reason::ALL.into_iter().map(count).sum();
+    let strays = StrayDatagrams::default();
+    let ids = ConnectionIdKey::new(7);
+    let count = |reason: StrayReason| strays.0[reason as usize].load(Ordering::Relaxed);
+    strays.count_unrouted(&[], ids);
+    strays.count_unrouted(&[0; 1_000], ids);
+    assert_eq!(count(StrayReason::NotQuic), 2);
+    strays.count_unrouted(&short(&ids.generator().generate_cid()), ids);
+    assert_eq!(count(StrayReason::UnknownConnection), 1);
+    strays.count_unrouted(&long(0, 1, &[1; 8], 1_200), ids);
+    let total: u64 = StrayReason::ALL.into_iter().map(count).sum();
     assert_eq!(total, 3);
 }

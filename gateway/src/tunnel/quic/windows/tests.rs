@@ -7,8 +7,9 @@ const MIB: u64 = 1024 * 1024;
 #[test]
 fn the_send_window_follows_a_long_path_as_far_as_the_budget_goes() {
     let window = |round_trip_ms, congestion_window, used| {
-        let path = Path { round_trip: Duration::from_millis(round_trip_ms), ..Path::default() };
-        let usage = Usage { limit: 256 << 20, used };
+        let path =
+            PathRtt { round_trip: Duration::from_millis(round_trip_ms), ..PathRtt::default() };
+        let usage = MemoryUsage { limit: 256 << 20, used };
         send_window(path, congestion_window * MIB, MIB, usage) / MIB
     };
     assert_eq!([window(1, 50, 0), window(20, 0, 0), window(20, 3, 0)], [1, 1, 6]);

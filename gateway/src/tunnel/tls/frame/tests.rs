@@ -2,26 +2,34 @@ use proptest::prelude::*;
 
 use super::*;
 
-const CREDIT: u8 = credit::Kind::Grant as u8;
+const CREDIT: u8 = credit::CreditKind::Grant as u8;
 
-fn sample() -> (Vec<u8>, Vec<Frame>, Vec<u8>) {
+fn sample() -> (Vec<u8>, Vec<ControlFrame>, Vec<u8>) {
     let frames = vec![
-        Frame::Ping { number: 7 },
-        Frame::Pong { number: u32::MAX },
-        Frame::Credit(Update { kind: credit::Kind::Grant, stream: 9, bytes: 1 << 20 }),
-        Frame::Credit(Update { kind: credit::Kind::ReturnSpare, stream: 0, bytes: 1 }),
-        Frame::ConnectionCredit { bytes: 5 },
-        Frame::Reset { stream: 9, code: 1 },
-        Frame::Stop { stream: 9, code: 0 },
-        Frame::Close { reason: "retired".into() },
+        ControlFrame::Ping { number: 7 },
+        ControlFrame::Pong { number: u32::MAX },
+        ControlFrame::Credit(CreditUpdate {
+            kind: credit::CreditKind::Grant,
+            stream: 9,
+            bytes: 1 << 20,
+        }),
+        ControlFrame::Credit(CreditUpdate {
+            kind: credit::CreditKind::ReturnSpare,
+            stream: 0,
+            bytes: 1,
+        }),
+        ControlFrame::ConnectionCredit { bytes: 5 },
+        ControlFrame::Reset { stream: 9, code: 1 },
+        ControlFrame::Stop { stream: 9, code: 0 },
+        ControlFrame::Close { reason: "retired".into() },
     ];
     let payload: Vec<u8> = (0..=255).cycle().take(1_000).collect();
     let mut bytes = Vec::new();
     frames[0].encode(&mut bytes);
     // A kind that only a newer peer knows.
-    put_head(&mut bytes, 200, 3, 5, 1);
+    put_header(&mut bytes, 200, 3, 5, 1);
     bytes.put_slice(b"later");
-    Data { stream: 9, is_first: true, is_last: true }.encode_head(payload.len(), &mut bytes);
+    DataHeader { stream: 9, is_first: true, is_last: true }.encode(payload.len(), &mut bytes);
     bytes.put_slice(&payload);
     for frame in &frames[1..] {
         frame.encode(&mut bytes);
@@ -33,15 +41,15 @@ proptest! {
     #[test]
     fn frames_survive_any_cut(cuts in proptest::collection::vec(1usize..400, 1..200)) {
         let (bytes, frames, payload) = sample();
-        let (mut decoder, mut rest) = (Decoder::default(), &bytes[..]);
+        let (mut decoder, mut rest) = (TlsFrameDecoder::default(), &bytes[..]);
         let (mut found, mut data, mut firsts, mut lasts) = (Vec::new(), Vec::new(), 0, 0);
         let mut cuts = cuts.into_iter().cycle();
         while !rest.is_empty() {
             let mut piece = take(&mut rest, cuts.next().expect("endless"));
             while let Some(part) = decoder.next(&mut piece).expect("valid") {
                 match part {
-                    Part::Frame(frame) => found.push(frame),
-                    Part::Data(head, bytes) => {
+                    DecodedFrame::Frame(frame) => found.push(frame),
+                    DecodedFrame::Data(head, bytes) => {
                         prop_assert!(!head.is_first || data.is_empty());
                         data.extend_from_slice(bytes);
                         prop_assert!(!head.is_last || data.len() == payload.len());
@@ -56,7 +64,7 @@ proptest! {
 
     #[test]
     fn no_bytes_make_the_decoder_panic(bytes in proptest::collection::vec(any::<u8>(), 0..2_000)) {
-        let (mut decoder, mut rest) = (Decoder::default(), &bytes[..]);
+        let (mut decoder, mut rest) = (TlsFrameDecoder::default(), &bytes[..]);
         while let Ok(Some(_)) = decoder.next(&mut rest) {}
     }
 }
@@ -64,7 +72,8 @@ proptest! {
 #[test]
 fn a_number_of_another_length_is_refused() {
     let mut bytes = Vec::new();
-    put_head(&mut bytes, CREDIT, 0, 5, 1);
-    let error = Decoder::default().next(&mut &bytes[..]).expect_err("credit has four bytes");
+    put_header(&mut bytes, CREDIT, 0, 5, 1);
+    let error =
+        TlsFrameDecoder::default().next(&mut &bytes[..]).expect_err("credit has four bytes");
     assert_eq!(error, Error::Length { kind: CREDIT, length: 5 });
 }

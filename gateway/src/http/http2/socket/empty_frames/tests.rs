@@ -11,7 +11,7 @@ fn only_empty_frames_that_end_nothing_are_hidden_however_the_bytes_are_cut() {
     let sent = [NINE, EMPTY, EMPTY, END_STREAM].concat();
     for cut in 0..=sent.len() {
         let mut bytes = sent.clone();
-        let mut frames = EmptyFrames::of_endpoint();
+        let mut frames = EmptyFrames::for_endpoint();
         let (first, second) = bytes.split_at_mut(cut);
         frames.hide(first);
         frames.hide(second);

@@ -1,0 +1,363 @@
+//! What the registry, the health checks and the gateways say, folded into the two documents that
+//! the agent gives away: the `LocalTable` for its own cluster and the `Report` for the bridge.
+//!
+//! ```text
+//! registry ----+                  +--> LocalTable, checks to run
+//! check results +--> Fold::refresh +--> Report, health summaries
+//! gateways ----+
+//! ```
+//!
+//! Until the registry was read once there is no document: an agent that restarts over a broken file
+//! must not withdraw what its cluster exports.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use rialto_core::state::check_reported;
+use rialto_types::cluster::GatewayAddress;
+use rialto_types::id::{ClusterName, InstanceId, ServiceName};
+use rialto_types::local::{EndpointHealth, LocalEndpoint, LocalTable};
+use rialto_types::report::{ClusterReport, HealthSummary, ReportedService};
+use rialto_types::snapshot::HeadlessEndpoint;
+use rialto_types::usage::EndpointUsage;
+
+use crate::gateways::Advertised;
+use crate::provider::{self, HealthCheckSpec, Registry, RegistryService};
+
+pub mod change;
+
+/// What one health check looks at.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct CheckTarget {
+    pub service: ServiceName,
+    pub address: SocketAddr,
+}
+
+/// The state behind both documents.
+#[derive(Debug)]
+pub struct Aggregator {
+    /// Of the next table.
+    epoch: u64,
+    registry: Option<Registry>,
+    check_results: BTreeMap<CheckTarget, (EndpointHealth, EndpointUsage)>,
+    /// How busy the platform says the endpoints of services are.
+    usage: BTreeMap<ServiceName, EndpointUsage>,
+    /// Without an address where the registry knows it.
+    gateways: BTreeMap<InstanceId, Advertised>,
+    /// What is in both documents, and what it was made of.
+    compiled: BTreeMap<ServiceName, CompiledLocalService>,
+    table: Arc<LocalTable>,
+    report: VersionedReport,
+    summaries: Vec<HealthSummary>,
+}
+
+/// What a service of the registry became.
+#[derive(Debug, Clone)]
+struct CompiledLocalService {
+    source: Arc<RegistryService>,
+    endpoints: Arc<[LocalEndpoint]>,
+    reported: Arc<ReportedService>,
+    /// Why the control plane would refuse it, and with it the whole report.
+    refused: Option<String>,
+}
+
+/// A report and its number in the agent's epoch.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct VersionedReport {
+    pub revision: u64,
+    pub report: Arc<ClusterReport>,
+}
+
+/// Which documents differ from before.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ChangedDocuments {
+    pub table: bool,
+    pub report: bool,
+    pub summaries: bool,
+}
+
+impl Aggregator {
+    /// `epoch` tells this run of the agent from others; see [`Self::handle_held_table`].
+    pub fn new(cluster: ClusterName, epoch: u64) -> Self {
+        let report = VersionedReport {
+            revision: 0,
+            report: Arc::new(ClusterReport::empty(cluster.clone())),
+        };
+        let (services, callers, usage) = (BTreeMap::new(), Arc::default(), BTreeMap::new());
+        let table = Arc::new(LocalTable { cluster, epoch, revision: 0, services, callers, usage });
+        Self {
+            epoch,
+            registry: None,
+            check_results: BTreeMap::new(),
+            usage: BTreeMap::new(),
+            gateways: BTreeMap::new(),
+            compiled: BTreeMap::new(),
+            table,
+            report,
+            summaries: Vec::new(),
+        }
+    }
+
+    pub fn handle_registry(&mut self, registry: Registry) {
+        self.registry = Some(registry);
+    }
+
+    /// A gateway or DNS proxy holds the table at this position, and refuses earlier ones. If that
+    /// is of an agent that started with a later clock, the next table gets a higher epoch.
+    pub fn handle_table_ahead(&mut self, epoch: u64, revision: u64) {
+        if (epoch, revision) > (self.epoch, self.table.revision) {
+            self.epoch = epoch.saturating_add(1);
+        }
+    }
+
+    /// Why services of the registry are left out of the report.
+    pub fn unreported(&self) -> impl Iterator<Item = &str> {
+        self.compiled.values().filter_map(|compiled| compiled.refused.as_deref())
+    }
+
+    pub fn handle_check(
+        &mut self,
+        target: CheckTarget,
+        health: EndpointHealth,
+        usage: EndpointUsage,
+    ) {
+        self.check_results.insert(target, (health, usage));
+    }
+
+    pub fn handle_usage(&mut self, usage: BTreeMap<ServiceName, EndpointUsage>) {
+        self.usage = usage;
+    }
+
+    pub fn handle_gateways(&mut self, gateways: BTreeMap<InstanceId, Advertised>) {
+        self.gateways = gateways;
+    }
+
+    pub fn gateways(&self) -> &BTreeMap<InstanceId, Advertised> {
+        &self.gateways
+    }
+
+    /// Makes the documents anew after any number of inputs.
+    pub fn refresh(&mut self) -> ChangedDocuments {
+        let Some(registry) = &self.registry else { return ChangedDocuments::default() };
+        let checks = checks(registry);
+        // A result may come after its target is gone.
+        self.check_results.retain(|target, _| checks.contains_key(target));
+
+        let compiled =
+            registry.services.iter().map(|(name, it)| (name.clone(), self.compile(name, it)));
+        let compiled = compiled.collect();
+        let table = self.next_table(registry, &compiled);
+        let report = self.next_report(registry, &compiled);
+        let summaries = summaries(&compiled);
+        self.compiled = compiled;
+        let changed = ChangedDocuments {
+            table: self.table.revision == 0
+                || table.epoch != self.table.epoch
+                || table.services != self.table.services
+                || table.callers != self.table.callers
+                || table.usage != self.table.usage,
+            report: self.report.revision == 0 || report != *self.report.report,
+            summaries: summaries != self.summaries,
+        };
+        if changed.table {
+            self.table = Arc::new(LocalTable { revision: self.table.revision + 1, ..table });
+        }
+        if changed.report {
+            let revision = self.report.revision + 1;
+            self.report = VersionedReport { revision, report: Arc::new(report) };
+        }
+        self.summaries = summaries;
+        changed
+    }
+
+    /// The table, once the registry was read.
+    pub fn table(&self) -> Option<&Arc<LocalTable>> {
+        (self.table.revision > 0).then_some(&self.table)
+    }
+
+    /// The report, once the registry was read.
+    pub fn report(&self) -> Option<&VersionedReport> {
+        (self.report.revision > 0).then_some(&self.report)
+    }
+
+    pub fn summaries(&self) -> &[HealthSummary] {
+        &self.summaries
+    }
+
+    /// Gateways that cannot be reported, because nobody knows their address.
+    pub fn unaddressed(&self) -> Vec<InstanceId> {
+        let Some(registry) = &self.registry else { return Vec::new() };
+        let is_known = |id: &InstanceId| registry.gateways.contains_key(id);
+        let without =
+            self.gateways.iter().filter(|(id, stated)| stated.address.is_none() && !is_known(id));
+        without.map(|(id, _)| id.clone()).collect()
+    }
+
+    /// What must be checked.
+    pub fn checks(&self) -> BTreeMap<CheckTarget, HealthCheckSpec> {
+        self.registry.as_ref().map(checks).unwrap_or_default()
+    }
+
+    /// A change of the registry costs as much as the services that it is of: what was made of the
+    /// very same service is the same, but for checks.
+    fn compile(&self, name: &ServiceName, service: &Arc<RegistryService>) -> CompiledLocalService {
+        let cached = self.compiled.get(name).filter(|cached| Arc::ptr_eq(&cached.source, service));
+        if let (Some(cached), None) = (cached, &service.check) {
+            return cached.clone();
+        }
+        let endpoint = |endpoint: &provider::RegistryEndpoint| LocalEndpoint {
+            address: endpoint.address,
+            ports: endpoint.ports.clone(),
+            udp_ports: endpoint.udp_ports.clone(),
+            health: self.health_of(name, service, endpoint),
+            hostname: endpoint.hostname.clone(),
+        };
+        let endpoints: Arc<[LocalEndpoint]> = service.endpoints.iter().map(endpoint).collect();
+        let reported = ReportedService {
+            ports: service.ports.iter().map(provider::RegistryPort::as_service_port).collect(),
+            labels: service.labels.clone(),
+            exported: service.exported,
+            client_affinity_s: service.client_affinity_s,
+            export: service.export.clone(),
+            headless: service.headless.then(|| self.headless_endpoints(&endpoints)),
+        };
+        let refused = check_reported(&self.table.cluster, name, &reported).err();
+        let refused = refused.map(|refused| refused.to_string());
+        CompiledLocalService {
+            source: service.clone(),
+            endpoints,
+            reported: Arc::new(reported),
+            refused,
+        }
+    }
+
+    fn next_table(
+        &self,
+        registry: &Registry,
+        compiled: &BTreeMap<ServiceName, CompiledLocalService>,
+    ) -> LocalTable {
+        let services =
+            compiled.iter().map(|(name, compiled)| (name.clone(), compiled.endpoints.clone()));
+        LocalTable {
+            cluster: self.table.cluster.clone(),
+            epoch: self.epoch,
+            revision: self.table.revision,
+            services: services.collect(),
+            callers: registry.callers.clone(),
+            usage: self.usage(compiled),
+        }
+    }
+
+    fn health_of(
+        &self,
+        name: &ServiceName,
+        service: &RegistryService,
+        endpoint: &provider::RegistryEndpoint,
+    ) -> EndpointHealth {
+        let target = service.check.as_ref().and_then(|check| target(name, check, endpoint));
+        let checked = target.and_then(|target| self.check_results.get(&target));
+        checked.map(|(health, _)| *health).unwrap_or_default()
+    }
+
+    /// By service; what endpoints say themselves counts before what the platform says.
+    fn usage(
+        &self,
+        compiled: &BTreeMap<ServiceName, CompiledLocalService>,
+    ) -> BTreeMap<ServiceName, EndpointUsage> {
+        let mut reported: BTreeMap<&ServiceName, Vec<EndpointUsage>> = BTreeMap::new();
+        for (target, (health, usage)) in &self.check_results {
+            if *usage != EndpointUsage::default() && *health != EndpointHealth::Unhealthy {
+                reported.entry(&target.service).or_default().push(*usage);
+            }
+        }
+        let of_platform = self.usage.iter().filter(|(service, _)| compiled.contains_key(*service));
+        let mut usage: BTreeMap<_, _> =
+            of_platform.map(|(service, usage)| (service.clone(), *usage)).collect();
+        let of_endpoints = reported
+            .into_iter()
+            .filter_map(|(service, all)| Some((service.clone(), EndpointUsage::mean(&all)?)));
+        usage.extend(of_endpoints);
+        usage
+    }
+
+    fn next_report(
+        &self,
+        registry: &Registry,
+        compiled: &BTreeMap<ServiceName, CompiledLocalService>,
+    ) -> ClusterReport {
+        let accepted = compiled.iter().filter(|(_, compiled)| compiled.refused.is_none());
+        let services = accepted.map(|(name, compiled)| (name.clone(), compiled.reported.clone()));
+        // One whose address is not known yet cannot be dialled: it is not reported.
+        let gateway = |(id, stated): (&InstanceId, &Advertised)| {
+            let address = stated.address.or_else(|| registry.gateways.get(id).copied())?;
+            Some(GatewayAddress { id: id.clone(), address, tcp: stated.tcp })
+        };
+        ClusterReport {
+            cluster: self.table.cluster.clone(),
+            namespaces: registry.namespaces.as_ref().map(|known| known.iter().cloned().collect()),
+            services: services.collect(),
+            gateways: self.gateways.iter().filter_map(gateway).collect(),
+            virtual_ips: registry.virtual_ips.clone(),
+        }
+    }
+
+    /// The endpoints of a headless service that DNS may answer.
+    fn headless_endpoints(&self, endpoints: &[LocalEndpoint]) -> Vec<HeadlessEndpoint> {
+        let mut named: Vec<HeadlessEndpoint> = endpoints
+            .iter()
+            .filter(|endpoint| endpoint.health != EndpointHealth::Unhealthy)
+            .map(|endpoint| HeadlessEndpoint::new(&self.table.cluster, endpoint))
+            .collect();
+        named.sort();
+        named.dedup();
+        named
+    }
+}
+
+fn checks(registry: &Registry) -> BTreeMap<CheckTarget, HealthCheckSpec> {
+    let mut checks = BTreeMap::new();
+    for (name, service) in &registry.services {
+        let Some(check) = &service.check else { continue };
+        for endpoint in &service.endpoints {
+            if let Some(target) = target(name, check, endpoint) {
+                checks.insert(target, check.clone());
+            }
+        }
+    }
+    checks
+}
+
+fn target(
+    service: &ServiceName,
+    check: &HealthCheckSpec,
+    endpoint: &provider::RegistryEndpoint,
+) -> Option<CheckTarget> {
+    let port = *endpoint.ports.get(&check.port)?;
+    let address = SocketAddr::new(endpoint.address, port);
+    Some(CheckTarget { service: service.clone(), address })
+}
+
+/// Per service port, how many endpoints are fit. Where the registry asks for no check, an endpoint
+/// is fit as long as it is listed; one whose first check has not ended is not fit.
+fn summaries(compiled: &BTreeMap<ServiceName, CompiledLocalService>) -> Vec<HealthSummary> {
+    let mut summaries = Vec::new();
+    for (name, CompiledLocalService { source, endpoints, .. }) in compiled {
+        let is_healthy = |endpoint: &&LocalEndpoint| match endpoint.health {
+            EndpointHealth::Healthy => true,
+            EndpointHealth::Unhealthy => false,
+            EndpointHealth::Unknown => source.check.is_none(),
+        };
+        let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
+        let healthy = count(endpoints.iter().filter(is_healthy).count());
+        let total = count(endpoints.len());
+        for port in &source.ports {
+            let (service, port) = (name.clone(), port.number);
+            summaries.push(HealthSummary { service, port, healthy, total });
+        }
+    }
+    summaries
+}
+
+#[cfg(test)]
+mod tests;

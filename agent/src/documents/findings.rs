@@ -1,0 +1,57 @@
+//! What people are told of the registry and of endpoints that fail their checks. Pure.
+
+use std::collections::BTreeMap;
+
+use rialto_types::finding::{Finding, FindingLevel};
+use rialto_types::id::{InstanceId, ServiceName};
+
+use crate::aggregate::CheckTarget;
+use crate::limits;
+
+/// Faults of the registry as it stands, and why each endpoint fails; of services one finding each.
+pub(super) fn collect(errors: &[String], failing: &BTreeMap<CheckTarget, String>) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    if !errors.is_empty() {
+        let text = format!("the last good one stays in service: {}", join_truncated(errors));
+        let finding = Finding::new("registry", FindingLevel::Failed, text);
+        findings.push(finding.with_fix("correct it; the agent reads it again by itself"));
+    }
+    let mut services: BTreeMap<&ServiceName, Vec<String>> = BTreeMap::new();
+    for (target, why) in failing {
+        services.entry(&target.service).or_default().push(why.clone());
+    }
+    let warnings =
+        services.iter().take(limits::FAILING_SERVICES_SHOWN_MAX).map(|(service, why)| {
+            let about = format!("service {service}");
+            Finding::new(&about, FindingLevel::Warning, join_truncated(why))
+        });
+    findings.extend(warnings);
+    findings
+}
+
+/// Objects that cost themselves and nothing else.
+pub(super) fn skipped(objects: &[String]) -> Option<Finding> {
+    let text = || format!("left out: {}", join_truncated(objects));
+    let fix = "correct or delete them; all other objects are in service";
+    let finding = || Finding::new("objects", FindingLevel::Warning, text()).with_fix(fix);
+    (!objects.is_empty()).then(finding)
+}
+
+/// Several gateways have the same id.
+pub(super) fn duplicate_id(id: &InstanceId) -> Finding {
+    let text = "gateways at several addresses have this id, and only the newest gets calls";
+    Finding::new(&format!("gateway {id}"), FindingLevel::Warning, text)
+        .with_fix("give each gateway an `id` and a data directory of its own")
+}
+
+fn join_truncated(texts: &[String]) -> String {
+    let shown = texts.iter().take(limits::FINDING_ITEMS_MAX).cloned().collect::<Vec<_>>();
+    let shown = shown.join("; ");
+    match texts.len().saturating_sub(limits::FINDING_ITEMS_MAX) {
+        0 => shown,
+        more => format!("{shown}; and {more} more"),
+    }
+}
+
+#[cfg(test)]
+mod tests;

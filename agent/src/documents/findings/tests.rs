@@ -1,0 +1,26 @@
+use super::*;
+
+#[test]
+fn a_bad_registry_and_failing_endpoints_are_told_by_name() {
+    let failing = |service: &str, last: u8, why: &str| {
+        let service = service.parse().expect("a service");
+        (CheckTarget { service, address: ([10, 0, 0, last], 80).into() }, why.to_owned())
+    };
+    let failing = BTreeMap::from([
+        failing("books/shop", 1, "`GET /` at 10.0.0.1:80 was answered 413"),
+        failing("books/shop", 2, "connecting to 10.0.0.2:80: refused"),
+        failing("books/db", 3, "no answer within 1s"),
+    ]);
+    let told = collect(&["line 3: no such field".into()], &failing);
+    let told: Vec<String> = told.iter().map(|it| format!("{}: {}", it.about, it.text)).collect();
+    assert_eq!(
+        told,
+        [
+            "registry: the last good one stays in service: line 3: no such field",
+            "service books/db: no answer within 1s",
+            "service books/shop: `GET /` at 10.0.0.1:80 was answered 413; connecting to \
+             10.0.0.2:80: refused",
+        ]
+    );
+    assert_eq!(collect(&[], &BTreeMap::new()), []);
+}

@@ -1,0 +1,156 @@
+use super::*;
+
+fn rule(group: &str, resource: &str, name: Option<&str>, verbs: &[&str]) -> RbacRule {
+    let owned = |texts: &[&str]| texts.iter().map(ToString::to_string).collect();
+    RbacRule {
+        verbs: owned(verbs),
+        api_groups: owned(&[group]),
+        resources: owned(&[resource]),
+        resource_names: name.into_iter().map(str::to_owned).collect(),
+    }
+}
+
+fn seen(own: &str, shown: &str) -> SourceAddresses {
+    SourceAddresses {
+        own: own.parse().expect("an address"),
+        observed: shown.parse().expect("an address"),
+    }
+}
+
+/// A cluster in which all is well.
+fn facts() -> ClusterFacts {
+    let granted = READ.iter().chain(WRITE);
+    let mut rules: Vec<RbacRule> =
+        granted.map(|(group, resource, verbs)| rule(group, resource, None, verbs)).collect();
+    rules.push(rule("", "secrets", Some("rialto-agent"), &["get", "patch"]));
+    rules.push(rule("coordination.k8s.io", "leases", Some("rialto-agent"), &["get", "patch"]));
+    ClusterFacts {
+        mode: AgentMode::Control,
+        secret: "rialto-agent".into(),
+        lease: "rialto-agent".into(),
+        rules: Ok(rules),
+        exports: Ok(vec!["v1beta1".into(), "v1alpha1".into()]),
+        names: Some(Ok(ForwardingStatus::Forwarded)),
+        sources: Some(Ok(vec![seen("10.0.0.7", "10.0.0.7")])),
+        unaddressed: Vec::new(),
+        imports: Some(ImportHealth::default()),
+        unreached: Vec::new(),
+    }
+}
+
+/// The findings that are not good, as `LEVEL ABOUT: TEXT`.
+fn check(facts: &ClusterFacts, expected: &[&str]) {
+    let bad = evaluate(facts).into_iter().filter(|finding| finding.level != FindingLevel::Good);
+    let told: Vec<String> = bad
+        .map(|Finding { about, level, text, fix }| {
+            let wants_fix = level != FindingLevel::Unknown;
+            assert_eq!(fix.is_some(), wants_fix, "{text} says what to do");
+            format!("{level:?} {about}: {text}")
+        })
+        .collect();
+    assert_eq!(told, expected);
+}
+
+#[test]
+fn where_all_is_well_nothing_is_to_be_done() {
+    check(&facts(), &[]);
+    assert_eq!(evaluate(&facts()).len(), 6);
+    let watching = ClusterFacts {
+        mode: AgentMode::Observe,
+        names: None,
+        sources: None,
+        imports: None,
+        ..facts()
+    };
+    assert_eq!(evaluate(&watching).len(), 3, "names and callers do not matter there");
+}
+
+#[test]
+fn missing_permissions_are_named() {
+    let mut rules = facts().rules.expect("all of them");
+    rules.retain(|rule| rule.resources != ["pods"] && rule.resources != ["secrets"]);
+    rules.push(rule("", "secrets", Some("another"), &["get", "patch"]));
+    rules.push(rule("", "pods", None, &["list"]));
+    let told =
+        "Failed permissions: the agent may not watch pods; get, patch secrets `rialto-agent`";
+    check(&ClusterFacts { rules: Ok(rules), ..facts() }, &[told]);
+    check(&ClusterFacts { rules: Ok(vec![rule("*", "*", None, &["*"])]), ..facts() }, &[]);
+}
+
+#[test]
+fn what_could_not_be_looked_at_is_not_called_good() {
+    let facts = ClusterFacts {
+        rules: Err("it is silent".into()),
+        exports: Err("it is silent".into()),
+        names: Some(Err("10.0.0.10:53 did not answer in time".into())),
+        sources: Some(Err("no answer in time".into())),
+        ..facts()
+    };
+    check(
+        &facts,
+        &[
+            "Unknown permissions: could not be looked at: it is silent",
+            "Unknown ServiceExports: could not be looked at: it is silent",
+            "Unknown names: could not be looked at: 10.0.0.10:53 did not answer in time",
+            "Unknown source addresses: could not be looked at: no answer in time",
+        ],
+    );
+}
+
+#[test]
+fn a_cluster_that_cannot_take_part_is_told_so() {
+    let facts = ClusterFacts {
+        exports: Ok(vec!["v1".into()]),
+        names: Some(Ok(ForwardingStatus::NxDomain)),
+        sources: Some(Ok(vec![seen("10.0.0.7", "10.0.0.7"), seen("10.0.0.7", "10.0.0.1")])),
+        unaddressed: vec!["rialto-gateway-1".parse().expect("an id")],
+        ..facts()
+    };
+    check(
+        &facts,
+        &[
+            "Failed ServiceExports: the cluster has the kind in v1, which this release does not \
+             read",
+            "Failed gateway addresses: the platform gave no address to the Service of \
+             rialto-gateway-1",
+            "Failed names: the cluster's DNS does not forward clusterset.local: pods reach no \
+             service of another cluster by name",
+            "Failed source addresses: a gateway saw 10.0.0.1 instead of 10.0.0.7: callers are \
+             unknown, and no rule that allows by identity fits them",
+        ],
+    );
+}
+
+#[test]
+fn who_else_makes_imports_is_named() {
+    let stopped = Some("`other-mcs` makes ServiceImports here, such as shop/web".to_owned());
+    let imports = Some(ImportHealth { stopped, ..ImportHealth::default() });
+    let told = "Failed ServiceImports: `other-mcs` makes ServiceImports here, such as shop/web, so \
+                that none is written";
+    check(&ClusterFacts { imports, ..facts() }, &[told]);
+}
+
+#[test]
+fn ports_that_are_not_carried_are_named_some_of_them() {
+    let left_off = (0..10).map(|at| format!("shop/web-{at} sctp 53/SCTP")).collect();
+    let imports = Some(ImportHealth { unsupported: left_off, ..ImportHealth::default() });
+    let bad = evaluate(&ClusterFacts { imports, ..facts() });
+    let finding = bad.iter().find(|it| it.about == "ServiceImports").expect("one");
+    assert_eq!(finding.level, FindingLevel::Warning);
+    assert!(finding.text.starts_with("gateways carry TCP and UDP only: shop/web-0 sctp 53/SCTP, "));
+    assert!(finding.text.ends_with("and 2 more lead nowhere"), "{}", finding.text);
+}
+
+#[test]
+fn headless_services_need_pod_networks_that_are_routed() {
+    let west: ClusterName = "west".parse().expect("a cluster");
+    let pod: SocketAddr = "10.2.0.1:42".parse().expect("an address");
+    let imports =
+        Some(ImportHealth { pods: [(west.clone(), pod)].into(), ..ImportHealth::default() });
+    let reached = ClusterFacts { imports, ..facts() };
+    check(&reached, &[]);
+    assert_eq!(evaluate(&reached).len(), 7);
+    let told = "Warning headless services: pods of west (10.2.0.1:42) do not answer this cluster's: \
+                names of their headless services lead nowhere";
+    check(&ClusterFacts { unreached: vec![(west, pod)], ..reached }, &[told]);
+}

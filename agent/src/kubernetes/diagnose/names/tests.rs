@@ -1,0 +1,54 @@
+use super::*;
+use tokio::net::UdpSocket;
+
+/// Answers one question with this code and, if wanted, a text.
+async fn serve(server: &UdpSocket, code: u8, text: Option<&str>) -> std::io::Result<()> {
+    let mut buffer = [0; 512];
+    let (size, client) = server.recv_from(&mut buffer).await?;
+    let mut message = buffer[..size].to_vec();
+    message[2] |= 0x80;
+    message[3] |= code;
+    if let Some(text) = text {
+        message[7] = 1;
+        // The name by a pointer, TXT, IN, five seconds.
+        message.extend([0xc0, 12, 0, 16, 0, 1, 0, 0, 0, 5, 0, text.len() as u8 + 1]);
+        message.push(text.len() as u8);
+        message.extend(text.as_bytes());
+    }
+    server.send_to(&message, client).await.map(|_| ())
+}
+
+#[tokio::test]
+async fn a_resolver_is_ours_if_it_knows_the_version() -> std::io::Result<()> {
+    let cases = [
+        (0, Some("1.1.0"), ForwardingStatus::Forwarded),
+        (0, None, ForwardingStatus::NxDomain),
+        (3, None, ForwardingStatus::NxDomain),
+        (2, None, ForwardingStatus::Refused(2)),
+    ];
+    let server = UdpSocket::bind("127.0.0.1:0").await?;
+    for (code, text, expected) in cases {
+        let (asked, served) =
+            tokio::join!(exchange(server.local_addr()?), serve(&server, code, text));
+        served?;
+        assert_eq!(asked?, expected, "{code} {text:?}");
+    }
+    Ok(())
+}
+
+#[test]
+fn the_first_server_of_the_file_is_asked() {
+    let text = "search shop.svc.cluster.local\nnameserver 10.101.0.10\nnameserver 9.9.9.9\n";
+    assert_eq!(first_server(text), "10.101.0.10:53".parse().ok());
+    assert_eq!(first_server("nameserver fd00::a"), "[fd00::a]:53".parse().ok());
+    assert_eq!(first_server("search shop\n"), None);
+}
+
+#[tokio::test]
+async fn a_file_without_a_server_is_told() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let file = folder.path().join("resolv.conf");
+    std::fs::write(&file, "search shop\n").expect("written");
+    let told = query(&file).await.expect_err("nobody to ask");
+    assert!(told.contains("names no server"), "{told}");
+}

@@ -1,0 +1,38 @@
+use std::time::Duration;
+
+use tokio::net::TcpListener;
+use tokio::time::timeout;
+
+use super::*;
+use crate::kubernetes::api::ApiServerConfig;
+
+/// Nobody writes imports there, so that nobody tells how they stand.
+#[tokio::test(start_paused = true)]
+async fn an_agent_that_only_observes_goes_on_looking() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let anchor = rcgen::generate_simple_self_signed(["localhost".to_owned()]).expect("one");
+    let (ca_file, token_file) = (folder.path().join("ca.crt"), folder.path().join("token"));
+    std::fs::write(&ca_file, anchor.cert.pem()).expect("written");
+    std::fs::write(&token_file, "secret").expect("written");
+    // An API server that never answers.
+    let silent = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let address = silent.local_addr().expect("bound").to_string();
+    let api = KubeClient::new(&ApiServerConfig { address: Some(address), ca_file, token_file });
+    let (_unaddressed, unaddressed) = watch::channel(Vec::new());
+    let (_, imports) = watch::channel(ImportHealth::default());
+    let (findings, told) = watch::channel(Vec::new());
+    let examiner = ClusterDiagnostics {
+        api: api.expect("an API server"),
+        namespace: "rialto".into(),
+        mode: AgentMode::Observe,
+        probe: None,
+        secret: "rialto-agent".into(),
+        lease: "rialto-agent".into(),
+        unaddressed,
+        imports,
+        findings,
+    };
+    let looked = timeout(Duration::from_secs(600), examiner.run()).await;
+    assert!(looked.is_err(), "it ended");
+    assert!(!told.borrow().is_empty());
+}

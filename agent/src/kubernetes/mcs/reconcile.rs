@@ -1,0 +1,493 @@
+//! One pass over the cluster: everything is read, and what differs is written. An object that
+//! cannot be written keeps no other from it.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+
+use crate::limits;
+use futures::StreamExt;
+use http::Method;
+use rialto_types::error::Chain;
+use rialto_types::id::ServiceName;
+use rialto_wire::identity::now;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::super::owner::OwnerRef;
+use super::condition::{ConditionSpec, has_all, merge_conditions};
+use super::desired::{self, CrdVersion, Desired};
+use super::live::{LiveImport, LiveMetadata, LiveSlice};
+use super::slice::{self, SLICE_MANAGED_BY};
+use super::{Exports, MANAGER};
+use crate::kubernetes::api::{BodyKind, Error, KubeClient, concurrently};
+use crate::kubernetes::object::{Condition, ListMetadata};
+
+/// Both versions have one shape.
+const VERSIONS: [&str; 2] = ["multicluster.x-k8s.io/v1beta1", "multicluster.x-k8s.io/v1alpha1"];
+
+/// We write slices for every import.
+const SLICES: &str = "Present";
+
+/// How a pass ended.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum ReconcileOutcome {
+    Written,
+    /// Somebody else makes ServiceImports: nothing was written.
+    Foreign(ForeignImport),
+    /// The cluster does not have the kind.
+    NoCrd,
+}
+
+/// A ServiceImport that is not ours, and who made it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct ForeignImport {
+    pub(super) manager: String,
+    pub(super) namespace: String,
+    pub(super) name: String,
+    version: &'static str,
+    uid: String,
+}
+
+/// The newest form of the kind ServiceImport that the cluster was seen to take.
+#[derive(Debug, Default)]
+pub(super) struct DetectedCrd(Mutex<CrdVersion>);
+
+impl DetectedCrd {
+    fn version(&self) -> CrdVersion {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn set(&self, form: CrdVersion) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = form;
+    }
+}
+
+pub(super) struct Reconciler<'a> {
+    api: &'a KubeClient,
+    owner: Option<&'a str>,
+    desired: &'a Desired,
+    exports: &'a Exports,
+    crd: &'a DetectedCrd,
+    /// The first object that could not be written.
+    failed: Option<Error>,
+}
+
+/// What is left to do about what was asked.
+enum WriteResult<T> {
+    Done(T),
+    /// This object could not be written; others may be.
+    Skipped,
+}
+
+impl<'a> Reconciler<'a> {
+    pub(super) fn new(
+        api: &'a KubeClient,
+        owner: Option<&'a str>,
+        desired: &'a Desired,
+        exports: &'a Exports,
+        crd: &'a DetectedCrd,
+    ) -> Self {
+        Self { api, owner, desired, exports, crd, failed: None }
+    }
+
+    pub(super) async fn run(mut self) -> Result<ReconcileOutcome, Error> {
+        let Some((version, live)) = list_imports(self.api).await? else {
+            return Ok(ReconcileOutcome::NoCrd);
+        };
+        if let Some(foreign) = live.iter().find(|import| !import.metadata.is_ours()) {
+            let manager = foreign.metadata.manager();
+            let LiveMetadata { namespace, name, uid, .. } = foreign.metadata.clone();
+            return Ok(ReconcileOutcome::Foreign(ForeignImport {
+                manager,
+                namespace,
+                name,
+                version,
+                uid,
+            }));
+        }
+        let owner = self.owner().await?;
+        let written = self.imports(version, live, owner.as_ref()).await?;
+        self.slices(version, &written).await?;
+        self.export_statuses(version).await?;
+        match self.failed {
+            None => Ok(ReconcileOutcome::Written),
+            Some(error) => Err(error),
+        }
+    }
+
+    /// A refusal is about one object; everything else ends the pass.
+    fn progress<T>(&mut self, what: &str, done: Result<T, Error>) -> Result<WriteResult<T>, Error> {
+        match done {
+            Ok(done) => Ok(WriteResult::Done(done)),
+            Err(error) if error.is_object_error() => {
+                let text = Chain(&error).to_string();
+                tracing::debug!(object = what, error = text, "an object was not written");
+                self.failed.get_or_insert(error);
+                Ok(WriteResult::Skipped)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Gives the imports as they are now.
+    async fn imports(
+        &mut self,
+        version: &str,
+        live: Vec<LiveImport>,
+        owner: Option<&OwnerRef>,
+    ) -> Result<BTreeMap<ServiceName, LiveImport>, Error> {
+        let mut known: BTreeMap<(String, String), LiveImport> =
+            live.into_iter().map(|import| (import.metadata.key(), import)).collect();
+        let (api, desired) = (self.api, self.desired);
+        let mut steps = Vec::new();
+        for (name, import) in &desired.imports {
+            let key = (name.namespace.to_string(), name.name.to_string());
+            let manifest = desired::manifest(version, self.crd.version(), name, import, owner);
+            let path = import_path(version, &key);
+            let change = match known.remove(&key) {
+                Some(live) if live.matches(&manifest) => ImportChange::None(live.into()),
+                before => ImportChange::Apply { manifest, is_ours: before.is_some() },
+            };
+            let (clusters, ready) = (import.clusters.clone(), import.ready.clone());
+            let status = ImportStatus { clusters, ready };
+            steps.push(ImportStep { path, name: name.clone(), change, status });
+        }
+        let crd = self.crd;
+        let mut written = BTreeMap::new();
+        let mut steps = concurrently(steps.into_iter().map(|step| step.execute(api, version, crd)));
+        while let Some((name, path, done)) = steps.next().await {
+            let WriteResult::Done((live, result)) = self.progress(&path, done)? else { continue };
+            self.progress(&path, result)?;
+            written.insert(name, live);
+        }
+        let steps = known.into_values().map(|import| {
+            let path = import_path(version, &import.metadata.key());
+            delete(api, path, import.metadata)
+        });
+        for path in self.deletions(steps).await? {
+            tracing::info!(path, "ServiceImport removed");
+        }
+        Ok(written)
+    }
+
+    async fn slices(
+        &mut self,
+        version: &str,
+        imports: &BTreeMap<ServiceName, LiveImport>,
+    ) -> Result<(), Error> {
+        let api = self.api;
+        let path = format!(
+            "/apis/discovery.k8s.io/v1/endpointslices?labelSelector={SLICE_MANAGED_BY}%3D{MANAGER}"
+        );
+        let live: Vec<LiveSlice> = list(api, &path).await?;
+        let mut known: BTreeMap<(String, String), LiveSlice> =
+            live.into_iter().map(|slice| (slice.metadata.key(), slice)).collect();
+        let path = |(namespace, name): &(String, String)| {
+            format!("/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices/{name}")
+        };
+        let mut differing = Vec::new();
+        for (key, slice) in &self.desired.slices {
+            let live = known.remove(key);
+            let Some(import) = imports.get(&slice.service) else { continue };
+            let owner = OwnerRef {
+                api_version: version.into(),
+                kind: "ServiceImport",
+                name: import.metadata.name.clone(),
+                uid: import.metadata.uid.clone(),
+            };
+            let manifest = slice::manifest(&key.1, slice, &owner);
+            if !live.as_ref().is_some_and(|live| live.matches(&manifest)) {
+                differing.push((path(key), live.is_some(), manifest));
+            }
+        }
+        let steps = differing.into_iter();
+        let mut steps = concurrently(
+            steps.map(|(path, is_ours, manifest)| put_slice(api, path, is_ours, manifest)),
+        );
+        while let Some((path, done)) = steps.next().await {
+            self.progress(&path, done)?;
+        }
+        let steps = known.into_iter().map(|(key, slice)| delete(api, path(&key), slice.metadata));
+        self.deletions(steps).await?;
+        Ok(())
+    }
+
+    /// Gives the paths of what is gone.
+    async fn deletions<F>(
+        &mut self,
+        steps: impl IntoIterator<Item = F>,
+    ) -> Result<Vec<String>, Error>
+    where
+        F: Future<Output = (String, Result<(), Error>)>,
+    {
+        let mut gone = Vec::new();
+        let mut steps = concurrently(steps);
+        while let Some((path, done)) = steps.next().await {
+            if let WriteResult::Done(()) = self.progress(&path, done)? {
+                gone.push(path);
+            }
+        }
+        Ok(gone)
+    }
+
+    async fn export_statuses(&mut self, version: &str) -> Result<(), Error> {
+        let (api, desired, exports) = (self.api, self.desired, self.exports);
+        let mut outdated = Vec::new();
+        for (service, claims) in &desired.exports {
+            let Some(state) = exports.get(service) else { continue };
+            let wanted = merge_conditions(claims, &state.conditions, state.generation, now());
+            if !has_all(&state.conditions, &wanted) {
+                outdated.push((service.clone(), wanted));
+            }
+        }
+        let steps = outdated.into_iter();
+        let mut steps = concurrently(
+            steps.map(|(service, wanted)| update_export_status(api, version, service, wanted)),
+        );
+        while let Some((path, result)) = steps.next().await {
+            self.progress(&path, result)?;
+        }
+        Ok(())
+    }
+
+    async fn owner(&self) -> Result<Option<OwnerRef>, Error> {
+        match self.owner {
+            Some(name) => OwnerRef::cluster_role(self.api, name).await.map(Some),
+            None => Ok(None),
+        }
+    }
+}
+
+/// Tells the people of the cluster on the object itself.
+pub(super) async fn emit_event(
+    api: &KubeClient,
+    foreign: &ForeignImport,
+    message: &str,
+) -> Result<(), Error> {
+    let ForeignImport { namespace, name, version, uid, .. } = foreign;
+    let time = super::condition::seconds(now());
+    let event = json!({
+        "apiVersion": "v1",
+        "kind": "Event",
+        "metadata": {"generateName": "rialto-", "namespace": namespace},
+        "involvedObject": {
+            "apiVersion": version,
+            "kind": "ServiceImport",
+            "namespace": namespace,
+            "name": name,
+            "uid": uid,
+        },
+        "type": "Warning",
+        "reason": "AnotherController",
+        "message": message,
+        "source": {"component": MANAGER},
+        "firstTimestamp": time,
+        "lastTimestamp": time,
+        "count": 1,
+    });
+    let path = format!("/api/v1/namespaces/{namespace}/events");
+    api.send::<Value>(Method::POST, &path, BodyKind::Object, &event).await.map(drop)
+}
+
+/// Of the version that the cluster has; `None` if it has neither.
+async fn list_imports(api: &KubeClient) -> Result<Option<(&'static str, Vec<LiveImport>)>, Error> {
+    for version in VERSIONS {
+        match list(api, &format!("/apis/{version}/serviceimports")).await {
+            Ok(live) => return Ok(Some((version, live))),
+            Err(error) if error.is_not_found() => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(None)
+}
+
+/// Everything, in pages.
+async fn list<T: DeserializeOwned>(api: &KubeClient, path: &str) -> Result<Vec<T>, Error> {
+    #[derive(Deserialize)]
+    struct ListPage<T> {
+        metadata: ListMetadata,
+        items: Vec<T>,
+    }
+    let mut items = Vec::new();
+    let mut next = String::new();
+    let separator = if path.contains('?') { '&' } else { '?' };
+    let mut limit = limits::KUBERNETES_PAGE_OBJECTS;
+    loop {
+        let page: ListPage<T> = api.page(&format!("{path}{separator}"), &mut limit, &next).await?;
+        items.extend(page.items);
+        let max = limits::KUBERNETES_OBJECTS_MAX;
+        if items.len() > max {
+            return Err(Error::TooMany { path: path.into(), max });
+        }
+        next = page.metadata.continue_token;
+        if next.is_empty() {
+            return Ok(items);
+        }
+    }
+}
+
+fn import_path(version: &str, (namespace, name): &(String, String)) -> String {
+    format!("/apis/{version}/namespaces/{namespace}/serviceimports/{name}")
+}
+
+/// What was not there is not forced: somebody else may have made it just now.
+async fn apply<T: DeserializeOwned>(
+    api: &KubeClient,
+    path: &str,
+    is_ours: bool,
+    manifest: &Value,
+) -> Result<T, Error> {
+    let path = format!("{path}?fieldManager={MANAGER}&force={is_ours}");
+    api.send(Method::PATCH, &path, BodyKind::Apply, manifest).await
+}
+
+/// That very object, not another one of its name.
+async fn delete(api: &KubeClient, path: String, live: LiveMetadata) -> (String, Result<(), Error>) {
+    let options = json!({"preconditions": {"uid": live.uid}});
+    let done = match api.send::<Value>(Method::DELETE, &path, BodyKind::Object, &options).await {
+        Err(error) if !error.is_not_found() => Err(error),
+        Ok(_) | Err(_) => Ok(()),
+    };
+    (path, done)
+}
+
+/// An import that is to be as desired, its status too.
+struct ImportStep {
+    path: String,
+    name: ServiceName,
+    change: ImportChange,
+    status: ImportStatus,
+}
+
+struct ImportStatus {
+    clusters: Vec<String>,
+    ready: ConditionSpec,
+}
+
+enum ImportChange {
+    None(Box<LiveImport>),
+    Apply { manifest: Value, is_ours: bool },
+}
+
+/// The object as it is now, and what became of its status.
+type AppliedImport = (LiveImport, Result<(), Error>);
+
+impl ImportStep {
+    async fn execute(
+        self,
+        api: &KubeClient,
+        version: &str,
+        crd: &DetectedCrd,
+    ) -> (ServiceName, String, Result<AppliedImport, Error>) {
+        let Self { path, name, change, status } = self;
+        let live = match change {
+            ImportChange::None(live) => Ok(*live),
+            ImportChange::Apply { mut manifest, is_ours } => {
+                let mut applied = apply(api, &path, is_ours, &manifest).await;
+                if applied.as_ref().is_err_and(Error::is_undeclared) {
+                    crd.set(CrdVersion::Before0_4_0);
+                    desired::downgrade(&mut manifest, CrdVersion::Before0_4_0);
+                    applied = apply(api, &path, is_ours, &manifest).await;
+                }
+                applied.inspect(|_| tracing::info!(service = %name, "ServiceImport written"))
+            }
+        };
+        let done = match live {
+            Ok(live) => {
+                let result = status.update(api, version, crd, &path, &live).await;
+                Ok((live, result))
+            }
+            Err(error) => Err(error),
+        };
+        (name, path, done)
+    }
+}
+
+impl ImportStatus {
+    async fn update(
+        &self,
+        api: &KubeClient,
+        version: &str,
+        crd: &DetectedCrd,
+        path: &str,
+        live: &LiveImport,
+    ) -> Result<(), Error> {
+        let path = format!("{path}/status?fieldManager={MANAGER}&force=true");
+        loop {
+            let form = crd.version();
+            let Some(status) = self.patch(version, form, live) else { return Ok(()) };
+            let result = api.send::<Value>(Method::PATCH, &path, BodyKind::Apply, &status).await;
+            match (result, form) {
+                (Err(error), CrdVersion::Current) if error.is_undeclared() => {
+                    crd.set(CrdVersion::Before0_5_2)
+                }
+                (Err(error), CrdVersion::Before0_5_2) if error.is_undeclared() => {
+                    crd.set(CrdVersion::Before0_4_0);
+                }
+                (result, _) => return result.map(drop),
+            }
+        }
+    }
+
+    /// `None` if it stands there.
+    fn patch(&self, version: &str, form: CrdVersion, live: &LiveImport) -> Option<Value> {
+        let LiveImport { metadata, status: current, .. } = live;
+        let claims = std::slice::from_ref(&self.ready);
+        let conditions = merge_conditions(claims, &current.conditions, metadata.generation, now());
+        let clusters: Vec<Value> = self.clusters.iter().map(|it| json!({"cluster": it})).collect();
+        let mut status = json!({"clusters": clusters});
+        let mut is_same = current.clusters.iter().map(|it| &it.cluster).eq(&self.clusters);
+        if form < CrdVersion::Before0_4_0 {
+            is_same &= has_all(&current.conditions, &conditions);
+            status["conditions"] = json!(conditions);
+        }
+        if form < CrdVersion::Before0_5_2 {
+            is_same &= current.endpoint_slice_objects == SLICES;
+            status["endpointSliceObjects"] = json!(SLICES);
+        }
+        (!is_same).then(|| {
+            json!({
+                "apiVersion": version,
+                "kind": "ServiceImport",
+                "metadata": {"name": metadata.name, "namespace": metadata.namespace},
+                "status": status,
+            })
+        })
+    }
+}
+
+async fn put_slice(
+    api: &KubeClient,
+    path: String,
+    is_ours: bool,
+    manifest: Value,
+) -> (String, Result<(), Error>) {
+    let applied = apply::<Value>(api, &path, is_ours, &manifest).await;
+    (path, applied.map(drop))
+}
+
+async fn update_export_status(
+    api: &KubeClient,
+    version: &str,
+    service: ServiceName,
+    conditions: Vec<Condition>,
+) -> (String, Result<(), Error>) {
+    let (namespace, name) = (&service.namespace, &service.name);
+    let status = json!({
+        "apiVersion": version,
+        "kind": "ServiceExport",
+        "metadata": {"name": name, "namespace": namespace},
+        "status": {"conditions": conditions},
+    });
+    // Without force: a condition that another controller keeps is its own.
+    let path = format!(
+        "/apis/{version}/namespaces/{namespace}/serviceexports/{name}/status?fieldManager={MANAGER}"
+    );
+    let result = match api.send::<Value>(Method::PATCH, &path, BodyKind::Apply, &status).await {
+        Err(error) if !error.is_not_found() => Err(error),
+        // It may have been deleted meanwhile.
+        Ok(_) | Err(_) => Ok(()),
+    };
+    (path, result)
+}

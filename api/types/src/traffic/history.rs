@@ -1,0 +1,52 @@
+//! Figures of earlier times, which members do not keep: a Prometheus has them.
+
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::Series;
+use crate::duration;
+use crate::error::{Code, Problem};
+use crate::id::{ClusterName, ServiceName};
+use crate::limits;
+
+/// Which traffic, and how far back; absent fields choose all.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct TrafficHistoryQuery {
+    /// Only what was dialled by this name, `NAMESPACE/NAME`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub service: Option<ServiceName>,
+    /// Only what this cluster served.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub to: Option<ClusterName>,
+    /// The time until now that is asked for, 5m to 744h.
+    #[serde(with = "duration")]
+    #[schemars(with = "duration::LongWindow")]
+    pub over: Duration,
+}
+
+impl TrafficHistoryQuery {
+    pub fn check(&self) -> Result<(), Problem> {
+        let bounds = limits::TRAFFIC_WINDOW_MAX..=limits::TRAFFIC_PAST_MAX;
+        if bounds.contains(&self.over) {
+            return Ok(());
+        }
+        let text = format!("`over` is {}", duration::format(self.over));
+        let (min, max) = (duration::format(*bounds.start()), duration::format(*bounds.end()));
+        Err(Problem::new(Code::BadQuery, text)
+            .with_field("over")
+            .with_expected(format!("{min} to {max}")))
+    }
+}
+
+/// What a Prometheus that the operator names knows of the traffic.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[schemars(rename = "Past")]
+pub struct TrafficHistory {
+    pub over_ms: u64,
+    /// Null where it has nothing.
+    pub series: Series,
+}

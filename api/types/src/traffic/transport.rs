@@ -1,0 +1,77 @@
+//! By what flows between two gateways are carried, and why.
+
+use std::fmt;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// What carries new flows to a gateway of another cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[schemars(rename = "Carried")]
+pub struct TransportChoice {
+    pub by: TunnelTransport,
+    pub because: TransportReason,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[schemars(rename = "Carrier")]
+pub enum TunnelTransport {
+    /// QUIC, over UDP.
+    Quic,
+    /// Frames in TLS, over TCP.
+    Tcp,
+    /// One that only a newer gateway knows.
+    #[serde(other)]
+    Other,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[schemars(rename = "CarrierReason")]
+pub enum TransportReason {
+    /// Nothing is measured yet, or the gateway has no other carrier.
+    Usual,
+    LongPath,
+    LossyPath,
+    ShortPath,
+    /// QUIC found no answer where TCP did.
+    UdpBlocked,
+    /// TCP found none: an older gateway, or a firewall.
+    TcpBlocked,
+    /// One that only a newer gateway knows.
+    #[serde(other)]
+    Other,
+}
+
+impl TunnelTransport {
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Quic => "quic",
+            Self::Tcp => "tcp",
+            Self::Other => "other",
+        }
+    }
+}
+
+impl TransportReason {
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Usual => "usual",
+            Self::LongPath => "long path",
+            Self::LossyPath => "lossy path",
+            Self::ShortPath => "short path",
+            Self::UdpBlocked => "udp blocked",
+            Self::TcpBlocked => "tcp blocked",
+            Self::Other => "other",
+        }
+    }
+}
+
+/// As `tcp (short path)`.
+impl fmt::Display for TransportChoice {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} ({})", self.by.as_str(), self.because.as_str())
+    }
+}

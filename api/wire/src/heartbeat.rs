@@ -1,0 +1,85 @@
+//! Signs of life on a stream: when this end gives one, and whether the other one does.
+
+use crate::limits;
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval};
+
+/// The beat of one end of a stream.
+#[derive(Debug)]
+pub struct HeartbeatTimer {
+    interval: Interval,
+    last_seen: Instant,
+    /// Beats since then.
+    missed: u32,
+}
+
+/// What is due at a beat.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum HeartbeatTick {
+    /// A sign of life to the other end.
+    Send,
+    /// The end of the stream: the other one was silent for [`limits::STREAM_SILENCE_MAX`].
+    TimedOut,
+}
+
+impl Default for HeartbeatTimer {
+    /// A stream that begins now.
+    fn default() -> Self {
+        let mut interval = interval(limits::HEARTBEAT_INTERVAL);
+        interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        Self { interval, last_seen: Instant::now(), missed: 0 }
+    }
+}
+
+impl HeartbeatTimer {
+    /// Something came from the other end.
+    pub fn record_activity(&mut self) {
+        (self.last_seen, self.missed) = (Instant::now(), 0);
+    }
+
+    /// Waits for the next beat, the first of which is at once; may be dropped while it waits.
+    pub async fn next(&mut self) -> HeartbeatTick {
+        let due = self.interval.tick().await;
+        let stalled = due.elapsed() > limits::HEARTBEAT_INTERVAL;
+        self.missed = if stalled { 1 } else { self.missed + 1 };
+        let is_late = self.last_seen.elapsed() > limits::STREAM_IDLE_TIMEOUT;
+        if is_late && self.missed >= limits::STREAM_MISSED_MIN {
+            HeartbeatTick::TimedOut
+        } else {
+            HeartbeatTick::Send
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    async fn beats_until_silence(beat: &mut HeartbeatTimer) -> u32 {
+        let mut signs = 0;
+        while beat.next().await == HeartbeatTick::Send {
+            signs += 1;
+        }
+        signs
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn who_says_nothing_for_a_lease_and_a_second_is_silent() {
+        let (mut beat, start) = (HeartbeatTimer::default(), Instant::now());
+        assert_eq!(beats_until_silence(&mut beat).await, 4);
+        let silence = limits::STREAM_IDLE_TIMEOUT;
+        assert!((silence..silence + limits::HEARTBEAT_INTERVAL).contains(&start.elapsed()));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn whoever_stood_still_itself_reads_what_waits_before_it_judges() {
+        let mut beat = HeartbeatTimer::default();
+        // The other end was late by a beat already.
+        assert_eq!([beat.next().await, beat.next().await], [HeartbeatTick::Send; 2]);
+        tokio::time::advance(Duration::from_secs(60)).await;
+        assert_eq!([beat.next().await, beat.next().await], [HeartbeatTick::Send; 2]);
+        beat.record_activity();
+        assert_eq!(beats_until_silence(&mut beat).await, 3);
+    }
+}

@@ -1,0 +1,90 @@
+//! Certificates that name a host, for clients that check one: browsers, resolvers, curl.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use rialto_types::error::Chain;
+use rustls::ServerConfig;
+use rustls::pki_types::pem::{self, PemObject};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::server::{ClientHello, ResolvesServerCert};
+use rustls::sign::CertifiedKey;
+use serde::{Deserialize, Serialize};
+
+use super::{ClientAuth, Identity, crypto};
+
+/// A certificate with its chain, and its key: PEM files, read again for each client, so that a
+/// renewed one needs no restart.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct CertificateFiles {
+    pub certificate_file: PathBuf,
+    pub key_file: PathBuf,
+}
+
+/// Why files are no certificate.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error("`{path}` cannot be read as PEM")]
+    File { path: PathBuf, source: pem::Error },
+    #[error("the key in `{key}` and the certificate in `{certificate}` do not fit")]
+    Pair { key: PathBuf, certificate: PathBuf, source: rustls::Error },
+}
+
+impl CertificateFiles {
+    pub fn read(&self) -> Result<CertifiedKey, Error> {
+        let Self { certificate_file, key_file } = self;
+        let of = |path: &PathBuf| {
+            let path = path.clone();
+            |source| Error::File { path, source }
+        };
+        let chain =
+            CertificateDer::pem_file_iter(certificate_file).map_err(of(certificate_file))?;
+        let chain = chain.collect::<Result<Vec<_>, _>>().map_err(of(certificate_file))?;
+        let key = PrivateKeyDer::from_pem_file(key_file).map_err(of(key_file))?;
+        CertifiedKey::from_der(chain, key, crypto::provider()).map_err(|source| Error::Pair {
+            key: key_file.clone(),
+            certificate: certificate_file.clone(),
+            source,
+        })
+    }
+}
+
+impl Identity {
+    /// As [`Identity::server_config`], with the files' certificate for clients that name a host.
+    /// Those of Rialto name none: they know a part by its SPIFFE ID.
+    pub fn sni_server_config(
+        &self,
+        files: CertificateFiles,
+        clients: ClientAuth,
+        alpn: &[&[u8]],
+    ) -> ServerConfig {
+        let mut config = self.server_config(clients, alpn);
+        config.cert_resolver = Arc::new(SniResolver { identity: self.clone(), files });
+        config
+    }
+}
+
+#[derive(Debug)]
+struct SniResolver {
+    identity: Identity,
+    files: CertificateFiles,
+}
+
+impl ResolvesServerCert for SniResolver {
+    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        if hello.server_name().is_none() {
+            return self.identity.resolve(hello);
+        }
+        match self.files.read() {
+            Ok(key) => Some(Arc::new(key)),
+            Err(error) => {
+                tracing::warn!(error = %Chain(&error), "a client by TLS was not served");
+                None
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,178 @@
+//! How answers and refusals look on the wire.
+
+use axum::extract::FromRequestParts;
+use axum::extract::rejection::JsonRejection;
+use axum::http::header::{CONTENT_TYPE, ETAG, IF_NONE_MATCH, RETRY_AFTER, WWW_AUTHENTICATE};
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, HeaderValue, StatusCode};
+use axum::response::{IntoResponse, Json, Response};
+use futures::FutureExt as _;
+use futures::future::{self, BoxFuture};
+use rialto_types::api::{Precondition, ShiftResult, WriteOutcome, WriteResponse};
+use rialto_types::error::{Code, Problem};
+use rialto_types::object::Document;
+use rialto_types::session::BrowserSession;
+
+use super::ControlPlane;
+use crate::identity::now;
+
+/// A problem as `application/problem+json` (RFC 9457).
+#[derive(Debug)]
+pub(super) struct ApiError(pub(super) Problem);
+
+impl From<Problem> for ApiError {
+    fn from(problem: Problem) -> Self {
+        Self(problem)
+    }
+}
+
+impl From<JsonRejection> for ApiError {
+    fn from(rejection: JsonRejection) -> Self {
+        let code = match rejection.status() {
+            StatusCode::UNSUPPORTED_MEDIA_TYPE => Code::MediaType,
+            StatusCode::UNPROCESSABLE_ENTITY => Code::Invalid,
+            _ => Code::Unparsable,
+        };
+        Self(Problem::new(code, rejection.body_text()))
+    }
+}
+
+impl IntoResponse for ApiError {
+    fn into_response(self) -> Response {
+        let status =
+            StatusCode::from_u16(self.0.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        let mut response = (status, Json(&self.0)).into_response();
+        let headers = response.headers_mut();
+        headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/problem+json"));
+        if self.0.code == Code::Unauthenticated {
+            headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+        }
+        if self.0.code.is_retryable() {
+            headers.insert(RETRY_AFTER, HeaderValue::from_static("1"));
+        }
+        response
+    }
+}
+
+/// Who asks, as authentication found.
+#[derive(Debug, Clone)]
+pub(super) struct Principal {
+    pub(super) actor: String,
+    pub(super) auth: AuthMethod,
+}
+
+/// How a caller proved who it is.
+#[derive(Debug, Clone)]
+pub(super) enum AuthMethod {
+    Token,
+    Session(BrowserSession),
+}
+
+impl Principal {
+    /// Resolves when what was opened by this caller must end: a stream outlives no session. Whoever
+    /// follows it then asks again and learns that it must sign in.
+    pub(super) fn session_ended<C: ControlPlane>(
+        self,
+        control_plane: &C,
+    ) -> BoxFuture<'static, ()> {
+        match self.auth {
+            AuthMethod::Session(session) => {
+                let after = now().age(session.expires_at);
+                let ended = tokio::time::timeout(after, control_plane.signed_out(session));
+                // Either way it is over.
+                async move { ended.await.unwrap_or_default() }.boxed()
+            }
+            AuthMethod::Token => future::pending().boxed(),
+        }
+    }
+}
+
+impl<S: Sync> FromRequestParts<S> for Principal {
+    type Rejection = ApiError;
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, ApiError> {
+        parts.extensions.get::<Principal>().cloned().ok_or_else(|| {
+            ApiError(Problem::new(Code::Unauthenticated, "the request was not authenticated"))
+        })
+    }
+}
+
+/// An object with its strong ETag, or only that it is as the caller has it. That cannot be said of
+/// one with a status: what is observed changes without a new revision.
+pub(super) fn object(document: &Document, headers: &HeaderMap) -> Response {
+    let Some(tag) = tag(document) else { return Json(document).into_response() };
+    let is_cached = document.status.is_none()
+        && headers.get_all(IF_NONE_MATCH).iter().any(|value| matches_etag(value, &tag));
+    let mut response = match is_cached {
+        true => StatusCode::NOT_MODIFIED.into_response(),
+        false => Json(document).into_response(),
+    };
+    set_etag(&mut response, &tag);
+    response
+}
+
+/// The revision of what people wrote.
+fn tag(document: &Document) -> Option<String> {
+    document.metadata.resource_version.map(|version| version.to_string())
+}
+
+/// Whether `If-None-Match` names the tag; a weak one counts, too (RFC 9110, 13.1.2).
+fn matches_etag(value: &HeaderValue, tag: &str) -> bool {
+    let value = value.to_str().unwrap_or_default();
+    value.split(',').map(str::trim).any(|value| {
+        let value = value.strip_prefix("W/").unwrap_or(value);
+        value == "*" || value.strip_prefix('"').and_then(|it| it.strip_suffix('"')) == Some(tag)
+    })
+}
+
+/// What a write did, with the object's new ETag.
+pub(super) fn written(written: &WriteResponse) -> Response {
+    with_new_etag((status(written.outcome), Json(written)).into_response(), written)
+}
+
+pub(super) fn shifted(shifted: &ShiftResult) -> Response {
+    let status = status(shifted.written.outcome);
+    with_new_etag((status, Json(shifted)).into_response(), &shifted.written)
+}
+
+fn status(outcome: WriteOutcome) -> StatusCode {
+    match outcome {
+        WriteOutcome::Created => StatusCode::CREATED,
+        WriteOutcome::Changed | WriteOutcome::Unchanged | WriteOutcome::Deleted => StatusCode::OK,
+    }
+}
+
+fn with_new_etag(mut response: Response, written: &WriteResponse) -> Response {
+    if let Some(tag) = written.after.as_ref().and_then(tag) {
+        set_etag(&mut response, &tag);
+    }
+    response
+}
+
+fn set_etag(response: &mut Response, tag: &str) {
+    let value = HeaderValue::from_str(&format!("\"{tag}\"")).expect("a tag is ASCII");
+    response.headers_mut().insert(ETAG, value);
+}
+
+/// What `If-Match` and `If-None-Match` ask for (RFC 9110, 13.1).
+pub(super) fn precondition(headers: &HeaderMap) -> Result<Precondition, ApiError> {
+    let text = |name: &str| headers.get(name).map(|value| value.to_str().unwrap_or("").trim());
+    let invalid = |header: &str, expected: &str| {
+        let problem = Problem::new(Code::BadQuery, format!("`{header}` cannot be read"))
+            .with_field(header)
+            .with_expected(expected);
+        Err(ApiError(problem))
+    };
+    match (text("if-match"), text("if-none-match")) {
+        (None, None) => Ok(Precondition::None),
+        (None, Some("*")) => Ok(Precondition::IfNoneMatch),
+        (Some(tag), None) => {
+            let inner = tag.strip_prefix('"').and_then(|tag| tag.strip_suffix('"'));
+            match inner.and_then(|revision| revision.parse().ok()) {
+                Some(revision) => Ok(Precondition::IfMatch(revision)),
+                None => invalid("If-Match", "`*`, or one strong ETag, as `\"1.42\"`"),
+            }
+        }
+        (None, Some(_)) => invalid("If-None-Match", "`*`"),
+        (Some(_), Some(_)) => invalid("If-Match", "not together with If-None-Match"),
+    }
+}

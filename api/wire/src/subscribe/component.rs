@@ -1,0 +1,146 @@
+//! What a gateway and a DNS proxy do alike from their first certificate on.
+
+use std::fmt;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use futures::FutureExt;
+use rialto_types::error::Chain;
+use rialto_types::id::Role;
+use rialto_types::local::LocalTable;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use super::{
+    AgentLink, Config, ConfigHandler, Dial, SubscriptionStatus, TableConfig, watch_snapshot,
+    watch_table,
+};
+use crate::control_plane::ControlPlaneNodes;
+use crate::enroll::{self, BootstrapSource, IdentityDir, PeerAddresses};
+use crate::identity::{ExpectedPeer, Identity};
+use crate::{limits, transport};
+
+/// A part that has joined.
+pub struct JoinedComponent {
+    pub identity: Identity,
+    pub contacts: PeerAddresses,
+    /// Who issues another certificate if the agent no longer accepts this one.
+    pub bootstrap: BootstrapSource,
+    /// Where the identity is kept.
+    pub identity_dir: IdentityDir,
+    /// Where the last good documents are kept.
+    pub data_dir: PathBuf,
+    /// The local table that is in service since the start.
+    pub table: Option<Arc<LocalTable>>,
+    /// Where other clusters reach a gateway's tunnel, and where over TCP if that is elsewhere.
+    pub advertise: Option<SocketAddr>,
+    pub advertise_tcp: Option<SocketAddr>,
+    /// How the subscriptions stand.
+    pub snapshot: watch::Sender<SubscriptionStatus>,
+    pub agent: watch::Sender<bool>,
+}
+
+impl fmt::Debug for JoinedComponent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Part").field("id", &self.identity.id()).finish_non_exhaustive()
+    }
+}
+
+impl JoinedComponent {
+    /// Follows the bridge and the agent, and renews the certificate. Each task runs for ever; of
+    /// one that ends, the name says which it was. What is returned says good-bye in the end.
+    pub fn start<R: ConfigHandler>(
+        self,
+        receiver: &Arc<R>,
+        tasks: &mut JoinSet<&'static str>,
+    ) -> ControlPlaneNodes {
+        let Self { identity, contacts, identity_dir: dir, data_dir, table: restored, .. } = self;
+        let domain = identity.id().trust_domain();
+        let agent = ExpectedPeer::Component { domain, role: Role::Agent };
+        let first = rand::random_range(0..limits::MEMBERS_MAX);
+        let bridges =
+            ControlPlaneNodes::new(identity.clone(), dir.clone(), contacts.clone(), first);
+        // The channel connects by itself, to the next address after each loss.
+        let local = transport::connect(contacts.agent.iter().cloned().collect(), &identity, agent);
+        let (renewing, channel) = (local.clone(), local);
+        let dial: Dial = Arc::new(move || std::future::ready(Ok(channel.clone())).boxed());
+
+        let link = AgentLink::default();
+        let moving = rediscover(link.clone(), self.snapshot.subscribe(), bridges.clone());
+        tasks.spawn(moving.map(|()| "the search for the control plane"));
+        let rejoining = rejoin(link.clone(), self.bootstrap, identity.clone(), dir.clone());
+        tasks.spawn(rejoining.map(|()| "the replacement of an untrusted certificate"));
+        let snapshot =
+            Config { bridges: bridges.clone(), dir: data_dir.clone(), agent: link.clone() };
+        let (served, state) = (receiver.clone(), self.snapshot);
+        tasks.spawn(async move {
+            watch_snapshot(snapshot, served, state).await;
+            "the snapshot subscription"
+        });
+        let (advertise, advertise_tcp) = (self.advertise, self.advertise_tcp);
+        let own = identity.clone();
+        let table =
+            TableConfig { dial, identity: own, dir: data_dir, advertise, advertise_tcp, link };
+        let (served, connected) = (receiver.clone(), self.agent);
+        tasks.spawn(async move {
+            watch_table(table, restored, served, connected).await;
+            "the local table's subscription"
+        });
+        tasks.spawn(async move {
+            let issue = |csr| enroll::renew_at_agent(renewing.clone(), csr);
+            enroll::keep_renewed(identity, dir, contacts, issue).await;
+            "the renewal of certificates"
+        });
+        bridges
+    }
+}
+
+/// While the control plane does not answer, looks for it where the agent does: it may have been
+/// restored at another address, or have replaced its CA while this component did not run.
+async fn rediscover(
+    link: AgentLink,
+    snapshot: watch::Receiver<SubscriptionStatus>,
+    bridges: ControlPlaneNodes,
+) {
+    let mut heartbeats = link.heartbeats();
+    while heartbeats.changed().await.is_ok() {
+        let heartbeat = heartbeats.borrow_and_update().clone();
+        if !snapshot.borrow().connected {
+            bridges.set_addresses(&heartbeat.bridges);
+            bridges.identity().expect_trust(&heartbeat.trust);
+        }
+    }
+}
+
+/// An agent that has joined again may have another CA, which neither side knows of the other. The
+/// way to a first certificate still works then.
+async fn rejoin(link: AgentLink, source: BootstrapSource, identity: Identity, dir: IdentityDir) {
+    let Some((role, id)) = identity.id().as_component() else {
+        return std::future::pending().await;
+    };
+    loop {
+        tokio::time::sleep(limits::AGENT_LOST_AFTER / 2).await;
+        if !link.is_lost() {
+            continue;
+        }
+        let enrolled = tokio::select! {
+            enrolled = enroll::bootstrap(&source, role, &id) => enrolled,
+            () = link.reconnected() => continue,
+        };
+        match enrolled {
+            Ok(enrolled) if is_other_ca(&identity, &enrolled) => {
+                identity.disk_errors().record("certificate", &dir.store(&enrolled));
+                enroll::install(&identity, enrolled);
+                tracing::info!("the cluster has another CA; joined again through the agent");
+            }
+            Ok(_) => {}
+            Err(error) => tracing::warn!(error = %Chain(&error), "the agent issues no certificate"),
+        }
+    }
+}
+
+fn is_other_ca(identity: &Identity, enrolled: &enroll::Enrolled) -> bool {
+    let current = identity.bundle();
+    *enrolled.svid.id() == identity.id() && current.updated(enrolled.bundle.clone()) != *current
+}

@@ -1,0 +1,91 @@
+//! The sealing keys of a node: `seal.key`, and during a rotation `seal.ID.key`.
+//!
+//! Every node stores the next key before the state is sealed with it. When the state names that
+//! key, it becomes `seal.key`, and the others are deleted.
+
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use rialto_wire::identity::file;
+
+use super::seal::{Error, SealKey};
+
+const CURRENT: &str = "seal.key";
+
+#[derive(Debug)]
+pub struct KeyRing {
+    /// `None` where the keys are in memory only.
+    directory: Option<PathBuf>,
+    /// The current key first.
+    keys: Mutex<Vec<SealKey>>,
+}
+
+impl From<SealKey> for KeyRing {
+    fn from(key: SealKey) -> Self {
+        Self { directory: None, keys: Mutex::new(vec![key]) }
+    }
+}
+
+impl KeyRing {
+    /// The keys in a data directory; `None` before the first start.
+    pub(crate) fn load(directory: &Path) -> Result<Option<Self>, Error> {
+        let Some(current) = SealKey::load(&directory.join(CURRENT))? else { return Ok(None) };
+        let mut keys = vec![current];
+        for path in next_files(directory) {
+            keys.extend(SealKey::load(&path)?);
+        }
+        Ok(Some(Self { directory: Some(directory.to_owned()), keys: Mutex::new(keys) }))
+    }
+
+    /// Stores the first key of a data directory.
+    pub(crate) fn create(directory: &Path, key: SealKey) -> Result<Self, Error> {
+        key.store(&directory.join(CURRENT))?;
+        Ok(Self { directory: Some(directory.to_owned()), ..key.into() })
+    }
+
+    /// The key that the state names; the current one if it names none.
+    pub fn get(&self, id: Option<&str>) -> Result<SealKey, Error> {
+        let found = self.keys().iter().find(|key| id.is_none_or(|id| key.id() == id)).cloned();
+        found.ok_or_else(|| Error::Missing { id: id.unwrap_or_default().into() })
+    }
+
+    pub fn current(&self) -> SealKey {
+        self.keys()[0].clone()
+    }
+
+    pub(crate) fn add(&self, key: SealKey) -> Result<(), Error> {
+        let mut keys = self.keys();
+        if let Some(directory) = &self.directory {
+            key.store(&directory.join(format!("seal.{}.key", key.id())))?;
+        }
+        keys.push(key);
+        Ok(())
+    }
+
+    /// Makes the key that the state names the only one, if it is not the current one yet.
+    pub(crate) fn promote(&self, id: Option<&str>) -> Result<(), Error> {
+        let mut keys = self.keys();
+        let Some(next) = keys[1..].iter().find(|key| Some(&*key.id()) == id).cloned() else {
+            return Ok(());
+        };
+        if let Some(directory) = &self.directory {
+            file::write_private(&directory.join(CURRENT), next.as_bytes()).map_err(Error::File)?;
+            // One that stays is loaded again, and deleted by the next rotation.
+            next_files(directory).iter().for_each(|path| drop(std::fs::remove_file(path)));
+        }
+        *keys = vec![next];
+        Ok(())
+    }
+
+    fn keys(&self) -> MutexGuard<'_, Vec<SealKey>> {
+        self.keys.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn next_files(directory: &Path) -> Vec<PathBuf> {
+    let is_next =
+        |name: &str| name != CURRENT && name.starts_with("seal.") && name.ends_with(".key");
+    let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
+    let next = entries.filter(|entry| entry.file_name().to_str().is_some_and(is_next));
+    next.map(|entry| entry.path()).collect()
+}

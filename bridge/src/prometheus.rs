@@ -1,0 +1,73 @@
+//! Figures of earlier times, from the Prometheus that the settings name.
+
+use futures::future::try_join3;
+use rialto_core::traffic::{Point, RangeQueries};
+use rialto_types::error::{Chain, Code, Problem};
+use rialto_types::traffic::{TrafficHistory, TrafficHistoryQuery};
+use rialto_wire::identity::now;
+use rialto_wire::web::ExternalServer;
+use serde::Deserialize;
+
+use crate::service::ApiResult;
+
+/// An answer to `query_range`, of which a sum has one series at most.
+#[derive(Deserialize)]
+struct RangeResponse {
+    data: RangeData,
+}
+
+#[derive(Deserialize)]
+struct RangeData {
+    result: Vec<Matrix>,
+}
+
+#[derive(Deserialize)]
+struct Matrix {
+    values: Vec<(f64, String)>,
+}
+
+pub(crate) async fn history(
+    prometheus: Option<&ExternalServer>,
+    query: &TrafficHistoryQuery,
+) -> ApiResult<TrafficHistory> {
+    query.check()?;
+    let Some(site) = prometheus else {
+        let text = "this member has no Prometheus to ask about more than five minutes";
+        let hint = "name one that scrapes the gateways by `prometheus.url` in its settings";
+        return Err(Problem::new(Code::PastUnknown, text).with_hint(hint));
+    };
+    let queries = RangeQueries::new(query, now().unix_ms);
+    let fetch = |promql| query_range(site, &queries, promql);
+    let responses =
+        try_join3(fetch(&queries.requests), fetch(&queries.errors), fetch(&queries.p95_ms));
+    let (requests, errors, p95) = responses.await?;
+    Ok(queries.to_series([&requests, &errors, &p95], now().unix_ms))
+}
+
+async fn query_range(
+    site: &ExternalServer,
+    queries: &RangeQueries,
+    promql: &str,
+) -> ApiResult<Vec<Point>> {
+    let problem = |text: String| {
+        let hint = "see `prometheus` in this member's settings";
+        Problem::new(Code::PastUnknown, format!("{}: {text}", site.url)).with_hint(hint)
+    };
+    let RangeQueries { start, end, step, .. } = queries;
+    let query = [
+        ("query", promql.to_owned()),
+        ("start", start.to_string()),
+        ("end", end.to_string()),
+        ("step", step.to_string()),
+    ];
+    let body = site.get("/api/v1/query_range", &query).await;
+    let body = body.map_err(|failure| problem(Chain(&failure).to_string()))?;
+    let reply: RangeResponse = serde_json::from_slice(&body)
+        .map_err(|_| problem("its answer is not one of a Prometheus".into()))?;
+    let values = reply.data.result.into_iter().flat_map(|series| series.values);
+    // `+Inf` and `NaN` are numbers to both sides.
+    Ok(values.filter_map(|(time, value)| Some((time, value.parse().ok()?))).collect())
+}
+
+#[cfg(test)]
+mod tests;

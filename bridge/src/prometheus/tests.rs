@@ -1,0 +1,71 @@
+use axum::Router;
+use axum::extract::{Query, RawQuery};
+use axum::http::HeaderMap;
+use axum::routing::get;
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::net::TcpListener;
+
+use super::*;
+
+const HOUR: Duration = Duration::from_secs(3600);
+
+/// Answers as a Prometheus does, whoever shows the right token, and else refuses.
+async fn prometheus() -> String {
+    let answer = async |headers: HeaderMap, Query(asked): Query<BTreeMap<String, String>>| {
+        if headers.get("authorization").is_none_or(|it| it != "Bearer of-rings") {
+            return (axum::http::StatusCode::UNAUTHORIZED, String::new());
+        }
+        let end: f64 = asked["end"].parse().expect("a number");
+        let value = if asked["query"].contains("histogram") { "NaN" } else { "2.5" };
+        let series = json!({ "metric": {}, "values": [[end - 30.0, value], [end, value]] });
+        let data = json!({ "resultType": "matrix", "result": [series] });
+        (axum::http::StatusCode::OK, json!({ "status": "success", "data": data }).to_string())
+    };
+    let foreign = async |RawQuery(_): RawQuery| "<html>";
+    let router = Router::new()
+        .route("/of/ours/api/v1/query_range", get(answer))
+        .route("/other/api/v1/query_range", get(foreign));
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let address = listener.local_addr().expect("bound");
+    tokio::spawn(async move { axum::serve(listener, router).await });
+    format!("http://{address}")
+}
+
+fn site(url: &str, headers_file: Option<&std::path::Path>) -> ExternalServer {
+    serde_json::from_value(json!({ "url": url, "headersFile": headers_file })).expect("settings")
+}
+
+#[tokio::test]
+async fn an_hour_is_read_from_the_prometheus_that_the_settings_name() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let headers = folder.path().join("headers");
+    std::fs::write(&headers, "Authorization: Bearer of-rings\r\n").expect("written");
+    let server = prometheus().await;
+    let query = TrafficHistoryQuery { service: None, to: None, over: HOUR };
+    let ours = site(&format!("{server}/of/ours/"), Some(&headers));
+    let TrafficHistory { series, .. } = history(Some(&ours), &query).await.expect("an answer");
+    assert_eq!(series.requests_per_second.len(), 120);
+    assert_eq!(series.requests_per_second[117..], [None, Some(2.5), Some(2.5)]);
+    assert_eq!(series.p95_ms[119], None);
+}
+
+#[tokio::test]
+async fn who_asks_learns_why_there_are_no_earlier_figures() {
+    let server = prometheus().await;
+    let query = TrafficHistoryQuery { service: None, to: None, over: HOUR };
+    let told = async |site: Option<ExternalServer>| {
+        let problem = history(site.as_ref(), &query).await.expect_err("no figures");
+        assert_eq!(problem.code, Code::PastUnknown);
+        format!("{}; {}", problem.detail, problem.hint.unwrap_or_default())
+    };
+    assert!(told(None).await.contains("`prometheus.url`"));
+    let without_token = site(&format!("{server}/of/ours"), None);
+    assert!(told(Some(without_token)).await.contains("it answered 401"));
+    let foreign = site(&format!("{server}/other"), None);
+    assert!(told(Some(foreign)).await.contains("is not one of a Prometheus"));
+    let too_long = TrafficHistoryQuery { over: 1000 * HOUR, ..query.clone() };
+    let problem = history(None, &too_long).await.expect_err("beyond the bound");
+    assert_eq!(problem.expected.as_deref(), Some("5m to 744h"));
+}

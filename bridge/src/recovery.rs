@@ -1,0 +1,199 @@
+//! A control plane that begins anew with one member: from a backup, or from what one member has on
+//! disk when the others are lost for good.
+//!
+//! Both give the state a new epoch, which gateways and agents take over every older one, and ids to
+//! members that nobody had: who comes back of the old ones is told that it was removed.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, bail, ensure};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use rialto_core::state::command::{Action, Command, Restore};
+use rialto_core::state::trust::Member;
+use rialto_core::state::{State, codec};
+use rialto_types::backup::Backup;
+use rialto_types::cluster::bridge_trust_domain;
+use rialto_types::id::{InstanceId, Revision, Timestamp};
+use rialto_wire::digest::{hex, sha256};
+use rialto_wire::identity::file;
+
+use crate::authority::{CertAuthority, KeyRing, SealKey, TokenSecret};
+use crate::config::Config;
+use crate::limits;
+use crate::raft::MemberId;
+use crate::raft::bootstrap::init_log;
+use crate::raft::disk::RaftDir;
+use crate::raft::offline::LogEnd;
+use crate::replay::LogReplay;
+use crate::start;
+
+/// What became of the control plane.
+#[derive(Debug)]
+pub struct RecoveryResult {
+    pub member: Member,
+    /// The newest revision that was kept.
+    pub last_revision: Revision,
+    /// Who was a member and is none any more.
+    pub lost: Vec<InstanceId>,
+    /// Where the log is that was replaced.
+    pub old_log: Option<PathBuf>,
+    /// The release before could read the state, and cannot any more.
+    pub finishes_upgrade: bool,
+}
+
+/// `None` before there is a federation.
+pub(crate) fn create_backup(state: &State, keys: &KeyRing, now: Timestamp) -> Option<Backup> {
+    let seal_key = keys.get(state.seal()).ok()?;
+    let bytes = codec::encode(state);
+    Some(Backup {
+        federation: state.federation()?.id.clone(),
+        taken_at: now,
+        revision: state.revision(),
+        seal_key: STANDARD.encode(seal_key.as_bytes()),
+        digest: hex(&sha256(&bytes)),
+        state: STANDARD.encode(bytes),
+    })
+}
+
+/// The backup in a file.
+pub fn read_backup(path: &Path) -> anyhow::Result<Backup> {
+    let bytes = file::read_private(path, limits::BACKUP_BYTES_MAX)?;
+    serde_json::from_slice(&bytes)
+        .map_err(|_| anyhow::anyhow!("`{}` is not a backup, or was cut", path.display()))
+}
+
+/// Whether a control plane can begin from the backup: it is whole, and its key opens its issuers.
+pub fn verify_backup(backup: &Backup) -> anyhow::Result<()> {
+    open(backup).map(|_| ())
+}
+
+fn open(backup: &Backup) -> anyhow::Result<(State, SealKey)> {
+    let damaged = "the backup was cut or changed; take another one";
+    let bytes = STANDARD.decode(&backup.state).context(damaged)?;
+    ensure!(hex(&sha256(&bytes)) == backup.digest, damaged);
+    let state = codec::decode(&bytes)?;
+    let key: [u8; 32] = STANDARD
+        .decode(&backup.seal_key)
+        .ok()
+        .and_then(|key| key.try_into().ok())
+        .context(damaged)?;
+    let key = SealKey::from_bytes(key);
+    let federation = state.federation().context(damaged)?;
+    let authority = CertAuthority::new(key.clone(), std::time::Duration::ZERO);
+    authority.unseal_issuer(&bridge_trust_domain(), &federation.issuer).context(damaged)?;
+    Ok((state, key))
+}
+
+/// Fills the data folder of a first member, which then starts as ever. `token` takes the place of
+/// the administrator's token that the backup has. The new revisions are later than `after`.
+pub fn restore(
+    config: &Config,
+    backup: &Backup,
+    token: Option<&TokenSecret>,
+    after: Revision,
+    now: Timestamp,
+) -> anyhow::Result<RecoveryResult> {
+    config.validate()?;
+    let (mut state, seal_key) = open(backup)?;
+    let data = config.data.display();
+    ensure!(
+        is_empty(&config.data)?,
+        "`{data}` is not empty; name an empty folder in `data`, or move this one away"
+    );
+    let raft_id = state.last_raft_id() + 1;
+    let member = Member { raft_id, name: config.id.clone(), address: config.member_address() };
+    let (mut end, why) =
+        (LogEnd { index: state.applied_index(), term: 1 }, "restored from a backup");
+    let result = start_new_epoch(&mut state, member, end, (epoch(after, now), now), why);
+    if let Some(token) = token {
+        if let Some(path) = &config.admin_token_file {
+            // It is often beside the data, in a folder that a new machine does not have yet.
+            std::fs::create_dir_all(&config.data)
+                .with_context(|| format!("cannot make `{data}`"))?;
+            file::write_private(path, token.reveal().as_bytes())?;
+        }
+        let action = Action::ReplaceToken { admin_token_hash: token.hash() };
+        end.index += 1;
+        state.apply(end.index + 1, command(&result.member, action, now, why));
+    }
+    let id = MemberId::new(raft_id).context("a member id of zero")?;
+    init_log(&config.data.join("raft"), id, end, codec::encode(&state))?;
+    start::persist_restored(config, &seal_key, raft_id, &state)?;
+    Ok(result)
+}
+
+/// Gives a stopped member's state to that member alone. Entries that it has and that may never have
+/// been committed count: a change whose end nobody knows is better kept than one lost that was
+/// acknowledged.
+pub fn recover(config: &Config, after: Revision, now: Timestamp) -> anyhow::Result<RecoveryResult> {
+    let (dir, fresh) = (config.data.join("raft"), config.data.join("raft.new"));
+    ensure!(dir.exists(), "`{}` holds no member; is `data` right?", config.data.display());
+    // Held until the end: the member must not run meanwhile.
+    let _lock = RaftDir::open(&dir)?;
+    let own = start::raft_id(config)?;
+    let mut replay = LogReplay::open_uncommitted(&config.data)?;
+    for step in replay.by_ref() {
+        step?;
+    }
+    let (mut state, end) = replay.into_end();
+    let Some(member) = state.member(own).cloned() else {
+        bail!("the state does not know this member; recover another one");
+    };
+    let lost = state.members().filter(|other| other.raft_id != own).cloned().collect();
+    let why = "the other members are lost for good";
+    let result = start_new_epoch(&mut state, member, end, (epoch(after, now), now), why);
+    // Not after a restore: a backup that is only tried out must not stop the real control plane.
+    state.dismiss(lost, now);
+    if fresh.exists() {
+        std::fs::remove_dir_all(&fresh)?;
+    }
+    let id = MemberId::new(own).context("a member id of zero")?;
+    init_log(&fresh, id, end, codec::encode(&state))?;
+    let old_log = config.data.join(format!("raft.before-{}", state.revision()));
+    let moved = std::fs::rename(&dir, &old_log).and_then(|()| std::fs::rename(&fresh, &dir));
+    moved.with_context(|| {
+        let (fresh, dir) = (fresh.display(), dir.display());
+        format!("cannot put `{fresh}` in the place of `{dir}`; do it by hand")
+    })?;
+    Ok(RecoveryResult { old_log: Some(old_log), ..result })
+}
+
+/// By the clock, so that two restores of one backup differ. The state raises it above its own.
+fn epoch(after: Revision, now: Timestamp) -> u64 {
+    (now.unix_ms / 1_000).max(after.epoch.saturating_add(1))
+}
+
+fn start_new_epoch(
+    state: &mut State,
+    member: Member,
+    end: LogEnd,
+    (epoch, now): (u64, Timestamp),
+    why: &str,
+) -> RecoveryResult {
+    let (last_revision, agreed) = (state.revision(), state.agreed_format());
+    let others = state.members().filter(|other| other.raft_id != member.raft_id);
+    let lost = others.map(|other| other.name.clone()).collect();
+    let refound = Restore { epoch, member: member.clone() };
+    state.apply(end.index + 1, command(&member, Action::Refound(refound), now, why));
+    state.reserve_lost_addresses(last_revision);
+    RecoveryResult {
+        member,
+        last_revision,
+        lost,
+        old_log: None,
+        finishes_upgrade: state.agreed_format() > agreed,
+    }
+}
+
+fn command(by: &Member, action: Action, now: Timestamp, why: &str) -> Command {
+    Command { now, actor: format!("member:{}", by.name), reason: Some(why.into()), action }
+}
+
+fn is_empty(dir: &Path) -> anyhow::Result<bool> {
+    match std::fs::read_dir(dir) {
+        Ok(mut entries) => Ok(entries.next().is_none()),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(true),
+        Err(error) => Err(error).with_context(|| format!("cannot read `{}`", dir.display())),
+    }
+}

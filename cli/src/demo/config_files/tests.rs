@@ -1,0 +1,40 @@
+use super::*;
+
+const PLANS: [AddressPlan; 2] =
+    [AddressPlan { network: Network::Namespaces }, AddressPlan { network: Network::Loopback }];
+
+#[test]
+fn every_server_accepts_its_settings() -> anyhow::Result<()> {
+    for plan in PLANS {
+        let folder = tempfile::tempdir()?;
+        let files = Files::new(folder.path());
+        for host in BRIDGE_HOSTS {
+            files.write_bridge(plan, host)?;
+        }
+        files.write_agent(plan, DemoSite::East)?;
+        files.write_gateway(plan, DemoSite::East, 11)?;
+        files.write_dns(plan, DemoSite::East)?;
+        let text = fs::read_to_string(files.config("bridge-2"))?;
+        serde_saphyr::from_str::<rialto_bridge::Config>(&text)?;
+        let text = fs::read_to_string(files.config("east.agent"))?;
+        serde_saphyr::from_str::<rialto_agent::Config>(&text)?.check()?;
+        let text = fs::read_to_string(files.config("east.gateway-1"))?;
+        serde_saphyr::from_str::<rialto_gateway::Config>(&text)?.check()?;
+        let text = fs::read_to_string(files.config("east.dns"))?;
+        serde_saphyr::from_str::<rialto_dns::Config>(&text)?.check()?;
+    }
+    Ok(())
+}
+
+#[test]
+fn every_registry_is_accepted_by_the_agent() -> anyhow::Result<()> {
+    for plan in PLANS {
+        for site in DemoSite::CLUSTERS {
+            let text = serde_saphyr::to_string(&registry_of(site, plan))?;
+            let read = rialto_agent::provider::static_file::document::parse("registry", &text);
+            let registry = read.map_err(|faults| anyhow::anyhow!("{site}: {faults:?}\n{text}"))?;
+            assert!(!registry.services.is_empty());
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,31 @@
+//! The step about the road between clusters where it is long and loses packets.
+
+use anyhow::ensure;
+
+use super::traffic::ensure_all_ok;
+use crate::demo::federation::{DemoFederation, url};
+use crate::demo::limits;
+use crate::demo::link::control::LinkChange;
+use crate::demo::plan::{DemoSite, Network};
+
+pub(super) async fn lossy(federation: &mut DemoFederation) -> anyhow::Result<String> {
+    const DOWNLOAD_BYTES: u64 = 64 * 1024 * 1024;
+    const LOSS_PPM: u32 = 5_000;
+    if federation.plan.network == Network::Loopback {
+        return Ok("left out: there is no link to lose them on".to_owned());
+    }
+    let loss = |ppm| LinkChange { loss_ppm: Some(ppm), ..LinkChange::default() };
+    federation.change_link((DemoSite::East, DemoSite::West), loss(LOSS_PPM))?;
+    let download = url("reviews-v2", &format!("/bytes/{DOWNLOAD_BYTES}"));
+    let report = federation.load(DemoSite::East, "client", &download, &["--count", "1"]).await;
+    federation.change_link((DemoSite::East, DemoSite::West), loss(0))?;
+    let report = report?;
+    ensure_all_ok(&report, 1)?;
+    ensure!(report.bytes == DOWNLOAD_BYTES, "{} bytes came", report.bytes);
+    Ok(format!(
+        "{:.0} Mbit/s, with {} % lost each way and {} ms there and back",
+        DOWNLOAD_BYTES as f64 * 8.0 / 1e6 / report.seconds,
+        f64::from(LOSS_PPM) / 10_000.0,
+        2 * limits::LINK_DELAY.as_millis()
+    ))
+}

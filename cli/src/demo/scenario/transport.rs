@@ -1,0 +1,67 @@
+//! The step about networks that drop UDP, as many companies' do.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use serde_json::Value;
+use tokio::time::{Instant, sleep};
+
+use super::traffic::ensure_all_ok;
+use crate::demo::federation::{DemoFederation, url};
+use crate::demo::limits;
+use crate::demo::link::control::LinkChange;
+use crate::demo::link::shape::Udp;
+use crate::demo::plan::{DemoSite, Network};
+
+pub(super) async fn udp_blocked(federation: &mut DemoFederation) -> anyhow::Result<String> {
+    if federation.plan.network == Network::Loopback {
+        return Ok("left out: there is no link to block it on".to_owned());
+    }
+    let target = url("reviews-v2", "/about");
+    federation.change_link((DemoSite::East, DemoSite::West), udp(Udp::Dropped))?;
+    let begun = Instant::now();
+    let first = federation.load(DemoSite::East, "client", &target, &["--count", "1"]).await?;
+    ensure_all_ok(&first, 1)?;
+    let fallback_time = begun.elapsed();
+    wait_for_transport(federation, "tcp", "udpBlocked").await?;
+    federation.change_link((DemoSite::East, DemoSite::West), udp(Udp::Passes))?;
+    let back = wait_for_transport(federation, "quic", "longPath").await?;
+    let again = federation.load(DemoSite::East, "client", &target, &["--count", "100"]).await?;
+    ensure_all_ok(&again, 100)?;
+    Ok(format!(
+        "answered by TCP after {:.1} s, as `rialto status` says; by QUIC {:.1} s after it is open",
+        fallback_time.as_secs_f64(),
+        back.as_secs_f64()
+    ))
+}
+
+fn udp(udp: Udp) -> LinkChange {
+    LinkChange { udp: Some(udp), ..LinkChange::default() }
+}
+
+/// Waits until `status` says so of every gateway between east and west.
+async fn wait_for_transport(
+    federation: &DemoFederation,
+    by: &str,
+    because: &str,
+) -> anyhow::Result<Duration> {
+    let begun = Instant::now();
+    loop {
+        let status: Value = federation.cli.run_json(&["status"]).await?;
+        let links = status["links"].as_array().context("the status has no links")?;
+        let ends = ["east", "west"];
+        let is_between =
+            |link: &&Value| ends.iter().all(|end| link["from"] == *end || link["to"] == *end);
+        let between: Vec<&Value> = links.iter().filter(is_between).collect();
+        let is_match =
+            |link: &&Value| link["carried"]["by"] == by && link["carried"]["because"] == because;
+        if !between.is_empty() && between.iter().all(is_match) {
+            return Ok(begun.elapsed());
+        }
+        ensure!(
+            begun.elapsed() < limits::TRANSPORT_SWITCH_MAX,
+            "not by {by} between east and west: {between:?}"
+        );
+        sleep(limits::RETRY_DELAY).await;
+    }
+}

@@ -1,0 +1,126 @@
+//! The settings of a machine that has none: what works at once, written for people to go on from.
+
+use std::fs;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _, UdpSocket};
+use std::path::Path;
+
+use anyhow::Context as _;
+use rialto_types::id::InstanceId;
+use rialto_types::token::JoinToken;
+use rialto_wire::control_plane::local_address_for;
+use rialto_wire::identity::token;
+
+pub(crate) const NO_SERVICES: &str = "\
+# What this machine, or those beside it, have for other clusters; looked at each second. Such as:
+#
+# services:
+# - namespace: books
+#   name: details
+#   export: true
+#   ports:
+#   - {port: 9080, targetPort: 8080, protocol: http}
+#   endpoints:
+#   - {address: 10.0.0.5}
+#
+# A process on this very machine is {address: 127.0.0.1}, with `allowLoopback: true` at the top.
+services: []
+";
+
+/// By which the kernel takes virtual IPs as its own, and by which it leaves them again.
+pub(crate) const ROUTES: [&str; 2] = [
+    "ip route replace local 246.0.0.0/16 dev lo",
+    "ip -6 route replace local fd52:6961:6c74:6f00::/64 dev lo",
+];
+
+/// Where the gateways of other clusters reach this machine, by UDP and TCP.
+pub(crate) const PORT: u16 = 9443;
+
+/// Where the parts of a machine have their files.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct NodePaths {
+    pub(crate) registry: &'static str,
+    pub(crate) data: &'static str,
+    pub(crate) run: &'static str,
+    /// Absent where it is named at the start.
+    pub(crate) token: Option<&'static str>,
+}
+
+/// What a machine is called, and how others and its own programs reach it.
+#[derive(Debug, Clone)]
+pub(crate) struct NodeAddresses {
+    pub(crate) name: InstanceId,
+    pub(crate) address: IpAddr,
+    pub(crate) dns_port: u16,
+}
+
+impl NodeAddresses {
+    /// `takes_port` says whether the DNS proxy will be allowed the usual port.
+    pub(crate) fn from(token: &JoinToken, takes_port: bool) -> anyhow::Result<Self> {
+        let address = token.bridges.iter().find_map(|bridge| address_towards(bridge));
+        let address = address.with_context(|| {
+            let bridges = token.bridges.join(", ");
+            format!("no address of this machine leads to the bridge ({bridges})")
+        })?;
+        Ok(Self { name: name(), address, dns_port: if takes_port { 53 } else { 5353 } })
+    }
+}
+
+pub(crate) fn read_token(file: &Path) -> anyhow::Result<JoinToken> {
+    let text = fs::read_to_string(file)
+        .with_context(|| format!("cannot read the join token in `{}`", file.display()))?;
+    Ok(token::decode(&text)?)
+}
+
+pub(crate) fn render(addresses: &NodeAddresses, paths: &NodePaths) -> String {
+    let NodeAddresses { name, address, dns_port } = addresses;
+    let NodePaths { registry, data, run, token } = paths;
+    let token = token.map(|file| format!("  tokenFile: {file}\n")).unwrap_or_default();
+    let any: SocketAddr = if address.is_ipv4() {
+        (Ipv4Addr::UNSPECIFIED, PORT).into()
+    } else {
+        (Ipv6Addr::UNSPECIFIED, PORT).into()
+    };
+    let advertised = SocketAddr::new(*address, PORT);
+    format!(
+        "# Agent, gateway and DNS proxy of this machine; docs/reference.md has every setting.
+agent:
+  dataFolder: {data}/agent
+  registry:
+    static: {registry}
+  socket: {run}/agent.sock
+{token}gateway:
+  id: {name}
+  dataFolder: {data}/gateway
+  agentSocket: {run}/agent.sock
+  tunnel:
+    listen: \"{any}\"
+    # Where the gateways of other clusters reach this one.
+    advertise: \"{advertised}\"
+dns:
+  id: {name}
+  dataFolder: {data}/dns
+  agentSocket: {run}/agent.sock
+  listen: [\"127.0.0.1:{dns_port}\"]
+"
+    )
+}
+
+/// By which of its addresses this machine speaks to `bridge`.
+fn address_towards(bridge: &str) -> Option<IpAddr> {
+    bridge.to_socket_addrs().ok()?.find_map(local_address_for)
+}
+
+/// Whether the usual port is free, and we may take it.
+pub(crate) fn can_bind_dns_port() -> bool {
+    UdpSocket::bind((Ipv4Addr::LOCALHOST, 53)).is_ok()
+}
+
+/// This machine's, as far as it is a name for a part.
+fn name() -> InstanceId {
+    let host = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    let first = host.trim().split('.').next().unwrap_or_default().to_lowercase();
+    first.parse().unwrap_or_else(|_| "node".parse().expect("a name"))
+}
+
+#[cfg(test)]
+mod tests;

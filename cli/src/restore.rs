@@ -1,0 +1,163 @@
+//! `restore` and `recover`: a control plane begins anew, on the machine of a member that does not
+//! run.
+
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use anyhow::Context as _;
+use nix::unistd::{User, geteuid, setgid, setgroups, setuid};
+use rialto_bridge::Config;
+use rialto_bridge::authority::TokenSecret;
+use rialto_bridge::recovery::{self, RecoveryResult};
+use rialto_core::upgrade::NO_DOWNGRADE_WARNING;
+use rialto_types::backup::Backup;
+use rialto_types::id::Revision;
+use rialto_wire::identity::now;
+
+use crate::confirm::ConfirmOptions;
+use crate::failure::CliError;
+use crate::print::{self, OutputFormat, Printer};
+use crate::{machine, serve};
+
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum RestoreCommand {
+    /// Begin a control plane from a backup
+    ///
+    /// Fills the empty data folder of a first member; then start it, and let others join. Agents
+    /// and gateways go on with it if they reach it at an address that they know; at another
+    /// address, give each cluster's agent a new join token.
+    Restore {
+        /// What `rialto backup` wrote
+        backup: PathBuf,
+        /// The settings of the member
+        #[arg(
+            short,
+            long,
+            value_name = "FILE",
+            required_unless_present = "check",
+            conflicts_with = "check"
+        )]
+        config: Option<PathBuf>,
+        /// Say what the backup holds and whether it is whole, and write nothing
+        #[arg(long)]
+        check: bool,
+        /// End the administrator's token of the backup's time; a new one is printed, and written
+        /// to `adminTokenFile`
+        #[arg(long, conflicts_with = "check")]
+        new_token: bool,
+        #[command(flatten)]
+        after: AfterRevision,
+    },
+    /// Let one member go on alone when the others are lost for good
+    ///
+    /// Only for a control plane that will never have a majority again. The member must not run.
+    /// Others that come back stop by themselves; let new ones join. What only they had is lost.
+    Recover {
+        /// The settings of the member that is left
+        #[arg(short, long, value_name = "FILE")]
+        config: PathBuf,
+        #[command(flatten)]
+        after: AfterRevision,
+        #[command(flatten)]
+        consent: ConfirmOptions,
+    },
+}
+
+#[derive(Debug, Clone, Copy, clap::Args)]
+pub(crate) struct AfterRevision {
+    /// Number the new revisions after this one, which gateways hold of an earlier restore
+    #[arg(long, value_name = "REVISION")]
+    after: Option<Revision>,
+}
+
+pub(crate) fn run(verb: &RestoreCommand) -> ExitCode {
+    let done = match verb {
+        RestoreCommand::Restore { backup, config, check: _, new_token, after } => {
+            restore(backup, config.as_deref(), *new_token, after.after.unwrap_or_default())
+        }
+        RestoreCommand::Recover { config, after, consent } => {
+            recover(config, after.after.unwrap_or_default(), *consent)
+        }
+    };
+    let done = done.map_err(|error| CliError::failed(format!("{error:#}")));
+    match done.and_then(|text| Printer::new(OutputFormat::Table).data(&text)) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(failure) => print::failure(&failure).into(),
+    }
+}
+
+fn restore(
+    path: &Path,
+    config: Option<&Path>,
+    new_token: bool,
+    after: Revision,
+) -> anyhow::Result<String> {
+    let backup = recovery::read_backup(path)?;
+    let Some(config) = config else {
+        recovery::verify_backup(&backup)?;
+        let age = print::age(backup.taken_at.age(now()));
+        let Backup { federation, revision, .. } = backup;
+        return Ok(format!("federation {federation} at revision {revision}, {age} ago: whole\n"));
+    };
+    let token = new_token.then(|| TokenSecret::admin_token(rand::random()));
+    let restored =
+        recovery::restore(&load_as_node_user(config)?, &backup, token.as_ref(), after, now())?;
+    let token = match &token {
+        Some(token) => format!("the administrator's token, shown once: {}", token.reveal()),
+        None => "the administrator's token is the one of the backup's time, even if it was \
+                 replaced since; for another, empty `data` and restore with `--new-token`"
+            .to_owned(),
+    };
+    Ok(format!("{}{token}\n", summary(&restored)))
+}
+
+fn recover(config: &Path, after: Revision, consent: ConfirmOptions) -> anyhow::Result<String> {
+    let config = load_as_node_user(config)?;
+    let plan = format!(
+        "{} becomes the only control plane node, with the state in `{}`. Changes that only the \
+         others have are lost.",
+        config.id,
+        config.data.display()
+    );
+    consent.ask(&plan).map_err(|failure| anyhow::anyhow!(failure.text))?;
+    Ok(summary(&recovery::recover(&config, after, now())?))
+}
+
+/// Reads the member's settings. Root then goes on as the user that runs the member, who could not
+/// read what root writes: the owner of its log, or the units' user in a folder of that user.
+fn load_as_node_user(config_path: &Path) -> anyhow::Result<Config> {
+    let config: Config = serve::read(config_path)?;
+    if !geteuid().is_root() {
+        return Ok(config);
+    }
+    let of_units = User::from_name(machine::USER)?.map(|user| user.uid.as_raw());
+    let above = config.data.ancestors().find_map(|dir| dir.metadata().ok());
+    let above = above.filter(|dir| Some(dir.uid()) == of_units);
+    let owned = config.data.join("raft").metadata().ok().or(above);
+    if let Some(owned) = owned.filter(|owned| owned.uid() != 0) {
+        setgroups(&[])
+            .and_then(|()| setgid(owned.gid().into()))
+            .and_then(|()| setuid(owned.uid().into()))
+            .with_context(|| format!("cannot act as the owner of `{}`", config.data.display()))?;
+    }
+    Ok(config)
+}
+
+fn summary(restored: &RecoveryResult) -> String {
+    let RecoveryResult { member, last_revision: kept, lost, old_log: aside, finishes_upgrade } =
+        restored;
+    let mut text = format!("{} is the only member, with all up to revision {kept}\n", member.name);
+    let lost: Vec<&str> =
+        lost.iter().filter(|name| **name != member.name).map(|name| name.as_str()).collect();
+    if !lost.is_empty() {
+        text += &format!("no members any more: {}\n", lost.join(", "));
+    }
+    if let Some(aside) = aside {
+        text += &format!("its log until now: {}\n", aside.display());
+    }
+    if *finishes_upgrade {
+        text += &format!("{NO_DOWNGRADE_WARNING}\n");
+    }
+    text + "start it, then let others join: `rialto join token --member`\n"
+}

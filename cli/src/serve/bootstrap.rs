@@ -1,0 +1,58 @@
+//! Settings for a machine that joins without any, in the folder where `rialto node` is started.
+
+use std::fs::File;
+use std::io::{ErrorKind, Write as _};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, bail};
+
+use crate::machine::node_config::{self, NO_SERVICES, NodeAddresses, NodePaths, PORT};
+use crate::print;
+
+const CONFIG_FILE: &str = "node.yaml";
+const PATHS: NodePaths =
+    NodePaths { registry: "fleet.yaml", data: "node", run: "node", token: None };
+
+/// The settings beside us; made from the token if there are none.
+pub(super) fn ensure_config(token_file: Option<&Path>) -> anyhow::Result<PathBuf> {
+    let path = PathBuf::from(CONFIG_FILE);
+    if path.exists() {
+        return Ok(path);
+    }
+    let Some(token_file) = token_file else {
+        bail!(
+            "there is no `{CONFIG_FILE}` here: name the settings with `--config`, or with \
+             `--token-file` a join token, which `rialto join token --cluster NAME` prints, and \
+             `{CONFIG_FILE}` is written"
+        );
+    };
+    let addresses = NodeAddresses::from(
+        &node_config::read_token(token_file)?,
+        node_config::can_bind_dns_port(),
+    )?;
+    write_new(PATHS.registry, NO_SERVICES)?;
+    write_new(CONFIG_FILE, &node_config::render(&addresses, &PATHS))?;
+    print::note(&instructions(&addresses));
+    Ok(path)
+}
+
+fn instructions(addresses: &NodeAddresses) -> String {
+    let NodeAddresses { address, dns_port, .. } = addresses;
+    let (registry, [v4, v6]) = (PATHS.registry, node_config::ROUTES);
+    format!(
+        "Wrote {CONFIG_FILE}, and {registry} for what this machine has. Other clusters reach it at \
+         {address}, port {PORT} by UDP and TCP.\nFor calls from here, once after each boot, as \
+         root:\n  {v4}\n  {v6}\nand names of other clusters are asked at 127.0.0.1, port \
+         {dns_port}. `rialto join machine` sets all of this up for good."
+    )
+}
+
+/// What is there stays.
+fn write_new(path: &str, text: &str) -> anyhow::Result<()> {
+    let written = match File::create_new(path) {
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => return Ok(()),
+        Err(error) => Err(error),
+        Ok(mut file) => file.write_all(text.as_bytes()),
+    };
+    written.with_context(|| format!("cannot write `{path}` here"))
+}

@@ -1,0 +1,155 @@
+//! Whether members, clusters, gateways and DNS proxies do what they should.
+
+use crate::limits;
+use rialto_types::api::{ClusterSummary, FederationStatus, MemberRole};
+use rialto_types::cluster::{ContactState, SubscriberStatus};
+use rialto_types::error::Code;
+use rialto_types::upgrade::Upgrade;
+
+use super::text::{self, UPGRADE_NEXT, UPGRADE_UNFINISHED, contact, lag_reason, name};
+use super::{CheckOutcome, Level};
+
+pub(super) fn control_plane(status: &FederationStatus) -> Vec<CheckOutcome> {
+    let finding = |level, text: String| CheckOutcome::new("control plane", level, text);
+    let mut findings = Vec::new();
+    let leader = status.members.iter().find(|member| member.role == MemberRole::Leader);
+    findings.push(match leader {
+        Some(leader) => finding(Level::Good, format!("{} leads", leader.id)),
+        None => finding(Level::Failed, "no member leads: nothing can be changed".into())
+            .code(Code::NoLeader)
+            .fix("start members until more than half of them run; see their logs for elections"),
+    });
+    let mut reached = 0;
+    for member in &status.members {
+        let id = &member.id;
+        let finding = |level, text| finding(level, text).with_subject(format!("member {id}"));
+        match (member.state, member.lag) {
+            (ContactState::Connected, Some(lag)) if lag > limits::LAG_WARNING_ENTRIES => {
+                let text = format!("{id} is {lag} entries behind");
+                findings
+                    .push(finding(Level::Warning, text).fix("look at its disk and its network"));
+            }
+            (ContactState::Connected, _) => reached += 1,
+            (ContactState::Silent | ContactState::Unknown, _) => {
+                let text = format!("{id} at {} is not heard", member.address);
+                let fix = format!("is `rialto bridge` running there? is {} open?", member.address);
+                let found = finding(Level::Failed, text).code(Code::MemberUnreachable).fix(fix);
+                findings.push(found);
+            }
+        }
+    }
+    let total = status.members.len();
+    if reached == total {
+        findings.push(finding(Level::Good, format!("{reached} of {total} members reached")));
+    }
+    if total > 0 && total.is_multiple_of(2) {
+        let text = format!("{total} members bear no more losses than {}", total - 1);
+        findings.push(finding(Level::Warning, text).fix("run three or five"));
+    }
+    let warnings = status.warnings.iter();
+    findings.extend(warnings.map(|warning| finding(Level::Warning, warning.clone())));
+    findings
+}
+
+pub(super) fn check_upgrade(upgrade: &Upgrade) -> Option<CheckOutcome> {
+    if !upgrade.finished {
+        // No warning: a pipeline that fails on those would force the step that cannot be undone.
+        let text = format!("{}; next: {}", UPGRADE_UNFINISHED, UPGRADE_NEXT);
+        return Some(CheckOutcome::new("control plane", Level::Good, text));
+    }
+    let left_behind = upgrade.warnings.join("; ");
+    (!left_behind.is_empty())
+        .then(|| CheckOutcome::new("control plane", Level::Failed, left_behind))
+}
+
+pub(super) fn clusters(status: &FederationStatus) -> Vec<CheckOutcome> {
+    if status.clusters.is_empty() {
+        let finding = CheckOutcome::new("clusters", Level::Warning, "no cluster has joined");
+        return vec![finding.fix("apply a Cluster, then `rialto join token --cluster NAME`")];
+    }
+    status.clusters.iter().map(|summary| cluster(status, summary)).collect()
+}
+
+/// What may be missing only because a member is.
+const RETRY_SOON: &str = "a member of the control plane is gone or new; look again in a moment";
+
+fn cluster(status: &FederationStatus, cluster: &ClusterSummary) -> CheckOutcome {
+    let ClusterSummary { name, agent, gateways, gateways_live, services, .. } = cluster;
+    let live = text::gateways(status, cluster);
+    let text = format!("{name}  agent {}  gateways {live}", contact(agent));
+    let subject = if agent.state == ContactState::Connected { "cluster" } else { "agent" };
+    let subject = format!("{subject} {name}");
+    let finding = |level| CheckOutcome::new("clusters", level, text.clone()).with_subject(&subject);
+    let is_all_connected = agent.state == ContactState::Connected && gateways_live == gateways;
+    if status.unsettled && !is_all_connected {
+        return finding(Level::Skipped).fix(RETRY_SOON);
+    }
+    match agent.state {
+        ContactState::Unknown => {
+            return finding(Level::Failed).code(Code::AgentSilent).fix(format!(
+                "is `rialto agent` of {name} running? after a restore or a forced rotation it may \
+                 need a new join token"
+            ));
+        }
+        ContactState::Silent => {
+            return finding(Level::Failed).code(Code::AgentSilent).fix(format!(
+                "is `rialto agent` of {name} running, and can it dial the bridge? traffic goes on"
+            ));
+        }
+        ContactState::Connected => {}
+    }
+    if *gateways == 0 && *services > 0 {
+        return finding(Level::Failed)
+            .code(Code::NoHealthyEndpoint)
+            .fix(format!("no gateway: other clusters reach nothing in {name}; start one"));
+    }
+    if gateways_live < gateways {
+        return finding(Level::Warning)
+            .fix(format!("`rialto describe cluster {name}` says which gateway is silent"));
+    }
+    if cluster.drained {
+        return finding(Level::Warning)
+            .fix(format!("it is drained; `rialto undrain {name}` brings its traffic back"));
+    }
+    finding(Level::Good)
+}
+
+pub(super) fn data_planes(status: &FederationStatus) -> Vec<CheckOutcome> {
+    let group = "gateways and DNS proxies";
+    if status.subscribers.is_empty() {
+        return vec![CheckOutcome::new(group, Level::Skipped, "none has subscribed yet")];
+    }
+    let revision = status.revision;
+    let mut findings = Vec::new();
+    let mut serving = 0;
+    for subscriber in &status.subscribers {
+        let text = format!("{}  {}", name(subscriber), lag_reason(subscriber));
+        let SubscriberStatus { cluster, role, id, .. } = subscriber;
+        let finding = |level| {
+            CheckOutcome::new(group, level, &text).with_subject(format!("{role} {cluster}/{id}"))
+        };
+        if subscriber.refused.is_some() {
+            findings.push(finding(Level::Failed).fix(format!(
+                "it serves what it had; bring {id} to the version of the bridge, or undo the change"
+            )));
+        } else if subscriber.contact.state != ContactState::Connected && status.unsettled {
+            findings.push(finding(Level::Skipped).fix(RETRY_SOON));
+        } else if subscriber.contact.state != ContactState::Connected {
+            findings.push(finding(Level::Failed).fix(format!(
+                "is `rialto {}` of {} running, and can it dial the bridge?",
+                subscriber.role, subscriber.cluster
+            )));
+        } else if subscriber.acked < Some(revision) {
+            findings
+                .push(finding(Level::Warning).fix("look again in a second; then look at its log"));
+        } else {
+            serving += 1;
+        }
+    }
+    let total = status.subscribers.len();
+    if serving == total {
+        let text = format!("{serving} of {total} serve revision {revision}");
+        findings.push(CheckOutcome::new(group, Level::Good, text));
+    }
+    findings
+}

@@ -1,0 +1,85 @@
+//! What becomes of a call besides being served: faults on demand, and what stands in.
+
+use rialto_types::api::ExplainStep;
+use rialto_types::duration;
+use rialto_types::error::Code;
+use rialto_types::id::Timestamp;
+use rialto_types::service::AppProtocol;
+use rialto_types::snapshot::{FallbackEntry, FaultEntry, Snapshot};
+
+use crate::authorize::{CallerInfo, Operation};
+use crate::choose::{CallError, DecisionTrace as _, SEE_EXPLAIN, Stage};
+use crate::{fallback, fault};
+
+/// Tells of every fault that such a call may meet. The refusal is of one that ends them all.
+pub(super) fn faults(
+    snapshot: &Snapshot,
+    operation: &Operation<'_>,
+    caller: &CallerInfo,
+    (protocol, time): (AppProtocol, Timestamp),
+    steps: &mut Vec<ExplainStep>,
+) -> Option<CallError> {
+    let (service, backend) = (operation.service, operation.backend);
+    let matching = fault::matching(snapshot, service, backend, caller, time);
+    // Datagrams can only be lost.
+    for (_, entry, fault) in matching.filter(|(_, _, it)| it.loss || protocol != AppProtocol::Udp) {
+        let (service, until) = (&entry.service, fault.until);
+        let text = format!(
+            "{} % of such calls {} on demand until {until}; `rialto fault {service} --stop` ends \
+             it",
+            fault.percent,
+            describe_fault(fault, operation.http.is_some())
+        );
+        steps.step(Stage::Fault, format_args!("{text}"));
+        // It is the first that counts.
+        if fault.percent >= 100 {
+            let ends = fault.loss || fault.reset || fault.abort.is_some();
+            return ends.then(|| CallError::new(Code::FaultOnDemand, text));
+        }
+    }
+    None
+}
+
+fn describe_fault(fault: &FaultEntry, is_http: bool) -> String {
+    if fault.loss {
+        return "are lost".into();
+    }
+    let delay = fault.delay.map(|delay| format!("wait {}", duration::format(delay)));
+    let end = match fault.abort {
+        Some(status) if is_http && !fault.reset => Some(format!("get {status}")),
+        abort => (abort.is_some() || fault.reset).then(|| "are reset".to_owned()),
+    };
+    delay.into_iter().chain(end).collect::<Vec<_>>().join(" and ")
+}
+
+/// What a caller gets instead of a refusal, where there is something.
+pub(super) fn explain_fallback(
+    snapshot: &Snapshot,
+    operation: &Operation<'_>,
+    caller: Option<CallerInfo>,
+    refusal: CallError,
+    steps: &mut Vec<ExplainStep>,
+) -> Result<(String, Option<CallError>), CallError> {
+    let (service, code) = (operation.service, refusal.code);
+    let configured = caller.filter(|_| operation.http.is_some());
+    let configured =
+        configured.and_then(|caller| fallback::find(snapshot, &caller, operation, code));
+    let is_grpc = operation.http.is_some_and(|http| {
+        let mut headers = http.headers.iter();
+        headers
+            .any(|(name, value)| *name == "content-type" && value.starts_with(b"application/grpc"))
+    });
+    let (what, outcome) = match configured {
+        Some(FallbackEntry::Service(other)) => {
+            (format!("`{other}` is tried instead"), format!("to `{other}`, which is tried instead"))
+        }
+        Some(FallbackEntry::Answer(answer)) if !is_grpc => {
+            let what = format!("{} with a stated answer", answer.status);
+            (format!("the caller gets {what}"), format!("back: {what}"))
+        }
+        Some(FallbackEntry::Answer(_)) | None => return Err(refusal),
+    };
+    steps.step(Stage::Cluster, format_args!("{}", refusal.text.replace(SEE_EXPLAIN, "")));
+    steps.step(Stage::Fallback, format_args!("{what}, as the TrafficPolicy of `{service}` says"));
+    Ok((outcome, None))
+}

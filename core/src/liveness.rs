@@ -1,0 +1,574 @@
+//! Who is heard: agents, gateways and DNS proxies by their streams, and all members together.
+//!
+//! ```text
+//!   streams opened, heard, closed --> Heard --report(now)--> Report --+--> merge --> status
+//!                         reports of the other members ---------------+           --> convergence
+//! ```
+//!
+//! Soft state: every member keeps its own, it is in no snapshot of the state, and nothing in it is
+//! believed beyond its age. Reports say ages and not times, because clocks differ.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use crate::limits;
+use rialto_types::api::{Convergence, MemberRole, MemberStatus};
+use rialto_types::cluster::{ComponentContact, ContactState, GatewayAddress, SubscriberStatus};
+use rialto_types::finding::{AgentDiagnostics, DiagnosticsReport, Finding, FindingLevel};
+use rialto_types::format::Format;
+use rialto_types::id::{ClusterName, InstanceId, Revision, Role, ServiceName, Timestamp};
+use rialto_types::report::HealthSummary;
+use rialto_types::service::{EndpointCount, ServiceStatus};
+use serde::{Deserialize, Serialize};
+
+use crate::state::trust::Member;
+
+mod heartbeat;
+
+pub use heartbeat::{HeartbeatStatus, NodeDiagnostics};
+
+/// What one member hears.
+#[derive(Debug, Clone, Default)]
+pub struct LivenessTracker {
+    /// When a member that started again began to listen; what it had heard before is lost.
+    restarted_at: Option<Instant>,
+    subscribers: BTreeMap<SubscriberKey, TrackedSubscriber>,
+    /// Who ended in order, and when: what others heard of them before that counts no more.
+    left: BTreeMap<SubscriberKey, Instant>,
+    agents: BTreeMap<ClusterName, TrackedAgent>,
+    heartbeats: BTreeMap<SubscriberKey, (Instant, HeartbeatStatus)>,
+    /// When a copy of each cluster's agent was last refused.
+    duplicate_agents: BTreeMap<ClusterName, Instant>,
+    last_stream_id: u64,
+}
+
+/// Which gateway or DNS proxy.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct SubscriberKey {
+    pub cluster: ClusterName,
+    pub role: Role,
+    pub id: InstanceId,
+}
+
+/// One stream of a part; only the newest speaks for it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct StreamId(u64);
+
+#[derive(Debug, Clone)]
+struct TrackedSubscriber {
+    lease: StreamLease,
+    acked: Option<Revision>,
+    refused: Option<String>,
+    version: Option<String>,
+    format: Option<Format>,
+}
+
+#[derive(Debug, Clone)]
+struct TrackedAgent {
+    lease: StreamLease,
+    health: Vec<HealthSummary>,
+    health_at: Option<Instant>,
+    diagnosis: Option<(Instant, AgentDiagnostics)>,
+}
+
+/// How a part was last heard.
+#[derive(Debug, Clone)]
+struct StreamLease {
+    stream: StreamId,
+    is_open: bool,
+    last_seen: Instant,
+}
+
+impl StreamLease {
+    fn contact(&self, now: Instant) -> ComponentContact {
+        let age = now.saturating_duration_since(self.last_seen);
+        let is_alive = self.is_open && age <= limits::LEASE;
+        let state = if is_alive { ContactState::Connected } else { ContactState::Silent };
+        ComponentContact { state, age_ms: Some(milliseconds(age)) }
+    }
+
+    fn is_forgotten(&self, now: Instant) -> bool {
+        now.saturating_duration_since(self.last_seen) >= limits::UNREACHABLE_RETENTION
+    }
+}
+
+impl LivenessTracker {
+    /// Of a member that ran before: parts that it heard then come back within their lease.
+    pub fn after_restart(now: Instant) -> Self {
+        Self { restarted_at: Some(now), ..Self::default() }
+    }
+
+    /// For how long a member that started again has been listening, in milliseconds.
+    pub fn since_restart_ms(&self, now: Instant) -> Option<u64> {
+        self.restarted_at.map(|began| milliseconds(now.saturating_duration_since(began)))
+    }
+
+    /// A subscriber's stream began; what it said before still counts.
+    pub fn subscriber_opened(&mut self, key: SubscriberKey, now: Instant) -> StreamId {
+        self.remove_expired(now);
+        let lease = self.new_lease(now);
+        let stream = lease.stream;
+        let previous = self.subscribers.remove(&key);
+        let (acked, refused) =
+            previous.map(|previous| (previous.acked, previous.refused)).unwrap_or_default();
+        self.left.remove(&key);
+        self.subscribers
+            .insert(key, TrackedSubscriber { lease, acked, refused, version: None, format: None });
+        stream
+    }
+
+    /// Of which release the subscriber is, and what it reads.
+    pub fn subscriber_version(
+        &mut self,
+        key: &SubscriberKey,
+        stream: StreamId,
+        version: String,
+        format: Format,
+    ) {
+        if let Some(subscriber) = self.subscriber(key, stream) {
+            (subscriber.version, subscriber.format) = (Some(version), Some(format));
+        }
+    }
+
+    /// `false` if the stream has to be opened again: a later one under the same name took its
+    /// place and has ended since.
+    pub fn subscriber_seen(&mut self, key: &SubscriberKey, stream: StreamId, now: Instant) -> bool {
+        if let Some(subscriber) = self.subscriber(key, stream) {
+            subscriber.lease.last_seen = now;
+        }
+        self.subscribers.get(key).is_some_and(|entry| entry.lease.is_open)
+    }
+
+    pub fn subscriber_acked(&mut self, key: &SubscriberKey, stream: StreamId, revision: Revision) {
+        if let Some(subscriber) = self.subscriber(key, stream) {
+            subscriber.acked = Some(revision);
+            subscriber.refused = None;
+        }
+    }
+
+    pub fn subscriber_refused(&mut self, key: &SubscriberKey, stream: StreamId, reason: String) {
+        if let Some(subscriber) = self.subscriber(key, stream) {
+            subscriber.refused = Some(reason);
+        }
+    }
+
+    pub fn subscriber_closed(&mut self, key: &SubscriberKey, stream: StreamId) {
+        if let Some(subscriber) = self.subscriber(key, stream) {
+            subscriber.lease.is_open = false;
+        }
+    }
+
+    /// A subscriber ends in order, wherever it was subscribed: nobody shall miss it.
+    pub fn subscriber_left(&mut self, key: SubscriberKey, now: Instant) {
+        self.remove_expired(now);
+        self.subscribers.remove(&key);
+        self.left.insert(key, now);
+    }
+
+    /// An agent's session began; the health that it told before still counts, with its age.
+    pub fn agent_opened(&mut self, cluster: &ClusterName, now: Instant) -> StreamId {
+        self.remove_expired(now);
+        let lease = self.new_lease(now);
+        let stream = lease.stream;
+        let previous = self.agents.remove(cluster);
+        let agent = match previous {
+            Some(previous) => TrackedAgent { lease, ..previous },
+            None => TrackedAgent { lease, health: Vec::new(), health_at: None, diagnosis: None },
+        };
+        self.agents.insert(cluster.clone(), agent);
+        stream
+    }
+
+    /// `false` if the session has to be opened again, as for [`Self::subscriber_heard`].
+    pub fn agent_seen(&mut self, cluster: &ClusterName, stream: StreamId, now: Instant) -> bool {
+        if let Some(agent) = self.agent(cluster, stream) {
+            agent.lease.last_seen = now;
+        }
+        self.agents.get(cluster).is_some_and(|entry| entry.lease.is_open)
+    }
+
+    /// A second process with the identity of a cluster's agent was refused.
+    pub fn duplicate_agent_refused(&mut self, cluster: &ClusterName, now: Instant) {
+        self.duplicate_agents
+            .retain(|_, at| now.saturating_duration_since(*at) < limits::AGENT_COPY_SHOWN);
+        self.duplicate_agents.insert(cluster.clone(), now);
+    }
+
+    /// One for each cluster whose agent has a copy that is still trying to connect.
+    pub fn duplicate_agent_findings(&self, now: Instant) -> impl Iterator<Item = Finding> {
+        let is_recent = move |at| now.saturating_duration_since(at) < limits::AGENT_COPY_SHOWN;
+        self.duplicate_agents.iter().filter(move |(_, at)| is_recent(**at)).map(|(cluster, _)| {
+            let text = "a second process has its identity, and is refused while the first runs";
+            Finding::new(&format!("agent of {cluster}"), FindingLevel::Failed, text)
+                .with_fix("stop the copy; a cloned machine joins as a cluster of its own")
+        })
+    }
+
+    pub fn agent_health(
+        &mut self,
+        cluster: &ClusterName,
+        stream: StreamId,
+        health: Vec<HealthSummary>,
+        now: Instant,
+    ) {
+        if let Some(agent) = self.agent(cluster, stream) {
+            agent.health = health;
+            agent.health_at = Some(now);
+        }
+    }
+
+    /// What an agent says of itself; `clock` is ours when we heard it.
+    pub fn agent_diagnostics(
+        &mut self,
+        cluster: &ClusterName,
+        stream: StreamId,
+        diagnostics: DiagnosticsReport,
+        clock: Timestamp,
+        now: Instant,
+    ) {
+        let Some(agent) = self.agent(cluster, stream) else { return };
+        let DiagnosticsReport { version, at, pod, findings } = diagnostics;
+        let findings = findings.into_iter().take(limits::FINDINGS_MAX).map(Finding::truncated);
+        let findings = findings.collect();
+        let ahead = i128::from(at.unix_ms) - i128::from(clock.unix_ms);
+        let clock_ahead_ms = i64::try_from(ahead).unwrap_or(i64::MAX);
+        agent.diagnosis =
+            Some((now, AgentDiagnostics { version, clock_ahead_ms, age_ms: 0, pod, findings }));
+    }
+
+    pub fn agent_closed(&mut self, cluster: &ClusterName, stream: StreamId) {
+        if let Some(agent) = self.agent(cluster, stream) {
+            agent.lease.is_open = false;
+        }
+    }
+
+    /// Everything, with ages at `now`; `member` is what the member says of itself.
+    pub fn report(&self, member: Option<MemberReport>, now: Instant) -> LivenessReport {
+        let subscribers =
+            self.subscribers.iter().filter(|(_, entry)| !entry.lease.is_forgotten(now));
+        let subscribers = subscribers.map(|(key, entry)| SubscriberStatus {
+            cluster: key.cluster.clone(),
+            role: key.role,
+            id: key.id.clone(),
+            contact: entry.lease.contact(now),
+            acked: entry.acked,
+            refused: entry.refused.clone(),
+            version: entry.version.clone(),
+            format: entry.format.map(Into::into),
+        });
+        let agents = self.agents.iter().filter(|(_, entry)| !entry.lease.is_forgotten(now));
+        let agents = agents.map(|(cluster, entry)| AgentReport {
+            cluster: cluster.clone(),
+            contact: entry.lease.contact(now),
+            health: entry.health.clone(),
+            health_age_ms: entry
+                .health_at
+                .map(|at| milliseconds(now.saturating_duration_since(at))),
+            examined: entry.diagnosis.as_ref().map(|(at, examined)| {
+                let age_ms = milliseconds(now.saturating_duration_since(*at));
+                AgentDiagnostics { age_ms, ..examined.clone() }
+            }),
+        });
+        let left = self.left.iter().map(|(part, at)| GracefulExit {
+            part: part.clone(),
+            age_ms: milliseconds(now.saturating_duration_since(*at)),
+        });
+        LivenessReport {
+            member,
+            subscribers: subscribers.collect(),
+            agents: agents.collect(),
+            left: left.collect(),
+            standings: self.heartbeats(now),
+        }
+    }
+
+    /// Forgets the components of deleted clusters, so that a new cluster of the same name does not
+    /// miss them.
+    pub fn retain_clusters(&mut self, exists: impl Fn(&ClusterName) -> bool) {
+        self.subscribers.retain(|key, entry| entry.lease.is_open || exists(&key.cluster));
+        self.agents.retain(|cluster, entry| entry.lease.is_open || exists(cluster));
+    }
+
+    fn remove_expired(&mut self, now: Instant) {
+        self.subscribers.retain(|_, entry| !entry.lease.is_forgotten(now));
+        self.agents.retain(|_, entry| !entry.lease.is_forgotten(now));
+        let is_new =
+            |at: Instant| now.saturating_duration_since(at) < limits::UNREACHABLE_RETENTION;
+        self.left.retain(|_, at| is_new(*at));
+        self.heartbeats.retain(|_, (at, _)| is_new(*at));
+    }
+
+    fn new_lease(&mut self, now: Instant) -> StreamLease {
+        self.last_stream_id += 1;
+        StreamLease { stream: StreamId(self.last_stream_id), is_open: true, last_seen: now }
+    }
+
+    fn subscriber(
+        &mut self,
+        key: &SubscriberKey,
+        stream: StreamId,
+    ) -> Option<&mut TrackedSubscriber> {
+        self.subscribers.get_mut(key).filter(|entry| entry.lease.stream == stream)
+    }
+
+    fn agent(&mut self, cluster: &ClusterName, stream: StreamId) -> Option<&mut TrackedAgent> {
+        self.agents.get_mut(cluster).filter(|entry| entry.lease.stream == stream)
+    }
+}
+
+/// What one member tells another, or what all of them together hear.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct LivenessReport {
+    pub member: Option<MemberReport>,
+    pub subscribers: Vec<SubscriberStatus>,
+    pub agents: Vec<AgentReport>,
+    /// An older member tells of none.
+    pub left: Vec<GracefulExit>,
+    pub standings: Vec<HeartbeatStatus>,
+}
+
+/// A gateway or DNS proxy that ended in order, and how long ago.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct GracefulExit {
+    #[serde(flatten)]
+    pub part: SubscriberKey,
+    pub age_ms: u64,
+}
+
+/// The gateways of one cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct GatewayCount {
+    /// Those that hold a live lease.
+    pub live: usize,
+    pub total: usize,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct MemberReport {
+    pub raft_id: u64,
+    pub role: MemberRole,
+    pub term: u64,
+    pub applied: u64,
+    pub commit: u64,
+    /// Time since the member started again; absent at its first start, when nobody could have been
+    /// heard before.
+    #[serde(default)]
+    pub again_ms: Option<u64>,
+    #[serde(default)]
+    pub own: NodeDiagnostics,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct AgentReport {
+    pub cluster: ClusterName,
+    pub contact: ComponentContact,
+    pub health: Vec<HealthSummary>,
+    pub health_age_ms: Option<u64>,
+    #[serde(default)]
+    pub examined: Option<AgentDiagnostics>,
+}
+
+impl LivenessReport {
+    /// Whether the agent of a cluster is heard.
+    pub fn agent(&self, cluster: &ClusterName) -> ComponentContact {
+        let agent = self.agents.iter().find(|agent| agent.cluster == *cluster);
+        let unknown = ComponentContact { state: ContactState::Unknown, age_ms: None };
+        agent.map_or(unknown, |agent| agent.contact.clone())
+    }
+
+    /// What the agent of a cluster says of itself.
+    pub fn diagnosis(&self, cluster: &ClusterName) -> Option<&AgentDiagnostics> {
+        let agent = self.agents.iter().find(|agent| agent.cluster == *cluster)?;
+        agent.examined.as_ref()
+    }
+
+    /// The gateways and DNS proxies of a cluster.
+    pub fn subscribers_of(
+        &self,
+        cluster: &ClusterName,
+    ) -> impl Iterator<Item = &SubscriberStatus> + use<'_> {
+        let cluster = cluster.clone();
+        self.subscribers.iter().filter(move |subscriber| subscriber.cluster == cluster)
+    }
+
+    /// Counts the gateways of a cluster: those that its agent reports, which soon forgets the dead,
+    /// and those that were heard, without who left.
+    pub fn gateways(&self, cluster: &ClusterName, reported: &[GatewayAddress]) -> GatewayCount {
+        let seen = || self.subscribers_of(cluster).filter(|part| part.role == Role::Gateway);
+        let is_present = |id: &&InstanceId| {
+            !self.left.iter().any(|left| {
+                let SubscriberKey { cluster: of, role, id: gone } = &left.part;
+                (of, *role, gone) == (cluster, Role::Gateway, *id)
+            })
+        };
+        let reported = reported.iter().map(|gateway| &gateway.id).filter(is_present);
+        let previous: BTreeSet<&InstanceId> = seen().map(|part| &part.id).chain(reported).collect();
+        let live = seen().filter(|part| part.contact.state == ContactState::Connected);
+        GatewayCount { live: live.count(), total: previous.len() }
+    }
+
+    /// Of these clusters alone: parts of one that was taken out are missed by nobody.
+    #[must_use]
+    pub fn filter_clusters(mut self, is_member: impl Fn(&ClusterName) -> bool) -> Self {
+        self.subscribers.retain(|part| is_member(&part.cluster));
+        self.agents.retain(|agent| is_member(&agent.cluster));
+        self
+    }
+
+    /// Adds to a service's status what the agents last said of its endpoints.
+    pub fn add_health(&self, service: &ServiceName, status: &mut ServiceStatus) {
+        for agent in &self.agents {
+            let Some(cluster) = status.clusters.get_mut(&agent.cluster) else { continue };
+            let Some(age_ms) = agent.health_age_ms else { continue };
+            let of_service = agent.health.iter().filter(|summary| summary.service == *service);
+            let count = |summary: &HealthSummary| EndpointCount {
+                port: summary.port,
+                healthy: summary.healthy,
+                total: summary.total,
+                age_ms,
+            };
+            cluster.endpoints = of_service.map(count).collect();
+        }
+    }
+}
+
+/// What all members together hear: of each part, what the member says that heard it last. Who left
+/// in order since is not among them.
+pub fn merge(reports: &[LivenessReport]) -> LivenessReport {
+    let mut subscribers: BTreeMap<SubscriberKey, &SubscriberStatus> = BTreeMap::new();
+    let mut agents: BTreeMap<&ClusterName, &AgentReport> = BTreeMap::new();
+    let mut left: BTreeMap<&SubscriberKey, &GracefulExit> = BTreeMap::new();
+    for report in reports {
+        for status in &report.subscribers {
+            let best = subscribers.entry(key_of(status)).or_insert(status);
+            if rank(&status.contact) < rank(&best.contact) {
+                *best = status;
+            }
+        }
+        for agent in &report.agents {
+            let best = agents.entry(&agent.cluster).or_insert(agent);
+            if rank(&agent.contact) < rank(&best.contact) {
+                *best = agent;
+            }
+        }
+        for gone in &report.left {
+            let best = left.entry(&gone.part).or_insert(gone);
+            if gone.age_ms < best.age_ms {
+                *best = gone;
+            }
+        }
+    }
+    // Who is heard again has come back.
+    left.retain(|part, gone| {
+        let seen = subscribers.get(part).map(|status| rank(&status.contact));
+        seen.is_none_or(|seen| seen >= (true, gone.age_ms))
+    });
+    subscribers.retain(|part, _| !left.contains_key(part));
+    LivenessReport {
+        member: None,
+        subscribers: subscribers.into_values().cloned().collect(),
+        agents: agents.into_values().cloned().collect(),
+        left: left.into_values().cloned().collect(),
+        standings: heartbeat::merge(reports),
+    }
+}
+
+fn key_of(status: &SubscriberStatus) -> SubscriberKey {
+    let SubscriberStatus { cluster, role, id, .. } = status;
+    SubscriberKey { cluster: cluster.clone(), role: *role, id: id.clone() }
+}
+
+/// Smaller is better: connected before silent, then the one heard last.
+fn rank(contact: &ComponentContact) -> (bool, u64) {
+    (contact.state != ContactState::Connected, contact.age_ms.unwrap_or(u64::MAX))
+}
+
+/// Who serves `revision`. A part whose lease ended counts no more; until then it may return.
+pub fn convergence(
+    revision: Revision,
+    subscribers: &[SubscriberStatus],
+    warnings: Vec<String>,
+) -> Convergence {
+    let lease_ms = milliseconds(limits::LEASE);
+    let counted = subscribers.iter().filter(|subscriber| {
+        let age_ms = subscriber.contact.age_ms.unwrap_or(u64::MAX);
+        subscriber.contact.state == ContactState::Connected || age_ms <= lease_ms
+    });
+    let (mut acked, mut missing) = (0, Vec::new());
+    for subscriber in counted {
+        if subscriber.acked.is_some_and(|acked| acked >= revision) {
+            acked += 1;
+        } else {
+            missing.push(subscriber.clone());
+        }
+    }
+    let total = acked + u32::try_from(missing.len()).unwrap_or(u32::MAX);
+    Convergence { revision, acked, total, missing, unreachable: Vec::new(), warnings }
+}
+
+/// Gateways of older releases, which do without some of what is written in this format.
+pub fn outdated(subscribers: &[SubscriberStatus], format: Format) -> Vec<String> {
+    let is_older = |part: &&SubscriberStatus| {
+        let reads = part.format.map(Format::from);
+        part.role == Role::Gateway
+            && part.contact.state == ContactState::Connected
+            && reads.is_some_and(|reads| reads < format)
+    };
+    let warning = |part: &SubscriberStatus| {
+        let SubscriberStatus { cluster, id, .. } = part;
+        format!(
+            "gateway {id} of {cluster} is of an older release, and does without the newer parts of \
+             policies and routes: upgrade it"
+        )
+    };
+    subscribers.iter().filter(is_older).map(warning).collect()
+}
+
+/// What may be missing because members started again less than a lease ago.
+///
+/// Until then a part that they heard before may live and not have reported again: it is Unknown,
+/// and whoever counts everybody must wait.
+pub fn restart_warnings(members: &[Member], reports: &[MemberReport]) -> Vec<String> {
+    let lease_ms = milliseconds(limits::LEASE);
+    let warning = |report: &MemberReport| {
+        let ms = report.again_ms.filter(|ms| *ms < lease_ms)?;
+        let member = members.iter().find(|member| member.raft_id == report.raft_id)?;
+        Some(format!(
+            "member {} started again {:.1} s ago: who was connected to it may take {} s to come \
+             back, and is not counted before",
+            member.name,
+            Duration::from_millis(ms).as_secs_f64(),
+            limits::LEASE.as_secs()
+        ))
+    };
+    reports.iter().filter_map(warning).collect()
+}
+
+/// How each member stands, by what those that answered say of themselves.
+pub fn member_statuses(members: &[Member], reports: &[MemberReport]) -> Vec<MemberStatus> {
+    let commit = reports.iter().map(|report| report.commit).max().unwrap_or(0);
+    let status = |member: &Member| {
+        let report = reports.iter().find(|report| report.raft_id == member.raft_id);
+        MemberStatus {
+            id: member.name.clone(),
+            address: member.address.clone(),
+            role: report.map_or(MemberRole::Unknown, |report| report.role),
+            state: report.map_or(ContactState::Unknown, |_| ContactState::Connected),
+            term: report.map(|report| report.term),
+            applied: report.map(|report| report.applied),
+            lag: report.map(|report| commit.saturating_sub(report.applied)),
+        }
+    };
+    members.iter().map(status).collect()
+}
+
+fn milliseconds(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,85 @@
+//! What a Prometheus is asked about earlier times, and how its answers become one series.
+
+use std::time::Duration;
+
+use rialto_types::traffic::{Series, TrafficHistory, TrafficHistoryQuery};
+
+use crate::limits;
+
+/// A value and its time, in seconds since 1970.
+pub type Point = (f64, f64);
+
+/// Three questions about the same times.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RangeQueries {
+    pub requests: String,
+    pub errors: String,
+    pub p95_ms: String,
+    /// Unix seconds of the first and the last value.
+    pub start: u64,
+    pub end: u64,
+    /// Seconds from one value to the next.
+    pub step: u64,
+}
+
+impl RangeQueries {
+    pub fn new(query: &TrafficHistoryQuery, now_ms: u64) -> Self {
+        let TrafficHistoryQuery { service, to, over } = query;
+        let labels = [
+            service.as_ref().map(|service| format!("service=\"{service}\"")),
+            to.as_ref().map(|cluster| format!("cluster=\"{cluster}\"")),
+        ];
+        let labels: Vec<String> = labels.into_iter().flatten().collect();
+        let steps = u32::try_from(limits::TRAFFIC_PAST_STEPS).unwrap_or(u32::MAX);
+        let step = (*over / steps).max(limits::TRAFFIC_PAST_STEP_MIN).as_secs();
+        let window = Duration::from_secs(step).max(limits::TRAFFIC_PAST_WINDOW_MIN).as_secs();
+        let rate = |metric: &str, more: &[&str]| {
+            let labels = labels.iter().map(String::as_str).chain(more.iter().copied());
+            let labels = labels.collect::<Vec<_>>().join(",");
+            format!("rate(rialto_gateway_{metric}{{{labels}}}[{window}s])")
+        };
+        let requests = rate("requests_total", &[]);
+        let errors = rate("requests_total", &["result=\"error\""]);
+        let buckets = rate("request_duration_seconds_bucket", &[]);
+        // The same moments for everybody who asks meanwhile, whose Prometheus may keep the answer.
+        let grid = step.min(limits::TRAFFIC_PAST_GRID.as_secs());
+        let end = now_ms / 1000 / grid * grid;
+        Self {
+            requests: format!("sum({requests})"),
+            errors: format!("sum({errors})"),
+            p95_ms: format!("1000 * histogram_quantile(0.95, sum by (le) ({buckets}))"),
+            start: end.saturating_sub(over.as_secs() / step * step) + step,
+            end,
+            step,
+        }
+    }
+
+    /// Values of other times than those that were asked for are left out, and so is what is none:
+    /// a Prometheus says `NaN` where nothing was counted.
+    fn values(&self, points: &[Point]) -> Vec<Option<f64>> {
+        let count = (self.end + self.step).saturating_sub(self.start) / self.step;
+        let mut values = vec![None; usize::try_from(count).unwrap_or(0)];
+        for (time, value) in points.iter().filter(|(_, value)| value.is_finite()) {
+            let steps = (time - self.start as f64) / self.step as f64;
+            if steps >= 0.0
+                && let Some(place) = values.get_mut(steps.round() as usize)
+            {
+                *place = Some(*value);
+            }
+        }
+        values
+    }
+
+    /// The answers to `requests`, `errors` and `p95_ms`.
+    pub fn to_series(&self, results: [&[Point]; 3], now_ms: u64) -> TrafficHistory {
+        let [requests, errors, p95] = results.map(|points| self.values(points));
+        let series = Series {
+            step_ms: self.step * 1000,
+            end_age_ms: now_ms.saturating_sub(self.end * 1000),
+            requests_per_second: requests,
+            errors_per_second: errors,
+            p95_ms: p95,
+        };
+        TrafficHistory { over_ms: (self.end + self.step - self.start) * 1000, series }
+    }
+}

@@ -1,0 +1,255 @@
+//! The whole federation at one moment: every service and cluster with its level.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rialto_types::error::Problem;
+use rialto_types::id::{ClusterName, Revision, ServiceName, Timestamp};
+use rialto_types::report::HealthSummary;
+use rialto_types::traffic::{ReportingGap, check_window};
+use rialto_types::view::clusters::{ClusterCard, Clusters, ClustersQuery};
+use rialto_types::view::services::{ServiceInClusterCell, ServiceRow};
+use rialto_types::view::{Level, LevelCounts};
+
+use super::card::{self, Assessment, CardInput};
+use super::catalog::{self, Catalog};
+use super::findings::failed_subjects;
+use super::level::{self, ClusterCell, is_connected};
+use super::stats::ServedCalls;
+use super::{ViewLiveness, ViewMetrics, text};
+use crate::liveness::AgentReport;
+
+/// Everything that views choose from.
+#[derive(Debug, Clone)]
+pub struct FederationView {
+    pub(super) catalog: Arc<Catalog>,
+    pub(super) liveness: ViewLiveness,
+    pub(super) stats: ViewMetrics,
+    pub(super) rows: BTreeMap<ServiceName, ServiceRow>,
+    pub(super) cards: BTreeMap<ClusterName, ClusterCard>,
+    /// How each cluster's agent and gateways are, whatever its services do.
+    pub(super) component_health: BTreeMap<ClusterName, Assessment>,
+    pub(super) now: Timestamp,
+}
+
+/// What an agent says, by service.
+struct AgentHealth<'a> {
+    agent: &'a AgentReport,
+    health: BTreeMap<&'a ServiceName, Vec<&'a HealthSummary>>,
+}
+
+impl FederationView {
+    pub fn new(
+        catalog: Arc<Catalog>,
+        liveness: ViewLiveness,
+        stats: ViewMetrics,
+        now: Timestamp,
+    ) -> Self {
+        let health: BTreeMap<&ClusterName, AgentHealth<'_>> =
+            liveness.agents.iter().map(|agent| (&agent.cluster, AgentHealth::new(agent))).collect();
+        let served = ServedCalls::of(&stats.flows);
+        let services = catalog.services.iter();
+        let row = |(name, service): (&ServiceName, &catalog::CatalogService)| {
+            let cells = cells(name, service, &catalog, &health, &served);
+            (name.clone(), row(name, service, &cells, &health, &stats))
+        };
+        let rows: BTreeMap<ServiceName, ServiceRow> = services.map(row).collect();
+        let mut proportions: BTreeMap<&ClusterName, LevelCounts> = BTreeMap::new();
+        for cell in rows.values().flat_map(|row| &row.clusters).filter(|cell| cell.exported) {
+            proportions.entry(&cell.name).or_default().add(cell.level);
+        }
+        let (mut cards, mut component_health) = (BTreeMap::new(), BTreeMap::new());
+        for (name, cluster) in &catalog.clusters {
+            let of_cluster = liveness.subscribers.iter().filter(|part| part.cluster == *name);
+            let input = CardInput {
+                name,
+                cluster,
+                agent: health.get(name).map(|health| &health.agent.contact),
+                subscribers: of_cluster.collect(),
+                services: proportions.get(name).copied().unwrap_or_default(),
+                rates: stats.of_cluster(name),
+                revision: catalog.revision,
+                failures: health
+                    .get(name)
+                    .map(|health| failed_subjects(health.agent))
+                    .unwrap_or_default(),
+            };
+            let (card, assessment) = card::card(input);
+            cards.insert(name.clone(), card);
+            component_health.insert(name.clone(), assessment);
+        }
+        Self { catalog, liveness, stats, rows, cards, component_health, now }
+    }
+
+    /// The same moment with rates of another time. Levels stay as they are: they are judged by the
+    /// last half minute.
+    pub(super) fn over(&self, over: Option<Duration>) -> Result<Cow<'_, Self>, Problem> {
+        let over = over.map(check_window).transpose()?.filter(|over| *over != self.stats.over);
+        let (Some(over), Some(window)) = (over, self.stats.window.clone()) else {
+            return Ok(Cow::Borrowed(self));
+        };
+        let mut view = self.clone();
+        let stats = ViewMetrics::over(window, &self.catalog, over);
+        for (name, row) in &mut view.rows {
+            row.rates = stats.of_service(name);
+            row.remote_share = stats.remote_share(name);
+        }
+        for (name, card) in &mut view.cards {
+            card.rates = stats.of_cluster(name);
+        }
+        view.stats = stats;
+        Ok(Cow::Owned(view))
+    }
+
+    pub fn revision(&self) -> Revision {
+        self.catalog.revision
+    }
+
+    /// The services whose callers see failures.
+    pub fn failing_services(&self) -> Vec<ServiceRow> {
+        self.rows.values().filter(|row| row.failing_requests.is_some()).cloned().collect()
+    }
+
+    /// All clusters.
+    pub fn clusters(&self, query: &ClustersQuery) -> Result<Clusters, Problem> {
+        let view = self.over(query.over)?;
+        let items = view.cards.values().cloned().collect();
+        let (over_ms, revision) = (view.stats.over_ms(), self.revision());
+        Ok(Clusters { items, over_ms, revision, gaps: self.gaps() })
+    }
+
+    /// Who did not tell what it knows.
+    pub(super) fn gaps(&self) -> Vec<ReportingGap> {
+        let mut gaps = self.stats.gaps.clone();
+        let listed = |gap: &ReportingGap| gaps.iter().any(|listed| listed.member == gap.member);
+        let unlisted: Vec<ReportingGap> =
+            self.liveness.gaps.iter().filter(|gap| !listed(gap)).cloned().collect();
+        gaps.extend(unlisted);
+        gaps
+    }
+
+    /// The levels of all services.
+    pub(super) fn services_proportions(&self) -> LevelCounts {
+        LevelCounts::of(self.rows.values().map(|row| row.level))
+    }
+
+    /// Endpoints of a port as a cluster's agent told, with the age of that.
+    pub(super) fn endpoints(
+        &self,
+        service: &ServiceName,
+        cluster: &ClusterName,
+        port: u16,
+    ) -> Option<(u32, u32, u64)> {
+        let agent = self.agent(cluster)?;
+        let mut health = agent.health.iter();
+        let found = health.find(|summary| summary.service == *service && summary.port == port)?;
+        Some((found.healthy, found.total, agent.health_age_ms?))
+    }
+
+    pub(super) fn agent(&self, cluster: &ClusterName) -> Option<&AgentReport> {
+        self.liveness.agents.iter().find(|agent| agent.cluster == *cluster)
+    }
+
+    pub(super) fn is_agent_connected(&self, cluster: &ClusterName) -> bool {
+        self.agent(cluster).is_some_and(|agent| is_connected(&agent.contact))
+    }
+}
+
+impl<'a> AgentHealth<'a> {
+    fn new(agent: &'a AgentReport) -> Self {
+        let mut health: BTreeMap<&ServiceName, Vec<&HealthSummary>> = BTreeMap::new();
+        for summary in &agent.health {
+            health.entry(&summary.service).or_default().push(summary);
+        }
+        Self { agent, health }
+    }
+
+    /// Of the service's ports the one that serves worst.
+    fn endpoints(
+        &self,
+        service: &ServiceName,
+        presence: &catalog::ServicePresence,
+    ) -> Option<(u32, u32)> {
+        let summaries = self.health.get(service)?.iter();
+        let is_served =
+            |port: u16| presence.exported_by.is_none() || presence.ports.contains(&port);
+        let ports = summaries.filter(|summary| is_served(summary.port));
+        ports.map(|summary| (summary.healthy, summary.total)).min()
+    }
+}
+
+/// The service as each cluster has it.
+fn cells<'a>(
+    name: &ServiceName,
+    service: &'a catalog::CatalogService,
+    catalog: &Catalog,
+    health: &BTreeMap<&ClusterName, AgentHealth<'_>>,
+    served: &ServedCalls<'_>,
+) -> Vec<ClusterCell<'a>> {
+    let cell = |(cluster, presence)| {
+        let health = health.get(cluster);
+        ClusterCell {
+            cluster,
+            is_exported: is_exported(presence),
+            is_drained: catalog.clusters.get(cluster).is_some_and(|cluster| cluster.is_drained),
+            is_agent_connected: health.is_some_and(|health| is_connected(&health.agent.contact)),
+            endpoints: health.and_then(|health| health.endpoints(name, presence)),
+            calls: served.get(name, cluster),
+        }
+    };
+    service.clusters.iter().map(cell).collect()
+}
+
+fn row(
+    name: &ServiceName,
+    service: &catalog::CatalogService,
+    cells: &[ClusterCell<'_>],
+    health: &BTreeMap<&ClusterName, AgentHealth<'_>>,
+    stats: &ViewMetrics,
+) -> ServiceRow {
+    let rates = stats.of_service(name);
+    let (level, text) = level::service(cells, &service.conflicts, rates.as_ref());
+    let shown = cells.iter().map(|cell| ServiceInClusterCell {
+        name: cell.cluster.clone(),
+        level: cell.level(),
+        text: cell.problem(),
+        exported: cell.is_exported,
+        healthy: cell.endpoints.map(|(healthy, _)| healthy),
+        total: cell.endpoints.map(|(_, total)| total),
+        age_ms: health.get(cell.cluster).and_then(|health| health.agent.health_age_ms),
+    });
+    ServiceRow {
+        namespace: name.namespace.clone(),
+        name: name.name.clone(),
+        workspace: service.workspace.clone(),
+        level,
+        text,
+        failing_requests: level::failing_requests(cells, rates.as_ref()),
+        clusters: shown.collect(),
+        ports: text::ports(&service.ports),
+        rates,
+        remote_share: stats.remote_share(name),
+    }
+}
+
+fn is_exported(presence: &catalog::ServicePresence) -> bool {
+    presence.exported_by.is_some()
+}
+
+/// The level that most have; of equals the more urgent.
+pub(super) fn most_common_level(proportions: &LevelCounts) -> Level {
+    let LevelCounts { healthy, degraded, failing, idle, unknown, draining } = *proportions;
+    let counts = [
+        (failing, Level::Failing),
+        (degraded, Level::Degraded),
+        (unknown, Level::Unknown),
+        (draining, Level::Draining),
+        (healthy, Level::Healthy),
+        (idle, Level::Idle),
+    ];
+    let most = counts.iter().map(|(count, _)| *count).max().unwrap_or_default();
+    let found = counts.iter().find(|(count, _)| *count == most);
+    found.map_or(Level::Unknown, |(_, level)| *level)
+}

@@ -1,0 +1,247 @@
+//! What gateways counted lately, summed up for one picture.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::limits;
+use rialto_types::id::{ClusterName, ServiceName, SpiffeId};
+use rialto_types::traffic::{LinkRates, Rates, ReportingGap, Series};
+
+use super::Catalog;
+use super::level::CallCounts;
+use crate::traffic::{self, MetricsWindow};
+
+/// Rates of one time, by what views ask for. What is absent was not seen; `None` is unknown.
+#[derive(Debug, Clone, Default)]
+pub struct ViewMetrics {
+    pub(crate) over: Duration,
+    pub(crate) total: Option<Rates>,
+    pub(crate) series: Series,
+    /// By what was dialled.
+    pub(crate) called: BTreeMap<ServiceName, Option<Rates>>,
+    /// By the backend that a route chose, where it is another service.
+    pub(crate) routed: BTreeMap<ServiceName, Option<Rates>>,
+    /// Requests per second that leave their cluster, by what was dialled.
+    pub(crate) remote: BTreeMap<ServiceName, f64>,
+    /// By the cluster that served.
+    pub(crate) served: BTreeMap<ClusterName, Option<Rates>>,
+    pub(crate) flows: Vec<FlowStats>,
+    pub(crate) links: Vec<LinkRates>,
+    pub(crate) gaps: Vec<ReportingGap>,
+    /// Whether every gateway reports, and has named all that it counted.
+    pub(crate) is_complete: bool,
+    /// For questions about one service.
+    pub(crate) window: Option<Arc<MetricsWindow>>,
+}
+
+/// Who called what where.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct FlowStats {
+    pub(crate) from: ClusterName,
+    pub(crate) caller: Option<SpiffeId>,
+    /// The service that served, or was dialled where no choice was possible.
+    pub(crate) service: ServiceName,
+    /// `None` if nobody served it.
+    pub(crate) to: Option<ClusterName>,
+    pub(crate) rates: Option<Rates>,
+}
+
+impl ViewMetrics {
+    /// What a window says of the services and clusters of a catalog, over the last half minute.
+    pub fn new(window: Arc<MetricsWindow>, catalog: &Catalog) -> Self {
+        Self::over(window, catalog, limits::TRAFFIC_WINDOW_DEFAULT)
+    }
+
+    pub(super) fn over(window: Arc<MetricsWindow>, catalog: &Catalog, over: Duration) -> Self {
+        let names = NameInterner::of(catalog);
+        let called = window.rates_by(over, |flow| names.service(flow.service));
+        let routed = window.rates_by(over, |flow| {
+            names.service(flow.backend.filter(|backend| Some(*backend) != flow.service))
+        });
+        let remote = window.rates_by(over, |flow| {
+            let leaves = flow.to.is_some_and(|to| to != flow.from);
+            names.service(flow.service.filter(|_| leaves))
+        });
+        let served = window.rates_by(over, |flow| names.cluster(flow.to));
+        let flows = window.rates_by(over, |flow| {
+            let service = names.service(flow.backend.or(flow.service))?;
+            let from = names.cluster(Some(flow.from))?;
+            Some((from, service, names.cluster(flow.to), names.caller(flow.caller)))
+        });
+        let callers = names.callers();
+        // What a gateway summed up without names may be anybody's.
+        let rest = window.rates_by(over, |flow| flow.service.is_none().then_some(()));
+        let total = window.rates(over, |_| true);
+        let flow = |((from, service, to, caller), rates): (FlowIds, Option<Rates>)| FlowStats {
+            from: names.clusters[from].clone(),
+            service: names.services[service].clone(),
+            to: to.map(|to| names.clusters[to].clone()),
+            caller: caller.and_then(|caller| callers.get(&caller).cloned()),
+            rates,
+        };
+        let per_second = |rates: Option<Rates>| rates.map(|rates| rates.requests_per_second);
+        Self {
+            over,
+            is_complete: total.is_some() && rest.is_empty() && window.gaps().is_empty(),
+            total,
+            series: window.series(|_| true),
+            called: named(&names.services, called),
+            routed: named(&names.services, routed),
+            remote: named(&names.services, remote)
+                .into_iter()
+                .filter_map(|(service, rates)| Some((service, per_second(rates)?)))
+                .collect(),
+            served: named(&names.clusters, served),
+            flows: flows.into_iter().map(flow).collect(),
+            links: window.links(over),
+            gaps: window.gaps().to_vec(),
+            window: Some(window),
+        }
+    }
+
+    pub(super) fn over_ms(&self) -> u64 {
+        u64::try_from(self.over.as_millis()).unwrap_or(u64::MAX)
+    }
+
+    /// The rates of a service as its clients see it or as its routes feed it, whichever is more.
+    pub(super) fn of_service(&self, service: &ServiceName) -> Option<Rates> {
+        let (called, routed) = (self.called.get(service), self.routed.get(service));
+        if called.is_none() && routed.is_none() {
+            return self.idle_rates();
+        }
+        let known = |rates: Option<&Option<Rates>>| rates.cloned().flatten();
+        match (known(called), known(routed)) {
+            (Some(called), Some(routed)) if routed.requests > called.requests => Some(routed),
+            (called, routed) => called.or(routed),
+        }
+    }
+
+    /// The rates of what a cluster serves.
+    pub(super) fn of_cluster(&self, cluster: &ClusterName) -> Option<Rates> {
+        self.served.get(cluster).cloned().unwrap_or_else(|| self.idle_rates())
+    }
+
+    /// What nobody counted: zero where all was counted, and unknown elsewhere.
+    pub(super) fn idle_rates(&self) -> Option<Rates> {
+        self.is_complete.then(Rates::default)
+    }
+
+    pub(super) fn remote_share(&self, service: &ServiceName) -> Option<f64> {
+        let called = self.called.get(service)?.as_ref()?;
+        let remote = self.remote.get(service).copied().unwrap_or_default();
+        share(remote, called.requests_per_second)
+    }
+
+    /// The share of all requests that leave their cluster.
+    pub(super) fn remote_share_of_all(&self) -> Option<f64> {
+        let total = self.total.as_ref()?;
+        share(self.remote.values().sum(), total.requests_per_second)
+    }
+}
+
+/// What was called, and where it was served.
+#[derive(Debug, Default)]
+pub(super) struct ServedCalls<'a>(
+    BTreeMap<&'a ServiceName, BTreeMap<Option<&'a ClusterName>, CallCounts>>,
+);
+
+impl<'a> ServedCalls<'a> {
+    pub(super) fn of(flows: &'a [FlowStats]) -> Self {
+        let mut served = Self::default();
+        for flow in flows {
+            let of_service = served.0.entry(&flow.service).or_default();
+            of_service
+                .entry(flow.to.as_ref())
+                .or_default()
+                .add(CallCounts::of(flow.rates.as_ref()));
+        }
+        served
+    }
+
+    /// What no cluster was tried for counts in each, unless one served others.
+    pub(super) fn get(&self, service: &ServiceName, cluster: &ClusterName) -> CallCounts {
+        let Some(of_service) = self.0.get(service) else { return CallCounts::default() };
+        let is_tried = of_service.keys().any(Option::is_some);
+        of_service.get(&is_tried.then_some(cluster)).copied().unwrap_or_default()
+    }
+}
+
+/// Quantiles cannot be added: of several flows there are none.
+pub(super) fn add_rates(sum: &mut Rates, more: &Rates) {
+    let is_first = sum.requests == 0 && sum.bytes_per_second == 0.0;
+    sum.requests = sum.requests.saturating_add(more.requests);
+    sum.errors = sum.errors.saturating_add(more.errors);
+    sum.refused = sum.refused.saturating_add(more.refused);
+    sum.requests_per_second += more.requests_per_second;
+    sum.errors_per_second += more.errors_per_second;
+    sum.refused_per_second += more.refused_per_second;
+    sum.bytes_per_second += more.bytes_per_second;
+    sum.error_share = if sum.requests == 0 { 0.0 } else { sum.errors as f64 / sum.requests as f64 };
+    let only = |value: Option<f64>| value.filter(|_| is_first);
+    (sum.p50_ms, sum.p95_ms, sum.p99_ms) =
+        (only(more.p50_ms), only(more.p95_ms), only(more.p99_ms));
+}
+
+/// A part of a whole, 0 to 1; nothing if there is no whole.
+pub(super) fn share(part: f64, whole: f64) -> Option<f64> {
+    (whole > 0.0).then(|| (part / whole).clamp(0.0, 1.0))
+}
+
+/// From, service, to and caller of a flow.
+type FlowIds = (usize, usize, Option<usize>, Option<usize>);
+
+/// Numbers for names, because a window holds each of them thousands of times.
+struct NameInterner<'a> {
+    services: Vec<&'a ServiceName>,
+    clusters: Vec<&'a ClusterName>,
+    callers: RefCell<BTreeMap<SpiffeId, usize>>,
+}
+
+impl<'a> NameInterner<'a> {
+    fn of(catalog: &'a Catalog) -> Self {
+        let (services, clusters) = (catalog.services.keys(), catalog.clusters.keys());
+        let callers = RefCell::default();
+        Self { services: services.collect(), clusters: clusters.collect(), callers }
+    }
+
+    fn service(&self, service: Option<&ServiceName>) -> Option<usize> {
+        self.services.binary_search(&service?).ok()
+    }
+
+    fn cluster(&self, cluster: Option<&ClusterName>) -> Option<usize> {
+        self.clusters.binary_search(&cluster?).ok()
+    }
+
+    fn caller(&self, caller: Option<&SpiffeId>) -> Option<usize> {
+        let caller = caller?;
+        let mut callers = self.callers.borrow_mut();
+        if let Some(known) = callers.get(caller) {
+            return Some(*known);
+        }
+        let next = callers.len();
+        callers.insert(caller.clone(), next);
+        Some(next)
+    }
+
+    fn callers(&self) -> BTreeMap<usize, SpiffeId> {
+        let callers = self.callers.borrow();
+        callers.iter().map(|(caller, number)| (*number, caller.clone())).collect()
+    }
+}
+
+fn named<N: Clone + Ord>(
+    names: &[&N],
+    numbered: BTreeMap<usize, Option<Rates>>,
+) -> BTreeMap<N, Option<Rates>> {
+    numbered.into_iter().map(|(number, rates)| (names[number].clone(), rates)).collect()
+}
+
+/// Whether a flow is about a service, dialled or chosen by a route.
+pub(super) fn involves(flow: &traffic::FlowSelector<'_>, service: &ServiceName) -> bool {
+    flow.service == Some(service) || flow.backend == Some(service)
+}
+
+#[cfg(test)]
+mod tests;

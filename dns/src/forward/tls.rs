@@ -1,0 +1,157 @@
+//! Questions over TLS (RFC 7858): one connection to each resolver, kept until it breaks.
+
+use std::collections::HashMap;
+use std::fmt;
+use std::pin::pin;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use crate::limits;
+use futures::StreamExt;
+use hickory_server::net::runtime::TokioRuntimeProvider;
+use hickory_server::net::tls::tls_exchange;
+use hickory_server::net::xfer::DnsExchange;
+use hickory_server::net::{DnsHandle, NetError};
+use hickory_server::proto::op::{DnsRequest, DnsRequestOptions, Message};
+use rialto_wire::identity::crypto;
+use rustls::pki_types::ServerName;
+use rustls::{ClientConfig, RootCertStore};
+use tokio::sync::Mutex;
+use tokio::time::timeout;
+
+use super::upstream::{Error, is_response_to};
+use crate::config::Upstream;
+use crate::convert::{DnsQuery, upstream_query};
+use crate::packet;
+
+#[derive(Default)]
+pub(super) struct DotClient {
+    /// Made when the first resolver is asked.
+    config: OnceLock<ClientConfig>,
+    /// Who finds no connection makes one, and the others wait for it.
+    open: Mutex<HashMap<Upstream, DotConnection>>,
+    /// How many connections were begun.
+    next_number: AtomicU64,
+    /// Runs the connections, and ends them when it is dropped.
+    runtime: TokioRuntimeProvider,
+}
+
+impl fmt::Debug for DotClient {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Secure").finish_non_exhaustive()
+    }
+}
+
+impl DotClient {
+    #[cfg(test)]
+    pub(super) fn trusting(roots: RootCertStore) -> Self {
+        Self { config: OnceLock::from(config(roots)), ..Self::default() }
+    }
+
+    pub(super) async fn query(
+        &self,
+        upstream: &Upstream,
+        name: &ServerName<'static>,
+        query: &DnsQuery,
+    ) -> Result<Vec<u8>, Error> {
+        let existing = self.connection(upstream, name, None).await?;
+        let mut pending = pin!(existing.query(query));
+        let timed_out = match timeout(limits::DNS_TLS_HEDGE_DELAY, &mut pending).await {
+            Ok(Ok(answer)) => return check(answer, query),
+            // The resolver ends what was idle for long.
+            Ok(Err(_)) => false,
+            // A firewall may have forgotten the connection, which nothing else would show.
+            Err(_) => true,
+        };
+        let again = async {
+            let fresh = self.connection(upstream, name, Some(existing.number)).await?;
+            fresh.query(query).await.map_err(connection_error)
+        };
+        let answer = tokio::select! {
+            Ok(answer) = pending, if timed_out => answer,
+            answer = again => answer?,
+        };
+        check(answer, query)
+    }
+
+    /// The connection to this resolver; a new one if it still is the one that broke.
+    async fn connection(
+        &self,
+        upstream: &Upstream,
+        name: &ServerName<'static>,
+        broke: Option<u64>,
+    ) -> Result<DotConnection, Error> {
+        let mut open = self.open.lock().await;
+        if let Some(connection) =
+            open.get(upstream).filter(|connection| Some(connection.number) != broke)
+        {
+            return Ok(connection.clone());
+        }
+        open.remove(upstream);
+        let number = self.next_number.fetch_add(1, Ordering::Relaxed);
+        let config = self.config.get_or_init(|| config(system_roots())).clone();
+        let (within, provider) = (limits::DNS_FORWARD_TIMEOUT, self.runtime.clone());
+        let waiting = Some(limits::DNS_FORWARDS_MAX);
+        let (address, name) = (upstream.address, name.clone());
+        let fresh = tls_exchange(address, name, config, within, waiting, provider).await;
+        let fresh = DotConnection { number, exchange: fresh.map_err(connection_error)? };
+        open.insert(upstream.clone(), fresh.clone());
+        Ok(fresh)
+    }
+}
+
+#[derive(Clone)]
+struct DotConnection {
+    number: u64,
+    exchange: DnsExchange<TokioRuntimeProvider>,
+}
+
+impl DotConnection {
+    /// The answer's bytes, with an id of the connection's.
+    async fn query(&self, query: &DnsQuery) -> Result<Vec<u8>, NetError> {
+        let message = Message::from_vec(&upstream_query(0, query)).expect("a query of ours");
+        let request = DnsRequest::new(message, DnsRequestOptions::default());
+        match self.exchange.send(request).next().await {
+            Some(answer) => Ok(answer?.into_buffer()),
+            None => Err(NetError::from("no answer")),
+        }
+    }
+}
+
+fn connection_error(error: NetError) -> Error {
+    Error::Connection(std::io::Error::other(error))
+}
+
+fn check(answer: Vec<u8>, query: &DnsQuery) -> Result<Vec<u8>, Error> {
+    let id = packet::header(&answer).ok_or(Error::Malformed)?.id;
+    let is_complete = packet::layout(&answer).is_some();
+    if is_complete && is_response_to(&answer, id, query) {
+        Ok(answer)
+    } else {
+        Err(Error::Malformed)
+    }
+}
+
+fn config(roots: RootCertStore) -> ClientConfig {
+    let mut config = ClientConfig::builder_with_provider(crypto::provider().clone())
+        .with_safe_default_protocol_versions()
+        .expect("the provider knows TLS 1.2 and 1.3")
+        .with_root_certificates(roots)
+        .with_no_client_auth();
+    config.alpn_protocols = vec![b"dot".to_vec()];
+    config
+}
+
+/// Those of the machine, or of the file that `SSL_CERT_FILE` names.
+fn system_roots() -> RootCertStore {
+    let mut roots = RootCertStore::empty();
+    let (added, _) =
+        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+    if added == 0 {
+        tracing::warn!(
+            "resolvers by TLS cannot be checked: this machine has no root certificates; install \
+             ca-certificates, or name a file in SSL_CERT_FILE"
+        );
+    }
+    roots
+}

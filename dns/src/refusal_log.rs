@@ -1,0 +1,38 @@
+//! Telling an operator of clients that are refused: once in a while, because anybody can send
+//! queries.
+
+use std::net::IpAddr;
+use std::sync::Mutex;
+use std::time::Instant;
+
+use crate::limits;
+
+#[derive(Debug, Default)]
+pub(crate) struct RefusalLog {
+    logged_at: Mutex<Option<Instant>>,
+}
+
+impl RefusalLog {
+    pub(crate) fn log(&self, source: IpAddr) {
+        if self.is_due(Instant::now()) {
+            tracing::warn!(
+                %source,
+                "a client was refused; if it is a workload, add its range to the setting `clients`"
+            );
+        }
+    }
+
+    fn is_due(&self, now: Instant) -> bool {
+        // Who holds the lock tells, and that is enough.
+        let Ok(mut logged_at) = self.logged_at.try_lock() else { return false };
+        let is_due =
+            logged_at.is_none_or(|logged_at| now - logged_at >= limits::REFUSAL_LOG_INTERVAL);
+        if is_due {
+            *logged_at = Some(now);
+        }
+        is_due
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,61 @@
+//! The names that are ours, as the newest snapshot and local table say.
+
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use rialto_core::answer::{ReverseIndex, RoutedFamilies, ZoneData};
+use rialto_types::local::LocalTable;
+use rialto_types::snapshot::Snapshot;
+
+/// What answers are made from.
+#[derive(Debug, Default)]
+pub(crate) struct DnsZone {
+    state: ArcSwap<ZoneState>,
+}
+
+/// Replaced whole: who holds one has an answer's sources as they were at one moment.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ZoneState {
+    pub(crate) snapshot: Option<Arc<Snapshot>>,
+    pub(crate) table: Option<Arc<LocalTable>>,
+    pub(crate) routed: RoutedFamilies,
+    reverse_index: Arc<ReverseIndex>,
+}
+
+impl DnsZone {
+    pub(crate) fn set_snapshot(&self, snapshot: Arc<Snapshot>) {
+        self.state.rcu(|state| ZoneState {
+            snapshot: Some(snapshot.clone()),
+            reverse_index: Arc::default(),
+            ..ZoneState::clone(state)
+        });
+    }
+
+    pub(crate) fn set_table(&self, table: Arc<LocalTable>) {
+        self.state.rcu(|state| ZoneState { table: Some(table.clone()), ..ZoneState::clone(state) });
+    }
+
+    pub(crate) fn set_routed(&self, routed: RoutedFamilies) {
+        if self.state.load().routed != routed {
+            self.state.rcu(|state| ZoneState { routed, ..ZoneState::clone(state) });
+        }
+    }
+
+    pub(crate) fn current(&self) -> Arc<ZoneState> {
+        self.state.load_full()
+    }
+
+    /// Whether nothing changed since `held` was got here.
+    pub(crate) fn is_current(&self, state: &Arc<ZoneState>) -> bool {
+        std::ptr::eq(Arc::as_ptr(state), Arc::as_ptr(&self.state.load()))
+    }
+}
+
+impl ZoneState {
+    /// What `core` answers from; `None` before the first snapshot.
+    pub(crate) fn zone_data(&self) -> Option<ZoneData<'_>> {
+        let snapshot = self.snapshot.as_deref()?;
+        let (table, reverse_index) = (self.table.as_deref(), &*self.reverse_index);
+        Some(ZoneData { snapshot, table, routed: self.routed, reverse_index })
+    }
+}

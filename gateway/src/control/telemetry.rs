@@ -1,0 +1,91 @@
+//! What a gateway tells of its flows and requests, and to whom: the access log, and traces.
+
+use std::io::Write;
+use std::thread::JoinHandle;
+
+use anyhow::Context as _;
+use rialto_types::id::{ClusterName, InstanceId};
+use rialto_wire::log_file::LogFile;
+use rialto_wire::otlp::{Exporter, OtlpResource, OtlpSender};
+use tokio::time::{sleep, timeout};
+
+use crate::access_log::AccessLog;
+use crate::access_log::otlp_sink::OtlpSink;
+use crate::config::{AccessLogTarget, Config};
+use crate::limits;
+use crate::metrics::Metrics;
+use crate::trace::Tracer;
+
+/// Who writes and sends, to be awaited after the last worker.
+#[derive(Debug)]
+pub(super) struct Telemetry {
+    log: Option<JoinHandle<()>>,
+    exporter: Option<Exporter>,
+}
+
+/// For the first worker; the others have theirs from it.
+pub(super) fn start(
+    config: &Config,
+    (id, cluster): (&InstanceId, &ClusterName),
+    metrics: &Metrics,
+) -> anyhow::Result<(AccessLog, Option<Tracer>, Telemetry)> {
+    let source = OtlpResource {
+        component: "rialto-gateway",
+        id: id.clone(),
+        cluster: Some(cluster.clone()),
+    };
+    let start = |collector| Exporter::start(collector, &source, metrics.exported.clone());
+    let exporter = config.otlp.as_ref().map(start).transpose();
+    let exporter = exporter.context("`otlp` names no collector that can be used")?;
+    let sender = exporter.as_ref().map(Exporter::sender);
+    let (access_log, log) = match output(&config.access_log, sender.as_ref())? {
+        Some(output) => {
+            let (access_log, thread) =
+                AccessLog::start(output).context("cannot start the access log")?;
+            (access_log, Some(thread))
+        }
+        None => (AccessLog::disabled(), None),
+    };
+    let tracer = config.trace_share.zip(sender).map(|(share, to)| Tracer::new(share, to));
+    Ok((access_log, tracer, Telemetry { log, exporter }))
+}
+
+type LogOutput = Box<dyn Write + Send>;
+
+fn output(
+    target: &AccessLogTarget,
+    collector: Option<&OtlpSender>,
+) -> anyhow::Result<Option<LogOutput>> {
+    Ok(Some(match target {
+        AccessLogTarget::Off => return Ok(None),
+        AccessLogTarget::Stdout => Box::new(std::io::stdout()),
+        AccessLogTarget::File(path) => {
+            let opened = LogFile::open(path.clone());
+            let failed = || format!("cannot open the access log `{}`", path.display());
+            Box::new(opened.with_context(failed)?)
+        }
+        AccessLogTarget::Otlp => {
+            let collector = collector.context("`accessLog: otlp` needs a collector")?;
+            Box::new(OtlpSink::new(collector.clone()))
+        }
+    }))
+}
+
+impl Telemetry {
+    pub(super) async fn finish(self) {
+        if let Some(thread) = self.log {
+            // It ends with the last record, unless its disk is full or hangs.
+            let ended = async {
+                while !thread.is_finished() {
+                    sleep(limits::ACCESS_LOG_DELAY_MAX / 20).await;
+                }
+            };
+            if timeout(limits::ACCESS_LOG_END_TIME_MAX, ended).await.is_err() {
+                tracing::warn!("the end of the access log is lost: it cannot be written");
+            }
+        }
+        if let Some(exporter) = self.exporter {
+            exporter.finish().await;
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! What the route of a request changes about it.
+
+use bytes::Bytes;
+use rialto_core::choose::{self, HttpRequest, RouteFilters};
+use rialto_types::route::HeaderField;
+
+use super::{ClientInfo, default_host};
+use crate::http::head::RequestHead;
+use crate::http::hop::{ClientConnection, RequestChanges};
+use crate::http::local_response::format_headers;
+use crate::shared::Tables;
+
+/// What a route changes; looked for only where there is one.
+pub(super) fn route_filters<'a>(
+    tables: &'a Tables,
+    downstream: ClientInfo<'_>,
+    http: HttpRequest<'_>,
+) -> Option<RouteFilters<'a>> {
+    let ClientInfo { service, port, .. } = downstream;
+    tables.snapshot.routes.get(service)?;
+    choose::route_filters(&tables.snapshot, service, port, http)
+}
+
+pub(super) fn request_changes<'a>(
+    changes: &RouteFilters<'a>,
+    head: &RequestHead,
+) -> RequestChanges<'a> {
+    RequestChanges {
+        path: changes.path(head.path()),
+        host: changes.hostname(),
+        headers: changes.request_headers(),
+    }
+}
+
+/// An answer that the route has the gateway give.
+pub(super) struct RouteResponse {
+    pub(super) status: u16,
+    pub(super) headers: Vec<HeaderField>,
+}
+
+pub(super) fn route_response(
+    tables: &Tables,
+    downstream: ClientInfo<'_>,
+    changes: Option<&RouteFilters<'_>>,
+    (head, http): (&RequestHead, HttpRequest<'_>),
+) -> Option<RouteResponse> {
+    let ClientInfo { service, port, .. } = downstream;
+    if let Some(headers) = choose::preflight(&tables.snapshot, service, port, http) {
+        return Some(RouteResponse { status: 204, headers });
+    }
+    let changes = changes.filter(|changes| changes.redirects())?;
+    let host = head.host().map(String::from_utf8_lossy);
+    let host = host.unwrap_or_else(|| default_host(head, service).into());
+    let (status, location) = changes.redirect(&host, port, &http)?;
+    let mut headers = changes.local_reply_headers(&http);
+    if !headers.iter().any(|field| field.name.eq_ignore_ascii_case("location")) {
+        headers.insert(0, HeaderField { name: "location".into(), value: location });
+    }
+    Some(RouteResponse { status, headers })
+}
+
+impl RouteResponse {
+    pub(super) fn encode(&self, connection: ClientConnection) -> Bytes {
+        // RFC 9110, section 8.6: 204 has no length.
+        let (phrase, length) = match self.status {
+            204 => ("No Content", ""),
+            _ => ("Redirect", "content-length: 0\r\n"),
+        };
+        let (closing, headers) = (connection.header(), format_headers(&self.headers));
+        format!("HTTP/1.1 {} {phrase}\r\n{closing}{headers}{length}\r\n", self.status).into()
+    }
+}

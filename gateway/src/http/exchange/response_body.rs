@@ -1,0 +1,132 @@
+//! The answer's content, from whoever serves it to the client.
+
+use std::future::poll_fn;
+use std::io;
+use std::pin::pin;
+use std::task::Poll;
+
+use super::{ExchangeError, ExchangeProgress, Truncation, read_more};
+use crate::http::body::BodyDecoder;
+use crate::http::chunks::Chunks;
+use crate::http::error::CodecError;
+use crate::http::transport::{ChunkSink, ChunkSource};
+use crate::observe::Observer;
+
+/// The content of a response on its way to the client.
+pub(super) struct BodyRelay<'a> {
+    pub(super) body: BodyDecoder,
+    /// What the client sees with its first bytes.
+    pub(super) started: (u16, Truncation),
+    pub(super) inbox: Chunks,
+    /// The head at first.
+    pub(super) out: Chunks,
+    /// Whether nothing came behind it.
+    pub(super) is_exact: bool,
+    pub(super) observer: Option<&'a Observer<'a>>,
+    /// A body of a declared length is owed; a stream may be silent for as long as it likes.
+    pub(super) has_length: bool,
+}
+
+impl BodyRelay<'_> {
+    pub(super) async fn relay(
+        &mut self,
+        source: &mut impl ChunkSource,
+        client: &mut impl ChunkSink,
+        progress: &ExchangeProgress,
+    ) -> Result<(), ExchangeError> {
+        loop {
+            self.decode(progress)?;
+            let mut arrived = None;
+            if !self.body.is_complete() && !self.out.is_empty() {
+                arrived = read_more(source, &mut self.inbox, &self.out);
+            }
+            // What a service said before it broke off is the client's; a head alone is no answer.
+            let should_write = match arrived {
+                None => true,
+                Some(Ok(true)) => false,
+                Some(Ok(false) | Err(_)) => self.body.body_bytes() > 0,
+            };
+            if should_write && !self.out.is_empty() {
+                progress.started.set(Some(self.started));
+                client.write(&mut self.out).await.map_err(|_| ExchangeError::ClientGone)?;
+                self.observer.inspect(|observer| observer.on_body_relayed(self.body.body_bytes()));
+                progress.record_activity();
+            }
+            let truncated =
+                || progress.or_interrupted(ExchangeError::BadResponse(CodecError::Truncated));
+            if self.body.is_complete() {
+                return if self.body.reset_code().is_none() { Ok(()) } else { Err(truncated()) };
+            }
+            let arrived = match arrived {
+                Some(arrived) => arrived,
+                None => {
+                    let observer = self.observer.filter(|_| self.has_length);
+                    observer.inspect(|observer| observer.on_body_wait());
+                    let arrived = read_upstream(source, &mut self.inbox, client, progress).await?;
+                    observer.inspect(|observer| observer.on_body_data());
+                    arrived
+                }
+            };
+            match arrived {
+                Ok(true) => progress.record_activity(),
+                Ok(false) => self.body.on_eof().map_err(|_| truncated())?,
+                Err(_) => return Err(truncated()),
+            }
+        }
+    }
+
+    fn decode(&mut self, progress: &ExchangeProgress) -> Result<(), ExchangeError> {
+        while let Some(mut chunk) = self.inbox.pop() {
+            self.body.decode(&mut chunk, &mut self.out).map_err(|defect| {
+                if progress.started.get().is_some() {
+                    // The client cannot be told why any more.
+                    tracing::info!(%defect, "broke off a response that is not valid");
+                }
+                progress.or_interrupted(ExchangeError::BadResponse(defect))
+            })?;
+            self.is_exact &= chunk.is_empty();
+        }
+        Ok(())
+    }
+}
+
+/// Reads from the service, for as long as somebody waits for it.
+pub(super) async fn read_upstream(
+    source: &mut impl ChunkSource,
+    inbox: &mut Chunks,
+    client: &mut impl ChunkSink,
+    progress: &ExchangeProgress,
+) -> Result<io::Result<bool>, ExchangeError> {
+    loop {
+        {
+            let mut read = pin!(source.read(inbox));
+            let first = poll_fn(|context| Poll::Ready(read.as_mut().poll(context))).await;
+            if let Poll::Ready(arrived) = first {
+                return Ok(arrived);
+            }
+            let mut closed = pin!(client.closed());
+            let arrived = poll_fn(|context| {
+                // After a switch, the end of the client's side is passed on to the service.
+                if !progress.upgraded.get() && closed.as_mut().poll(context).is_ready() {
+                    return Poll::Ready(Some(Err(ExchangeError::ClientGone)));
+                }
+                match read.as_mut().poll(context) {
+                    Poll::Ready(arrived) => Poll::Ready(Some(Ok(arrived))),
+                    Poll::Pending if progress.check_client.take() => Poll::Ready(None),
+                    Poll::Pending => Poll::Pending,
+                }
+            });
+            if let Some(arrived) = arrived.await {
+                return arrived;
+            }
+        }
+        if progress.is_stalled.take() && !progress.responded.get() && source.is_unreachable() {
+            return Ok(Err(io::ErrorKind::TimedOut.into()));
+        }
+        match client.flush_deferred().await {
+            Ok(true) => {}
+            Ok(false) if !client.is_closed() => {}
+            Ok(false) | Err(_) => return Err(ExchangeError::ClientGone),
+        }
+    }
+}

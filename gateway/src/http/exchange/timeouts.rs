@@ -1,0 +1,131 @@
+//! What an attempt may take of everybody's time.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::{AcceptTimeout, ExchangeError, ExchangeOptions, ExchangeProgress};
+use crate::http::alarm::LazyAlarm;
+use crate::limits;
+
+/// Resolves when the attempt has taken too long.
+pub(super) async fn wait_for_timeout(
+    progress: &ExchangeProgress,
+    options: &ExchangeOptions<'_>,
+    alarm: &mut LazyAlarm<'_>,
+) -> ExchangeError {
+    let mut watchdog = Watchdog { progress, alarm, deadline: options.deadline };
+    match watchdog.run(options).await {
+        Ok(failure) => failure,
+        Err(DeadlineExceeded) => progress.or_interrupted(ExchangeError::TimedOut),
+    }
+}
+
+struct Watchdog<'a, 'b> {
+    progress: &'a ExchangeProgress,
+    alarm: &'a mut LazyAlarm<'b>,
+    deadline: Option<Instant>,
+}
+
+/// The response was not whole when it had to be.
+struct DeadlineExceeded;
+
+impl Watchdog<'_, '_> {
+    async fn run(
+        &mut self,
+        options: &ExchangeOptions<'_>,
+    ) -> Result<ExchangeError, DeadlineExceeded> {
+        if let Some(timeout) = options.accept_timeout
+            && let Some(failure) = self.until_accepted(timeout).await?
+        {
+            return Ok(failure);
+        }
+        if options.is_accept_deferred {
+            self.wait(limits::HTTP_ACCEPT_DELAY_MAX).await?;
+            self.request_check().await;
+        }
+        let period = options.limits.idle.min(limits::HTTP_CLIENT_CHECK_INTERVAL);
+        let mut idle = Duration::ZERO;
+        loop {
+            let activity = self.progress.activity.get();
+            // One early check for a dead pooled connection, and then one in each period.
+            let step = if idle.is_zero() && !self.progress.responded.get() {
+                period.min(limits::HTTP_POOLED_ACK_TIME_MAX)
+            } else if idle < period {
+                period - idle
+            } else {
+                period
+            };
+            self.wait(step).await?;
+            if self.progress.activity.get() != activity {
+                idle = Duration::ZERO;
+                continue;
+            }
+            idle += step;
+            if idle >= options.limits.idle && self.progress.is_client_late() {
+                return Ok(ExchangeError::SlowRequest);
+            }
+            self.progress.is_stalled.set(true);
+            self.request_check().await;
+        }
+    }
+
+    async fn until_accepted(
+        &mut self,
+        timeout: AcceptTimeout<'_>,
+    ) -> Result<Option<ExchangeError>, DeadlineExceeded> {
+        let started = Instant::now();
+        loop {
+            self.wait_for_accept(timeout).await?;
+            if self.progress.accepted.get() {
+                return Ok(None);
+            }
+            if (timeout.on_timeout)() || started.elapsed() > limits::FLOW_OPEN_TIME_MAX {
+                return Ok(Some(ExchangeError::AcceptTimedOut));
+            }
+        }
+    }
+
+    async fn wait_for_accept(
+        &mut self,
+        timeout: AcceptTimeout<'_>,
+    ) -> Result<(), DeadlineExceeded> {
+        let latest = Instant::now() + limits::SLOW_RESPONSE_TIME_MAX;
+        loop {
+            self.wait(timeout.time_max / 2).await?;
+            if self.progress.accepted.get() {
+                return Ok(());
+            }
+            let received = (timeout.bytes_received)();
+            self.wait(timeout.time_max / 2).await?;
+            if (timeout.bytes_received)() == received || Instant::now() >= latest {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn wait(&mut self, time: Duration) -> Result<(), DeadlineExceeded> {
+        let end = Instant::now() + time;
+        match self.deadline.filter(|deadline| *deadline <= end) {
+            Some(deadline) => {
+                self.alarm.sleep_until(deadline).await;
+                // It was for the answer, which came; a WebSocket has no end to wait for.
+                if self.progress.upgraded.get() {
+                    self.deadline = None;
+                    return Ok(());
+                }
+                Err(DeadlineExceeded)
+            }
+            None => {
+                self.alarm.sleep_until(end).await;
+                Ok(())
+            }
+        }
+    }
+
+    /// The download checks the client and the service when it is polled next.
+    async fn request_check(&self) {
+        self.progress.check_client.set(true);
+        tokio::task::yield_now().await;
+    }
+}

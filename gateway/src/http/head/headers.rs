@@ -1,0 +1,344 @@
+//! The fields of a head: classified by name, those about framing read and checked.
+
+use crate::{grpc, limits};
+use bytes::Bytes;
+use rialto_core::normalize::{MethodOverride, is_override_header};
+
+use super::{ByteRange, HttpVersion, neutral};
+use crate::http::error::CodecError;
+
+/// What forwarding does with a field, decided once when the head is parsed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum HeaderKind {
+    EndToEnd,
+    /// Ends at this connection (RFC 9110 section 7.6.1): its kind, or named in Connection.
+    HopByHop,
+    Host,
+    ContentLength,
+    TransferEncoding,
+    Expect,
+    TraceParent,
+    Connection,
+    Upgrade,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct HeaderEntry {
+    name: ByteRange,
+    value: ByteRange,
+    kind: HeaderKind,
+}
+
+/// The fields of one head in the order in which they came.
+#[derive(Debug)]
+pub(crate) struct HeaderList {
+    head: Bytes,
+    list: Vec<HeaderEntry>,
+    pub(super) content_length: Option<u64>,
+    pub(super) chunked: bool,
+    pub(super) close: bool,
+    /// Whether Connection names Upgrade, so that the offer is meant for this hop.
+    pub(super) offers_upgrade: bool,
+    has_method_override: bool,
+}
+
+/// For what a connection of HTTP/1.1 may be given up: WebSockets, and the streams by which
+/// `kubectl exec` and container engines attach to a process. Others would carry requests that no
+/// rule has seen, `h2c` above all.
+const UPGRADE_PROTOCOLS: [&[u8]; 3] = [WEBSOCKET, b"SPDY/3.1", b"tcp"];
+pub(crate) const WEBSOCKET: &[u8] = b"websocket";
+
+impl HeaderList {
+    pub(super) fn check(
+        head: Bytes,
+        parsed: &[httparse::Header<'_>],
+        version: HttpVersion,
+    ) -> Result<Self, CodecError> {
+        let mut list = Vec::with_capacity(parsed.len());
+        for header in parsed {
+            let name = header.name.as_bytes();
+            list.push(HeaderEntry {
+                name: ByteRange::of(name, &head),
+                value: ByteRange::of(header.value, &head),
+                kind: classify(name),
+            });
+        }
+        let mut headers = Self::unchecked(head, list);
+        headers.read_framing(version)?;
+        headers.read_connection()?;
+        Ok(headers)
+    }
+
+    /// Reads the header `lines` of a neutral head, up to and including its empty line.
+    pub(super) fn parse_neutral(head: &Bytes, mut lines: &[u8]) -> Result<Self, CodecError> {
+        let mut list = Vec::with_capacity(12);
+        while lines != b"\r\n" {
+            let (line, rest) = neutral::split_line(lines)?;
+            let colon = line.iter().position(|&byte| byte == b':').ok_or(CodecError::HeaderName)?;
+            let name = &line[..colon];
+            list.push(HeaderEntry {
+                name: ByteRange::of(name, head),
+                value: ByteRange::of(line[colon + 1..].trim_ascii(), head),
+                kind: classify_neutral(name)?,
+            });
+            lines = rest;
+        }
+        let mut headers = Self::unchecked(head.clone(), list);
+        headers.read_framing(HttpVersion::Http2)?;
+        Ok(headers)
+    }
+
+    fn unchecked(head: Bytes, list: Vec<HeaderEntry>) -> Self {
+        Self {
+            has_method_override: list.iter().any(|it| is_override_header(it.name.get(&head))),
+            head,
+            list,
+            content_length: None,
+            chunked: false,
+            close: false,
+            offers_upgrade: false,
+        }
+    }
+
+    pub(crate) fn method_override(&self) -> MethodOverride<'_> {
+        if !self.has_method_override {
+            return MethodOverride::None;
+        }
+        MethodOverride::from_headers(self.end_to_end())
+    }
+
+    pub(crate) fn count(&self) -> usize {
+        self.list.len()
+    }
+
+    /// Whether the sender may follow the body with trailers that its reader waits for.
+    pub(crate) fn expects_trailers(&self) -> bool {
+        self.value(b"trailer").is_some() || self.value(b"content-type").is_some_and(grpc::is_native)
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (HeaderKind, &[u8], &[u8])> {
+        self.list
+            .iter()
+            .map(|header| (header.kind, header.name.get(&self.head), header.value.get(&self.head)))
+    }
+
+    /// Names and values of the fields that the other end gets.
+    pub(crate) fn end_to_end(&self) -> impl Iterator<Item = (&str, &[u8])> {
+        self.iter()
+            .filter(|(kind, _, _)| !matches!(kind, HeaderKind::HopByHop | HeaderKind::Connection))
+            .filter_map(|(_, name, value)| Some((std::str::from_utf8(name).ok()?, value)))
+    }
+
+    pub(super) fn of_kind(&self, wanted: HeaderKind) -> impl Iterator<Item = &[u8]> {
+        self.iter().filter(move |(kind, _, _)| *kind == wanted).map(|(_, _, value)| value)
+    }
+
+    /// The first value of a field, by its name in lower case.
+    pub(crate) fn value(&self, wanted: &[u8]) -> Option<&[u8]> {
+        let mut headers = self.iter();
+        let is_wanted = |name: &[u8]| name.eq_ignore_ascii_case(wanted);
+        headers.find(|(_, name, _)| is_wanted(name)).map(|(_, _, value)| value)
+    }
+
+    /// What the sender speaks from here on, or offers to.
+    pub(super) fn upgrade(&self) -> Option<&'static [u8]> {
+        let offers = self.of_kind(HeaderKind::Upgrade).flat_map(|offer| offer.split(is_comma));
+        let mut offers = offers.filter(|_| self.offers_upgrade).map(<[u8]>::trim_ascii);
+        let known =
+            |offer: &[u8]| UPGRADE_PROTOCOLS.into_iter().find(|it| it.eq_ignore_ascii_case(offer));
+        offers.find_map(known)
+    }
+
+    /// The authority of an absolute form stands for whatever Host says (RFC 9112 section 3.2.2):
+    /// rules and origin get it. `authority` is a part of the head.
+    pub(super) fn replace_host(&mut self, authority: &[u8]) {
+        let authority = ByteRange::of(authority, &self.head);
+        for header in self.list.iter_mut().filter(|header| header.kind == HeaderKind::Host) {
+            header.value = authority;
+        }
+    }
+
+    /// One Content-Length of digits, or one Transfer-Encoding of `chunked`, or neither. RFC 9112
+    /// lets a recipient fold equal repeated lengths into one; refusing them leaves nothing to
+    /// disagree about.
+    fn read_framing(&mut self, version: HttpVersion) -> Result<(), CodecError> {
+        let (length, length_repeated) = self.first_of_kind(HeaderKind::ContentLength);
+        let (coding, coding_repeated) = self.first_of_kind(HeaderKind::TransferEncoding);
+        if length_repeated {
+            return Err(CodecError::ContentLengthRepeated);
+        }
+        if coding.is_some() {
+            if version == HttpVersion::Http10 {
+                return Err(CodecError::TransferEncodingInHttp10);
+            }
+            if length.is_some() {
+                return Err(CodecError::LengthWithChunked);
+            }
+        }
+        if coding_repeated || coding.is_some_and(|coding| !coding.eq_ignore_ascii_case(b"chunked"))
+        {
+            return Err(CodecError::TransferEncoding);
+        }
+        let content_length = length.map(parse_length).transpose()?;
+        self.chunked = coding.is_some();
+        self.content_length = content_length;
+        Ok(())
+    }
+
+    fn first_of_kind(&self, wanted: HeaderKind) -> (Option<&[u8]>, bool) {
+        let mut values = self.of_kind(wanted);
+        let first = values.next();
+        (first, values.next().is_some())
+    }
+
+    fn read_connection(&mut self) -> Result<(), CodecError> {
+        let head = self.head.clone();
+        let mut option_count = 0;
+        for index in 0..self.list.len() {
+            if self.list[index].kind != HeaderKind::Connection {
+                continue;
+            }
+            let value = self.list[index].value.get(&head);
+            for option in value.split(|&byte| byte == b',').map(<[u8]>::trim_ascii) {
+                if option.is_empty() {
+                    continue;
+                }
+                option_count += 1;
+                if option_count > limits::HTTP_CONNECTION_OPTIONS_MAX {
+                    return Err(CodecError::Connection);
+                }
+                self.apply_option(option, &head)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// A field that decides where a message goes or who sent it cannot be made to disappear by
+    /// naming it in Connection: what a rule saw must be what the origin gets.
+    fn apply_option(&mut self, option: &[u8], head: &[u8]) -> Result<(), CodecError> {
+        const MUST_FORWARD: [&[u8]; 4] =
+            [b"authorization", b"cookie", b"content-type", b"set-cookie"];
+        if option.eq_ignore_ascii_case(b"close") {
+            self.close = true;
+            return Ok(());
+        }
+        match classify(option) {
+            HeaderKind::Host
+            | HeaderKind::ContentLength
+            | HeaderKind::TransferEncoding
+            | HeaderKind::TraceParent
+            | HeaderKind::Expect => return Err(CodecError::Connection),
+            HeaderKind::Upgrade => {
+                self.offers_upgrade = true;
+                return Ok(());
+            }
+            HeaderKind::Connection | HeaderKind::HopByHop => return Ok(()),
+            HeaderKind::EndToEnd => {}
+        }
+        if MUST_FORWARD.iter().any(|name| option.eq_ignore_ascii_case(name)) {
+            return Err(CodecError::Connection);
+        }
+        for header in &mut self.list {
+            if header.name.get(head).eq_ignore_ascii_case(option) {
+                header.kind = HeaderKind::HopByHop;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn is_comma(byte: &u8) -> bool {
+    *byte == b','
+}
+
+/// HTTP/2 has no hop-by-hop headers: those that it does not forbid belong to the application.
+fn classify_neutral(name: &[u8]) -> Result<HeaderKind, CodecError> {
+    if !is_token(name) {
+        return Err(CodecError::HeaderName);
+    }
+    match classify(name) {
+        HeaderKind::Connection | HeaderKind::Upgrade => Err(CodecError::Connection),
+        HeaderKind::TransferEncoding => Err(CodecError::TransferEncoding),
+        HeaderKind::HopByHop => {
+            let is_forbidden = name.eq_ignore_ascii_case(b"keep-alive")
+                || name.eq_ignore_ascii_case(b"proxy-connection");
+            Ok(if is_forbidden { HeaderKind::HopByHop } else { HeaderKind::EndToEnd })
+        }
+        kind @ (HeaderKind::EndToEnd
+        | HeaderKind::Host
+        | HeaderKind::ContentLength
+        | HeaderKind::Expect
+        | HeaderKind::TraceParent) => Ok(kind),
+    }
+}
+
+/// What a header of this name is in HTTP/1.1.
+pub(crate) fn classify(name: &[u8]) -> HeaderKind {
+    const KNOWN: [(&[u8], HeaderKind); 10] = [
+        (b"host", HeaderKind::Host),
+        (b"connection", HeaderKind::Connection),
+        (b"content-length", HeaderKind::ContentLength),
+        (b"transfer-encoding", HeaderKind::TransferEncoding),
+        (b"expect", HeaderKind::Expect),
+        (b"upgrade", HeaderKind::Upgrade),
+        (b"traceparent", HeaderKind::TraceParent),
+        (b"te", HeaderKind::HopByHop),
+        (b"keep-alive", HeaderKind::HopByHop),
+        (b"http2-settings", HeaderKind::HopByHop),
+    ];
+    const PROXY: &[u8] = b"proxy-";
+    for (known, kind) in KNOWN {
+        if name.len() == known.len() && name.eq_ignore_ascii_case(known) {
+            return kind;
+        }
+    }
+    match name.get(..PROXY.len()) {
+        Some(prefix) if prefix.eq_ignore_ascii_case(PROXY) => HeaderKind::HopByHop,
+        _ => HeaderKind::EndToEnd,
+    }
+}
+
+/// Digits only, and small enough for readers that use signed numbers.
+fn parse_length(value: &[u8]) -> Result<u64, CodecError> {
+    const DIGITS_MAX: usize = 18;
+    if value.is_empty() || value.len() > DIGITS_MAX || !value.iter().all(u8::is_ascii_digit) {
+        return Err(CodecError::ContentLength);
+    }
+    Ok(value.iter().fold(0, |length, digit| length * 10 + u64::from(digit - b'0')))
+}
+
+/// What is done with white space between a field's name and its colon.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum SpaceBeforeColon {
+    Refused,
+    Removed,
+}
+
+/// Names the defect of the first bad line of a head that `httparse` refused.
+pub(super) fn diagnose(head: &[u8], space: SpaceBeforeColon) -> CodecError {
+    for line in head.split(|&byte| byte == b'\n').skip(1) {
+        let line = line.strip_suffix(b"\r").unwrap_or(line);
+        if line.is_empty() {
+            break;
+        }
+        let Some(colon) = line.iter().position(|&byte| byte == b':') else {
+            return CodecError::HeaderName;
+        };
+        let name = &line[..colon];
+        if !is_token(name) {
+            let trimmed = name.trim_ascii_end();
+            match space {
+                _ if !is_token(trimmed) => return CodecError::HeaderName,
+                SpaceBeforeColon::Refused => return CodecError::SpaceBeforeColon,
+                SpaceBeforeColon::Removed => {}
+            }
+        }
+    }
+    CodecError::HeaderValue
+}
+
+/// RFC 9110 section 5.6.2.
+pub(crate) fn is_token(name: &[u8]) -> bool {
+    let is_symbol = |byte: &u8| *byte == b'-' || b"!#$%&'*+.^_`|~".contains(byte);
+    !name.is_empty() && name.iter().all(|byte| byte.is_ascii_alphanumeric() || is_symbol(byte))
+}

@@ -1,0 +1,198 @@
+//! Finds the end of a head in the chunks of a connection, strictly, without joining body bytes.
+
+use bytes::{Buf, Bytes, BytesMut};
+
+use super::error::CodecError;
+use super::head::neutral::Flags;
+use super::head::{HeaderLimit, HeaderLimits};
+
+/// Gathers one head. A head that lies in one chunk is returned as a slice of it; only a head that
+/// spans chunks is copied together.
+///
+/// Everything that makes line ends ambiguous is found here, at the first offending byte, so that a
+/// hostile or foreign sender is refused before it has filled the buffer.
+#[derive(Debug)]
+pub(crate) struct HeadReader {
+    buffer: BytesMut,
+    state: HeadState,
+    scanned: usize,
+    header_count: usize,
+    limits: HeaderLimits,
+    empty_line_allowed: bool,
+    neutral_allowed: bool,
+    is_neutral: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum HeadState {
+    /// Before the first byte of the start line.
+    Start,
+    /// After the carriage return of an empty line before the start line.
+    StartCr,
+    /// Inside a line.
+    Line,
+    /// After a carriage return that ends a line.
+    LineCr,
+    /// Before the first byte of a field line.
+    HeaderStart,
+    /// After the carriage return of the empty line that ends the head.
+    LastCr,
+}
+
+enum ScanStep {
+    Continue,
+    SkipEmptyLine,
+    Complete,
+}
+
+impl HeadReader {
+    /// For requests: one empty line before the request line is passed over (RFC 9112 section 2.2).
+    pub(crate) fn for_request() -> Self {
+        Self::new(true)
+    }
+
+    pub(crate) fn for_response() -> Self {
+        Self::new(false)
+    }
+
+    fn new(empty_line_allowed: bool) -> Self {
+        Self {
+            buffer: BytesMut::new(),
+            state: HeadState::Start,
+            scanned: 0,
+            header_count: 0,
+            limits: HeaderLimits::default(),
+            empty_line_allowed,
+            neutral_allowed: false,
+            is_neutral: false,
+        }
+    }
+
+    /// With these limits instead of the defaults.
+    pub(crate) fn with_limits(self, limits: HeaderLimits) -> Self {
+        Self { limits, ..self }
+    }
+
+    /// Also accepts the neutral form, which a client or endpoint on HTTP/1.1 must never send.
+    pub(crate) fn allow_neutral(self) -> Self {
+        Self { neutral_allowed: true, ..self }
+    }
+
+    /// Whether no byte of a message has arrived: a connection that ends here ends in order.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.state == HeadState::Start
+    }
+
+    /// Takes bytes of the head from the front of `chunk`; what follows the head stays in it.
+    pub(crate) fn push(&mut self, chunk: &mut Bytes) -> Result<Option<Bytes>, CodecError> {
+        let mut position = 0;
+        while let Some(&byte) = chunk.get(position) {
+            if self.scanned >= self.limit().bytes {
+                let is_neutral = self.is_neutral;
+                return Err(if is_neutral {
+                    CodecError::Http2HeadTooLarge
+                } else {
+                    CodecError::HeadTooLarge
+                });
+            }
+            let step = self.step(byte)?;
+            position += 1;
+            self.scanned += 1;
+            match step {
+                ScanStep::Continue => {}
+                ScanStep::SkipEmptyLine => {
+                    chunk.advance(position);
+                    position = 0;
+                    self.buffer.clear();
+                }
+                ScanStep::Complete => return Ok(Some(self.finish(chunk.split_to(position)))),
+            }
+            if self.state == HeadState::Line {
+                let plain = self.count_plain_bytes(&chunk[position..]);
+                position += plain;
+                self.scanned += plain;
+            }
+        }
+        if self.state != HeadState::Start {
+            self.buffer.extend_from_slice(chunk);
+        }
+        chunk.clear();
+        Ok(None)
+    }
+
+    fn limit(&self) -> HeaderLimit {
+        if self.is_neutral { self.limits.http2 } else { self.limits.http1 }
+    }
+
+    fn begin_header(&mut self) -> Result<(), CodecError> {
+        self.header_count += 1;
+        if self.header_count <= self.limit().count {
+            return Ok(());
+        }
+        Err(if self.is_neutral {
+            CodecError::Http2TooManyHeaders
+        } else {
+            CodecError::TooManyHeaders
+        })
+    }
+
+    fn count_plain_bytes(&self, rest: &[u8]) -> usize {
+        let remaining = self.limit().bytes.saturating_sub(self.scanned);
+        let rest = &rest[..rest.len().min(remaining)];
+        // Without an early exit, the compiler tests a whole block with one vector instruction.
+        let is_plain = |block: &&[u8; 8]| block.iter().fold(true, |all, &it| all & !is_special(it));
+        let skipped = 8 * rest.as_chunks().0.iter().take_while(is_plain).count();
+        skipped + rest[skipped..].iter().take_while(|&&byte| !is_special(byte)).count()
+    }
+
+    fn step(&mut self, byte: u8) -> Result<ScanStep, CodecError> {
+        match (self.state, byte) {
+            (HeadState::StartCr, b'\n') => {
+                if !self.empty_line_allowed {
+                    return Err(CodecError::EmptyStartLine);
+                }
+                self.empty_line_allowed = false;
+                self.state = HeadState::Start;
+                return Ok(ScanStep::SkipEmptyLine);
+            }
+            (HeadState::LastCr, b'\n') => return Ok(ScanStep::Complete),
+            (HeadState::LineCr, b'\n') => self.state = HeadState::HeaderStart,
+            (HeadState::StartCr | HeadState::LineCr | HeadState::LastCr, _) => {
+                return Err(CodecError::BareCarriageReturn);
+            }
+            (HeadState::Start, b'\r') => self.state = HeadState::StartCr,
+            (HeadState::Line, b'\r') => self.state = HeadState::LineCr,
+            (HeadState::HeaderStart, b'\r') => self.state = HeadState::LastCr,
+            (HeadState::HeaderStart, b' ' | b'\t') => return Err(CodecError::FoldedHeader),
+            (HeadState::Start, byte) if self.neutral_allowed && Flags::of(&[byte]).is_some() => {
+                self.is_neutral = true;
+                self.state = HeadState::Line;
+            }
+            (_, b'\n') => return Err(CodecError::BareLineFeed),
+            (_, 0) => return Err(CodecError::Nul),
+            (_, b'\t') => self.state = HeadState::Line,
+            (_, byte) if is_special(byte) => return Err(CodecError::ControlCharacter),
+            (HeadState::HeaderStart, _) => {
+                self.begin_header()?;
+                self.state = HeadState::Line;
+            }
+            (HeadState::Start | HeadState::Line, _) => self.state = HeadState::Line,
+        }
+        Ok(ScanStep::Continue)
+    }
+
+    fn finish(&mut self, tail: Bytes) -> Bytes {
+        if self.buffer.is_empty() {
+            return tail;
+        }
+        self.buffer.extend_from_slice(&tail);
+        self.buffer.split().freeze()
+    }
+}
+
+fn is_special(byte: u8) -> bool {
+    byte < 0x20 || byte == 0x7f
+}
+
+#[cfg(test)]
+mod tests;

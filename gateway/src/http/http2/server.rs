@@ -1,0 +1,446 @@
+//! Near the client: a connection of HTTP/2, of which each request goes its own way.
+
+use std::cell::{Cell, RefCell};
+use std::future::poll_fn;
+use std::io;
+use std::net::IpAddr;
+use std::pin::pin;
+use std::rc::Rc;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use ::http::Request;
+use bytes::Bytes;
+use futures::FutureExt;
+use h2::server::{Connection, SendResponse};
+use h2::{Reason, RecvStream};
+use rialto_core::choose;
+use rialto_core::detect::{self, DownstreamProtocol};
+use rialto_types::id::ServiceName;
+use rialto_types::service::AppProtocol;
+use tokio::time::{Instant, sleep_until, timeout};
+
+use super::message::{RecvBody, SendBody, invalid};
+use super::socket::Http2Socket;
+use super::window::StreamWindow;
+use super::{convert, io_error, keep_alive, settings};
+use crate::grpc;
+use crate::http::HttpContext;
+use crate::http::alarm::LazyAlarm;
+use crate::http::chunks::Chunks;
+use crate::http::client::{ClientHandler, ClientInfo};
+use crate::http::head::{Framing, HeaderLimits, RequestHead, ResponseHead};
+use crate::http::head_reader::HeadReader;
+use crate::http::hop::ClientConnection;
+use crate::http::local_response::LocalResponse;
+use crate::http::transport::{ChunkSink, ChunkSource};
+use crate::ingress::Downstream;
+use crate::memory::MemoryBudget;
+use crate::metrics::{Side, SideReason};
+use crate::shared::FlowGuard;
+
+/// Serves a connection to its end; `begun` was read of it already.
+pub(crate) async fn serve(http: Rc<HttpContext>, incoming: Downstream, prefix: Bytes) {
+    let Downstream { stream, source, service, port } = incoming;
+    let protocol =
+        http.shared.with_tables(|tables| choose::protocol(&tables.snapshot, &service, port));
+    let is_translated = protocol == Some(AppProtocol::Http);
+    let caller =
+        Http2Client { address: source.ip(), service, port, is_translated, active: Cell::new(0) };
+    let socket = Http2Socket::for_client(stream, prefix);
+    let window =
+        StreamWindow::new(http.http2.stream_window_bytes, http.shared.metrics().memory.usage());
+    let settings = settings::for_client(&http.http2, window.bytes());
+    let handshake = timeout(http.limits.get().head, settings.handshake(socket.clone()));
+    let Ok(Ok(connection)) = socket.drive(handshake).await else {
+        return tracing::debug!("a client's HTTP/2 connection failed during its handshake");
+    };
+    socket.drive(accept_streams(&http, &Rc::new(caller), connection, window, &socket)).await;
+}
+
+async fn accept_streams(
+    http: &Rc<HttpContext>,
+    caller: &Rc<Http2Client>,
+    mut connection: Connection<Http2Socket, Bytes>,
+    mut window: StreamWindow,
+    socket: &Http2Socket,
+) {
+    let (shared, idle_max) = (&http.shared, http.limits.get().client_idle);
+    let upstream = shared.with_tables(|it| {
+        detect::upstream_protocol(
+            &it.snapshot,
+            &caller.service,
+            caller.port,
+            DownstreamProtocol::Http2,
+        )
+    });
+    let mut draining = pin!(shared.draining().fuse());
+    let mut is_ending = false;
+    let mut last_request = Instant::now();
+    let mut idle = pin!(sleep_until(last_request + idle_max));
+    let mut guard = FloodGuard::new(last_request);
+    let pings = connection.ping_pong();
+    let activity = || socket.activity();
+    let mut ping_timeout =
+        pin!(keep_alive::timed_out(pings, &http.http2, &caller.active, activity));
+    loop {
+        let accept = poll_fn(|context| {
+            window.update(shared.metrics().memory.usage(), |it| {
+                connection.set_initial_window_size(it)
+            });
+            pin!(connection.accept()).poll(context)
+        });
+        tokio::select! {
+            biased;
+            accepted = accept => {
+                let (request, mut respond) = match accepted {
+                    Some(Ok(stream)) => stream,
+                    Some(Err(error)) => return log_failure(caller, &error),
+                    None => return,
+                };
+                last_request = Instant::now();
+                if respond.poll_reset(&mut Context::from_waker(Waker::noop())).is_pending() {
+                    start(http, caller, request, respond);
+                    guard.warn_if_full(http, caller);
+                } else if guard.is_flood(http, caller, last_request) {
+                    connection.abrupt_shutdown(Reason::ENHANCE_YOUR_CALM);
+                }
+                // For a gateway of an earlier release, its next connection passes as it is.
+                if !shared.pool().all_support(upstream.format()) {
+                    connection.graceful_shutdown();
+                }
+            }
+            // Its streams go on; those that follow go to another connection.
+            () = &mut draining => connection.graceful_shutdown(),
+            () = &mut ping_timeout => return tracing::info!(
+                service = %caller.service,
+                limit = "http.http2.pingTimeMax",
+                "closing the HTTP/2 connection of a client that does not answer a ping"
+            ),
+            () = &mut idle => {
+                if last_request.elapsed() >= idle_max {
+                    if caller.active.get() == 0 {
+                        // A client that has not heard it by the second time is gone.
+                        if std::mem::replace(&mut is_ending, true) {
+                            return;
+                        }
+                        connection.graceful_shutdown();
+                    }
+                    last_request = Instant::now();
+                }
+                idle.as_mut().reset(last_request + idle_max);
+            }
+        }
+    }
+}
+
+fn log_failure(caller: &Http2Client, error: &h2::Error) {
+    if error.is_library() && error.reason() == Some(Reason::ENHANCE_YOUR_CALM) {
+        let service = &caller.service;
+        tracing::info!(%service, %error, "closed the HTTP/2 connection of a client that floods it");
+    } else {
+        tracing::debug!(%error, "a client's HTTP/2 connection broke");
+    }
+}
+
+/// Watches how a client uses the streams of its connection.
+struct FloodGuard {
+    /// When the current second began, and how many streams arrived in it that were reset already.
+    second: Instant,
+    resets: u32,
+    has_logged_full: bool,
+}
+
+impl FloodGuard {
+    fn new(now: Instant) -> Self {
+        Self { second: now, resets: 0, has_logged_full: false }
+    }
+
+    /// Counts a stream that was reset before it was accepted; `true` once, when they are too many.
+    fn is_flood(&mut self, http: &HttpContext, caller: &Http2Client, now: Instant) -> bool {
+        if now.duration_since(self.second) >= Duration::from_secs(1) {
+            self.second = now;
+            self.resets = 0;
+        }
+        self.resets += 1;
+        if self.resets != http.http2.resets_per_second_max + 1 {
+            return false;
+        }
+        let reason = SideReason { side: Side::Near, reason: "too_many_resets" };
+        http.shared.metrics().refusals.get_or_create(&reason).inc();
+        tracing::info!(
+            service = %caller.service,
+            limit = "http.http2.resetsPerSecondMax",
+            "closing the HTTP/2 connection of a client that resets too many streams"
+        );
+        true
+    }
+
+    /// A client at the stream limit makes its calls wait without an error, so only we can tell.
+    fn warn_if_full(&mut self, http: &HttpContext, caller: &Http2Client) {
+        let is_full = caller.active.get() >= http.http2.streams_max as usize;
+        if is_full && !std::mem::replace(&mut self.has_logged_full, true) {
+            tracing::warn!(
+                service = %caller.service,
+                limit = "http.http2.streamsMax",
+                "a client has as many streams as its HTTP/2 connection allows; further calls wait"
+            );
+        }
+    }
+}
+
+/// Who sends the requests of a connection.
+struct Http2Client {
+    address: IpAddr,
+    service: ServiceName,
+    port: u16,
+    /// The port says that its endpoints speak HTTP/1.1.
+    is_translated: bool,
+    /// Requests under way.
+    active: Cell<usize>,
+}
+
+/// Serves a request in a task of its own.
+fn start(
+    http: &Rc<HttpContext>,
+    caller: &Rc<Http2Client>,
+    request: Request<RecvStream>,
+    mut respond: SendResponse<Bytes>,
+) {
+    // A stream that its client has reset is free for `h2` at once, while its task may still be
+    // connecting. Without this, resets would get a client around the stream limit.
+    let has_capacity = caller.active.get() < 2 * http.http2.streams_max as usize;
+    let Some(guard) = has_capacity.then(|| http.shared.track_flow(Side::Near)).flatten() else {
+        let reason = SideReason { side: Side::Near, reason: "too_many_flows" };
+        http.shared.metrics().refusals.get_or_create(&reason).inc();
+        // The client may repeat what was refused so, whatever it is.
+        return respond.send_reset(Reason::REFUSED_STREAM);
+    };
+    caller.active.update(|active| active + 1);
+    let has_body = !request.body().is_end_stream();
+    let accepted = AcceptedRequest {
+        is_websocket: convert::is_websocket(&request),
+        head: convert::request_head(&request, has_body),
+        has_body,
+        stream: request.into_body(),
+        respond,
+        caller: Rc::clone(caller),
+        guard,
+    };
+    http.http2_requests.submit(accepted, || http.shared.spawn(serve_requests(Rc::clone(http))));
+}
+
+/// A client's request on its way to the task that serves it.
+pub(crate) struct AcceptedRequest {
+    head: Bytes,
+    is_websocket: bool,
+    has_body: bool,
+    stream: RecvStream,
+    respond: SendResponse<Bytes>,
+    caller: Rc<Http2Client>,
+    guard: FlowGuard,
+}
+
+/// Serves requests of any connection, one after another.
+async fn serve_requests(http: Rc<HttpContext>) {
+    let budget = &http.shared.metrics().memory;
+    let timer = pin!(LazyAlarm::timer());
+    let mut alarm = LazyAlarm::new(timer);
+    while let Some(accepted) = http.http2_requests.next().await {
+        let AcceptedRequest {
+            head,
+            is_websocket,
+            has_body,
+            stream,
+            respond,
+            caller,
+            guard: _guard,
+        } = accepted;
+        let body = RefCell::new(match (is_websocket, has_body) {
+            (true, _) => RecvBody::for_websocket(stream, budget),
+            (false, true) => RecvBody::new(stream, Framing::Frames(None), budget),
+            (false, false) => RecvBody::new(stream, Framing::None, budget),
+        });
+        let mut served = pin!(serve_request(&http, &caller, head, &body, respond, &mut alarm));
+        poll_fn(|context| {
+            let polled = served.as_mut().poll(context);
+            if polled.is_pending() {
+                body.borrow_mut().fill(context);
+            }
+            polled
+        })
+        .await;
+        caller.active.update(|active| active - 1);
+    }
+}
+
+async fn serve_request(
+    http: &Rc<HttpContext>,
+    caller: &Http2Client,
+    head: Bytes,
+    body: &RefCell<RecvBody<'_>>,
+    respond: SendResponse<Bytes>,
+    alarm: &mut LazyAlarm<'_>,
+) {
+    let began = Instant::now();
+    let parsed = RequestHead::parse(head);
+    let sink = ResponseSink {
+        budget: &http.shared.metrics().memory,
+        respond,
+        is_head_request: parsed.as_ref().is_ok_and(RequestHead::is_head_request),
+        is_websocket: !body.borrow().is_framed(),
+        head: response_head_reader(),
+        body: None,
+    };
+    let Http2Client { address, ref service, port, .. } = *caller;
+    let downstream = ClientInfo { address, service, port, is_http2: !caller.is_translated };
+    let mut client = ClientHandler::new(http, downstream, RequestSource(body), sink);
+    let head = match &parsed {
+        Ok(head) => head,
+        Err(error) => {
+            client.reject_head(&LocalResponse::from_error(*error)).await;
+            return;
+        }
+    };
+    if let Err(error) = client.limits.headers.check_http2(head.size(), head.headers().count()) {
+        let reply = LocalResponse::from_error(error);
+        // Sent here because the request is known, so that a gRPC client gets the text as its
+        // status. The sink ignores the second copy.
+        let mut out = Chunks::default();
+        out.push(reply.encode(ClientConnection::KeepAlive, Some(head)));
+        let _ = client.sink.write(&mut out).await;
+        client.reject_head(&reply).await;
+        return;
+    }
+    let ending = client.serve_request(head, alarm).await;
+    if !client.sink.body.as_ref().is_some_and(SendBody::has_ended) {
+        tracing::trace!(?ending, "a response is broken off");
+        let is_over = head.grpc_timeout().is_some_and(|time_max| began.elapsed() >= time_max);
+        let status = if is_over { grpc::DEADLINE_EXCEEDED } else { grpc::UNAVAILABLE };
+        client.sink.abort(head.is_grpc().then_some(status)).await;
+    }
+}
+
+/// The body of a client's request.
+struct RequestSource<'a, 'b>(&'a RefCell<RecvBody<'b>>);
+
+impl RequestSource<'_, '_> {
+    fn poll_read(&self, context: &mut Context<'_>, out: &mut Chunks) -> Poll<io::Result<bool>> {
+        let body = &mut *self.0.borrow_mut();
+        let is_framed = body.is_framed();
+        body.poll_read(context, out, |end, queue| {
+            let trailers = end.map_err(io_error)?;
+            if is_framed {
+                queue.end(trailers.iter().flat_map(convert::pairs));
+            }
+            Ok(())
+        })
+    }
+}
+
+impl ChunkSource for RequestSource<'_, '_> {
+    async fn read(&mut self, chunks: &mut Chunks) -> io::Result<bool> {
+        self.0.borrow_mut().release();
+        poll_fn(|context| self.poll_read(context, chunks)).await
+    }
+
+    fn try_read(&mut self, chunks: &mut Chunks) -> Option<io::Result<bool>> {
+        match self.poll_read(&mut Context::from_waker(Waker::noop()), chunks) {
+            Poll::Ready(arrived) => Some(arrived),
+            Poll::Pending => None,
+        }
+    }
+
+    fn unread(&mut self, chunk: Bytes) {
+        self.0.borrow_mut().queue.push_front(chunk);
+    }
+
+    /// A stream carries one request, so a body that stays unread harms no other.
+    fn has_unread(&self) -> bool {
+        false
+    }
+
+    fn sends_neutral(&self) -> bool {
+        true
+    }
+}
+
+/// Sends a response, in the neutral form or in HTTP/1.1, on the client's stream.
+struct ResponseSink<'a> {
+    budget: &'a MemoryBudget,
+    respond: SendResponse<Bytes>,
+    is_head_request: bool,
+    is_websocket: bool,
+    head: HeadReader,
+    /// Once the head has gone out.
+    body: Option<SendBody<'a>>,
+}
+
+fn response_head_reader() -> HeadReader {
+    HeadReader::for_response().with_limits(HeaderLimits::NONE).allow_neutral()
+}
+
+impl ResponseSink<'_> {
+    fn send_head(&mut self, head: Bytes) -> io::Result<()> {
+        let head = ResponseHead::parse(head).map_err(invalid)?;
+        let response = convert::response(&head, self.is_websocket).map_err(invalid)?;
+        if head.is_interim() {
+            self.head = response_head_reader();
+            return self.respond.send_informational(response).map_err(io_error);
+        }
+        let framing = head.framing(self.is_head_request);
+        let stream = self.respond.send_response(response, framing == Framing::None);
+        self.body = Some(SendBody::new(stream.map_err(io_error)?, framing, self.budget));
+        Ok(())
+    }
+
+    /// Tells the client that the rest of the response will not come; a gRPC client, why.
+    async fn abort(&mut self, grpc_status: Option<u16>) {
+        let Some(body) = &mut self.body else {
+            return self.respond.send_reset(Reason::INTERNAL_ERROR);
+        };
+        let message = "the response broke off on its way; see the gateway's access log";
+        let trailers = grpc_status.map(|status| convert::grpc_trailers(status, message));
+        if trailers.is_none_or(|trailers| body.stream.send_trailers(trailers).is_err()) {
+            body.reset(Reason::INTERNAL_ERROR).await;
+        }
+    }
+
+    fn poll_reset(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        let reset = match &mut self.body {
+            Some(body) => body.stream.poll_reset(context),
+            None => self.respond.poll_reset(context),
+        };
+        reset.map(drop)
+    }
+}
+
+impl ChunkSink for ResponseSink<'_> {
+    async fn write(&mut self, chunks: &mut Chunks) -> io::Result<()> {
+        loop {
+            if let Some(body) = &mut self.body {
+                return body.write(chunks).await;
+            }
+            let Some(mut chunk) = chunks.pop() else { return Ok(()) };
+            let head = self.head.push(&mut chunk).map_err(invalid)?;
+            chunks.push_front(chunk);
+            if let Some(head) = head {
+                self.send_head(head)?;
+            }
+        }
+    }
+
+    fn finish(&mut self) {
+        if let Some(body) = &mut self.body {
+            body.finish();
+        }
+    }
+
+    fn is_closed(&mut self) -> bool {
+        self.closed().now_or_never().is_some()
+    }
+
+    async fn closed(&mut self) {
+        poll_fn(|context| self.poll_reset(context)).await;
+    }
+}

@@ -1,0 +1,42 @@
+use std::net::Ipv4Addr;
+
+use socket2::{SockFilter, SockRef};
+use tokio::net::TcpListener;
+use tokio::task::LocalSet;
+use tokio::time::interval;
+
+use super::*;
+
+#[tokio::test]
+async fn requests_to_a_host_that_is_gone_end_with_its_connection() {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("binds");
+    let endpoint = listener.local_addr().expect("bound");
+    let server = async {
+        let (stream, _) = listener.accept().await.expect("a connection");
+        let kernel = SockRef::from(&stream).try_clone().expect("a descriptor");
+        (h2::server::handshake(stream).await.expect("HTTP/2"), kernel)
+    };
+    let connections = Http2Pool::default();
+    let client =
+        async { connections.dial(endpoint, TcpStream::connect(endpoint)).await.expect("HTTP/2") };
+    let test = async {
+        let ((_server, kernel), mut room) = tokio::join!(server, client);
+        // From here on the server's kernel sees nothing of this connection, and answers nothing.
+        kernel.attach_filter(&[SockFilter::new(0x06, 0, 0, 0)]).expect("a filter");
+        let request = ::http::Request::get("http://a/").body(()).expect("a request");
+        let (response, _) = room.requests.send_request(request, true).expect("room for it");
+        let sweep = async {
+            let mut turns = interval(Duration::from_millis(50));
+            loop {
+                turns.tick().await;
+                connections.close_expired(Duration::from_millis(300));
+            }
+        };
+        tokio::select! {
+            ended = response => assert!(ended.is_err(), "nobody answered"),
+            () = sweep => {}
+        }
+        assert!(connections.checkout(endpoint).is_none());
+    };
+    LocalSet::new().run_until(test).await;
+}

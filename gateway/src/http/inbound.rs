@@ -1,0 +1,474 @@
+//! Near the endpoint: the requests on a stream that a peer gateway opened, one after another.
+//!
+//! Nothing that the peer says of the request is believed: the head is parsed again, and this parse
+//! is what is judged.
+
+use std::pin::pin;
+use std::rc::Rc;
+use std::time::Duration;
+
+use crate::limits;
+use bytes::BytesMut;
+use rialto_core::authorize::CallerInfo;
+use rialto_core::choose::{self, affinity::EndpointId};
+use rialto_core::refusal::Rejection;
+use rialto_core::retry;
+use rialto_types::error::{Chain, Code};
+use rialto_types::format::Format;
+use tokio::time::Instant;
+
+use super::alarm::LazyAlarm;
+use super::chunks::Chunks;
+use super::client::http_record;
+use super::endpoint::EndpointCall;
+use super::exchange::{
+    self, ExchangeError, ExchangeOptions, ProxyRequest, RequestLimits, Response, Truncation,
+};
+use super::head::{Framing, RequestHead};
+use super::hop::{self, ClientConnection, RequestChanges};
+use super::local_response::LocalResponse;
+use super::session::SessionHeaders;
+use super::transport::{ChunkSink, ChunkSource as _, TunnelSink, TunnelSource, wait_closed};
+use super::{HttpContext, ResponseStatus, policy, propagation};
+use crate::call::inbound::Inbound;
+use crate::call::peer::{self, AdmittedStream};
+use crate::call::{AttemptError, CallAbort, CallProtocol, EndpointAttempt, HoldReason};
+use crate::observe::FlowInfo;
+use crate::shared::{FlowGuard, Tables};
+use crate::tunnel::header::{
+    self, NextRequestHeader, OpenHeader, RefusalCode, StreamMode, StreamRefusal,
+};
+use crate::tunnel::pool::PeerId;
+use crate::tunnel::{RecvStream, ResetCode, SendStream};
+
+/// Serves the requests of a stream, the first of which was admitted.
+pub(crate) async fn serve(
+    http: &HttpContext,
+    peer: &PeerId,
+    admitted: AdmittedStream,
+    send: SendStream,
+    recv: RecvStream,
+) {
+    let AdmittedStream { guard, open, caller } = admitted;
+    let limits = http.limits.get();
+    let timer = pin!(LazyAlarm::timer());
+    let names_endpoint = open.affinity.is_some()
+        && http.shared.pool().supports(peer, Format::EIGHTH)
+        && http.shared.with_tables(|tables| choose::pins_sessions(&tables.snapshot, &open.service));
+    let mut stream = InboundHttpStream {
+        names_endpoint,
+        peer,
+        http,
+        tables: http.shared.tables(),
+        open,
+        caller,
+        source: TunnelSource::new(recv),
+        sink: TunnelSink::new(send),
+        alarm: LazyAlarm::new(timer),
+        limits,
+    };
+    let mut draining = pin!(http.shared.draining());
+    let mut guard = Some(guard);
+    while stream.serve_request().await == StreamAction::Reuse {
+        drop(guard.take());
+        let next = tokio::select! {
+            biased;
+            next = header::read_next(stream.source.stream()) => next,
+            // What the peer sends from here on, it is told, was not delivered.
+            () = &mut draining => Ok(Some(NextRequestHeader { flow: 0, deadline_ms: None })),
+        };
+        match next {
+            Ok(Some(next)) => match stream.admit(peer, next) {
+                Ok(admitted) => guard = Some(admitted),
+                Err(refusal) => {
+                    let (send, recv) = (stream.sink.stream(), stream.source.stream());
+                    return peer::refuse_stream(&http.shared, peer, send, recv, refusal).await;
+                }
+            },
+            Ok(None) => return stream.sink.finish(),
+            Err(error) => {
+                tracing::debug!(%peer, error = %Chain(&error), "no other request can be read");
+                return;
+            }
+        }
+    }
+    drop(guard);
+}
+
+/// What becomes of a stream behind a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum StreamAction {
+    Reuse,
+    Close,
+}
+
+/// A stream of a peer gateway, and what holds for all requests on it.
+struct InboundHttpStream<'a> {
+    http: &'a HttpContext,
+    /// By which the caller was believed.
+    tables: Rc<Tables>,
+    /// The header, with what the present request changed in it.
+    open: OpenHeader,
+    caller: CallerInfo,
+    source: TunnelSource,
+    sink: TunnelSink,
+    alarm: LazyAlarm<'a>,
+    limits: RequestLimits,
+    peer: &'a PeerId,
+    /// Whether the peer expects responses to name their endpoint, and removes that header.
+    names_endpoint: bool,
+}
+
+impl InboundHttpStream<'_> {
+    fn admit(
+        &mut self,
+        peer: &PeerId,
+        next: NextRequestHeader,
+    ) -> Result<FlowGuard, StreamRefusal> {
+        let guard = peer::acquire_flow(&self.http.shared)?;
+        let tables = self.http.shared.tables();
+        if !tables.is_same(&self.tables) {
+            self.caller = peer::verify_caller(&tables, peer, &self.open)?;
+            self.tables = tables;
+        }
+        self.open.flow = next.flow;
+        self.open.deadline_ms = next.deadline_ms;
+        Ok(guard)
+    }
+
+    async fn serve_request(&mut self) -> StreamAction {
+        let mut flow = FlowInfo::inbound(self.caller.clone(), &self.open);
+        let head = {
+            let Self { source, limits, alarm, .. } = self;
+            let mut inbox = Chunks::default();
+            let head = pin!(exchange::read_request_head(source, &mut inbox, limits.headers));
+            alarm.timeout(limits.head, head).await
+        };
+        let refusal = match head {
+            Some(Ok(Some(head))) => {
+                propagation::begin(&self.http.shared, &mut flow, Some(&head));
+                return self.serve_head(flow, &head).await;
+            }
+            Some(Ok(None)) => return StreamAction::Close,
+            Some(Err(error)) => StreamRefusal::new(RefusalCode::BadHeader, error.to_string()),
+            None => StreamRefusal::new(
+                RefusalCode::BadHeader,
+                "the headers did not arrive within `http.headerTimeMax`",
+            ),
+        };
+        refuse(self.http, flow, None, &mut self.source, &mut self.sink, refusal).await;
+        StreamAction::Close
+    }
+
+    async fn serve_head(&mut self, mut flow: FlowInfo, head: &RequestHead) -> StreamAction {
+        let Self { http, open, source, sink, alarm, limits, .. } = self;
+        let mut bytes = BytesMut::new();
+        hop::write_request(head, &default_host(head, open), &RequestChanges::default(), &mut bytes);
+        let mut request = ProxyRequest::new(source, bytes.freeze(), head.framing());
+        propagation::inject(&flow, &mut request);
+        let mut options = ExchangeOptions::new(head, *limits);
+        options.keep_alive &= open.mode.is_reusable();
+        options.shared = Some(&http.shared);
+        options.deadline =
+            open.deadline_ms.map(|left| Instant::now() + Duration::from_millis(left.into()));
+        let mode = open.mode;
+        let mut serving = InboundRequest {
+            http,
+            head,
+            mode,
+            names_endpoint: self.names_endpoint,
+            options,
+            request,
+            sink,
+            alarm,
+            is_accepted: false,
+        };
+        let request = Some(policy::view(head));
+        let inbound = Inbound { shared: &http.shared, flow: &mut flow, open, request };
+        let served = inbound.run(&mut serving).await;
+        flow.bytes.from_client = serving.request.body_bytes();
+        let is_accepted = serving.is_accepted;
+        let result = match served {
+            Ok(result) => result,
+            Err(abort) => {
+                self.abort(flow, head, abort, is_accepted).await;
+                return StreamAction::Close;
+            }
+        };
+        let keep_alive = result.as_ref().is_ok_and(|response| response.keep_alive);
+        if !keep_alive {
+            exchange::consume_eof(source);
+        }
+        let status = finish_request(&mut flow, result, head, source, sink).await;
+        end_flow(http, flow, Some(head), status);
+        if keep_alive { StreamAction::Reuse } else { StreamAction::Close }
+    }
+
+    /// Tells the peer why the request ends here. One that was accepted can no longer be refused.
+    async fn abort(
+        &mut self,
+        mut flow: FlowInfo,
+        head: &RequestHead,
+        abort: CallAbort,
+        is_accepted: bool,
+    ) {
+        let Self { http, peer, source, sink, .. } = self;
+        if matches!(abort, CallAbort::CallerClosed) {
+            flow.abandon();
+            return end_flow(http, flow, Some(head), ResponseStatus::default());
+        }
+        let rejection = abort.into_rejection();
+        // An older gateway would not pass `Retry-After` on from a refusal.
+        let needs_response =
+            rejection.retry_after.is_some() && !http.shared.pool().supports(peer, Format::EIGHTH);
+        if !is_accepted && !needs_response {
+            return refuse(http, flow, Some(head), source, sink, rejection.into()).await;
+        }
+        source.stop(ResetCode::Cancelled);
+        if flow.timing().response().is_some() {
+            flow.fail(rejection.code, rejection.reason);
+            sink.reset(ResetCode::Revoked);
+            return end_flow(http, flow, Some(head), ResponseStatus::default());
+        }
+        if !is_accepted {
+            sink.defer(header::OpenResponse::Accepted.encode());
+        }
+        let status = send_local_response(&mut flow, head, sink, &rejection.into()).await;
+        end_flow(http, flow, Some(head), status);
+    }
+}
+
+/// HTTP's part in the inbound loop.
+struct InboundRequest<'a, 't> {
+    http: &'a HttpContext,
+    head: &'a RequestHead,
+    mode: StreamMode,
+    names_endpoint: bool,
+    options: ExchangeOptions<'a>,
+    request: ProxyRequest<'a, TunnelSource>,
+    sink: &'a mut TunnelSink,
+    alarm: &'a mut LazyAlarm<'t>,
+    is_accepted: bool,
+}
+
+impl InboundRequest<'_, '_> {
+    /// Has the next write tell the peer that the request was accepted, unless it knows.
+    fn accept(&mut self) {
+        if !std::mem::replace(&mut self.is_accepted, true) {
+            let is_reusable = self.mode.is_reusable();
+            let reply = if is_reusable {
+                header::OpenResponse::Reusable
+            } else {
+                header::OpenResponse::Accepted
+            };
+            self.sink.defer(reply.encode());
+        }
+    }
+}
+
+impl CallProtocol for InboundRequest<'_, '_> {
+    type Done = Result<Response, ExchangeError>;
+
+    async fn to_endpoint(
+        &mut self,
+        attempt: &EndpointAttempt<'_>,
+    ) -> Result<Self::Done, AttemptError> {
+        let not_connected =
+            || AttemptError::new(retry::AttemptFailure::NotConnected, "connect_failed");
+        let call = EndpointCall::new(
+            self.http,
+            attempt,
+            self.head,
+            self.mode == StreamMode::Http2Reusable,
+        );
+        let connection =
+            call.connect(self.options.limits.connect).await.ok_or_else(not_connected)?;
+        self.accept();
+        let is_accept_deferred = is_small(self.head) && connection.is_reused();
+        // A peer that has given up must not be served: it may have asked someone else.
+        let is_cancelled = if is_accept_deferred {
+            self.request.source().is_reset()
+        } else {
+            self.sink.flush_deferred().await.is_err()
+        };
+        if is_cancelled {
+            return Ok(Err(ExchangeError::ClientGone));
+        }
+        let session = self
+            .names_endpoint
+            .then(|| SessionHeaders::NameEndpoint(EndpointId::of(attempt.address)));
+        let options =
+            ExchangeOptions { is_accept_deferred, session: session.as_ref(), ..self.options };
+        match call.exchange(connection, &mut self.request, self.sink, &options, self.alarm).await {
+            // Another endpoint may do what this one, about to stop, did not begin.
+            Err(ExchangeError::NotSent) if self.request.can_replay() => Err(not_connected()),
+            result => Ok(result),
+        }
+    }
+
+    async fn hold(&mut self, _: HoldReason) -> CallAbort {
+        // The peer would take the wait for the silence of a dead gateway.
+        self.accept();
+        if self.sink.flush_deferred().await.is_err() {
+            return CallAbort::CallerClosed;
+        }
+        tokio::select! {
+            biased;
+            () = wait_closed(self.sink) => CallAbort::CallerClosed,
+            abort = buffer_queued_body(self.http, self.head, self.request.source()) => abort,
+        }
+    }
+}
+
+/// Keeps the content of a request that waits in line, and resolves if it cannot: what stays unread
+/// fills the window that all streams of the peer's connection share.
+async fn buffer_queued_body(
+    http: &HttpContext,
+    head: &RequestHead,
+    source: &mut TunnelSource,
+) -> CallAbort {
+    let unread = match (source.read_ahead(limits::HTTP_PENDING_READ_BYTES).await, head.framing()) {
+        (Err(_), _) => return CallAbort::CallerClosed,
+        (Ok(false), _) => 0,
+        (Ok(true), framing) => framing.length().unwrap_or(u64::MAX),
+    };
+    let unread = unread.min(limits::HTTP_PENDING_STREAM_BYTES_MAX as u64);
+    match http.pending_bytes.try_acquire_many(u32::try_from(unread).expect("at most a window")) {
+        Ok(_permit) => {
+            source.aborted().await;
+            CallAbort::CallerClosed
+        }
+        Err(_) => {
+            let text = "too many large requests wait for their turn in a gateway of the service's \
+                        cluster; try again later";
+            CallAbort::Rejected(Rejection::new(Code::Overloaded, "pending", text))
+        }
+    }
+}
+
+/// The near gateway sends more than it can repeat only when the request was taken on.
+fn is_small(head: &RequestHead) -> bool {
+    match head.framing() {
+        Framing::None => true,
+        // The exchange stops holding the acceptance if the body turns out to be large.
+        Framing::Frames(None) => true,
+        Framing::Length(length) | Framing::Frames(Some(length)) => {
+            length <= limits::HTTP_ACCEPT_DELAY_BYTES_MAX
+        }
+        Framing::Chunked | Framing::UntilClose => false,
+    }
+}
+
+/// Source gateways add a missing Host, but nothing that a peer sends is trusted.
+fn default_host(head: &RequestHead, open: &OpenHeader) -> Vec<u8> {
+    match head.host() {
+        Some(_) => Vec::new(),
+        None => open.service.to_string().into_bytes(),
+    }
+}
+
+/// Tells the peer how it ended; the status that it got.
+async fn finish_request(
+    flow: &mut FlowInfo,
+    result: Result<Response, ExchangeError>,
+    head: &RequestHead,
+    source: &mut TunnelSource,
+    sink: &mut TunnelSink,
+) -> ResponseStatus {
+    let failure = match result {
+        Ok(response) => {
+            flow.bytes.to_client = response.body_bytes;
+            return ResponseStatus { http: Some(response.status), grpc: response.grpc_status };
+        }
+        Err(failure) => failure,
+    };
+    source.stop(ResetCode::Cancelled);
+    let reply = match failure {
+        ExchangeError::TimedOut => {
+            let text = "the service did not answer in time; is it overloaded?";
+            LocalResponse::new(Code::UpstreamTimeout, "timed_out", text)
+        }
+        ExchangeError::BadResponse(error) => {
+            let text = format!("the service's answer is not valid: {error}");
+            LocalResponse::new(Code::UpstreamFailed, error.label(), text)
+        }
+        // The near gateway knows best whether the request may be repeated.
+        ExchangeError::NoResponse
+        | ExchangeError::NotSent
+        | ExchangeError::NotAccepted
+        | ExchangeError::AcceptTimedOut
+        | ExchangeError::RetriableStatus(_)
+        | ExchangeError::Refused(_) => {
+            flow.fail(Code::UpstreamFailed, "unanswered");
+            sink.reset(ResetCode::Reset);
+            return ResponseStatus::default();
+        }
+        ExchangeError::Interrupted { status, truncation } => {
+            flow.fail(Code::UpstreamFailed, "interrupted");
+            match truncation {
+                // A reset would overtake what is on its way.
+                Truncation::Detectable => sink.finish(),
+                Truncation::NeedsReset => sink.reset(ResetCode::Reset),
+            }
+            return status.into();
+        }
+        ExchangeError::BadRequest(error) => LocalResponse::from_error(error),
+        ExchangeError::SlowRequest => {
+            flow.fail(Code::RequestMalformed, "slow_request");
+            sink.reset(ResetCode::TimedOut);
+            return ResponseStatus::default();
+        }
+        ExchangeError::ClientGone => {
+            flow.abandon();
+            return ResponseStatus::default();
+        }
+    };
+    send_local_response(flow, head, sink, &reply).await
+}
+
+/// Answers in the service's place.
+async fn send_local_response(
+    flow: &mut FlowInfo,
+    head: &RequestHead,
+    sink: &mut TunnelSink,
+    reply: &LocalResponse,
+) -> ResponseStatus {
+    flow.fail(reply.code, reply.reason);
+    let mut out = Chunks::default();
+    out.push(reply.encode(ClientConnection::Close, Some(head)));
+    if sink.write(&mut out).await.is_err() {
+        return ResponseStatus::default();
+    }
+    sink.finish();
+    reply.status.into()
+}
+
+async fn refuse(
+    http: &HttpContext,
+    mut flow: FlowInfo,
+    head: Option<&RequestHead>,
+    source: &mut TunnelSource,
+    sink: &mut TunnelSink,
+    refusal: StreamRefusal,
+) {
+    tracing::debug!(%refusal, "request of a peer gateway refused");
+    flow.fail(refusal.code.code(), refusal.code.label());
+    source.stop(ResetCode::Cancelled);
+    let mut out = Chunks::default();
+    out.push(header::OpenResponse::Refused(refusal).encode());
+    // Who no longer listens needs no answer.
+    if sink.write(&mut out).await.is_ok() {
+        sink.finish();
+    }
+    end_flow(http, flow, head, ResponseStatus::default());
+}
+
+fn end_flow(
+    http: &HttpContext,
+    flow: FlowInfo,
+    head: Option<&RequestHead>,
+    status: ResponseStatus,
+) {
+    let record = head.map(|head| http_record(head, status)).unwrap_or_default();
+    flow.end_http(record, &http.shared);
+}

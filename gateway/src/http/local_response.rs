@@ -1,0 +1,156 @@
+//! Answers of the gateway itself: short text with a code and what to do.
+
+use bytes::{BufMut, Bytes, BytesMut};
+use rialto_core::refusal::Rejection;
+use rialto_types::error::Code;
+use rialto_types::policy::FixedResponse;
+use rialto_types::route::HeaderField;
+
+use super::error::CodecError;
+use super::head::RequestHead;
+use super::hop::ClientConnection;
+use crate::{grpc, limits};
+
+/// Why the gateway answers in the service's place.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct LocalResponse {
+    pub(crate) status: u16,
+    pub(crate) code: Code,
+    /// The counter's label.
+    pub(crate) reason: &'static str,
+    pub(crate) text: String,
+    /// When to ask again, in seconds.
+    pub(crate) retry_after_s: Option<u32>,
+    /// What stands in for the service, instead of code and text.
+    pub(crate) fallback: Option<FixedResponse>,
+    /// What a route adds.
+    pub(crate) headers: Vec<HeaderField>,
+}
+
+impl LocalResponse {
+    pub(crate) fn new(code: Code, reason: &'static str, text: impl Into<String>) -> Self {
+        let is_busy = code == Code::Overloaded;
+        Self {
+            status: code.status(),
+            code,
+            reason,
+            text: text.into(),
+            retry_after_s: is_busy.then_some(limits::OVERLOADED_RETRY_AFTER_S),
+            fallback: None,
+            headers: Vec::new(),
+        }
+    }
+
+    /// For a request that is not valid.
+    pub(crate) fn from_error(error: CodecError) -> Self {
+        let response = Self::new(error.code(), error.label(), error.to_string());
+        Self { status: error.status(), ..response }
+    }
+
+    /// With this to say in its place.
+    pub(crate) fn with_fallback(self, configured: &FixedResponse) -> Self {
+        let (status, fallback) = (configured.status, Some(configured.clone()));
+        Self { status, reason: "fallback", retry_after_s: None, fallback, ..self }
+    }
+
+    pub(crate) fn request_timeout() -> Self {
+        let text = "the request did not arrive within the gateway's `http.headerTimeMax` or \
+                    `http.http1.bodyIdleTimeMax`; check the client's network, or raise the limit";
+        Self { status: 408, ..Self::new(Code::RequestMalformed, "slow_request", text) }
+    }
+
+    /// `request` is what it answers, if that could be read.
+    pub(crate) fn encode(
+        &self,
+        connection: ClientConnection,
+        request: Option<&RequestHead>,
+    ) -> Bytes {
+        if let Some(call) = request.filter(|request| request.is_grpc()) {
+            return self.encode_for_grpc(connection.header(), call);
+        }
+        let (kind, body) = match &self.fallback {
+            Some(configured) => (&*configured.content_type, configured.body.clone()),
+            None => ("text/plain; charset=utf-8", format!("{} {}\n", self.code, self.text)),
+        };
+        let (closing, mut added) = (connection.header(), self.route_headers());
+        if let Some(seconds) = self.retry_after_s {
+            added.push_str(&format!("retry-after: {seconds}\r\n"));
+        }
+        let head = format!(
+            "HTTP/1.1 {} {}\r\n{closing}content-type: {kind}\r\n\
+             {added}cache-control: no-store\r\ncontent-length: {}\r\n\r\n",
+            self.status,
+            reason_phrase(self.status),
+            body.len(),
+        );
+        let mut bytes = BytesMut::with_capacity(head.len() + body.len());
+        bytes.put_slice(head.as_bytes());
+        if !request.is_some_and(RequestHead::is_head_request) {
+            bytes.put_slice(body.as_bytes());
+        }
+        bytes.freeze()
+    }
+
+    /// An answer of gRPC that is no more than a status.
+    fn encode_for_grpc(&self, closing: &str, call: &RequestHead) -> Bytes {
+        let text = grpc::encode_message(&format!("{} {}", self.code, self.text));
+        let status = grpc::status_of(self.status);
+        // gRPC-Web clients reject a response of another content type than their own.
+        let mut headers = call.headers().end_to_end();
+        let kind = headers.find(|(name, _)| name.eq_ignore_ascii_case("content-type"));
+        let kind = kind.and_then(|(_, value)| std::str::from_utf8(value).ok());
+        let kind = kind.filter(|kind| kind.starts_with("application/grpc-web"));
+        let head = format!(
+            "HTTP/1.1 200 OK\r\n{closing}content-type: {}\r\n{}\
+             grpc-status: {status}\r\ngrpc-message: {text}\r\ncontent-length: 0\r\n\r\n",
+            kind.unwrap_or("application/grpc"),
+            self.route_headers(),
+        );
+        head.into()
+    }
+
+    /// A route's headers must not mislabel an error or have it cached.
+    fn route_headers(&self) -> String {
+        const OWN: [&str; 5] =
+            ["cache-control", "content-encoding", "content-type", "grpc-message", "grpc-status"];
+        let is_own = |name: &str| OWN.iter().any(|own| own.eq_ignore_ascii_case(name));
+        format_headers(self.headers.iter().filter(|field| !is_own(&field.name)))
+    }
+}
+
+impl From<Rejection> for LocalResponse {
+    fn from(rejection: Rejection) -> Self {
+        let response = Self::new(rejection.code, rejection.reason, rejection.text);
+        let milliseconds = rejection.retry_after.map(|wait| wait.as_millis());
+        let seconds = milliseconds.map(|ms| u32::try_from(ms.div_ceil(1_000)).unwrap_or(u32::MAX));
+        Self { retry_after_s: seconds.or(response.retry_after_s), ..response }
+    }
+}
+
+/// The fields as they stand in a head.
+pub(super) fn format_headers<'a>(headers: impl IntoIterator<Item = &'a HeaderField>) -> String {
+    headers.into_iter().map(|field| format!("{}: {}\r\n", field.name, field.value)).collect()
+}
+
+fn reason_phrase(status: u16) -> &'static str {
+    match status {
+        200..=299 => "OK",
+        400 => "Bad Request",
+        403 => "Forbidden",
+        404 => "Not Found",
+        408 => "Request Timeout",
+        417 => "Expectation Failed",
+        429 => "Too Many Requests",
+        431 => "Request Header Fields Too Large",
+        500 => "Internal Server Error",
+        501 => "Not Implemented",
+        502 => "Bad Gateway",
+        503 => "Service Unavailable",
+        504 => "Gateway Timeout",
+        505 => "HTTP Version Not Supported",
+        _ => "Error",
+    }
+}
+
+#[cfg(test)]
+mod tests;

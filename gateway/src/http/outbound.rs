@@ -1,0 +1,159 @@
+//! Near the client: the requests of one connection, one after another.
+
+use std::future::poll_fn;
+use std::pin::{Pin, pin};
+use std::rc::Rc;
+use std::task::{Context, Poll};
+
+use crate::limits;
+use bytes::Bytes;
+use futures::FutureExt;
+use futures::future::FusedFuture;
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout};
+
+use super::HttpContext;
+use super::alarm::LazyAlarm;
+use super::chunks::Chunks;
+use super::client::{ClientHandler, ClientInfo, CloseMode};
+use super::client_sink::ClientSink;
+use super::error::CodecError;
+use super::exchange;
+use super::head::RequestHead;
+use super::http2;
+use super::local_response::LocalResponse;
+use super::transport::{ChunkSource, TcpSource};
+use crate::ingress::Downstream;
+use crate::shared::WorkerState;
+use crate::socket::reset;
+
+/// Serves a local workload's connection to its end.
+pub(crate) async fn serve(http: Rc<HttpContext>, mut incoming: Downstream) {
+    let action = {
+        let (reader, writer) = incoming.stream.split();
+        let source = TcpSource::new(reader, http.shared.scratch());
+        let (address, service, port) = (incoming.source.ip(), &incoming.service, incoming.port);
+        let downstream = ClientInfo { address, service, port, is_http2: false };
+        let sink = ClientSink::new(writer, http.limits.get().half_close);
+        serve_requests(ClientHandler::new(&http, downstream, source, sink)).await
+    };
+    match action {
+        ConnectionAction::Close(CloseMode::Clean) => {}
+        ConnectionAction::Close(CloseMode::Linger) => linger(incoming.stream, &http).await,
+        ConnectionAction::Close(CloseMode::Reset) => reset(&incoming.stream),
+        ConnectionAction::ServeHttp2(prefix) => http2::server::serve(http, incoming, prefix).await,
+    }
+}
+
+/// What becomes of a connection.
+enum ConnectionAction {
+    Close(CloseMode),
+    /// With what was read of it.
+    ServeHttp2(Bytes),
+}
+
+/// What a client sends next.
+enum ClientInput {
+    Request(RequestHead),
+    /// The first bytes of a connection of HTTP/2.
+    Http2(Bytes),
+    Closed,
+}
+
+type TcpClient<'a> = ClientHandler<'a, TcpSource<'a>, ClientSink<'a>>;
+
+/// What may end the wait for a client's next request.
+struct IdleTimer<'a, D> {
+    alarm: LazyAlarm<'a>,
+    shared: &'a WorkerState,
+    draining: Pin<&'a mut D>,
+    is_watching: bool,
+}
+
+impl<D: FusedFuture<Output = ()>> IdleTimer<'_, D> {
+    fn poll_expired(&mut self, deadline: &mut Instant, context: &mut Context<'_>) -> Poll<()> {
+        // Polling takes a lock, and once is enough to be woken.
+        let is_due = !std::mem::replace(&mut self.is_watching, true) || self.shared.is_draining();
+        if is_due
+            && !self.draining.is_terminated()
+            && self.draining.as_mut().poll(context).is_ready()
+        {
+            // A client that is about to send gets its answer, and with it the end.
+            *deadline = Instant::now() + limits::HTTP_DRAIN_IDLE;
+        }
+        self.alarm.poll_until(*deadline, context)
+    }
+}
+
+async fn serve_requests(mut client: TcpClient<'_>) -> ConnectionAction {
+    let shared = client.shared();
+    let (timer, draining) = (pin!(LazyAlarm::timer()), pin!(shared.draining().fuse()));
+    let mut idle = IdleTimer { alarm: LazyAlarm::new(timer), shared, draining, is_watching: false };
+    loop {
+        client.sink.expect_response();
+        let close = match next_request(&mut client, &mut idle).await {
+            Ok(ClientInput::Closed) => Some(CloseMode::Clean),
+            Ok(ClientInput::Request(head)) => client.serve_request(&head, &mut idle.alarm).await,
+            Ok(ClientInput::Http2(prefix)) => return ConnectionAction::ServeHttp2(prefix),
+            Err(reply) => Some(client.reject_head(&reply).await),
+        };
+        if let Some(close) = close {
+            return ConnectionAction::Close(close);
+        }
+    }
+}
+
+/// Waits for a request, or for the end.
+async fn next_request(
+    client: &mut TcpClient<'_>,
+    idle: &mut IdleTimer<'_, impl FusedFuture<Output = ()>>,
+) -> Result<ClientInput, LocalResponse> {
+    let mut inbox = Chunks::default();
+    let mut deadline = Instant::now() + client.limits.client_idle;
+    let has_begun = {
+        let mut begin = pin!(client.source.read(&mut inbox));
+        poll_fn(|context| match begin.as_mut().poll(context) {
+            Poll::Ready(arrived) => Poll::Ready(matches!(arrived, Ok(true))),
+            Poll::Pending => idle.poll_expired(&mut deadline, context).map(|()| false),
+        })
+        .await
+    };
+    if !has_begun {
+        return Ok(ClientInput::Closed);
+    }
+    let head = {
+        let ClientHandler { source, limits, .. } = client;
+        let head = pin!(exchange::read_request_head(source, &mut inbox, limits.headers));
+        idle.alarm.timeout(limits.head, head).await
+    };
+    match head {
+        Some(Ok(head)) => Ok(head.map_or(ClientInput::Closed, ClientInput::Request)),
+        Some(Err(CodecError::Http2Preface)) => {
+            Ok(ClientInput::Http2(client.source.take_http2_prefix()))
+        }
+        Some(Err(error)) => Err(LocalResponse::from_error(error)),
+        None => Err(LocalResponse::request_timeout()),
+    }
+}
+
+/// Reads on until the client has ended too: closing at once would reset the connection, and a reset
+/// can destroy the answer on its way.
+async fn linger(mut stream: TcpStream, http: &HttpContext) {
+    if stream.shutdown().await.is_err() {
+        return;
+    }
+    let drain = async {
+        loop {
+            let read = http.shared.scratch().read(&mut stream, limits::HTTP_READ_BYTES_MAX);
+            match timeout(limits::HTTP1_LINGER_PAUSE_MAX, read).await {
+                Ok(Ok(chunk)) if !chunk.is_empty() => {}
+                Ok(_) | Err(_) => return,
+            }
+        }
+    };
+    if timeout(http.linger_time_max, drain).await.is_err() {
+        let limit = "http.http1.lingerTimeMax";
+        tracing::info!(limit, "closing the connection of a client that uploads after its response");
+    }
+}

@@ -1,0 +1,133 @@
+//! Streams to peer gateways that have carried a request and wait for the next.
+//!
+//! To open a stream and to have its header believed costs both gateways more than a small request,
+//! so that a stream carries one after another: those that go the same way for the same caller.
+
+use std::cell::{Cell, RefCell};
+use std::collections::HashMap;
+use std::rc::Rc;
+
+use crate::limits;
+use rialto_types::id::{ServiceName, SpiffeId};
+use tokio::time::Instant;
+
+use crate::tunnel::pool::{OpenedStream, PeerId};
+
+/// What a stream's header says of every request on it.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(super) struct PoolKey {
+    pub(super) peer: PeerId,
+    pub(super) service: ServiceName,
+    pub(super) port: u16,
+    pub(super) backend: ServiceName,
+    pub(super) backend_port: u16,
+    pub(super) caller: Option<SpiffeId>,
+    pub(super) affinity: Option<u64>,
+    pub(super) is_http2: bool,
+}
+
+/// The streams of one worker that go the same way.
+#[derive(Debug)]
+pub(super) struct StreamPool {
+    key: PoolKey,
+    idle: RefCell<Vec<IdleStream>>,
+}
+
+#[derive(Debug)]
+struct IdleStream {
+    opened: OpenedStream,
+    /// When it was opened.
+    opened_at: Instant,
+}
+
+/// The streams of one worker that wait.
+#[derive(Debug, Default)]
+pub(crate) struct StreamPools {
+    pools: RefCell<HashMap<PoolKey, Rc<StreamPool>>>,
+    count: Cell<usize>,
+    is_closed: Cell<bool>,
+}
+
+impl StreamPool {
+    pub(super) fn key(&self) -> &PoolKey {
+        &self.key
+    }
+}
+
+impl StreamPools {
+    pub(super) fn pool(&self, key: PoolKey) -> Rc<StreamPool> {
+        let mut pools = self.pools.borrow_mut();
+        if let Some(pool) = pools.get(&key) {
+            return Rc::clone(pool);
+        }
+        let pool = Rc::new(StreamPool { key: key.clone(), idle: RefCell::default() });
+        pools.insert(key, Rc::clone(&pool));
+        pool
+    }
+
+    /// The stream that waits for the shortest time, on a connection that nothing holds up, and when
+    /// it was opened.
+    pub(super) fn checkout(&self, pool: &StreamPool) -> Option<(OpenedStream, Instant)> {
+        loop {
+            let IdleStream { opened, opened_at } = pool.idle.borrow_mut().pop()?;
+            self.count.set(self.count.get() - 1);
+            let load = opened.connection.load();
+            if is_usable(&opened) && load.blocked() == 0 && load.bulk() == 0 {
+                return Some((opened, opened_at));
+            }
+            close(opened);
+        }
+    }
+
+    /// `opened` stands behind a whole response.
+    pub(super) fn put(&self, pool: &StreamPool, opened: OpenedStream, opened_at: Instant) {
+        // What has moved may lie beside bulk.
+        let is_expired = self.is_closed.get()
+            || opened.send.has_migrated()
+            || opened.recv.has_migrated()
+            || opened_at.elapsed() >= limits::HTTP_STREAM_TIME_MAX;
+        if is_expired || self.count.get() >= limits::HTTP_STREAMS_IDLE_MAX {
+            return close(opened);
+        }
+        self.count.set(self.count.get() + 1);
+        pool.idle.borrow_mut().push(IdleStream { opened, opened_at });
+    }
+
+    pub(super) fn close_expired(&self) {
+        self.close_if(|idle| {
+            idle.opened_at.elapsed() >= limits::HTTP_STREAM_TIME_MAX || !is_usable(&idle.opened)
+        });
+    }
+
+    /// Ends all, now and from here on.
+    pub(super) fn close_all(&self) {
+        self.is_closed.set(true);
+        self.close_if(|_| true);
+    }
+
+    fn close_if(&self, is_expired: impl Fn(&mut IdleStream) -> bool) {
+        let mut count = 0;
+        self.pools.borrow_mut().retain(|_, pool| {
+            let mut idle = pool.idle.borrow_mut();
+            idle.extract_if(.., &is_expired).for_each(|idle| close(idle.opened));
+            count += idle.len();
+            !idle.is_empty() || Rc::strong_count(pool) > 1
+        });
+        self.count.set(count);
+    }
+
+    #[cfg(test)]
+    pub(crate) fn idle_count(&self) -> usize {
+        self.count.get()
+    }
+}
+
+fn is_usable(opened: &OpenedStream) -> bool {
+    !opened.connection.is_closed() && !opened.connection.load().is_retired()
+}
+
+/// In order: a stream that is dropped unfinished is a request that broke off.
+fn close(mut opened: OpenedStream) {
+    // Whoever has lost the connection needs no end.
+    let _ = opened.send.finish();
+}

@@ -1,0 +1,415 @@
+//! One side of an exchange, as chunks in and chunks out: a TCP connection, or a tunnel stream.
+
+use std::future::poll_fn;
+use std::io;
+use std::task::{Poll, ready};
+
+use crate::limits;
+use bytes::{Buf as _, Bytes, BytesMut};
+use futures::FutureExt;
+use tokio::net::TcpStream;
+use tokio::net::tcp::ReadHalf;
+
+use super::chunks::{Chunks, INLINE_CHUNKS};
+use crate::scratch::ScratchBuffer;
+use crate::socket::{TcpStats, poll_send};
+use crate::tunnel::header::{self, HeaderReadError, OpenResponse, StreamRefusal};
+use crate::tunnel::{CHUNKS_PER_READ, RecvStream, ResetCode, SendStream, StreamError};
+
+/// Where bytes come from.
+pub(crate) trait ChunkSource {
+    /// Waits for bytes and appends them to `chunks`; `false` if the sender has ended in order.
+    /// Nothing is lost if this is cancelled.
+    async fn read(&mut self, chunks: &mut Chunks) -> io::Result<bool>;
+
+    /// The same without waiting, while what was read before has not been passed on yet.
+    fn try_read(&mut self, chunks: &mut Chunks) -> Option<io::Result<bool>> {
+        self.read(chunks).now_or_never()
+    }
+
+    /// Whether messages may come in the neutral form: from an HTTP/2 end, or from a peer gateway.
+    fn sends_neutral(&self) -> bool {
+        false
+    }
+
+    /// Puts back what was read too far.
+    fn unread(&mut self, chunk: Bytes);
+
+    /// Whether a read returns at once, with what was put back.
+    fn has_unread(&self) -> bool;
+
+    /// Whether the sender ends with each message, as on a stream of its own.
+    fn ends_with_message(&self) -> bool {
+        false
+    }
+
+    /// Resolves when who sent the request wants no answer any more, as far as its carrier tells.
+    async fn aborted(&mut self) {
+        std::future::pending().await
+    }
+
+    /// Whether waiting is pointless, because the sender's host has not acknowledged the request.
+    fn is_unreachable(&self) -> bool {
+        false
+    }
+
+    /// Waits until the other side has taken on the request, or has refused it undelivered.
+    async fn accepted(&mut self) -> Result<(), AcceptError> {
+        Ok(())
+    }
+}
+
+#[derive(Debug)]
+pub(crate) enum AcceptError {
+    Refused(StreamRefusal),
+    /// The carrier broke first.
+    Broken,
+    /// The peer broke off. It refuses what it does not take on, so it must have accepted: the reset
+    /// has overtaken that, and with it the request may have been delivered.
+    Reset,
+}
+
+/// Where bytes go.
+pub(crate) trait ChunkSink {
+    /// Writes all of `chunks` and leaves it empty.
+    async fn write(&mut self, chunks: &mut Chunks) -> io::Result<()>;
+
+    /// States that no other message follows, where the carrier is not closed for that.
+    fn finish(&mut self);
+
+    /// Ends this direction, in whatever way the carrier does.
+    async fn shutdown(&mut self) -> io::Result<()> {
+        self.finish();
+        Ok(())
+    }
+
+    /// Whether the reader has left.
+    fn is_closed(&mut self) -> bool;
+
+    /// Resolves when the reader has left, if its transport reports that as an event.
+    async fn closed(&mut self) {
+        std::future::pending().await
+    }
+
+    /// Whether a request may be written in the neutral form.
+    fn accepts_neutral(&self) -> bool {
+        false
+    }
+
+    /// Sends what was held back for the next write; `false` if nothing was.
+    async fn flush_deferred(&mut self) -> io::Result<bool> {
+        Ok(false)
+    }
+}
+
+/// Resolves when who sent a request that is held back wants no answer any more.
+pub(crate) async fn wait_cancelled(source: &mut impl ChunkSource, sink: &mut impl ChunkSink) {
+    tokio::select! {
+        () = source.aborted() => {}
+        () = wait_closed(sink) => {}
+    }
+}
+
+/// Resolves when the reader has left.
+pub(crate) async fn wait_closed(sink: &mut impl ChunkSink) {
+    loop {
+        let closed = tokio::time::timeout(limits::HTTP_DELAYED_CHECK_INTERVAL, sink.closed()).await;
+        if closed.is_ok() || sink.is_closed() {
+            return;
+        }
+    }
+}
+
+/// Writes all of `chunks`; what was written is taken out, also if this is cancelled.
+pub(crate) fn send_all(
+    stream: &TcpStream,
+    chunks: &mut Chunks,
+) -> impl Future<Output = io::Result<()>> {
+    poll_fn(move |context| {
+        while !chunks.is_empty() {
+            let sent = ready!(poll_send(stream, context, chunks.iter()))?;
+            chunks.advance(sent);
+        }
+        Poll::Ready(Ok(()))
+    })
+}
+
+/// The reading half of a TCP connection.
+#[derive(Debug)]
+pub(crate) struct TcpSource<'a> {
+    half: ReadHalf<'a>,
+    scratch: &'a ScratchBuffer,
+    unread: Chunks,
+    may_be_stale: bool,
+}
+
+impl<'a> TcpSource<'a> {
+    pub(crate) fn new(half: ReadHalf<'a>, scratch: &'a ScratchBuffer) -> Self {
+        Self { half, scratch, unread: Chunks::default(), may_be_stale: false }
+    }
+
+    /// States whether the connection is given up early if its peer's host stays silent.
+    pub(crate) fn may_be_stale(self, may_be_stale: bool) -> Self {
+        Self { may_be_stale, ..self }
+    }
+}
+
+impl TcpSource<'_> {
+    /// All that was read of a connection whose first head was the preface of HTTP/2.
+    pub(crate) fn take_http2_prefix(&mut self) -> Bytes {
+        let mut prefix = BytesMut::from(&b"PRI * HTTP/2.0\r\n\r\n"[..]);
+        while let Some(chunk) = self.unread.pop() {
+            prefix.extend_from_slice(&chunk);
+        }
+        prefix.freeze()
+    }
+}
+
+impl ChunkSource for TcpSource<'_> {
+    async fn read(&mut self, chunks: &mut Chunks) -> io::Result<bool> {
+        if let Some(chunk) = self.unread.pop() {
+            chunks.push(chunk);
+            return Ok(true);
+        }
+        let chunk = self.scratch.read(&mut self.half, limits::HTTP_READ_BYTES_MAX).await?;
+        let is_open = !chunk.is_empty();
+        chunks.push(chunk);
+        Ok(is_open)
+    }
+
+    fn unread(&mut self, chunk: Bytes) {
+        self.unread.push(chunk);
+    }
+
+    fn has_unread(&self) -> bool {
+        !self.unread.is_empty()
+    }
+
+    fn is_unreachable(&self) -> bool {
+        let is_silent = |info: TcpStats| {
+            info.awaits_ack && info.since_last_ack >= limits::HTTP_POOLED_ACK_TIME_MAX
+        };
+        self.may_be_stale && TcpStats::of(self.half.as_ref()).is_some_and(is_silent)
+    }
+}
+
+/// The reading half of a tunnel stream.
+#[derive(Debug)]
+pub(crate) struct TunnelSource {
+    stream: RecvStream,
+    unread: Chunks,
+    /// Room for the chunks of one read, once they come in bulk.
+    batch: Vec<Bytes>,
+    /// Whether another message may follow.
+    is_reusable: bool,
+    is_revoked: bool,
+}
+
+impl TunnelSource {
+    pub(crate) fn new(stream: RecvStream) -> Self {
+        Self {
+            stream,
+            unread: Chunks::default(),
+            batch: Vec::new(),
+            is_reusable: false,
+            is_revoked: false,
+        }
+    }
+
+    /// Whether a read has failed because the peer revoked the request's permit.
+    pub(crate) fn is_revoked(&self) -> bool {
+        self.is_revoked
+    }
+
+    /// Whether the peer takes another request behind this one.
+    pub(crate) fn is_reusable(&self) -> bool {
+        self.is_reusable
+    }
+
+    /// The stream, with what was read too far.
+    pub(crate) fn stream(&mut self) -> &mut RecvStream {
+        let mut unread = std::mem::take(&mut self.unread);
+        while let Some(chunk) = unread.pop_back() {
+            self.stream.unread(chunk);
+        }
+        &mut self.stream
+    }
+
+    pub(crate) fn into_stream(self) -> RecvStream {
+        self.stream
+    }
+
+    /// Whether the peer has broken off what it began. Takes in what has arrived.
+    pub(crate) fn is_reset(&mut self) -> bool {
+        let mut inline = [const { Bytes::new() }; INLINE_CHUNKS];
+        match self.stream.read_chunks(&mut inline).now_or_never() {
+            Some(Ok(Some(count))) => {
+                inline.into_iter().take(count).for_each(|chunk| self.unread.push(chunk));
+                false
+            }
+            Some(Err(_)) => true,
+            Some(Ok(None)) | None => false,
+        }
+    }
+
+    /// Takes in what arrives, for later reads, until it is more than `bytes`; `false` if the peer
+    /// ends before.
+    pub(crate) async fn read_ahead(&mut self, bytes: usize) -> io::Result<bool> {
+        let mut buffered = self.unread.remaining();
+        while buffered <= bytes {
+            let mut one = [Bytes::new()];
+            if self.stream.read_chunks(&mut one).await?.is_none() {
+                return Ok(false);
+            }
+            buffered += one[0].len();
+            // A copy: a slice would keep the carrier's whole buffer.
+            self.unread.push(Bytes::copy_from_slice(&one[0]));
+        }
+        Ok(true)
+    }
+
+    pub(crate) fn stop(&mut self, code: ResetCode) {
+        self.stream.stop(code);
+    }
+}
+
+impl ChunkSource for TunnelSource {
+    async fn read(&mut self, chunks: &mut Chunks) -> io::Result<bool> {
+        if let Some(chunk) = self.unread.pop() {
+            chunks.push(chunk);
+            return Ok(true);
+        }
+        if self.batch.is_empty() {
+            let mut inline = [const { Bytes::new() }; INLINE_CHUNKS];
+            let read = self.stream.read_chunks(&mut inline).await;
+            let read = read.inspect_err(|error| self.is_revoked = error.is_revocation());
+            let Some(count) = read? else { return Ok(false) };
+            inline.into_iter().take(count).for_each(|chunk| chunks.push(chunk));
+            if count == INLINE_CHUNKS {
+                self.batch.resize(2 * count, Bytes::new());
+            }
+            return Ok(true);
+        }
+        let read = self.stream.read_chunks(&mut self.batch).await;
+        let read = read.inspect_err(|error| self.is_revoked = error.is_revocation());
+        let Some(count) = read? else { return Ok(false) };
+        for chunk in &mut self.batch[..count] {
+            chunks.push(std::mem::take(chunk));
+        }
+        if count == self.batch.len() && count < CHUNKS_PER_READ {
+            self.batch.resize(2 * count, Bytes::new());
+        }
+        Ok(true)
+    }
+
+    fn unread(&mut self, chunk: Bytes) {
+        self.unread.push(chunk);
+    }
+
+    fn has_unread(&self) -> bool {
+        !self.unread.is_empty()
+    }
+
+    fn sends_neutral(&self) -> bool {
+        true
+    }
+
+    fn ends_with_message(&self) -> bool {
+        !self.is_reusable
+    }
+
+    async fn aborted(&mut self) {
+        let mut inline = [const { Bytes::new() }; INLINE_CHUNKS];
+        match self.stream.read_chunks(&mut inline).await {
+            Err(_) => return,
+            // The next request came early.
+            Ok(Some(count)) => inline.into_iter().take(count).for_each(|chunk| self.unread(chunk)),
+            Ok(None) => {}
+        }
+        std::future::pending().await
+    }
+
+    async fn accepted(&mut self) -> Result<(), AcceptError> {
+        match header::read_response(&mut self.stream).await {
+            Ok(OpenResponse::Accepted) => Ok(()),
+            Ok(OpenResponse::Reusable) => {
+                self.is_reusable = true;
+                Ok(())
+            }
+            Ok(OpenResponse::Refused(refusal)) => Err(AcceptError::Refused(refusal)),
+            Err(HeaderReadError::Stream(StreamError::Reset(_))) => Err(AcceptError::Reset),
+            Err(_) => Err(AcceptError::Broken),
+        }
+    }
+}
+
+/// The writing half of a tunnel stream.
+#[derive(Debug)]
+pub(crate) struct TunnelSink {
+    stream: SendStream,
+    /// Goes before what is written next.
+    deferred: Bytes,
+    accepts_neutral: bool,
+}
+
+impl TunnelSink {
+    pub(crate) fn new(stream: SendStream) -> Self {
+        Self { stream, deferred: Bytes::new(), accepts_neutral: false }
+    }
+
+    /// States whether the peer reads the neutral form. A gateway of an earlier release does not.
+    pub(crate) fn allow_neutral(&mut self, is_supported: bool) {
+        self.accepts_neutral = is_supported;
+    }
+
+    /// Has `chunk` leave with what is written next.
+    pub(crate) fn defer(&mut self, chunk: Bytes) {
+        self.deferred = chunk;
+    }
+
+    pub(crate) fn stream(&mut self) -> &mut SendStream {
+        &mut self.stream
+    }
+
+    pub(crate) fn into_stream(self) -> SendStream {
+        self.stream
+    }
+
+    pub(crate) fn reset(&mut self, code: ResetCode) {
+        self.stream.reset(code);
+    }
+}
+
+impl ChunkSink for TunnelSink {
+    async fn write(&mut self, chunks: &mut Chunks) -> io::Result<()> {
+        chunks.push_front(std::mem::take(&mut self.deferred));
+        let (first, rest) = chunks.as_mut_slices();
+        self.stream.write_all_chunks(first).await?;
+        self.stream.write_all_chunks(rest).await?;
+        chunks.clear();
+        Ok(())
+    }
+
+    fn finish(&mut self) {
+        // A stream that is already broken has told its reader more than this could.
+        let _ = self.stream.finish();
+    }
+
+    fn is_closed(&mut self) -> bool {
+        // Who has stopped reading refuses even nothing.
+        let written = self.stream.write_chunks(&mut [Bytes::new()]).now_or_never();
+        matches!(written, Some(Err(_)))
+    }
+
+    fn accepts_neutral(&self) -> bool {
+        self.accepts_neutral
+    }
+
+    async fn flush_deferred(&mut self) -> io::Result<bool> {
+        if self.deferred.is_empty() {
+            return Ok(false);
+        }
+        self.stream.write_chunk(std::mem::take(&mut self.deferred)).await?;
+        Ok(true)
+    }
+}

@@ -1,0 +1,267 @@
+//! Connections to endpoints of the own cluster: pooled while idle, used for one request at a time.
+//!
+//! A connection goes back to the pool only if request and response were consumed exactly, and comes
+//! out only if nothing arrived on it meanwhile. So nothing of one client's answer reaches another.
+
+use std::cell::{Cell, RefCell};
+use std::collections::HashMap;
+use std::io;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use rialto_core::detect::DownstreamProtocol;
+use rialto_types::service::AppProtocol;
+use socket2::SockRef;
+use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout};
+
+use super::alarm::LazyAlarm;
+use super::exchange::{self, ExchangeError, ExchangeOptions, ProxyRequest, Response};
+use super::head::RequestHead;
+use super::http2::upstream as http2;
+use super::replay;
+use super::transport::{ChunkSink, ChunkSource, TcpSource};
+use crate::config;
+use crate::limits::{self, ENDPOINT_ACK_TIME_MAX as UNHEARD_MAX};
+use crate::memory::MemoryBudget;
+use crate::scratch::ScratchBuffer;
+use crate::socket::prepare;
+
+mod sink;
+
+use sink::EndpointSink;
+
+/// The idle connections of one worker.
+#[derive(Debug)]
+pub(crate) struct UpstreamPool {
+    idle_max: Duration,
+    idle: RefCell<HashMap<SocketAddr, Vec<IdleConnection>>>,
+    count: Cell<usize>,
+    http2: http2::Http2Pool,
+}
+
+#[derive(Debug)]
+struct IdleConnection {
+    stream: TcpStream,
+    since: Instant,
+}
+
+/// A connection to an endpoint, ready for a request.
+#[derive(Debug)]
+pub(crate) struct UpstreamConnection {
+    transport: UpstreamTransport,
+    endpoint: SocketAddr,
+    is_reused: bool,
+}
+
+#[derive(Debug)]
+enum UpstreamTransport {
+    Http1(TcpStream),
+    Http2(http2::StreamSlot),
+}
+
+impl UpstreamConnection {
+    pub(crate) fn is_reused(&self) -> bool {
+        self.is_reused
+    }
+}
+
+impl UpstreamPool {
+    pub(crate) fn new(config: &config::HttpConfig, budget: MemoryBudget) -> Self {
+        Self {
+            idle_max: config.http1.endpoint_idle_time_max,
+            idle: RefCell::default(),
+            count: Cell::new(0),
+            http2: http2::Http2Pool::new(config.http2, budget),
+        }
+    }
+
+    /// The freshest idle connection that is still good for the request, or a new one.
+    pub(crate) async fn connect(
+        &self,
+        endpoint: SocketAddr,
+        protocol: AppProtocol,
+        request: &RequestHead,
+        connect_time_max: Duration,
+    ) -> io::Result<UpstreamConnection> {
+        let idle_max = if replay::is_replayable(request) {
+            self.idle_max
+        } else {
+            self.idle_max.min(limits::HTTP_UPSTREAM_IDLE_NO_RETRY)
+        };
+        let pooled = if protocol == AppProtocol::Http2 {
+            self.http2.checkout(endpoint).map(UpstreamTransport::Http2)
+        } else {
+            self.checkout(endpoint, idle_max).map(UpstreamTransport::Http1)
+        };
+        match pooled {
+            Some(transport) => Ok(UpstreamConnection { transport, endpoint, is_reused: true }),
+            None => Box::pin(self.join_or_connect(endpoint, protocol, connect_time_max)).await,
+        }
+    }
+
+    async fn join_or_connect(
+        &self,
+        endpoint: SocketAddr,
+        protocol: AppProtocol,
+        connect_time_max: Duration,
+    ) -> io::Result<UpstreamConnection> {
+        let began = Instant::now();
+        if protocol == AppProtocol::Http2
+            && let Some(slot) = self.http2.join_dial(endpoint).await
+        {
+            return Ok(UpstreamConnection {
+                transport: UpstreamTransport::Http2(slot),
+                endpoint,
+                is_reused: true,
+            });
+        }
+        // The dial that this request waited for may have succeeded for others only.
+        let time_left = connect_time_max.saturating_sub(began.elapsed()).max(connect_time_max / 4);
+        self.connect_new(endpoint, protocol, time_left).await
+    }
+
+    async fn connect_new(
+        &self,
+        endpoint: SocketAddr,
+        protocol: AppProtocol,
+        connect_time_max: Duration,
+    ) -> io::Result<UpstreamConnection> {
+        let connect = async {
+            let Ok(stream) = timeout(connect_time_max, TcpStream::connect(endpoint)).await else {
+                let text = "the endpoint accepted no connection within `http.connectTimeMax`";
+                return Err(io::Error::new(io::ErrorKind::TimedOut, text));
+            };
+            stream.inspect(prepare)
+        };
+        let transport = if protocol == AppProtocol::Http2 {
+            UpstreamTransport::Http2(self.http2.dial(endpoint, connect).await?)
+        } else {
+            let stream = connect.await?;
+            SockRef::from(&stream).set_tcp_user_timeout(Some(UNHEARD_MAX))?;
+            UpstreamTransport::Http1(stream)
+        };
+        Ok(UpstreamConnection { transport, endpoint, is_reused: false })
+    }
+
+    fn checkout(&self, endpoint: SocketAddr, idle_max: Duration) -> Option<TcpStream> {
+        let mut idle = self.idle.borrow_mut();
+        let connections = idle.get_mut(&endpoint)?;
+        // The last is the freshest; what is too old for this request may do for the next.
+        while connections.last().is_some_and(|idle| idle.since.elapsed() < idle_max) {
+            let IdleConnection { stream, .. } = connections.pop()?;
+            self.count.set(self.count.get() - 1);
+            if is_quiet(&stream) {
+                return Some(stream);
+            }
+        }
+        None
+    }
+
+    fn put(&self, endpoint: SocketAddr, stream: TcpStream) {
+        if self.count.get() >= limits::HTTP_UPSTREAM_IDLE_MAX {
+            return;
+        }
+        let mut idle = self.idle.borrow_mut();
+        let connections = idle.entry(endpoint).or_default();
+        if connections.len() < limits::HTTP_UPSTREAM_IDLE_PER_ENDPOINT_MAX {
+            connections.push(IdleConnection { stream, since: Instant::now() });
+            self.count.set(self.count.get() + 1);
+        }
+    }
+
+    pub(super) fn close_expired(&self) {
+        self.http2.close_expired(limits::HTTP2_ACK_TIME_MAX);
+        let mut count = 0;
+        self.idle.borrow_mut().retain(|_, connections| {
+            connections.retain(|idle| idle.since.elapsed() < self.idle_max);
+            count += connections.len();
+            !connections.is_empty()
+        });
+        self.count.set(count);
+    }
+
+    #[cfg(test)]
+    pub(crate) fn idle_count(&self) -> usize {
+        self.count.get()
+    }
+}
+
+/// Whether nothing has arrived: neither the end nor bytes that nobody asked for.
+fn is_quiet(stream: &TcpStream) -> bool {
+    let mut byte = [0];
+    matches!(stream.try_read(&mut byte), Err(error) if error.kind() == io::ErrorKind::WouldBlock)
+}
+
+/// How the client sent it.
+pub(crate) fn client_protocol(head: &RequestHead, is_http2: bool) -> DownstreamProtocol {
+    match (head.upgrade(), is_http2) {
+        (Some(_), _) => DownstreamProtocol::Upgrade,
+        (None, true) => DownstreamProtocol::Http2,
+        (None, false) => DownstreamProtocol::Http1,
+    }
+}
+
+/// Makes the request on `connection` and relays the response.
+///
+/// An idle connection that its server closed at the same moment gives no response. Then the request
+/// is made on a new connection, if that is safe.
+pub(crate) async fn serve<C: ChunkSource>(
+    pool: &UpstreamPool,
+    mut connection: UpstreamConnection,
+    (head, request): (&RequestHead, &mut ProxyRequest<'_, C>),
+    client: &mut impl ChunkSink,
+    (options, alarm): (&ExchangeOptions<'_>, &mut LazyAlarm<'_>),
+    scratch: &ScratchBuffer,
+) -> Result<Response, ExchangeError> {
+    loop {
+        let UpstreamConnection { transport, endpoint, is_reused } = connection;
+        let (protocol, failure) = match transport {
+            UpstreamTransport::Http1(mut stream) => {
+                let result = {
+                    let (reader, writer) = stream.split();
+                    let may_be_stale = is_reused && replay::is_replayable(head);
+                    let upstream = (
+                        &mut TcpSource::new(reader, scratch).may_be_stale(may_be_stale),
+                        &mut EndpointSink::new(writer, UNHEARD_MAX),
+                    );
+                    exchange::run(request, upstream, client, options, alarm).await
+                };
+                match result {
+                    Ok(response) => {
+                        if response.is_reusable && !head.has_connection_auth() {
+                            pool.put(endpoint, stream);
+                        }
+                        return Ok(response);
+                    }
+                    Err(ExchangeError::NoResponse) if head.is_idempotent() => {
+                        (AppProtocol::Http, ExchangeError::NoResponse)
+                    }
+                    Err(failure) => return Err(failure),
+                }
+            }
+            UpstreamTransport::Http2(slot) => {
+                let served = http2::serve(slot, head, request, client, (options, alarm)).await;
+                match served {
+                    http2::Http2Outcome::Done(result) => return result,
+                    http2::Http2Outcome::Unprocessed => {
+                        (AppProtocol::Http2, ExchangeError::NotSent)
+                    }
+                }
+            }
+        };
+        let is_unprocessed = failure == ExchangeError::NotSent;
+        if !(request.can_replay() || is_unprocessed && request.is_buffered()) {
+            return Err(ExchangeError::NoResponse);
+        }
+        if !is_reused {
+            return Err(failure);
+        }
+        connection = Box::pin(pool.connect_new(endpoint, protocol, options.limits.connect))
+            .await
+            .map_err(|_| failure)?;
+    }
+}
+
+#[cfg(test)]
+mod tests;

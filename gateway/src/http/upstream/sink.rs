@@ -1,0 +1,83 @@
+//! The writing half of a connection to an endpoint.
+
+use std::io;
+use std::time::Duration;
+
+use futures::FutureExt;
+use socket2::SockRef;
+use tokio::io::{AsyncWriteExt, Interest};
+use tokio::net::TcpStream;
+use tokio::net::tcp::WriteHalf;
+use tokio::time::{Instant, timeout};
+
+use crate::http::chunks::Chunks;
+use crate::http::transport::{ChunkSink, send_all};
+use crate::socket::{AckTimer, TcpStats};
+
+/// The kernel cuts this connection once nothing that was sent on it is acknowledged for
+/// `unheard_max`. It does the same to an endpoint that takes nothing because it is
+/// busy, which may be so for as long as its host answers.
+pub(super) struct EndpointSink<'a> {
+    half: WriteHalf<'a>,
+    ack_timeout: Duration,
+}
+
+impl<'a> EndpointSink<'a> {
+    pub(super) fn new(half: WriteHalf<'a>, ack_timeout: Duration) -> Self {
+        Self { half, ack_timeout }
+    }
+
+    /// Writes to who is slow.
+    async fn write_blocked(&mut self, chunks: &mut Chunks) -> io::Result<()> {
+        let (mut is_timeout_lifted, mut silence) = (false, AckTimer::default());
+        let mut unacked_for = |stream: &TcpStream| match TcpStats::of(stream) {
+            Some(info) => silence.observe(&info, Instant::now()),
+            None => Duration::ZERO,
+        };
+        unacked_for(self.half.as_ref());
+        loop {
+            let written = timeout(self.ack_timeout / 2, send_all(self.half.as_ref(), chunks)).await;
+            let stream: &TcpStream = self.half.as_ref();
+            match written {
+                Ok(written) if is_timeout_lifted => {
+                    SockRef::from(stream).set_tcp_user_timeout(Some(self.ack_timeout))?;
+                    return written;
+                }
+                Ok(written) => return written,
+                Err(_) => match unacked_for(stream) {
+                    Duration::ZERO => {
+                        SockRef::from(stream).set_tcp_user_timeout(None)?;
+                        is_timeout_lifted = true;
+                    }
+                    silence if silence >= self.ack_timeout => {
+                        return Err(io::ErrorKind::TimedOut.into());
+                    }
+                    _ => {}
+                },
+            }
+        }
+    }
+}
+
+impl ChunkSink for EndpointSink<'_> {
+    async fn write(&mut self, chunks: &mut Chunks) -> io::Result<()> {
+        match send_all(self.half.as_ref(), chunks).now_or_never() {
+            Some(written) => written,
+            None => self.write_blocked(chunks).await,
+        }
+    }
+
+    fn finish(&mut self) {}
+
+    async fn shutdown(&mut self) -> io::Result<()> {
+        self.half.shutdown().await
+    }
+
+    fn is_closed(&mut self) -> bool {
+        let ready = self.half.ready(Interest::WRITABLE).now_or_never();
+        matches!(ready, Some(Ok(ready)) if ready.is_write_closed())
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,14 @@
+use super::*;
+
+#[test]
+fn two_workers_add_to_one_counter_each_count_once() {
+    let counter = Counter::default();
+    let workers = [LocalCounter::new(counter.clone()), LocalCounter::new(counter.clone())];
+    workers[0].inc();
+    workers[1].inc_by(10);
+    assert_eq!(counter.get(), 0);
+    for _ in 0..2 {
+        workers.iter().for_each(LocalCounter::flush);
+        assert_eq!(counter.get(), 11);
+    }
+}

@@ -1,0 +1,104 @@
+//! What the workers have at the moment, shown as one gateway's.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, EncodeGaugeValue, EncodeMetric as _};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::registry::Unit;
+
+use super::PeerLabel;
+
+/// One worker's part; it says so itself, every second.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct WorkerStats {
+    pub listeners: usize,
+    pub access_log_dropped: u64,
+    pub peers: BTreeMap<PeerLabel, PeerStats>,
+}
+
+/// Connections of one worker to one peer gateway.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct PeerStats {
+    pub connections: u64,
+    /// The smoothed one of the fastest connection.
+    pub round_trip: Duration,
+    pub packets_lost: u64,
+}
+
+/// By the worker's number.
+#[derive(Debug, Default)]
+pub struct WorkerStatsMap(Mutex<BTreeMap<usize, WorkerStats>>);
+
+impl PeerStats {
+    pub fn merge(&mut self, other: &Self) {
+        self.connections += other.connections;
+        self.round_trip = self.round_trip.min(other.round_trip);
+        self.packets_lost += other.packets_lost;
+    }
+}
+
+impl WorkerStatsMap {
+    pub(crate) fn update(&self, worker: usize, change: impl FnOnce(&mut WorkerStats)) {
+        let mut workers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        change(workers.entry(worker).or_default());
+    }
+
+    /// An address is listened on when every worker does.
+    fn total(&self) -> WorkerStats {
+        let workers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut total = WorkerStats {
+            listeners: workers.values().map(|stats| stats.listeners).min().unwrap_or_default(),
+            ..WorkerStats::default()
+        };
+        for stats in workers.values() {
+            total.access_log_dropped += stats.access_log_dropped;
+            for (peer, of_worker) in &stats.peers {
+                let merge = |known: &mut PeerStats| known.merge(of_worker);
+                total.peers.entry(peer.clone()).and_modify(merge).or_insert(*of_worker);
+            }
+        }
+        total
+    }
+}
+
+impl Collector for WorkerStatsMap {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let total = self.total();
+        gauge(&mut encoder, "listeners", "local listeners open", total.listeners as u64)?;
+        let help = "lines lost to a slow output";
+        gauge(&mut encoder, "access_log_dropped", help, total.access_log_dropped)?;
+        let connections = |peer: &PeerStats| peer.connections;
+        let help = "connections to a peer gateway";
+        peers(&mut encoder, ("peer_connections", help, None), &total, connections)?;
+        let help = "packets lost on present connections";
+        peers(&mut encoder, ("peer_lost_packets", help, None), &total, |peer| peer.packets_lost)?;
+        let help = "smoothed round trip to a peer gateway";
+        let round_trip = ("peer_round_trip", help, Some(Unit::Seconds));
+        peers(&mut encoder, round_trip, &total, |peer| peer.round_trip.as_secs_f64())
+    }
+}
+
+fn gauge(encoder: &mut DescriptorEncoder<'_>, name: &str, help: &str, value: u64) -> fmt::Result {
+    ConstGauge::new(value).encode(encoder.encode_descriptor(name, help, None, MetricType::Gauge)?)
+}
+
+fn peers<V: EncodeGaugeValue>(
+    encoder: &mut DescriptorEncoder<'_>,
+    (name, help, unit): (&str, &str, Option<Unit>),
+    total: &WorkerStats,
+    of: impl Fn(&PeerStats) -> V,
+) -> fmt::Result {
+    let mut metric = encoder.encode_descriptor(name, help, unit.as_ref(), MetricType::Gauge)?;
+    for (label, peer) in &total.peers {
+        ConstGauge::new(of(peer)).encode(metric.encode_family(label)?)?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,92 @@
+//! What the kernel knows of a TCP connection.
+
+use std::os::fd::AsFd;
+use std::time::Duration;
+
+use nix::libc;
+use nix::sys::socket::getsockopt;
+use tokio::time::Instant;
+
+/// `struct tcp_info` as far as every Linux since 4.9 fills it, in words: the kernel writes no more
+/// than there is room for, and later ones only append.
+const WORDS: usize = 40;
+const COUNTS: usize = 0;
+const FLAGS: usize = 1;
+const TIMEOUT_US: usize = 2;
+const UNACKNOWLEDGED: usize = 6;
+const LAST_ACK_MS: usize = 14;
+const PATH_MTU: usize = 15;
+const ROUND_TRIP_US: usize = 17;
+const RETRANSMITTED: usize = 25;
+const SENT: usize = 34;
+const ROUND_TRIP_MIN_US: usize = 37;
+
+#[derive(Debug, Clone, Copy)]
+struct TcpInfo;
+
+nix::getsockopt_impl!(
+    TcpInfo,
+    libc::IPPROTO_TCP,
+    libc::TCP_INFO,
+    [u32; WORDS],
+    nix::sys::socket::sockopt::GetStruct<[u32; WORDS]>
+);
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct TcpStats {
+    pub(crate) round_trip: Duration,
+    /// The shortest of the last five minutes.
+    pub(crate) round_trip_min: Duration,
+    /// When a segment without an answer is repeated for the first time.
+    pub(crate) timeout: Duration,
+    pub(crate) segments_sent: u64,
+    pub(crate) segments_retransmitted: u64,
+    pub(crate) mtu: u16,
+    /// Whether the peer's host owes an answer to something.
+    pub(crate) awaits_ack: bool,
+    pub(crate) since_last_ack: Duration,
+}
+
+/// A host that owes an answer. An idle connection has heard nothing for long either, so that only
+/// what is seen from here on counts.
+#[derive(Debug, Default)]
+pub(crate) struct AckTimer {
+    began: Option<Instant>,
+}
+
+impl AckTimer {
+    /// For how long it has been silent, as far as it was looked at.
+    pub(crate) fn observe(&mut self, stats: &TcpStats, now: Instant) -> Duration {
+        let lasted = self.began.map(|began| now.saturating_duration_since(began));
+        match lasted.filter(|lasted| stats.awaits_ack && *lasted <= stats.since_last_ack) {
+            Some(lasted) => lasted,
+            None => {
+                self.began = stats.awaits_ack.then_some(now);
+                Duration::ZERO
+            }
+        }
+    }
+}
+
+impl TcpStats {
+    /// `None` where the kernel does not tell.
+    pub(crate) fn of(socket: &impl AsFd) -> Option<Self> {
+        let words = getsockopt(socket, TcpInfo).ok()?;
+        // The first byte of the second word counts how often the timeout was doubled.
+        let doubled = u32::from(words[FLAGS].to_ne_bytes()[0]).min(31);
+        // Of a peer that takes nothing, the kernel asks from time to time whether that has changed;
+        // the last byte of the first word counts such questions without an answer. The last one may
+        // just have been asked.
+        let probes = words[COUNTS].to_ne_bytes()[3];
+        Some(Self {
+            round_trip: Duration::from_micros(words[ROUND_TRIP_US].into()),
+            round_trip_min: Duration::from_micros(words[ROUND_TRIP_MIN_US].into()),
+            timeout: Duration::from_micros((words[TIMEOUT_US] >> doubled).into()),
+            segments_sent: words[SENT].into(),
+            segments_retransmitted: words[RETRANSMITTED].into(),
+            mtu: u16::try_from(words[PATH_MTU]).unwrap_or(u16::MAX),
+            awaits_ack: words[UNACKNOWLEDGED] > 0 || probes > 1,
+            since_last_ack: Duration::from_millis(words[LAST_ACK_MS].into()),
+        })
+    }
+}

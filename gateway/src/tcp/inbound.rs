@@ -1,0 +1,103 @@
+//! A TCP connection at its destination gateway.
+
+use tokio::net::TcpStream;
+
+use super::copy::{self, RelayMeter, TcpRelayError};
+use super::{RelayResult, connect};
+use crate::call::inbound::Inbound;
+use crate::call::peer::{self, AdmittedStream};
+use crate::call::{AttemptError, CallProtocol, EndpointAttempt};
+use crate::observe::{ByteCounts, FlowInfo};
+use crate::shared::WorkerState;
+use crate::socket::reset;
+use crate::throttle::Throttle;
+use crate::tunnel::header::OpenResponse;
+use crate::tunnel::{RecvStream, ResetCode, SendStream, StreamError};
+
+/// Serves a peer's stream to its end.
+pub(crate) async fn serve(
+    shared: &WorkerState,
+    admitted: AdmittedStream,
+    send: SendStream,
+    recv: RecvStream,
+) {
+    let AdmittedStream { guard: _guard, open, caller } = admitted;
+    let mut flow = FlowInfo::inbound(caller, &open);
+    let bytes = EndpointBytes::default();
+    let mut stream = InboundTcp { shared, send, recv, endpoint: None, bytes: &bytes };
+    let inbound = Inbound { shared, flow: &mut flow, open: &open, request: None };
+    match inbound.run(&mut stream).await {
+        Ok(relayed) => super::record(&mut flow, relayed),
+        Err(abort) => {
+            let rejection = abort.into_rejection();
+            match &stream.endpoint {
+                Some(endpoint) => {
+                    flow.fail(rejection.code, rejection.reason);
+                    reset(endpoint);
+                    stream.send.reset(ResetCode::Revoked);
+                    stream.recv.stop(ResetCode::Revoked);
+                }
+                None => {
+                    peer::refuse_flow(&mut flow, &mut stream.send, &mut stream.recv, rejection)
+                        .await
+                }
+            }
+        }
+    }
+    flow.bytes = ByteCounts { from_client: bytes.written.get(), to_client: bytes.read.get() };
+    flow.end(shared);
+}
+
+/// Bytes from and to the endpoint. They outlive a relay that is interrupted.
+#[derive(Default)]
+struct EndpointBytes {
+    read: std::cell::Cell<u64>,
+    written: std::cell::Cell<u64>,
+}
+
+struct InboundTcp<'a> {
+    shared: &'a WorkerState,
+    send: SendStream,
+    recv: RecvStream,
+    /// Once the connection was accepted.
+    endpoint: Option<TcpStream>,
+    bytes: &'a EndpointBytes,
+}
+
+impl CallProtocol for InboundTcp<'_> {
+    type Done = RelayResult;
+
+    async fn to_endpoint(
+        &mut self,
+        attempt: &EndpointAttempt<'_>,
+    ) -> Result<RelayResult, AttemptError> {
+        let Self { shared, send, recv, bytes, .. } = self;
+        let endpoint = self.endpoint.insert(connect(shared, attempt.address).await?);
+        if let Err(error) = send.write_chunk(OpenResponse::Accepted.encode()).await {
+            return Ok(Err(TcpRelayError::Tunnel(error)));
+        }
+        let meter = RelayMeter {
+            read: copy::ByteCounter::reporting_to(&bytes.read),
+            written: copy::ByteCounter::reporting_to(&bytes.written),
+            idle_max: attempt.permit.idle_timeout(),
+            throttle: Some(Throttle { shared, call: attempt.flow.as_call() }),
+        };
+        let relayed = copy::relay_tunnel(
+            shared.scratch(),
+            (endpoint, TcpRelayError::Endpoint),
+            send,
+            recv,
+            &meter,
+        );
+        Ok(relayed.await.map_err(|failure| match failure {
+            TcpRelayError::Tunnel(
+                error @ (StreamError::Reset(ResetCode::Reset)
+                | StreamError::Stopped(ResetCode::Reset)),
+            ) => TcpRelayError::Client(error.into()),
+            TcpRelayError::Client(_)
+            | TcpRelayError::Endpoint(_)
+            | TcpRelayError::Tunnel(_)
+            | TcpRelayError::Idle => failure,
+        }))
+    }
+}

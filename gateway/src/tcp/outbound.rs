@@ -1,0 +1,187 @@
+//! A TCP connection at its source gateway.
+
+use std::cell::Cell;
+
+use rialto_core::retry::{Retries, RetryKind};
+use rialto_core::{authorize, choose};
+use rialto_types::error::Code;
+use tokio::net::TcpStream;
+
+use super::copy::{self, ByteCounter, RelayMeter, TcpRelayError};
+use super::detection::{Detection, ServerStream};
+use super::server_name::TlsPreread;
+use super::{RelayResult, connect};
+use crate::call::outbound::{Outbound, PeerAttempt, PeerProtocol};
+use crate::call::{AttemptError, CallAbort, CallProtocol, EndpointAttempt, HoldReason};
+use crate::ingress::Downstream;
+use crate::limits;
+use crate::observe::{ByteCounts, FlowInfo};
+use crate::shared::{TargetQuery, WorkerState};
+use crate::socket::reset;
+use crate::throttle::Throttle;
+use crate::traffic::TrafficCounter;
+use crate::tunnel::header::StreamMode;
+use crate::tunnel::pool::OpenedStream;
+
+/// Serves a local workload's connection to its end. With `detection`, the client has been silent
+/// so far, and the connection is returned untouched if it may still carry HTTP.
+pub(crate) async fn serve(
+    shared: WorkerState,
+    incoming: Downstream,
+    detection: Option<&Detection>,
+) -> Option<Downstream> {
+    let Downstream { mut stream, source, service, port } = incoming;
+    let tables = shared.tables();
+    let caller = authorize::local_caller(&tables.snapshot, &tables.local, source.ip());
+    let mut flow = FlowInfo::outbound(caller, source.ip(), service.clone(), port, rand::random());
+    let hello = match choose::reads_server_name(&tables.snapshot, &service, port) {
+        true => TlsPreread::read(&mut stream).await,
+        false => TlsPreread::default(),
+    };
+    drop(tables);
+    let draw = rand::random();
+    let kind = choose::FlowKind::Tcp { server_name: hello.name.as_deref() };
+    let outbound = Outbound {
+        shared: &shared,
+        flow: &mut flow,
+        query: TargetQuery { service: &service, port, flow: kind, caller: source.ip(), draw },
+        request: None,
+        routed_by: None,
+        timeout: Some(limits::FLOW_OPEN_TIME_MAX),
+        retries: Retries::new(RetryKind::Flow, draw),
+    };
+    let bytes = Cell::default();
+    let mut client = OutboundTcp {
+        shared: &shared,
+        stream,
+        hello: &hello,
+        detection,
+        endpoint: None,
+        bytes: &bytes,
+    };
+    let may_be_http = match outbound.run(&mut client).await {
+        Ok(None) => true,
+        Ok(Some(relayed)) => {
+            super::record(&mut flow, relayed);
+            false
+        }
+        Err(abort) => {
+            let rejection = abort.into_rejection();
+            flow.fail(rejection.code, rejection.reason);
+            client.endpoint.iter().for_each(reset);
+            // A policy that refuses a connection may allow the requests on it.
+            let is_policy = matches!(
+                rejection.code,
+                Code::AccessDenied | Code::Overloaded | Code::LimitReached
+            );
+            let may_be_http =
+                is_policy && client.endpoint.is_none() && client.may_be_http(None).await;
+            if !may_be_http {
+                reset(&client.stream);
+            }
+            may_be_http
+        }
+    };
+    flow.bytes = bytes.get();
+    flow.end(&shared);
+    let stream = client.stream;
+    may_be_http.then_some(Downstream { stream, source, service, port })
+}
+
+struct OutboundTcp<'a> {
+    shared: &'a WorkerState,
+    stream: TcpStream,
+    hello: &'a TlsPreread,
+    detection: Option<&'a Detection>,
+    /// Once a local endpoint has accepted the connection.
+    endpoint: Option<TcpStream>,
+    bytes: &'a Cell<ByteCounts>,
+}
+
+/// Hands over the bytes of a relay when it ends or is interrupted.
+struct MeterGuard<'a> {
+    meter: RelayMeter<'a>,
+    total: &'a Cell<ByteCounts>,
+}
+
+impl Drop for MeterGuard<'_> {
+    fn drop(&mut self) {
+        let RelayMeter { read, written, .. } = &self.meter;
+        self.total.set(ByteCounts { from_client: read.total(), to_client: written.total() });
+    }
+}
+
+fn meter_for(counter: &TrafficCounter) -> RelayMeter<'_> {
+    let (read, written) = counter.bytes();
+    RelayMeter {
+        read: ByteCounter::reporting_to(read),
+        written: ByteCounter::reporting_to(written),
+        ..RelayMeter::default()
+    }
+}
+
+impl OutboundTcp<'_> {
+    async fn may_be_http(&self, server: Option<ServerStream<'_>>) -> bool {
+        let Some(detection) = self.detection else { return false };
+        detection.may_be_http(self.shared, &self.stream, server).await
+    }
+}
+
+impl CallProtocol for OutboundTcp<'_> {
+    /// `None` if the connection turns out to carry HTTP.
+    type Done = Option<RelayResult>;
+
+    async fn to_endpoint(
+        &mut self,
+        attempt: &EndpointAttempt<'_>,
+    ) -> Result<Self::Done, AttemptError> {
+        let shared = self.shared;
+        let endpoint = connect(shared, attempt.address).await?;
+        if self.may_be_http(Some(ServerStream::Endpoint(&endpoint))).await {
+            return Ok(None);
+        }
+        let counter = attempt.flow.counter(shared.traffic());
+        let meter = RelayMeter {
+            idle_max: attempt.permit.idle_timeout(),
+            throttle: Some(Throttle { shared, call: attempt.flow.as_call() }),
+            ..meter_for(&counter)
+        };
+        let guard = MeterGuard { meter, total: self.bytes };
+        let endpoint = self.endpoint.insert(endpoint);
+        if let Err(error) = self.hello.replay(endpoint).await {
+            return Ok(Some(Err(TcpRelayError::Endpoint(error))));
+        }
+        Ok(Some(
+            copy::relay_sockets(shared.scratch(), &mut self.stream, endpoint, &guard.meter).await,
+        ))
+    }
+
+    /// Only a lost connection is read: the bytes of a delayed one wait in the kernel.
+    async fn hold(&mut self, reason: HoldReason) -> CallAbort {
+        if reason != HoldReason::Loss {
+            return std::future::pending().await;
+        }
+        let _ = tokio::io::copy(&mut self.stream, &mut tokio::io::sink()).await;
+        CallAbort::CallerClosed
+    }
+}
+
+impl PeerProtocol for OutboundTcp<'_> {
+    async fn to_peer(&mut self, attempt: &PeerAttempt<'_>) -> Result<Self::Done, AttemptError> {
+        let opened = attempt.open(&attempt.flow.header(StreamMode::Tcp, attempt.chosen)).await?;
+        let OpenedStream { mut send, mut recv, connection } = opened;
+        attempt.accepted(&mut recv, &connection).await?;
+        if self.may_be_http(Some(ServerStream::Peer(&mut recv))).await {
+            return Ok(None);
+        }
+        if let Err(error) = self.hello.replay_to_peer(&mut send, &mut recv).await {
+            return Ok(Some(Err(TcpRelayError::Endpoint(error))));
+        }
+        let counter = attempt.flow.counter(self.shared.traffic());
+        let guard = MeterGuard { meter: meter_for(&counter), total: self.bytes };
+        let scratch = self.shared.scratch();
+        let client = (&mut self.stream, TcpRelayError::Client as _);
+        let relayed = copy::relay_tunnel(scratch, client, &mut send, &mut recv, &guard.meter);
+        Ok(Some(relayed.await))
+    }
+}

@@ -1,0 +1,57 @@
+//! Whether one direction of a flow is bulk. Pure: bytes go in, and the time where it matters.
+
+use std::time::Instant;
+
+use crate::limits;
+
+#[derive(Debug)]
+pub(super) struct BulkDetector {
+    /// Since the last look at the clock.
+    bytes: u32,
+    since: Instant,
+    is_bulk: bool,
+}
+
+impl BulkDetector {
+    pub(super) fn new(now: Instant) -> Self {
+        Self { bytes: 0, since: now, is_bulk: false }
+    }
+
+    /// At least so many have passed.
+    pub(super) fn bytes(&self) -> u32 {
+        self.bytes
+    }
+
+    pub(super) fn is_bulk(&self) -> bool {
+        self.is_bulk
+    }
+
+    /// Counts what passed; returns whether it was judged anew. `has_waited` says that there was
+    /// more than the path took.
+    pub(super) fn add(
+        &mut self,
+        bytes: usize,
+        was_blocked: bool,
+        now: impl FnOnce() -> Instant,
+    ) -> bool {
+        self.bytes = self.bytes.saturating_add(u32::try_from(bytes).unwrap_or(u32::MAX));
+        // Small flows pay for no clock.
+        if !self.is_bulk && self.bytes < limits::BULK_BYTES {
+            return false;
+        }
+        let now = now();
+        let elapsed = now - self.since;
+        if self.is_bulk && elapsed < limits::BULK_TIME {
+            return false;
+        }
+        // Half the rate is enough to stay bulk, so that none changes to and fro.
+        let threshold = if self.is_bulk { limits::BULK_BYTES / 2 } else { limits::BULK_BYTES };
+        let is_fast = limits::BULK_TIME * self.bytes >= elapsed * threshold;
+        self.is_bulk = is_fast || (self.is_bulk && was_blocked);
+        (self.bytes, self.since) = (0, now);
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,45 @@
+//! What one direction of a flow says on the connection over which it wants to go on.
+
+use bytes::Bytes;
+
+use super::{CRITICAL, Error, FieldWriter, KIND_MIGRATION, exact, next_field};
+use crate::tunnel::ConnectionId;
+
+const FIELD_CONNECTION: u8 = 1 | CRITICAL;
+const FIELD_STREAM: u8 = 2 | CRITICAL;
+
+/// The stream carries what follows the end of another one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct MigrationHeader {
+    /// The other one's connection, as the receiver has named it.
+    pub connection: ConnectionId,
+    pub stream: u64,
+}
+
+impl MigrationHeader {
+    pub fn encode(&self) -> Bytes {
+        let mut writer = FieldWriter::new(KIND_MIGRATION);
+        writer.field(FIELD_CONNECTION, &self.connection.0.to_be_bytes());
+        writer.field(FIELD_STREAM, &self.stream.to_be_bytes());
+        writer.finish()
+    }
+
+    pub(super) fn decode(mut fields: &[u8]) -> Result<Self, Error> {
+        let mut seen = 0u128;
+        let (mut connection, mut stream) = (None, None);
+        while let Some((field, value)) = next_field(&mut fields, &mut seen)? {
+            match field {
+                FIELD_CONNECTION => {
+                    connection = Some(u64::from_be_bytes(exact("connection", value)?));
+                }
+                FIELD_STREAM => stream = Some(u64::from_be_bytes(exact("stream", value)?)),
+                unknown if unknown & CRITICAL != 0 => return Err(Error::NotUnderstood(unknown)),
+                _ => {}
+            }
+        }
+        Ok(Self {
+            connection: ConnectionId(connection.ok_or(Error::Missing("connection"))?),
+            stream: stream.ok_or(Error::Missing("stream"))?,
+        })
+    }
+}

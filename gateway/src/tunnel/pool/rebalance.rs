@@ -1,0 +1,106 @@
+//! Flows that go on over another connection to the same peer gateway: bulk away from small ones,
+//! and what was bulk back to its like.
+
+use rialto_types::error::Chain;
+use tokio::sync::mpsc;
+
+use super::{
+    PeerConnection, PeerId, PeerState, RecvStream, SendStream, TunnelConnection, TunnelPool,
+};
+use crate::tunnel::header::{self, MigrationHeader, OpenResponse, RefusalCode, StreamRefusal};
+use crate::tunnel::load::ConnectionLoad;
+use crate::tunnel::migration::MigrationRequest;
+
+impl TunnelPool {
+    pub(super) async fn run_migrations(self, mut requests: mpsc::Receiver<MigrationRequest>) {
+        while let Some(request) = requests.recv().await {
+            let better = self
+                .inner
+                .peers
+                .borrow()
+                .values()
+                .find_map(|peer| better_connection(peer, &request));
+            if let Some((connection, migration)) = better {
+                self.spawn(migrate(request, connection, migration));
+            }
+        }
+    }
+
+    /// A peer wants a direction of a flow to go on over this stream.
+    pub(crate) async fn accept_migration(
+        &self,
+        peer: &PeerId,
+        migration: MigrationHeader,
+        mut send: SendStream,
+        recv: RecvStream,
+    ) {
+        let connection = {
+            let peers = self.inner.peers.borrow();
+            let entries = peers.get(peer).map_or(&[][..], |peer| &peer.connections);
+            let entry = entries.iter().find(|entry| entry.connection.id() == migration.connection);
+            entry.map(|entry| entry.connection.clone())
+        };
+        let is_accepted = connection.is_some_and(|connection| {
+            connection.load().migrations.hand_over(migration.stream, recv).is_ok()
+        });
+        let response = if is_accepted {
+            OpenResponse::Accepted
+        } else {
+            OpenResponse::Refused(StreamRefusal::new(
+                RefusalCode::BadHeader,
+                "no flow waits for it",
+            ))
+        };
+        // Who no longer listens needs no answer.
+        if send.write_chunk(response.encode()).await.is_ok() {
+            let _ = send.finish();
+        }
+    }
+}
+
+/// The connection on which the flow is less of a burden, or less burdened, than where it is.
+fn better_connection(
+    peer: &PeerState,
+    request: &MigrationRequest,
+) -> Option<(TunnelConnection, MigrationHeader)> {
+    let entry =
+        peer.connections.iter().find(|entry| entry.connection.id() == request.connection)?;
+    let remote = entry.remote?;
+    let is_eligible = |other: &&PeerConnection| {
+        other.is_usable()
+            && other.connection.transport() == entry.connection.transport()
+            && other.remote.is_some_and(|other| other.worker == remote.worker)
+    };
+    let conflicts = |load: &ConnectionLoad| match request.is_bulk {
+        true => load.halves().saturating_sub(load.bulk()),
+        false => load.bulk(),
+    };
+    // Its other direction is no burden to itself.
+    let here = conflicts(entry.connection.load()).saturating_sub(usize::from(request.is_bulk));
+    let others = peer.connections.iter().filter(is_eligible).map(|other| &other.connection);
+    let best = others.min_by_key(|other| conflicts(other.load()))?;
+    let migration = MigrationHeader { connection: remote.connection, stream: request.stream };
+    (conflicts(best.load()) < here).then(|| (best.clone(), migration))
+}
+
+/// Lets the flow go on over `connection`, if the peer agrees.
+async fn migrate(
+    request: MigrationRequest,
+    connection: TunnelConnection,
+    migration: MigrationHeader,
+) {
+    let Ok((mut send, mut recv)) = connection.open().await else { return };
+    if send.write_chunk(migration.encode()).await.is_err() {
+        return;
+    }
+    match header::read_response(&mut recv).await {
+        Ok(OpenResponse::Accepted | OpenResponse::Reusable) => {
+            if let Err(mut send) = request.reply.send(send) {
+                // The flow has ended, and the peer waits for the end here.
+                let _ = send.finish();
+            }
+        }
+        Ok(OpenResponse::Refused(refusal)) => tracing::debug!(%refusal, "flow stays where it is"),
+        Err(error) => tracing::debug!(error = %Chain(&error), "flow stays where it is"),
+    }
+}

@@ -1,0 +1,429 @@
+//! One connection: the protocol's state, and the tasks that wait for it.
+
+use std::collections::VecDeque;
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, Waker};
+use std::time::Instant;
+
+use bytes::Bytes;
+use quinn_proto::coding::Codec;
+use quinn_proto::{ConnectionHandle, Dir, Event, StreamEvent, StreamId, VarInt};
+use rustc_hash::FxHashMap;
+
+use super::duplicate::{RecentLoss, TransmitSize};
+use super::liveness::IdleTracker;
+use super::wait::WakerSet;
+use super::windows::{CREDIT_STREAM_INDEX, QuicWindows};
+use super::{CLOSE_NORMAL, convert_lost};
+use crate::limits;
+use crate::tunnel::ConnectionLost;
+use crate::tunnel::credit::StreamCredit;
+use crate::tunnel::waker::store_waker;
+
+/// The connections that have something to send, and the task that sends it.
+#[derive(Debug, Default)]
+pub(super) struct TransmitQueue(Mutex<(Vec<ConnectionHandle>, Option<Waker>)>);
+
+impl TransmitQueue {
+    /// The driver runs when the flows that are ready now have run, and sends what all wrote.
+    pub(super) fn push(&self, handle: ConnectionHandle) {
+        let (waiting, driver) = &mut *lock(&self.0);
+        waiting.push(handle);
+        if let Some(driver) = driver.take() {
+            driver.wake();
+        }
+    }
+
+    pub(super) fn wake(&self) {
+        if let Some(driver) = lock(&self.0).1.take() {
+            driver.wake();
+        }
+    }
+
+    pub(super) fn take(&self, into: &mut Vec<ConnectionHandle>, driver: &Waker) {
+        let (waiting, stored) = &mut *lock(&self.0);
+        into.append(waiting);
+        store_waker(stored, driver);
+    }
+}
+
+/// One thread runs flows and driver, so nobody ever waits for these locks.
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+pub(super) struct SharedConnection {
+    state: Mutex<QuicState>,
+    queue: Arc<TransmitQueue>,
+}
+
+pub(super) struct QuicState {
+    pub(super) connection: quinn_proto::Connection,
+    pub(super) handle: ConnectionHandle,
+    /// Whether the driver will look at it in its next turn.
+    pub(super) is_queued: bool,
+    pub(super) liveness: IdleTracker,
+    pub(super) loss: RecentLoss,
+    /// Bytes that readers hold because others that precede them are missing.
+    pub(super) reordered: usize,
+    pub(super) windows: QuicWindows,
+    /// Streams of the peer that were accepted, by direction.
+    pub(super) accepted: [u64; 2],
+    /// Frames with streams' data that had been sent when it was last asked.
+    frames: u64,
+    tickets: u64,
+    /// Writers that can go on, with their tickets; empty between two calls of `tell`.
+    writable: Vec<(Option<u64>, Waker)>,
+    is_connected: bool,
+    lost: Option<ConnectionLost>,
+    /// The stream for messages, which stays open as long as the connection.
+    control: Option<StreamId>,
+    pub(super) slots: FxHashMap<StreamId, QuicStreamState>,
+    /// For streams of either direction that the peer opens, and that it lets us open.
+    accepting: [WakerSet; 2],
+    opening: [WakerSet; 2],
+    /// For the handshake, and for the end.
+    changing: WakerSet,
+    /// Until the peer has all that was sent.
+    draining: WakerSet,
+}
+
+/// The tasks that wait for one stream.
+#[derive(Debug, Default)]
+pub(super) struct QuicStreamState {
+    pub(super) halves: u8,
+    pub(super) credit: StreamCredit,
+    /// Bytes that the reader has taken; zero again once the stream has ended.
+    pub(super) read: u64,
+    pub(super) reader: Option<Waker>,
+    /// Waits for a reset without reading. Unlike `reader`, it does not show that the flow moves.
+    pub(super) reset_watcher: Option<Waker>,
+    /// Nothing has arrived since the reader took everything, so it need not ask `quinn-proto`.
+    pub(super) is_drained: bool,
+    pub(super) writer: Option<Waker>,
+    /// The writer's place among those that are blocked, until it has written something.
+    pub(super) ticket: Option<u64>,
+    /// What came beside the stream; absent where nobody takes it.
+    pub(super) datagrams: Option<VecDeque<Bytes>>,
+}
+
+impl fmt::Debug for SharedConnection {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Link").finish_non_exhaustive()
+    }
+}
+
+impl SharedConnection {
+    pub(super) fn new(
+        connection: quinn_proto::Connection,
+        handle: ConnectionHandle,
+        windows: QuicWindows,
+        queue: Arc<TransmitQueue>,
+        now: Instant,
+    ) -> Self {
+        let state = QuicState {
+            connection,
+            handle,
+            is_queued: true,
+            liveness: IdleTracker::new(now),
+            loss: RecentLoss::default(),
+            reordered: 0,
+            windows,
+            accepted: [0; 2],
+            frames: 0,
+            tickets: 0,
+            writable: Vec::new(),
+            is_connected: false,
+            lost: None,
+            control: None,
+            slots: FxHashMap::default(),
+            accepting: Default::default(),
+            opening: Default::default(),
+            changing: WakerSet::default(),
+            draining: WakerSet::default(),
+        };
+        queue.push(handle);
+        Self { state: Mutex::new(state), queue }
+    }
+
+    pub(super) fn lock(&self) -> MutexGuard<'_, QuicState> {
+        lock(&self.state)
+    }
+
+    /// There is something to send.
+    pub(super) fn queue(&self, state: &mut QuicState) {
+        if !state.is_queued {
+            state.is_queued = true;
+            self.queue.push(state.handle);
+        }
+    }
+
+    pub(super) fn close(&self, code: VarInt, reason: &[u8], lost: ConnectionLost, now: Instant) {
+        let mut state = self.lock();
+        if state.lost.is_none() {
+            state.connection.close(now, code, Bytes::copy_from_slice(reason));
+            state.end(lost);
+            self.queue(&mut state);
+        }
+    }
+
+    pub(super) async fn connected(&self) -> Result<(), ConnectionLost> {
+        std::future::poll_fn(|context| {
+            let mut state = self.lock();
+            match &state.lost {
+                Some(lost) => Poll::Ready(Err(lost.clone())),
+                None if state.is_connected => Poll::Ready(Ok(())),
+                None => state.changing.wait(context),
+            }
+        })
+        .await
+    }
+
+    pub(super) async fn closed(&self) -> ConnectionLost {
+        std::future::poll_fn(|context| {
+            let mut state = self.lock();
+            match &state.lost {
+                Some(lost) => Poll::Ready(lost.clone()),
+                None => state.changing.wait(context),
+            }
+        })
+        .await
+    }
+
+    pub(super) async fn open(&self, direction: Dir) -> Result<StreamId, ConnectionLost> {
+        std::future::poll_fn(|context| {
+            let mut state = self.lock();
+            if let Some(lost) = &state.lost {
+                return Poll::Ready(Err(lost.clone()));
+            }
+            let opened = state.connection.streams().open(direction);
+            match opened {
+                Some(id) => {
+                    match direction {
+                        Dir::Uni => state.control = Some(id),
+                        Dir::Bi => self.handle_opened(&mut state),
+                    }
+                    Poll::Ready(Ok(id))
+                }
+                None => state.opening[direction as usize].wait(context),
+            }
+        })
+        .await
+    }
+
+    pub(super) async fn accept(&self, direction: Dir) -> Result<StreamId, ConnectionLost> {
+        std::future::poll_fn(|context| {
+            let mut state = self.lock();
+            // What came before the end is still served.
+            let mut accepted = state.connection.streams().accept(direction);
+            if direction == Dir::Uni
+                && state.windows.has_credit_stream()
+                && accepted.is_some_and(|id| id.index() == CREDIT_STREAM_INDEX)
+            {
+                accepted = state.connection.streams().accept(direction);
+            }
+            match (accepted, &state.lost) {
+                (Some(id), _) => {
+                    state.accepted[direction as usize] = id.index() + 1;
+                    if direction == Dir::Bi {
+                        self.handle_opened(&mut state);
+                    }
+                    Poll::Ready(Ok(id))
+                }
+                (None, Some(lost)) => Poll::Ready(Err(lost.clone())),
+                (None, None) => state.accepting[direction as usize].wait(context),
+            }
+        })
+        .await
+    }
+
+    fn handle_opened(&self, state: &mut QuicState) {
+        state.windows.flow_control.handle_opened();
+        self.queue_credit(state);
+    }
+
+    /// Has the driver send the credit updates that are due, if there are any.
+    pub(super) fn queue_credit(&self, state: &mut QuicState) {
+        if state.windows.flow_control.has_updates() {
+            self.queue(state);
+        }
+    }
+
+    /// Resolves when the peer has acknowledged all that was written to streams, or is gone.
+    pub(super) async fn delivered(&self) {
+        std::future::poll_fn(|context| {
+            let mut state = self.lock();
+            match state.lost.is_some() || state.is_delivered() {
+                true => Poll::Ready(()),
+                false => state.draining.wait(context),
+            }
+        })
+        .await;
+    }
+}
+
+impl QuicState {
+    pub(super) fn lost(&self) -> Option<&ConnectionLost> {
+        self.lost.as_ref()
+    }
+
+    pub(super) fn is_connected(&self) -> bool {
+        self.is_connected
+    }
+
+    /// Whether a send was small and its loss would be felt: acknowledgements alone are not missed.
+    pub(super) fn should_duplicate(&mut self, size: TransmitSize) -> bool {
+        if !self.loss.is_lossy() {
+            return false;
+        }
+        let frames = self.connection.stats().frame_tx.stream;
+        let has_data = std::mem::replace(&mut self.frames, frames) != frames;
+        has_data && self.loss.should_duplicate(size, self.connection.rtt())
+    }
+
+    pub(super) fn slot(&mut self, id: StreamId) -> &mut QuicStreamState {
+        self.slots.entry(id).or_default()
+    }
+
+    pub(super) fn slot_of(&mut self, id: StreamId) -> Option<&mut QuicStreamState> {
+        self.slots.get_mut(&id)
+    }
+
+    pub(super) fn block_writer(&mut self, id: StreamId, waker: &Waker) {
+        self.tickets += 1;
+        let slot = self.slots.entry(id).or_default();
+        slot.ticket.get_or_insert(self.tickets);
+        store_waker(&mut slot.writer, waker);
+    }
+
+    /// Has `tell` wake the stream's writer in its turn.
+    pub(super) fn unblock_writer(&mut self, id: StreamId) {
+        if let Some(slot) = self.slots.get_mut(&id) {
+            self.writable.extend(slot.writer.take().map(|writer| (slot.ticket, writer)));
+        }
+    }
+
+    /// One half of a stream is gone from here.
+    pub(super) fn release_half(&mut self, id: StreamId) {
+        if let Some(slot) = self.slots.get_mut(&id) {
+            slot.halves = slot.halves.saturating_sub(1);
+            if slot.halves == 0 {
+                self.slots.remove(&id);
+            }
+        }
+    }
+
+    /// Whether the peer has acknowledged all that was written to streams; messages about the
+    /// connection itself never end.
+    pub(super) fn is_delivered(&mut self) -> bool {
+        let control = self.control;
+        let is_open = control.is_some_and(|id| self.connection.send_stream(id).stopped().is_ok());
+        let endless = usize::from(is_open) + usize::from(self.windows.has_credit_stream());
+        self.connection.streams().send_streams() <= endless
+    }
+
+    /// The connection is over: everybody who waits for it learns why.
+    pub(super) fn end(&mut self, lost: ConnectionLost) {
+        self.lost.get_or_insert(lost);
+        self.windows.flow_control.handle_lost();
+        for slot in self.slots.values_mut() {
+            slot.reader.take().into_iter().chain(slot.writer.take()).for_each(Waker::wake);
+        }
+        self.accepting.iter_mut().chain(&mut self.opening).for_each(WakerSet::wake);
+        self.changing.wake();
+        self.draining.wake();
+    }
+
+    /// Wakes those for whom something has happened.
+    pub(super) fn dispatch_events(&mut self) {
+        while let Some(event) = self.connection.poll() {
+            match event {
+                Event::Connected => {
+                    self.is_connected = true;
+                    self.start_credit();
+                    self.changing.wake();
+                }
+                Event::ConnectionLost { reason } => self.end(convert_lost(&reason)),
+                Event::Stream(event) => self.handle_stream_event(&event),
+                Event::DatagramReceived => self.take_datagrams(),
+                Event::HandshakeDataReady | Event::DatagramsUnblocked => {}
+            }
+        }
+        // The first writers take all room in the send window. `quinn-proto` reports the last one
+        // first, which would let a few of them starve the rest.
+        self.writable.sort_unstable_by_key(|(ticket, _)| *ticket);
+        self.writable.drain(..).for_each(|(_, writer)| writer.wake());
+        if !self.draining.is_empty() && self.is_delivered() {
+            self.draining.wake();
+        }
+    }
+
+    /// Each begins with the number of the stream that it belongs to; one of a stream that has ended
+    /// is of no use.
+    fn take_datagrams(&mut self) {
+        while let Some(mut datagram) = self.connection.datagrams().recv() {
+            let Ok(id) = VarInt::decode(&mut datagram) else { continue };
+            let Some(slot) = self.slots.get_mut(&StreamId::from(id)) else { continue };
+            let Some(waiting) = &mut slot.datagrams else { continue };
+            if waiting.len() < limits::UDP_QUEUE_MAX {
+                // A part would keep the whole packet.
+                waiting.push_back(Bytes::copy_from_slice(&datagram));
+            }
+            if let Some(reader) = slot.reader.take() {
+                reader.wake();
+            }
+        }
+    }
+
+    fn handle_stream_event(&mut self, event: &StreamEvent) {
+        match *event {
+            // The first data of a stream is reported as its opening.
+            StreamEvent::Opened { dir: Dir::Uni } => {
+                self.receive_credit();
+                self.accepting[Dir::Uni as usize].wake();
+            }
+            StreamEvent::Readable { id } if self.windows.is_credit_stream(id) => {
+                self.receive_credit();
+            }
+            StreamEvent::Opened { dir } => self.accepting[dir as usize].wake(),
+            StreamEvent::Available { dir } => self.opening[dir as usize].wake(),
+            StreamEvent::Readable { id } => self.wake_reader(id),
+            StreamEvent::Writable { id } | StreamEvent::Stopped { id, .. } => {
+                self.unblock_writer(id);
+            }
+            StreamEvent::Finished { .. } => {}
+        }
+    }
+
+    fn wake_reader(&mut self, id: StreamId) {
+        let Some(slot) = self.slots.get_mut(&id) else { return };
+        slot.is_drained = false;
+        slot.reader.take().into_iter().chain(slot.reset_watcher.take()).for_each(Waker::wake);
+    }
+}
+
+impl WakerSet {
+    fn wait<T>(&mut self, context: &Context<'_>) -> Poll<T> {
+        self.add(context.waker());
+        Poll::Pending
+    }
+}
+
+/// Whoever holds the connection from outside; when all are gone, it is closed.
+#[derive(Debug)]
+pub(super) struct ConnectionGuard(pub(super) Arc<SharedConnection>);
+
+impl std::ops::Deref for ConnectionGuard {
+    type Target = SharedConnection;
+
+    fn deref(&self) -> &SharedConnection {
+        &self.0
+    }
+}
+
+impl Drop for ConnectionGuard {
+    fn drop(&mut self) {
+        self.0.close(CLOSE_NORMAL, b"", ConnectionLost::ClosedLocally, super::now());
+    }
+}

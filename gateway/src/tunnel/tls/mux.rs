@@ -1,0 +1,566 @@
+//! The flows of one connection: what waits to be sent, what has arrived, and the credit of both.
+//! It has no socket; the driver carries frames in and out.
+//!
+//! What is queued is covered by the peer's credit for its stream, so that a stalled reader holds
+//! nothing of the queue that others share.
+
+use std::collections::{HashMap, VecDeque};
+use std::hash::{BuildHasherDefault, Hasher};
+use std::task::{Context, Poll, Waker};
+use std::time::Instant;
+
+use bytes::Bytes;
+use rialto_core::memory::{PathRtt, ReceiveWindow};
+
+use super::frame::{self, CONTROL, ControlFrame, DataHeader, DecodedFrame, HEADER_BYTES};
+use super::record::RecordBuilder;
+use crate::limits;
+use crate::memory::MemoryBudget;
+use crate::tunnel::credit::{CreditKind, CreditUpdate, FlowControl};
+use crate::tunnel::waker::store_waker;
+use crate::tunnel::{ChunksWritten, ConnectionLost, ResetCode, StreamError, TunnelVersion};
+
+mod probe;
+mod shared_window;
+mod stream;
+
+use probe::RttProbe;
+use shared_window::TlsV1Window;
+use stream::MuxStream;
+
+/// Why the peer's frames end the connection.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(super) enum MuxError {
+    #[error("peer closed the connection: {0}")]
+    Closed(String),
+    #[error("peer sent more than it was granted")]
+    Credit,
+    #[error("peer opened stream {0}, which is open or not its to open")]
+    InvalidStream(u32),
+    #[error("a frame cannot be read")]
+    Frame(#[from] frame::Error),
+}
+
+#[derive(Debug)]
+pub(super) struct Mux {
+    streams: HashMap<u32, MuxStream, BuildHasherDefault<IdHasher>>,
+    /// Tried for the next flow that this side opens: odd where it dialled, even where it accepted.
+    next_id: u32,
+    opened: usize,
+    openers: VecDeque<Waker>,
+    accepted: VecDeque<u32>,
+    acceptor: Option<Waker>,
+    peer_opens: u32,
+    /// Streams with something to send, each once, in their turn.
+    ready: VecDeque<u32>,
+    queued: usize,
+    /// Frames that go before all data.
+    frames: Vec<u8>,
+    flow_control: FlowControl,
+    /// Only in version 1.
+    shared_window: Option<TlsV1Window>,
+    pings: u32,
+    probe: RttProbe,
+    pong_due: Option<u32>,
+    drain: DrainPing,
+    lost: Option<ConnectionLost>,
+    driver: Option<Waker>,
+    is_woken: bool,
+}
+
+/// How far it is known that the peer has everything that was queued.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum DrainPing {
+    Idle,
+    /// A ping goes out behind everything else.
+    Due,
+    Sent(u32),
+    Done,
+}
+
+impl Mux {
+    pub(super) fn new(has_dialled: bool, version: TunnelVersion, budget: &MemoryBudget) -> Self {
+        let mut streams = HashMap::default();
+        streams.insert(CONTROL, MuxStream::new(true, version));
+        Self {
+            streams,
+            next_id: if has_dialled { 1 } else { 2 },
+            opened: 0,
+            openers: VecDeque::new(),
+            accepted: VecDeque::new(),
+            acceptor: None,
+            peer_opens: 0,
+            ready: VecDeque::new(),
+            queued: 0,
+            frames: Vec::new(),
+            flow_control: FlowControl::new(version, budget),
+            shared_window: (version == TunnelVersion::V1).then(|| TlsV1Window::new(budget)),
+            pings: 0,
+            probe: RttProbe::default(),
+            pong_due: None,
+            drain: DrainPing::Idle,
+            lost: None,
+            driver: None,
+            is_woken: false,
+        }
+    }
+
+    pub(super) fn lost(&self) -> Option<&ConnectionLost> {
+        self.lost.as_ref()
+    }
+
+    /// Ends every stream, unless it was done before. What has arrived can still be read.
+    pub(super) fn set_lost(&mut self, lost: ConnectionLost) {
+        if self.lost.is_some() {
+            return;
+        }
+        self.lost = Some(lost);
+        self.flow_control.handle_lost();
+        self.streams.values_mut().for_each(MuxStream::wake);
+        self.acceptor.take().into_iter().chain(self.openers.drain(..)).for_each(Waker::wake);
+        self.wake_driver();
+    }
+
+    pub(super) fn poll_open(&mut self, context: &Context<'_>) -> Poll<Result<u32, ConnectionLost>> {
+        if let Some(lost) = &self.lost {
+            return Poll::Ready(Err(lost.clone()));
+        }
+        if self.opened >= limits::TUNNEL_STREAMS_MAX as usize {
+            self.openers.push_back(context.waker().clone());
+            return Poll::Pending;
+        }
+        while self.next_id == CONTROL || self.streams.contains_key(&self.next_id) {
+            self.next_id = self.next_id.wrapping_add(2);
+        }
+        let id = self.next_id;
+        self.next_id = id.wrapping_add(2);
+        self.opened += 1;
+        self.streams.insert(id, MuxStream::new(false, self.flow_control.version()));
+        self.flow_control.handle_opened();
+        Poll::Ready(Ok(id))
+    }
+
+    pub(super) fn poll_accept(
+        &mut self,
+        context: &Context<'_>,
+    ) -> Poll<Result<u32, ConnectionLost>> {
+        if let Some(id) = self.accepted.pop_front() {
+            return Poll::Ready(Ok(id));
+        }
+        if let Some(lost) = &self.lost {
+            return Poll::Ready(Err(lost.clone()));
+        }
+        self.acceptor = Some(context.waker().clone());
+        Poll::Pending
+    }
+
+    pub(super) fn poll_write(
+        &mut self,
+        id: u32,
+        context: &Context<'_>,
+        chunks: &mut [Bytes],
+    ) -> Poll<Result<ChunksWritten, StreamError>> {
+        let Some(stream) = self.streams.get_mut(&id) else {
+            return Poll::Ready(Err(StreamError::Closed));
+        };
+        let sending = &mut stream.sending;
+        if let Some(error) = sending.write_error(self.lost.as_ref()) {
+            return Poll::Ready(Err(error));
+        }
+        let limit = if self.queued < limits::TLS_QUEUE_BYTES {
+            limits::TLS_STREAM_QUEUE_BYTES_MAX
+        } else {
+            limits::TLS_STREAM_QUEUE_BYTES_MIN
+        };
+        let room = limit.saturating_sub(sending.queued);
+        // The peer could not place a loan to a stream that it does not know yet.
+        if sending.is_announced {
+            let wanted = chunks.iter().map(Bytes::len).sum::<usize>().min(room);
+            self.flow_control.borrow(id.into(), &mut stream.credit, wanted);
+        }
+        let room = room.min(stream.credit.send.available());
+        if room == 0 {
+            sending.waker = Some(context.waker().clone());
+            return Poll::Pending;
+        }
+        let written = sending.put(chunks, room);
+        stream.credit.send.spend(written.bytes);
+        self.queued += written.bytes;
+        self.send_soon(id);
+        Poll::Ready(Ok(written))
+    }
+
+    pub(super) fn finish(&mut self, id: u32) -> Result<(), StreamError> {
+        let stream = self.streams.get_mut(&id).ok_or(StreamError::Closed)?;
+        if stream.sending.finish()? {
+            self.send_soon(id);
+        }
+        Ok(())
+    }
+
+    pub(super) fn reset(&mut self, id: u32, code: ResetCode) {
+        let Some(stream) = self.streams.get_mut(&id) else { return };
+        self.queued -= stream.sending.queued;
+        if stream.reset(code) {
+            ControlFrame::Reset { stream: id, code: code.number() }.encode(&mut self.frames);
+            self.wake_driver();
+        }
+    }
+
+    pub(super) fn poll_read(
+        &mut self,
+        id: u32,
+        context: &Context<'_>,
+        room: &mut [Bytes],
+    ) -> Poll<Result<Option<usize>, StreamError>> {
+        let Some(MuxStream { receiving, credit, .. }) = self.streams.get_mut(&id) else {
+            return Poll::Ready(Err(StreamError::Closed));
+        };
+        if receiving.is_open() {
+            self.flow_control.handle_reader(id.into(), credit);
+        }
+        let taken = receiving.take(room, credit.read_size());
+        credit.handle_read(taken.bytes);
+        let poll = if taken.chunks > 0 {
+            Poll::Ready(Ok(Some(taken.chunks)))
+        } else if let Some(end) = receiving.end(self.lost.as_ref()) {
+            self.flow_control.close(credit);
+            Poll::Ready(end)
+        } else {
+            store_waker(&mut receiving.waker, context.waker());
+            Poll::Pending
+        };
+        if self.consume(taken.bytes) || self.flow_control.has_updates() {
+            self.wake_driver();
+        }
+        poll
+    }
+
+    pub(super) fn poll_reset(&mut self, id: u32, context: &Context<'_>) -> Poll<ResetCode> {
+        let Some(MuxStream { receiving, .. }) = self.streams.get_mut(&id) else {
+            return Poll::Pending;
+        };
+        if let Some(Err(StreamError::Reset(code))) = receiving.end(None) {
+            return Poll::Ready(code);
+        }
+        store_waker(&mut receiving.waker, context.waker());
+        Poll::Pending
+    }
+
+    pub(super) fn window(&mut self, id: u32) -> Option<&mut ReceiveWindow> {
+        self.streams.get_mut(&id).map(|stream| &mut stream.credit.window)
+    }
+
+    /// The reader wants nothing more.
+    pub(super) fn stop(&mut self, id: u32, code: ResetCode) {
+        let Some(stream) = self.streams.get_mut(&id) else { return };
+        self.flow_control.close(&mut stream.credit);
+        let must_notify = stream.sending.is_announced && stream.receiving.is_open();
+        let Some(unread) = stream.receiving.stop(code) else { return };
+        if must_notify {
+            ControlFrame::Stop { stream: id, code: code.number() }.encode(&mut self.frames);
+        }
+        self.consume(unread);
+        self.wake_driver();
+    }
+
+    pub(super) fn drop_sender(&mut self, id: u32) {
+        if let Some(stream) = self.streams.get_mut(&id) {
+            stream.sending.is_dropped = true;
+        }
+        self.remove_if_done(id);
+    }
+
+    pub(super) fn drop_receiver(&mut self, id: u32) {
+        self.stop(id, ResetCode::Cancelled);
+        if let Some(stream) = self.streams.get_mut(&id) {
+            stream.receiving.is_dropped = true;
+        }
+        self.remove_if_done(id);
+    }
+
+    /// Lets go of a stream that has ended on both sides and that nobody holds.
+    fn remove_if_done(&mut self, id: u32) {
+        if self.streams.get(&id).is_none_or(|stream| !stream.is_done()) {
+            return;
+        }
+        self.streams.remove(&id);
+        if id % 2 == self.next_id % 2 && id != CONTROL {
+            self.opened -= 1;
+            self.openers.drain(..).for_each(Waker::wake);
+        }
+    }
+
+    fn send_soon(&mut self, id: u32) {
+        let Some(stream) = self.streams.get_mut(&id) else { return };
+        if !std::mem::replace(&mut stream.sending.is_ready, true) {
+            self.ready.push_back(id);
+        }
+        self.wake_driver();
+    }
+
+    /// Counts what was read, and returns whether the peer is to be told of new credit.
+    fn consume(&mut self, bytes: usize) -> bool {
+        let grant = self.shared_window.as_mut().and_then(|window| window.consume(bytes));
+        let Some(bytes) = grant else { return false };
+        ControlFrame::ConnectionCredit { bytes }.encode(&mut self.frames);
+        true
+    }
+
+    // The driver's side.
+
+    /// From here on whoever has something to send wakes the driver, once.
+    pub(super) fn begin_turn(&mut self, context: &Context<'_>) {
+        self.is_woken = false;
+        if !self.driver.as_ref().is_some_and(|waker| waker.will_wake(context.waker())) {
+            self.driver = Some(context.waker().clone());
+        }
+    }
+
+    fn wake_driver(&mut self) {
+        if !std::mem::replace(&mut self.is_woken, true)
+            && let Some(driver) = &self.driver
+        {
+            driver.wake_by_ref();
+        }
+    }
+
+    /// Takes the kernel's latest view of the path, and gives back unused credit. Called at the
+    /// start of a turn, so the driver need not be woken.
+    pub(super) fn handle_tick(&mut self, path: PathRtt, now: Instant) {
+        self.flow_control.set_path(self.probe.correct(path));
+        if self.probe.is_due(now) {
+            self.ping();
+            self.probe.handle_ping(self.pings, now);
+        }
+        let has_flows = self.streams.len() > 1;
+        let streams =
+            self.streams.iter_mut().map(|(id, stream)| ((*id).into(), &mut stream.credit));
+        self.flow_control.sweep(streams, has_flows, now);
+        if !has_flows {
+            self.streams.shrink_to(limits::TUNNEL_STREAM_TABLE_ENTRIES);
+        }
+    }
+
+    /// Asks the peer for a sign of life.
+    pub(super) fn ping(&mut self) {
+        self.pings = self.pings.wrapping_add(1);
+        ControlFrame::Ping { number: self.pings }.encode(&mut self.frames);
+        self.wake_driver();
+    }
+
+    /// Asks whether the peer has everything that is queued; `is_drained` will tell.
+    pub(super) fn drain(&mut self) {
+        self.drain = DrainPing::Due;
+        self.wake_driver();
+    }
+
+    /// How many streams the peer has opened, modulo 2^32.
+    pub(super) fn peer_opens(&self) -> u32 {
+        self.peer_opens
+    }
+
+    pub(super) fn is_drained(&self) -> bool {
+        self.drain == DrainPing::Done
+    }
+
+    /// Whether so much is to be answered that nothing more should be asked.
+    pub(super) fn is_flooded(&self) -> bool {
+        self.frames.len() > limits::TLS_FRAMES_BYTES_MAX
+    }
+
+    /// Puts the next frames into an empty record; `false` if there is nothing to send.
+    pub(super) fn fill(&mut self, record: &mut RecordBuilder) -> bool {
+        record.clear();
+        if let Some(number) = self.pong_due.take() {
+            ControlFrame::Pong { number }.encode(&mut self.frames);
+        }
+        self.encode_updates();
+        let taken = record.put_frames(&self.frames);
+        self.frames.drain(..taken);
+        while record.room() > 0
+            && let Some(id) = self.ready.pop_front()
+        {
+            if !self.fill_from(id, record) {
+                self.ready.push_front(id);
+                break;
+            }
+        }
+        if self.drain == DrainPing::Due && self.ready.is_empty() && record.room() > HEADER_BYTES {
+            self.pings = self.pings.wrapping_add(1);
+            self.drain = DrainPing::Sent(self.pings);
+            let mut ping = Vec::with_capacity(2 * HEADER_BYTES);
+            ControlFrame::Ping { number: self.pings }.encode(&mut ping);
+            record.put_frames(&ping);
+        }
+        !record.is_empty()
+    }
+
+    fn encode_updates(&mut self) {
+        for update in self.flow_control.take_updates() {
+            ControlFrame::Credit(update).encode(&mut self.frames);
+        }
+    }
+
+    /// Lets a stream have what is left of the record; `false` if the connection has no credit.
+    fn fill_from(&mut self, id: u32, record: &mut RecordBuilder) -> bool {
+        let Some(stream) = self.streams.get_mut(&id) else { return true };
+        let sending = &mut stream.sending;
+        let credit = self.shared_window.as_ref().map_or(usize::MAX, |window| window.credit);
+        if credit == 0 && sending.queued > 0 {
+            return false;
+        }
+        sending.is_ready = false;
+        if sending.is_closed() {
+            return true;
+        }
+        let length = record.room().min(credit).min(sending.queued);
+        let is_last = sending.is_finishing() && length == sending.queued;
+        let is_first = !std::mem::replace(&mut sending.is_announced, true);
+        record.put_header(DataHeader { stream: id, is_first, is_last }, length);
+        sending.take(length, |piece| record.put_payload(piece));
+        self.queued -= length;
+        if let Some(window) = &mut self.shared_window {
+            window.credit -= length;
+        }
+        if is_first || stream.credit.send.available() > 0 {
+            sending.wake_writer();
+        }
+        if is_first && let Some(code) = stream.receiving.stopped() {
+            ControlFrame::Stop { stream: id, code: code.number() }.encode(&mut self.frames);
+        }
+        if is_last {
+            sending.end();
+            self.remove_if_done(id);
+        } else if sending.queued > 0 {
+            sending.is_ready = true;
+            self.ready.push_back(id);
+        }
+        true
+    }
+
+    pub(super) fn handle(&mut self, part: DecodedFrame<'_>) -> Result<(), MuxError> {
+        match part {
+            DecodedFrame::Data(data, bytes) => return self.handle_data(data, bytes),
+            DecodedFrame::Frame(ControlFrame::Reset { stream: id, code }) => {
+                if let Some(stream) = self.streams.get_mut(&id) {
+                    let unread = stream.receiving.handle_reset(ResetCode::from_number(code.into()));
+                    self.consume(unread);
+                    self.remove_if_done(id);
+                }
+            }
+            DecodedFrame::Frame(ControlFrame::Stop { stream: id, code }) => {
+                if let Some(stream) = self.streams.get_mut(&id) {
+                    self.queued -= stream.sending.queued;
+                    if stream.sending.handle_stop(ResetCode::from_number(code.into())) {
+                        ControlFrame::Reset { stream: id, code }.encode(&mut self.frames);
+                    }
+                    self.remove_if_done(id);
+                }
+            }
+            DecodedFrame::Frame(ControlFrame::Credit(update)) => return self.handle_credit(update),
+            DecodedFrame::Frame(ControlFrame::ConnectionCredit { bytes }) => {
+                if let Some(window) = &mut self.shared_window {
+                    window.credit = window.credit.saturating_add(bytes as usize);
+                }
+            }
+            DecodedFrame::Frame(ControlFrame::Ping { number }) => self.pong_due = Some(number),
+            DecodedFrame::Frame(ControlFrame::Pong { number }) => {
+                self.probe.handle_pong(number, Instant::now());
+                // A peer answers only the latest of several.
+                if let DrainPing::Sent(sent) = self.drain
+                    && number.wrapping_sub(sent) < u32::MAX / 2
+                {
+                    self.drain = DrainPing::Done;
+                }
+            }
+            DecodedFrame::Frame(ControlFrame::Close { reason }) => {
+                return Err(MuxError::Closed(reason));
+            }
+        }
+        Ok(())
+    }
+
+    fn handle_credit(&mut self, update: CreditUpdate) -> Result<(), MuxError> {
+        let mut stream = u32::try_from(update.stream).ok().and_then(|id| self.streams.get_mut(&id));
+        let credit = stream.as_mut().map(|stream| &mut stream.credit);
+        self.flow_control.handle(update, credit).map_err(|_| MuxError::Credit)?;
+        if let Some(stream) = stream {
+            stream.check_credit()?;
+            if update.kind == CreditKind::Grant {
+                stream.sending.wake_writer();
+            }
+        }
+        // Answers count towards `is_flooded`.
+        self.encode_updates();
+        Ok(())
+    }
+
+    fn handle_data(&mut self, data: DataHeader, bytes: &[u8]) -> Result<(), MuxError> {
+        let id = data.stream;
+        if let Some(window) = &mut self.shared_window {
+            window.handle_received(bytes.len())?;
+        }
+        if data.is_first && id != CONTROL {
+            self.handle_opened(id)?;
+        }
+        let taken = match self.streams.get_mut(&id) {
+            Some(stream) => {
+                let taken = stream.receiving.handle_data(bytes, data.is_last);
+                stream.check_credit()?;
+                taken
+            }
+            // Refused, or forgotten after its end.
+            None => 0,
+        };
+        self.consume(bytes.len() - taken);
+        if data.is_last {
+            self.remove_if_done(id);
+        }
+        Ok(())
+    }
+
+    fn handle_opened(&mut self, id: u32) -> Result<(), MuxError> {
+        if id % 2 == self.next_id % 2 || self.streams.contains_key(&id) {
+            return Err(MuxError::InvalidStream(id));
+        }
+        // The opener counts its own; ours that have ended may lag behind.
+        let theirs = self.streams.len() - self.opened;
+        if theirs > 2 * limits::TUNNEL_STREAMS_MAX as usize {
+            let code = ResetCode::Overloaded.number();
+            ControlFrame::Stop { stream: id, code }.encode(&mut self.frames);
+            ControlFrame::Reset { stream: id, code }.encode(&mut self.frames);
+            return Ok(());
+        }
+        self.streams.insert(id, MuxStream::new(true, self.flow_control.version()));
+        self.flow_control.handle_opened();
+        self.accepted.push_back(id);
+        self.peer_opens = self.peer_opens.wrapping_add(1);
+        self.acceptor.take().into_iter().for_each(Waker::wake);
+        Ok(())
+    }
+}
+
+/// Spreads ids, of which a peer may hold no more than a few thousand.
+#[derive(Debug, Default)]
+struct IdHasher(u64);
+
+impl Hasher for IdHasher {
+    fn write(&mut self, bytes: &[u8]) {
+        for byte in bytes {
+            self.write_u32(u32::from(*byte));
+        }
+    }
+
+    fn write_u32(&mut self, number: u32) {
+        self.0 = (self.0.rotate_left(8) ^ u64::from(number)).wrapping_mul(0x9E37_79B9_7F4A_7C15);
+    }
+
+    fn finish(&self) -> u64 {
+        // The table looks at the top bits and the bottom ones.
+        self.0 ^ (self.0 >> 32)
+    }
+}
+
+#[cfg(test)]
+mod tests;

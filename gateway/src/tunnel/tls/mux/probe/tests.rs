@@ -1,0 +1,20 @@
+use super::*;
+
+#[test]
+fn a_path_behind_a_proxy_is_as_long_as_its_fastest_ping() {
+    let mut probe = RttProbe::default();
+    let mut now = Instant::now();
+    for (number, millis) in [(1, 90), (2, 40), (3, 70)] {
+        assert!(probe.is_due(now));
+        probe.handle_ping(number, now);
+        probe.handle_pong(number - 1, now);
+        probe.handle_pong(number, now + Duration::from_millis(millis));
+        assert!(!probe.is_due(now));
+        now += limits::TLS_PROBE_INTERVAL;
+    }
+    let round_trip = Duration::from_millis(40);
+    assert_eq!(
+        probe.correct(PathRtt::default()),
+        PathRtt { round_trip, round_trip_min: round_trip }
+    );
+}

@@ -1,0 +1,316 @@
+//! One flow's two directions.
+
+use std::collections::VecDeque;
+use std::task::Waker;
+
+use bytes::{Bytes, BytesMut};
+
+use super::MuxError;
+use crate::limits;
+use crate::tunnel::credit::StreamCredit;
+use crate::tunnel::{ChunksWritten, ConnectionLost, ResetCode, StreamError, TunnelVersion};
+
+#[derive(Debug)]
+pub(super) struct MuxStream {
+    pub(super) sending: MuxSend,
+    pub(super) receiving: MuxRecv,
+    pub(super) credit: StreamCredit,
+}
+
+#[derive(Debug)]
+pub(super) struct MuxSend {
+    state: SendState,
+    queue: VecDeque<Bytes>,
+    pub(super) queued: usize,
+    /// Whether the peer knows of the stream.
+    pub(super) is_announced: bool,
+    /// Whether its turn to send is coming.
+    pub(super) is_ready: bool,
+    pub(super) is_dropped: bool,
+    pub(super) waker: Option<Waker>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum SendState {
+    Open,
+    /// The end follows what is queued.
+    Finishing,
+    Closed,
+    /// The peer wanted no more.
+    Stopped(ResetCode),
+}
+
+#[derive(Debug)]
+pub(super) struct MuxRecv {
+    state: ReceiveState,
+    pub(super) chunks: VecDeque<Bytes>,
+    unread: usize,
+    /// All bytes that have arrived.
+    received: u64,
+    stopped: Option<ResetCode>,
+    pub(super) is_dropped: bool,
+    pub(super) waker: Option<Waker>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum ReceiveState {
+    Open,
+    Ended,
+    Reset(ResetCode),
+}
+
+impl MuxStream {
+    pub(super) fn new(is_announced: bool, version: TunnelVersion) -> Self {
+        Self {
+            credit: match version {
+                TunnelVersion::V1 => StreamCredit::fixed(limits::TLS_V1_STREAM_WINDOW_BYTES),
+                TunnelVersion::V2 => StreamCredit::default(),
+            },
+            sending: MuxSend {
+                state: SendState::Open,
+                queue: VecDeque::new(),
+                queued: 0,
+                is_announced,
+                is_ready: false,
+                is_dropped: false,
+                waker: None,
+            },
+            receiving: MuxRecv {
+                state: ReceiveState::Open,
+                chunks: VecDeque::new(),
+                unread: 0,
+                received: 0,
+                stopped: None,
+                is_dropped: false,
+                waker: None,
+            },
+        }
+    }
+
+    pub(super) fn wake(&mut self) {
+        let wakers = [self.sending.waker.take(), self.receiving.waker.take()];
+        wakers.into_iter().flatten().for_each(Waker::wake);
+    }
+
+    pub(super) fn is_done(&self) -> bool {
+        self.sending.is_dropped
+            && self.sending.is_closed()
+            && self.receiving.is_dropped
+            && self.receiving.state != ReceiveState::Open
+    }
+
+    /// Fails if the peer has sent more than its credit.
+    pub(super) fn check_credit(&self) -> Result<(), MuxError> {
+        if self.receiving.received > self.credit.window.limit() {
+            Err(MuxError::Credit)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Breaks the sending direction off; returns whether the peer is to be told.
+    pub(super) fn reset(&mut self, code: ResetCode) -> bool {
+        if self.sending.is_closed() {
+            return false;
+        }
+        self.sending.clear(SendState::Closed);
+        if !self.sending.is_announced {
+            // Nobody there will ever answer.
+            self.receiving.handle_reset(code);
+        }
+        self.sending.is_announced
+    }
+}
+
+impl MuxSend {
+    /// Why nothing can be written.
+    pub(super) fn write_error(&self, lost: Option<&ConnectionLost>) -> Option<StreamError> {
+        match (self.state, lost) {
+            (SendState::Stopped(code), _) => Some(StreamError::Stopped(code)),
+            (SendState::Finishing | SendState::Closed, _) => Some(StreamError::Closed),
+            (SendState::Open, lost) => lost.cloned().map(StreamError::ConnectionLost),
+        }
+    }
+
+    /// Queues so many bytes at most, from the front.
+    pub(super) fn put(&mut self, chunks: &mut [Bytes], room: usize) -> ChunksWritten {
+        let mut written = ChunksWritten { bytes: 0, chunks: 0 };
+        for chunk in chunks {
+            let left = room - written.bytes;
+            if chunk.len() > left {
+                written.bytes += left;
+                if left > 0 {
+                    self.queue.push_back(chunk.split_to(left));
+                }
+                break;
+            }
+            written.bytes += chunk.len();
+            written.chunks += 1;
+            if !chunk.is_empty() {
+                self.queue.push_back(std::mem::take(chunk));
+            }
+        }
+        self.queued += written.bytes;
+        written
+    }
+
+    /// Hands out so many bytes, which must be there.
+    pub(super) fn take(&mut self, length: usize, mut put: impl FnMut(Bytes)) {
+        let mut left = length;
+        while left > 0
+            && let Some(chunk) = self.queue.front_mut()
+        {
+            let piece = if chunk.len() > left {
+                chunk.split_to(left)
+            } else {
+                self.queue.pop_front().unwrap_or_default()
+            };
+            left -= piece.len();
+            put(piece);
+        }
+        self.queued -= length;
+    }
+
+    /// Wakes the writer if the queue has room for it.
+    pub(super) fn wake_writer(&mut self) {
+        if self.queued <= limits::TLS_STREAM_QUEUE_BYTES_MAX / 2 {
+            self.waker.take().into_iter().for_each(Waker::wake);
+        }
+    }
+
+    /// Returns whether there is an end to send.
+    pub(super) fn finish(&mut self) -> Result<bool, StreamError> {
+        match self.state {
+            SendState::Open => {
+                self.state = SendState::Finishing;
+                Ok(true)
+            }
+            SendState::Stopped(_) => Ok(false),
+            SendState::Finishing | SendState::Closed => Err(StreamError::Closed),
+        }
+    }
+
+    pub(super) fn is_finishing(&self) -> bool {
+        self.state == SendState::Finishing
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        matches!(self.state, SendState::Closed | SendState::Stopped(_))
+    }
+
+    /// The end was sent.
+    pub(super) fn end(&mut self) {
+        self.state = SendState::Closed;
+    }
+
+    fn clear(&mut self, state: SendState) {
+        self.state = state;
+        self.queue.clear();
+        self.queued = 0;
+        self.waker.take().into_iter().for_each(Waker::wake);
+    }
+
+    /// Returns whether the peer still waits for an end.
+    pub(super) fn handle_stop(&mut self, code: ResetCode) -> bool {
+        if self.is_closed() {
+            return false;
+        }
+        self.clear(SendState::Stopped(code));
+        true
+    }
+}
+
+impl MuxRecv {
+    /// What a reader is told when nothing is left; `None` if more may come.
+    pub(super) fn end(
+        &self,
+        lost: Option<&ConnectionLost>,
+    ) -> Option<Result<Option<usize>, StreamError>> {
+        match (self.state, lost) {
+            _ if self.stopped.is_some() => Some(Err(StreamError::Closed)),
+            (ReceiveState::Ended, _) => Some(Ok(None)),
+            (ReceiveState::Reset(code), _) => Some(Err(StreamError::Reset(code))),
+            (ReceiveState::Open, lost) => {
+                lost.cloned().map(|lost| Err(StreamError::ConnectionLost(lost)))
+            }
+        }
+    }
+
+    /// Returns what was never read; `None` if it was over or stopped before.
+    pub(super) fn stop(&mut self, code: ResetCode) -> Option<usize> {
+        if self.stopped.is_some() || (self.state != ReceiveState::Open && self.unread == 0) {
+            return None;
+        }
+        self.stopped = Some(code);
+        Some(self.clear())
+    }
+
+    pub(super) fn is_open(&self) -> bool {
+        self.state == ReceiveState::Open
+    }
+
+    pub(super) fn stopped(&self) -> Option<ResetCode> {
+        self.stopped
+    }
+
+    fn clear(&mut self) -> usize {
+        self.chunks.clear();
+        std::mem::take(&mut self.unread)
+    }
+
+    /// Returns how much of it is kept to be read.
+    pub(super) fn handle_data(&mut self, bytes: &[u8], is_last: bool) -> usize {
+        self.received += bytes.len() as u64;
+        if self.state != ReceiveState::Open {
+            return 0;
+        }
+        if is_last {
+            self.state = ReceiveState::Ended;
+        }
+        let is_wanted = self.stopped.is_none() && !bytes.is_empty();
+        if is_wanted {
+            self.buffer(bytes);
+        }
+        if is_wanted || is_last {
+            self.waker.take().into_iter().for_each(Waker::wake);
+        }
+        if is_wanted { bytes.len() } else { 0 }
+    }
+
+    fn buffer(&mut self, bytes: &[u8]) {
+        self.unread += bytes.len();
+        match self.chunks.back_mut() {
+            Some(last) if last.len() + bytes.len() <= limits::TLS_JOINED_BYTES_MAX => {
+                let mut joined = BytesMut::from(std::mem::take(last));
+                joined.extend_from_slice(bytes);
+                *last = joined.freeze();
+            }
+            _ => self.chunks.push_back(Bytes::copy_from_slice(bytes)),
+        }
+    }
+
+    /// Moves chunks into `room` until it is full or has `bytes_max`. Returns chunks and bytes.
+    pub(super) fn take(&mut self, out: &mut [Bytes], bytes_max: usize) -> ChunksWritten {
+        let mut taken = ChunksWritten { bytes: 0, chunks: 0 };
+        while taken.chunks < out.len()
+            && taken.bytes < bytes_max
+            && let Some(chunk) = self.chunks.pop_front()
+        {
+            taken.bytes += chunk.len();
+            out[taken.chunks] = chunk;
+            taken.chunks += 1;
+        }
+        self.unread -= taken.bytes;
+        taken
+    }
+
+    /// Returns what was never read.
+    pub(super) fn handle_reset(&mut self, code: ResetCode) -> usize {
+        if self.state != ReceiveState::Open {
+            return 0;
+        }
+        self.state = ReceiveState::Reset(code);
+        self.waker.take().into_iter().for_each(Waker::wake);
+        self.clear()
+    }
+}

@@ -1,0 +1,310 @@
+use std::io::IoSlice;
+use std::task::Waker;
+
+use proptest::prelude::*;
+
+use super::super::frame::TlsFrameDecoder;
+use super::super::record::SLICES;
+use super::*;
+
+/// Two sides of one connection, without a socket between them.
+struct Pair {
+    flows: [Mux; 2],
+    decoders: [TlsFrameDecoder; 2],
+    budget: MemoryBudget,
+}
+
+const NEAR: usize = 0;
+const FAR: usize = 1;
+
+impl Pair {
+    fn new() -> Self {
+        Self::of(TunnelVersion::V2)
+    }
+
+    fn of(version: TunnelVersion) -> Self {
+        let budget = MemoryBudget::default();
+        let flows = [true, false].map(|has_dialled| Mux::new(has_dialled, version, &budget));
+        Self { flows, decoders: Default::default(), budget }
+    }
+
+    /// Writes until the peer's credit is used up; returns how much that was.
+    fn write_until_blocked(&mut self, side: usize, id: u32) -> usize {
+        let writes = std::iter::repeat_with(|| {
+            self.settle();
+            self.write(side, id, 256 * 1024)
+        });
+        writes.take_while(|written| *written > 0).sum()
+    }
+
+    fn open(&mut self, side: usize) -> u32 {
+        let opened = self.flows[side].poll_open(&context());
+        let Poll::Ready(Ok(id)) = opened else { panic!("{opened:?}") };
+        id
+    }
+
+    /// Returns how much was taken.
+    fn write(&mut self, side: usize, id: u32, length: usize) -> usize {
+        let mut chunks = [Bytes::from(vec![7; length])];
+        match self.flows[side].poll_write(id, &context(), &mut chunks) {
+            Poll::Ready(written) => written.expect("open").bytes,
+            Poll::Pending => 0,
+        }
+    }
+
+    /// Everything that is there, at most so many chunks; `None` at the end.
+    fn read(&mut self, side: usize, id: u32, most: usize) -> Option<usize> {
+        let mut room = vec![Bytes::new(); most];
+        match self.flows[side].poll_read(id, &context(), &mut room) {
+            Poll::Ready(Ok(None) | Err(_)) => None,
+            Poll::Ready(Ok(Some(_))) | Poll::Pending => Some(room.iter().map(Bytes::len).sum()),
+        }
+    }
+
+    /// Reads until nothing is left; returns how much that was.
+    fn read_all(&mut self, side: usize, id: u32) -> usize {
+        std::iter::from_fn(|| self.read(side, id, 16).filter(|bytes| *bytes > 0)).sum()
+    }
+
+    /// One record from a side to the other; `false` if it had nothing to say.
+    fn carry(&mut self, side: usize) -> Result<bool, MuxError> {
+        let mut record = RecordBuilder::default();
+        if !self.flows[side].fill(&mut record) {
+            return Ok(false);
+        }
+        let mut slices = [IoSlice::new(&[]); SLICES];
+        let count = record.slices(&mut slices);
+        let mut bytes = Vec::with_capacity(record.length());
+        slices[..count].iter().for_each(|slice| bytes.extend_from_slice(slice));
+        assert_eq!(bytes.len(), record.length());
+        assert!(bytes.len() <= 1 << 14, "{}", bytes.len());
+        let mut rest = &bytes[..];
+        while let Some(part) = self.decoders[1 - side].next(&mut rest)? {
+            self.flows[1 - side].handle(part)?;
+        }
+        Ok(true)
+    }
+
+    fn settle(&mut self) {
+        while self.carry(NEAR).expect("valid") | self.carry(FAR).expect("valid") {}
+    }
+}
+
+fn context() -> Context<'static> {
+    Context::from_waker(Waker::noop())
+}
+
+#[test]
+fn a_small_flow_is_sent_within_two_records_of_bulk() {
+    let mut pair = Pair::of(TunnelVersion::V1);
+    let bulk: Vec<u32> = (0..2).map(|_| pair.open(NEAR)).collect();
+    for id in &bulk {
+        assert_eq!(pair.write(NEAR, *id, 10 << 20), limits::TLS_STREAM_QUEUE_BYTES_MAX);
+    }
+    let small = pair.open(NEAR);
+    pair.write(NEAR, small, 100);
+    for _ in 0..3 {
+        pair.carry(NEAR).expect("valid");
+    }
+    assert_eq!(pair.read(FAR, small, 9), Some(100));
+}
+
+#[test]
+fn a_stalled_reader_is_sent_its_window_and_holds_up_nobody() {
+    for (version, window) in [(TunnelVersion::V1, 1024 * 1024), (TunnelVersion::V2, 160 * 1024)] {
+        let mut pair = Pair::of(version);
+        let (stalled, lively) = (pair.open(NEAR), pair.open(NEAR));
+        assert_eq!(pair.write_until_blocked(NEAR, stalled), window);
+        assert_eq!(pair.flows[NEAR].queued, 0);
+        for _ in 0..10 {
+            let written = pair.write_until_blocked(NEAR, lively);
+            assert_eq!(pair.read_all(FAR, lively), written);
+            assert!(written > 0);
+        }
+        assert_eq!(pair.read_all(FAR, stalled), window);
+        assert!(pair.write_until_blocked(NEAR, stalled) > 0);
+    }
+}
+
+#[test]
+fn version_1_renews_its_shared_window_while_most_of_it_is_stalled() {
+    let mut window = TlsV1Window::new(&MemoryBudget::default());
+    window.handle_received(limits::TLS_V1_CONNECTION_WINDOW_BYTES).expect("granted");
+    assert_eq!(window.consume(1_000), Some(1_000));
+}
+
+#[test]
+fn tiny_unread_pieces_are_joined() {
+    let mut pair = Pair::new();
+    let id = pair.open(NEAR);
+    for _ in 0..1_000 {
+        pair.write(NEAR, id, 1);
+        pair.settle();
+    }
+    assert_eq!(pair.read(FAR, id, 1), Some(1_000));
+}
+
+#[test]
+fn a_peer_that_passes_its_bounds_is_cut() {
+    let mut pair = Pair::new();
+    let id = pair.open(NEAR);
+    pair.write(NEAR, id, 1);
+    // A sender that grants itself credit.
+    pair.flows[NEAR].streams.get_mut(&id).expect("open").credit.send.handle_grant(1 << 20);
+    let ended = loop {
+        pair.write(NEAR, id, 1 << 20);
+        if let Err(ended) = pair.carry(NEAR) {
+            break ended;
+        }
+    };
+    assert_eq!(ended, MuxError::Credit);
+
+    for stream in [2, id] {
+        let mut pair = Pair::new();
+        let data = DataHeader { stream, is_first: true, is_last: false };
+        let far = &mut pair.flows[FAR];
+        let ended = far
+            .handle(DecodedFrame::Data(data, b"x"))
+            .and_then(|()| far.handle(DecodedFrame::Data(data, b"x")));
+        assert_eq!(ended, Err(MuxError::InvalidStream(stream)));
+    }
+}
+
+#[test]
+fn too_many_streams_are_refused_and_nothing_is_kept_of_them() {
+    let mut far = Mux::new(false, TunnelVersion::V2, &MemoryBudget::default());
+    let most = 2 * limits::TUNNEL_STREAMS_MAX;
+    for number in 0..most + 100 {
+        let data = DataHeader { stream: 2 * number + 1, is_first: true, is_last: false };
+        far.handle(DecodedFrame::Data(data, b"x")).expect("not worth the connection");
+    }
+    assert_eq!(far.streams.len(), most as usize + 1);
+    assert!(far.frames.len() > 100);
+}
+
+#[test]
+fn the_opener_waits_when_it_has_as_many_as_it_may() {
+    let mut pair = Pair::new();
+    let opened: Vec<u32> = (0..limits::TUNNEL_STREAMS_MAX).map(|_| pair.open(NEAR)).collect();
+    assert!(pair.flows[NEAR].poll_open(&context()).is_pending());
+    pair.flows[NEAR].reset(opened[5], ResetCode::Cancelled);
+    pair.flows[NEAR].drop_sender(opened[5]);
+    pair.flows[NEAR].drop_receiver(opened[5]);
+    assert!(pair.flows[NEAR].poll_open(&context()).is_ready());
+}
+
+#[test]
+fn drained_means_that_the_peer_has_it_all() {
+    let mut pair = Pair::new();
+    let id = pair.open(NEAR);
+    let written = pair.write(NEAR, id, 100_000);
+    pair.flows[NEAR].finish(id).expect("open");
+    pair.flows[NEAR].drain();
+    while !pair.flows[NEAR].is_drained() {
+        pair.carry(NEAR).expect("valid");
+        pair.carry(FAR).expect("valid");
+    }
+    assert_eq!(pair.read_all(FAR, id), written);
+    assert_eq!(pair.read(FAR, id, 1), None);
+}
+
+/// What the two ends may do with their streams.
+#[derive(Debug, Clone)]
+enum Step {
+    Open,
+    Write(usize),
+    Finish,
+    Reset,
+    Read(usize),
+    Stop,
+    Carry,
+}
+
+fn step() -> impl Strategy<Value = (usize, prop::sample::Index, Step)> {
+    let step = prop_oneof![
+        2 => Just(Step::Open),
+        6 => prop_oneof![0usize..2_000, 0usize..100_000].prop_map(Step::Write),
+        1 => Just(Step::Finish),
+        1 => Just(Step::Reset),
+        5 => (1usize..20).prop_map(Step::Read),
+        1 => Just(Step::Stop),
+        4 => Just(Step::Carry),
+    ];
+    (0usize..2, any::<prop::sample::Index>(), step)
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
+    /// Whatever the ends do, in whatever order: no frame is refused, and nothing is left over.
+    #[test]
+    fn every_stream_is_forgotten_in_the_end(
+        version in prop_oneof![Just(TunnelVersion::V1), Just(TunnelVersion::V2)],
+        steps in prop::collection::vec(step(), 1..200),
+    ) {
+        let mut pair = Pair::of(version);
+        let mut held: [Vec<u32>; 2] = Default::default();
+        for (side, which, step) in steps {
+            if let Step::Open = step {
+                let id = pair.open(side);
+                held[side].push(id);
+                continue;
+            }
+            if let Step::Carry = step {
+                pair.carry(side).expect("valid");
+                while let Poll::Ready(Ok(id)) = pair.flows[1 - side].poll_accept(&context()) {
+                    held[1 - side].push(id);
+                }
+                continue;
+            }
+            let Some(id) = (!held[side].is_empty()).then(|| *which.get(&held[side])) else {
+                continue;
+            };
+            let flows = &mut pair.flows[side];
+            match step {
+                Step::Write(length) => {
+                    let mut chunks = [Bytes::from(vec![1; length])];
+                    let _ = flows.poll_write(id, &context(), &mut chunks);
+                }
+                Step::Finish => drop(flows.finish(id)),
+                Step::Reset => flows.reset(id, ResetCode::Reset),
+                Step::Stop => flows.stop(id, ResetCode::Reset),
+                Step::Read(most) => drop(pair.read(side, id, most)),
+                Step::Open | Step::Carry => {}
+            }
+        }
+        for side in [NEAR, FAR] {
+            for id in std::mem::take(&mut held[side]) {
+                pair.flows[side].reset(id, ResetCode::Cancelled);
+                pair.flows[side].drop_sender(id);
+                pair.flows[side].drop_receiver(id);
+            }
+        }
+        loop {
+            pair.settle();
+            let mut late = 0;
+            for side in [NEAR, FAR] {
+                while let Poll::Ready(Ok(id)) = pair.flows[side].poll_accept(&context()) {
+                    pair.flows[side].reset(id, ResetCode::Cancelled);
+                    pair.flows[side].drop_sender(id);
+                    pair.flows[side].drop_receiver(id);
+                    late += 1;
+                }
+            }
+            if late == 0 {
+                break;
+            }
+        }
+        for (near, far) in [(NEAR, FAR), (FAR, NEAR)] {
+            let Mux { streams, opened, queued, shared_window, .. } = &pair.flows[near];
+            prop_assert_eq!((streams.len(), *opened, *queued), (1, 0, 0), "{:?}", streams);
+            // Whatever was sent and not read was given back.
+            if let (Some(ours), Some(theirs)) = (shared_window, &pair.flows[far].shared_window) {
+                prop_assert_eq!(ours.credit, theirs.granted);
+                let whole = theirs.granted + theirs.consumed;
+                prop_assert_eq!(whole, limits::TLS_V1_CONNECTION_WINDOW_BYTES);
+            }
+        }
+        pair.flows.iter_mut().for_each(|flows| flows.set_lost(ConnectionLost::ClosedLocally));
+        prop_assert_eq!(pair.budget.usage().used, 0);
+    }
+}

@@ -1,0 +1,71 @@
+//! Which datagrams of a flow its service's policies drop.
+
+use bytes::Bytes;
+use rialto_core::fault;
+use rialto_core::rate::bytes::{DatagramLimiter, Towards};
+use rialto_wire::identity;
+
+use crate::metrics::{Side, SideReason};
+use crate::observe::FlowInfo;
+use crate::shared::WorkerState;
+use crate::throttle::Throttle;
+
+pub(super) struct DatagramFilter<'a> {
+    throttle: Throttle<'a>,
+    position: RelayPosition,
+}
+
+/// What a gateway passes datagrams between: faults are made next to the client, limits are kept
+/// next to the endpoint.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum RelayPosition {
+    ClientAndEndpoint,
+    ClientAndPeer,
+    PeerAndEndpoint,
+}
+
+impl<'a> DatagramFilter<'a> {
+    pub(super) fn new(
+        shared: &'a WorkerState,
+        flow: &'a FlowInfo,
+        position: RelayPosition,
+    ) -> Self {
+        Self { throttle: Throttle { shared, call: flow.as_call() }, position }
+    }
+
+    /// Of those that go to the service.
+    pub(super) fn filter_requests(&self, limiter: &DatagramLimiter, datagrams: &mut Vec<Bytes>) {
+        if self.position != RelayPosition::PeerAndEndpoint {
+            self.inject_loss(datagrams);
+        }
+        self.police(limiter, datagrams, Towards::Service);
+    }
+
+    pub(super) fn filter_responses(&self, limiter: &DatagramLimiter, datagrams: &mut Vec<Bytes>) {
+        self.police(limiter, datagrams, Towards::Caller);
+    }
+
+    fn police(&self, limiter: &DatagramLimiter, datagrams: &mut Vec<Bytes>, towards: Towards) {
+        if self.position != RelayPosition::ClientAndPeer {
+            self.throttle.police(limiter, datagrams, towards);
+        }
+    }
+
+    fn inject_loss(&self, datagrams: &mut Vec<Bytes>) {
+        let (Throttle { shared, call }, count) = (&self.throttle, datagrams.len());
+        shared.with_tables(|tables| {
+            let snapshot = &tables.snapshot;
+            if snapshot.traffic.is_empty() {
+                return;
+            }
+            let (names, now) = ((call.operation.service, call.operation.backend), identity::now());
+            datagrams.retain(|_| {
+                !fault::drops_datagram(snapshot, names, call.caller, now, rand::random())
+            });
+        });
+        if let lost @ 1.. = count - datagrams.len() {
+            let labels = SideReason { side: Side::Near, reason: "fault" };
+            shared.metrics().refusals.get_or_create(&labels).inc_by(lost as u64);
+        }
+    }
+}

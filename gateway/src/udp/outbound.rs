@@ -1,0 +1,144 @@
+//! A flow of datagrams at its source gateway.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::net::SocketAddr;
+use std::task::{Context, Waker};
+
+use rialto_core::retry::{AttemptFailure, Retries, RetryKind};
+use rialto_core::{authorize, choose};
+use rialto_types::format::Format;
+use tokio::time::timeout;
+
+use super::client::UdpClient;
+use super::endpoint::UdpEndpoint;
+use super::filter::{DatagramFilter, RelayPosition};
+use super::relay::{DatagramIo, relay};
+use super::state::UdpFlowState;
+use super::stream::UdpTunnelStream;
+use crate::call::outbound::{Outbound, PeerAttempt, PeerProtocol};
+use crate::call::{AttemptError, CallProtocol, EndpointAttempt};
+use crate::limits;
+use crate::observe::FlowInfo;
+use crate::shared::{TargetQuery, WorkerState};
+use crate::tunnel::datagrams::DatagramSender;
+use crate::tunnel::header::{RefusalCode, StreamMode};
+use crate::tunnel::pool::OpenedStream;
+
+/// Serves a client's flow to its end.
+pub(crate) async fn serve(shared: WorkerState, mut client: UdpClient) {
+    let source = client.source;
+    let caller = shared.with_tables(|it| authorize::local_caller(&it.snapshot, &it.local, source));
+    let service = client.service.clone();
+    let port = client.port;
+    // A flow that comes back after a silence, or to another gateway, finds its endpoint again.
+    let draw = hash_client(client.address());
+    let id = u128::from(rand::random::<u64>()) << 64 | u128::from(draw);
+    let mut flow = FlowInfo::outbound(caller, source, service.clone(), port, id).with_udp();
+    let mut state = UdpFlowState::new();
+    let mut first = Vec::new();
+    let _ = client.poll_receive(&mut Context::from_waker(Waker::noop()), &mut first);
+    state.record_requests(&mut first);
+    let outbound = Outbound {
+        shared: &shared,
+        flow: &mut flow,
+        query: TargetQuery {
+            service: &service,
+            port,
+            flow: choose::FlowKind::Udp,
+            caller: source,
+            draw,
+        },
+        request: None,
+        routed_by: None,
+        timeout: None,
+        retries: Retries::new(RetryKind::Flow, draw),
+    };
+    let mut sender = OutboundUdp { shared: &shared, client, state };
+    let stopped = outbound.run(&mut sender).await.err().map(|stopped| stopped.into_rejection());
+    if let Some(rejection) = &stopped {
+        flow.fail(rejection.code, rejection.reason);
+    }
+    flow.bytes = sender.state.bytes;
+    flow.end(&shared);
+    if stopped.is_some() {
+        let _ = timeout(limits::UDP_REFUSED_TIME, sender.client.discard()).await;
+    }
+}
+
+/// The same in every process.
+fn hash_client(client: SocketAddr) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    client.hash(&mut hasher);
+    hasher.finish()
+}
+
+struct OutboundUdp<'a> {
+    shared: &'a WorkerState,
+    client: UdpClient,
+    state: UdpFlowState,
+}
+
+impl<'a> OutboundUdp<'a> {
+    /// The datagrams that began the flow meet the policies once, as later ones do in the relay.
+    fn filter<'s>(&mut self, flow: &'s FlowInfo, position: RelayPosition) -> DatagramFilter<'s>
+    where
+        'a: 's,
+    {
+        let filter = DatagramFilter::new(self.shared, flow, position);
+        if flow.attempts == 1 {
+            filter.filter_requests(&self.state.limiter, &mut self.state.replay);
+        }
+        filter
+    }
+}
+
+impl CallProtocol for OutboundUdp<'_> {
+    type Done = ();
+
+    async fn to_endpoint(&mut self, attempt: &EndpointAttempt<'_>) -> Result<(), AttemptError> {
+        let shared = self.shared;
+        let filter = self.filter(attempt.flow, RelayPosition::ClientAndEndpoint);
+        let mut endpoint = UdpEndpoint::connect(shared, attempt.address, &self.state.replay)?;
+        self.state.counter = Some(attempt.flow.counter(shared.traffic()));
+        let is_current = || super::is_current(shared, attempt);
+        let ended =
+            relay(&mut self.client, &mut endpoint, &mut self.state, &filter, is_current).await;
+        super::finish_attempt(ended, &mut self.state)
+    }
+}
+
+impl PeerProtocol for OutboundUdp<'_> {
+    async fn to_peer(&mut self, attempt: &PeerAttempt<'_>) -> Result<(), AttemptError> {
+        let filter = self.filter(attempt.flow, RelayPosition::ClientAndPeer);
+        if !self.shared.pool().supports(attempt.peer, Format::FIFTH) {
+            return Err(AttemptError::new(
+                AttemptFailure::Refused(RefusalCode::NotUnderstood),
+                "peer_too_old",
+            ));
+        }
+        let mut stream = tokio::select! {
+            opened = open(attempt, &self.state) => opened?,
+            () = self.client.closed() => return Ok(()),
+        };
+        self.state.counter = Some(attempt.flow.counter(self.shared.traffic()));
+        let ended = relay(&mut self.client, &mut stream, &mut self.state, &filter, || true).await;
+        stream.finish();
+        super::finish_attempt(ended, &mut self.state)
+    }
+}
+
+/// Opens the flow at the peer, with the datagrams that nobody has answered yet.
+async fn open(
+    attempt: &PeerAttempt<'_>,
+    state: &UdpFlowState,
+) -> Result<UdpTunnelStream, AttemptError> {
+    let opened = attempt.open(&attempt.flow.header(StreamMode::Udp, attempt.chosen)).await?;
+    let OpenedStream { send, mut recv, connection } = opened;
+    recv.expect_datagrams();
+    let mut sender = DatagramSender::new(send);
+    if sender.send_first(&state.replay).await.is_err() {
+        return Err(AttemptError::new(AttemptFailure::NotAccepted, "broken"));
+    }
+    attempt.accepted(&mut recv, &connection).await?;
+    Ok(UdpTunnelStream::new(sender, recv))
+}
