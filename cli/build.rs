@@ -1,5 +1,4 @@
-//! Tells the binary from which commit it is, where it is built in a checkout, and lists the charts
-//! that it carries.
+//! Embeds the Git commit (when built in a checkout) and the Helm charts in the binary.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -9,11 +8,11 @@ fn main() {
     println!("cargo::rerun-if-changed=build.rs");
     list_charts(&package.join("../deploy/helm"));
     let version = std::env::var("CARGO_PKG_VERSION").expect("cargo sets it");
-    // An archive of the source may lie in a checkout of something else.
+    // A source archive may be unpacked inside an unrelated checkout.
     let is_checkout = git(&package, &["ls-files", "--error-unmatch", "Cargo.toml"]).is_some();
     let commit = git(&package, &["rev-parse", "--short=12", "HEAD"]).filter(|_| is_checkout);
-    // Written with each commit and checkout, and by nothing else. For a file that is not there
-    // Cargo would build anew each time.
+    // The reflog changes only on a commit or checkout. It must exist: Cargo rebuilds every time if
+    // a watched file is missing.
     let reflog = git(&package, &["rev-parse", "--git-path", "logs/HEAD"]);
     let reflog = reflog.map(|path| package.join(path)).filter(|path| path.exists());
     if let Some(reflog) = reflog.filter(|_| commit.is_some()) {

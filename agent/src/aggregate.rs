@@ -1,14 +1,14 @@
-//! What the registry, the health checks and the gateways say, folded into the two documents that
-//! the agent gives away: the `LocalTable` for its own cluster and the `Report` for the bridge.
+//! Aggregates the registry, health check results and gateways into the agent's two documents: the
+//! `LocalTable` for its own cluster and the `Report` for the control plane.
 //!
 //! ```text
-//! registry ----+                  +--> LocalTable, checks to run
-//! check results +--> Fold::refresh +--> Report, health summaries
-//! gateways ----+
+//! registry ------+                          +--> LocalTable, checks to run
+//! check results -+--> Aggregator::refresh --+--> Report, health summaries
+//! gateways ------+
 //! ```
 //!
-//! Until the registry was read once there is no document: an agent that restarts over a broken file
-//! must not withdraw what its cluster exports.
+//! There are no documents until the registry has been read once. An agent that restarts with a
+//! broken file must not withdraw its cluster's exports.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -27,7 +27,7 @@ use crate::provider::{self, HealthCheckSpec, Registry, RegistryService};
 
 pub mod change;
 
-/// What one health check looks at.
+/// The endpoint that a health check probes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CheckTarget {
     pub service: ServiceName,
@@ -37,39 +37,39 @@ pub struct CheckTarget {
 /// The state behind both documents.
 #[derive(Debug)]
 pub struct Aggregator {
-    /// Of the next table.
+    /// The epoch of the next table.
     epoch: u64,
     registry: Option<Registry>,
     check_results: BTreeMap<CheckTarget, (EndpointHealth, EndpointUsage)>,
-    /// How busy the platform says the endpoints of services are.
+    /// Load by service, as the platform reports it.
     usage: BTreeMap<ServiceName, EndpointUsage>,
-    /// Without an address where the registry knows it.
+    /// A gateway has no address here if the registry provides it.
     gateways: BTreeMap<InstanceId, Advertised>,
-    /// What is in both documents, and what it was made of.
+    /// Each service's entries in both documents, cached with their source.
     compiled: BTreeMap<ServiceName, CompiledLocalService>,
     table: Arc<LocalTable>,
     report: VersionedReport,
     summaries: Vec<HealthSummary>,
 }
 
-/// What a service of the registry became.
+/// A registry service, converted for the table and the report.
 #[derive(Debug, Clone)]
 struct CompiledLocalService {
     source: Arc<RegistryService>,
     endpoints: Arc<[LocalEndpoint]>,
     reported: Arc<ReportedService>,
-    /// Why the control plane would refuse it, and with it the whole report.
+    /// Why the control plane would reject this service, and with it the whole report.
     refused: Option<String>,
 }
 
-/// A report and its number in the agent's epoch.
+/// A report and its revision within the agent's epoch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VersionedReport {
     pub revision: u64,
     pub report: Arc<ClusterReport>,
 }
 
-/// Which documents differ from before.
+/// Which documents a refresh changed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ChangedDocuments {
     pub table: bool,
@@ -78,7 +78,7 @@ pub struct ChangedDocuments {
 }
 
 impl Aggregator {
-    /// `epoch` tells this run of the agent from others; see [`Self::handle_held_table`].
+    /// `epoch` distinguishes this run of the agent from others; see [`Self::handle_table_ahead`].
     pub fn new(cluster: ClusterName, epoch: u64) -> Self {
         let report = VersionedReport {
             revision: 0,
@@ -103,8 +103,8 @@ impl Aggregator {
         self.registry = Some(registry);
     }
 
-    /// A gateway or DNS proxy holds the table at this position, and refuses earlier ones. If that
-    /// is of an agent that started with a later clock, the next table gets a higher epoch.
+    /// Records that a gateway or DNS proxy has a table at this position and rejects older ones. If
+    /// that table came from an agent with a later clock, the next table gets a higher epoch.
     pub fn handle_table_ahead(&mut self, epoch: u64, revision: u64) {
         if (epoch, revision) > (self.epoch, self.table.revision) {
             self.epoch = epoch.saturating_add(1);
@@ -137,11 +137,11 @@ impl Aggregator {
         &self.gateways
     }
 
-    /// Makes the documents anew after any number of inputs.
+    /// Rebuilds the documents after any number of inputs.
     pub fn refresh(&mut self) -> ChangedDocuments {
         let Some(registry) = &self.registry else { return ChangedDocuments::default() };
         let checks = checks(registry);
-        // A result may come after its target is gone.
+        // A result may arrive after its target was removed.
         self.check_results.retain(|target, _| checks.contains_key(target));
 
         let compiled =
@@ -185,7 +185,7 @@ impl Aggregator {
         &self.summaries
     }
 
-    /// Gateways that cannot be reported, because nobody knows their address.
+    /// Gateways that cannot be reported because their address is unknown.
     pub fn unaddressed(&self) -> Vec<InstanceId> {
         let Some(registry) = &self.registry else { return Vec::new() };
         let is_known = |id: &InstanceId| registry.gateways.contains_key(id);
@@ -194,13 +194,13 @@ impl Aggregator {
         without.map(|(id, _)| id.clone()).collect()
     }
 
-    /// What must be checked.
+    /// The health checks to run.
     pub fn checks(&self) -> BTreeMap<CheckTarget, HealthCheckSpec> {
         self.registry.as_ref().map(checks).unwrap_or_default()
     }
 
-    /// A change of the registry costs as much as the services that it is of: what was made of the
-    /// very same service is the same, but for checks.
+    /// Reuses the cached result for an unchanged service without health checks, so a registry
+    /// change costs only as much as the services that it touches.
     fn compile(&self, name: &ServiceName, service: &Arc<RegistryService>) -> CompiledLocalService {
         let cached = self.compiled.get(name).filter(|cached| Arc::ptr_eq(&cached.source, service));
         if let (Some(cached), None) = (cached, &service.check) {
@@ -260,7 +260,7 @@ impl Aggregator {
         checked.map(|(health, _)| *health).unwrap_or_default()
     }
 
-    /// By service; what endpoints say themselves counts before what the platform says.
+    /// Load by service. Load that endpoints report takes precedence over the platform's.
     fn usage(
         &self,
         compiled: &BTreeMap<ServiceName, CompiledLocalService>,
@@ -288,7 +288,7 @@ impl Aggregator {
     ) -> ClusterReport {
         let accepted = compiled.iter().filter(|(_, compiled)| compiled.refused.is_none());
         let services = accepted.map(|(name, compiled)| (name.clone(), compiled.reported.clone()));
-        // One whose address is not known yet cannot be dialled: it is not reported.
+        // Do not report a gateway whose address is still unknown.
         let gateway = |(id, stated): (&InstanceId, &Advertised)| {
             let address = stated.address.or_else(|| registry.gateways.get(id).copied())?;
             Some(GatewayAddress { id: id.clone(), address, tcp: stated.tcp })
@@ -302,7 +302,7 @@ impl Aggregator {
         }
     }
 
-    /// The endpoints of a headless service that DNS may answer.
+    /// The endpoints of a headless service that DNS may return.
     fn headless_endpoints(&self, endpoints: &[LocalEndpoint]) -> Vec<HeadlessEndpoint> {
         let mut named: Vec<HeadlessEndpoint> = endpoints
             .iter()
@@ -338,8 +338,8 @@ fn target(
     Some(CheckTarget { service: service.clone(), address })
 }
 
-/// Per service port, how many endpoints are fit. Where the registry asks for no check, an endpoint
-/// is fit as long as it is listed; one whose first check has not ended is not fit.
+/// Counts healthy endpoints per service port. Without a health check, every listed endpoint is
+/// healthy. An endpoint whose first check is pending is not.
 fn summaries(compiled: &BTreeMap<ServiceName, CompiledLocalService>) -> Vec<HealthSummary> {
     let mut summaries = Vec::new();
     for (name, CompiledLocalService { source, endpoints, .. }) in compiled {

@@ -1,7 +1,8 @@
-//! Active health checks: probes endpoints when `core::health::Check` says so, and tells changes.
+//! Active health checks: probes endpoints on the schedule of `core::health` and reports changes.
 //!
-//! One task owns all checks. A probe that is due while too many run waits for a free place before
-//! it starts, so that a crowded agent never takes its own slowness for an endpoint's.
+//! One task owns all checks. When too many probes are running, a due probe waits for a free slot
+//! before its timeout starts. An overloaded agent therefore never mistakes its own delay for the
+//! endpoint's.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -22,21 +23,21 @@ mod grpc;
 mod load;
 mod probe;
 
-/// What is to be checked.
+/// The health checks to run.
 pub type CheckTargets = Arc<BTreeMap<CheckTarget, HealthCheckSpec>>;
 
-/// An endpoint's health is another, or it is busier than before, or less.
+/// A change in an endpoint's health or load.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CheckResult {
     pub target: CheckTarget,
     pub health: EndpointHealth,
-    /// What was asked and what came, of one that fails.
+    /// Why the check failed, if the endpoint is unhealthy.
     pub why: Option<String>,
-    /// As it says itself.
+    /// The load that the endpoint reports.
     pub usage: EndpointUsage,
 }
 
-/// Runs until `wanted` is dropped, or nobody reads `results`.
+/// Runs until the sender of `targets` or the receiver of `results` is dropped.
 pub async fn run(mut targets: watch::Receiver<CheckTargets>, results: mpsc::Sender<CheckResult>) {
     let mut checker = Checker::default();
     let first = targets.borrow_and_update().clone();
@@ -50,7 +51,7 @@ pub async fn run(mut targets: watch::Receiver<CheckTargets>, results: mpsc::Send
         }
         let due = checker.poll_timeout();
         let event = tokio::select! {
-            // After a standstill a probe that has ended comes before the end of its time.
+            // After a stall, handle finished probes before their timeouts.
             biased;
             changed = targets.changed() => match changed {
                 Ok(()) => CheckerEvent::TargetsChanged,
@@ -73,7 +74,7 @@ pub async fn run(mut targets: watch::Receiver<CheckTargets>, results: mpsc::Send
 
 enum CheckerEvent {
     TargetsChanged,
-    /// `None` is a probe that was dropped.
+    /// `None` if the probe was cancelled.
     Probed(Option<ProbeResult>),
     Due,
     Stop,
@@ -89,7 +90,7 @@ struct ProbeResult {
 struct Checker {
     entries: BTreeMap<CheckTarget, CheckEntry>,
     due: BTreeSet<(Instant, CheckTarget)>,
-    /// Due, and waiting for a free place.
+    /// Due probes that wait for a free slot.
     queued: VecDeque<CheckTarget>,
     probes: JoinSet<ProbeResult>,
     probe_number: u64,
@@ -99,12 +100,12 @@ struct Checker {
 struct CheckEntry {
     spec: HealthCheckSpec,
     check: ActiveHealthCheck,
-    /// Where this entry stands in `due`.
+    /// This entry's key in `Checker::due`.
     due: Instant,
     running: Option<(u64, AbortHandle)>,
-    /// Of the last probe that failed.
+    /// Why the last failed probe failed.
     last_error: String,
-    /// As the endpoint said last.
+    /// The load that the endpoint last reported.
     usage: EndpointUsage,
 }
 
@@ -153,7 +154,7 @@ impl Checker {
         self.due.first().map(|(at, _)| *at)
     }
 
-    /// Starts and ends what is due.
+    /// Starts due probes and times out overdue ones.
     fn handle_due(&mut self, now: Instant) {
         while self.probes.len() < limits::CHECKS_CONCURRENT_MAX {
             let Some(target) = self.queued.pop_front() else { break };
@@ -176,7 +177,7 @@ impl Checker {
     fn handle_probed(&mut self, probed: Option<ProbeResult>, now: Instant) {
         let Some(ProbeResult { target, number, result }) = probed else { return };
         let Some(entry) = self.entries.get_mut(&target) else { return };
-        // A probe that was replaced may still have ended.
+        // Ignore the result of a probe that has been replaced.
         if entry.running.as_ref().map(|(number, _)| *number) != Some(number) {
             return;
         }
@@ -209,7 +210,7 @@ impl Checker {
         }
     }
 
-    /// Does what the check asks for, and notes when it is due again.
+    /// Handles the check's pending events and reschedules it.
     fn drive(&mut self, target: &CheckTarget) {
         let Some(entry) = self.entries.get_mut(target) else { return };
         let mut has_changed = false;

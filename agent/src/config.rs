@@ -1,4 +1,4 @@
-//! The agent's settings, with their defaults and reasons.
+//! The agent's configuration and its defaults.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -19,32 +19,32 @@ pub struct Config {
     /// This agent's name; a cluster has one agent.
     #[serde(default = "id_default")]
     pub id: InstanceId,
-    /// Certificate, anchors, and the gateways that were last seen.
+    /// Holds the certificate, the trust anchors and the last known gateways.
     pub data_folder: PathBuf,
     pub registry: RegistrySource,
-    /// The Unix socket where gateways and DNS proxies of this machine ask for their first
-    /// certificate. Only this agent's user and root are answered.
+    /// The Unix socket on which this machine's gateways and DNS proxies request their first
+    /// certificate. Only the agent's user and root are allowed.
     pub socket: PathBuf,
-    /// Where gateways and DNS proxies get the local table, by mutual TLS. Loopback by default: one
-    /// machine with all parts on it.
+    /// Where gateways and DNS proxies get the local table, over mutual TLS. Defaults to loopback,
+    /// for all components on one machine.
     #[serde(default = "listen_default")]
     pub listen: SocketAddr,
-    /// The same as they reach it, `HOST:PORT`; `listen` by default.
+    /// The `HOST:PORT` at which they reach `listen`. Defaults to `listen`.
     #[serde(default)]
     pub advertise: Option<String>,
     /// A file with the join token, needed until the agent has joined.
     #[serde(default)]
     pub token_file: Option<PathBuf>,
-    /// Health and metrics; on loopback, because they are not protected.
+    /// The health and metrics address. Defaults to loopback because it is unauthenticated.
     #[serde(default = "admin_default")]
     pub admin: SocketAddr,
-    /// For how long after their end certificates are believed, of parts that are known: while the
-    /// control plane is away nothing renews them.
+    /// How long known components' certificates stay trusted after expiry. Nothing renews them while
+    /// the control plane is down.
     #[serde(default = "certificate_grace_default", with = "duration")]
     pub certificate_grace: Duration,
 }
 
-/// Where the cluster's services and workloads are known.
+/// Where the agent discovers the cluster's services and workloads.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum RegistrySource {
@@ -54,54 +54,54 @@ pub enum RegistrySource {
     Kubernetes(Box<KubernetesConfig>),
 }
 
-/// How the agent uses the cluster that it runs in. The chart `deploy/helm/rialto` makes all that is
+/// Configuration for running in Kubernetes. The chart `deploy/helm/rialto` creates every object
 /// named here.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct KubernetesConfig {
-    /// Where our own parts run.
+    /// The namespace of Rialto's components.
     pub namespace: String,
     #[serde(default)]
     pub mode: AgentMode,
-    /// The labels of our gateways' pods: what is imported leads there. Needed to control.
+    /// The labels of the gateway pods, which imported Services select. Required in mode `Control`.
     #[serde(default)]
     pub gateway_selector: BTreeMap<String, String>,
-    /// This process's name in the Lease, the pod's; the environment's `HOSTNAME` by default.
+    /// The pod name, used as the Lease holder. Defaults to `HOSTNAME`.
     #[serde(default)]
     pub pod: Option<String>,
-    /// The Secret in which the identity is kept.
+    /// The Secret that stores the identity.
     #[serde(default = "agent_object")]
     pub identity_secret: String,
-    /// The Lease by which one agent works at a time.
+    /// The Lease for leader election among agents.
     #[serde(default = "agent_object")]
     pub lease: String,
-    /// The ClusterRole that owns what is written outside of `namespace`, so that it goes with the
-    /// release.
+    /// The ClusterRole that owns objects written outside `namespace`, so that they are deleted with
+    /// the release.
     #[serde(default)]
     pub cluster_role: Option<String>,
     /// The service accounts whose pods may become a gateway or a DNS proxy.
     #[serde(default)]
     pub accounts: ServiceAccounts,
-    /// `HOST:PORT` of a Service that leads to the admin listeners of our gateways: tells whether
-    /// the platform keeps the pods' source addresses. Not looked at without.
+    /// `HOST:PORT` of a Service in front of the gateways' admin listeners. The agent uses it to
+    /// test whether pod source addresses are preserved, and skips the test if it is unset.
     #[serde(default)]
     pub gateway_probe: Option<String>,
     #[serde(default)]
     pub server: ApiServerConfig,
 }
 
-/// What an agent does to its cluster.
+/// Whether the agent writes to its cluster.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AgentMode {
-    /// It shows all and writes nothing.
+    /// Reports everything and writes nothing.
     #[default]
     Observe,
-    /// It makes what the cluster's workloads need to reach services of other clusters.
+    /// Creates the objects that workloads need to reach services of other clusters.
     Control,
 }
 
 impl KubernetesConfig {
-    /// Who this process is among the agents of the cluster.
+    /// This process's Lease holder identity.
     pub(crate) fn holder(&self) -> Result<String, Error> {
         let pod = self.pod.clone().or_else(|| std::env::var("HOSTNAME").ok());
         pod.filter(|pod| !pod.is_empty()).ok_or(Error::NoPod)

@@ -1,9 +1,9 @@
-//! The agent as a whole: identity, listeners, the parts and their end.
+//! Starts and stops the agent: its identity, listeners and background tasks.
 //!
 //! ```text
 //!   provider, checks ─▶ documents ─┬─▶ table ──▶ feed ──▶ gateways, DNS proxies
-//!                          ▲       └─▶ report, summaries ──▶ link ──▶ bridge
-//!                          └── gateways that come and go ── feed
+//!                          ▲       └─▶ report, summaries ──▶ link ──▶ control plane
+//!                          └── gateway connects, disconnects ── feed
 //! ```
 
 use std::collections::BTreeMap;
@@ -78,7 +78,7 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
     agent.run_until(&stop, in_cluster.map(|kube| kube.leave(&config))).await
 }
 
-/// What an agent has when it has joined.
+/// The agent's state after joining.
 struct Joined<'a> {
     identity: Identity,
     contacts: PeerAddresses,
@@ -86,9 +86,9 @@ struct Joined<'a> {
     in_cluster: Option<&'a InCluster>,
 }
 
-/// An agent that has its identity and serves.
+/// A running agent.
 struct RunningAgent {
-    /// Each runs for ever; one that ends ends the agent, and its name says which.
+    /// Tasks that run forever. If one exits, the agent stops; each returns its name.
     tasks: JoinSet<&'static str>,
     serving: JoinSet<()>,
     /// The open streams of gateways and DNS proxies.
@@ -108,11 +108,11 @@ impl RunningAgent {
         let cluster = contacts.cluster.clone().context("the identity is of no cluster")?;
         let (id, listen, admin) = (identity.id(), listeners.address, listeners.admin);
         tracing::info!(%cluster, %id, %listen, %admin, "agent is up");
-        // Agents spread over the members.
+        // Spread agents over the control plane nodes.
         let first = rand::random_range(0..limits::MEMBERS_MAX);
         let bridges =
             ControlPlaneNodes::new(identity.clone(), dir.clone(), contacts.clone(), first);
-        // Only a first guess: it is raised above the epochs of earlier agents.
+        // An initial guess; it is raised above the epochs of earlier agents.
         let epoch = identity::now().unix_ms;
         let metrics = Arc::new(Metrics::default());
         let (outputs, published) = Outputs::new();
@@ -189,19 +189,20 @@ impl RunningAgent {
         Ok(())
     }
 
-    /// `leave` runs as soon as this agent reads and writes nothing any more.
+    /// Runs `leave` once the agent has stopped reading and writing.
     async fn run_until(
         mut self,
         stop: &CancellationToken,
         leave: Option<impl Future<Output = ()>>,
     ) -> anyhow::Result<()> {
         let failed = tokio::select! {
-            // First: the servers end by the same word, and with them the loop that they feed.
+            // Check `stop` first: it also ends the servers, and with them the loop that they feed.
             biased;
             () = stop.cancelled() => None,
             Some(ended) = self.tasks.join_next() => Some(ended),
         };
-        // Ends the streams of gateways and DNS proxies, which would otherwise use up the grace.
+        // Ends the streams of gateways and DNS proxies, which would otherwise use up the grace
+        // period.
         self.tasks.shutdown().await;
         if let Some(leave) = leave {
             leave.await;
@@ -220,7 +221,7 @@ impl RunningAgent {
     }
 }
 
-/// The session with the control plane, and what keeps the identity good for it.
+/// Starts the control plane session, rejoining and certificate renewal.
 fn start_link(
     tasks: &mut JoinSet<&'static str>,
     config: &Config,
@@ -282,11 +283,11 @@ async fn serve_admin(listener: TcpListener, control: Arc<StartupAdmin<AgentAdmin
 
 struct AgentListeners {
     local: UnixListener,
-    /// Not listening yet: an agent that waits for the Lease must refuse gateways at once.
+    /// Bound but not listening: an agent that waits for the Lease must refuse gateways immediately.
     tls: TcpSocket,
     address: SocketAddr,
     admin: SocketAddr,
-    /// The user whom the socket's file belongs to: our own.
+    /// The uid that owns the socket file, which is the agent's own.
     user: u32,
 }
 
@@ -320,7 +321,7 @@ async fn issue_own(
     issued.map(tonic::Response::into_inner).map_err(|status| status_problem(&status))
 }
 
-/// What the admin endpoints show.
+/// The state behind the admin endpoints.
 struct AgentAdmin {
     identity: Identity,
     metrics: Arc<Metrics>,

@@ -1,4 +1,4 @@
-//! One question to one DNS server over UDP, as any program on the machine asks it.
+//! A minimal DNS client: sends one query to one server over UDP.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -9,27 +9,27 @@ use tokio::net::UdpSocket;
 
 use crate::limits;
 
-/// What is asked for.
+/// The record type to query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LookupType {
     A,
     Txt,
 }
 
-/// What the server said.
+/// A summary of the server's response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QueryResponse {
-    /// RFC 1035 section 4.1.1.
+    /// The response code (RFC 1035 section 4.1.1).
     pub code: u8,
     pub records: usize,
-    /// Those among the records, in the order of the server.
+    /// The addresses among the records, in the server's order.
     pub addresses: Vec<IpAddr>,
 }
 
-/// The code for a name that does not exist.
+/// The response code for a name that does not exist.
 pub const NXDOMAIN: u8 = 3;
 
-/// Asks from a new port, and waits until something answers this question. Bound it with a timeout.
+/// Sends a query from a new port and waits for the matching response. The caller sets the timeout.
 pub async fn query(server: SocketAddr, name: &str, kind: LookupType) -> io::Result<QueryResponse> {
     let own = match server {
         SocketAddr::V4(_) => SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)),
@@ -48,7 +48,7 @@ pub async fn query(server: SocketAddr, name: &str, kind: LookupType) -> io::Resu
     }
 }
 
-/// The message and its number.
+/// Returns the query's id and bytes.
 fn encode(name: &str, kind: LookupType) -> io::Result<(u16, Vec<u8>)> {
     let mut name = Name::from_ascii(name).map_err(io::Error::other)?;
     name.set_fqdn(true);

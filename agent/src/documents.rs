@@ -1,9 +1,10 @@
-//! The task that owns the documents: registry, checks and gateways in, table and report out.
+//! The agent's main loop: turns registry, health check and gateway events into the local table and
+//! the report.
 //!
 //! ```text
-//!   provider ─┐                ┌─▶ checks (wanted)
-//!   checks ───┼─▶ Loop: Fold ──┼─▶ table
-//!   gateways ─┘                └─▶ report, summaries
+//!   provider ─┐                         ┌─▶ health check targets
+//!   checks ───┼─▶ EventLoop: Aggregator ┼─▶ table
+//!   gateways ─┘                         └─▶ report, summaries
 //! ```
 
 use std::collections::BTreeMap;
@@ -34,7 +35,7 @@ use crate::provider::{self, Provider};
 
 mod findings;
 
-/// What the loop gives away.
+/// The senders on which the loop publishes.
 pub(crate) struct Outputs {
     table: watch::Sender<Option<Arc<LocalTable>>>,
     report: watch::Sender<Option<VersionedReport>>,
@@ -47,20 +48,21 @@ pub(crate) struct Outputs {
     routing: watch::Sender<BTreeMap<InstanceId, Routing>>,
 }
 
-/// Where it is read.
+/// The receiving ends of [`Outputs`].
 #[derive(Clone)]
 pub(crate) struct OutputReceivers {
     pub(crate) table: watch::Receiver<Option<Arc<LocalTable>>>,
     pub(crate) report: watch::Receiver<Option<VersionedReport>>,
     pub(crate) summaries: watch::Receiver<Arc<Vec<HealthSummary>>>,
     pub(crate) check_targets: watch::Receiver<CheckTargets>,
-    /// What is wrong with the registry as it stands.
+    /// Current registry errors.
     pub(crate) errors: watch::Receiver<Vec<String>>,
-    /// The same for people, and why endpoints fail.
+    /// Findings about registry errors and failing endpoints.
     pub(crate) findings: watch::Receiver<Vec<Finding>>,
-    /// The addresses that the platform gave to imported services; `None` until it was asked.
+    /// The virtual IPs that the platform assigned to imported services; `None` until the registry
+    /// is read.
     pub(crate) virtual_ips: watch::Receiver<Option<VirtualIps>>,
-    /// Gateways that run and whose address is not known.
+    /// Running gateways whose address is unknown.
     pub(crate) unaddressed: watch::Receiver<Vec<InstanceId>>,
     /// Whether the platform still sends connections to gateways that are being stopped.
     pub(crate) routing: watch::Receiver<BTreeMap<InstanceId, Routing>>,
@@ -104,7 +106,7 @@ impl Outputs {
 }
 
 impl OutputReceivers {
-    /// What goes up to the bridge.
+    /// The inputs of the control plane session.
     pub(crate) fn sources(
         &self,
         (identity, dir): (Identity, IdentityDir),
@@ -119,11 +121,11 @@ impl OutputReceivers {
     }
 }
 
-/// What the loop hears, besides its registry.
+/// The loop's inputs other than the registry.
 pub(crate) struct Inputs {
     pub(crate) check_results: mpsc::Receiver<CheckResult>,
     pub(crate) gateway_events: mpsc::Receiver<feed::FeedEvent>,
-    /// How busy endpoints are, where the platform says so.
+    /// Endpoint load as the platform reports it.
     pub(crate) usage: watch::Receiver<BTreeMap<ServiceName, EndpointUsage>>,
 }
 
@@ -133,7 +135,7 @@ pub(crate) struct EventLoop<P> {
     pub(crate) core: LoopState,
 }
 
-/// What it is made of, whatever its registry is.
+/// The loop's provider-independent state.
 pub(crate) struct LoopState {
     inputs: Inputs,
     aggregator: Aggregator,
@@ -141,9 +143,9 @@ pub(crate) struct LoopState {
     gateways_file: PathBuf,
     metrics: Arc<Metrics>,
     outputs: Outputs,
-    /// Why endpoints fail their checks.
+    /// Why endpoints fail their health checks.
     failing: BTreeMap<CheckTarget, String>,
-    /// Objects of the registry that cannot be read.
+    /// Registry objects that cannot be parsed.
     skipped: Vec<String>,
 }
 
@@ -197,7 +199,7 @@ impl<P: Provider> EventLoop<P> {
                     Some(event) => LoopEvent::Gateway(event),
                     None => LoopEvent::Stop,
                 },
-                // Where no platform says anything, the sender is gone.
+                // The sender is dropped if the platform reports no load.
                 Ok(()) = core.inputs.usage.changed() => LoopEvent::Usage,
                 () = sleep_until(due) => LoopEvent::Due,
             };
@@ -215,7 +217,7 @@ impl<P: Provider> EventLoop<P> {
                 }
                 LoopEvent::Stop => return,
             }
-            // Whatever else is ready goes into the same documents.
+            // Batch pending results into the same update.
             while let Ok(checked) = core.inputs.check_results.try_recv() {
                 core.handle_check(checked);
             }
@@ -353,8 +355,8 @@ async fn sleep_until(at: Option<Instant>) {
     }
 }
 
-/// The gateways that an earlier agent saw. Without the file they come back by themselves, only the
-/// other clusters would have to learn them again.
+/// Loads the gateways that an earlier agent saw. Without the file they reconnect anyway, but other
+/// clusters have to learn them again.
 fn load_gateways(path: &Path) -> BTreeMap<InstanceId, Advertised> {
     let bytes = file::read_private(path, limits::CONTACTS_FILE_BYTES_MAX);
     bytes.ok().and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default()

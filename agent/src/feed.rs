@@ -1,10 +1,10 @@
-//! What the agent serves to the gateways and DNS proxies of its own cluster.
+//! The gRPC services that the agent offers to its cluster's gateways and DNS proxies.
 //!
 //! ```text
-//! Unix socket:  First  (who: the kernel's word)      ──▶ bridge Issue
-//! TLS:          First  (who: the API server's word)  ──▶ bridge Issue, in Kubernetes only
-//! mutual TLS:   Renew  (who: the certificate's word) ──▶ bridge Issue
-//!               Table  ◀── the local table, then its changes; a gateway's address ──▶ report
+//! Unix socket:  First  (peer credentials)    ──▶ control plane Issue
+//! TLS:          First  (TokenReview)         ──▶ control plane Issue, in Kubernetes only
+//! mutual TLS:   Renew  (client certificate)  ──▶ control plane Issue
+//!               Table  ◀── the local table, then deltas; a gateway's address ──▶ report
 //! ```
 
 use std::collections::BTreeMap;
@@ -40,7 +40,7 @@ use crate::gateways::Advertised;
 use crate::kubernetes::review::TokenReviewer;
 use crate::metrics::Metrics;
 
-/// A gateway came or went, or a subscriber holds a table that is ahead of ours.
+/// A gateway connected or disconnected, or a subscriber's table is newer than the agent's.
 #[derive(Debug, PartialEq, Eq)]
 pub enum FeedEvent {
     GatewayConnected { id: InstanceId, stated: Advertised },
@@ -48,26 +48,26 @@ pub enum FeedEvent {
     TableAhead { epoch: u64, revision: u64 },
 }
 
-/// A channel to a member, as the members are now.
+/// Returns a channel to a current control plane node.
 pub type ChannelFactory = Arc<dyn Fn() -> Channel + Send + Sync>;
 
-/// What connected parts found out about their machines, by stream.
+/// Findings from connected components about their machines, by stream id.
 pub type ComponentFindings = BTreeMap<u64, Vec<Finding>>;
 
-/// What both listeners share.
+/// The service implementation, shared by both listeners.
 #[derive(Clone)]
 pub struct Feed {
     pub cluster: ClusterName,
     pub domain: TrustDomain,
-    /// Whose processes may ask on the Unix socket, besides root's.
+    /// The uid that may use the Unix socket, besides root.
     pub user: u32,
-    /// Who says whose token it is that a pod shows.
+    /// Authenticates the service account tokens of pods.
     pub reviewer: Option<TokenReviewer>,
-    /// `HOST:PORT` of the mutual TLS listener, as parts reach it.
+    /// The advertised `HOST:PORT` of the mutual TLS listener.
     pub address: String,
     pub bridge: ChannelFactory,
-    /// Where the agent reaches the control plane, and the digest of its CAs; both are empty while
-    /// it does not.
+    /// Returns the control plane's addresses and the digest of its CAs. Both are empty while the
+    /// agent is disconnected.
     pub control_plane: Arc<dyn Fn() -> (Vec<String>, String) + Send + Sync>,
     pub routing: watch::Receiver<BTreeMap<InstanceId, Routing>>,
     pub table: watch::Receiver<Option<Arc<LocalTable>>>,
@@ -85,24 +85,24 @@ impl std::fmt::Debug for Feed {
 }
 
 impl Feed {
-    /// What is served on the Unix socket.
+    /// The services on the Unix socket.
     pub fn local_routes(&self) -> Routes {
         Routes::new(LocalJoinServer::new(self.clone()))
     }
 
-    /// What is served by mutual TLS.
+    /// The services on the TLS listener.
     pub fn routes(&self) -> Routes {
         let service = LocalServer::new(self.clone())
             .max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX)
             .max_encoding_message_size(limits::LOCAL_TABLE_BYTES_MAX);
         match self.reviewer {
-            // Who has no certificate yet comes here too; every other service asks for one.
+            // Pods without a certificate connect here too; all other services require one.
             Some(_) => Routes::new(service).add_service(LocalJoinServer::new(self.clone())),
             None => Routes::new(service),
         }
     }
 
-    /// Asks the bridge for a certificate for a part of this cluster.
+    /// Requests a certificate from the control plane for a component of this cluster.
     async fn issue(
         &self,
         role: Role,
@@ -111,7 +111,7 @@ impl Feed {
     ) -> Result<Credentials, Status> {
         let (role, id) = (role.to_string(), id.to_string());
         let request = IssueRequest { certificate_request, role, id };
-        // The bridge's status is passed on with its problem inside.
+        // Pass the control plane's status on unchanged, including its problem details.
         let issued = ControlClient::new((self.bridge)()).issue(request).await;
         self.metrics.count_certificate(if issued.is_ok() { "issued" } else { "failed" });
         issued.map(Response::into_inner)
@@ -134,7 +134,7 @@ impl Feed {
         problem_status(&problem)
     }
 
-    /// The gateway or DNS proxy of this cluster that sent a request.
+    /// Authenticates the sender as a gateway or DNS proxy of this cluster.
     fn authenticate<T>(&self, request: &Request<T>) -> Result<(Role, InstanceId), Status> {
         let peer = request.extensions().get::<PeerIdentity>().and_then(|peer| peer.0.as_ref());
         let Some(peer) = peer else {
@@ -225,7 +225,7 @@ impl Local for Feed {
     }
 }
 
-/// One open stream.
+/// One component's local table stream.
 struct TableSubscriber {
     feed: Feed,
     role: Role,
@@ -234,24 +234,25 @@ struct TableSubscriber {
     replies: mpsc::Sender<Result<LocalReply, Status>>,
     gateway: Option<GatewayRegistration>,
     sent: SentState,
-    /// By which its findings are known: a part may have a new stream before the old one ends.
+    /// Keys this stream's findings. A component may open a new stream before its old one ends.
     stream_id: u64,
 }
 
-/// What a part was told on its stream.
+/// What a subscriber supports and what it has been sent.
 #[derive(Debug, Default)]
 struct SentState {
     accepts_deltas: bool,
-    /// What it reads; it says so first.
+    /// The subscriber's format, from its hello.
     reader: Option<Format>,
-    /// The epoch and revision that it held when it connected.
+    /// The epoch and revision that the subscriber had when it connected.
     initial: (u64, u64),
     table: Option<Arc<LocalTable>>,
 }
 
 impl SentState {
-    /// The newest table: whole at first, in a new epoch, and for who takes no changes. Nothing if
-    /// the subscriber would refuse it; one of a higher epoch follows then.
+    /// Returns the message that brings the subscriber to `newest`. It is the full table at first,
+    /// in a new epoch, and for subscribers that accept no deltas. Returns `None` if the subscriber
+    /// would reject the table as stale; one with a higher epoch follows.
     fn next(&mut self, newest: Arc<LocalTable>) -> Option<ToPart> {
         if (newest.epoch, newest.revision) < self.initial {
             return None;
@@ -265,7 +266,7 @@ impl SentState {
     }
 }
 
-/// A gateway is registered for as long as this lives.
+/// Keeps a gateway registered until dropped.
 struct GatewayRegistration {
     id: InstanceId,
     stated: Advertised,
@@ -275,7 +276,7 @@ struct GatewayRegistration {
 
 impl Drop for GatewayRegistration {
     fn drop(&mut self) {
-        // The stream may be dropped where nothing can be awaited; the loop may be full.
+        // `drop` cannot await, and the channel may be full.
         let events = self.events.clone();
         let gone = FeedEvent::GatewayDisconnected { id: self.id.clone(), stated: self.stated };
         self.streams.spawn(async move {
@@ -404,7 +405,7 @@ impl TableSubscriber {
     }
 }
 
-/// The addresses that a gateway states, if others can dial them.
+/// Parses a gateway's advertised addresses and checks that they can be dialled.
 fn parse_advertised(hello: &LocalHello) -> Result<Advertised, String> {
     let is_dialable = |address: &SocketAddr| !address.ip().is_unspecified() && address.port() > 0;
     let address = |text: &str, setting: &str| {

@@ -1,7 +1,7 @@
-//! The gateways of the own cluster, as other clusters shall dial them. Pure.
+//! Tracks this cluster's gateways and the addresses at which other clusters dial them. Pure.
 //!
-//! A gateway that is gone stays for a while: one that restarts must not make every other cluster
-//! forget and learn it again, and a dead one is noticed by its peers much sooner anyway.
+//! A disconnected gateway stays listed for a while. A restart must not make every other cluster
+//! forget and relearn it, and peers detect a dead gateway much sooner anyway.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -11,17 +11,17 @@ use crate::limits;
 use rialto_types::id::InstanceId;
 use serde::{Deserialize, Serialize};
 
-/// What a gateway says of how other clusters reach it.
+/// The addresses that a gateway advertises to other clusters.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "StoredAddress", into = "StoredAddress")]
 pub struct Advertised {
-    /// `None` where the platform decides by which address others reach it.
+    /// `None` if the platform assigns the address.
     pub address: Option<SocketAddr>,
     /// `None` if the address and port number are the same over TCP.
     pub tcp: Option<SocketAddr>,
 }
 
-/// As it is on disk: the address alone is what every release reads.
+/// The on-disk form. Every release can read the plain address.
 #[derive(Serialize, Deserialize)]
 #[serde(untagged)]
 enum StoredAddress {
@@ -52,14 +52,14 @@ pub struct GatewayTracker {
 #[derive(Debug)]
 struct TrackedGateway {
     advertised: Advertised,
-    /// What each open subscription stated, oldest first. A gateway that reconnects has two for a
-    /// moment.
+    /// What each open subscription advertised, oldest first. A reconnecting gateway briefly has
+    /// two.
     streams: Vec<Advertised>,
     forget_at: Option<Instant>,
 }
 
 impl GatewayTracker {
-    /// Starts from those that an earlier agent saw.
+    /// Starts with the gateways that an earlier agent saw.
     pub fn restore(stored: BTreeMap<InstanceId, Advertised>, now: Instant) -> Self {
         let forget_at = Some(now + limits::GATEWAY_RETENTION);
         let known =
@@ -67,8 +67,8 @@ impl GatewayTracker {
         Self { known: stored.into_iter().map(known).collect() }
     }
 
-    /// The gateways that a registry names when it is read first: they get time to subscribe, like
-    /// those that an earlier agent saw, so that a new agent's first report does not withdraw them.
+    /// Adds the gateways from the first registry read. Like restored ones, they get time to
+    /// subscribe, so that a new agent's first report does not withdraw them.
     pub fn handle_discovered(&mut self, ids: impl Iterator<Item = InstanceId>, now: Instant) {
         let forget_at = Some(now + limits::GATEWAY_RETENTION);
         for id in ids.take(limits::GATEWAYS_PER_CLUSTER_MAX) {

@@ -1,16 +1,16 @@
-//! The cluster's API server, as far as the agent needs it. Its shapes do not leave this folder and
+//! The agent's access to the Kubernetes API. Kubernetes types stay within this directory and
 //! `provider/kubernetes`.
 //!
-//! - [`api`]: requests, watches, refusals
-//! - [`object`]: the kinds, trimmed to what is used
-//! - [`import`]: the Services by which pods reach what other clusters export
-//! - [`identity`]: the agent's identity, kept in one Secret
-//! - [`examine`]: what a person has to put right in the cluster
-//! - [`mcs`]: ServiceImports, their EndpointSlices, and the conditions of ServiceExports
-//! - [`lease`]: one agent at a time
-//! - `owner`: what goes with the release
-//! - [`review`]: whose service account's token it is
-//! - `usage`: how busy pods are
+//! - [`api`]: requests, watches and errors
+//! - [`object`]: the object types, trimmed to the fields in use
+//! - [`import`]: the Services through which pods reach other clusters' exports
+//! - [`identity`]: stores the agent's identity in a Secret
+//! - [`diagnose`]: finds cluster problems that an operator must fix
+//! - [`mcs`]: ServiceImports, their EndpointSlices, and ServiceExport conditions
+//! - [`lease`]: leader election among agents
+//! - `owner`: owner references, for cleanup with the release
+//! - [`review`]: authenticates service account tokens
+//! - `usage`: pod CPU and memory load
 
 pub mod api;
 pub mod diagnose;

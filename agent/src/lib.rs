@@ -1,13 +1,14 @@
-//! One per cluster or VM fleet: reads the local registry, reports up, feeds gateways and DNS.
+//! The agent, one per cluster or VM fleet. It reads the local service registry, reports to the
+//! control plane, and serves the local table to gateways and DNS proxies.
 //!
-//! - [`provider`]: what a registry says; the static file, Kubernetes
-//! - [`kubernetes`]: the API server of the cluster that the agent runs in
+//! - [`provider`]: service discovery from a static file or Kubernetes
+//! - [`kubernetes`]: the API client and controllers for the agent's own cluster
 //! - [`check`]: active health checks
-//! - [`fold`]: both of these into the local table and the report
-//! - [`gateways`]: the own cluster's gateways
-//! - `documents`: the task that owns table and report; `control`: the whole
-//! - [`link`]: the session with the bridge
-//! - [`question`]: one question to a DNS server
+//! - [`aggregate`]: builds the local table and the report from discovery and health checks
+//! - [`gateways`]: tracks this cluster's gateways
+//! - `documents`: the main loop; `control`: startup and shutdown
+//! - [`link`]: the control plane session
+//! - [`dns_query`]: a minimal DNS client
 //! - [`feed`]: certificates and the local table for gateways and DNS proxies
 
 pub mod aggregate;

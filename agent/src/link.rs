@@ -1,14 +1,14 @@
-//! The session with the bridge: the report goes up, its fate comes down.
+//! The agent's control plane session: sends reports and receives their results.
 //!
 //! ```text
-//! agent ── hello(epoch, revision) ──▶ bridge
-//!       ◀── position: what it has ──
-//!       ── change on top of that, or everything ──▶
+//! agent ── hello(epoch, revision) ──▶ control plane
+//!       ◀── position of its stored report ──
+//!       ── delta from there, or the full report ──▶
 //!       ◀── committed | need_full | refused ──
 //!       ── health summaries, heartbeats ──▶
 //! ```
 //!
-//! One report is under way at a time; what changes meanwhile goes with the next.
+//! One report is in flight at a time. Changes in the meantime go into the next.
 
 use std::sync::Arc;
 
@@ -38,12 +38,12 @@ pub mod uplink;
 
 use uplink::{Uplink, UplinkAction};
 
-/// What goes up.
+/// The data that the session sends.
 #[derive(Debug, Clone)]
 pub struct LinkInputs {
     pub identity: Identity,
     pub epoch: u64,
-    /// Has the name of the token by which the agent joined.
+    /// Holds the name of the token with which the agent joined.
     pub dir: IdentityDir,
     /// In Kubernetes, the agent's own pod.
     pub pod: Option<String>,
@@ -52,14 +52,14 @@ pub struct LinkInputs {
     pub findings: FindingSources,
 }
 
-/// What people are to be told.
+/// The sources of the findings that the agent reports.
 #[derive(Debug, Clone)]
 pub struct FindingSources {
-    /// Of the registry and its endpoints.
+    /// About the registry and its endpoints.
     pub registry: watch::Receiver<Vec<Finding>>,
-    /// Of the Kubernetes cluster.
+    /// About the Kubernetes cluster.
     pub cluster: watch::Receiver<Vec<Finding>>,
-    /// Of the machines of gateways and DNS proxies.
+    /// About the machines of gateways and DNS proxies.
     pub components: watch::Receiver<ComponentFindings>,
 }
 
@@ -77,7 +77,7 @@ impl FindingSources {
         let mut all = self.cluster.borrow_and_update().clone();
         all.extend(self.registry.borrow_and_update().iter().cloned());
         for found in self.components.borrow_and_update().values().flatten() {
-            // Two gateways see the same of their cluster.
+            // Gateways of one cluster report the same findings.
             if !all.contains(found) {
                 all.push(found.clone());
             }
@@ -86,19 +86,19 @@ impl FindingSources {
     }
 }
 
-/// How the session stands; for `/readyz`, metrics and logs.
+/// The session's status, for `/readyz`, metrics and logs.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct LinkStatus {
     pub connected: bool,
-    /// The newest report that the bridge has committed.
+    /// The revision of the last committed report.
     pub committed: Option<u64>,
     /// Why the last report was refused, or the last session ended.
     pub problem: Option<String>,
-    /// Why the newest report was refused, if trying again does not help.
+    /// Why the latest report was rejected, if a retry cannot help.
     pub refusal: Option<String>,
 }
 
-/// Holds a session for ever, with backoff between attempts.
+/// Keeps a session open forever, reconnecting with backoff.
 pub async fn run(
     bridges: ControlPlaneNodes,
     mut sources: LinkInputs,
@@ -188,7 +188,7 @@ impl LinkSession<'_> {
                     send_health(&sender, sources).await
                 }
                 LinkEvent::Findings => self.send_findings(&sender, sources).await,
-                // The bridge shows the age of what it was told, so that it is told again.
+                // Resend periodically, because the control plane shows the age of this data.
                 LinkEvent::Heartbeat
                     if sent_at.is_none_or(|sent_at: Instant| sent_at.elapsed() > limits::LEASE) =>
                 {
@@ -209,7 +209,7 @@ impl LinkSession<'_> {
         }
     }
 
-    /// Sends the report if it is time to.
+    /// Sends the report if one is due.
     async fn advance(
         &mut self,
         sender: &MessageSender,
@@ -258,7 +258,8 @@ impl LinkSession<'_> {
                 };
                 tracing::warn!(reason = %text, is_retryable, "the bridge refused the report");
                 self.uplink.handle_refused(is_retryable, std::time::Instant::now());
-                // The node that greeted us was behind. The next one tells the epoch to exceed.
+                // The node that sent the position was behind. The next one gives the epoch to
+                // exceed.
                 if is_stale && self.state.borrow().committed.is_none() {
                     return Err(text);
                 }
@@ -270,7 +271,7 @@ impl LinkSession<'_> {
                 self.bridges.set_addresses(&heartbeat.bridges);
                 identity.expect_trust(&heartbeat.trust);
             }
-            // A newer bridge says something that this release does not know.
+            // An unknown message from a newer control plane.
             None => {}
         }
         Ok(())

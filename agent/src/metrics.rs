@@ -1,4 +1,4 @@
-//! What the agent counts.
+//! The agent's Prometheus metrics.
 
 use std::sync::atomic::AtomicU64;
 

@@ -1,4 +1,4 @@
-//! What a cluster's registry says, whatever kind of registry it is.
+//! Service discovery: the provider trait and the registry model that all providers share.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -18,36 +18,36 @@ pub mod address;
 pub mod kubernetes;
 pub mod static_file;
 
-/// A registry, as a stream of events that never ends.
+/// A source of registry events that never ends.
 pub trait Provider: Send + 'static {
-    /// Waits for the next event. Dropping the future loses nothing.
+    /// Waits for the next event. Cancel-safe.
     fn next(&mut self) -> impl Future<Output = RegistryEvent> + Send;
 }
 
-/// What a registry tells.
+/// An update from a provider.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RegistryEvent {
-    /// Everything that the registry holds; it replaces what was known.
+    /// The full registry, which replaces the previous one.
     Replaced(Registry),
-    /// The registry cannot be read; what was known stays.
+    /// The registry cannot be read; the previous one stays in use.
     Failed(Vec<RegistryError>),
 }
 
-/// Everything that a registry holds.
+/// A cluster's services, callers and gateways.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Registry {
     /// The namespaces that exist in the cluster; `None` means all.
     pub namespaces: Option<BTreeSet<Namespace>>,
-    /// Shared with what the provider keeps, as a change is of few of them.
+    /// Shared with the provider's cache, because a change affects few services.
     pub services: BTreeMap<ServiceName, Arc<RegistryService>>,
     pub callers: Arc<BTreeMap<IpAddr, LocalCaller>>,
-    /// Where other clusters reach gateways that do not know it themselves.
+    /// Platform-assigned addresses of gateways that advertise none.
     pub gateways: BTreeMap<InstanceId, SocketAddr>,
-    /// The virtual IPs that the platform gave; `None` where it gives none.
+    /// The virtual IPs that the platform assigned; `None` if it assigns none.
     pub virtual_ips: Option<VirtualIps>,
     /// Objects that cannot be read and are left out, each with the reason.
     pub skipped: Vec<String>,
-    /// For gateways that are being stopped: whether the platform still sends them connections.
+    /// For each terminating gateway, whether the platform still routes connections to it.
     pub routing: BTreeMap<InstanceId, Routing>,
 }
 
@@ -56,13 +56,13 @@ pub struct RegistryService {
     pub ports: Vec<RegistryPort>,
     pub labels: BTreeMap<String, String>,
     pub exported: bool,
-    /// What the object by which it is exported says, where the registry has such objects.
+    /// The contents of its export object, if the registry has such objects.
     pub export: Option<ReportedExport>,
     pub headless: bool,
-    /// How many seconds a caller stays with an endpoint; `None` if it does not.
+    /// The session affinity timeout in seconds; `None` without affinity.
     pub client_affinity_s: Option<u32>,
     pub endpoints: Vec<RegistryEndpoint>,
-    /// How its endpoints are checked; `None` leaves their health Unknown.
+    /// The health check; `None` leaves the endpoints' health `Unknown`.
     pub check: Option<HealthCheckSpec>,
 }
 
@@ -71,7 +71,7 @@ pub struct RegistryPort {
     pub name: Option<rialto_types::id::PortName>,
     /// What clients dial.
     pub number: u16,
-    /// Where endpoints listen that do not say otherwise.
+    /// The default port on which endpoints listen.
     pub target: u16,
     pub protocol: AppProtocol,
 }
@@ -91,9 +91,9 @@ impl RegistryPort {
 pub struct RegistryEndpoint {
     pub address: IpAddr,
     pub hostname: Option<ResourceName>,
-    /// By service port, where this endpoint listens.
+    /// TCP target ports by service port.
     pub ports: BTreeMap<u16, u16>,
-    /// The same of UDP ports.
+    /// UDP target ports by service port.
     pub udp_ports: BTreeMap<u16, u16>,
 }
 
@@ -110,7 +110,7 @@ pub struct HealthCheckSpec {
 }
 
 impl HealthCheckSpec {
-    /// A TCP connection to `port`, with every number at its default.
+    /// A TCP health check of `port` with default settings.
     pub fn tcp(port: u16) -> Self {
         Self {
             probe: ProbeKind::Tcp,
@@ -127,19 +127,19 @@ impl HealthCheckSpec {
 pub enum ProbeKind {
     /// Healthy if it accepts a connection.
     Tcp,
-    /// Healthy if `GET` of this path answers 200 to 399.
+    /// Healthy if `GET` of this path returns 200 to 399.
     Http { path: String },
     /// Healthy if `grpc.health.v1.Health/Check` says that this service is `SERVING`. The empty
     /// name stands for the whole server.
     Grpc { service: String },
 }
 
-/// One thing that is wrong with a registry, for a person to put right.
+/// One registry error, for an operator to fix.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RegistryError {
-    /// Where: a file, or an object of the registry.
+    /// The file or object with the error.
     pub place: String,
-    /// Line and column, from 1, where the registry is a file and they are known.
+    /// The 1-based line and column in the file, if known.
     pub position: Option<(u64, u64)>,
     /// The path of the field, such as `services[2].ports[0].port`.
     pub field: String,

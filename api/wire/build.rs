@@ -11,7 +11,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let services = ["trace/v1/trace_service.proto", "logs/v1/logs_service.proto"];
     let files = services.map(|service| format!("{collector}/{service}"));
     let descriptors = protox::compile(files, ["../proto"])?;
-    // Their packages name each other, so that they need their places in one tree of modules.
+    // The packages refer to each other, so they need one module tree.
     tonic_prost_build::configure().include_file("opentelemetry.rs").compile_fds(descriptors)?;
     Ok(())
 }

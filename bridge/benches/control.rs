@@ -1,10 +1,10 @@
-//! What a change costs a member and its subscribers, beside a few objects and beside thousands.
+//! Benchmarks the cost of one change for a node and its subscribers, with few objects and with
+//! thousands.
 //!
-//! `cargo bench -p rialto-bridge --bench control` prints a table; every figure is a median.
-//! With `writes ADDRESS TOKEN OBJECTS CLIENTS SECONDS` it writes to a running control plane
-//! instead, and prints how many changes a second were acknowledged; with
-//! `watchers ADDRESS TOKEN COUNT` after how many microseconds the last of so many knew of a change
-//! (`deploy/bench/control.sh`).
+//! `cargo bench -p rialto-bridge --bench control` prints a table of medians. Two modes run against
+//! a live control plane instead (see `deploy/bench/control.sh`). `writes ADDRESS TOKEN OBJECTS
+//! CLIENTS SECONDS` prints acknowledged writes per second. `watchers ADDRESS TOKEN COUNT` prints
+//! the microseconds until the last watcher sees a change.
 
 #![allow(clippy::print_stdout, reason = "its result")]
 
@@ -26,10 +26,10 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, Buf
 use tokio::net::TcpStream;
 
 const CLUSTERS: usize = 4;
-/// As many of one kind as there may be.
+/// The maximum number of objects of one kind.
 const OBJECTS: usize = 10_000;
 const ROUNDS: usize = 21;
-/// Commands between two looks of a publisher.
+/// Commands applied between two reads of the state by a publisher.
 const BATCH: usize = 16;
 
 #[tokio::main]
@@ -40,7 +40,7 @@ async fn main() -> anyhow::Result<()> {
     {
         let (objects, clients) = (objects.parse()?, clients.parse()?);
         let target = RestTarget { address, token };
-        // Every object is there before the time runs.
+        // Create every object before the measurement starts.
         target.write(0..objects, clients, Duration::MAX).await?;
         let duration = Duration::from_secs(seconds.parse()?);
         let written = target.write(objects..usize::MAX, clients, duration).await?;
@@ -104,7 +104,7 @@ impl BenchFederation {
         Ok(federation)
     }
 
-    /// One command among as many Workspaces, with somebody who reads the state now and then.
+    /// Measures one command with `count` Workspaces stored and a concurrent reader of the state.
     fn write_objects(&mut self, count: usize) -> anyhow::Result<Duration> {
         for number in 0..count {
             self.put("Workspace", None, &format!("w{number}"), json!({ "namespaces": [] }))?;
@@ -123,7 +123,8 @@ impl BenchFederation {
         Ok(median(took))
     }
 
-    /// From a written policy until a subscriber in each cluster has the new snapshot.
+    /// Measures the time from a policy write until a subscriber in each cluster has the new
+    /// snapshot.
     async fn change_policies(&mut self) -> anyhow::Result<Duration> {
         let publisher = Publisher::new(self.store.clone());
         let mut subscribers = Vec::new();
@@ -204,7 +205,7 @@ struct RestTarget<'a> {
 }
 
 impl RestTarget<'_> {
-    /// Each client has a connection, and waits for one answer before it writes again.
+    /// Each client has one connection, and waits for the response before it writes again.
     async fn write(
         self,
         numbers: std::ops::Range<usize>,
@@ -228,7 +229,7 @@ impl RestTarget<'_> {
         Ok(written.into_iter().sum())
     }
 
-    /// From before a write until the last watcher has read of it.
+    /// Measures the time from the start of a write until the last watcher has received it.
     async fn fan_out_latency(self, watchers: usize) -> anyhow::Result<Duration> {
         let mut writer = BufReader::new(TcpStream::connect(self.address).await?);
         self.put(&mut writer, 0).await?;
@@ -256,7 +257,7 @@ impl RestTarget<'_> {
         Ok(median(took))
     }
 
-    /// One of 10,000 Workspaces gets a namespace that it did not have.
+    /// Gives one of 10,000 Workspaces a new namespace.
     async fn put(self, stream: &mut BufReader<TcpStream>, number: usize) -> anyhow::Result<()> {
         let name = format!("w{}", number % OBJECTS);
         let body = json!({

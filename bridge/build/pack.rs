@@ -1,11 +1,11 @@
-//! Many files as one: lines of `LENGTH PATH`, an empty line, then the bytes one after another.
+//! Packs many files into one: `LENGTH PATH` lines, an empty line, then the concatenated contents.
 //!
-//! `rialto_wire::rest::WebPage` reads it.
+//! `rialto_wire::rest::WebPage` reads this format.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-/// Every file below the folder, in the order of paths; nothing if there is no such folder.
+/// Packs every file under `dir`, sorted by path. A missing directory gives an empty pack.
 pub(crate) fn pack(dir: &Path) -> io::Result<Vec<u8>> {
     let mut paths = Vec::new();
     if dir.is_dir() {

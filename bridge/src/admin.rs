@@ -1,4 +1,4 @@
-//! What a node shows on its admin port.
+//! Readiness, metrics and debug output for a node's admin port.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -37,7 +37,7 @@ impl Admin for BridgeAdmin {
         if self.service.store.read().federation().is_none() {
             pending.push("the federation's state".to_string());
         }
-        // Whoever joins is told where the members are.
+        // A joining component must be given the node addresses.
         if self.service.members.all().is_empty() {
             pending.push("the list of members".to_string());
         }

@@ -1,4 +1,4 @@
-//! Tells the others where this member is reached, when that is not what they know.
+//! Updates this node's address in the replicated state when it has changed.
 
 use rialto_core::state::command::{Action, Command};
 use rialto_core::state::trust::Member;
@@ -8,7 +8,7 @@ use crate::config::Config;
 use crate::limits;
 use crate::service::NodeService;
 
-/// Returns once the state has the address of this start's settings.
+/// Returns once the replicated state has the address from this node's configuration.
 pub(crate) async fn announce(config: &Config, raft_id: u64, service: &NodeService) {
     let address = config.member_address();
     let mut revision = service.store.watch();
@@ -18,7 +18,7 @@ pub(crate) async fn announce(config: &Config, raft_id: u64, service: &NodeServic
         if stored.as_ref().is_some_and(|stored| stored.address == address) {
             return;
         }
-        // A member that is not in the state yet is being added with this address.
+        // A node that is not in the state yet is being added with this address.
         if let Some(stored) = stored {
             let member = Member { address: address.clone(), ..stored };
             let command = Command {
@@ -34,7 +34,7 @@ pub(crate) async fn announce(config: &Config, raft_id: u64, service: &NodeServic
                 Err(error) => tracing::debug!(%error, "nobody took this member's address yet"),
             }
         }
-        // Both ends mean another look.
+        // Check again after either a change or the timeout.
         let _ = tokio::time::timeout(limits::HEARTBEAT_INTERVAL, revision.changed()).await;
     }
 }

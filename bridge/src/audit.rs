@@ -1,12 +1,13 @@
-//! Who changed what, for those who keep it longer than the history does: a line of JSON or a log
-//! record for each revision, refused writes included.
+//! The audit log: one JSON line or OTLP log record per revision, including rejected writes. It
+//! outlives the bounded history.
 //!
 //! ```text
-//!   state ──(revision moved)──> entries after the last one told ──> file or collector
-//!                                                 └──> `audit` in the data folder
+//!   state ──(new revision)──> entries after the last one logged ──> file or collector
+//!                                                 └──> `audit` in the data directory
 //! ```
 //!
-//! Each member that is told to does so for itself, and goes on where it was after a restart.
+//! Each node with `auditLog` set writes its own log, and resumes at its last position after a
+//! restart.
 
 use std::io::Write as _;
 use std::path::PathBuf;
@@ -32,7 +33,7 @@ use crate::store::Store;
 
 pub(crate) struct AuditLog {
     output: AuditSink,
-    /// The revision that was told last, and where it is kept.
+    /// The last revision that was logged. It is persisted at `position_path`.
     last: Option<Revision>,
     position_path: PathBuf,
     /// Whether the last attempt failed.
@@ -45,7 +46,7 @@ enum AuditSink {
     Collector(Exporter),
 }
 
-/// An entry of the history, without the documents that changed: `rialto history REVISION` has them.
+/// A history entry without the changed documents. `rialto history REVISION` shows those.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct AuditRecord<'a> {
@@ -54,7 +55,7 @@ struct AuditRecord<'a> {
     actor: &'a str,
     reason: Option<&'a str>,
     summary: &'a str,
-    /// Kind and name of each.
+    /// The kind and name of each changed object.
     objects: Vec<String>,
     refused: Option<&'a str>,
 }
@@ -91,7 +92,7 @@ impl AuditLog {
         })
     }
 
-    /// Tells of each revision, for ever.
+    /// Logs every new revision. Never returns.
     pub(crate) async fn run(&mut self, store: &Store) {
         if matches!(self.output, AuditSink::Off) {
             return std::future::pending().await;
@@ -99,14 +100,14 @@ impl AuditLog {
         let mut revision = store.watch();
         loop {
             self.catch_up(store).await;
-            // A refused write is none that changes the revision.
+            // Also poll, because a rejected write does not notify the revision watch.
             if let Ok(Err(_)) = timeout(limits::AUDIT_POLL_INTERVAL, revision.changed()).await {
                 return std::future::pending().await;
             }
         }
     }
 
-    /// What cannot be told now is told at one of the next looks.
+    /// Logs the new entries. After a failure, the next call retries them.
     async fn catch_up(&mut self, store: &Store) {
         let result = self.write_new_entries(store).await;
         let was_broken = std::mem::replace(&mut self.is_broken, result.is_err());
@@ -139,7 +140,7 @@ impl AuditLog {
         Ok(())
     }
 
-    /// Sends what is left.
+    /// Flushes the remaining records.
     pub(crate) async fn finish(self) {
         if let AuditSink::Collector(exporter) = self.output {
             exporter.finish().await;
@@ -147,19 +148,19 @@ impl AuditLog {
     }
 }
 
-/// On a thread of its own, which a disk that hangs holds up alone.
+/// Writes on a separate thread, so that a hung disk blocks nothing else.
 async fn write(file: &Arc<Mutex<LogFile>>, lines: Vec<u8>) -> anyhow::Result<()> {
     let (sender, written) = oneshot::channel();
     let file = Arc::clone(file);
     thread::Builder::new().name("audit".into()).spawn(move || {
         let mut file = file.lock().unwrap_or_else(PoisonError::into_inner);
-        // Who asked may have ended.
+        // The caller may be gone.
         let _ = sender.send(file.write_all(&lines));
     })?;
     Ok(written.await??)
 }
 
-/// Oldest first.
+/// Returns the history entries after `last`, oldest first.
 fn entries_after(store: &Store, last: Option<Revision>) -> Vec<HistoryEntry> {
     let state = store.read();
     let entries = state.entries();

@@ -1,8 +1,9 @@
-//! The certificate authority: issuers whose keys are in the state only sealed, certificates for
-//! parts, and the secrets of tokens.
+//! The certificate authority: creates CAs, issues component certificates, and generates token
+//! secrets.
 //!
-//! Randomness is drawn here, at the border; what signs and seals below gets it as an argument or
-//! draws only a nonce.
+//! The replicated state holds CA keys only in sealed (encrypted) form. This module generates the
+//! randomness. The signing and sealing code takes it as an argument, and generates only nonces
+//! itself.
 
 mod key_ring;
 pub mod seal;
@@ -21,7 +22,7 @@ pub use key_ring::KeyRing;
 pub use seal::SealKey;
 pub use secret::TokenSecret;
 
-/// Why the authority could not do what it was asked.
+/// A failed certificate authority operation.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("cannot make an issuer for `{domain}`")]
@@ -45,7 +46,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// What the one who asked is told.
+    /// The error code returned to the client.
     pub fn code(&self) -> Code {
         let Self::Sign { source, .. } = self else { return Code::Internal };
         match source {
@@ -63,11 +64,11 @@ impl Error {
     }
 }
 
-/// Issues certificates with the sealed issuers of the state.
+/// Issues certificates with the sealed CAs in the replicated state.
 #[derive(Debug)]
 pub struct CertAuthority {
     keys: KeyRing,
-    /// How long its certificates live.
+    /// The lifetime of issued certificates.
     lifetime: Duration,
 }
 
@@ -80,8 +81,7 @@ impl CertAuthority {
         &self.keys
     }
 
-    /// A new issuer for `domain`, in the form in which the state keeps it. `seal` names the
-    /// state's sealing key.
+    /// Creates a CA for `domain`, in its stored form. `seal` is the ID of the state's sealing key.
     pub fn create_issuer(
         &self,
         domain: &TrustDomain,
@@ -94,7 +94,7 @@ impl CertAuthority {
         Ok(trust::SealedCa { certificate, ..self.seal(domain, &issuer.key(), seal)? })
     }
 
-    /// An issuer that has this key and no certificate yet.
+    /// Seals `key` as an issuer that has no certificate yet.
     pub(crate) fn seal(
         &self,
         domain: &TrustDomain,
@@ -107,7 +107,7 @@ impl CertAuthority {
         Ok(trust::SealedCa { sealed_key, certificate: String::new(), seal })
     }
 
-    /// The key of an issuer of the state (PKCS #8, DER).
+    /// Unseals the key of a stored issuer (PKCS #8, DER).
     pub(crate) fn unseal_key(
         &self,
         domain: &TrustDomain,
@@ -119,7 +119,7 @@ impl CertAuthority {
         key.map_err(|source| Error::Open { domain: domain.clone(), source })
     }
 
-    /// The usable form of an issuer of the state.
+    /// Unseals a stored issuer so that it can sign.
     pub fn unseal_issuer(
         &self,
         domain: &TrustDomain,
@@ -130,8 +130,8 @@ impl CertAuthority {
             .map_err(|source| Error::Issuer { domain: domain.clone(), source })
     }
 
-    /// Certifies that the key of `csr` is `id`'s for the lifetime: leaf first, then the issuer of
-    /// its trust domain, DER. The caller has proved that `id` is who asks.
+    /// Signs `csr` for `id`. Returns the DER chain: the leaf, then the CA of its trust domain. The
+    /// caller must have authenticated the requester as `id`.
     pub fn certify(
         &self,
         csr: &[u8],
@@ -144,7 +144,7 @@ impl CertAuthority {
             .map_err(|source| Error::Sign { id: id.clone(), source })
     }
 
-    /// A key and certificate for a member itself.
+    /// Generates a key and certificate for this node.
     pub fn certify_self(
         &self,
         id: &SpiffeId,
@@ -157,8 +157,7 @@ impl CertAuthority {
     }
 }
 
-/// The certificate of an issuer of the state (DER): the anchor of its trust domain. Its key stays
-/// sealed.
+/// Returns the CA certificate (DER) of a stored issuer, without unsealing its key.
 pub fn trust_anchor(domain: &TrustDomain, issuer: &trust::SealedCa) -> Result<Vec<u8>, Error> {
     decode(domain, &issuer.certificate)
 }
@@ -167,7 +166,7 @@ fn decode(domain: &TrustDomain, text: &str) -> Result<Vec<u8>, Error> {
     STANDARD.decode(text).map_err(|_| Error::Encoding { domain: domain.clone() })
 }
 
-/// Bytes from the system's source of randomness.
+/// Returns bytes from the system's secure random number generator.
 pub fn random_bytes<const N: usize>() -> Result<[u8; N], Error> {
     let mut bytes = [0; N];
     aws_lc_rs::rand::fill(&mut bytes).map_err(|_| Error::Random)?;

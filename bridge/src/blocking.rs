@@ -1,11 +1,11 @@
-//! Long work, on threads of its own: whoever accepts, answers or replicates does not wait for it.
+//! Runs CPU-heavy work on blocking threads, so that it delays neither requests nor replication.
 
 use std::panic::resume_unwind;
 
-/// Runs `work` where it may take its time; a panic in it is one of the caller.
+/// Runs `work` on the blocking pool and propagates its panic to the caller.
 ///
-/// It must hold no lock that a task of the runtime or the raft thread takes: read a copy of the
-/// state (`Store::copy`), not the state.
+/// `work` must not hold a lock that a runtime task or the Raft thread takes. Read a copy of the
+/// state (`Store::copy`) instead.
 pub(crate) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> T {
@@ -13,7 +13,7 @@ pub(crate) async fn run_blocking<T: Send + 'static>(
         Ok(done) => done,
         Err(error) => match error.try_into_panic() {
             Ok(panic) => resume_unwind(panic),
-            // The runtime ends, and with it whoever waits.
+            // The runtime is shutting down and will drop the caller.
             Err(_) => std::future::pending().await,
         },
     }

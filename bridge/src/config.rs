@@ -1,4 +1,4 @@
-//! The settings of a member, checked once at the start.
+//! The configuration of a control plane node, validated once at startup.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
@@ -13,21 +13,21 @@ use rialto_wire::otlp::OtlpCollector;
 use rialto_wire::web::{BaseUrl, ExternalServer};
 use serde::{Deserialize, Serialize};
 
-/// A member of the control plane.
+/// Configuration of a control plane node.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Config {
-    /// The member's name, unique in the federation.
+    /// The node's name, unique in the federation.
     #[serde(default = "id_default")]
     pub id: InstanceId,
-    /// Where agents, gateways, DNS proxies and other members connect (gRPC, mutual TLS).
+    /// The gRPC (mutual TLS) listener for agents, gateways, DNS proxies and other nodes.
     #[serde(default = "listen_default")]
     pub listen: SocketAddr,
-    /// `HOST:PORT` by which others reach `listen`; `listen` itself by default.
+    /// The `HOST:PORT` at which others reach `listen`. Defaults to `listen`.
     #[serde(default)]
     pub advertise: Option<String>,
-    /// `HOST:PORT` by which the other nodes reach `listen`. If set, clusters are told only
-    /// `advertise`, which must then lead to any node, as a load balancer does.
+    /// The `HOST:PORT` at which the other nodes reach `listen`. If set, clusters are given only
+    /// `advertise`, which must then reach any node, for example through a load balancer.
     #[serde(default)]
     pub peer_advertise: Option<String>,
     /// The REST API: plain HTTP on loopback, TLS elsewhere.
@@ -36,47 +36,46 @@ pub struct Config {
     /// A second listener for the REST API, always with TLS.
     #[serde(default)]
     pub rest_remote: Option<SocketAddr>,
-    /// What browsers and others that name a host are shown there over TLS; the member's own
-    /// certificate by default, which names none.
+    /// The certificate that the REST API presents to browsers and other clients that send a host
+    /// name. Defaults to the node's own certificate, which has no host name.
     #[serde(default)]
     pub rest_tls: Option<CertificateFiles>,
-    /// `/livez`, `/readyz`, `/metrics`; loopback by default, because it asks for no token.
+    /// Serves `/livez`, `/readyz` and `/metrics`. Defaults to loopback, because it needs no token.
     #[serde(default = "admin_default")]
     pub admin: SocketAddr,
-    /// Everything that must survive a restart.
+    /// The data directory, for everything that must survive a restart.
     #[serde(default = "data_default")]
     pub data: PathBuf,
-    /// A file with the join token of a further member; the first one has none. Read once.
+    /// A file with the join token, read once. The first node needs none.
     #[serde(default)]
     pub join_token_file: Option<PathBuf>,
-    /// Where the first start also writes the administrator's token (mode 0600), which is else only
-    /// printed.
+    /// A file (mode 0600) to which the first start writes the admin token, besides printing it.
     #[serde(default)]
     pub admin_token_file: Option<PathBuf>,
-    /// A file with the administrator's token. A new federation takes it instead of making one.
+    /// A file with the admin token. A new federation uses it instead of generating one.
     #[serde(default)]
     pub given_token_file: Option<PathBuf>,
-    /// The other nodes, which this one joins by itself when its data directory is empty.
+    /// The other nodes, which this node joins automatically when its data directory is empty.
     #[serde(default)]
     pub group: Option<PeerGroup>,
-    /// A backup to begin from, instead of a new federation, when the data directory is empty.
+    /// A backup to restore, instead of creating a federation, when the data directory is empty.
     #[serde(default)]
     pub restore_from: Option<PathBuf>,
-    /// How long the certificates live that this member issues; they are renewed at half of it. Set
-    /// it alike on every member.
+    /// The lifetime of the certificates that this node issues. They are renewed at half of it. Use
+    /// the same value on every node.
     #[serde(default = "certificate_lifetime_default", with = "duration")]
     pub certificate_lifetime: Duration,
-    /// For how long after their end certificates are believed, of parts that are known: while the
-    /// control plane is away nothing renews them.
+    /// How long the certificates of known components stay trusted after they expire. Nothing renews
+    /// them while the control plane is down.
     #[serde(default = "certificate_grace_default", with = "duration")]
     pub certificate_grace: Duration,
-    /// Where this member tells who changed what.
+    /// Where this node writes its audit log.
     #[serde(default)]
     pub audit_log: AuditLogTarget,
-    /// The collector for it, where that says so.
+    /// The OTLP collector for `auditLog: otlp`.
     #[serde(default)]
     pub otlp: Option<OtlpCollector>,
-    /// What knows of the gateways' traffic for longer than members do.
+    /// A Prometheus server that is queried for traffic metrics older than the nodes keep.
     #[serde(default)]
     pub prometheus: Option<ExternalServer>,
 }
@@ -85,7 +84,7 @@ pub struct Config {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct PeerGroup {
     pub peers: Vec<GroupPeer>,
-    /// Whether this node founds the federation if no peer has one. At most one node may.
+    /// Whether this node bootstraps the federation if no peer has one. Set it on at most one node.
     #[serde(default)]
     pub bootstrap: bool,
 }
@@ -103,15 +102,15 @@ pub struct GroupPeer {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum AuditLogTarget {
-    /// Only the history has it.
+    /// No audit log; changes are only in the history.
     #[default]
     Off,
     File(PathBuf),
-    /// To the collector that `otlp` names.
+    /// Send records to the collector configured in `otlp`.
     Otlp,
 }
 
-/// Why a configuration cannot be used.
+/// An invalid configuration.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error(
@@ -152,13 +151,13 @@ impl Config {
         self.peer_advertise.clone().unwrap_or_else(|| self.advertised())
     }
 
-    /// The one address that clusters are told instead of those of the nodes.
+    /// The single address that clusters are given instead of the node addresses, if there is one.
     pub(crate) fn shared_address(&self) -> Option<String> {
         self.peer_advertise.as_ref().and(self.advertise.clone())
     }
 
-    /// Where others reach this member. Nobody can connect to a wildcard, but usually to the address
-    /// by which the machine speaks to its network.
+    /// The address at which others reach this node. A wildcard `listen` address is replaced by the
+    /// machine's outbound address.
     pub(crate) fn advertised(&self) -> String {
         let listen = || match self.listen.ip() {
             any if any.is_unspecified() => SocketAddr::new(outbound_ip(any), self.listen.port()),
@@ -168,13 +167,12 @@ impl Config {
     }
 }
 
-/// By which of its addresses this machine would send to strangers; loopback if it has no way to
-/// them.
+/// Returns the source address of this machine's default route, or loopback if it has none.
 fn outbound_ip(any: IpAddr) -> IpAddr {
-    // For documentation (RFC 5737, RFC 3849): nobody has them, and they are routed as others are.
+    // Documentation addresses (RFC 5737, RFC 3849) are unassigned, so they take the default route.
     let probes: [IpAddr; 2] =
         [Ipv4Addr::new(192, 0, 2, 1).into(), Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1).into()];
-    // A wildcard of IPv6 takes IPv4, too.
+    // An IPv6 wildcard also accepts IPv4.
     let usable = probes.into_iter().filter(|probe| any.is_ipv6() || probe.is_ipv4());
     let own = usable.filter_map(|probe| local_address_for((probe, 9).into())).next();
     own.unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST))

@@ -1,7 +1,7 @@
-//! Tells the nodes that a recovery left out to stop, should they come back.
+//! Tells nodes that a recovery excluded to stop if they come back.
 //!
-//! They may be a quorum of the old control plane, and they know no node that joined after the
-//! recovery. So every node of the new one calls them.
+//! They may form a quorum of the old control plane, and they do not know the nodes that joined
+//! after the recovery. So every node of the new control plane calls them.
 
 use futures::future::join_all;
 use rialto_wire::identity::now;

@@ -1,7 +1,8 @@
-//! A node with an empty data directory joins the other nodes of its group by itself.
+//! Joins a node with an empty data directory to the other nodes of its group automatically.
 //!
-//! It does what an administrator would: with the administrator's token it removes a lost node of
-//! its own name, and asks for a join token. The peer first proves that it has the same token.
+//! The node does what an administrator would: it uses the admin token to remove a lost node of the
+//! same name and to request a join token. The peer must first prove that it has the same admin
+//! token.
 
 use anyhow::{Context as _, ensure};
 use futures::future::join_all;
@@ -20,12 +21,13 @@ use crate::limits;
 
 pub(crate) type Redeemed = (Enrolled, Option<MemberSecrets>);
 
-/// Tries until it has joined. `None` if no peer has a federation and this node is to found it.
+/// Retries until this node has joined. Returns `None` if no peer has a federation and this node
+/// should bootstrap it.
 pub(crate) async fn join(config: &Config, group: &PeerGroup) -> anyhow::Result<Option<Redeemed>> {
     let path = config.given_token_file.as_deref().context("`group` needs `givenTokenFile`")?;
     let mut logged = String::new();
     loop {
-        // Read each time: somebody may be correcting it.
+        // Reread the file on every attempt, because an operator may be correcting it.
         let secret = TokenSecret::read(path)?;
         let proofs =
             group.peers.iter().map(|peer| proof::fetch(peer.admin.clone(), secret.reveal()));
@@ -57,8 +59,8 @@ pub(crate) async fn join(config: &Config, group: &PeerGroup) -> anyhow::Result<O
     }
 }
 
-/// Whether some peer could let this node join now. If so, a node that has not joined is at fault,
-/// and a rollout must not go on to stop the next one.
+/// Whether any peer could accept this node now. If so, a node that has not joined is faulty, and a
+/// rolling update must not proceed to the next node.
 pub(crate) async fn is_joinable(config: &Config) -> bool {
     let is_open = async |peer: &GroupPeer| {
         let site = ExternalServer { url: peer.admin.clone(), headers_file: None, ca_file: None };

@@ -1,30 +1,31 @@
-//! The global control plane: Raft-replicated intent, certificate authority, publishing, REST.
+//! The global control plane: Raft-replicated desired state, certificate authority, snapshot
+//! publishing and the REST API.
 //!
 //! ```text
 //!  REST ──▶ service ──propose──▶ raft ──apply──▶ store ──▶ publish ──▶ gateways, DNS proxies
 //!  gRPC ──▶    │                                   │
-//!              └── observed (soft state) ◀─────────┴── agents, subscribers, other members
+//!              └── liveness (soft state) ◀─────────┴── agents, subscribers, other nodes
 //! ```
 //!
-//! - [`run`]: starts a member; [`config`]: its settings
-//! - `start`: first, joining or again; `announce`: where this member is reached
-//! - `group`: nodes that join each other by themselves; `dismiss`: nodes that a recovery left out
+//! - [`run`]: runs a node; [`config`]: its configuration
+//! - `start`: bootstrap, join or restart; `announce`: publishes this node's address
+//! - `group`: automatic joining of peers; `dismiss`: stops nodes that a recovery excluded
 //! - `trust`: the CAs that this node trusts; `admin`: its health and metrics endpoints
-//! - [`raft`]: the replicated log, from the node to its peers
-//! - [`store`]: the applied state; [`replay`]: how it came about, from a member's folder
-//! - [`refound`]: backups, and a control plane that begins anew with one member
+//! - [`raft`]: the replicated log and its transport
+//! - [`store`]: the applied state; [`replay`]: replays the log in a data directory
+//! - [`recovery`]: backup, restore, and recovery from a single node
 //! - [`publish`]: snapshots and deltas
-//! - [`observed`]: who is heard; [`members`]: what the other members hear
-//! - `traffic`: what gateways count, from all members
-//! - `past`: the same of longer times, from a Prometheus
-//! - `quota`: limits of the whole federation, divided between gateways
-//! - [`authority`]: issues certificates, seals issuer keys, makes the secrets of tokens
-//! - `service`: what a member does for others
-//! - `views`: what the page is shown
-//! - `ui`: the page that this binary carries
-//! - `session`: browsers that are signed in
-//! - `metrics`: every metric
-//! - `long`: work that nobody who accepts or answers may wait for
+//! - [`liveness`]: the components connected to this node; [`members`]: calls to other nodes
+//! - `traffic`: gateway traffic statistics from all nodes
+//! - `prometheus`: older traffic statistics from a Prometheus server
+//! - `quota`: divides federation-wide rate limits between gateways
+//! - [`authority`]: issues certificates, seals CA keys, generates token secrets
+//! - `service`: the REST and gRPC handlers
+//! - `views`: the data for the web UI
+//! - `ui`: the embedded web UI
+//! - `session`: browser sessions
+//! - `metrics`: all metrics
+//! - `blocking`: runs CPU-heavy work off the async runtime
 
 mod admin;
 mod announce;

@@ -1,23 +1,24 @@
-//! Soft state: whom this member hears, shared by its streams. The rules are `core::heard`'s.
+//! Liveness of the components connected to this node. This is soft state, shared by all streams;
+//! the rules are in `rialto_core`.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use rialto_core::liveness::LivenessTracker;
 
-/// What this member hears; one per process.
+/// This node's liveness table; one per process.
 #[derive(Debug, Default)]
 pub struct SharedLiveness {
     inner: Mutex<LivenessTracker>,
 }
 
 impl SharedLiveness {
-    /// Of a member that ran before.
+    /// Creates the table of a node that has restarted.
     pub fn after_restart(now: Instant) -> Self {
         Self { inner: Mutex::new(LivenessTracker::after_restart(now)) }
     }
 
-    /// Not to be held across an `await`.
+    /// Do not hold the guard across an `await`.
     pub fn lock(&self) -> MutexGuard<'_, LivenessTracker> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -1,4 +1,4 @@
-//! The other members: how to reach them, and what they hear.
+//! The client for the other control plane nodes: their addresses and the RPCs to them.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -25,28 +25,28 @@ use crate::authority::SealKey;
 use crate::raft::MemberId;
 use crate::store::Store;
 
-/// The address book of the members, and the calls to them.
+/// Holds the addresses of the nodes and calls them.
 #[derive(Debug)]
 pub struct Members {
     own: MemberId,
     identity: Identity,
     store: Store,
-    /// What a joining member was told: used until the state itself is here.
+    /// The node list received at join time, used until the replicated state arrives.
     seeds: Vec<Member>,
     channels: Mutex<BTreeMap<MemberId, (String, Channel)>>,
     unreachable_since: Mutex<BTreeMap<MemberId, Instant>>,
     cached: tokio::sync::Mutex<Option<(Instant, Arc<LivenessReports>)>>,
-    /// The last result of [`Self::gather_shared`], and when that gathering began.
+    /// The last result of [`Self::gather_shared`], and when it was started.
     shared: tokio::sync::Mutex<Option<(Instant, Arc<LivenessReports>)>>,
 }
 
-/// What all members hear, and who of them did not answer.
+/// The liveness reports of all nodes that responded.
 #[derive(Debug, Default)]
 pub struct LivenessReports {
     pub merged: LivenessReport,
     pub members: Vec<MemberReport>,
-    /// Members that are silent, or started again, for less than a lease: what only they heard may
-    /// be missing.
+    /// Names the nodes that became unreachable or restarted less than a lease ago. Components
+    /// connected only to them may be missing.
     pub warnings: Vec<String>,
 }
 
@@ -68,7 +68,7 @@ impl Members {
         &self.identity
     }
 
-    /// Asks every member what it reads.
+    /// Asks every node which format it can read.
     pub async fn formats(&self) -> Vec<MemberFormat> {
         let calls = self.all().into_iter().map(async |known| {
             let reads = match MemberId::new(known.raft_id) {
@@ -81,13 +81,13 @@ impl Members {
         join_all(calls).await
     }
 
-    /// Every member, from the state or, before it is here, from what we were told.
+    /// Returns every node from the replicated state, or the seed list until the state arrives.
     pub fn all(&self) -> Vec<Member> {
         let known: Vec<Member> = self.store.read().members().cloned().collect();
         if known.is_empty() { self.seeds.clone() } else { known }
     }
 
-    /// Which member an identity is.
+    /// Maps a SPIFFE ID to its Raft member ID.
     pub fn identify(&self, id: &SpiffeId) -> Option<MemberId> {
         let (role, name) = id.as_component()?;
         if role != Role::Member || id.trust_domain() != bridge_trust_domain() {
@@ -97,7 +97,7 @@ impl Members {
         MemberId::new(known.raft_id)
     }
 
-    /// A channel to the member; `None` while its address is not known.
+    /// Returns a channel to the node, or `None` if its address is unknown.
     pub fn dial(&self, member: MemberId) -> Option<Channel> {
         self.channel(self.all().into_iter().find(|known| known.raft_id == member.get())?)
     }
@@ -122,7 +122,7 @@ impl Members {
         Some(client.max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX))
     }
 
-    /// Asks every member what it hears.
+    /// Fetches the liveness report of every other node and merges them with `own`.
     pub async fn gather(&self, own: LivenessReport) -> LivenessReports {
         let others = self.all().into_iter().filter(|known| known.raft_id != self.own.get());
         let calls = others.map(async |known| {
@@ -152,7 +152,8 @@ impl Members {
         gathered
     }
 
-    /// The same of a moment ago, so that many writes in a row do not each wait for a silent member.
+    /// Like [`Self::gather`], but briefly cached, so that consecutive writes do not each wait for
+    /// an unreachable node.
     pub async fn gather_cached(
         &self,
         own: impl FnOnce() -> LivenessReport,
@@ -168,8 +169,8 @@ impl Members {
         }
     }
 
-    /// A gathering that began after this call, and when it did. Callers that wait at the same time
-    /// share one, so that a thousand agents which start together do not cause a thousand.
+    /// Returns reports gathered after this call began, and their start time. Concurrent callers
+    /// share one round, so a thousand agents that start together do not cause a thousand rounds.
     pub async fn gather_shared(
         &self,
         own: impl FnOnce() -> LivenessReport,
@@ -203,7 +204,7 @@ impl Members {
         since.elapsed() <= limits::LEASE
     }
 
-    /// Asks the gateways that are subscribed at other members; the first answer counts.
+    /// Relays an `explain` request to gateways subscribed at other nodes. The first response wins.
     pub async fn explain(&self, relay: ExplainRelay) -> Option<ExplainAnswer> {
         for known in self.all() {
             let member = MemberId::new(known.raft_id).filter(|member| *member != self.own);
@@ -218,13 +219,13 @@ impl Members {
         None
     }
 
-    /// All members but this one.
+    /// Returns all nodes except this one.
     pub fn others(&self) -> Vec<(MemberId, Member)> {
         let numbered = |known: Member| Some((MemberId::new(known.raft_id)?, known));
         self.all().into_iter().filter_map(numbered).filter(|(id, _)| *id != self.own).collect()
     }
 
-    /// What a member was told of traffic; `None` if it does not answer in time.
+    /// Fetches a node's traffic statistics. Returns `None` if it does not respond in time.
     pub async fn traffic(&self, member: MemberId, request: TrafficRequest) -> Option<TrafficReply> {
         let mut client = self.client(member)?;
         let call = client.traffic(request);
@@ -232,15 +233,15 @@ impl Members {
         Some(response.ok()?.ok()?.into_inner())
     }
 
-    /// Tells a member the shares of its gateways, and what they ask for; as above, but sooner: the
-    /// next question comes.
+    /// Sends a node the rate limit shares of its gateways and fetches their demands. Times out when
+    /// the next round is due.
     pub async fn quota(&self, member: MemberId, request: QuotaRequest) -> Option<QuotaReply> {
         let mut client = self.client(member)?;
         let response = tokio::time::timeout(limits::QUOTA_STEP, client.quota(request)).await;
         Some(response.ok()?.ok()?.into_inner())
     }
 
-    /// Tells a node that a recovery left it out, if it runs.
+    /// Tells a node, if it is running, that a recovery excluded it.
     pub async fn dismiss(&self, lost: &Member, epoch: u64) {
         let Some(channel) = self.channel(lost.clone()) else { return };
         let mut client = MembersClient::new(channel);
@@ -250,7 +251,7 @@ impl Members {
         }
     }
 
-    /// Has another node store the next sealing key.
+    /// Asks another node to store the next sealing key.
     pub async fn add_seal_key(&self, member: MemberId, key: &SealKey) -> Result<(), String> {
         let mut client = self.client(member).ok_or("its address is not known")?;
         let call = client.add_seal_key(AddSealKeyRequest { key: key.as_bytes().to_vec().into() });
@@ -259,7 +260,8 @@ impl Members {
         response.map(drop).map_err(|status| status_problem(&status).detail)
     }
 
-    /// Notices who is silent, so that a write need not wait a lease for a member long gone.
+    /// Polls the other nodes, so that a write does not wait a lease for one that has long been
+    /// down.
     pub async fn watch(self: Arc<Self>) {
         loop {
             tokio::time::sleep(limits::HEARTBEAT_INTERVAL).await;

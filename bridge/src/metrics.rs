@@ -1,4 +1,4 @@
-//! Every metric of a member.
+//! The Prometheus metrics of a control plane node.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -34,7 +34,7 @@ struct CheckLabels {
     subject: String,
 }
 
-/// The metrics, and the bound on watches that one of them shows.
+/// The metrics, and the semaphore that limits open watches.
 #[derive(Debug)]
 pub(crate) struct Metrics {
     registry: Mutex<Registry>,
@@ -52,7 +52,7 @@ pub(crate) struct Metrics {
     pub(crate) exported: ExportMetrics,
 }
 
-/// What raft says, for gauges.
+/// Raft status values, exported as gauges.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RaftStats {
     pub(crate) term: u64,
@@ -119,7 +119,7 @@ impl Metrics {
         self.traffic_reports.get_or_create(&ResultLabel { result }).inc();
     }
 
-    /// `None` when as many watches as allowed are open.
+    /// Returns `None` if the limit of open watches is reached.
     pub(crate) fn acquire_watch(&self) -> Option<OwnedSemaphorePermit> {
         self.watches.clone().try_acquire_owned().ok()
     }
@@ -130,7 +130,7 @@ impl Metrics {
         rollouts: &[RolloutPhase],
         problems: &[CheckOutcome],
     ) -> String {
-        // Held from here on: another scrape must not see the labels half rebuilt.
+        // Hold the lock so that a concurrent scrape cannot see half-rebuilt labels.
         let registry = self.registry.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         self.checks.clear();
         for check in problems {

@@ -1,4 +1,4 @@
-//! Figures of earlier times, from the Prometheus that the settings name.
+//! Queries the configured Prometheus server for historical traffic statistics.
 
 use futures::future::try_join3;
 use rialto_core::traffic::{Point, RangeQueries};
@@ -10,7 +10,7 @@ use serde::Deserialize;
 
 use crate::service::ApiResult;
 
-/// An answer to `query_range`, of which a sum has one series at most.
+/// A `query_range` response. A sum has at most one series.
 #[derive(Deserialize)]
 struct RangeResponse {
     data: RangeData,
@@ -65,7 +65,7 @@ async fn query_range(
     let reply: RangeResponse = serde_json::from_slice(&body)
         .map_err(|_| problem("its answer is not one of a Prometheus".into()))?;
     let values = reply.data.result.into_iter().flat_map(|series| series.values);
-    // `+Inf` and `NaN` are numbers to both sides.
+    // Rust parses Prometheus's `+Inf` and `NaN` as floats.
     Ok(values.filter_map(|(time, value)| Some((time, value.parse().ok()?))).collect())
 }
 

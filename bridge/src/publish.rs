@@ -1,14 +1,14 @@
-//! Compiles each cluster's snapshot when the state changes, encodes every entry once, and works
-//! out what a subscriber lacks.
+//! Compiles each cluster's snapshot when the state changes, encodes every entry once, and computes
+//! the delta for each subscriber.
 //!
 //! ```text
-//! revision changes ─▶ Common ─▶ what differs in each cluster ─▶ Published (encoded, hashed)
-//! first subscriber ─▶                                             │ watch
-//! subscriber ◀── parts of a delta ◀── Cursor::advance (what is published ─ what was sent)
+//! new revision ─────▶ shared compilation ─▶ per-cluster changes ─▶ PublishedSnapshot
+//! first subscriber ─▶                                                │ watch
+//! subscriber ◀── delta parts ◀── DeltaCursor::advance (published minus already sent)
 //! ```
 //!
-//! Every step compares with the one before and shares what is equal: a change costs what it
-//! touches, whatever else there is.
+//! Every step diffs against its previous result and shares unchanged data, so the cost of a change
+//! depends only on what it touches.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -30,14 +30,14 @@ mod cursor;
 
 pub use cursor::DeltaCursor;
 
-/// By name.
+/// Encoded entries by name.
 type Entries = Map<Arc<str>, Arc<EncodedEntry>>;
 
-/// One entry, encoded for every reader; nearly all have one form for all.
+/// One entry, encoded for every reader format. Nearly all entries need only one encoding.
 #[derive(Debug, PartialEq)]
 struct EncodedEntry {
     newest: Entry,
-    /// For readers of these formats, which get another form, or nothing.
+    /// Older formats that get a different encoding, or no entry at all.
     older: BTreeMap<Format, Option<Entry>>,
 }
 
@@ -54,7 +54,7 @@ impl EncodedEntry {
     }
 }
 
-/// One cluster's snapshot in the form in which it is sent.
+/// One cluster's snapshot, encoded for sending.
 #[derive(Debug, Default)]
 pub struct PublishedSnapshot {
     revision: Revision,
@@ -63,14 +63,14 @@ pub struct PublishedSnapshot {
 }
 
 impl PublishedSnapshot {
-    /// A cluster's snapshot, compiled from scratch.
+    /// Compiles a cluster's snapshot from scratch.
     pub fn of(state: &State, cluster: &ClusterName) -> Self {
         let common = Arc::new(Compilation::new(state, &Compilation::default()));
         Self::new(common, cluster, &Self::default(), &[])
     }
 
-    /// Encodes what `before`, of the same cluster, does not have. `others` are of other clusters:
-    /// most of their entries are the same.
+    /// Encodes the entries that changed since `before`, the cluster's previous snapshot. Shares
+    /// identical entries with `others`, the snapshots of other clusters.
     fn new(
         common: Arc<Compilation>,
         cluster: &ClusterName,
@@ -101,10 +101,10 @@ impl PublishedSnapshot {
     }
 }
 
-/// Nothing until it is compiled for the first time.
+/// Holds `None` until the first compilation.
 type SnapshotSender = watch::Sender<Option<Arc<PublishedSnapshot>>>;
 
-/// Publishes to whoever subscribes; a cluster without subscribers costs nothing.
+/// Publishes snapshots to subscribers. A cluster without subscribers is not compiled.
 #[derive(Debug)]
 pub struct Publisher {
     shared: Arc<PublisherState>,
@@ -115,7 +115,7 @@ pub struct Publisher {
 struct PublisherState {
     store: Store,
     clusters: Mutex<BTreeMap<ClusterName, SnapshotSender>>,
-    /// Of the last compilation.
+    /// The cluster-independent result of the last compilation.
     common: Mutex<Arc<Compilation>>,
 }
 
@@ -125,7 +125,7 @@ impl Publisher {
         Self { shared: Arc::new(shared), subscribed: Notify::new() }
     }
 
-    /// The cluster's snapshot from now on.
+    /// Returns a watch of the cluster's snapshot.
     pub fn subscribe(
         &self,
         cluster: &ClusterName,
@@ -140,7 +140,7 @@ impl Publisher {
         receiver
     }
 
-    /// Follows the state until dropped. Changes that come while it compiles are taken together.
+    /// Recompiles on every change until dropped. Changes during a compilation are batched.
     pub async fn run(&self) {
         let mut revision = self.shared.store.watch();
         loop {
@@ -166,7 +166,7 @@ impl PublisherState {
             return;
         }
         let mut common = lock(&self.common);
-        // One for all clusters: they get the same revision, and what changes meanwhile is the next.
+        // Use one copy, so that all clusters get the same revision.
         let state = self.store.copy();
         if common.revision() != state.revision() {
             *common = Arc::new(Compilation::new(&state, &common));
@@ -185,7 +185,7 @@ impl PublisherState {
                     published
                 }
             };
-            // More would only be asked in vain for what differs everywhere.
+            // Searching more snapshots is wasted work for entries that differ in every cluster.
             if others.len() < limits::PUBLISHED_SHARED_MAX {
                 others.push(published);
             }

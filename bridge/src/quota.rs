@@ -1,11 +1,12 @@
-//! Shared rate limits: the demands that gateways report to this member, and their shares.
+//! Federation-wide rate limits: collects the demand that gateways report and distributes their
+//! shares.
 //!
 //! ```text
-//!  gateway ── demands ──▶ told ──▶ leader: core::quota::Divider
-//!  gateway ◀── shares ◀── watch ◀──┘  every half second, as long as there is such a limit
+//!  gateway ── demands ──▶ node ───▶ leader: divides each limit
+//!  gateway ◀── shares ◀── watch ◀──┘  every half second, while such a limit exists
 //! ```
 //!
-//! Nothing of it is stored, and nothing passes through Raft but who leads.
+//! None of this is persisted. Raft is used only to choose the leader.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -23,33 +24,33 @@ use crate::limits;
 use crate::members::Members;
 use crate::raft::{MemberId, RaftRole, RaftStatus};
 
-/// What this member knows of the gateways that are subscribed here; one per process.
+/// The demands and shares of the gateways subscribed at this node; one per process.
 #[derive(Debug, Default)]
 pub(crate) struct NodeQuotas {
     demands: Mutex<BTreeMap<GatewayKey, (Instant, Bytes)>>,
     shares: watch::Sender<Arc<BTreeMap<GatewayKey, Bytes>>>,
 }
 
-/// What the leader does for all.
+/// The leader's state for dividing the limits.
 #[derive(Debug, Default)]
 pub(crate) struct QuotaLeader {
     divider: Option<QuotaAllocator>,
-    /// The newest division, by the member that reaches the gateways.
+    /// The latest shares, grouped by the node at which each gateway is subscribed.
     shares: BTreeMap<MemberId, Vec<GatewayShares>>,
 }
 
 impl NodeQuotas {
-    /// Keeps what a gateway asks for; the JSON is for the leader to read.
+    /// Stores a gateway's demands as raw JSON, which only the leader parses.
     pub(crate) fn record_demands(&self, gateway: GatewayKey, demands: Bytes, now: Instant) {
         lock(&self.demands).insert(gateway, (now, demands));
     }
 
-    /// The newest shares of all gateways that are subscribed here.
+    /// Watches the latest shares of all gateways subscribed at this node.
     pub(crate) fn watch(&self) -> watch::Receiver<Arc<BTreeMap<GatewayKey, Bytes>>> {
         self.shares.subscribe()
     }
 
-    /// Answers the leader, unless a newer one is known.
+    /// Handles a request from the leader. Ignores a leader with a stale term.
     pub(crate) fn handle_request(
         &self,
         request: QuotaRequest,
@@ -88,7 +89,8 @@ impl NodeQuotas {
 }
 
 impl QuotaLeader {
-    /// Asks all members and divides, as long as most of them follow this one.
+    /// Runs one round: polls all nodes, and divides the limits if a quorum is in this leader's
+    /// term.
     pub(crate) async fn divide(
         &mut self,
         (quotas, members): (&NodeQuotas, &Members),
@@ -100,7 +102,7 @@ impl QuotaLeader {
             return;
         }
         let term = status.term;
-        // Each division is told once: nobody else may divide before it has lost its effect.
+        // Send each division only once: it must expire before another leader can divide.
         let mut shares = std::mem::take(&mut self.shares);
         let others = members.others().into_iter().map(|(member, _)| {
             let shares = shares.remove(&member).unwrap_or_default();
@@ -132,7 +134,7 @@ impl QuotaLeader {
     }
 }
 
-/// By which member each gateway was heard last.
+/// Passes the demands to `divider`. Returns the node that last saw each gateway.
 fn collect_demands(
     divider: &mut QuotaAllocator,
     replies: Vec<(MemberId, QuotaReply)>,

@@ -1,13 +1,13 @@
-//! Raft: one thread that owns the node, its log and the state machine, behind a handle.
+//! Raft: a handle to the one thread that owns the Raft node, its log and the state machine.
 //!
 //! ```text
-//! propose, read_index, step --> events --> [ thread: Member ] --> disk, peers, state machine
+//! propose, read_index, step --> events --> [ thread: Replica ] --> disk, peers, state machine
 //!                                                  |
 //!                       status (watch) <-----------+--> replies
 //! ```
 //!
-//! Commands and state are bytes here. `raft/OVERVIEW.md` has the write path, the read path and the
-//! failure table. Types of the crates `raft` and `protobuf` stay in this folder.
+//! Commands and state are opaque bytes here. `raft/OVERVIEW.md` has the write path, the read path
+//! and the failure table. Types of the `raft` and `protobuf` crates stay inside this module.
 
 use std::fmt;
 use std::num::NonZeroU64;
@@ -45,7 +45,7 @@ mod storage;
 mod tests;
 pub mod transport;
 
-/// A member of the control plane; never zero, never used again after its data was lost.
+/// The Raft ID of a node. Never zero, and never reused after the node's data is lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MemberId(NonZeroU64);
 
@@ -65,10 +65,11 @@ impl fmt::Display for MemberId {
     }
 }
 
-/// What raft replicates. Runs on the raft thread: must not block, must not depend on the member.
+/// The replicated state machine. It runs on the Raft thread, so it must not block. It must behave
+/// the same on every node.
 pub trait StateMachine: Send {
-    /// The same commands in the same order give the same state and results on every member. An
-    /// error says that this member cannot read what others can: it must not go on.
+    /// Must be deterministic: the same commands in the same order give the same state and results.
+    /// An error means that this node cannot read a command that others can, and must stop.
     fn apply(
         &mut self,
         index: u64,
@@ -77,19 +78,19 @@ pub trait StateMachine: Send {
 
     fn snapshot(&self) -> Vec<u8>;
 
-    /// Whether something was applied, since the last call, that must be in a snapshot at once.
+    /// Whether a command applied since the last call requires an immediate snapshot.
     fn take_snapshot_request(&mut self) -> bool {
         false
     }
 
-    /// Replaces the state by one that `snapshot` made at `index`.
+    /// Replaces the state with one that `snapshot` produced at `index`.
     fn restore(
         &mut self,
         index: u64,
         state: &[u8],
     ) -> Result<(), Box<dyn std::error::Error + Send + Sync>>;
 
-    /// Everything up to `index` is applied for now: the moment to publish.
+    /// Called after a batch has been applied up to `index`. This is the time to publish.
     fn batch_applied(&mut self, index: u64) {
         let _ = index;
     }
@@ -104,24 +105,24 @@ pub struct RaftOptions {
     log_sizes: log::Sizes,
 }
 
-/// What this start may find in the folder.
+/// How to start when the data directory is empty.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StartMode {
-    /// The first member: begins a federation when the folder is empty.
+    /// The first node: creates a federation.
     Bootstrap,
-    /// A new member, already added as learner: waits for a snapshot when the folder is empty.
+    /// A new node, already added as a learner: waits for a snapshot.
     Join,
-    /// A member that ran before: an empty folder is refused.
+    /// A restarted node: an empty directory is an error.
     Resume,
 }
 
 #[derive(Debug, Clone)]
 pub struct RaftTiming {
     pub tick: Duration,
-    /// An election begins after this many ticks of silence, drawn anew each time.
+    /// The range from which each election timeout is chosen at random.
     pub election_ticks: Range<usize>,
     pub heartbeat_ticks: usize,
-    /// A proposal or read that was not answered by then has an unknown end.
+    /// A proposal or read that takes longer fails with an unknown outcome.
     pub request_timeout: Duration,
 }
 
@@ -156,7 +157,7 @@ pub struct AppliedEntry {
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// Nothing happened, and nothing will.
+    /// The request had no effect.
     #[error("this member is not the leader{}", leader_hint(*.leader))]
     NotLeader { leader: Option<MemberId> },
     /// The command may yet be applied.
@@ -166,19 +167,19 @@ pub enum Error {
     Overloaded,
     #[error("the command has {size} bytes, more than {max}; split it")]
     TooLarge { size: usize, max: usize },
-    /// Nothing happened, and nothing will.
+    /// The request had no effect.
     #[error("this member is shutting down; ask another one")]
     Shutdown,
 }
 
-/// A change of who is a member.
+/// A Raft membership change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MembershipChange {
-    /// The new member gets everything, counts in no majority, and may then be promoted.
+    /// Adds a member that receives the log but does not count towards the quorum.
     AddLearner(MemberId),
-    /// Makes voters of learners, all in one change.
+    /// Promotes learners to voters in a single change.
     Promote(Vec<MemberId>),
-    /// For good: a member that comes back comes as another one.
+    /// Removes a member permanently. A node that returns gets a new ID.
     Remove(MemberId),
 }
 
@@ -218,7 +219,7 @@ pub enum RaftRole {
     Learner,
 }
 
-/// What this member knows. Of others only hearsay: `last_contact` gives it an age.
+/// This node's Raft status. What it knows about other members may be stale; see `last_contact`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RaftStatus {
     pub member: MemberId,
@@ -243,11 +244,11 @@ pub struct MemberProgress {
     pub voter: bool,
     /// Known to the leader only.
     pub matched: Option<u64>,
-    /// When a message of it last came; `None` for ourselves and before the first.
+    /// When its last message arrived. `None` for this node, and before the first message.
     pub last_contact: Option<Instant>,
 }
 
-/// Everything that reaches the raft thread, except time.
+/// Every input of the Raft thread except ticks.
 #[derive(Debug)]
 enum RaftEvent {
     Propose {
@@ -261,7 +262,7 @@ enum RaftEvent {
         change: MembershipChange,
         reply: oneshot::Sender<Result<u64, MembershipError>>,
     },
-    /// The others say that this one is no member any more.
+    /// A peer reports that this member was removed.
     Removed,
     Message {
         from: MemberId,
@@ -287,7 +288,7 @@ struct ReceivedSnapshot {
     reply: oneshot::Sender<Result<(), SnapshotError>>,
 }
 
-/// The handle; clones speak to the same thread.
+/// A handle to the Raft thread. Clones share the thread.
 #[derive(Debug, Clone)]
 pub struct Raft {
     events: SyncSender<RaftEvent>,
@@ -300,9 +301,9 @@ pub struct Raft {
 impl Raft {
     /// Reads the log on `disk`, restores the state machine and starts the thread.
     ///
-    /// `peers` gets the handle for its reports. `on_failure` runs once, on the raft thread, when
-    /// the member cannot go on; it must end the process, because what is on disk is no longer
-    /// known.
+    /// `peers` receives the handle so that it can report back. `on_failure` runs once, on the Raft
+    /// thread, after a fatal error. It must end the process, because the state on disk is then
+    /// unknown.
     pub fn start<S, P>(
         disk: Box<dyn Disk>,
         options: RaftOptions,
@@ -348,7 +349,7 @@ impl Raft {
         Ok(raft)
     }
 
-    /// Resolves when the command is durable on a majority and applied here.
+    /// Resolves when the command is durable on a quorum and applied on this node.
     pub async fn propose(&self, command: Bytes) -> Result<AppliedEntry, Error> {
         if command.len() > RAFT_COMMAND_BYTES_MAX {
             return Err(Error::TooLarge { size: command.len(), max: RAFT_COMMAND_BYTES_MAX });
@@ -356,28 +357,28 @@ impl Raft {
         self.request(|reply| RaftEvent::Propose { command, reply }).await?
     }
 
-    /// Resolves when everything that was acknowledged anywhere before the call is applied here.
+    /// Resolves when this node has applied every write acknowledged anywhere before the call.
     pub async fn read_index(&self) -> Result<u64, Error> {
         self.request(|reply| RaftEvent::Read { reply }).await?
     }
 
-    /// Resolves when the members have changed.
+    /// Resolves when the membership change is applied.
     pub async fn change(&self, change: MembershipChange) -> Result<u64, MembershipError> {
         self.request(|reply| RaftEvent::Change { change, reply }).await?
     }
 
-    /// The others have proved to know that this member is none any more.
+    /// Reports that an authenticated peer says this member was removed.
     pub fn report_removed(&self) {
         self.send_event(RaftEvent::Removed);
     }
 
-    /// A message from a peer. `from` is who the connection proved to be. Dropped when the thread
-    /// is busy: raft sends again.
+    /// Delivers a message from the authenticated peer `from`. Drops it if the thread is busy,
+    /// because raft retransmits.
     pub fn step(&self, from: MemberId, message: Bytes) {
         self.send_event(RaftEvent::Message { from, message });
     }
 
-    /// A snapshot from a peer; resolves when it is durable and restored here.
+    /// Delivers a snapshot from a peer. Resolves when it is durable and restored.
     pub async fn step_snapshot(
         &self,
         from: MemberId,
@@ -394,8 +395,8 @@ impl Raft {
         self.send_event(RaftEvent::Unreachable { member });
     }
 
-    /// How a transfer that `Peers::send_snapshot` began has ended. Waits for room: until it is
-    /// heard, the member gets nothing.
+    /// Reports the result of a `Peers::send_snapshot` transfer. Waits for queue space, because the
+    /// member gets no entries until raft has this report.
     pub async fn report_snapshot(&self, member: MemberId, delivered: bool) {
         let event = || RaftEvent::SnapshotSent { member, delivered };
         while let Err(TrySendError::Full(_)) = self.events.try_send(event()) {
@@ -418,8 +419,8 @@ impl Raft {
         self.request_timeout
     }
 
-    /// Lets another member lead, if this one does, and waits until every caller has its answer.
-    /// Within a bound: without a majority there is nobody to take over.
+    /// Transfers leadership if this node leads, and waits for in-flight requests. Gives up after a
+    /// timeout, because no node can take over without a quorum.
     pub async fn transfer_leadership(&self) {
         let mut status = self.status.clone();
         let handed_over = async {
@@ -436,7 +437,7 @@ impl Raft {
         }
     }
 
-    /// Ends the thread; resolves when the folder is free.
+    /// Stops the thread. Resolves when the data directory is unlocked.
     pub async fn stop(&self) {
         while !*self.ended.borrow() {
             match self.events.try_send(RaftEvent::Stop) {
@@ -448,7 +449,7 @@ impl Raft {
 
     /// Resolves when the thread has ended, by `stop` or by a failure.
     pub async fn ended(&self) {
-        // An error means that the sender is gone, which is the end as well.
+        // An error means that the sender was dropped, so the thread has ended too.
         let _ = self.ended.clone().wait_for(|ended| *ended).await;
     }
 
@@ -464,7 +465,7 @@ impl Raft {
                 Err(TrySendError::Full(_)) => return Err(Error::Overloaded),
                 Err(TrySendError::Disconnected(_)) => return Err(Error::Shutdown),
             }
-            // The thread ended with the request in its hands.
+            // The thread ended while it held the request.
             response.await.map_err(|_| Error::Timeout)
         };
         tokio::time::timeout(self.request_timeout, waiting).await.unwrap_or(Err(Error::Timeout))
@@ -493,7 +494,7 @@ fn run(
             Err(RecvTimeoutError::Timeout) => None,
             Err(RecvTimeoutError::Disconnected) => return Ok(()),
         };
-        // Whatever has come since the last flush shares the next one.
+        // Group commit: all events queued since the last flush share the next one.
         let batch = first.into_iter().chain(inbox.try_iter()).take(RAFT_EVENTS_PER_BATCH_MAX);
         let now = Instant::now();
         let mut stopping = false;
@@ -506,8 +507,8 @@ fn run(
         }
         if now >= next_tick {
             member.tick()?;
-            // Time that was lost to a stopped process or a slow disk is not made up: it would end
-            // in an election for no fault of the leader.
+            // Skip ticks missed during a process pause or slow disk. Catching up would start an
+            // election against a healthy leader.
             next_tick = now + tick;
         }
         member.process_ready()?;

@@ -1,8 +1,8 @@
-//! A control plane that begins anew with one member: from a backup, or from what one member has on
-//! disk when the others are lost for good.
+//! Backup and disaster recovery. A single node restarts the control plane from a backup (restore),
+//! or from its own disk when the other nodes are permanently lost (recover).
 //!
-//! Both give the state a new epoch, which gateways and agents take over every older one, and ids to
-//! members that nobody had: who comes back of the old ones is told that it was removed.
+//! Both give the state a new epoch, which gateways and agents prefer to any older one. New members
+//! get unused IDs, and an old node that comes back is told that it was removed.
 
 use std::path::{Path, PathBuf};
 
@@ -28,21 +28,21 @@ use crate::raft::offline::LogEnd;
 use crate::replay::LogReplay;
 use crate::start;
 
-/// What became of the control plane.
+/// The result of a restore or recovery.
 #[derive(Debug)]
 pub struct RecoveryResult {
     pub member: Member,
-    /// The newest revision that was kept.
+    /// The newest revision that survived.
     pub last_revision: Revision,
-    /// Who was a member and is none any more.
+    /// The nodes that are no longer members.
     pub lost: Vec<InstanceId>,
-    /// Where the log is that was replaced.
+    /// Where the replaced log was moved.
     pub old_log: Option<PathBuf>,
-    /// The release before could read the state, and cannot any more.
+    /// Whether the previous release can no longer read the state as a result.
     pub finishes_upgrade: bool,
 }
 
-/// `None` before there is a federation.
+/// Creates a backup. Returns `None` before the federation is bootstrapped.
 pub(crate) fn create_backup(state: &State, keys: &KeyRing, now: Timestamp) -> Option<Backup> {
     let seal_key = keys.get(state.seal()).ok()?;
     let bytes = codec::encode(state);
@@ -56,14 +56,15 @@ pub(crate) fn create_backup(state: &State, keys: &KeyRing, now: Timestamp) -> Op
     })
 }
 
-/// The backup in a file.
+/// Reads a backup file.
 pub fn read_backup(path: &Path) -> anyhow::Result<Backup> {
     let bytes = file::read_private(path, limits::BACKUP_BYTES_MAX)?;
     serde_json::from_slice(&bytes)
         .map_err(|_| anyhow::anyhow!("`{}` is not a backup, or was cut", path.display()))
 }
 
-/// Whether a control plane can begin from the backup: it is whole, and its key opens its issuers.
+/// Checks that the backup can be restored: it is intact, and its key unseals the control plane's
+/// CA.
 pub fn verify_backup(backup: &Backup) -> anyhow::Result<()> {
     open(backup).map(|_| ())
 }
@@ -85,8 +86,8 @@ fn open(backup: &Backup) -> anyhow::Result<(State, SealKey)> {
     Ok((state, key))
 }
 
-/// Fills the data folder of a first member, which then starts as ever. `token` takes the place of
-/// the administrator's token that the backup has. The new revisions are later than `after`.
+/// Restores a backup into the empty data directory of a first node, which then starts normally.
+/// `token` replaces the backup's admin token. New revisions are later than `after`.
 pub fn restore(
     config: &Config,
     backup: &Backup,
@@ -108,7 +109,7 @@ pub fn restore(
     let result = start_new_epoch(&mut state, member, end, (epoch(after, now), now), why);
     if let Some(token) = token {
         if let Some(path) = &config.admin_token_file {
-            // It is often beside the data, in a folder that a new machine does not have yet.
+            // The token file is often next to the data, in a directory that a new machine lacks.
             std::fs::create_dir_all(&config.data)
                 .with_context(|| format!("cannot make `{data}`"))?;
             file::write_private(path, token.reveal().as_bytes())?;
@@ -123,13 +124,13 @@ pub fn restore(
     Ok(result)
 }
 
-/// Gives a stopped member's state to that member alone. Entries that it has and that may never have
-/// been committed count: a change whose end nobody knows is better kept than one lost that was
-/// acknowledged.
+/// Makes a stopped node the only member, keeping its state. Entries that may not have been
+/// committed are applied too: keeping a write with an unknown outcome is better than losing an
+/// acknowledged one.
 pub fn recover(config: &Config, after: Revision, now: Timestamp) -> anyhow::Result<RecoveryResult> {
     let (dir, fresh) = (config.data.join("raft"), config.data.join("raft.new"));
     ensure!(dir.exists(), "`{}` holds no member; is `data` right?", config.data.display());
-    // Held until the end: the member must not run meanwhile.
+    // Hold the lock until the end, so that the node cannot start.
     let _lock = RaftDir::open(&dir)?;
     let own = start::raft_id(config)?;
     let mut replay = LogReplay::open_uncommitted(&config.data)?;
@@ -143,7 +144,7 @@ pub fn recover(config: &Config, after: Revision, now: Timestamp) -> anyhow::Resu
     let lost = state.members().filter(|other| other.raft_id != own).cloned().collect();
     let why = "the other members are lost for good";
     let result = start_new_epoch(&mut state, member, end, (epoch(after, now), now), why);
-    // Not after a restore: a backup that is only tried out must not stop the real control plane.
+    // A restore does not do this, because testing a backup must not stop the real control plane.
     state.dismiss(lost, now);
     if fresh.exists() {
         std::fs::remove_dir_all(&fresh)?;
@@ -159,7 +160,8 @@ pub fn recover(config: &Config, after: Revision, now: Timestamp) -> anyhow::Resu
     Ok(RecoveryResult { old_log: Some(old_log), ..result })
 }
 
-/// By the clock, so that two restores of one backup differ. The state raises it above its own.
+/// Derives the epoch from the clock, so that two restores of one backup differ. The state also
+/// raises it above its current epoch.
 fn epoch(after: Revision, now: Timestamp) -> u64 {
     (now.unix_ms / 1_000).max(after.epoch.saturating_add(1))
 }

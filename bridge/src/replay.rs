@@ -1,4 +1,4 @@
-//! How a member's state came about: its log, applied again to a state of its own.
+//! Replays a node's log onto a separate state, to show how the state came about.
 
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use rialto_core::state::{ApplyResult, Command, State, codec};
 
 use crate::raft::offline::{self, LogContents, LogEnd, LogExtent, ReadLogError};
 
-/// Applies one command a step.
+/// An iterator that applies one command per step.
 #[derive(Debug)]
 pub struct LogReplay {
     state: State,
@@ -16,7 +16,7 @@ pub struct LogReplay {
     end: LogEnd,
 }
 
-/// A command, and what it did.
+/// A command and its result.
 #[derive(Debug)]
 pub struct ReplayStep {
     pub index: u64,
@@ -35,12 +35,12 @@ pub enum Error {
 }
 
 impl LogReplay {
-    /// `data` is the member's setting of that name.
+    /// Opens the committed log. `data` is the node's data directory.
     pub fn open(data: &Path) -> Result<Self, Error> {
         Self::read(data, LogExtent::Committed)
     }
 
-    /// With what may never have been committed.
+    /// Also includes entries that may not have been committed.
     pub(crate) fn open_uncommitted(data: &Path) -> Result<Self, Error> {
         Self::read(data, LogExtent::All)
     }
@@ -50,7 +50,7 @@ impl LogReplay {
         Ok(Self { state: codec::decode(&state)?, commands: commands.into_iter(), end })
     }
 
-    /// As it is after the steps so far.
+    /// The state after the steps so far.
     pub fn state(&self) -> &State {
         &self.state
     }

@@ -1,4 +1,4 @@
-//! Starts a member and runs it until it is told to stop.
+//! Starts a control plane node and runs it until shutdown.
 
 use std::io::Write as _;
 use std::net::SocketAddr;
@@ -52,8 +52,8 @@ use crate::traffic::TrafficStore;
 use crate::views::ViewCache;
 use crate::{dismiss, group, trust, ui};
 
-/// Runs a member until `stop`. Says on stdout where it listens, and at the first start the
-/// administrator's token.
+/// Runs a node until `stop`. Prints its listen addresses to stdout, and the admin token at the
+/// first start.
 pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> {
     config.validate()?;
     if let Some(files) = &config.rest_tls {
@@ -70,15 +70,15 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
     }
 }
 
-/// The listeners for components and for people.
+/// The gRPC listener for components, and the REST listeners for users.
 struct NodeListeners {
     grpc: DeferredListener,
     rest: TcpListener,
     remote: Option<TcpSocket>,
 }
 
-/// A node may wait long for its group. Until it has joined it refuses connections, so that a load
-/// balancer's clients try another node at once.
+/// A node may wait a long time for its group. It refuses connections until it has joined, so that
+/// clients behind a load balancer try another node immediately.
 enum DeferredListener {
     Bound(TcpSocket),
     Listening(TcpListener),
@@ -156,8 +156,8 @@ async fn serve(
         serves_tls,
     }));
     let mut audit = AuditLog::start(config, &service.metrics.exported)?;
-    // Tasks of their own, so that nothing else is in the way of accepting. They listen from the
-    // start: joining members and agents wait for a leader, not for a port.
+    // Run the servers as separate tasks, so that nothing delays accepting. They listen from the
+    // start, so joining nodes and agents wait for a leader instead of a port.
     let (mut grpc, mut rest_servers) = (JoinSet::new(), JoinSet::new());
     let (identity, clients) =
         (prepared.identity.clone(), ClientAuth::Optional(ExpectedPeer::Anyone));
@@ -184,7 +184,8 @@ async fn serve(
         () = audit.run(&service.store) => {}
         () = stop.cancelled() => {}
     }
-    // People's calls end first, and need the other members for that; each step has its own bound.
+    // Drain REST requests first, because they still need the other nodes. Each step has its own
+    // timeout.
     stop.cancel();
     service.raft.transfer_leadership().await;
     while rest_servers.join_next().await.is_some() {}
@@ -199,7 +200,7 @@ async fn serve(
     }
 }
 
-/// Why the raft thread gave up, if it did: then the process ends with an error.
+/// The Raft thread's fatal error, if any. The process then exits with that error.
 type FailureSlot = Arc<Mutex<Option<FatalError>>>;
 
 async fn bind(address: SocketAddr, setting: &str) -> anyhow::Result<TcpListener> {
@@ -211,13 +212,13 @@ fn cannot_listen(address: SocketAddr, setting: &str) -> String {
     format!("cannot listen on {address}, the `{setting}` of this member")
 }
 
-/// Lines for whoever started the process; logs go to stderr.
+/// Prints a line to stdout for whoever started the process. Logs go to stderr.
 fn print_line(line: &str) -> anyhow::Result<()> {
     let mut out = std::io::stdout().lock();
     writeln!(out, "{line}").and_then(|()| out.flush()).context("cannot write to stdout")
 }
 
-/// Starts Raft and puts the service together.
+/// Starts Raft and assembles the service.
 fn start_service(
     config: &Config,
     prepared: &PreparedNode,
@@ -311,7 +312,7 @@ fn rest_tls(config: &Config, identity: &Identity) -> Arc<rustls::ServerConfig> {
     })
 }
 
-/// What runs beside the listeners: becoming a member, trust, renewal, publishing.
+/// Runs the background tasks: membership, trust, certificate renewal, publishing.
 async fn background(
     config: &Config,
     prepared: &PreparedNode,
@@ -343,7 +344,7 @@ async fn background(
     }
 }
 
-/// Makes this a full member: bootstraps, or asks to be promoted until it is.
+/// Makes this node a voter: bootstraps the federation, or requests promotion until it succeeds.
 async fn become_voter(
     config: &Config,
     prepared: &PreparedNode,
@@ -399,7 +400,7 @@ async fn bootstrap(
 }
 
 impl NodeService {
-    /// A member certifies itself: it holds the key that opens the issuer.
+    /// Renews this node's own certificate, using its sealing key to unseal the CA.
     fn renew_own(&self, csr: &[u8]) -> Result<Credentials, rialto_types::error::Problem> {
         let id = SpiffeId::component(&bridge_trust_domain(), Role::Member, &self.id);
         self.certify(&id, csr)

@@ -1,16 +1,16 @@
-//! What a member does for others: the REST API's `ControlPlane`, and the gRPC services.
+//! The request handlers of a node: the REST API's `ControlPlane`, and the gRPC services.
 //!
-//! - `service/rest.rs`: people
-//! - `service/join.rs`: redemption and certificates
-//! - `service/leave.rs`: a member that goes
-//! - `service/upgrade.rs`: what may be stored, and the end of the way back
-//! - `service/control.rs`: agents' sessions and subscriptions
-//! - `service/members.rs`: what the other members ask
-//! - `service/rollout.rs`: traffic that moves step by step, while this member leads
+//! - `service/rest.rs`: the REST API
+//! - `service/join.rs`: join token redemption and certificates
+//! - `service/leave.rs`: node removal
+//! - `service/upgrade.rs`: storage format checks, and finishing an upgrade
+//! - `service/control.rs`: agent sessions and snapshot subscriptions
+//! - `service/members.rs`: RPCs from the other nodes
+//! - `service/rollout.rs`: progressive rollouts, driven by the leader
 //! - `service/rotation.rs`: replacing a CA or the sealing key
 //! - `service/restored.rs`: subscribers whose snapshot is newer than a restored state
-//! - `service/check.rs`: what is wrong, for the REST API, the web UI and metrics
-//! - `service/status.rs`: what only soft state knows, for documents and for the others
+//! - `service/check.rs`: diagnostics for the REST API, the web UI and metrics
+//! - `service/status.rs`: liveness status, for documents and for the other nodes
 
 mod check;
 mod control;
@@ -70,15 +70,15 @@ pub(crate) use members::MembersService;
 pub(crate) use rest::RestService;
 pub(crate) use rollout::RolloutTrackers;
 
-/// Everything that answering needs; one per process.
+/// The state shared by all request handlers; one per process.
 #[derive(Debug)]
 pub(crate) struct NodeService {
     pub(crate) id: InstanceId,
-    /// The address that leads clusters to any node, if there is one.
+    /// The address at which clusters reach any node, if there is one.
     pub(crate) shared_address: Option<String>,
     pub(crate) group_size: Option<usize>,
     pub(crate) given_token_file: Option<PathBuf>,
-    /// Set while that file does not hold the administrator's token.
+    /// Set while `given_token_file` does not hold the current admin token.
     pub(crate) token_finding: Sender<Option<Finding>>,
     /// The failures and warnings of the last check.
     pub(crate) problems: Sender<Vec<CheckOutcome>>,
@@ -100,19 +100,19 @@ pub(crate) struct NodeService {
     pub(crate) shutdown: ShutdownTokens,
 }
 
-/// What ends the streams that would never end by themselves.
+/// Cancellation tokens that end long-lived streams at shutdown.
 #[derive(Debug, Clone)]
 pub(crate) struct ShutdownTokens {
-    /// People's: the member was told to stop, and takes no more calls from them.
+    /// Cancelled first: ends REST streams and stops accepting REST requests.
     pub(crate) stop: CancellationToken,
-    /// Those of agents, gateways and DNS proxies: nobody needs this member any more.
+    /// Cancelled last: ends the streams of agents, gateways and DNS proxies.
     pub(crate) close: CancellationToken,
 }
 
 pub(crate) type ApiResult<T> = Result<T, Problem>;
 
 impl NodeService {
-    /// Commits one command; a refusal is a problem.
+    /// Commits one command. Returns a `Problem` if the state machine rejects it.
     pub(crate) async fn commit(
         &self,
         actor: String,
@@ -124,7 +124,8 @@ impl NodeService {
         self.commit_unchecked(actor, reason, action).await
     }
 
-    /// Commits one command that every member reads as it is.
+    /// Commits one command without converting it or checking its format. Every node must be able to
+    /// read it.
     async fn commit_unchecked(
         &self,
         actor: String,
@@ -145,7 +146,7 @@ impl NodeService {
         Ok(outcome)
     }
 
-    /// A sign of life for a component of this cluster.
+    /// Builds a heartbeat for a component of this cluster.
     fn heartbeat(&self, cluster: &ClusterName) -> Heartbeat {
         Heartbeat {
             bridges: self.addresses(),
@@ -164,7 +165,8 @@ impl NodeService {
         }
     }
 
-    /// Waits until everything acknowledged anywhere is applied here: a linearizable read.
+    /// Waits until this node has applied every acknowledged write, so that the next read is
+    /// linearizable.
     async fn catch_up(&self) -> ApiResult<()> {
         match self.raft.read_index().await {
             Ok(_) => Ok(()),
@@ -173,7 +175,7 @@ impl NodeService {
         }
     }
 
-    /// Names who is missing.
+    /// Builds the error for a lost quorum, naming the unreachable nodes.
     async fn no_quorum_problem(&self) -> Problem {
         let gathered = self.gather().await;
         let members = liveness::member_statuses(&self.members.all(), &gathered.members);
@@ -188,7 +190,7 @@ impl NodeService {
             .with_hint("start them again; `rialto recover` is for members that are lost for good")
     }
 
-    /// While this member leads, divides the federation's limits, if there are any.
+    /// Divides the federation-wide rate limits, if there are any, while this node is the leader.
     pub(crate) async fn divide_quotas(&self) {
         let mut rounds = tokio::time::interval(limits::QUOTA_STEP);
         rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -213,7 +215,7 @@ impl NodeService {
         }
     }
 
-    /// What the gateways of all clusters carried in the last minutes, as all members know it.
+    /// Returns the last minutes of traffic of all gateways, merged from all nodes.
     pub(crate) async fn traffic(&self) -> MetricsWindow {
         self.traffic.refresh().await;
         let expected = {
@@ -232,7 +234,7 @@ impl NodeService {
     }
 }
 
-/// The leader answered something else than was asked: another release, or a bug.
+/// The error for an outcome that does not match the command: a different release, or a bug.
 fn unexpected(outcome: &CommandOutcome) -> Problem {
     Problem::new(Code::Internal, format!("the leader answered {outcome:?}"))
         .with_hint("run the same release on every member")
@@ -271,7 +273,7 @@ fn membership_problem(error: &MembershipError) -> Problem {
     }
 }
 
-/// Who calls, if it is a part of a cluster with one of these roles.
+/// Authenticates the caller as a cluster component with one of these roles.
 fn authenticate_component(
     extensions: &tonic::Extensions,
     roles: &[Role],
@@ -292,7 +294,7 @@ fn authenticate_component(
     Ok((cluster, role, instance))
 }
 
-/// The cluster in whose trust domain an identity is.
+/// Returns the cluster whose trust domain contains the identity.
 fn cluster_of(id: &SpiffeId) -> Option<ClusterName> {
     let domain = id.trust_domain();
     let cluster: ClusterName = domain.as_str().strip_suffix(".rialto")?.parse().ok()?;

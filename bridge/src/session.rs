@@ -1,8 +1,8 @@
-//! Sessions of browsers: cookies that every member can open, and one-use codes to sign in with.
+//! Browser sessions: encrypted cookies that every node accepts, and single-use sign-in codes.
 //!
-//! A session is nowhere but in its cookie, sealed by a key that comes from the members' seal key
-//! and the administrator's token: every member opens it, and a new token ends all sessions. Signing
-//! out is a command of the log, so that no member takes the cookie again.
+//! A session exists only in its cookie. The cookie's key is derived from the sealing key and the
+//! admin token, so every node can decrypt it, and a new admin token ends all sessions. Signing out
+//! goes through the Raft log, so that every node rejects the cookie afterwards.
 
 mod attempts;
 mod codes;
@@ -27,7 +27,7 @@ use crate::service::NodeService;
 use attempts::SignInLimiter;
 use codes::SignInCodes;
 
-/// What one cookie holds.
+/// The payload of a session cookie.
 #[derive(Serialize, Deserialize)]
 struct SessionClaims {
     actor: String,
@@ -35,18 +35,18 @@ struct SessionClaims {
     csrf: String,
 }
 
-/// What this member keeps in memory for signing in.
+/// This node's in-memory sign-in state.
 #[derive(Debug, Default)]
 pub(crate) struct Sessions {
     attempts: Mutex<SignInLimiter>,
     codes: Mutex<SignInCodes>,
 }
 
-/// Bound into what is sealed, so that nothing else that is sealed passes for a session.
+/// Associated data for the cipher, so that no other sealed value is accepted as a session.
 const CONTEXT: &str = "session";
 
 impl NodeService {
-    /// The actor that an API token stands for.
+    /// Authenticates an API token and returns its actor.
     pub(crate) fn actor_of(&self, token: &str) -> Option<String> {
         let state = self.store.read();
         let known = &state.federation()?.admin_token_hash;
@@ -69,14 +69,14 @@ impl NodeService {
         is_valid.then(|| self.describe(claims))
     }
 
-    /// Ends the session at every member.
+    /// Ends the session on every node.
     pub(crate) async fn end_session(&self, session: &BrowserSession) -> Result<(), Problem> {
         let (id, expires) = (session_id(&session.csrf), session.expires_at);
         let action = Action::EndSession { id, expires };
         self.commit(session.actor.clone(), None, action).await.map(drop)
     }
 
-    /// Resolves when the session was ended, at whatever member.
+    /// Resolves when the session is ended on any node.
     pub(crate) async fn session_ended(self: Arc<Self>, session: BrowserSession) {
         let id = session_id(&session.csrf);
         let mut revision = self.store.watch();
@@ -144,7 +144,7 @@ impl NodeService {
     }
 }
 
-/// What tells a session from every other, without being of use to whoever learns it.
+/// Returns a unique session ID that is not a usable credential.
 fn session_id(csrf: &str) -> String {
     TokenSecret::hash_of(csrf)
 }

@@ -1,4 +1,4 @@
-//! How a member comes to its identity, its keys and its Raft id: first, joining, or again.
+//! Obtains a node's identity, keys and Raft ID at startup: by bootstrapping, joining or restarting.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -24,23 +24,23 @@ use crate::group::{self, Redeemed};
 use crate::raft::{FatalError, RaftStartError, StartMode};
 use crate::recovery;
 
-/// What a member keeps of its own membership.
+/// A node's persisted membership (`member.json`).
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct MemberFile {
     pub(crate) raft_id: u64,
-    /// The members at the time of joining; empty for the first one.
+    /// The members at the time of joining. Empty for the first node.
     pub(crate) told: Vec<Member>,
 }
 
-/// A member that is ready to start Raft.
+/// A node that is ready to start Raft.
 pub(crate) struct PreparedNode {
     pub(crate) membership: MemberFile,
     pub(crate) start: StartMode,
     pub(crate) authority: Arc<CertAuthority>,
     pub(crate) identity: Identity,
     pub(crate) identity_dir: IdentityDir,
-    /// The first member's own issuer, until the state holds it.
+    /// The CA that the first node created, until the state stores it.
     pub(crate) issuer: Option<trust::SealedCa>,
 }
 
@@ -48,7 +48,7 @@ fn membership_path(config: &Config) -> PathBuf {
     config.data.join("member.json")
 }
 
-/// Finds out which kind of start this is, and does what comes before Raft.
+/// Determines the kind of start, and does the work that precedes Raft.
 pub(crate) async fn prepare(config: &Config) -> anyhow::Result<PreparedNode> {
     std::fs::create_dir_all(&config.data)
         .with_context(|| format!("cannot make the data folder `{}`", config.data.display()))?;
@@ -94,7 +94,7 @@ fn resume(config: &Config, path: &Path) -> anyhow::Result<PreparedNode> {
     })
 }
 
-/// Whether a member ended because it is none any more, so that starting it again is of no use.
+/// Whether the node exited because it was removed, so that restarting it is pointless.
 pub fn is_removed(error: &anyhow::Error) -> bool {
     matches!(error.downcast_ref(), Some(FatalError::Removed(_)))
         || matches!(error.downcast_ref(), Some(RaftStartError::Removed(_)))
@@ -105,7 +105,7 @@ fn is_denied(error: &anyhow::Error) -> bool {
     causes.any(|cause| cause.kind() == io::ErrorKind::PermissionDenied)
 }
 
-/// Adds what to do about files that the member may not use.
+/// Adds a hint to a permission error.
 pub(crate) fn with_permission_hint(error: anyhow::Error, config: &Config) -> anyhow::Error {
     if !is_denied(&error) {
         return error;
@@ -114,7 +114,7 @@ pub(crate) fn with_permission_hint(error: anyhow::Error, config: &Config) -> any
     error.context(format!("give its files to the user that runs it, as by `chown -R USER: {data}`"))
 }
 
-/// Adds what to do about files that may be lost.
+/// Adds a hint to an error that may mean lost data.
 pub(crate) fn with_recovery_hint(error: anyhow::Error, config: &Config) -> anyhow::Error {
     if is_denied(&error) || is_removed(&error) {
         error
@@ -123,7 +123,7 @@ pub(crate) fn with_recovery_hint(error: anyhow::Error, config: &Config) -> anyho
     }
 }
 
-/// What to do with a member whose files are lost or damaged.
+/// Explains how to replace a node whose files are lost or damaged.
 fn recovery_hint(config: &Config) -> String {
     format!(
         "if its data is lost, take it out at another member, `rialto members remove {}`, move \
@@ -163,7 +163,7 @@ async fn redeem(config: &Config, token_file: &Path) -> anyhow::Result<Redeemed> 
         .with_context(|| format!("cannot read the join token in `{file}`"))?;
     let token = token::decode(&text)
         .with_context(|| format!("the join token in `{file}` cannot be used"))?;
-    // Redeeming another part's token would only use it up.
+    // Redeeming another component's token would only waste it.
     ensure!(
         token.role == JoinRole::Member,
         "the join token in `{file}` is for a part `{}`, not for a member; make one with \
@@ -204,7 +204,7 @@ fn membership(secrets: &MemberSecrets) -> anyhow::Result<MemberFile> {
     Ok(MemberFile { raft_id: secrets.member_id, told })
 }
 
-/// What `resume` needs of a member that was restored from a backup; its log is there.
+/// Persists what `resume` needs for a node restored from a backup. Its log already exists.
 pub(crate) fn persist_restored(
     config: &Config,
     seal_key: &SealKey,
@@ -219,7 +219,7 @@ pub(crate) fn persist_restored(
     store_membership(config, &MemberFile { raft_id, told: Vec::new() })
 }
 
-/// Which member of Raft the data folder is of.
+/// Returns the Raft ID of the node that owns the data directory.
 pub(crate) fn raft_id(config: &Config) -> anyhow::Result<u64> {
     Ok(load_membership(&membership_path(config))?.raft_id)
 }
@@ -234,8 +234,8 @@ fn store_membership(config: &Config, membership: &MemberFile) -> anyhow::Result<
     Ok(file::write_private(&membership_path(config), &bytes)?)
 }
 
-/// Keeps that the first member is one, once the federation exists, with an identity of the issuer
-/// that the state holds.
+/// Persists the first node's membership once the federation exists, with an identity signed by the
+/// CA in the state.
 pub(crate) fn persist_first(
     config: &Config,
     prepared: &PreparedNode,
@@ -248,7 +248,7 @@ pub(crate) fn persist_first(
     store_membership(config, &prepared.membership)
 }
 
-/// An identity that the member gives itself: it has the key that opens the issuer.
+/// Issues this node its own identity, using its sealing key to unseal the CA.
 fn enroll_self(
     config: &Config,
     authority: &CertAuthority,
@@ -262,7 +262,7 @@ fn enroll_self(
     Ok(Enrolled { svid: authority.certify_self(&id, issuer, now())?, bundle, contacts })
 }
 
-/// The first command of a federation, and the administrator's token to show.
+/// Returns the first command of a federation, and the admin token.
 pub(crate) fn bootstrap(
     config: &Config,
     issuer: trust::SealedCa,

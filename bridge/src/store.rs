@@ -1,4 +1,5 @@
-//! The applied state behind a lock and a watch: what raft writes and everybody else reads.
+//! The applied state, behind a lock and a revision watch. Raft writes it and everything else reads
+//! it.
 
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
@@ -14,7 +15,7 @@ use tokio::sync::watch;
 
 use crate::raft::StateMachine;
 
-/// What a command did, as it travels from the leader to the member that proposed it.
+/// The result of a command, as the leader sends it to the proposing node.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum CommandOutcome {
@@ -27,12 +28,12 @@ pub enum CommandOutcome {
     Accepted {
         revision: Revision,
     },
-    /// A report built on one that the state does not have.
+    /// The agent's report is a delta against a report that the state does not have.
     NeedsFull,
     Refused(Box<Problem>),
 }
 
-/// The state of this member; clones read the same.
+/// A read handle to this node's state. Clones share the state.
 #[derive(Debug, Clone)]
 pub struct Store {
     state: Arc<RwLock<State>>,
@@ -40,14 +41,15 @@ pub struct Store {
     format: watch::Receiver<Format>,
 }
 
-/// The writing side, which raft owns.
+/// The write handle, which Raft owns.
 #[derive(Debug)]
 pub struct StoreWriter {
     state: Arc<RwLock<State>>,
     revision: watch::Sender<Revision>,
     format: watch::Sender<Format>,
-    /// The first release passes over newer commands; only a newer snapshot keeps it from starting.
-    /// And a node that restarts must not begin with keys that were replaced.
+    /// Set after an upgrade, because the first release skips newer commands and only a newer
+    /// snapshot keeps it from starting. Also set after a key rotation, so that a restart does not
+    /// use replaced keys.
     needs_snapshot: bool,
 }
 
@@ -63,17 +65,19 @@ impl Store {
         (store, StoreWriter { state, revision, format, needs_snapshot: false })
     }
 
-    /// The newest format in the snapshot and the log after it: to store as much closes no way back.
+    /// The newest format in the snapshot and the log. Storing this format prevents no further
+    /// downgrade.
     pub fn format(&self) -> Format {
         *self.format.borrow()
     }
 
-    /// The state as it is, for a look: raft waits to write, and everybody else behind it.
+    /// Locks the state for a short read. The guard blocks Raft's writes, and every reader queued
+    /// behind them.
     pub fn read(&self) -> RwLockReadGuard<'_, State> {
         self.state.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The state as it is now, for work that takes long: nobody waits for it.
+    /// Returns a copy of the state for slow work, which then blocks nobody.
     pub fn copy(&self) -> State {
         self.read().clone()
     }

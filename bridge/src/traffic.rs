@@ -1,9 +1,9 @@
-//! The gateways' figures: what is told to this member, and what the other members hold of it.
+//! Gateway traffic statistics: those reported to this node, and replicas of the other nodes' data.
 //!
 //! ```text
-//!  gateway ── report ──▶ own rings ◀── since a position ── other members
-//!  people ── ask ──▶ gatherer (every 2 s, while somebody asks) ──▶ a mirror of each other member
-//!                    own rings and mirrors ── merge ──▶ Window
+//!  gateway ── report ──▶ own rings ◀── fetch since a position ── other nodes
+//!  user ── query ──▶ poller (every 2 s, while queries arrive) ──▶ a replica of each other node
+//!                    own rings and replicas ── merge ──▶ time window
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,10 +26,10 @@ use tokio::sync::{Notify, watch};
 use crate::members::Members;
 use crate::raft::MemberId;
 
-/// The figures that this member knows; one per process.
+/// This node's traffic statistics; one per process.
 #[derive(Debug)]
 pub(crate) struct TrafficStore {
-    /// When this member began to number what it is told.
+    /// When this node started numbering its reports.
     epoch: u64,
     own: Mutex<MetricsStore>,
     replicas: Mutex<BTreeMap<MemberId, TrafficReplica>>,
@@ -38,7 +38,7 @@ pub(crate) struct TrafficStore {
     gathered: watch::Sender<Option<Instant>>,
 }
 
-/// What another member holds, as far as it told.
+/// The statistics fetched so far from another node.
 #[derive(Debug)]
 struct TrafficReplica {
     name: InstanceId,
@@ -49,7 +49,7 @@ struct TrafficReplica {
     is_unreachable: bool,
 }
 
-/// Why a report is not kept.
+/// Why a report was dropped.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum PushError {
     #[error("it is not valid")]
@@ -81,7 +81,7 @@ impl TrafficStore {
         }
     }
 
-    /// Keeps what a gateway counted.
+    /// Stores a gateway's report.
     pub(crate) fn push(
         &self,
         gateway: GatewayKey,
@@ -92,7 +92,7 @@ impl TrafficStore {
         lock(&self.own).push(gateway, report, now).map_err(PushError::Refused)
     }
 
-    /// Answers another member.
+    /// Returns the next page of reports for another node.
     pub(crate) fn since(&self, request: &TrafficRequest, now: Instant) -> TrafficReply {
         let position = if request.epoch == self.epoch { request.position } else { 0 };
         let page = lock(&self.own).since(position, limits::TRAFFIC_PAGE_BYTES, now);
@@ -106,8 +106,7 @@ impl TrafficStore {
         TrafficReply { epoch: self.epoch, position: page.position, more: page.more, intervals }
     }
 
-    /// Waits until what the other members hold is known well enough; who does not answer in time
-    /// is a gap.
+    /// Waits until the replicas are fresh. A node that does not respond in time leaves a gap.
     pub(crate) async fn refresh(&self) {
         *lock(&self.last_query) = Some(Instant::now());
         self.queried.notify_one();
@@ -120,7 +119,7 @@ impl TrafficStore {
         }
     }
 
-    /// What all members together know.
+    /// Merges the statistics of all nodes.
     pub(crate) fn window(&self, expected: BTreeSet<GatewayKey>, now: Instant) -> MetricsWindow {
         let replicas = lock(&self.replicas);
         let own = lock(&self.own);
@@ -136,7 +135,7 @@ impl TrafficStore {
         MetricsWindow::merge(&WindowSources { rings: &rings, expected, unreachable: silent }, now)
     }
 
-    /// Asks the other members every moment, as long as somebody asks this one.
+    /// Polls the other nodes for as long as this node receives queries.
     pub(crate) async fn gather(&self, members: &Members) {
         loop {
             if !self.is_wanted() {
@@ -178,7 +177,7 @@ impl TrafficStore {
         join_all(others.iter().map(|(member, _)| self.poll_node(members, *member))).await;
     }
 
-    /// Takes what a member was told since it was last asked.
+    /// Fetches the reports that a node has received since the last poll.
     async fn poll_node(&self, members: &Members, member: MemberId) {
         for _ in 0..limits::TRAFFIC_PAGES_MAX {
             let request = {
@@ -213,7 +212,7 @@ impl TrafficReplica {
                 tracing::debug!(member = %self.name, "a member told what cannot be read");
                 continue;
             };
-            // A member that began a new numbering tells what is known already once more.
+            // A node that restarted its numbering resends known reports; ignore them.
             let _ = self.rings.push_forwarded(item, now);
         }
     }

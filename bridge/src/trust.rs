@@ -1,4 +1,4 @@
-//! The CAs that a node trusts, and its sealing key, as the state has them.
+//! Keeps a node's trusted CAs and sealing key in sync with the replicated state.
 
 use rialto_core::state::State;
 use rialto_core::state::trust::SealedCa;
@@ -27,7 +27,7 @@ pub(crate) fn expected(bundle: &TrustBundle, cluster: Option<&ClusterName>) -> S
     signer.map(|signer| trust_digest(signer.der(), &domain, bundle)).unwrap_or_default()
 }
 
-/// Follows the state until dropped.
+/// Applies each change of the state until dropped.
 pub(crate) async fn sync(service: &NodeService) {
     let identity = service.members.identity();
     let (mut revision, mut changes) = (service.store.watch(), identity.watch());
@@ -41,7 +41,7 @@ pub(crate) async fn sync(service: &NodeService) {
         if issuers != trusted {
             (bundle, trusted) = (bundle_of(&issuers), issuers);
         }
-        // Also after a renewal, which may have brought the CAs of a moment ago.
+        // This also runs after a renewal, which may have delivered a stale bundle.
         if !bundle.is_empty() && bundle != *identity.bundle() {
             identity.set_bundle(bundle.clone());
         }

@@ -1,4 +1,4 @@
-//! The page as it was packed into this binary; empty if `ui/` was not built before.
+//! The web UI embedded in this binary. It is empty if `ui/` was not built first.
 
 use anyhow::Context as _;
 use rialto_wire::rest::WebUi;

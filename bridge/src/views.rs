@@ -1,7 +1,8 @@
-//! What the page is shown: gathers what all members know into a picture, and lets core judge it.
+//! The views of the web UI. Collects the data of all nodes into one frame, from which `core::view`
+//! renders each view.
 //!
 //! ```text
-//!  state, heard by all members ──▶ Frame (one picture for all who ask)
+//!  state, liveness of all nodes ──▶ ViewFrame (shared by all requests)
 //!                                    └──▶ each view once per frame ──▶ REST, live streams
 //! ```
 
@@ -36,16 +37,16 @@ use crate::service::NodeService;
 
 type ViewResult<T> = Result<T, Problem>;
 
-/// What is kept between two looks.
+/// The caches shared by all view requests.
 #[derive(Debug, Default)]
 pub(crate) struct ViewCache {
-    /// Held while a frame is made, so that all who ask at once get the same one.
+    /// Locked while a frame is built, so that concurrent requests share it.
     frame: Arc<tokio::sync::Mutex<Option<Arc<ViewFrame>>>>,
     catalog: Mutex<Arc<Catalog>>,
     since: Mutex<LevelHistory>,
 }
 
-/// The federation at one moment, and what was made of it.
+/// The federation at one moment, and the views rendered from it.
 #[derive(Debug)]
 pub(crate) struct ViewFrame {
     picture: FederationView,
@@ -57,17 +58,17 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// How new a view must be.
+/// How fresh a view must be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Freshness {
-    /// Whoever changed something and then asks sees the change.
+    /// Reflects every write that this node has applied.
     Current,
-    /// For those who look again and again anyway.
+    /// May be slightly stale, for clients that poll.
     Recent,
 }
 
 impl NodeService {
-    /// One view, as JSON.
+    /// Renders one view as JSON.
     pub(crate) async fn render(
         self: &Arc<Self>,
         query: &view::ViewQuery,
@@ -89,7 +90,7 @@ impl NodeService {
         Ok(rendered)
     }
 
-    /// Takes long.
+    /// CPU-heavy; call it on a blocking thread.
     fn build_view(
         &self,
         picture: &FederationView,
@@ -133,7 +134,7 @@ impl NodeService {
         })
     }
 
-    /// The newest frame, or a new one: after a change soon, without one once a second.
+    /// Returns the cached frame, or builds a new one: soon after a change, otherwise once a second.
     async fn frame(self: &Arc<Self>, freshness: Freshness) -> Arc<ViewFrame> {
         let mut cached = self.views.frame.clone().lock_owned().await;
         if let Some(frame) = cached.as_ref().filter(|frame| self.is_fresh(frame, freshness)) {
@@ -145,14 +146,14 @@ impl NodeService {
             let picture = service.picture(gathered, window);
             let (made, rendered) = (Instant::now(), Mutex::default());
             let frame = Arc::new(ViewFrame { picture, created: made, rendered });
-            // Also for the others, if whoever asked is gone meanwhile.
+            // Cache the frame here, in case the requester has gone.
             *cached = Some(frame.clone());
             frame
         });
         made.await
     }
 
-    /// Takes long.
+    /// CPU-heavy; call it on a blocking thread.
     fn picture(&self, gathered: LivenessReports, window: MetricsWindow) -> FederationView {
         let members = liveness::member_statuses(&self.members.all(), &gathered.members);
         let unreachable = members.iter().filter(|member| member.state != ContactState::Connected);
@@ -184,7 +185,7 @@ impl NodeService {
         freshness == Freshness::Recent && age < limits::VIEW_AGE_MIN
     }
 
-    /// What the state says of all services, made once per revision.
+    /// Returns the service catalog, built once per revision.
     fn catalog(&self) -> Arc<Catalog> {
         let mut cached = locked(&self.views.catalog);
         let state = self.store.copy();
@@ -199,7 +200,7 @@ impl NodeService {
         self.frame(Freshness::Current).await.picture.failing_services()
     }
 
-    /// Looks also when nobody asks, so that it is known since when something is as it is.
+    /// Builds frames even without requests, to record when each health level last changed.
     pub(crate) async fn watch_levels(self: &Arc<Self>) {
         loop {
             self.frame(Freshness::Recent).await;

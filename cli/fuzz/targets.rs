@@ -1,5 +1,5 @@
-//! Every parser of what strangers send or disks hold, each as a function of any bytes that panics
-//! where the parser is wrong.
+//! Fuzz targets for every parser of untrusted or stored input. Each takes arbitrary bytes and
+//! panics if the parser misbehaves.
 
 use std::str::FromStr;
 
@@ -22,12 +22,12 @@ pub(crate) const TARGETS: [(&str, FuzzTarget); 6] = [
 
 fn registry(bytes: &[u8]) {
     if let Ok(text) = text::decode(bytes.to_vec()) {
-        // A fault names its place, or the registry is good.
+        // Either outcome is fine, as long as the parser does not panic.
         let _ = document::parse("fleet.yaml", &text);
     }
 }
 
-/// What is read from a few words is written as words that mean the same.
+/// Checks that tokens, durations and identifiers survive a round trip through text.
 fn words(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else { return };
     if let Ok(token) = token::decode(text) {

@@ -1,4 +1,4 @@
-//! The client verbs: each is one file, with its arguments, its call and its printing.
+//! The client commands. Each has one file with its arguments, API calls and output.
 
 use std::process::ExitCode;
 
@@ -76,10 +76,10 @@ pub(crate) enum ClientCommand {
     Rotate(rotate::RotateCommand),
 }
 
-/// In which form a verb prints its data.
+/// The `--output` option.
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct OutputOptions {
-    /// How to print
+    /// Output format
     #[arg(
         short,
         long,
@@ -97,7 +97,7 @@ impl OutputOptions {
     }
 }
 
-/// What every verb of the API takes.
+/// The options that all API commands share.
 #[derive(Debug, Clone, clap::Args)]
 struct ApiOptions {
     #[command(flatten)]
@@ -112,7 +112,7 @@ impl ApiOptions {
     }
 }
 
-/// Runs a verb to its exit code.
+/// Runs a client command and returns its exit code.
 pub(crate) fn run(subcommand: ClientCommand) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let outcome = match runtime {

@@ -2,7 +2,7 @@
 
 use rialto_types::error::Code;
 
-/// The next step, for a person who sees the code for the first time.
+/// The suggested next step for an error code.
 pub(crate) fn fix(code: Code) -> &'static str {
     match code {
         Code::TokenUnknown => "issue a new token: `rialto join token --cluster NAME`",

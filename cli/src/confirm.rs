@@ -1,4 +1,4 @@
-//! A command that destroys something shows what it will do, and asks if a person is there.
+//! Confirmation for destructive commands: prints the plan, and prompts on a terminal.
 
 use std::io::{self, IsTerminal as _, Write as _};
 
@@ -7,7 +7,7 @@ use crate::print;
 
 #[derive(Debug, Clone, Copy, clap::Args)]
 pub(crate) struct ConfirmOptions {
-    /// Do not ask; nothing is asked either unless stdin and stderr are terminals
+    /// Do not ask for confirmation; implied unless stdin and stderr are terminals
     #[arg(short, long)]
     yes: bool,
 }

@@ -1,8 +1,8 @@
-//! `rialto demo`: a federation on one machine, with networks of its own.
+//! `rialto demo`: runs a federation on one machine, in its own network namespaces.
 //!
-//! The map: `plan` says who has which address; `namespaces` builds the networks, `link` joins them;
-//! `process` runs the servers, `running` lets other terminals find them; `bookstore` and `load` are
-//! the workloads.
+//! `plan` assigns the addresses, `namespaces` builds the networks, and `link` connects them.
+//! `process` runs the servers, and `running` lets other terminals find them. `bookstore` and `load`
+//! are the workloads.
 
 use std::fs::{self, File};
 use std::io::Write as _;
@@ -44,12 +44,12 @@ mod scenario;
 mod show;
 mod tour;
 
-/// A child shares what is open until it executes its program: tests that start some and tests of
-/// locks are not run at the same time.
+/// A child shares open files until it calls exec, so tests that spawn processes must not run at the
+/// same time as tests of file locks.
 #[cfg(test)]
 static FORKS: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
-/// Run a whole federation on this machine, and programs inside of it
+/// Run a whole federation on this machine, and run programs inside it
 #[derive(Debug, clap::Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub(crate) struct Arguments {
@@ -64,27 +64,27 @@ pub(crate) struct Arguments {
 
 #[derive(Clone, Debug, clap::Args)]
 struct DemoOptions {
-    /// What separates the clusters; namespaces where they are to be had, if absent
+    /// How the clusters are isolated; defaults to namespaces if they are available
     #[arg(long, value_enum)]
     network: Option<Network>,
-    /// Where REST is reached from this machine
+    /// The address of the REST API on this machine
     #[arg(long, default_value = "127.0.0.1:7601")]
     rest: SocketAddr,
-    /// Decides which packets the links lose
+    /// The random seed for packet loss on the links
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Follow every request, and send the traces by OTLP to the collector at this address: to
-    /// Jaeger, for example, at 127.0.0.1:4317
+    /// Trace every request, and send the traces by OTLP to the collector at this address, for
+    /// example Jaeger at 127.0.0.1:4317
     #[arg(long, value_name = "ADDRESS")]
     traces: Option<SocketAddr>,
-    /// Start the installed Prometheus as well, for alerts and for charts of more than five minutes;
-    /// the network is then `loopback`, where a browser and Grafana reach it
+    /// Also start the installed Prometheus, for alerts and for charts of more than five minutes;
+    /// this uses the `loopback` network, so that a browser and Grafana can reach it
     #[arg(long, conflicts_with_all = ["network", "script"])]
     prometheus: bool,
-    /// Walk through the story unattended, check each step, and end
+    /// Run the demo scenario unattended, check each step, and exit
     #[arg(long)]
     script: bool,
-    /// Leave out the steps of `--script` that measure throughput
+    /// Skip the steps of `--script` that measure throughput
     #[arg(long, hide = true, requires = "script")]
     without_throughput: bool,
 }
@@ -92,13 +92,13 @@ struct DemoOptions {
 /// What runs in the networks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Program {
-    /// The federation, until it is ended.
+    /// The federation, until it is stopped.
     Show,
-    /// The federation and its story.
+    /// The federation and the scripted scenario.
     Script,
     /// The same without the steps that measure throughput.
     ShortScript,
-    /// The links alone, for tests of the networks.
+    /// Only the links, for network tests.
     Nothing,
 }
 
@@ -126,7 +126,7 @@ enum DemoCommand {
     App(bookstore::Arguments),
     #[command(hide = true)]
     Load(load::Arguments),
-    /// What runs in the namespaces and starts everything else
+    /// The inner process, which runs in the namespaces and starts everything else
     #[command(hide = true)]
     Inside(InsideArgs),
     #[command(hide = true)]
@@ -201,7 +201,8 @@ fn runtime() -> anyhow::Result<Runtime> {
     Runtime::new().context("could not start the runtime")
 }
 
-/// The outermost process: takes the folder, opens REST, and waits for the inner one.
+/// Runs the outer process: locks the directory, opens the REST port, and waits for the inner
+/// process.
 fn start(dir: &Path, options: &DemoOptions, program: Program) -> anyhow::Result<ExitCode> {
     if options.prometheus {
         prometheus::ensure_installed()?;
@@ -225,7 +226,7 @@ fn start(dir: &Path, options: &DemoOptions, program: Program) -> anyhow::Result<
         (Network::Namespaces, Some(address)) => {
             let mut relay = collector::spawn_relay(&started.exe, dir, address)?;
             let code = start_inside(&started, rest);
-            // It has no more to carry.
+            // Closing its stdin stops the relay.
             drop(relay.stdin.take());
             let _ = relay.wait();
             code
@@ -237,10 +238,10 @@ fn start(dir: &Path, options: &DemoOptions, program: Program) -> anyhow::Result<
     code
 }
 
-/// What both the outer and the inner process know.
+/// The parameters shared by the outer and the inner process.
 #[derive(Clone, Debug)]
 pub(crate) struct DemoContext {
-    /// This program's own file.
+    /// The path of this executable.
     exe: PathBuf,
     dir: PathBuf,
     program: Program,
@@ -284,7 +285,7 @@ fn start_inside(started: &DemoContext, rest: TcpListener) -> anyhow::Result<Exit
         .args(["--program", started.program.name()])
         .args(started.collector.iter().flat_map(|collector| ["--collector", collector]))
         .stdin(Stdio::from(OwnedFd::from(rest)))
-        // Ctrl-C is for this process alone, so that the servers are ended in order.
+        // Only this process gets Ctrl-C, so that the servers shut down in order.
         .process_group(0)
         .spawn()
         .context("could not start the demo's inner process")?;
@@ -294,7 +295,7 @@ fn start_inside(started: &DemoContext, rest: TcpListener) -> anyhow::Result<Exit
     Ok(exit_code(status))
 }
 
-/// The first signal asks the inner process to end, the second makes it.
+/// Forwards the first signal as SIGTERM, and any later one as SIGKILL.
 fn wait_for_inner(inner: &mut Child, signals: &SigSet) -> anyhow::Result<ExitStatus> {
     let process = Pid::from_raw(inner.id().cast_signed());
     let mut signalled = false;
@@ -337,12 +338,12 @@ fn inside(dir: &Path, arguments: &InsideArgs) -> anyhow::Result<ExitCode> {
     runtime()?.block_on(show::run(started, plan, Some(namespaces), rest))
 }
 
-/// Takes back what the parent held back for itself: a signal mask outlives fork and exec.
+/// Unblocks the signals that the parent blocked. A signal mask survives fork and exec.
 fn unblock_signals() -> anyhow::Result<()> {
     SigSet::all().thread_unblock().context("could not let signals in")
 }
 
-/// If the outer process was killed, nobody else is left to clean up.
+/// Cleans up and exits if the outer process is killed.
 fn exit_with_parent(dir: &Path) {
     let Ok(lock) = running::wait_for_end(dir) else { return };
     assert_eq!(getpid(), Pid::from_raw(1), "only in a PID namespace of its own may it kill all");
@@ -360,7 +361,7 @@ fn on_loopback(started: DemoContext, rest: TcpListener) -> anyhow::Result<ExitCo
 }
 
 fn remove(dir: &Path, lock: File) {
-    // Nothing can be done about what cannot be removed; the next demo tries again.
+    // Ignore errors; the next demo cleans up again.
     let _ = fs::remove_dir_all(dir);
     drop(lock);
 }

@@ -1,4 +1,4 @@
-//! How a verb ends: its exit code, and what a person reads if it did not do what was asked.
+//! Exit codes and error messages of commands.
 
 use std::process::ExitCode;
 
@@ -16,10 +16,10 @@ pub(crate) enum Exit {
     NotFound = 3,
     /// No valid token, or not allowed.
     Refused = 4,
-    /// A precondition, or another owner.
+    /// A failed precondition, or an object with another owner.
     Conflict = 5,
     TimedOut = 6,
-    /// Some of it: some objects, or some gateways.
+    /// Partial success: some objects, or some gateways.
     Partial = 7,
     /// Warnings only, where the caller asked to fail on them.
     Warned = 8,
@@ -32,11 +32,11 @@ impl From<Exit> for ExitCode {
     }
 }
 
-/// Why a verb ended early.
+/// Why a command failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct CliError {
     pub(crate) exit: Exit,
-    /// What happened; nothing where the reader of stdout left.
+    /// The message; empty if stdout's reader closed the pipe.
     pub(crate) text: String,
     /// `field`, `expected` and the like, in the order of printing.
     pub(crate) details: Vec<(&'static str, String)>,
@@ -80,7 +80,7 @@ impl From<Problem> for CliError {
         let mut failure = Self::new(exit_of(code), format!("{code} {}", problem.detail));
         // Most details name their object already.
         let subject = problem.subject.filter(|subject| !problem.detail.contains(subject));
-        // What the bridge tells every client does not say what to type here.
+        // The API's generic hint does not say which command or flag to use.
         let has_cli_hint = [Code::Unauthenticated, Code::ClusterUnknown].contains(&code);
         let hint = problem.hint.filter(|_| !has_cli_hint);
         let details = [

@@ -1,5 +1,5 @@
-//! Verbs that need no bridge: `generate`, `explain-code`, `completion`, `version`, `probe-names`,
-//! `replay`.
+//! Commands that need no control plane: `generate`, `explain-code`, `completion`, `version`,
+//! `probe-names` and `replay`.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -20,16 +20,16 @@ pub(crate) mod charts;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Tool {
-    /// Say what an error code means and what to do about it
+    /// Explain an error code and how to fix it
     ExplainCode {
         /// The code, such as RIA6004; all of them if absent
         code: Option<String>,
         #[command(flatten)]
         output: OutputOptions,
     },
-    /// Print what lets a shell complete the command line
+    /// Print a shell completion script
     ///
-    /// The next shell has it after one of these, as root:
+    /// To install it for new shells, run one of these as root:
     ///
     /// rialto completion bash > /etc/bash_completion.d/rialto
     ///
@@ -37,16 +37,16 @@ pub(crate) enum Tool {
     ///
     /// rialto completion fish > /etc/fish/vendor_completions.d/rialto.fish
     Completion {
-        /// The shell that reads it
+        /// The shell to generate it for
         shell: clap_complete::Shell,
     },
-    /// Print what is derived from this program
+    /// Generate the OpenAPI document or the Helm charts
     #[command(subcommand)]
     Generate(GenerateCommand),
-    /// Ask this machine's resolver for the federation's names: `install dns` does it in a pod
+    /// Check that this machine resolves federated names; `install dns` runs this in a pod
     #[command(hide = true)]
     ProbeNames,
-    /// Print a member's log, each command with what it did
+    /// Print a control plane node's Raft log, with the effect of each command
     #[command(hide = true)]
     Replay(replay::Arguments),
     /// Print the version, and the commit that it was built from
@@ -65,10 +65,10 @@ pub(crate) enum GenerateCommand {
         /// Where to write them
         directory: PathBuf,
     },
-    /// State on disk for a gateway that is measured without a control plane
+    /// On-disk state for benchmarking a gateway without a control plane
     #[command(hide = true)]
     BenchState(bench::Arguments),
-    /// State on disk for a DNS proxy that is measured without a control plane
+    /// On-disk state for benchmarking a DNS proxy without a control plane
     #[command(hide = true)]
     BenchNames(bench::names::Arguments),
 }
@@ -113,7 +113,7 @@ fn completion(shell: clap_complete::Shell) -> Result<(), CliError> {
     Printer::new(OutputFormat::Table).data(&String::from_utf8_lossy(&script))
 }
 
-/// Several times, each from a new port: a cluster's DNS has several servers, and all must know.
+/// Queries several times, each from a new port, so as to reach all of the cluster's DNS servers.
 fn probe_names() -> Result<(), CliError> {
     let failed = |text: String| CliError::failed(text);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();

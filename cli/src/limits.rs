@@ -1,5 +1,4 @@
-//! The bounds of the command line and the demo, each with its unit and its reason, beside those
-//! that several packages share.
+//! Limits of the CLI and the demo, each with its unit and reason. Re-exports the shared limits.
 
 use std::time::Duration;
 
@@ -9,36 +8,36 @@ pub(crate) use rialto_types::limits::*;
 
 /// Levels of nesting in one YAML file: no resource has a quarter of them.
 pub(crate) const YAML_DEPTH_MAX: usize = 64;
-/// Nodes that the aliases of one YAML file may write: as much as a large file of objects.
+/// Nodes that the aliases of one YAML file may expand to: as many as in a large file of objects.
 pub(crate) const ALIAS_EVENTS_MAX: usize = 100_000;
 
-/// `install` and `uninstall` look this often whether what they wait for has come.
+/// The poll interval of `install` and `uninstall`.
 pub(crate) const INSTALL_POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// A cluster's garbage collection is done within this time; it takes seconds.
+/// The timeout for Kubernetes' garbage collection, which normally takes seconds.
 pub(crate) const UNINSTALL_CLEAN_MAX: Duration = Duration::from_secs(60);
-/// Questions that a cluster's DNS must answer in a row: with three servers of which one does not
-/// know yet, one in 26 passes by chance.
+/// Consecutive queries that a cluster's DNS must answer. If one of three servers has not reloaded
+/// yet, one probe in 26 passes by chance.
 pub(crate) const PROBE_NAMES: usize = 8;
-/// How long a step of `shift --steps` lasts unless said otherwise: what the gateways' figures look
-/// back at.
+/// The default step duration of `shift --steps`: the period for which traffic statistics are
+/// retained.
 pub(crate) const ROLLOUT_STEP_DEFAULT: Duration = Duration::from_secs(300);
-/// Between two looks of `--wait`, a tenth of the time waited so far, within these bounds: most
-/// changes are live within milliseconds, and 200 ms are below what a person notices.
+/// `--wait` polls every tenth of the time waited so far, within these limits. Most changes are live
+/// within milliseconds, and users do not notice 200 ms.
 pub(crate) const WAIT_POLL_INTERVAL_MIN: Duration = Duration::from_millis(10);
 pub(crate) const WAIT_POLL_INTERVAL_MAX: Duration = Duration::from_millis(200);
-/// `join machine` waits so long for its node, which takes a second where the bridge answers.
+/// How long `join machine` waits for its node, which takes a second if the control plane is up.
 pub(crate) const JOIN_WAIT_MAX: Duration = Duration::from_secs(30);
-/// `join kubernetes --install` waits so long for the cluster: its nodes may have to pull the image.
+/// How long `join kubernetes --install` waits; the cluster's nodes may have to pull the image.
 pub(crate) const INSTALL_WAIT_MAX: Duration = Duration::from_secs(300);
 /// The default lifetime of a join token for a Secret: a change in Git waits for its review.
 pub(crate) const JOIN_SECRET_TTL_DEFAULT: Duration = Duration::from_secs(7 * 24 * 3600);
 /// Warnings that a change of many objects shows: a screen of them.
 pub(crate) const WARNINGS_SHOWN_MAX: usize = 20;
-/// Between two attempts of `get --watch` to reach the bridge again.
+/// The delay between reconnection attempts of `get --watch`.
 pub(crate) const WATCH_RECONNECT_DELAY: Duration = Duration::from_secs(1);
-/// Pairs of clusters that `status` names for each carrier: two lines of a terminal.
+/// Pairs of clusters that `status` lists for each transport: two lines of a terminal.
 pub(crate) const STATUS_PAIRS_MAX: usize = 8;
-/// Changes of an object that `describe` shows, and newest changes among which it looks for them.
+/// How many of an object's changes `describe` shows, and how many history entries it searches.
 pub(crate) const DESCRIBE_CHANGES_MAX: usize = 5;
 pub(crate) const DESCRIBE_LOOK_BACK_MAX: usize = 200;
 /// How often `rotate` asks whether the next phase can begin.
@@ -46,13 +45,13 @@ pub(crate) const ROTATION_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 // support
 
-/// All that `support` waits for: a person sits in front of it.
+/// The overall timeout of `support`; a user is waiting for it.
 pub(crate) const SUPPORT_TIME_MAX: Duration = Duration::from_secs(60);
-/// One answer of them, so that a silent part does not take the time of the others.
+/// The timeout of each request, so that an unresponsive component does not starve the others.
 pub(crate) const SUPPORT_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// Bytes of one file before it is packed: the metrics of a large gateway.
+/// Uncompressed bytes of one file: the metrics of a large gateway.
 pub(crate) const SUPPORT_FILE_BYTES_MAX: usize = 8 * 1024 * 1024;
-/// Bytes of all before they are packed; a tenth of it goes into a mail.
+/// Uncompressed bytes of all files. Compressed to a tenth, they fit in an email.
 pub(crate) const SUPPORT_BYTES_MAX: usize = 64 * 1024 * 1024;
-/// Changes that are told: those of the last days.
+/// History entries in the bundle: those of the last few days.
 pub(crate) const SUPPORT_HISTORY_MAX: usize = 200;

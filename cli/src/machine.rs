@@ -1,4 +1,4 @@
-//! `join machine` and `leave`: this machine becomes a node of its cluster, and is none again.
+//! `join machine` and `leave`: install and remove a Rialto node on this machine.
 
 use std::fs::{self, Permissions};
 use std::io::{self, IsTerminal as _, Write as _};
@@ -22,13 +22,13 @@ const SECRET_MODE: u32 = 0o600;
 const PUBLIC_MODE: u32 = 0o644;
 const DIR_MODE: u32 = 0o755;
 pub(crate) const USER: &str = "rialto";
-/// Where programs ask systemd-resolved, if they do.
+/// The configuration file of systemd-resolved, and below it the address of its stub resolver.
 const RESOLVED_CONF: &str = "/etc/systemd/resolved.conf";
 const RESOLVED_STUB: &str = "127.0.0.53";
 
-/// Make this machine a node of its cluster, for good
+/// Install Rialto on this machine and join it to its cluster
 ///
-/// Shows what it will do, and does it once you agree. `rialto leave` takes it back.
+/// Shows the plan and asks for confirmation. `rialto leave` undoes it.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Join {
     /// A file with the token that `rialto join token --cluster NAME` prints
@@ -38,9 +38,9 @@ pub(crate) struct Join {
     agreement: MachineConfirm,
 }
 
-/// Take back what `join machine` did here
+/// Undo `join machine` on this machine
 ///
-/// Shows what it will do, and does it once you agree. The cluster stays in the federation until
+/// Shows the plan and asks for confirmation. The cluster stays in the federation until you run
 /// `rialto delete cluster NAME`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Leave {
@@ -50,7 +50,7 @@ pub(crate) struct Leave {
 
 #[derive(Debug, clap::Args)]
 struct MachineConfirm {
-    /// Do it without asking
+    /// Do not ask for confirmation
     #[arg(short, long)]
     yes: bool,
 }
@@ -62,7 +62,7 @@ pub(crate) async fn join(arguments: &Join) -> anyhow::Result<()> {
     );
     unit::ensure_no_separate_units()?;
     let token = node_config::read_token(&arguments.token_file)?;
-    // Who only looks may not take the port; the parts will.
+    // A non-root user previewing the plan cannot bind port 53, but the DNS proxy will be able to.
     let can_bind = node_config::can_bind_dns_port() || !geteuid().is_root();
     let addresses = NodeAddresses::from(&token, can_bind)?;
     let machine = inspect()?;
@@ -143,7 +143,7 @@ fn inspect() -> anyhow::Result<MachineState> {
     })
 }
 
-/// Whether somebody told systemd-resolved whom to ask.
+/// Whether systemd-resolved has global resolvers configured (`DNS=`).
 fn has_global_dns() -> bool {
     let dir = fs::read_dir(format!("{RESOLVED_CONF}.d")).into_iter().flatten().flatten();
     let more = dir.map(|file| file.path()).filter(|path| !path.ends_with("rialto.conf"));
@@ -173,7 +173,7 @@ fn execute(plan: &MachinePlan) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Whether it ended well.
+/// Runs a command and returns whether it succeeded.
 fn run(command: &str) -> anyhow::Result<bool> {
     let mut words = command.split(' ');
     let program = words.next().unwrap_or_default();
@@ -182,7 +182,7 @@ fn run(command: &str) -> anyhow::Result<bool> {
 }
 
 fn write(path: &Path, text: &str, is_secret: bool) -> anyhow::Result<()> {
-    // The parts read them as another user than root, whose own files may be for root alone.
+    // The components run as a non-root user, and root's umask may deny it access.
     if let Some(dir) = path.parent().filter(|dir| !dir.exists()) {
         fs::create_dir_all(dir)?;
         fs::set_permissions(dir, Permissions::from_mode(DIR_MODE))?;

@@ -1,4 +1,4 @@
-//! The one binary: every server and the client.
+//! The `rialto` binary: all servers and the client.
 
 use std::process::ExitCode;
 

@@ -1,5 +1,5 @@
-//! The one way out: data to stdout, everything else to stderr, colour only for eyes.
-//! Control characters are escaped on the way.
+//! All terminal output: data goes to stdout, everything else to stderr, and colour only to
+//! terminals. Control characters are escaped.
 
 use std::io::{self, IsTerminal, Write};
 
@@ -14,7 +14,7 @@ mod table;
 pub(crate) use escape::one_line;
 pub(crate) use table::TextTable;
 
-/// In which form data is wanted.
+/// The output format.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum OutputFormat {
     /// For people; may change at any time
@@ -24,13 +24,13 @@ pub(crate) enum OutputFormat {
     Wide,
     /// For programs; stable
     Json,
-    /// The same as documents that `apply` takes
+    /// Like JSON, as documents that `apply` accepts
     Yaml,
-    /// Names alone, one a line
+    /// Only names, one per line
     Name,
 }
 
-/// Marks for a state, with colour where it is wanted.
+/// Colours text by status, if colour is enabled.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Style {
     pub(crate) colour: bool,
@@ -58,22 +58,20 @@ impl Style {
     }
 }
 
-/// Whether a stream shows colour: a terminal, and nobody objects (<https://no-color.org>).
+/// Enables colour for a terminal, unless it is dumb or `NO_COLOR` is set (<https://no-color.org>).
 fn style(is_terminal: bool) -> Style {
     let no_colour = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
     let dumb = std::env::var_os("TERM").is_some_and(|value| value == "dumb");
     Style { colour: is_terminal && !no_colour && !dumb }
 }
 
-/// Where a verb writes.
+/// Writes a command's output.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Printer {
     pub(crate) format: OutputFormat,
     /// The style of stdout.
     pub(crate) style: Style,
-    /// Whether stdout is a terminal.
     pub(crate) stdout_is_terminal: bool,
-    /// Whether a person watches stderr.
     pub(crate) stderr_is_terminal: bool,
 }
 
@@ -84,7 +82,7 @@ impl Printer {
         Self { format, style, stdout_is_terminal, stderr_is_terminal: io::stderr().is_terminal() }
     }
 
-    /// Data, on stdout. A reader that has seen enough (`| head`) is no failure.
+    /// Writes data to stdout. A closed pipe (`| head`) ends the command successfully.
     pub(crate) fn data(&self, text: &str) -> Result<(), CliError> {
         let text = escape::for_terminal(text, self.format);
         let mut stdout = io::stdout().lock();
@@ -95,7 +93,7 @@ impl Printer {
         }
     }
 
-    /// The value as JSON or YAML if that is wanted, else the text.
+    /// Prints `value` as JSON or YAML if requested, otherwise `text`.
     pub(crate) fn value(
         &self,
         value: &impl Serialize,
@@ -111,7 +109,7 @@ impl Printer {
     }
 }
 
-/// A word to the person, on stderr. Nothing can be said of a stderr that is gone.
+/// Prints a message to stderr, ignoring write errors.
 pub(crate) fn note(text: &str) {
     let _ = writeln!(io::stderr().lock(), "{}", escape::for_terminal(text, OutputFormat::Table));
 }
@@ -122,7 +120,7 @@ pub(crate) fn warnings(warnings: &[String]) {
     }
 }
 
-/// What went wrong, with the exit code that says so. A reader who left is told nothing.
+/// Prints an error, unless it is a closed pipe, and returns its exit code.
 pub(crate) fn failure(failure: &CliError) -> Exit {
     if !failure.text.is_empty() {
         note(&format!("{} {}", label("error"), failure.render()));
@@ -130,7 +128,7 @@ pub(crate) fn failure(failure: &CliError) -> Exit {
     failure.exit
 }
 
-/// A line that the next one replaces; only where a person watches.
+/// Prints a line that the next one overwrites. Only for terminals.
 pub(crate) fn progress(text: &str) {
     let mut stderr = io::stderr().lock();
     let _ = write!(stderr, "\r\x1b[K{}", escape::for_terminal(text, OutputFormat::Table));

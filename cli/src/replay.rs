@@ -1,4 +1,4 @@
-//! `rialto replay`: a member's log, command by command, for maintainers.
+//! `rialto replay`: prints a control plane node's Raft log, for maintainers.
 
 use std::path::PathBuf;
 
@@ -12,11 +12,11 @@ use crate::print::Printer;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
-    /// The folder that the member's setting `data` names; the member may run
+    /// The node's `data` directory; the node may be running
     folder: PathBuf,
 }
 
-/// Ends with a digest of the state: members that are at the same index have the same.
+/// Ends with a digest of the state, which is equal on all nodes at the same index.
 pub(crate) fn run(arguments: &Arguments, printer: &Printer) -> Result<(), CliError> {
     let failed = |error: rialto_bridge::replay::Error| CliError::failed(Chain(&error).to_string());
     let mut replay = LogReplay::open(&arguments.folder).map_err(failed)?;

@@ -1,5 +1,4 @@
-//! `restore` and `recover`: a control plane begins anew, on the machine of a member that does not
-//! run.
+//! `restore` and `recover`: rebuild the control plane on the machine of a stopped node.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -22,15 +21,15 @@ use crate::{machine, serve};
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum RestoreCommand {
-    /// Begin a control plane from a backup
+    /// Restore the control plane from a backup
     ///
-    /// Fills the empty data folder of a first member; then start it, and let others join. Agents
-    /// and gateways go on with it if they reach it at an address that they know; at another
-    /// address, give each cluster's agent a new join token.
+    /// Fills the empty data directory of a first node. Start that node, then let others join.
+    /// Agents and gateways reconnect if it has an address that they know. If it has a new address,
+    /// give each cluster's agent a new join token.
     Restore {
-        /// What `rialto backup` wrote
+        /// A file written by `rialto backup`
         backup: PathBuf,
-        /// The settings of the member
+        /// The node's configuration file
         #[arg(
             short,
             long,
@@ -39,22 +38,22 @@ pub(crate) enum RestoreCommand {
             conflicts_with = "check"
         )]
         config: Option<PathBuf>,
-        /// Say what the backup holds and whether it is whole, and write nothing
+        /// Verify the backup and describe it, without writing anything
         #[arg(long)]
         check: bool,
-        /// End the administrator's token of the backup's time; a new one is printed, and written
-        /// to `adminTokenFile`
+        /// Revoke the backup's admin token; print a new one and write it to `adminTokenFile`
         #[arg(long, conflicts_with = "check")]
         new_token: bool,
         #[command(flatten)]
         after: AfterRevision,
     },
-    /// Let one member go on alone when the others are lost for good
+    /// Recover from a permanent loss of quorum, using one surviving node
     ///
-    /// Only for a control plane that will never have a majority again. The member must not run.
-    /// Others that come back stop by themselves; let new ones join. What only they had is lost.
+    /// Use this only if the control plane will never have a quorum again. Stop the node first. Old
+    /// nodes that come back stop by themselves; let new ones join. Changes that only the other
+    /// nodes had are lost.
     Recover {
-        /// The settings of the member that is left
+        /// The surviving node's configuration file
         #[arg(short, long, value_name = "FILE")]
         config: PathBuf,
         #[command(flatten)]
@@ -66,7 +65,7 @@ pub(crate) enum RestoreCommand {
 
 #[derive(Debug, Clone, Copy, clap::Args)]
 pub(crate) struct AfterRevision {
-    /// Number the new revisions after this one, which gateways hold of an earlier restore
+    /// Number new revisions after this one, if gateways have it from an earlier restore
     #[arg(long, value_name = "REVISION")]
     after: Option<Revision>,
 }
@@ -124,8 +123,9 @@ fn recover(config: &Path, after: Revision, consent: ConfirmOptions) -> anyhow::R
     Ok(summary(&recovery::recover(&config, after, now())?))
 }
 
-/// Reads the member's settings. Root then goes on as the user that runs the member, who could not
-/// read what root writes: the owner of its log, or the units' user in a folder of that user.
+/// Loads the node's configuration. As root, it then switches to the user that runs the node, who
+/// could not read files written by root. That is the owner of the Raft log, or the systemd units'
+/// user if it owns the enclosing directory.
 fn load_as_node_user(config_path: &Path) -> anyhow::Result<Config> {
     let config: Config = serve::read(config_path)?;
     if !geteuid().is_root() {

@@ -1,4 +1,4 @@
-//! The servers: settings from a file, logs, signals, and then the part's own `run`.
+//! Starts a server: loads its configuration, sets up logs and signals, and calls its `run`.
 
 use std::future::Future;
 use std::io::IsTerminal as _;
@@ -26,21 +26,21 @@ use config::{ComponentConfig, NodeConfig};
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum ServerCommand {
-    /// Run a member of the control plane; three of them bear the loss of one
+    /// Run a control plane node; three nodes tolerate the loss of one
     Bridge(JoiningArguments),
-    /// Run a gateway: it carries calls from and to its cluster
+    /// Run a gateway, which proxies calls from and to its cluster
     Gateway(InstanceArguments),
-    /// Run an agent: it knows what its cluster has; one per cluster
+    /// Run an agent, which reports its cluster's services; one per cluster
     Agent(JoiningArguments),
-    /// Run a DNS proxy: it answers federated names, and forwards the rest
+    /// Run a DNS proxy, which answers federated names and forwards the rest
     Dns(InstanceArguments),
-    /// Run agent, gateway and DNS proxy in one process: a virtual machine, a small cluster
+    /// Run agent, gateway and DNS proxy in one process, for a VM or a small cluster
     Node(NodeArguments),
 }
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
-    /// The settings, as YAML
+    /// The YAML configuration file
     #[arg(short, long, value_name = "FILE")]
     config: PathBuf,
     #[command(flatten)]
@@ -49,7 +49,7 @@ pub(crate) struct Arguments {
 
 #[derive(Debug, clap::Args)]
 struct StartOptions {
-    /// Say whether the settings can be used, and the registry file that they name; start nothing
+    /// Validate the configuration and its registry file, without starting
     #[arg(long)]
     check: bool,
     /// What to log: a level, or directives such as `info,rialto_gateway=debug`
@@ -63,35 +63,35 @@ struct StartOptions {
     log: String,
 }
 
-/// A part of which a cluster has several.
+/// A component that runs as several instances per cluster.
 #[derive(Debug, clap::Args)]
 pub(crate) struct InstanceArguments {
     #[command(flatten)]
     arguments: Arguments,
-    /// The part's name, unique among its like in the cluster; instead of the setting
+    /// The instance's name, unique for its role in the cluster; overrides the configuration
     #[arg(long, value_name = "NAME", env = "RIALTO_ID", hide_env_values = true)]
     id: Option<InstanceId>,
 }
 
-/// A part that joins by a token.
+/// A component that joins with a token.
 #[derive(Debug, clap::Args)]
 pub(crate) struct JoiningArguments {
     #[command(flatten)]
     arguments: Arguments,
-    /// A file with the join token, read at the first start only; instead of the setting
+    /// A file with the join token, read only at the first start; overrides the configuration
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
 }
 
-/// All parts of a machine.
+/// All components of a machine.
 #[derive(Debug, clap::Args)]
 pub(crate) struct NodeArguments {
-    /// The settings, as YAML [default: `node.yaml` here, which is written at the first start]
+    /// The YAML configuration file [default: `./node.yaml`, created at the first start]
     #[arg(short, long, value_name = "FILE")]
     config: Option<PathBuf>,
     #[command(flatten)]
     start: StartOptions,
-    /// A file with the join token, read at the first start only; instead of the setting
+    /// A file with the join token, read only at the first start; overrides the configuration
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
 }
@@ -138,7 +138,7 @@ fn serve_node(arguments: &NodeArguments) -> anyhow::Result<()> {
     let NodeArguments { config, start, token_file } = arguments;
     let config = match config {
         Some(config) => config.clone(),
-        // What is only checked is not written.
+        // `--check` must not create the file.
         None => bootstrap::ensure_config(token_file.as_deref().filter(|_| !start.check))?,
     };
     let adjust = |config: &mut NodeConfig| {
@@ -171,7 +171,7 @@ fn serve_with<C: ComponentConfig, F: Future<Output = anyhow::Result<()>>>(
     }
     start_logs(filter);
     open_files::raise_limit();
-    // Refused if it is there already, which is as good.
+    // This fails only if a provider is already installed, which is fine.
     let _ = crypto::provider().as_ref().clone().install_default();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
@@ -189,9 +189,9 @@ fn filter(text: &str) -> anyhow::Result<EnvFilter> {
         .with_context(|| format!("`--log {text}` is not a level nor a list of directives"))
 }
 
-/// People get lines, programs get JSON; both on stderr.
+/// Logs to stderr: text on a terminal, otherwise JSON.
 fn start_logs(filter: EnvFilter) {
-    // Who reads the logs may go, and the part shall live.
+    // The component must keep running if the log's reader goes away.
     let logs = tracing_subscriber::fmt()
         .log_internal_errors(false)
         .with_env_filter(filter)
@@ -204,7 +204,7 @@ fn start_logs(filter: EnvFilter) {
     }
 }
 
-/// The first signal asks for an orderly end, the second ends at once.
+/// The first signal starts a graceful shutdown; the second exits immediately.
 fn stop_on_signals(stop: CancellationToken) -> anyhow::Result<()> {
     let mut terminate = signal(SignalKind::terminate()).context("cannot wait for SIGTERM")?;
     let mut interrupt = signal(SignalKind::interrupt()).context("cannot wait for SIGINT")?;
@@ -242,9 +242,9 @@ async fn node(config: NodeConfig, stop: CancellationToken) -> anyhow::Result<()>
 type ComponentFn<'a> =
     Box<dyn FnOnce(CancellationToken) -> LocalBoxFuture<'a, anyhow::Result<()>> + 'a>;
 
-/// Runs all parts at once and stops them one after another, each when the one before has ended:
-/// while the gateway drains, its flows still need names and endpoints. One that fails takes the
-/// others along, so that a supervisor sees it.
+/// Runs all components concurrently and stops them in order, each after the previous one has ended:
+/// a draining gateway still needs names and endpoints. If one fails, all stop, so that a supervisor
+/// notices.
 async fn run_and_stop_in_order<const N: usize>(
     stop: CancellationToken,
     components: [(&'static str, ComponentFn<'_>); N],
@@ -257,7 +257,7 @@ async fn run_and_stop_in_order<const N: usize>(
         async move {
             let outcome = run(turn.clone()).await;
             stop.cancel();
-            // One that ended early must not let the next one go before its turn.
+            // A component that ended early must not stop the next one before its turn.
             turn.cancelled().await;
             ended.cancel();
             outcome.with_context(|| format!("the node's {name} ended"))

@@ -1,16 +1,17 @@
-//! A bound on requests that follows what the endpoints of a service can bear.
+//! Adaptive concurrency limit: caps a service's outstanding requests based on observed latency.
 //!
 //! ```text
-//!  answers take long ──▶ fewer may wait at once ──▶ the line gets shorter ──▶ they take less
-//!  refused, though answers are quick ──▶ a few more may
+//!  latency rises ──▶ lower the limit ──▶ the endpoints' queue shrinks ──▶ latency falls
+//!  requests rejected while latency is low ──▶ raise the limit a little
 //! ```
 //!
-//! Twice the usual time is fine: endpoints have something to do at every moment, and nobody stands
-//! in line for long. What is usual is learned from answers while nobody is refused. Under a load
-//! that does not end it is tried from time to time whether fewer at once are answered sooner.
+//! Up to twice the baseline latency is acceptable: endpoints stay busy and queues stay short. The
+//! baseline is learned while no request is rejected. Under sustained load, a periodic probe halves
+//! the limit to test whether latency falls.
 //!
-//! A higher average alone is no overload: more of the requests may be of a slow kind. It is one if
-//! the fastest responses are delayed too, as in a queue, or if waiting requests keep piling up.
+//! A higher average alone is not overload, because the mix may have shifted to slow requests. It is
+//! overload if the fastest responses are delayed too, as in a queue, or if outstanding requests
+//! keep piling up.
 
 use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant};
@@ -26,7 +27,8 @@ use crate::choose::CallError;
 use crate::limits;
 use crate::runtime::{AdaptiveLimit, GatewayView, OutstandingRequest, SampleWindow, Slowdown};
 
-/// The place of a request among those that wait for their answers.
+/// Counts a request against the adaptive limits of its backend and service until its response
+/// starts.
 #[derive(Debug, Default)]
 pub struct AdaptivePermit {
     backend: RefCell<Option<(AdaptiveConcurrency, OutstandingRequest)>>,
@@ -34,7 +36,7 @@ pub struct AdaptivePermit {
     is_sent: Cell<bool>,
 }
 
-/// Counts a request in, if it can be answered in time.
+/// Admits a request unless the adaptive limit of its backend or service is reached.
 pub(crate) fn acquire(
     view: GatewayView<'_>,
     call: &Call<'_>,
@@ -53,7 +55,8 @@ pub(crate) fn acquire(
     Ok(AdaptivePermit { backend, service, is_sent: Cell::default() })
 }
 
-/// How much of a bound a request may fill: what matters less leaves room for what matters more.
+/// The percentage of a limit that a request may fill. Less important requests leave headroom for
+/// more important ones.
 pub(crate) fn importance_percent(entry: &TrafficEntry, call: &Call<'_>) -> u32 {
     let Call { caller, operation, headers } = call;
     let (Some(importance), Some(http)) = (&entry.importance, &operation.http) else { return 100 };
@@ -102,7 +105,8 @@ fn current_limit(limit: &AdaptiveLimit, bounds: &AdaptiveConcurrency) -> u32 {
 }
 
 impl AdaptivePermit {
-    /// The endpoint has all of the request: a slow upload is not its doing.
+    /// Restarts the latency timer once the request is fully sent, so that a slow upload does not
+    /// count against the endpoint.
     pub fn sent(&self, now: Instant) {
         self.is_sent.set(true);
         for slot in [&self.backend, &self.service] {
@@ -112,13 +116,13 @@ impl AdaptivePermit {
         }
     }
 
-    /// The answer begins. Later words count no more.
+    /// Records the start of the response. Later calls have no effect.
     pub fn responded(&self, now: Instant) {
         self.end(now, |_, _| true);
     }
 
-    /// It begins with an error, or nobody waits for it any longer. That may have come sooner than
-    /// any answer, and tells something only if it took longer.
+    /// Records an error response or an abandoned request. Failures can be faster than any real
+    /// response, so the sample counts only if it exceeds the baseline latency.
     pub fn failed(&self, now: Instant) {
         let is_sent = self.is_sent.get();
         self.end(now, |window, waited| {
@@ -140,7 +144,7 @@ impl AdaptivePermit {
     }
 }
 
-/// One more answer; after enough of them the bound is set anew.
+/// Adds a latency sample, and recomputes the limit when the window is complete.
 fn measure(
     window: &mut SampleWindow,
     limit: &AdaptiveLimit,
@@ -185,14 +189,14 @@ fn measure(
     };
 }
 
-/// What was seen of a service since its bound was set.
+/// Statistics of one sample window.
 struct WindowStats {
     limit: u32,
-    /// What an answer took on average.
+    /// The mean latency.
     latency: Duration,
-    /// What the fastest tenth of the answers took at most.
+    /// The 10th percentile latency.
     latency_p10: Duration,
-    /// How many of the answered requests waited at once, on average.
+    /// The mean number of outstanding requests, computed from the completed ones.
     concurrency: f64,
     peak: u32,
     has_refused: bool,
@@ -243,8 +247,8 @@ fn next_limit(window: &mut SampleWindow, stats: &WindowStats, min: u32, now: Ins
     if has_refused { limit + limit.isqrt() } else { limit }
 }
 
-/// Whether a high average latency comes from too many requests. If it stays high for another
-/// reason, it becomes the usual one.
+/// Whether a high mean latency is caused by too many requests. If it stays high for another reason,
+/// it becomes the new baseline.
 fn is_overloaded(window: &mut SampleWindow, stats: &WindowStats, min: u32, now: Instant) -> bool {
     let delay = stats.latency.saturating_sub(window.baseline);
     let is_queueing = stats.latency_p10.saturating_sub(window.baseline_p10) >= delay / 4;

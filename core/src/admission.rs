@@ -1,5 +1,5 @@
-//! Whether a call may reach an endpoint. The gateway that connects to the endpoint asks, for every
-//! protocol and every way in.
+//! Admission control: decides whether a call may reach an endpoint. The gateway that connects to
+//! the endpoint runs it, for every protocol and for local and remote callers.
 //!
 //! ```text
 //!   authorization ─> circuit breaker ─> adaptive limit ─> rate limit ─> capacity ─> Permit
@@ -7,11 +7,11 @@
 //!         └─────────────┴──────────────────────┴───────────────┴────────────┴─> Rejection
 //! ```
 //!
-//! Requests meet all five. Connections meet authorization, the circuit breaker and rate limits.
-//! Flows of datagrams meet authorization; their bytes are limited one datagram at a time. A call
-//! that is refused spends no token of a rate limit.
+//! Requests pass all five stages. Connections pass authorization, the circuit breaker and rate
+//! limits. UDP flows pass only authorization; their bytes are limited per datagram. A rejected call
+//! consumes no rate limit token.
 //!
-//! A permit lasts only while [`recheck`] passes, which the gateway asks for each new snapshot.
+//! A permit is valid only while [`recheck`] succeeds. The gateway calls it for each new snapshot.
 
 use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
@@ -54,7 +54,7 @@ pub struct QueuedRequest {
     charge: RateLimitCharge,
 }
 
-/// Whether a call still has to pay its rate limits.
+/// Whether a call still has to be charged to its rate limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RateLimitCharge {
     Due,
@@ -62,7 +62,7 @@ pub enum RateLimitCharge {
     Paid,
 }
 
-/// Asks for admission of a call to an endpoint of the own cluster.
+/// Runs admission control for a call to a local endpoint.
 pub fn admit(
     view: GatewayView<'_>,
     call: &Call<'_>,
@@ -87,9 +87,9 @@ pub fn admit(
     limited.map_or_else(Admission::Refused, Admission::Permit)
 }
 
-/// Whether an admitted call may go on under a newer snapshot: the caller's cluster is still a
-/// member, the access policies still allow the call, and the own cluster still exports the
-/// backend's port. A lowered limit ends no call.
+/// Checks an admitted call against a newer snapshot: the caller's cluster is still in the
+/// federation, access policies still allow the call, and the local cluster still exports the
+/// backend's port. Lowering a limit does not end a call.
 pub fn recheck(
     view: GatewayView<'_>,
     call: &Call<'_>,
@@ -119,8 +119,8 @@ pub fn admit_fallback(
     rate::acquire(view, call, now, || Ok(()))
 }
 
-/// The first step of admission alone. It is for calls that a policy covers although they reach no
-/// endpoint of that service here, such as those that its fallback serves.
+/// Runs only the authorization stage. Used for calls that a policy covers although they reach no
+/// local endpoint of that service, such as those that its fallback serves.
 pub fn check_access(snapshot: &Snapshot, call: &Call<'_>) -> Result<(), Rejection> {
     let verdict = authorize(snapshot, call.caller, &call.operation);
     match verdict.refusal(call.caller) {
@@ -141,8 +141,8 @@ pub fn add_caller_address(mut rejection: Rejection, caller: &CallerInfo) -> Reje
 }
 
 impl QueuedRequest {
-    /// Asks again, by the policies of the moment. If the request still has to wait, the waker is
-    /// woken when its turn may have come.
+    /// Retries admission under the current policies. If the request stays queued, the waker is
+    /// woken when a slot may be free.
     pub fn poll(
         &mut self,
         view: GatewayView<'_>,
@@ -163,25 +163,25 @@ impl QueuedRequest {
         self.queued.timeout
     }
 
-    /// What its caller gets after that time.
+    /// The rejection for a request whose queue timeout has expired.
     pub fn expire(self) -> Rejection {
         Rejection::of(self.queued.refusal, "pending")
     }
 }
 
 impl Permit {
-    /// After how long without a byte the call's connection is closed.
+    /// The idle timeout of the call's connection.
     pub fn idle_timeout(&self) -> Option<Duration> {
         self.idle_timeout
     }
 
-    /// Tells the adaptive limit how the request goes.
+    /// The handle through which the request's progress is reported to the adaptive limit.
     pub fn adaptive(&self) -> &AdaptivePermit {
         &self.adaptive
     }
 }
 
-/// The steps behind the circuit breaker.
+/// Runs the stages after the circuit breaker.
 fn check_limits(
     view: GatewayView<'_>,
     call: &Call<'_>,

@@ -1,16 +1,16 @@
-//! What a name under `clusterset.local` means (MCS DNS specification 1.0.0).
+//! Resolves names under `clusterset.local` (MCS DNS specification 1.0.0).
 //!
-//! | name | answered |
+//! | name | records |
 //! |---|---|
 //! | `SERVICE.NS.svc.clusterset.local` | A, AAAA: the virtual IPs, or a headless service's endpoints; SRV: one per port number |
-//! | `_PORT._tcp.SERVICE.NS.svc.clusterset.local` | SRV of a named port; `_udp` of a headless service's, which no gateway has to carry |
+//! | `_PORT._tcp.SERVICE.NS.svc.clusterset.local` | SRV of a named port; likewise `_udp` |
 //! | `HOST.CLUSTER.SERVICE.NS.svc.clusterset.local` | A, AAAA, SRV of one headless endpoint |
 //! | `dns-version.clusterset.local` | TXT `1.0.0` |
 //! | `….in-addr.arpa`, `….ip6.arpa` | PTR of a virtual IP or a headless endpoint |
 //!
-//! A name that exists without the type asked for, and a name that only has others below it, is
-//! `NoData`; everything else in the zone is `NoSuchName` (RFC 2308, RFC 8020). The own cluster's
-//! headless endpoints come from its agent, so that they are right without a control plane.
+//! A name without records of the queried type and an empty non-terminal give `NoData`. Any other
+//! name in the zone gives `NxDomain` (RFC 2308, RFC 8020). Local headless endpoints come from the
+//! agent, so they stay correct while the control plane is down.
 
 mod name;
 mod records;
@@ -29,19 +29,19 @@ pub use reverse::ReverseIndex;
 
 use name::ZoneName;
 
-/// What answers are made from.
+/// The data from which DNS answers are built.
 #[derive(Debug, Clone, Copy)]
 pub struct ZoneData<'a> {
     pub snapshot: &'a Snapshot,
-    /// The own agent's, if it was heard.
+    /// The local agent's table, if one has been received.
     pub table: Option<&'a LocalTable>,
     pub routed: RoutedFamilies,
-    /// Of this snapshot.
+    /// The reverse index of this snapshot.
     pub reverse_index: &'a ReverseIndex,
 }
 
-/// The families of virtual IPs that lead to a gateway, as far as the answering machine can tell. An
-/// address that leads nowhere costs each connection its timeout.
+/// The IP families whose virtual IPs are routed to a gateway, as far as this host can tell. An
+/// unrouted address would cost each connection a timeout.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum RoutedFamilies {
     #[default]
@@ -49,15 +49,15 @@ pub enum RoutedFamilies {
     Ipv4Only,
 }
 
-/// What a client asks.
+/// A DNS question.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DnsQuestion<'a> {
-    /// In presentation form, in any case, with or without the last dot.
+    /// In presentation format, in any case, with or without the trailing dot.
     pub name: &'a str,
     pub kind: DnsQueryType,
 }
 
-/// The types of records that there are; all others are `Other`.
+/// The supported record types; all others are `Other`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DnsQueryType {
     A,
@@ -69,11 +69,12 @@ pub enum DnsQueryType {
     Other,
 }
 
+/// The result of resolving a question.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DnsAnswer {
-    /// Outside our zone: ask somebody else.
+    /// The name is outside the zone; forward the query upstream.
     OutOfZone,
-    /// NOERROR with these records, which each client gets `in_turn`.
+    /// NOERROR with these records. [`rotate`] selects and orders them for each client.
     Records(Vec<RecordGroup>),
     /// NOERROR without an answer; the SOA belongs in the authority section.
     NoData { soa: DnsRecord },
@@ -81,17 +82,17 @@ pub enum DnsAnswer {
     NxDomain { soa: DnsRecord },
 }
 
-/// Records that are given together.
+/// Records that always appear in a response together.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RecordGroup {
     pub answers: Vec<DnsRecord>,
-    /// For the additional section.
+    /// Records for the additional section.
     pub additional: Vec<DnsRecord>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DnsRecord {
-    /// Fully qualified, with the last dot; as the client wrote it where it is the name asked for.
+    /// Fully qualified, with the trailing dot. The queried name keeps the client's spelling.
     pub name: Arc<str>,
     pub ttl_s: u32,
     pub data: RecordData,
@@ -115,11 +116,11 @@ pub struct Soa {
     pub refresh_s: u32,
     pub retry_s: u32,
     pub expire_s: u32,
-    /// How long a negative answer may be kept (RFC 2308, section 4).
+    /// How long a negative answer may be cached (RFC 2308, section 4).
     pub minimum_s: u32,
 }
 
-/// Whether a name is in our zone.
+/// Whether a name is in the `clusterset.local` zone.
 pub fn is_in_zone(name: &str) -> bool {
     let name = name.strip_suffix('.').unwrap_or(name);
     let Some(start) = name.len().checked_sub(CLUSTERSET_DOMAIN.len()) else { return false };
@@ -136,7 +137,7 @@ pub fn answer(zone: &ZoneData<'_>, question: &DnsQuestion<'_>) -> DnsAnswer {
     if !is_in_zone(question.name) {
         let address = reverse::address(&lower).filter(|_| question.kind == DnsQueryType::Ptr);
         let names = address.map(|address| reverse::names(zone, address, &owner));
-        // The rest of these zones is others'.
+        // Other addresses in the reverse zones are resolved upstream.
         let names = names.filter(|names| !names.is_empty());
         return names.map_or(DnsAnswer::OutOfZone, DnsAnswer::Records);
     }
@@ -162,8 +163,8 @@ pub fn answer(zone: &ZoneData<'_>, question: &DnsQuestion<'_>) -> DnsAnswer {
     DnsAnswer::Records(groups)
 }
 
-/// Where callers of a headless service dial a port, its first one by default: its endpoints, each
-/// with its cluster. Callers of other services dial a gateway.
+/// The addresses that clients of a headless service connect to, each with its cluster. `port`
+/// defaults to the service's first port.
 pub(crate) fn headless_targets(
     zone: &ZoneData<'_>,
     service: &ServiceEntry,
@@ -172,8 +173,8 @@ pub(crate) fn headless_targets(
     name::ZoneService::new(service, zone).headless_targets(port)
 }
 
-/// What one client gets of many groups: from a drawn one on, in a circle, as many as an answer
-/// holds. `records` says how many answers a group has.
+/// Selects the groups for one response: starts at a random group and wraps around, up to the record
+/// limit. `records` returns the number of answer records in a group.
 pub fn rotate<T>(
     groups: &[T],
     draw: u64,

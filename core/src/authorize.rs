@@ -1,17 +1,19 @@
-//! Who may call what. Whoever connects to the endpoint asks, for local flows too.
+//! Evaluates AccessPolicies. The gateway that connects to the endpoint does this, for local flows
+//! too.
 //!
-//! - Only what some cluster exports can be called.
-//! - A policy that could not be read denies its service.
-//! - A DENY rule that fits decides; then, if any ALLOW policy selects the service, one of its rules
-//!   must fit. A service without policies is open to the federation.
-//! - A request that came by a route is judged for the service dialled and for the backend: both
-//!   must allow it.
-//! - **What cannot be seen is not let through**: a caller without a proven identity fits every
-//!   DENY rule that names identities or workspaces, and no such ALLOW rule; on a port that is not
-//!   HTTP an operation that states methods or paths does the same.
-//! - A caller's cluster is proven by the tunnel: cluster rules fit who has no identity, too.
-//! - Where a rule looks at paths, a path with more than one reading is refused before any rule is
-//!   tried; what is percent-encoded without need is compared decoded.
+//! - Only exported services can be called.
+//! - A policy that could not be read denies all access to its service.
+//! - A matching DENY rule denies the call. Otherwise, if any ALLOW policy selects the service, one
+//!   of
+//!   its rules must match. A service without policies is open to the federation.
+//! - A routed request must be allowed by both the requested service and the backend.
+//! - **Fail closed**: an unauthenticated caller matches every DENY rule that names identities or
+//!   workspaces, and no such ALLOW rule. The same holds for rules with methods or paths on a port
+//!   that is not HTTP.
+//! - The tunnel authenticates the caller's cluster, so cluster rules also match callers without an
+//!   identity.
+//! - If any rule matches on paths, an ambiguous path is rejected before rules are evaluated.
+//!   Needless percent-encoding is decoded for the comparison.
 //! - A DENY rule ignores the case of methods and paths, and a trailing slash, as some servers do.
 //!   An ALLOW rule does not.
 //! - A request with a method override must be allowed under both methods.
@@ -31,13 +33,13 @@ use rialto_types::snapshot::{
 use crate::choose::{CallError, HttpRequest};
 use crate::normalize::{self, MethodOverride, decoded};
 
-/// Who calls.
+/// The source of a call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CallerInfo {
     /// `None` for a workload that its agent does not know.
     pub identity: Option<SpiffeId>,
     pub cluster: ClusterName,
-    /// Where it calls from; `None` if a peer's gateway speaks for it.
+    /// The source address; `None` if the call came through a peer gateway.
     pub address: Option<IpAddr>,
 }
 
@@ -59,14 +61,14 @@ impl fmt::Display for CallerInfo {
     }
 }
 
-/// What is called.
+/// The target of a call, and its HTTP request if it has one.
 #[derive(Debug, Clone, Copy)]
 pub struct Operation<'a> {
     /// The service that the client dialled.
     pub service: &'a ServiceName,
-    /// The service that serves: the same, or a backend of its route.
+    /// The service that handles the call: `service`, or a backend of its route.
     pub backend: &'a ServiceName,
-    /// The head as the judge itself parsed it; `None` on ports that are not HTTP.
+    /// The request as the authorizing gateway parsed it; `None` on ports that are not HTTP.
     pub http: Option<HttpRequest<'a>>,
 }
 
@@ -97,7 +99,7 @@ impl fmt::Debug for Call<'_> {
     }
 }
 
-/// The judgement, with what decided.
+/// An authorization decision, with the policy and rule that made it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AuthzDecision<'a> {
     pub allowed: bool,
@@ -105,28 +107,28 @@ pub struct AuthzDecision<'a> {
     /// The service whose policies decided.
     pub service: &'a ServiceName,
     pub policy: Option<&'a ResourceName>,
-    /// The number of the policy's rule, from 0.
+    /// The zero-based index of the rule in the policy.
     pub rule: Option<usize>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AuthzReason {
-    /// No policy selects the service, or none that allows.
+    /// No ALLOW policy selects the service, and no DENY rule matches.
     Open,
     Allowed,
     Denied,
-    /// ALLOW policies select the service and no rule fits.
+    /// ALLOW policies select the service, but no rule matches.
     NoRuleMatches,
     Unreadable,
     NotExported,
-    /// A rule looks at paths, and this one has more than one reading.
+    /// A rule matches on paths, and servers may interpret this path in different ways.
     PathAmbiguous,
     /// A rule names methods, and the request's method overrides do not name exactly one.
     MethodAmbiguous,
 }
 
 impl AuthzReason {
-    /// For counters and logs.
+    /// The label for metrics and logs.
     pub fn label(self) -> &'static str {
         match self {
             AuthzReason::Open => "open",
@@ -142,7 +144,7 @@ impl AuthzReason {
 }
 
 impl AuthzDecision<'_> {
-    /// The code of a refusal.
+    /// The error code; `None` if the call is allowed.
     pub fn code(&self) -> Option<Code> {
         match self.reason {
             AuthzReason::Open | AuthzReason::Allowed => None,
@@ -155,11 +157,11 @@ impl AuthzDecision<'_> {
         }
     }
 
-    /// As an error, for answers to the client; `None` if the call is allowed. Who is refused
-    /// learns for whom it was taken.
+    /// The error for the client; `None` if the call is allowed. A denial says how the caller was
+    /// identified.
     pub fn refusal(&self, caller: &CallerInfo) -> Option<CallError> {
         let text = match self.reason {
-            // A rule could not name this caller.
+            // No rule could name this caller, because it has no identity.
             AuthzReason::NoRuleMatches if caller.identity.is_none() => {
                 format!("no ALLOW rule of `{}` lets strangers in, and {caller}", self.service)
             }
@@ -228,7 +230,7 @@ impl fmt::Display for AuthzDecision<'_> {
     }
 }
 
-/// Judges a call. A gateway reaches this through [`crate::admission`] only.
+/// Authorizes a call. A gateway reaches this only through [`crate::admission`].
 pub(crate) fn authorize<'a>(
     snapshot: &'a Snapshot,
     caller: &CallerInfo,
@@ -239,11 +241,11 @@ pub(crate) fn authorize<'a>(
         return for_backend;
     }
     let for_service = authorize_service(snapshot, operation.service, caller, operation);
-    // Of two that allow, the one that names a policy says more.
+    // If both allow the call, prefer the decision that names a policy.
     if for_service.allowed && for_service.policy.is_none() { for_backend } else { for_service }
 }
 
-/// The identity that the own cluster's agent knows a source address by.
+/// Identifies a local caller by its source address, using the agent's table.
 pub fn local_caller(snapshot: &Snapshot, table: &LocalTable, source: IpAddr) -> CallerInfo {
     let cluster = table.cluster.clone();
     let known = table.callers.get(&source.to_canonical());
@@ -254,7 +256,8 @@ pub fn local_caller(snapshot: &Snapshot, table: &LocalTable, source: IpAddr) -> 
     CallerInfo { identity, cluster, address: Some(source.to_canonical()) }
 }
 
-/// Believes a peer gateway's word about its caller only as far as its own cluster's trust reaches.
+/// Validates the caller identity that a peer gateway asserts. It must be in the peer's trust domain
+/// and must not be reserved.
 pub fn check_caller(
     snapshot: &Snapshot,
     peer: &ClusterName,
@@ -346,7 +349,7 @@ fn apply_policies<'a>(
     };
     match first_match(AccessAction::Allow) {
         Some(by) => decided(true, AuthzReason::Allowed, by),
-        // Several may select the service; the first is where a rule would be added.
+        // Several policies may select the service; suggest the first as the place to add a rule.
         None => AuthzDecision {
             policy: Some(&first.name),
             ..verdict(false, AuthzReason::NoRuleMatches)
@@ -390,7 +393,8 @@ fn rule_matches(
     from && (rule.to.is_empty() || rule.to.iter().any(|to| operation_matches(to, action, http)))
 }
 
-/// Whether a caller is one of those whom a policy names; nobody knows that of strangers.
+/// Whether the caller matches any source, or `sources` is empty. An unauthenticated caller matches
+/// no source that names identities or namespaces.
 pub(crate) fn caller_matches(sources: &[CompiledSource], caller: &CallerInfo) -> bool {
     sources.is_empty() || sources.iter().any(|it| source_matches(it, AccessAction::Allow, caller))
 }
@@ -415,8 +419,7 @@ fn identity_matches(source: &CompiledSource, identity: &SpiffeId) -> bool {
     has_identity && has_namespace
 }
 
-/// The namespace of `ns/NAMESPACE/sa/ACCOUNT`, without a copy.
-/// Where the workload lives that a SPIFFE ID names, if it names one.
+/// The namespace in a workload's SPIFFE ID (`ns/NAMESPACE/sa/ACCOUNT`); `None` for other IDs.
 pub fn namespace_of(identity: &SpiffeId) -> Option<&str> {
     let (namespace, account) = identity.path().strip_prefix("ns/")?.split_once("/sa/")?;
     (!namespace.contains('/') && !account.contains('/')).then_some(namespace)
@@ -444,14 +447,14 @@ fn operation_matches(
         && (paths.is_empty() || paths.iter().any(path_matches))
 }
 
-/// Whether some server may read the path as one of these. For rules that restrict a request.
+/// Whether any server might read the path as one of `wanted`. For rules that restrict a request.
 pub(crate) fn is_path_within(wanted: &[String], path: &str) -> bool {
     wanted.is_empty()
         || !is_unambiguous_path(path)
         || wanted.iter().any(|it| path_may_match(it, path))
 }
 
-/// Whether every server reads the path as one of these. For rules that favour a request.
+/// Whether every server reads the path as one of `wanted`. For rules that favour a request.
 pub(crate) fn is_path_certainly_within(wanted: &[String], path: &str) -> bool {
     wanted.is_empty()
         || (is_unambiguous_path(path) && wanted.iter().any(|it| path_matches(it, path)))
@@ -480,8 +483,8 @@ fn compare_paths(wanted: &str, path: &str, is_same: impl Fn(&u8, &u8) -> bool) -
         && rest.next().is_none_or(|byte| is_prefix && byte == b'/')
 }
 
-/// Whether every server reads the path alike: no empty or dot segment, no parameters of segments
-/// (which some servers cut off before they compare), only whole percent triplets.
+/// Whether all servers interpret the path the same way: no empty or dot segments, no `;` parameters
+/// (which some servers strip before matching), and only complete percent escapes.
 fn is_unambiguous_path(path: &str) -> bool {
     let mut bytes = path.bytes();
     while let Some(byte) = bytes.next() {

@@ -1,8 +1,7 @@
-//! Circuit breakers: how many calls of a service may be in flight in one gateway. Further calls are
-//! refused, unless the policy lets requests wait in a queue.
+//! Circuit breakers: limit the calls to a service that are in flight in one gateway. Further calls
+//! are rejected, unless the policy lets requests wait in a queue.
 //!
-//! A call that came by a route counts for the service dialled and for the backend, and needs a slot
-//! at both.
+//! A routed call needs a slot for both the requested service and the backend.
 
 use std::num::NonZeroU32;
 use std::task::Waker;
@@ -18,25 +17,25 @@ use crate::authorize::Call;
 use crate::choose::CallError;
 use crate::runtime::{ConcurrencySlot, GatewayView, QueueTicket, ServiceState};
 
-/// The slots that a call holds, and its position in a queue while it lacks one.
+/// The slots that a call holds, and its queue position while it waits for one.
 #[derive(Debug, Default)]
 pub(crate) struct Slots {
-    /// At the backend, and at the service dialled.
+    /// For the backend and for the requested service.
     held: [Option<ConcurrencySlot>; 2],
     ticket: Option<QueueTicket>,
 }
 
-/// A request waits in a queue.
+/// Returned when a request has to wait in a queue.
 #[derive(Debug)]
 pub(crate) struct Queued {
     pub(crate) timeout: Duration,
-    /// What the caller gets when that time is over.
+    /// The error to return when the timeout expires.
     pub(crate) refusal: CallError,
 }
 
 impl Slots {
-    /// Takes the slots that the call still lacks. If it has to wait, the waker is woken when it
-    /// should ask again.
+    /// Acquires the slots that the call still needs. If it is queued, the waker is woken when it
+    /// should try again.
     pub(crate) fn acquire(
         &mut self,
         view: GatewayView<'_>,
@@ -59,7 +58,7 @@ impl Slots {
                 continue;
             }
             let ticket = ticket.or_else(|| gate.join_queue()).ok_or_else(|| gate.refusal())?;
-            // Asked again from inside the queue: a call that ended just before has woken nobody.
+            // Try again after joining the queue: a call that ended just before woke nobody.
             *held = ticket.is_first(waker).then(|| gate.acquire()).flatten();
             if held.is_none() {
                 self.ticket = Some(ticket);
@@ -72,23 +71,23 @@ impl Slots {
     }
 }
 
-/// After how long without a byte the call's connection is closed.
+/// The shortest idle timeout of the circuit breakers that apply to the call.
 pub(crate) fn idle_timeout(view: GatewayView<'_>, call: &Call<'_>) -> Option<Duration> {
     let entries = call.operation.services().filter_map(|name| view.snapshot.traffic.get(name));
     entries.filter_map(|entry| entry.breaker.as_ref()?.says.idle_timeout).min()
 }
 
-/// A circuit breaker as one call meets it.
+/// A circuit breaker as it applies to one call.
 #[derive(Debug, Clone, Copy)]
 struct CircuitBreaker<'a> {
-    /// In [`Slots::held`].
+    /// The index in [`Slots::held`].
     index: usize,
     entry: &'a TrafficEntry,
     state: &'a ServiceState,
     breaker: &'a FromPolicy<CircuitBreakerSpec>,
     is_request: bool,
     max: NonZeroU32,
-    /// How much of the slots and of the queue the call may fill, by its importance.
+    /// The percentage of the slots and of the queue that the call may fill, by its importance.
     percent: u32,
 }
 

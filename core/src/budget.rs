@@ -1,4 +1,4 @@
-//! How many requests may be sent again although they may have been delivered.
+//! Retry budgets: limit the retries of requests that may already have been delivered.
 
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
@@ -7,17 +7,17 @@ use rialto_types::policy::RetryBudget;
 
 use crate::runtime::GatewayView;
 
-/// What one retry costs.
+/// The cost of one retry; budgets count in hundredths.
 const RETRY_COST: u32 = 100;
 
-/// One worker's part of the budget of all services that have none of their own.
+/// One worker's share of the budget for all services that have no budget of their own.
 #[derive(Debug)]
 pub struct DefaultRetryBudget {
     config: RetryBudget,
     spent: AtomicU32,
 }
 
-/// Fills with requests and empties with such retries.
+/// A retry budget: requests deposit into it and retries withdraw from it.
 #[derive(Debug, Clone, Copy)]
 pub struct Budget<'a> {
     config: RetryBudget,
@@ -26,14 +26,14 @@ pub struct Budget<'a> {
 }
 
 impl DefaultRetryBudget {
-    /// For one of so many workers.
+    /// Creates the share of one of `workers` workers.
     pub fn per_worker(workers: usize) -> Self {
         let mut config = RetryBudget::default();
         config.burst = config.burst.div_ceil(u32::try_from(workers.max(1)).unwrap_or(u32::MAX));
         Self { config, spent: AtomicU32::default() }
     }
 
-    /// One that allows no retry.
+    /// A budget that allows no retries.
     pub(crate) fn empty() -> Self {
         Self {
             config: RetryBudget { burst: 0, ..RetryBudget::default() },
@@ -45,7 +45,7 @@ impl DefaultRetryBudget {
         Budget { config: self.config, spent: &self.spent }
     }
 
-    /// The budget for requests to the service that was dialled.
+    /// The requested service's own budget, or else this default.
     pub fn for_service<'a>(&'a self, view: GatewayView<'a>, service: &ServiceName) -> Budget<'a> {
         let own = view.policy(service).and_then(|(entry, state)| {
             Some(Budget { config: entry.retry_budget.as_ref()?.says, spent: &state.retries_spent })
@@ -55,14 +55,14 @@ impl DefaultRetryBudget {
 }
 
 impl Budget<'_> {
-    /// A request has come.
+    /// Credits the budget for a new request.
     pub fn deposit(&self) {
-        // More than the whole was spent if the policy allowed more before.
+        // `spent` can exceed the capacity if an earlier policy allowed more.
         let earn = |spent: u32| spent.min(self.capacity()).saturating_sub(self.config.percent);
         let _ = self.spent.fetch_update(Relaxed, Relaxed, |it| (it > 0).then(|| earn(it)));
     }
 
-    /// Whether one more retry is allowed; it then counts.
+    /// Withdraws one retry. Returns `false` if the budget is exhausted.
     pub(crate) fn withdraw(&self) -> bool {
         let spend = |spent: u32| spent.checked_add(RETRY_COST).filter(|it| *it <= self.capacity());
         self.spent.fetch_update(Relaxed, Relaxed, spend).is_ok()

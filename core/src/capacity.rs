@@ -1,8 +1,8 @@
-//! How much the endpoints of a cluster take of a service's requests. What goes beyond is refused at
-//! once, so that another cluster gets it, if one has room.
+//! Cluster capacity: limits the requests to a service that one cluster accepts. Excess requests are
+//! rejected at once, so that they can be retried in another cluster.
 //!
-//! Each gateway of the cluster has an equal part of the capacity, as the snapshot names them.
-//! Callers of the own cluster come before others: they may take what those have to leave free.
+//! The capacity is split equally between the cluster's gateways in the snapshot. Local callers have
+//! priority: they may use headroom that remote callers may not.
 
 use std::time::{Duration, Instant};
 
@@ -15,14 +15,14 @@ use crate::choose::CallError;
 use crate::limits;
 use crate::runtime::{ConcurrencySlot, GatewayView, ServiceState};
 
-/// The capacity that a request takes until this is dropped.
+/// Capacity that a request holds until this is dropped.
 #[derive(Debug, Default)]
 pub(crate) struct CapacityPermit {
     _backend: Option<ConcurrencySlot>,
     _service: Option<ConcurrencySlot>,
 }
 
-/// Counts a request of a caller in cluster `from` that the own cluster is to serve.
+/// Reserves local capacity for a request from a caller in cluster `from`.
 pub(crate) fn acquire(
     view: GatewayView<'_>,
     (service, backend): (&ServiceName, &ServiceName),
@@ -45,16 +45,16 @@ pub(crate) fn acquire(
     Ok(CapacityPermit { _backend: backend_slot, _service: service_slot })
 }
 
-/// What one gateway has of a capacity, for one caller.
+/// One gateway's share of a capacity, as it applies to one caller.
 struct CapacityShare<'a> {
     capacity: &'a Capacity,
     gateways: u32,
-    /// Whether the caller is of another cluster.
+    /// Whether the caller is in another cluster.
     is_remote: bool,
 }
 
 impl CapacityShare<'_> {
-    /// `None` if there is no more room.
+    /// Returns `None` if the capacity is exhausted.
     fn acquire(&self, state: &ServiceState, now: Instant) -> Option<Option<ConcurrencySlot>> {
         let slot = match self.capacity.requests_in_flight {
             None => None,
@@ -74,7 +74,7 @@ impl CapacityShare<'_> {
         Some(slot)
     }
 
-    /// How many requests may come at once: few, because what comes at once waits at the endpoints.
+    /// The burst size. It is small, because a burst queues at the endpoints.
     fn burst(&self, rate: u32) -> u32 {
         let remote = (rate / 10).max(limits::CAPACITY_BURST_MIN.min(rate)).div_ceil(self.gateways);
         if self.is_remote { remote } else { 2 * remote }

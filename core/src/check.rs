@@ -1,7 +1,7 @@
-//! Everything that is wrong with a federation, in groups, with what to do about it.
+//! The checks behind `rialto check`: what is wrong with a federation, by group, and how to fix it.
 //!
-//! A control plane node runs these rules for `rialto check`, the web UI and its metrics. Against a
-//! node of an earlier release, the command line runs them on what the REST API shows.
+//! A control plane node runs them for `rialto check`, the web UI and its metrics. If the node runs
+//! an earlier release, the CLI runs them itself on data from the REST API.
 
 use rialto_types::api::FederationStatus;
 use rialto_types::check::{CheckLevel as Level, CheckOutcome};
@@ -25,22 +25,22 @@ pub mod text;
 
 pub use internal::{CaStatus, InternalStatus};
 
-/// All that is checked.
+/// The data that the checks inspect.
 #[derive(Debug, Clone)]
 pub struct CheckInput {
     pub status: FederationStatus,
-    /// `None` without a quorum, when nobody can say what is stored.
+    /// `None` without a quorum, because the state cannot be read consistently.
     pub stored: Option<StoredObjects>,
-    /// `None` from a node of the first release.
+    /// `None` if the node runs the first release.
     pub upgrade: Option<Upgrade>,
-    /// `None` where this node cannot tell.
+    /// `None` if this node has no traffic metrics.
     pub traffic: Option<TrafficSummary>,
-    /// The services whose requests fail, as the web UI judges them.
+    /// Services with failing requests, by the same thresholds as the web UI.
     pub failing_services: Vec<ServiceRow>,
     pub internal: InternalStatus,
 }
 
-/// The objects, each with its status.
+/// The stored objects, each with its status.
 #[derive(Debug, Clone, Default)]
 pub struct StoredObjects {
     pub clusters: Vec<Document>,
@@ -73,13 +73,13 @@ impl StoredObjects {
 }
 
 impl CheckInput {
-    /// Only the status; the rest is filled in as far as it is known.
+    /// Starts with only the status. The caller fills in the other fields that it knows.
     pub fn new(status: FederationStatus) -> Self {
         let (failing_services, internal) = (Vec::new(), InternalStatus::default());
         Self { status, stored: None, upgrade: None, traffic: None, failing_services, internal }
     }
 
-    /// `version` is the release of the program that checks.
+    /// Runs all checks. `version` is the release of the program that runs them.
     pub fn check(&self, version: &str, now: Timestamp) -> Vec<CheckOutcome> {
         let mut checks = components::control_plane(&self.status);
         checks.extend(self.upgrade.as_ref().and_then(components::check_upgrade));

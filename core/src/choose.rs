@@ -1,25 +1,25 @@
-//! Where a request goes: route, backend, cluster, gateway or endpoint.
+//! Routing and load balancing: selects the route, backend, cluster, and gateway or endpoint for a
+//! call.
 //!
 //! ```text
-//!   near side:  service ─> route ─> backend by weight ─> cluster by order and spill ─┬─> endpoint
-//!                                                                                    └─> gateway
-//!   far side:   service ─> endpoint
+//!   outbound:  service ─> route ─> backend by weight ─> cluster by priority ─┬─> endpoint
+//!                                                                            └─> gateway
+//!   inbound:   service ─> endpoint
 //! ```
 //!
-//! One draw decides everything: the same arguments give the same choice. A retry calls again with
-//! the same draw and what was tried in `excluded`; the backend then stays the same.
+//! All randomness comes from one number, `draw`, so the same arguments give the same choice. A
+//! retry passes the same `draw` and lists the failed targets in `excluded`; it keeps its backend.
 //!
-//! A caller of a service with `sessionAffinity: ClientIP` is placed by its address instead of the
-//! draw, at each step ([`affinity`]). Where a route has sessions, the draw is the session's, and
-//! places its first request in the same way; later ones follow the session's pin ([`Session`]).
+//! With `sessionAffinity: ClientIP`, a hash of the caller's address replaces `draw` at each step
+//! ([`affinity`]). With session persistence, the session's key places the first request in the same
+//! way, and later requests follow the session's pin ([`StickySession`]).
 //!
-//! **Clusters** come in this order: the own one (unless the policy's order names it), the policy's
-//! order, the rest as equals, those of the own region first. Load spills from one to the next by
-//! Envoy's arithmetic: each takes `usable / total x overprovisioning` of what is left. A cluster of
-//! which nothing is known counts as able, after all that are known. A drained cluster gets
-//! something only where no other cluster can serve. If nobody has a usable endpoint, those whose
-//! endpoints are ejected rather than gone are asked all the same (the panic rule of
-//! [`crate::health`]).
+//! **Cluster priority** is: the local cluster (unless the FailoverPolicy's order names it), the
+//! policy's order, the local region, then all others. Load spills over as between Envoy's priority
+//! levels: each level takes `usable / total x overprovisioning` of the load, up to what is left. A
+//! cluster of unknown health counts as healthy, but ranks after those of known health. A drained
+//! cluster is used only if no other can serve. If no cluster has a usable endpoint, one with
+//! ejected endpoints is tried anyway (panic mode, see [`crate::health`]).
 
 pub mod affinity;
 mod balancing;
@@ -57,10 +57,10 @@ pub use route::pins_sessions;
 pub use session::{ServedBy, StickySession};
 pub use trace::{DecisionTrace, NoTrace, Stage};
 
-/// The end of a refusal that callers get; `explain` itself leaves it out.
+/// The suffix of an error sent to callers; `explain` itself strips it.
 pub(crate) const SEE_EXPLAIN: &str = "; `rialto explain` says why for each";
 
-/// A request or connection to place.
+/// A request, connection or UDP flow to route.
 #[derive(Debug, Clone, Copy)]
 pub struct RouteRequest<'a> {
     /// The service and port that the client dialled.
@@ -69,23 +69,23 @@ pub struct RouteRequest<'a> {
     pub flow: FlowKind<'a>,
     /// The caller's address, where it is known.
     pub caller: Option<IpAddr>,
-    /// What was tried already.
+    /// Targets that earlier attempts have tried.
     pub excluded: &'a [Excluded<'a>],
 }
 
-/// What is to be placed, with what routes look at.
+/// The kind of call, with the attributes that routes match on.
 #[derive(Debug, Clone, Copy)]
 pub enum FlowKind<'a> {
-    /// A connection. The name that its client asks for in TLS, where [`reads_server_name`].
+    /// A TCP connection, with the client's SNI if [`reads_server_name`] is true for the port.
     Tcp { server_name: Option<&'a str> },
     /// A request, on HTTP ports.
     Http(HttpRequest<'a>),
-    /// All datagrams between one address of a client and the port.
+    /// All datagrams between one client address and the port.
     Udp,
 }
 
 impl FlowKind<'_> {
-    /// A connection of which only the port counts.
+    /// A TCP connection without SNI.
     pub const TCP: Self = FlowKind::Tcp { server_name: None };
 
     pub fn transport(&self) -> Transport {
@@ -96,21 +96,21 @@ impl FlowKind<'_> {
     }
 }
 
-/// A request that a peer's gateway sends to this cluster.
+/// An inbound call from a peer gateway that needs a local endpoint.
 #[derive(Debug, Clone, Copy)]
 pub struct EndpointRequest<'a> {
-    /// What the caller dialled.
+    /// The service that the caller dialled.
     pub dialled: &'a ServiceName,
     /// The backend that the peer's route chose.
     pub service: &'a ServiceName,
     pub transport: Transport,
     pub port: u16,
-    /// The caller, as the peer sent it; counts where this cluster's own snapshot asks for affinity.
+    /// The affinity key that the peer sent. Used only if the local snapshot also enables affinity.
     pub affinity: Option<affinity::AffinityKey>,
     pub excluded: &'a [Excluded<'a>],
 }
 
-/// What decisions look at in an HTTP request's head.
+/// The parts of an HTTP request that routes and policies match on.
 #[derive(Debug, Clone, Copy)]
 pub struct HttpRequest<'a> {
     pub method: &'a str,
@@ -139,7 +139,7 @@ impl<'a> HttpRequest<'a> {
     }
 }
 
-/// A gateway of another cluster, as its certificate names it.
+/// A gateway of another cluster, as identified by its certificate.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PeerId {
     pub cluster: ClusterName,
@@ -152,7 +152,7 @@ impl fmt::Display for PeerId {
     }
 }
 
-/// What a retry leaves out.
+/// A target that a retry must avoid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Excluded<'a> {
     Endpoint(SocketAddr),
@@ -160,25 +160,26 @@ pub enum Excluded<'a> {
         cluster: &'a ClusterName,
         gateway: &'a InstanceId,
     },
-    /// A cluster whose gateway said that no endpoint of it can serve.
+    /// A cluster whose gateway reported that it cannot serve the call.
     Cluster(&'a ClusterName),
 }
 
-/// Where the request goes.
+/// The result of routing a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Choice<'a> {
-    /// The service that serves it: the one dialled, or a backend of its route.
+    /// The service that handles the call: the requested one, or a backend of its route.
     pub backend: &'a ServiceName,
     pub port: u16,
     pub target: RouteTarget<'a>,
-    /// The rule that decided, as `HTTPRoute books/reviews rule 0`.
+    /// The matching route rule, such as `HTTPRoute books/reviews rule 0`.
     pub route: Option<&'a str>,
-    /// From the request's head to the end of the answer.
+    /// The timeout from the request headers to the end of the response.
     pub timeout: Option<Duration>,
-    /// By what the caller was placed, if it is to stay there.
+    /// The affinity key that selected the target, if any.
     pub affinity: Option<affinity::AffinityKey>,
 }
 
+/// The next hop: a local endpoint or a gateway of another cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RouteTarget<'a> {
     Local { endpoint: SocketAddr },
@@ -206,7 +207,7 @@ impl fmt::Display for RouteTarget<'_> {
     }
 }
 
-/// Why a request goes nowhere, and what to do about it.
+/// Why a call cannot be routed or admitted, and what to do about it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{text}")]
 pub struct CallError {
@@ -220,7 +221,7 @@ impl CallError {
     }
 }
 
-/// The near side: a request of a local workload.
+/// Routes an outbound call from a local workload.
 pub fn choose<'a>(
     snapshot: &'a Snapshot,
     table: &'a LocalTable,
@@ -232,7 +233,7 @@ pub fn choose<'a>(
     choose_traced(snapshot, table, health, request, now, draw, &mut NoTrace)
 }
 
-/// As [`choose`], telling `trace` each step.
+/// Like [`choose`], but reports each step to `trace`.
 pub fn choose_traced<'a, T: DecisionTrace>(
     snapshot: &'a Snapshot,
     table: &'a LocalTable,
@@ -245,7 +246,7 @@ pub fn choose_traced<'a, T: DecisionTrace>(
     let inputs = RoutingInputs { snapshot, table, health, now };
     let (parent, routed) = route(snapshot, request, draw, PinMode::Followed, trace)?;
     let choice = choose_target(&inputs, parent, routed, request, draw, trace);
-    // What this request has tried does not count: all its attempts go to one backend.
+    // Ignore this request's exclusions: all its attempts must go to the same backend.
     let untried = RouteRequest { excluded: &[], ..*request };
     if routed.is_pinned
         && choice.is_err()
@@ -257,7 +258,7 @@ pub fn choose_traced<'a, T: DecisionTrace>(
     choice
 }
 
-/// What a gateway knows when it chooses.
+/// The gateway state that a routing decision reads.
 #[derive(Clone, Copy)]
 struct RoutingInputs<'a, 'h> {
     snapshot: &'a Snapshot,
@@ -266,7 +267,7 @@ struct RoutingInputs<'a, 'h> {
     now: Instant,
 }
 
-/// The cluster, and the endpoint or gateway, for the backend that the route chose.
+/// Selects the cluster, then the endpoint or gateway, for the backend that the route chose.
 fn choose_target<'a, T: DecisionTrace>(
     inputs: &RoutingInputs<'a, '_>,
     parent: &'a ServiceEntry,
@@ -323,7 +324,7 @@ fn choose_target<'a, T: DecisionTrace>(
     })
 }
 
-/// The near side as far as the snapshot alone decides: the service dialled and what its route says.
+/// Looks up the requested service and applies its route. Needs only the snapshot.
 fn route<'a, T: DecisionTrace>(
     snapshot: &'a Snapshot,
     request: &RouteRequest<'_>,
@@ -339,7 +340,7 @@ fn route<'a, T: DecisionTrace>(
     Ok((parent, routed))
 }
 
-/// The backend and its port.
+/// Selects only the backend and its port.
 pub(crate) fn choose_backend<'a, T: DecisionTrace>(
     snapshot: &'a Snapshot,
     request: &RouteRequest<'_>,
@@ -350,7 +351,7 @@ pub(crate) fn choose_backend<'a, T: DecisionTrace>(
     Ok((&routed.backend.name, routed.port))
 }
 
-/// Who is to serve the request, whether or not anybody there can.
+/// The backend that the route selects, whether or not it has a healthy endpoint.
 pub fn routed_backend<'a>(
     snapshot: &'a Snapshot,
     request: &RouteRequest<'_>,
@@ -359,7 +360,7 @@ pub fn routed_backend<'a>(
     choose_backend(snapshot, request, draw, &mut NoTrace).ok().map(|(backend, _)| backend)
 }
 
-/// The far side: an endpoint of this cluster for what a peer's gateway chose to send here.
+/// Selects a local endpoint for an inbound call from a peer gateway.
 pub fn choose_endpoint(
     snapshot: &Snapshot,
     table: &LocalTable,
@@ -397,7 +398,7 @@ pub fn choose_endpoint(
     endpoint::choose(&ctx, mix(draw, 2), &mut NoTrace)
 }
 
-/// The service, if the cluster exports this port of it.
+/// Looks up a service, and fails unless the cluster exports this port of it.
 pub(crate) fn find_export<'a>(
     snapshot: &'a Snapshot,
     cluster: &ClusterName,
@@ -413,7 +414,7 @@ pub(crate) fn find_export<'a>(
     Ok(entry)
 }
 
-/// Whether a cluster serves a port of a service.
+/// Whether a cluster exports a port of a service.
 fn is_exported_by(
     entry: &ServiceEntry,
     cluster: &ClusterName,
@@ -429,7 +430,7 @@ fn is_exported_by(
     }
 }
 
-/// Whether an endpoint that serves a flow is one of the service still. Who fails its checks is not.
+/// Whether `address` is still an endpoint of the service and is not failing its health checks.
 pub fn is_endpoint(
     table: &LocalTable,
     service: &ServiceName,
@@ -442,14 +443,14 @@ pub fn is_endpoint(
     })
 }
 
-/// Whether routes look at the name that a TLS client asks for on this port.
+/// Whether any route matches on the TLS server name (SNI) on this port.
 pub fn reads_server_name(snapshot: &Snapshot, service: &ServiceName, port: u16) -> bool {
     let rules = snapshot.routes.get(service).into_iter().flat_map(|entry| &entry.rules);
     let mut of_port = rules.filter(|rule| rule.port.is_none_or(|of| of == port));
     of_port.any(|rule| !rule.server_names.is_empty())
 }
 
-/// How a TCP port of a service is treated; `None` if no cluster exports it.
+/// The application protocol of a TCP port; `None` if no cluster exports the port.
 pub fn protocol(snapshot: &Snapshot, service: &ServiceName, port: u16) -> Option<AppProtocol> {
     protocol_of(snapshot.services.get(service)?, port)
 }
@@ -458,10 +459,10 @@ fn protocol_of(entry: &ServiceEntry, port: u16) -> Option<AppProtocol> {
     entry.ports.iter().find(|p| p.port.get() == port).map(|p| p.app_protocol)
 }
 
-/// Whether a client that dials this port should find somebody. Where every endpoint fails its
-/// checks, as each cluster says itself, a TCP client is better refused than accepted and cut off;
-/// an HTTP client gets an answer that says why. Who is not heard may be heard again while a client
-/// waits, and a route or a fallback may lead elsewhere.
+/// Whether the gateway should accept connections on this port. If every cluster reports that all
+/// its endpoints fail their health checks, a TCP client is better refused than accepted and reset.
+/// HTTP ports stay open, to return an error response. So do ports with a route or fallback, and
+/// ports of a cluster that is only unreachable, because it may return while the client waits.
 pub fn is_served(
     snapshot: &Snapshot,
     table: &LocalTable,
@@ -515,7 +516,8 @@ fn has_port(entry: &ServiceEntry, transport: Transport, port: u16) -> bool {
     }
 }
 
-/// Why a snapshot has no such service. It has only those of the cluster's own namespaces.
+/// The error text for a service that is not in the snapshot. A snapshot has only the services of
+/// the cluster's own namespaces.
 fn unknown_service_message(snapshot: &Snapshot, service: &ServiceName) -> String {
     let namespace = &service.namespace;
     let lacks =
@@ -531,12 +533,12 @@ fn unknown_service_message(snapshot: &Snapshot, service: &ServiceName) -> String
     }
 }
 
-/// The own cluster's endpoints of a service.
+/// The local endpoints of a service.
 fn local_endpoints<'a>(table: &'a LocalTable, service: &ServiceName) -> &'a [LocalEndpoint] {
     table.services.get(service).map_or(&[], |endpoints| &**endpoints)
 }
 
-/// Independent draws from one (SplitMix64's finaliser).
+/// Derives an independent random number from `draw` for each `step` (SplitMix64's finaliser).
 pub(crate) fn mix(draw: u64, step: u64) -> u64 {
     let mut z = draw.wrapping_add(step.wrapping_mul(0x9e37_79b9_7f4a_7c15));
     z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -544,7 +546,7 @@ pub(crate) fn mix(draw: u64, step: u64) -> u64 {
     z ^ (z >> 31)
 }
 
-/// The place that a draw falls on among `count` equals.
+/// Maps a random number to an index below `count`.
 fn pick_index(draw: u64, count: usize) -> usize {
     usize::try_from(draw % count.max(1) as u64).expect("less than a usize")
 }

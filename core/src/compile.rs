@@ -1,13 +1,13 @@
-//! From the state to the entries of one cluster's snapshot.
+//! Compiles the replicated state into the entries of one cluster's snapshot.
 //!
 //! ```text
-//!  clusters, reports, objects --> Common --+--> entries: clusters, names, services, their policies
-//!                     each cluster's own --+--> problems: what cannot take effect, and why
+//!  clusters, reports, objects --> Compilation --+--> entries: clusters, names, services, policies
+//!                            per-cluster data --+--> problems: what cannot take effect, and why
 //! ```
 //!
-//! Nothing is skipped in silence: what an object says and the snapshot does not is a problem. The
-//! entries depend on the state alone, and are made for one service at a time: so a change costs the
-//! services that it touches.
+//! Nothing is dropped silently: configuration that does not reach the snapshot is reported as a
+//! problem. Entries depend only on the state and are compiled per service, so a change recompiles
+//! only the services that it touches.
 
 use crate::limits;
 use rialto_types::cluster::trust_domain;
@@ -27,8 +27,8 @@ mod traffic;
 
 pub use sources::{Compilation, CompiledService, EntrySource, ServiceAddresses};
 
-/// What the cluster's gateways and DNS proxies need, in the order of the entries' names' kinds, and
-/// every problem that was found on the way. A cluster that does not exist gets nothing.
+/// Returns the snapshot entries for a cluster's gateways and DNS proxies, ordered by kind, and all
+/// problems found. An unknown cluster gets no entries.
 pub fn compile(state: &State, cluster: &ClusterName) -> (Vec<SnapshotEntry>, Vec<Problem>) {
     let mut problems = Vec::new();
     let common = Compilation::with_problems(state, &Compilation::default(), &mut problems);
@@ -50,7 +50,7 @@ fn cluster_entry(cluster: &ClusterView<'_>) -> ClusterEntry {
     }
 }
 
-/// What all exports of a service say, if there are any.
+/// Merges all exports of a service. `None` if no cluster exports it.
 fn definition(
     state: &State,
     service: &ServiceName,
@@ -68,7 +68,7 @@ fn definition(
     Some(definition)
 }
 
-/// As the policy says that targets the service; of several the oldest.
+/// Compiles the FailoverPolicy that targets the service. If there are several, the oldest wins.
 fn failover(state: &State, service: &ServiceName, problems: &mut Vec<Problem>) -> FailoverEntry {
     let mut chosen: Option<(FailoverEntry, String)> = None;
     for resource in oldest_first(state, service, Kind::FailoverPolicy) {
@@ -106,7 +106,7 @@ fn default_failover() -> FailoverEntry {
     }
 }
 
-/// What each object says by itself that cannot take effect.
+/// Collects the problems that can be found in each object on its own.
 fn check_objects(state: &State, problems: &mut Vec<Problem>) {
     let others =
         [Kind::ServiceExport, Kind::FailoverPolicy, Kind::AccessPolicy, Kind::TrafficPolicy];
@@ -119,7 +119,7 @@ fn check_objects(state: &State, problems: &mut Vec<Problem>) {
     }
 }
 
-/// The objects of a kind that name a service, by age, then name: who comes first wins a conflict.
+/// The objects of a kind that refer to a service, by age and then name. The first wins a conflict.
 fn oldest_first<'a>(state: &'a State, service: &ServiceName, kind: Kind) -> Vec<&'a Resource> {
     let naming = state.referrers(&Reference::Service(service.clone()));
     let mut resources: Vec<&Resource> = naming.filter(|it| it.spec.kind() == kind).collect();

@@ -1,5 +1,5 @@
-//! Whether a port of which nobody said what it speaks is worth looking into, and in which
-//! version its endpoints are asked.
+//! Protocol detection: whether to inspect a port without a declared protocol, and which HTTP
+//! version to use towards its endpoints.
 
 use rialto_types::format::Format;
 use rialto_types::id::ServiceName;
@@ -52,25 +52,27 @@ pub fn is_http(first: &[u8]) -> Option<bool> {
     (end.is_some() || line.contains(&0)).then_some(false)
 }
 
-/// How a client sent a request.
+/// The protocol in which a client sent a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DownstreamProtocol {
     Http1,
     Http2,
-    /// It asks for a WebSocket or another protocol, in either version.
+    /// An upgrade to WebSocket or another protocol, in either HTTP version.
     Upgrade,
 }
 
-/// The version of HTTP in which an endpoint gets a request.
+/// The HTTP version used to send a request to an endpoint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct UpstreamProtocol {
     pub protocol: AppProtocol,
-    /// Nobody said that the endpoint speaks it: if it does not, that is the client's mistake.
+    /// The port does not declare this version. If the endpoint lacks it, that is the client's
+    /// error.
     pub is_guess: bool,
 }
 
 impl UpstreamProtocol {
-    /// What a gateway must read to ask the endpoint so; an earlier one would ask in HTTP/1.1.
+    /// The minimum format that the destination gateway must support; an older one would use
+    /// HTTP/1.1.
     pub fn format(self) -> Format {
         match (self.protocol, self.is_guess) {
             (AppProtocol::Http2, true) => Format::SEVENTH,
@@ -79,7 +81,7 @@ impl UpstreamProtocol {
     }
 }
 
-/// As the port says; where it does not, as the client would have without gateways.
+/// The port's declared HTTP version, or else the one that the client used.
 pub fn upstream_protocol(
     snapshot: &Snapshot,
     backend: &ServiceName,

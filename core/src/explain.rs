@@ -1,4 +1,4 @@
-//! Why a request would go where it goes: the very code that chooses and authorizes, overheard.
+//! `rialto explain`: traces a hypothetical request through the real routing and authorization code.
 
 use std::time::Instant;
 
@@ -19,16 +19,17 @@ use crate::health::Health;
 mod policies;
 mod retries;
 
-/// What a gateway knows besides the snapshot; the bridge has neither.
+/// The state that a gateway has besides the snapshot. The control plane does not have it.
 #[derive(Debug, Clone, Copy)]
 pub struct LocalView<'a> {
     pub table: &'a LocalTable,
     pub health: &'a Health,
 }
 
-/// Explains a made-up request from `request.from_cluster`, whose snapshot this is.
+/// Explains a hypothetical request from `request.from_cluster`, using that cluster's snapshot.
 ///
-/// Without a view the answer ends at the backend: which cluster serves is for a gateway to say.
+/// Without a view, the explanation ends at the backend, because only a gateway can select the
+/// cluster.
 pub fn explain(
     snapshot: &Snapshot,
     view: Option<LocalView<'_>>,
@@ -51,12 +52,12 @@ pub fn explain(
     Explanation { steps, outcome, allowed, gateway: None, revision: snapshot.revision }
 }
 
-/// Whether a refusal leaves open who may call.
+/// Whether the call counts as allowed despite this error.
 fn is_allowed(refusal: &CallError) -> bool {
     refusal.code == Code::NoHealthyEndpoint
 }
 
-/// Where the request would go in one line, and why it may not.
+/// Returns a one-line description of the destination, and the error if the call would be denied.
 fn trace_request(
     snapshot: &Snapshot,
     view: Option<LocalView<'_>>,
@@ -82,7 +83,7 @@ fn trace_request(
     let caller = check_caller(snapshot, &request.from_cluster, request.caller.clone());
     let filters =
         http.and_then(|http| choose::route_filters(snapshot, &request.service, port, http));
-    // What is judged is what the service gets.
+    // Authorization applies to the rewritten path, which is what the service receives.
     let rewritten = filters.and_then(|filters| filters.path(path));
     let authz_http =
         http.map(|http| HttpRequest { path: rewritten.as_deref().unwrap_or(path), ..http });
@@ -127,7 +128,7 @@ fn trace_request(
     Ok((format!("to `{}` port {}: {}", choice.backend, choice.port, choice.target), denied))
 }
 
-/// Where a call goes as far as the control plane knows.
+/// Describes the destination as far as the control plane knows it.
 fn without_view(
     cluster: &ClusterName,
     backend: &ServiceName,
@@ -153,8 +154,8 @@ fn flow<'a>(
     }
 }
 
-/// Where a call to a headless service goes: its name is its endpoints' own addresses, so that no
-/// gateway chooses or judges. `None` for other services.
+/// Explains a call to a headless service; `None` for other services. Its name resolves to endpoint
+/// addresses, so no gateway routes or authorizes the call.
 fn explain_headless(
     snapshot: &Snapshot,
     view: Option<LocalView<'_>>,
@@ -227,7 +228,7 @@ fn headers(request: &ExplainRequest) -> Vec<(&str, &[u8])> {
     headers.map(|(name, value)| (name.as_str(), value.as_bytes())).collect()
 }
 
-/// Why the call is allowed, or the refusal.
+/// Returns the reason why the call is allowed, or the denial.
 fn check_access(
     snapshot: &Snapshot,
     caller: Result<CallerInfo, CallError>,

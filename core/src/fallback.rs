@@ -1,12 +1,12 @@
-//! What stands in for a service while nobody can serve it.
+//! Fallbacks: the response or service that replaces an unavailable service.
 
 use rialto_types::error::Code;
 use rialto_types::snapshot::{FallbackEntry, Snapshot};
 
 use crate::authorize::{CallerInfo, Operation, authorize};
 
-/// What a caller gets instead of the refusal with this code; `None` if that stands. Who may not
-/// call the service gets nothing in its place.
+/// The fallback for an error with this code; `None` if the error stands. A caller that may not call
+/// the service gets no fallback.
 pub fn find<'a>(
     snapshot: &'a Snapshot,
     caller: &CallerInfo,

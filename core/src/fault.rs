@@ -1,5 +1,5 @@
-//! Which calls a fault on demand meets, and how they end. The gateway near the caller asks once for
-//! each call.
+//! Fault injection: selects the calls to delay or fail. The source gateway evaluates it once per
+//! call.
 
 use std::time::Duration;
 
@@ -10,28 +10,28 @@ use rialto_types::snapshot::{FaultEntry, Snapshot, TrafficEntry};
 use crate::authorize::{CallerInfo, caller_matches};
 use crate::choose::mix;
 
-/// What is wrong with one call.
+/// The fault to inject into one call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InjectedFault {
     pub delay: Duration,
     pub action: Option<FaultAction>,
 }
 
-/// How the call ends without having reached the service.
+/// How a call fails without reaching the service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FaultAction {
-    /// An answer, with what the caller is told.
+    /// An error response with this status and message.
     Abort {
         status: u16,
         text: String,
     },
     Reset,
-    /// The same, unless the caller has given up during the delay.
+    /// A reset after the delay, unless the caller has given up by then.
     Lost,
 }
 
-/// The first fault that meets a call of `service` that `backend` is to serve. Each draws for
-/// itself, and none does after its end.
+/// The first fault that hits a call to `service` routed to `backend`. Each fault is sampled
+/// independently; expired faults are skipped.
 pub fn sample(
     snapshot: &Snapshot,
     service: &ServiceName,
@@ -49,7 +49,7 @@ pub fn sample(
     Some(InjectedFault { delay, action: action(entry, fault) })
 }
 
-/// The faults that such calls of the caller may meet, each with the number by which it draws.
+/// The active faults that match the caller, each with the `mix` step for its sampling.
 pub fn matching<'a>(
     snapshot: &'a Snapshot,
     service: &'a ServiceName,
@@ -68,7 +68,7 @@ pub fn matching<'a>(
     numbered.filter(move |(_, _, fault)| now < fault.until && caller_matches(&fault.from, caller))
 }
 
-/// Whether a caller's datagram is lost on demand. It meets no other fault.
+/// Whether to drop a datagram. Loss is the only fault that applies to datagrams.
 pub fn drops_datagram(
     snapshot: &Snapshot,
     (service, backend): (&ServiceName, &ServiceName),

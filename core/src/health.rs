@@ -1,21 +1,23 @@
-//! What one gateway itself sees of endpoints and peers, and what its agent's checks say.
+//! One gateway's view of endpoint and peer health: outlier detection, peer liveness, and the
+//! results of the agent's health checks.
 //!
 //! ```text
 //!   outcomes of requests ──┐                     ┌──> choose (shares, ejections, peers)
-//!   peers heard, lost ─────┼─> observe ─> Health ┼──> summaries for the peers
+//!   peer liveness ─────────┼─> observe ─> Health ┼──> summaries for the peers
 //!   peers' summaries ──────┘                     └──> notices (logs, counters)
 //! ```
 //!
-//! Nothing is healthy or connected by default: a peer that was never heard is `Unknown`, and what a
-//! peer said is forgotten after [`limits::SUMMARY_AGE_MAX`].
+//! Nothing is healthy or connected by default. A peer that has never connected is `Unknown`, and a
+//! peer's summary expires after [`limits::SUMMARY_AGE_MAX`].
 //!
-//! **Ejection** is on by default: an endpoint that fails so many times in a row as [`Ejection`]
-//! says, by status or by connection, is left for a time that doubles with each ejection, and comes
-//! back by a ramp. A TrafficPolicy may say otherwise for its service. **Panic rule**: clusters are
-//! weighed by their honest number of usable endpoints, but inside a cluster ejections count for at
-//! most [`Ejection::max_percent`] of the endpoints (the oldest first) and never for the last one,
-//! so that one fault which all share does not pile the load on a few. What an active check calls
-//! unhealthy is never used.
+//! **Outlier detection** is on by default. An endpoint is ejected after the number of consecutive
+//! 5xx responses or connection failures that [`Ejection`] sets. The ejection time doubles with each
+//! ejection, and traffic ramps up afterwards. A TrafficPolicy can override this for its service.
+//!
+//! **Panic mode**: clusters are weighted by their true number of usable endpoints. Within a
+//! cluster, ejections are enforced for at most [`Ejection::max_percent`] of the endpoints (oldest
+//! first) and never for the last one, so that a shared failure does not pile the load on a few. An
+//! endpoint that fails its active health check is never used.
 
 pub mod check;
 mod outlier;
@@ -57,44 +59,45 @@ pub struct Health {
     peers: BTreeMap<ClusterName, PeerCluster>,
     slow_start: SlowStartTracker,
     responsiveness: Responsiveness,
-    /// When a cluster last came back that could not serve something: the common answer of none
-    /// spares all look-ups.
+    /// When any cluster last recovered. `None`, the common case, skips all lookups.
     recovered_at: Option<Instant>,
-    /// Of the endpoints of services whose policies say when to eject. One of several such services
-    /// is judged as the first of them says.
+    /// The endpoints of services with an outlier detection policy. An endpoint of several such
+    /// services uses the first service's policy.
     samplers: BTreeMap<(Transport, SocketAddr), OutlierSampler>,
-    /// The calls in flight and latencies that all workers count together.
+    /// The calls in flight and latencies, shared by all workers.
     runtime: Runtime,
     notices: VecDeque<HealthNotice>,
-    /// No later than the first moment at which `handle_timeout` has something to do.
+    /// A lower bound for the next time at which `handle_timeout` has work.
     next: Option<Instant>,
 }
 
-/// Something that the gateway saw.
+/// An observation that affects health.
 #[derive(Debug, Clone, Copy)]
 pub enum HealthEvent<'a> {
     /// How a request or connection to a local endpoint ended.
     Endpoint { transport: Transport, address: SocketAddr, outcome: EndpointOutcome },
     /// How an attempt at a request ended at a local endpoint. Only what the endpoint caused counts.
     Call { address: SocketAddr, outcome: outcome::Outcome },
-    /// A local endpoint began a response after so long; `now` is when it did.
+    /// A local endpoint started a response after `took`; `now` is when it started.
     Responded { address: SocketAddr, took: Duration },
-    /// How long a local endpoint let a request wait for its answer.
+    /// A latency sample of a local endpoint, for latency-based outlier detection.
     Latency { address: SocketAddr, took: Duration },
-    /// Another worker of this gateway has ejected an endpoint for so long.
+    /// Another worker of this gateway has ejected an endpoint for `duration`.
     EjectedElsewhere { transport: Transport, address: SocketAddr, duration: Duration },
-    /// The first connection to a peer gateway stands, or a new one after it had announced its end.
+    /// The first connection to a peer gateway is established, or a new one after it started
+    /// draining.
     PeerConnected { peer: PeerRef<'a>, path: PathStats },
-    /// Any packet of a peer gateway; `now` may be a little ago, when it came.
+    /// A packet arrived from a peer gateway; `now` is its arrival time and may be slightly in the
+    /// past.
     PeerSeen { peer: PeerRef<'a>, path: PathStats },
-    /// The last connection to a peer gateway is gone. The tunnel keeps dialling: nothing is offered
-    /// to the gateway until `PeerConnected`.
+    /// The last connection to a peer gateway closed. The tunnel keeps redialling; the gateway gets
+    /// no calls until `PeerConnected`.
     PeerLost { peer: PeerRef<'a> },
-    /// A peer gateway takes no new streams.
+    /// A peer gateway accepts no new streams.
     PeerDraining { peer: PeerRef<'a> },
-    /// What a peer gateway says of its cluster's endpoints; services that it does not name stay.
+    /// A peer's health summaries for its cluster. Services that it omits keep their last summary.
     Summaries { cluster: &'a ClusterName, summaries: &'a [HealthSummary] },
-    /// All ports of a cluster that it says are not worth a try.
+    /// The complete list of a peer cluster's ports whose endpoints all fail their health checks.
     DeadPorts { cluster: &'a ClusterName, ports: &'a [DeadPort] },
 }
 
@@ -105,11 +108,11 @@ pub struct PeerRef<'a> {
     pub gateway: &'a InstanceId,
 }
 
-/// What the carrier measured of the way to a peer gateway.
+/// The transport's measurements of the path to a peer gateway.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PathStats {
     pub rtt: Duration,
-    /// The probe timeout (RFC 9002, section 6.2.1), or what comes near it on another carrier.
+    /// The probe timeout (RFC 9002, section 6.2.1), or its equivalent on another transport.
     pub pto: Duration,
 }
 
@@ -117,16 +120,16 @@ pub struct PathStats {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EndpointOutcome {
     Success,
-    /// An answer of status 5xx.
+    /// A 5xx response.
     ServerError,
     /// Refused, unreachable or not accepted in time.
     ConnectFailure,
-    /// Broken off before the answer was whole.
+    /// The connection broke before the response was complete.
     Reset,
 }
 
 impl EndpointOutcome {
-    /// What a call's outcome shows of its endpoint without further evidence.
+    /// Converts a call's outcome; `None` if it alone says nothing about the endpoint.
     pub fn of(call: outcome::Outcome) -> Option<Self> {
         match call {
             outcome::Outcome::Served => Some(Self::Success),
@@ -139,7 +142,7 @@ impl EndpointOutcome {
     }
 }
 
-/// A change that people want to read of; for logs and counters.
+/// A health change to log and count.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum HealthNotice {
     EndpointEjected { transport: Transport, address: SocketAddr, duration: Duration },
@@ -158,7 +161,7 @@ pub struct HealthCounts {
 }
 
 impl Health {
-    /// Takes in what was seen.
+    /// Records an observation.
     pub fn observe(&mut self, event: HealthEvent<'_>, now: Instant) {
         match event {
             HealthEvent::Endpoint { transport, address, outcome } => {
@@ -208,7 +211,7 @@ impl Health {
         }
     }
 
-    /// Whether a peer cluster said that no endpoint of it is worth a try.
+    /// Whether a peer cluster reported that all endpoints of this port fail their health checks.
     pub(crate) fn is_dead(
         &self,
         cluster: &ClusterName,
@@ -219,7 +222,7 @@ impl Health {
         self.peers.get(cluster).is_some_and(|peer| peer.is_dead(service, port, now))
     }
 
-    /// Forgets peers that the snapshot does not name.
+    /// Forgets peers that are not in the snapshot.
     pub fn handle_snapshot(&mut self, snapshot: &Snapshot) {
         self.peers.retain(|cluster, peer| match snapshot.clusters.get(cluster) {
             Some(entry) => {
@@ -230,7 +233,7 @@ impl Health {
         });
     }
 
-    /// Takes the counters that belong to a new snapshot.
+    /// Adopts the counters for a new snapshot.
     pub fn handle_runtime(&mut self, runtime: Runtime) {
         self.runtime = runtime;
     }
@@ -239,7 +242,7 @@ impl Health {
         &self.runtime
     }
 
-    /// Takes in what policies say of the own cluster's endpoints.
+    /// Applies outlier detection policies to the local endpoints.
     pub fn handle_policies(&mut self, snapshot: &Snapshot, table: &LocalTable) {
         let mut before = std::mem::take(&mut self.samplers);
         for (service, entry) in &snapshot.traffic {
@@ -255,32 +258,32 @@ impl Health {
         }
     }
 
-    /// Takes in how the own cluster's endpoints differ from those before.
+    /// Records new endpoints and recovered services from a change of the local table.
     pub fn handle_table(
         &mut self,
         snapshot: &Snapshot,
         (before, after): (&LocalTable, &LocalTable),
         now: Instant,
     ) {
-        // At the start all are new, and none of them is.
+        // The first table starts no ramp, although all its endpoints are new.
         if before.is_from_agent() && self.slow_start.update(snapshot, (before, after), now) {
             self.recovered_at = Some(now);
         }
     }
 
-    /// This process did not run for `stood`: that is not its peers' silence. To be called before
-    /// time passes again.
+    /// Discounts the time for which this process was paused from its peers' silence. Call this
+    /// before `handle_timeout`.
     pub fn handle_pause(&mut self, paused: Duration, now: Instant) {
         let gateways = self.peers.values_mut().flat_map(|peer| peer.gateways.values_mut());
         gateways.for_each(|gateway| gateway.discount_pause(paused, now));
     }
 
-    /// When `handle_timeout` wants to be called.
+    /// When `handle_timeout` should be called next.
     pub fn poll_timeout(&self) -> Option<Instant> {
         self.next
     }
 
-    /// Lets time pass: ends ejections, notes silence, forgets what is too old.
+    /// Ends ejections, marks unresponsive peers as down, and expires old summaries.
     pub fn handle_timeout(&mut self, now: Instant) {
         if self.next.is_none_or(|next| now < next) {
             return;
@@ -305,7 +308,7 @@ impl Health {
             outliers.chain(self.peers.values().filter_map(PeerCluster::next_deadline)).min();
     }
 
-    /// The next change that people want to read of.
+    /// The next health change to log.
     pub fn poll_notice(&mut self) -> Option<HealthNotice> {
         self.notices.pop_front()
     }
@@ -316,7 +319,7 @@ impl Health {
         known.map_or(GatewayState::Unknown, |gateway| gateway.state(now))
     }
 
-    /// What a peer cluster said of a service port, with the age of that; `None` is Unknown.
+    /// A peer cluster's summary of a service port and its age; `None` if unknown.
     pub fn summary(
         &self,
         cluster: &ClusterName,
@@ -327,7 +330,7 @@ impl Health {
         self.peers.get(cluster)?.summary(service, port, now)
     }
 
-    /// How long ago a peer cluster came back that could not serve a port, if it is one of those.
+    /// The time since a peer cluster recovered for this port, if it recovered recently.
     pub(crate) fn since_recovery(
         &self,
         cluster: &ClusterName,
@@ -339,7 +342,7 @@ impl Health {
         self.peers.get(cluster)?.since_recovery(service, port, now)
     }
 
-    /// The same of the own cluster.
+    /// The time since the local cluster recovered for this service.
     pub(crate) fn since_local_recovery(
         &self,
         service: &ServiceName,
@@ -349,7 +352,7 @@ impl Health {
         self.slow_start.service(service, now)
     }
 
-    /// The share of its calls that an endpoint of the own cluster gets while it is new, in percent.
+    /// The percentage of its calls that a local endpoint gets during slow start.
     pub(crate) fn slow_start_percent(
         &self,
         service: &ServiceName,
@@ -361,7 +364,7 @@ impl Health {
         since.map_or(100, |since| ramp_percent(since, ramp))
     }
 
-    /// The own cluster's endpoints that failed lately.
+    /// The local endpoints that failed recently.
     pub fn endpoints(&self, transport: Transport) -> &Outliers {
         match transport {
             Transport::Tcp => &self.tcp,
@@ -369,8 +372,8 @@ impl Health {
         }
     }
 
-    /// What peers are told of this cluster: every service port that it exports. Where one number is
-    /// a port of both transports, that of TCP stands for both.
+    /// The health summaries to send to peers, one per exported service port. If a port number is
+    /// used for both TCP and UDP, the TCP summary covers both.
     pub fn summaries(
         &self,
         snapshot: &Snapshot,
@@ -378,7 +381,7 @@ impl Health {
         now: Instant,
     ) -> Vec<HealthSummary> {
         let mut summaries = Vec::new();
-        // Before the agent's first word, services would seem to have no endpoints.
+        // Before the agent's first table, services would appear to have no endpoints.
         if !table.is_from_agent() {
             return summaries;
         }
@@ -402,7 +405,7 @@ impl Health {
         summaries
     }
 
-    /// How many of the own cluster's endpoints can serve a port, leaving out those to skip.
+    /// Counts the local endpoints of a port, except those for which `skip` is true.
     pub(crate) fn counts(
         &self,
         endpoints: &[LocalEndpoint],
@@ -458,7 +461,7 @@ impl Health {
         now: Instant,
         is_bad: impl FnOnce(&mut OutlierSampler) -> bool,
     ) {
-        // What was sent before the ejection says nothing new.
+        // Calls sent before the ejection carry no new information.
         let is_ejected = self.endpoints(transport).ejected_until(address, now).is_some();
         let Some(sampled) = self.samplers.get_mut(&(transport, address)) else { return };
         let rules = sampled.rules;
@@ -537,14 +540,14 @@ impl Health {
     }
 }
 
-/// What is given to somebody who has served for `since` only, from 10 to 100 over the ramp.
+/// The traffic percentage at time `since` into a ramp: linear from 10 to 100.
 pub(crate) fn ramp_percent(since: Duration, ramp: Duration) -> u32 {
     let (since_ms, ramp_ms) = (since.as_millis(), ramp.as_millis());
     let part = (90 * since_ms.min(ramp_ms)).checked_div(ramp_ms).unwrap_or(90);
     u32::try_from(10 + part).unwrap_or(100)
 }
 
-/// Exported ports of the own cluster whose endpoints all fail their checks: none is worth a try.
+/// The exported local ports whose endpoints all fail their health checks.
 pub fn dead_ports(snapshot: &Snapshot, table: &LocalTable) -> Vec<DeadPort> {
     let mut dead = Vec::new();
     for (service, endpoints) in &table.services {

@@ -1,4 +1,4 @@
-//! Which agent speaks for a cluster: whether a new one may join, and whether an old one may stay.
+//! Keeps one agent per cluster: decides whether a new agent may join and an old one may reconnect.
 
 use std::time::Duration;
 
@@ -9,20 +9,20 @@ use rialto_types::id::ClusterName;
 
 use crate::state::ClusterView;
 
-/// Whether a cluster has room for an agent that joins.
+/// Whether a new agent may join a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Vacancy {
     Vacant,
-    /// Its agent is alive. The token is used up, so that it cannot take over at that agent's next
-    /// restart.
+    /// The current agent is alive. The join token is still consumed, so that the new agent cannot
+    /// take over when the current one next restarts.
     Occupied,
-    /// Not known yet; look again.
+    /// Not known yet; try again.
     Undecided,
 }
 
-/// `waited` is how long ago the join was asked for. An agent whose machine vanished stays connected
-/// until its lease ends, so only a sign of life after the request counts. While `is_unsettled`, a
-/// living agent may not have reconnected yet.
+/// `waited` is the time since the join request. An agent whose machine vanished stays connected
+/// until its lease expires, so only a message after the request proves that it is alive. While
+/// `is_unsettled`, a live agent may not have reconnected yet.
 pub fn vacancy(agent: &ComponentContact, waited: Duration, is_unsettled: bool) -> Vacancy {
     let is_alive = agent.age_ms.is_some_and(|age_ms| Duration::from_millis(age_ms) < waited);
     match agent.state {
@@ -33,8 +33,8 @@ pub fn vacancy(agent: &ComponentContact, waited: Duration, is_unsettled: bool) -
     }
 }
 
-/// Refuses an agent that another one replaced while it was away: its certificate is still valid.
-/// Agents of earlier releases do not say by which token they joined.
+/// Refuses an agent that was replaced while it was disconnected and still has a valid certificate.
+/// Agents of earlier releases do not report their join token, and pass.
 pub fn check_current(
     cluster: &ClusterView<'_>,
     joined_by: &str,
@@ -49,8 +49,8 @@ pub fn check_current(
     Err(Problem::new(Code::InUse, text).with_hint(hint))
 }
 
-/// Agents of earlier releases never raise their epoch, so one that is behind can report nothing.
-/// Its session would only keep out an agent that can. An `epoch` of zero is unknown.
+/// Refuses an agent of an earlier release whose epoch is behind. It never raises its epoch, so its
+/// reports would all be rejected and its session would block a working agent. Epoch 0 is unknown.
 pub fn check_can_report(
     cluster: &ClusterName,
     epoch: u64,
@@ -65,7 +65,7 @@ pub fn check_can_report(
         .with_hint("stop this agent if it was replaced; otherwise upgrade it, or restart it"))
 }
 
-/// The refusal of a second process that has the identity of a cluster's running agent.
+/// The error for a second process that has the identity of a cluster's running agent.
 pub fn duplicate_agent_error(cluster: &ClusterName) -> Problem {
     Problem::new(Code::InUse, format!("another process is connected as the agent of `{cluster}`"))
         .with_hint("stop one of the two; was this data directory copied from another machine?")

@@ -1,28 +1,27 @@
-//! Every decision of Rialto, pure: no clock, no socket, no random draw, no async.
+//! Rialto's decision logic, without I/O: no clock, sockets, random number generator or async.
 //!
 //! ```text
 //!  Command ---> state::apply ---> State ---> compile ---> entries of one cluster's snapshot
-//!               (every member     |          (bridge)     and the problems found
-//!                does the same)   +--> documents, history
+//!               (the same on       |     (control plane)  and the problems found
+//!                every node)       +--> documents, history
 //!
 //!  snapshot, LocalTable, Health, request, draw ---> choose (gateway)
-//!                                              +--> answer (DNS), explain (people)
-//!  snapshot, Runtime, call ---> admission (a permit, a wait or a refusal)
+//!                                              +--> answer (DNS), explain (users)
+//!  snapshot, Runtime, call ---> admission (a permit, a wait or a rejection)
 //!  failed attempts, time ---> retry (try elsewhere, or give up)
 //!  how a call ended ---> outcome (for metrics, and for the endpoint's health)
-//!  state, what is heard, figures ---> view (what the page shows)
-//!  state, what is heard ---> status ---> check (what is wrong, and what to do)
-//!  state, what is heard ---> join (may an agent take over), rotation (may a CA move on)
-//!  rollout, figures, time ---> rollout (wait, next step, go back)
-//!  what is stored, what members read ---> upgrade (what may be proposed, and when more)
-//!  demands of gateways, time ---> quota (shares of the federation's limits)
-//!  outcomes, peers heard, summaries, time ---> health
-//!  streams of parts, reports of members, time ---> heard ---> status, convergence ---> members
+//!  state, liveness, metrics ---> view (what the web UI shows)
+//!  state, liveness ---> status ---> check (what is wrong, and what to do)
+//!  state, liveness ---> join (may an agent take over), rotation (may a CA rotation advance)
+//!  rollout, metrics, time ---> rollout (wait, advance, roll back)
+//!  stored format, formats of the nodes ---> upgrade (which commands may be proposed)
+//!  demand of gateways, time ---> quota (shares of federation-wide rate limits)
+//!  outcomes, peer liveness, summaries, time ---> health
+//!  control streams, reports of nodes, time ---> liveness ---> status, convergence ---> members
 //! ```
 //!
-//! What must hold: the same commands give the same state everywhere; a refused command is a value
-//! with a reason and changes nothing; `compile` depends on the state alone, not on how it came
-//! about.
+//! Invariants: the same commands give the same state everywhere. A rejected command returns a
+//! reason and changes nothing. `compile` depends only on the state, not on its history.
 
 pub mod adapt;
 pub mod admission;

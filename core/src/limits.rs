@@ -1,5 +1,5 @@
-//! The bounds of decisions, each with its unit and its reason, beside those that several packages
-//! share.
+//! The limits and constants of `core`, each with its unit and rationale. Re-exports those that
+//! several crates share.
 
 use std::time::Duration;
 
@@ -9,103 +9,104 @@ pub(crate) use rialto_types::limits::*;
 
 /// Objects of one kind, so that a list fits in memory and a scan in a millisecond.
 pub(crate) const OBJECTS_PER_KIND_MAX: usize = 10_000;
-/// A virtual IP rests this long before another service gets it: 2 x the DNS time to live + 60 s
-/// at the least; ten minutes also outlive clients that resolve rarely.
+/// How long a released virtual IP is unused before another service gets it. The minimum is 2 x the
+/// DNS TTL + 60 s; ten minutes also covers clients that resolve rarely.
 pub(crate) const VIP_QUARANTINE: Duration = Duration::from_secs(600);
-/// Ports on which gateways listen for imported services, where the platform leads its own addresses
-/// there: below the node ports of Kubernetes (30,000) and the ephemeral range of Linux (32,768), so
-/// that nothing else takes them.
+/// The ports on which gateways listen for imported services when the platform forwards its own
+/// addresses to them. They are below Kubernetes' node ports (30,000) and Linux's ephemeral range
+/// (32,768), so that nothing else takes them.
 pub(crate) const GATEWAY_PORT_FIRST: u16 = 20_000;
 pub(crate) const GATEWAY_PORTS_MAX: u16 = 10_000;
-/// Bytes of those diffs, as JSON: a route may have a megabyte, a thousand of them must not fill a
-/// member's memory.
+/// Bytes of diffs in the history, as JSON. A route may have a megabyte, and a thousand of them must
+/// not fill a node's memory.
 pub(crate) const HISTORY_BYTES_MAX: usize = 16 * 1024 * 1024;
-/// Bytes of the reason that a person gives for a change: a sentence or two, kept in the history.
+/// Bytes of the reason that a user gives for a change: a sentence or two, stored in the history.
 pub(crate) const REASON_BYTES_MAX: usize = 1024;
 /// Names of changed objects kept so that a watch can resume: about 10 MB at 100 bytes each.
 pub(crate) const JOURNAL_KEYS_MAX: usize = 100_000;
 /// Namespaces that one cluster may report.
 pub(crate) const NAMESPACES_PER_CLUSTER_MAX: usize = 10_000;
 
-// what the page shows
+// web UI
 
-/// Bytes of a search: it is compared with every service.
+/// Bytes of a search string, which is compared with every service.
 pub(crate) const VIEW_SEARCH_BYTES_MAX: usize = 256;
-/// Items of the overview that want attention; a person reads the first few.
+/// Items in the overview's attention list; users read only the first few.
 pub(crate) const VIEW_ATTENTION_MAX: usize = 20;
-/// Parts of the overview's sentence about clusters: it is one line.
+/// Clauses in the overview's one-line summary of clusters.
 pub(crate) const VIEW_SENTENCE_PARTS_MAX: usize = 3;
-/// Changes beside something else, as the last ones of the overview.
+/// Recent changes shown alongside other content, as on the overview.
 pub(crate) const VIEW_LAST_CHANGES: usize = 10;
-/// Entries of the history among which those are looked for.
+/// History entries that are searched for those changes.
 pub(crate) const VIEW_CHANGES_LOOK_BACK: usize = 400;
-/// Lines of the view of changes, by default and at most.
+/// The default and maximum number of rows in the changes view.
 pub(crate) const VIEW_CHANGES_DEFAULT: usize = 50;
 pub(crate) const VIEW_CHANGES_MAX: usize = 200;
-/// Bytes of the diff of one change: 500 lines, as much as a person scrolls through.
+/// Bytes of the diff of one change: about 500 lines.
 pub(crate) const VIEW_DIFF_BYTES_MAX: usize = 32 * 1024;
-/// Subjects that one change names: a revert may touch thousands.
+/// Objects listed for one change; a revert may touch thousands.
 pub(crate) const VIEW_SUBJECTS_MAX: usize = 50;
-/// Services that the map draws one by one before it groups them: more do not fit a screen.
+/// Services that the map draws individually before it groups them; more do not fit on a screen.
 pub(crate) const VIEW_UNGROUPED_SERVICES_MAX: usize = 200;
-/// Services that it draws one by one if it is told to: a browser lays out so many at once.
+/// Services that the map draws individually on request; a browser can lay out this many at once.
 pub(crate) const VIEW_TOPOLOGY_SERVICES_MAX: usize = 500;
-/// Edges of the map, those with the most requests.
+/// Edges of the map; those with the most requests are kept.
 pub(crate) const VIEW_TOPOLOGY_EDGES_MAX: usize = 1_000;
 /// Callers of one service that are listed.
 pub(crate) const VIEW_CALLERS_MAX: usize = 50;
-/// Requests in the time that rates are of, below which only most of them failing says something.
+/// Below this many requests in the rate window, the error rate is significant only if most requests
+/// fail.
 pub(crate) const VIEW_JUDGED_REQUESTS_MIN: u64 = 20;
-/// The share of requests that fail from which on a service is degraded: above the noise of
-/// restarts, below what callers bear for long.
+/// The error rate at which a service is degraded: above the noise of restarts, below what callers
+/// tolerate for long.
 pub(crate) const VIEW_DEGRADED_ERROR_SHARE: f64 = 0.02;
-/// The share from which on it is failing: most of its callers get nothing.
+/// The error rate at which a service is failing.
 pub(crate) const VIEW_FAILING_ERROR_SHARE: f64 = 0.5;
-/// The share of lost packets from which on a link is degraded: TCP's rate drops by then.
+/// The packet loss at which a link is degraded; TCP throughput drops by then.
 pub(crate) const VIEW_DEGRADED_LOSS_SHARE: f64 = 0.01;
-/// What a gateway said of its links so long ago is Unknown: a few of its reports are missing.
+/// Link statistics older than this are Unknown: several of the gateway's reports are missing.
 pub(crate) const VIEW_LINK_AGE_MAX: Duration = Duration::from_secs(10);
 
-// bounds that follow what endpoints can bear
+// adaptive concurrency limits
 
-/// The bound is looked at this often, and after so many answers: fewer say more of chance than of
-/// the service.
+/// The minimum duration and number of responses of a sample window; smaller samples are mostly
+/// noise.
 pub(crate) const ADAPTIVE_WINDOW: Duration = Duration::from_millis(250);
 pub(crate) const ADAPTIVE_SAMPLES_MIN: u32 = 25;
-/// Under a load that does not end, this often it is tried whether fewer requests at once are
-/// answered sooner: each time some are refused that need not be.
+/// The interval between probes with a lower limit under sustained load. Each probe rejects some
+/// requests needlessly.
 pub(crate) const ADAPTIVE_PROBE_INTERVAL: Duration = Duration::from_secs(30);
-/// It is tried after so many looks in a row with refusals: a chance peak is no lasting load.
+/// Consecutive windows with rejections before a probe; a short peak is not sustained load.
 pub(crate) const ADAPTIVE_PROBE_AFTER: u32 = 4;
 /// When only some requests have become slow, their number is compared after this time and after
 /// twice this time. Slow requests of up to this duration have stopped piling up by then.
 pub(crate) const ADAPTIVE_BACKLOG_WATCH: Duration = Duration::from_secs(5);
-/// A limit for busy endpoints holds for so long after they were busy last. It is learned some ten
-/// seconds late that they are busy again.
+/// How long a usage-based rate limit stays active after the endpoints were last busy. Usage reports
+/// lag by about ten seconds.
 pub(crate) const USAGE_COOLDOWN: Duration = Duration::from_secs(60);
-/// The share of a bound that requests may fill of which no rule says how important they are, and
-/// those that matter least: the rest is for who matters more.
+/// The percentage of a limit that requests of default and of low importance may fill. The rest is
+/// reserved for more important requests.
 pub(crate) const IMPORTANCE_DEFAULT_PERCENT: u32 = 80;
 pub(crate) const IMPORTANCE_LOW_PERCENT: u32 = 50;
 
-// limits of the whole federation
+// federation-wide rate limits
 
-/// A gateway that was not heard for so long gets nothing new, and nobody gets what it has: four of
-/// its reports are missing.
+/// After this time without a report (four missed), a gateway gets no new share, and its current
+/// share stays reserved.
 pub(crate) const QUOTA_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
-/// The time between giving back and taking on, when nobody divides: by then the leader has noticed
-/// the silence, and all who had more have given back.
+/// When leases expire, the delay between shrinking to an equal share and growing to it. By then the
+/// leader has noticed, and all gateways with larger shares have shrunk.
 pub(crate) const QUOTA_SETTLE_TIME: Duration = Duration::from_secs(4);
-/// A gateway that is asked for nothing keeps the equal part divided by this: 2 % for all together.
+/// A gateway without demand keeps an equal share divided by this: 2 % for all gateways together.
 pub(crate) const QUOTA_RESERVE: u32 = 50;
-/// Divisions that may be on their way to a gateway: more than are made in a lease.
+/// Unacknowledged allocation rounds per gateway: more than happen in one lease.
 pub(crate) const QUOTA_ROUNDS_MAX: usize = 16;
-/// Limits of which a gateway tells, of 100 bytes each; the others are divided equally.
+/// Rate limits that a gateway reports, at 100 bytes each; the others are divided equally.
 pub(crate) const QUOTAS_MAX: usize = 1_024;
 /// Callers of one limit whose demand is reported and divided, of 30 bytes each. If more of them
 /// need over an equal share, the others get an equal share.
 pub(crate) const QUOTA_KEYS_MAX: usize = 1_024;
-/// The same for all limits in one message.
+/// The same, summed over all limits in one message.
 pub(crate) const QUOTA_MESSAGE_KEYS_MAX: usize = 8_192;
 /// Demand below this many millionths of a limit is not reported: 1 %.
 pub(crate) const QUOTA_DEMAND_MIN: u32 = 10_000;
@@ -114,10 +115,11 @@ pub(crate) const QUOTA_AVERAGE_MIN: Duration = Duration::from_secs(1);
 
 // rollouts
 
-/// Services whose last rollout is remembered, of about a kilobyte each; the one that ended first
-/// gives way.
+/// Services whose last rollout is stored, at about a kilobyte each. The one that ended first is
+/// evicted.
 pub(crate) const ROLLOUTS_MAX: usize = 1_024;
-/// The time after a step in which gateways learn of it and count what is still of the step before.
+/// The time after a step during which gateways receive it and still report traffic of the previous
+/// step.
 pub(crate) const ROLLOUT_SETTLE_TIME: Duration = Duration::from_secs(4);
 /// How much longer than `every` a step may wait for its guards by default: enough for 100 requests
 /// at 1 % of five requests a second.
@@ -125,26 +127,27 @@ pub(crate) const ROLLOUT_OVERTIME_DEFAULT: Duration = Duration::from_secs(3_600)
 /// A request without response headers for so long counts as failed for the guards. Few callers
 /// wait longer, and long polls are allowed for by comparing with the other backends.
 pub(crate) const ROLLOUT_RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
-/// The standard errors by which a share must exceed that of the other backends to be no chance.
-/// The guards look every two seconds, so the usual two or three would roll healthy backends back.
+/// The standard errors by which a rate must exceed that of the other backends to be significant.
+/// Guards are evaluated every two seconds, so the usual two or three would roll back healthy
+/// backends.
 pub(crate) const ROLLOUT_SIGNIFICANCE: f64 = 3.5;
 /// The share of 4xx responses that is taken as normal when no other backend got any requests.
 pub(crate) const ROLLOUT_CLIENT_ERRORS_ASSUMED: f64 = 0.5;
 
-// sessions of browsers
+// browser sessions
 
-/// Sessions that were ended by signing out and are remembered one by one, of 80 bytes each; beyond
-/// it those that signed in first end together.
+/// Signed-out sessions that are stored individually, at 80 bytes each. Beyond this, the oldest
+/// sessions are all revoked together.
 pub(crate) const SESSIONS_ENDED_MAX: usize = 1_024;
 
 // control streams
 
-/// A part that was silent for so long is not shown any more.
+/// A component that has been unreachable for this long is no longer shown.
 pub(crate) const UNREACHABLE_RETENTION: Duration = Duration::from_secs(600);
 
 // agent in Kubernetes
 
-/// What an agent tells of its cluster for people: a dozen findings, with room.
+/// Findings that an agent reports for its cluster: about a dozen, plus headroom.
 pub(crate) const FINDINGS_MAX: usize = 64;
 
 // DNS
@@ -152,59 +155,64 @@ pub(crate) const FINDINGS_MAX: usize = 64;
 /// Time to live of federated answers, in seconds (the MCS DNS specification's example is 4).
 pub(crate) const DNS_TTL_S: u32 = 5;
 
-// health and choice
+// health and load balancing
 
-/// The time of a limit of bytes that one stream books at once: shorter turns cost more timers.
+/// The time slice of a bandwidth limit that one stream reserves at once; shorter slices need more
+/// timers.
 pub(crate) const BYTES_TIME_SLICE: Duration = Duration::from_millis(10);
-/// Answers of one flow that may overdraw a limit in a row, because their questions have passed.
+/// Consecutive UDP responses of one flow that may overdraw a bandwidth limit because their requests
+/// were admitted.
 pub(crate) const BYTES_RESPONSES_OWED_MAX: u16 = 256;
-/// How far all of them together may: less than what has new calls refused.
+/// How far these responses may overdraw it in total; less than `BYTES_WAIT_MAX`.
 pub(crate) const BYTES_RESPONSE_OVERDRAFT: Duration = Duration::from_secs(1);
-/// While turns are booked further ahead, by some 200 streams, new calls are refused.
+/// New calls are rejected while bandwidth is reserved further ahead than this, which takes about
+/// 200 streams.
 pub(crate) const BYTES_WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// An endpoint that comes back gets its full share after this time.
+/// The time over which an endpoint ramps up to its full share after an ejection.
 pub(crate) const EJECTION_RETURN_RAMP: Duration = Duration::from_secs(10);
-/// An endpoint that served this long after its return has its record wiped.
+/// An endpoint's ejection count is reset after this long without an ejection or failure.
 pub(crate) const EJECTION_RESET_TIME: Duration = Duration::from_secs(300);
-/// Requests that callers of other clusters may send at once however small a cluster's capacity is:
-/// as many as a page makes.
+/// The minimum burst for remote callers, however small a cluster's capacity is: about one web
+/// page's requests.
 pub(crate) const CAPACITY_BURST_MIN: u32 = 10;
-/// An endpoint's latency counts less and less after it was measured, by e in this time (Finagle's
-/// peak EWMA): who was slow gets another chance.
+/// The decay time constant of an endpoint's latency (Finagle's peak EWMA), so that a slow endpoint
+/// gets another chance.
 pub(crate) const LATENCY_DECAY_TIME: Duration = Duration::from_secs(10);
-/// What an endpoint is taken to need that has not answered yet: more than nearly all do.
+/// The latency assumed for an endpoint that has not responded yet: higher than nearly all real
+/// ones.
 pub(crate) const LATENCY_UNKNOWN: Duration = Duration::from_secs(1);
 /// Failing endpoints that one gateway remembers; beyond that it ejects no new ones.
 pub(crate) const OUTLIERS_MAX: usize = 65_536;
-/// What a peer said of its endpoints this long ago is Unknown: several beats lost.
+/// A peer's health summary older than this is Unknown: several heartbeats were lost.
 pub(crate) const SUMMARY_AGE_MAX: Duration = Duration::from_secs(5);
 /// Service ports that one peer cluster may summarise: its services, with a few ports each.
 pub(crate) const SUMMARIES_PER_PEER_MAX: usize = 4 * SERVICES_PER_CLUSTER_MAX;
-/// Health notices that wait for their reader; the oldest gives way.
+/// Unread health notices; the oldest is dropped first.
 pub(crate) const HEALTH_NOTICES_MAX: usize = 1_024;
-/// Records of one kind in a DNS answer: 64 KiB of TCP message hold them with their addresses.
+/// Records of one type in a DNS answer: with their addresses they fit in a 64 KiB TCP message.
 pub(crate) const DNS_RECORDS_MAX: usize = 256;
 
-// traffic figures
+// traffic metrics
 
-/// Steps that are kept: five minutes, what a person looks back at on a wall. Longer is Prometheus'.
+/// Steps that are retained: five minutes, enough for a live dashboard. Prometheus has longer
+/// history.
 pub(crate) const TRAFFIC_STEPS: usize = 150;
-/// Entries that a member keeps of one gateway, of about 120 bytes each: 436 in each of 150 steps.
-/// Beyond it the oldest steps go.
+/// Entries that a node retains per gateway, at about 120 bytes each: 436 in each of 150 steps.
+/// Beyond this, the oldest steps are dropped.
 pub(crate) const TRAFFIC_RING_ENTRIES_MAX: usize = 65_536;
-/// Entries that a member keeps of all gateways that report to it, and again of what each other
-/// member told it: about 120 MB. Beyond it the gateway with most of them loses its oldest steps.
+/// Entries that a node retains for all gateways that report to it, and again for each other node:
+/// about 120 MB. Beyond this, the gateway with the most entries loses its oldest steps.
 pub(crate) const TRAFFIC_MEMBER_ENTRIES_MAX: usize = 1_000_000;
-/// Gateways whose figures one member keeps; more are not taken.
+/// Gateways whose metrics one node retains; further ones are ignored.
 pub(crate) const TRAFFIC_GATEWAYS_MAX: usize = 4_096;
-/// Flows in one answer of the API: more than a person reads.
+/// Flows in one API response.
 pub(crate) const TRAFFIC_FLOWS_MAX: usize = 1_000;
-/// Values of earlier times: as many as a chart can show.
+/// Points in a historical series: as many as a chart can show.
 pub(crate) const TRAFFIC_PAST_STEPS: usize = 120;
-/// A Prometheus scrapes this often at best.
+/// The shortest scrape interval expected of Prometheus.
 pub(crate) const TRAFFIC_PAST_STEP_MIN: Duration = Duration::from_secs(15);
-/// Earlier times end at a multiple of this, so that they are nearly now.
+/// Historical ranges end at a multiple of this, which is still close to now.
 pub(crate) const TRAFFIC_PAST_GRID: Duration = Duration::from_secs(60);
 /// Rates need two scrapes, which are a minute apart by default.
 pub(crate) const TRAFFIC_PAST_WINDOW_MIN: Duration = Duration::from_secs(180);
@@ -224,7 +232,7 @@ pub(crate) const MEMORY_SHARE_DIVISOR: usize = 8;
 pub(crate) const MEMORY_READ_BYTES_MIN: usize = 4 * 1024;
 /// Bytes that a new stream may send without credit. The tunnel protocol fixes it.
 pub(crate) const WINDOW_INITIAL_BYTES: usize = 32 * 1024;
-/// The window that every stream gets whatever the budget says, so that no call waits for another.
+/// The window that every stream gets regardless of the budget, so that no call waits for another.
 pub(crate) const WINDOW_BYTES_MIN: usize = 16 * 1024;
 /// The smallest window while the budget has room: smaller ones cost many credit frames.
 pub(crate) const WINDOW_STEADY_BYTES: usize = 64 * 1024;
@@ -239,15 +247,15 @@ pub(crate) const WINDOW_LINK_BYTES_PER_US: usize = 1_250;
 pub(crate) const WINDOW_ROUND_TRIPS: usize = 4;
 /// The reader's rate is measured over at least this time: busy hosts delay credit for as long.
 pub(crate) const WINDOW_SAMPLE_TIME_MIN: Duration = Duration::from_millis(10);
-/// When the budget is short, a window is at most this part of what its reader has taken without
-/// falling behind. Readers that only filled their socket buffers stay near the minimum.
+/// When the budget is short, a window is at most this fraction of what its reader has consumed
+/// without falling behind. Readers that only filled their socket buffers stay near the minimum.
 pub(crate) const WINDOW_STREAK_DIVISOR: usize = 16;
 /// One stream borrows at most this part of its connection's spare credit.
 pub(crate) const WINDOW_BORROW_DIVISOR: usize = 4;
 
 // command line
 
-/// Names that one line of an error or of the history lists: enough to act on, too few to flood.
+/// Names listed in one line of an error or of the history.
 pub(crate) const NAMES_SHOWN_MAX: usize = 5;
 
 /// Backends to which one session token is pinned; each adds 32 characters to every request.
@@ -297,7 +305,8 @@ pub(crate) const RESPONSIVE_ENDPOINTS_MAX: usize = 16_384;
 pub(crate) const LAG_WARNING_ENTRIES: u64 = 100;
 /// `check` warns this long before a CA expires: an organisation may need weeks to sign the next.
 pub(crate) const CA_EXPIRY_WARNING: Duration = Duration::from_secs(30 * 24 * 3600);
-/// After a recovery, the lost nodes are told to stop for so long, in case they come back.
+/// After a restore, how long the lost nodes are told to stop if they come back.
 pub(crate) const DISMISSAL_TIME_MAX: Duration = Duration::from_secs(30 * 24 * 3600);
-/// How long `check` names a copy of an agent after it was refused; a running copy retries sooner.
+/// How long `check` reports a duplicate agent after it was rejected; a running duplicate retries
+/// sooner.
 pub(crate) const AGENT_COPY_SHOWN: Duration = Duration::from_secs(15);

@@ -1,12 +1,13 @@
-//! Who is heard: agents, gateways and DNS proxies by their streams, and all members together.
+//! Liveness of agents, gateways and DNS proxies, tracked per node and merged across the control
+//! plane.
 //!
 //! ```text
-//!   streams opened, heard, closed --> Heard --report(now)--> Report --+--> merge --> status
-//!                         reports of the other members ---------------+           --> convergence
+//!   stream events --> LivenessTracker --report--> LivenessReport --+--> merge --> status
+//!                                   reports of the other nodes ----+          --> convergence
 //! ```
 //!
-//! Soft state: every member keeps its own, it is in no snapshot of the state, and nothing in it is
-//! believed beyond its age. Reports say ages and not times, because clocks differ.
+//! This is soft state: each node keeps its own, it is not replicated, and every item expires.
+//! Reports carry ages rather than timestamps because the nodes' clocks differ.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -27,22 +28,22 @@ mod heartbeat;
 
 pub use heartbeat::{HeartbeatStatus, NodeDiagnostics};
 
-/// What one member hears.
+/// Tracks the components that are connected to one control plane node.
 #[derive(Debug, Clone, Default)]
 pub struct LivenessTracker {
-    /// When a member that started again began to listen; what it had heard before is lost.
+    /// When this node restarted and lost its liveness data; `None` on its first start.
     restarted_at: Option<Instant>,
     subscribers: BTreeMap<SubscriberKey, TrackedSubscriber>,
-    /// Who ended in order, and when: what others heard of them before that counts no more.
+    /// Components that shut down gracefully, and when. This overrides older reports of other nodes.
     left: BTreeMap<SubscriberKey, Instant>,
     agents: BTreeMap<ClusterName, TrackedAgent>,
     heartbeats: BTreeMap<SubscriberKey, (Instant, HeartbeatStatus)>,
-    /// When a copy of each cluster's agent was last refused.
+    /// When a duplicate of each cluster's agent was last refused.
     duplicate_agents: BTreeMap<ClusterName, Instant>,
     last_stream_id: u64,
 }
 
-/// Which gateway or DNS proxy.
+/// Identifies a gateway or DNS proxy.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SubscriberKey {
     pub cluster: ClusterName,
@@ -50,7 +51,7 @@ pub struct SubscriberKey {
     pub id: InstanceId,
 }
 
-/// One stream of a part; only the newest speaks for it.
+/// Identifies one stream of a component. Only the newest stream updates the component's state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StreamId(u64);
 
@@ -71,7 +72,7 @@ struct TrackedAgent {
     diagnosis: Option<(Instant, AgentDiagnostics)>,
 }
 
-/// How a part was last heard.
+/// A component's newest stream, and when the component was last seen on it.
 #[derive(Debug, Clone)]
 struct StreamLease {
     stream: StreamId,
@@ -93,17 +94,17 @@ impl StreamLease {
 }
 
 impl LivenessTracker {
-    /// Of a member that ran before: parts that it heard then come back within their lease.
+    /// The tracker of a restarted node. Its former clients reconnect within one lease.
     pub fn after_restart(now: Instant) -> Self {
         Self { restarted_at: Some(now), ..Self::default() }
     }
 
-    /// For how long a member that started again has been listening, in milliseconds.
+    /// Milliseconds since this node restarted; `None` on its first start.
     pub fn since_restart_ms(&self, now: Instant) -> Option<u64> {
         self.restarted_at.map(|began| milliseconds(now.saturating_duration_since(began)))
     }
 
-    /// A subscriber's stream began; what it said before still counts.
+    /// Registers a subscriber's new stream. Its last ACK or NACK is kept.
     pub fn subscriber_opened(&mut self, key: SubscriberKey, now: Instant) -> StreamId {
         self.remove_expired(now);
         let lease = self.new_lease(now);
@@ -117,7 +118,7 @@ impl LivenessTracker {
         stream
     }
 
-    /// Of which release the subscriber is, and what it reads.
+    /// Records the subscriber's release and the newest format that it reads.
     pub fn subscriber_version(
         &mut self,
         key: &SubscriberKey,
@@ -130,8 +131,8 @@ impl LivenessTracker {
         }
     }
 
-    /// `false` if the stream has to be opened again: a later one under the same name took its
-    /// place and has ended since.
+    /// Renews the lease. Returns `false` if the stream must be reopened, because a newer stream of
+    /// the same subscriber replaced it and has since closed.
     pub fn subscriber_seen(&mut self, key: &SubscriberKey, stream: StreamId, now: Instant) -> bool {
         if let Some(subscriber) = self.subscriber(key, stream) {
             subscriber.lease.last_seen = now;
@@ -158,14 +159,15 @@ impl LivenessTracker {
         }
     }
 
-    /// A subscriber ends in order, wherever it was subscribed: nobody shall miss it.
+    /// Records a graceful shutdown, whichever node the subscriber used, so it is not reported
+    /// missing.
     pub fn subscriber_left(&mut self, key: SubscriberKey, now: Instant) {
         self.remove_expired(now);
         self.subscribers.remove(&key);
         self.left.insert(key, now);
     }
 
-    /// An agent's session began; the health that it told before still counts, with its age.
+    /// Registers an agent's new session. Its last health report is kept, with its age.
     pub fn agent_opened(&mut self, cluster: &ClusterName, now: Instant) -> StreamId {
         self.remove_expired(now);
         let lease = self.new_lease(now);
@@ -179,7 +181,8 @@ impl LivenessTracker {
         stream
     }
 
-    /// `false` if the session has to be opened again, as for [`Self::subscriber_heard`].
+    /// Renews the lease. Returns `false` if the session must be reopened; see
+    /// [`Self::subscriber_seen`].
     pub fn agent_seen(&mut self, cluster: &ClusterName, stream: StreamId, now: Instant) -> bool {
         if let Some(agent) = self.agent(cluster, stream) {
             agent.lease.last_seen = now;
@@ -187,14 +190,14 @@ impl LivenessTracker {
         self.agents.get(cluster).is_some_and(|entry| entry.lease.is_open)
     }
 
-    /// A second process with the identity of a cluster's agent was refused.
+    /// Records that a second process with the identity of a cluster's agent was refused.
     pub fn duplicate_agent_refused(&mut self, cluster: &ClusterName, now: Instant) {
         self.duplicate_agents
             .retain(|_, at| now.saturating_duration_since(*at) < limits::AGENT_COPY_SHOWN);
         self.duplicate_agents.insert(cluster.clone(), now);
     }
 
-    /// One for each cluster whose agent has a copy that is still trying to connect.
+    /// One finding for each cluster in which a duplicate agent is still trying to connect.
     pub fn duplicate_agent_findings(&self, now: Instant) -> impl Iterator<Item = Finding> {
         let is_recent = move |at| now.saturating_duration_since(at) < limits::AGENT_COPY_SHOWN;
         self.duplicate_agents.iter().filter(move |(_, at)| is_recent(**at)).map(|(cluster, _)| {
@@ -217,7 +220,7 @@ impl LivenessTracker {
         }
     }
 
-    /// What an agent says of itself; `clock` is ours when we heard it.
+    /// Records an agent's diagnostics. `clock` is this node's wall clock when they arrived.
     pub fn agent_diagnostics(
         &mut self,
         cluster: &ClusterName,
@@ -242,7 +245,7 @@ impl LivenessTracker {
         }
     }
 
-    /// Everything, with ages at `now`; `member` is what the member says of itself.
+    /// Reports everything tracked, with ages as of `now`. `member` is this node's own status.
     pub fn report(&self, member: Option<MemberReport>, now: Instant) -> LivenessReport {
         let subscribers =
             self.subscribers.iter().filter(|(_, entry)| !entry.lease.is_forgotten(now));
@@ -282,8 +285,8 @@ impl LivenessTracker {
         }
     }
 
-    /// Forgets the components of deleted clusters, so that a new cluster of the same name does not
-    /// miss them.
+    /// Forgets the components of deleted clusters, so that they are not reported missing from a new
+    /// cluster of the same name.
     pub fn retain_clusters(&mut self, exists: impl Fn(&ClusterName) -> bool) {
         self.subscribers.retain(|key, entry| entry.lease.is_open || exists(&key.cluster));
         self.agents.retain(|cluster, entry| entry.lease.is_open || exists(cluster));
@@ -316,19 +319,19 @@ impl LivenessTracker {
     }
 }
 
-/// What one member tells another, or what all of them together hear.
+/// The liveness data that one node sends to another, or the merged data of all nodes.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LivenessReport {
     pub member: Option<MemberReport>,
     pub subscribers: Vec<SubscriberStatus>,
     pub agents: Vec<AgentReport>,
-    /// An older member tells of none.
+    /// Empty if the node runs an older release.
     pub left: Vec<GracefulExit>,
     pub standings: Vec<HeartbeatStatus>,
 }
 
-/// A gateway or DNS proxy that ended in order, and how long ago.
+/// A gateway or DNS proxy that shut down gracefully, and how long ago.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct GracefulExit {
@@ -337,14 +340,15 @@ pub struct GracefulExit {
     pub age_ms: u64,
 }
 
-/// The gateways of one cluster.
+/// The number of gateways in one cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct GatewayCount {
-    /// Those that hold a live lease.
+    /// Gateways with a live lease.
     pub live: usize,
     pub total: usize,
 }
 
+/// A control plane node's own Raft status.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberReport {
@@ -353,8 +357,7 @@ pub struct MemberReport {
     pub term: u64,
     pub applied: u64,
     pub commit: u64,
-    /// Time since the member started again; absent at its first start, when nobody could have been
-    /// heard before.
+    /// Time since the node restarted. Absent on its first start, when it had no clients to lose.
     #[serde(default)]
     pub again_ms: Option<u64>,
     #[serde(default)]
@@ -373,14 +376,14 @@ pub struct AgentReport {
 }
 
 impl LivenessReport {
-    /// Whether the agent of a cluster is heard.
+    /// The connection state of a cluster's agent.
     pub fn agent(&self, cluster: &ClusterName) -> ComponentContact {
         let agent = self.agents.iter().find(|agent| agent.cluster == *cluster);
         let unknown = ComponentContact { state: ContactState::Unknown, age_ms: None };
         agent.map_or(unknown, |agent| agent.contact.clone())
     }
 
-    /// What the agent of a cluster says of itself.
+    /// The latest diagnostics of a cluster's agent.
     pub fn diagnosis(&self, cluster: &ClusterName) -> Option<&AgentDiagnostics> {
         let agent = self.agents.iter().find(|agent| agent.cluster == *cluster)?;
         agent.examined.as_ref()
@@ -395,8 +398,8 @@ impl LivenessReport {
         self.subscribers.iter().filter(move |subscriber| subscriber.cluster == cluster)
     }
 
-    /// Counts the gateways of a cluster: those that its agent reports, which soon forgets the dead,
-    /// and those that were heard, without who left.
+    /// Counts a cluster's gateways: those that its agent reports plus those seen by the control
+    /// plane, minus those that shut down gracefully. The agent alone soon forgets dead gateways.
     pub fn gateways(&self, cluster: &ClusterName, reported: &[GatewayAddress]) -> GatewayCount {
         let seen = || self.subscribers_of(cluster).filter(|part| part.role == Role::Gateway);
         let is_present = |id: &&InstanceId| {
@@ -411,7 +414,7 @@ impl LivenessReport {
         GatewayCount { live: live.count(), total: previous.len() }
     }
 
-    /// Of these clusters alone: parts of one that was taken out are missed by nobody.
+    /// Keeps only these clusters, so that components of a removed cluster are not reported missing.
     #[must_use]
     pub fn filter_clusters(mut self, is_member: impl Fn(&ClusterName) -> bool) -> Self {
         self.subscribers.retain(|part| is_member(&part.cluster));
@@ -419,7 +422,7 @@ impl LivenessReport {
         self
     }
 
-    /// Adds to a service's status what the agents last said of its endpoints.
+    /// Adds the agents' latest endpoint counts to a service's status.
     pub fn add_health(&self, service: &ServiceName, status: &mut ServiceStatus) {
         for agent in &self.agents {
             let Some(cluster) = status.clusters.get_mut(&agent.cluster) else { continue };
@@ -436,8 +439,8 @@ impl LivenessReport {
     }
 }
 
-/// What all members together hear: of each part, what the member says that heard it last. Who left
-/// in order since is not among them.
+/// Merges the reports of all nodes. For each component, the node that saw it last wins. Components
+/// that have since shut down gracefully are left out.
 pub fn merge(reports: &[LivenessReport]) -> LivenessReport {
     let mut subscribers: BTreeMap<SubscriberKey, &SubscriberStatus> = BTreeMap::new();
     let mut agents: BTreeMap<&ClusterName, &AgentReport> = BTreeMap::new();
@@ -462,7 +465,7 @@ pub fn merge(reports: &[LivenessReport]) -> LivenessReport {
             }
         }
     }
-    // Who is heard again has come back.
+    // A component that was seen after its shutdown has restarted.
     left.retain(|part, gone| {
         let seen = subscribers.get(part).map(|status| rank(&status.contact));
         seen.is_none_or(|seen| seen >= (true, gone.age_ms))
@@ -482,12 +485,13 @@ fn key_of(status: &SubscriberStatus) -> SubscriberKey {
     SubscriberKey { cluster: cluster.clone(), role: *role, id: id.clone() }
 }
 
-/// Smaller is better: connected before silent, then the one heard last.
+/// Smaller is better: connected components first, then the most recently seen.
 fn rank(contact: &ComponentContact) -> (bool, u64) {
     (contact.state != ContactState::Connected, contact.age_ms.unwrap_or(u64::MAX))
 }
 
-/// Who serves `revision`. A part whose lease ended counts no more; until then it may return.
+/// Counts the subscribers that serve `revision`. A disconnected subscriber counts until its lease
+/// expires, because it may reconnect.
 pub fn convergence(
     revision: Revision,
     subscribers: &[SubscriberStatus],
@@ -510,7 +514,7 @@ pub fn convergence(
     Convergence { revision, acked, total, missing, unreachable: Vec::new(), warnings }
 }
 
-/// Gateways of older releases, which do without some of what is written in this format.
+/// Warns about connected gateways whose release cannot read all of `format`.
 pub fn outdated(subscribers: &[SubscriberStatus], format: Format) -> Vec<String> {
     let is_older = |part: &&SubscriberStatus| {
         let reads = part.format.map(Format::from);
@@ -528,10 +532,10 @@ pub fn outdated(subscribers: &[SubscriberStatus], format: Format) -> Vec<String>
     subscribers.iter().filter(is_older).map(warning).collect()
 }
 
-/// What may be missing because members started again less than a lease ago.
+/// Warns about nodes that restarted less than one lease ago.
 ///
-/// Until then a part that they heard before may live and not have reported again: it is Unknown,
-/// and whoever counts everybody must wait.
+/// A component that was connected to such a node may be alive and not have reconnected yet. Its
+/// state is `Unknown`, and a caller that needs a complete count must wait.
 pub fn restart_warnings(members: &[Member], reports: &[MemberReport]) -> Vec<String> {
     let lease_ms = milliseconds(limits::LEASE);
     let warning = |report: &MemberReport| {
@@ -548,7 +552,7 @@ pub fn restart_warnings(members: &[Member], reports: &[MemberReport]) -> Vec<Str
     reports.iter().filter_map(warning).collect()
 }
 
-/// How each member stands, by what those that answered say of themselves.
+/// The status of each control plane node, from the reports of those that responded.
 pub fn member_statuses(members: &[Member], reports: &[MemberReport]) -> Vec<MemberStatus> {
     let commit = reports.iter().map(|report| report.commit).max().unwrap_or(0);
     let status = |member: &Member| {

@@ -1,4 +1,4 @@
-//! Whether the control plane can spare a member, and where its members are reached.
+//! Validates the addresses of control plane nodes, and checks that removing one keeps a quorum.
 
 use std::net::SocketAddr;
 
@@ -9,8 +9,8 @@ use rialto_types::id::InstanceId;
 
 use crate::state::trust::Member;
 
-/// Where a join token leads. A member that listens on every address and has no `advertise` is left
-/// out: nobody can connect to a wildcard.
+/// The node addresses to put in a join token. Skips nodes that listen on a wildcard address and
+/// have no `advertise`, because clients cannot connect to those.
 pub fn advertised_addresses(members: &[Member]) -> Result<Vec<String>, Problem> {
     let is_reachable = |member: &&Member| check_address(&member.address).is_ok();
     let reachable = members.iter().filter(is_reachable).map(|member| member.address.clone());
@@ -21,7 +21,7 @@ pub fn advertised_addresses(members: &[Member]) -> Result<Vec<String>, Problem> 
     }
 }
 
-/// Whether others can connect to a member's address.
+/// Rejects a wildcard address, which clients cannot connect to.
 pub fn check_address(address: &str) -> Result<(), Problem> {
     if !address.parse::<SocketAddr>().is_ok_and(|address| address.ip().is_unspecified()) {
         return Ok(());
@@ -31,8 +31,8 @@ pub fn check_address(address: &str) -> Result<(), Problem> {
     Err(Problem::new(Code::Invalid, text).with_field("advertise").with_hint(hint))
 }
 
-/// Of the members that stay, a majority must answer: else nothing can be changed any more, the
-/// members included.
+/// Checks that a quorum of the remaining voters is reachable. Without one nothing can be changed,
+/// not even the membership.
 pub fn check_removal(members: &[MemberStatus], removed: &InstanceId) -> Result<(), Problem> {
     let refuse = |code, text: String, hint: String| {
         Err(Problem::new(code, text).with_subject(format!("member {removed}")).with_hint(hint))

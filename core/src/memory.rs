@@ -55,7 +55,7 @@ impl MemoryUsage {
         (self.limit / 8 * eighths).saturating_sub(self.used)
     }
 
-    /// The next size of a window that a connection's flows share and that has `held` bytes now.
+    /// The next size of a connection-level window that currently has `current` bytes.
     pub fn shared_window(self, current: usize, wanted: usize) -> usize {
         wanted.min(current.saturating_add(self.share(Priority::Shared)))
     }

@@ -1,8 +1,9 @@
-//! How servers may read a request differently from the bytes that the client sent.
+//! Request normalization: the ways in which servers may interpret a request's method, host and
+//! path.
 //!
 //! Gateways forward method and path unchanged. A rule that depends on them must therefore hold for
-//! every way in which the server may read them: policies and routes use these functions to find
-//! the other readings, and reject the request or apply the stricter result.
+//! every interpretation that the server may use. Policies and routes use these functions to list
+//! the interpretations, and then reject the request or apply the stricter result.
 
 use std::borrow::Cow;
 
@@ -55,7 +56,7 @@ pub fn is_override_header(name: &[u8]) -> bool {
         .any(|known| name.len() == known.len() && name.iter().map(canonical).eq(known.bytes()))
 }
 
-/// The method as servers read it that ignore its case, such as Flask and Django.
+/// The method as seen by servers that ignore its case, such as Flask and Django.
 pub(crate) fn upper_case(method: &str) -> Cow<'_, str> {
     if method.bytes().any(|byte| byte.is_ascii_lowercase()) {
         return Cow::Owned(method.to_ascii_uppercase());

@@ -1,23 +1,23 @@
-//! Rate limits, divided between the gateways that serve.
+//! Distributed rate limiting: divides each limit between the gateways that enforce it.
 //!
 //! ```text
-//!  gateway: Holder ── demands ──▶ its member ──▶ leader: Divider
-//!               ▲                                    │ by demand, for a lease
-//!               └────────── shares ◀── its member ◀──┘
+//!  gateway: QuotaClient ── demands ──▶ its node ──▶ leader: QuotaAllocator
+//!               ▲                                      │ by demand, for a lease
+//!               └────────── shares ◀── its node ◀──────┘
 //! ```
 //!
 //! A limit with one bucket for the whole federation is leased, so that the shares add up to no more
 //! than the limit:
 //!
-//! - A share grows only by what others are known to have given back.
-//! - A silent gateway keeps its room. After a lease without a word it goes on with an equal part:
-//!   first those give back that have more, then the others take it.
-//! - One member divides, the leader. A new one lets nobody have more until whoever it does not hear
-//!   has come to its equal part.
-//! - The exception is a gateway that starts: it has an equal part until it hears the leader.
+//! - A share grows only by what other gateways are known to have released.
+//! - An unreachable gateway's share stays reserved. When its lease expires, it falls back to an
+//!   equal share: gateways with more shrink first, then the others grow.
+//! - Only the Raft leader allocates. A new leader lets no share grow until the gateways that do not
+//!   report to it have fallen back to an equal share.
+//! - As an exception, a starting gateway uses an equal share until the leader responds.
 //!
-//! A limit with a bucket for each cluster or caller is pooled (`pool`): each gateway may use what
-//! the others do not, so a caller on a single connection gets the whole limit.
+//! A limit with a bucket per cluster or caller is pooled (`pool`): each gateway may use what the
+//! others do not, so a caller on a single connection gets the whole limit.
 
 mod allocator;
 mod client;
@@ -35,7 +35,7 @@ use crate::state::State;
 pub use allocator::{DemandReport, QuotaAllocator};
 pub use client::QuotaClient;
 
-/// Whether any policy has a rate limit: otherwise nobody need speak of it.
+/// Whether any policy has a rate limit. If not, no quota messages are needed.
 pub fn is_used(state: &State) -> bool {
     state.resources(Kind::TrafficPolicy).any(|resource| {
         let Spec::TrafficPolicy(spec) = &resource.spec else { return false };
@@ -48,13 +48,13 @@ pub(crate) fn is_leased(limit: &LimitEntry) -> bool {
     !limit.scope.is_cluster() && matches!(limit.each, None | Some(LimitKey::Endpoint))
 }
 
-/// What each of so many gateways has when nobody divides.
+/// Each gateway's share when there is no allocation from the leader.
 fn equal_share(sharers: u32) -> u32 {
     WHOLE / sharers.max(1)
 }
 
-/// The clusters whose gateways may have to judge calls of a service: its own, and those of what
-/// stands behind its routes or in for it.
+/// The clusters whose gateways may enforce a service's limits: those that export the service, its
+/// fallback, or their route backends.
 fn enforcing_clusters<'s>(
     snapshot: &'s Snapshot,
     service: &'s ServiceName,

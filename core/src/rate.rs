@@ -1,11 +1,12 @@
-//! Whether a call is within the limits of its service (GCRA).
+//! Rate limiting by the generic cell rate algorithm (GCRA).
 //!
-//! Requests of a limit may come evenly, each one interval behind the other, and `burst` of them
-//! early. Each gateway has a share of the limit that follows the demand (`quota`), or an equal
-//! share while nobody divides it. A request that came by a route is judged for the service dialled
-//! and for the backend. Who is refused by one limit spends nothing of the others.
-//! A limit for busy endpoints holds while the agent says that they are.
-//! Connections count as requests do; [`bytes`] says what becomes of too many bytes.
+//! A limit admits requests at an even interval, plus `burst` early ones. Each gateway enforces a
+//! share that follows demand (`quota`), or an equal share if it has no allocation. A routed request
+//! counts against both the requested service and the backend. A request that one limit rejects
+//! consumes nothing of the others.
+//!
+//! A usage-based limit applies while the agent reports the endpoints as busy. Connections are
+//! limited like requests; [`bytes`] limits bandwidth.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::num::NonZeroU32;
@@ -27,15 +28,15 @@ use crate::{limits, quota};
 
 pub mod bytes;
 
-/// Why a call is refused, and when it may come again.
+/// A rate limit rejection, with the time until the caller may retry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct RateLimited {
     pub(crate) refusal: CallError,
     pub(crate) wait: Duration,
 }
 
-/// Lets a request or connection through, or says how long to wait. Nothing is spent if `enter`
-/// finds no room for it.
+/// Charges a request or connection to its rate limits, or returns how long to wait. Nothing is
+/// charged if `enter`, the next admission stage, fails.
 pub(crate) fn acquire<R, E: From<RateLimited>>(
     view: GatewayView<'_>,
     call: &Call<'_>,
@@ -57,7 +58,7 @@ pub(crate) fn acquire<R, E: From<RateLimited>>(
     Ok(entered)
 }
 
-/// The limits of a unit that are about a call.
+/// The limits with this unit that match a call.
 fn matching_limits<'a>(
     view: GatewayView<'a>,
     call: &'a Call<'a>,
@@ -78,7 +79,7 @@ fn matching_limits<'a>(
     })
 }
 
-/// This gateway's part of each of those that hold now.
+/// This gateway's share of each matching limit that is currently active.
 fn rates<'a>(
     view: GatewayView<'a>,
     call: &'a Call<'a>,
@@ -111,15 +112,15 @@ fn rates<'a>(
     })
 }
 
-/// One gateway's part of a limit, with what a caller has spent of it.
+/// One gateway's share of a limit, with the caller's token bucket.
 struct EffectiveRate<'a> {
     entry: &'a TrafficEntry,
     limit: &'a LimitEntry,
     limiter: &'a RateLimiter,
     bucket: TokenBucket<'a>,
-    /// Out of `WHOLE`; `None` for an equal share that nobody divides.
+    /// Out of `WHOLE`; `None` for an equal share without an allocation.
     share: Option<NonZeroU32>,
-    /// So much in so long: the time of a single byte may be less than a nanosecond.
+    /// The rate is `amount` per `per_ns`, because one byte may take less than a nanosecond.
     amount: u128,
     per_ns: u128,
     burst: u64,
@@ -138,7 +139,7 @@ impl EffectiveRate<'_> {
         self.bucket.spent_ns()
     }
 
-    /// Until so much more may pass.
+    /// The time until `amount` more is allowed.
     fn wait(&self, amount: u64) -> Duration {
         let spent_ns = self.spent_ns().saturating_add(self.time_ns(amount));
         Duration::from_nanos(spent_ns.saturating_sub(self.time_ns(self.burst)))
@@ -148,7 +149,7 @@ impl EffectiveRate<'_> {
         self.bucket.spend(self.time_ns(amount).max(1));
     }
 
-    /// Shares follow what is asked for.
+    /// Records demand, by which shares are allocated.
     fn record_demand(&self, amount: u64) {
         let Some(share) = self.share else { return };
         if quota::is_leased(self.limit) {
@@ -168,8 +169,8 @@ fn capped(number: u128) -> u64 {
     u64::try_from(number).unwrap_or(u64::MAX)
 }
 
-/// Whether a limit for busy endpoints holds now. It goes on for a while after they were busy last,
-/// because it is what eases them.
+/// Whether a limit is active. A usage-based limit stays active for a while after the endpoints were
+/// last busy, because the limit itself is what relieves them.
 fn is_active(
     limit: &LimitEntry,
     limiter: &RateLimiter,
@@ -186,15 +187,15 @@ fn is_active(
     limiter.were_busy(are_busy, limits::USAGE_COOLDOWN, now)
 }
 
-/// Those that may serve; without any, the limit is that of one.
+/// The number of endpoints that are not unhealthy, at least 1.
 fn endpoint_count(local: &LocalTable, service: &ServiceName) -> u64 {
     let known = local.services.get(service).into_iter().flat_map(|endpoints| &**endpoints);
     let usable = known.filter(|endpoint| endpoint.health != EndpointHealth::Unhealthy);
     u64::try_from(usable.count()).unwrap_or(u64::MAX).max(1)
 }
 
-/// Services that the own cluster has, with a limit for busy endpoints that cannot hold, because
-/// nobody says how busy they are.
+/// The local services with a usage-based limit that cannot activate, because no usage is reported
+/// for them.
 pub fn unmeasured<'a>(
     snapshot: &'a Snapshot,
     local: &'a LocalTable,
@@ -215,13 +216,13 @@ pub fn unmeasured<'a>(
     })
 }
 
-/// Stands for those with whom the caller shares the limit. All gateways compute the same number,
-/// by which the control plane adds up a caller's demand.
+/// The key of the caller's bucket. All gateways compute the same key, so that the control plane can
+/// sum a caller's demand.
 fn key(limit: &LimitEntry, Call { caller, headers, .. }: &Call<'_>) -> u64 {
     let Some(each) = &limit.each else { return 0 };
     let mut hasher = DefaultHasher::new();
     match each {
-        // Strangers of one cluster cannot be told apart.
+        // Unauthenticated callers in one cluster share a bucket.
         LimitKey::Identity => (&caller.identity, &caller.cluster).hash(&mut hasher),
         LimitKey::Cluster => caller.cluster.hash(&mut hasher),
         LimitKey::Workspace(owners) => {

@@ -1,4 +1,4 @@
-//! Why a gateway refuses a flow, and what that means for another try.
+//! The reasons for which a gateway refuses a flow, and where each may be retried.
 
 use std::fmt;
 use std::time::Duration;
@@ -7,10 +7,10 @@ use rialto_types::error::Code;
 
 use crate::choose;
 
-/// Why a gateway refuses a flow, with nothing delivered. The numbers are the wire form.
+/// Why a gateway refused a flow before delivering anything. `number` gives the wire encoding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum RefusalCode {
-    /// The header cannot be read, or lacks what it must have.
+    /// The stream header is malformed or incomplete.
     BadHeader,
     /// The header holds a field that this gateway is too old for.
     NotUnderstood,
@@ -18,34 +18,34 @@ pub enum RefusalCode {
     NotExported,
     /// A rule denies the caller, or no rule allows it.
     Denied,
-    /// The stated caller is not one that the peer may speak for.
+    /// The peer may not assert this caller identity.
     BadCaller,
-    /// No endpoint of the service is fit to serve.
+    /// The service has no usable endpoint.
     NoEndpoint,
-    /// Every endpoint that was tried refused the connection or did not answer.
+    /// Every endpoint that was tried refused the connection or timed out.
     ConnectFailed,
     /// The gateway is stopping.
     Draining,
-    /// A bound of this gateway is met.
+    /// A limit of this gateway is reached.
     Overloaded,
     /// The flow has passed too many gateways.
     Loop,
-    /// The cluster takes no more of the service's requests.
+    /// The cluster is at its capacity for the service.
     AtCapacity,
-    /// The service takes no more of this caller for now.
+    /// A rate limit of the service is exceeded.
     Limit,
     /// A code of a newer peer.
     Other(u16),
 }
 
-/// What a refusal means for another try.
+/// Where a refused call may be retried.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RetryScope {
     /// Another gateway of the same cluster may accept.
     OtherGateway,
     /// Another cluster may accept, this one will not.
     OtherCluster,
-    /// Nobody will accept.
+    /// No gateway would accept it.
     Never,
 }
 
@@ -105,7 +105,7 @@ impl RefusalCode {
         }
     }
 
-    /// The code by which a person knows the refusal.
+    /// The user-facing error code.
     pub fn code(self) -> Code {
         match self {
             Self::BadHeader | Self::Loop => Code::RequestMalformed,
@@ -121,7 +121,7 @@ impl RefusalCode {
         }
     }
 
-    /// How a decision of this gateway is told to the peer.
+    /// The refusal code to send to a peer for a local error.
     #[expect(clippy::wildcard_enum_match_arm, reason = "a new code is no refusal of its own")]
     pub fn of(code: Code) -> Self {
         match code {
@@ -173,17 +173,17 @@ impl fmt::Display for RefusalCode {
     }
 }
 
-/// An error that a gateway gives a caller in the service's place.
+/// An error that a gateway returns to a caller instead of the service's response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rejection {
     pub code: Code,
-    /// What a peer gateway is told, which decides where else the call is tried.
+    /// The code sent to a peer gateway, which determines where the call may be retried.
     pub refusal: RefusalCode,
     /// The `reason` label of metrics and access logs.
     pub reason: &'static str,
-    /// What went wrong and what to do, for people.
+    /// A message for users: what went wrong and what to do.
     pub text: String,
-    /// When a rate limit has room again.
+    /// The time until a rate limit admits the caller again.
     pub retry_after: Option<Duration>,
 }
 

@@ -27,7 +27,7 @@ use crate::choose::{Excluded, PeerId, mix};
 use crate::limits;
 use crate::refusal::{RefusalCode, RetryScope};
 
-/// What is being tried.
+/// The kind of call, which determines its retry rules.
 #[derive(Debug, Clone, Copy)]
 pub enum RetryKind<'a> {
     /// A connection or a flow of datagrams, at its source gateway.
@@ -36,11 +36,11 @@ pub enum RetryKind<'a> {
     Request { is_idempotent: bool, route: Option<&'a HttpRetry>, budget: Budget<'a> },
     /// The copy of a request for a mirror: it fails over, and is never sent twice.
     Mirror,
-    /// Any call at its destination gateway, which only looks for an endpoint that takes it.
+    /// Any call at its destination gateway, which only looks for an endpoint that accepts it.
     Inbound,
 }
 
-/// Why an attempt gave the caller nothing.
+/// Why an attempt failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AttemptFailure {
     /// A gateway refused the call before delivering it.
@@ -51,11 +51,11 @@ pub enum AttemptFailure {
     NotAccepted,
     /// The connection broke after the request was accepted and before a response began.
     Reset,
-    /// The attempt's time was over before a response began.
+    /// The per-try timeout expired before a response began.
     TimedOut,
     /// A response that [`Retries::retries_status`] chose to discard.
     Status,
-    /// The target of a flow of datagrams is gone.
+    /// The target of a UDP flow is gone.
     TargetGone { has_responded: bool },
 }
 
@@ -66,7 +66,7 @@ pub struct FailedAttempt<'a> {
     /// The target's cluster.
     pub cluster: &'a ClusterName,
     pub failure: AttemptFailure,
-    /// Whether everything that the caller has sent is still at hand.
+    /// Whether everything that the caller has sent is still buffered.
     pub can_replay: bool,
 }
 
@@ -89,7 +89,7 @@ pub enum GiveUpReason {
     Deadline,
 }
 
-/// A target that later attempts leave out.
+/// A target that later attempts exclude.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TriedTarget {
     Endpoint(SocketAddr),
@@ -97,18 +97,18 @@ pub enum TriedTarget {
     Cluster(ClusterName),
 }
 
-/// The attempts of one call.
+/// The retry state of one call.
 #[derive(Debug)]
 pub struct Retries<'a> {
     kind: RetryKind<'a>,
-    /// Spreads the backoff of calls that failed together.
+    /// The random number for backoff jitter.
     draw: u64,
     deadline: Option<Instant>,
     failed: u32,
     /// Attempts that were made although an earlier one may have been delivered.
     resent: u32,
     excluded: Vec<TriedTarget>,
-    /// Those of the excluded that may only be slow or reconnecting.
+    /// The excluded targets that may only be slow or reconnecting.
     readmittable: Vec<TriedTarget>,
     readmitted: Vec<TriedTarget>,
     met_overload: bool,
@@ -136,7 +136,7 @@ impl<'a> Retries<'a> {
 
     pub fn handle_failure(&mut self, attempt: FailedAttempt<'_>, now: Instant) -> RetryDecision {
         if attempt.failure == (AttemptFailure::TargetGone { has_responded: true }) {
-            // A flow may last for days: what failed before it was served has had its time.
+            // A flow may last for days, so forget the failures from before it was served.
             *self = Self::new(self.kind, self.draw);
         }
         self.failed += 1;
@@ -150,8 +150,8 @@ impl<'a> Retries<'a> {
         RetryDecision::Retry { backoff }
     }
 
-    /// Whether a response with this status is discarded for another attempt. If so, the retry is
-    /// taken from the budget, and [`Failure::Status`] has to follow.
+    /// Whether a response with this status is discarded and retried. If so, the retry is withdrawn
+    /// from the budget, and the caller must report [`AttemptFailure::Status`] next.
     pub fn retries_status(&self, status: u16, now: Instant) -> bool {
         let RetryKind::Request { route: Some(route), budget, .. } = self.kind else { return false };
         route.codes.contains(&status)
@@ -161,7 +161,7 @@ impl<'a> Retries<'a> {
             && budget.withdraw()
     }
 
-    /// Whether a call whose gateway is silent may go elsewhere instead of waiting for it.
+    /// Whether a call whose gateway is unresponsive may go elsewhere instead of waiting for it.
     pub fn may_abandon_gateway(&self) -> bool {
         match self.kind {
             RetryKind::Request { is_idempotent, .. } => is_idempotent && self.has_retries_left(),
@@ -170,7 +170,8 @@ impl<'a> Retries<'a> {
         }
     }
 
-    /// Nobody else can serve: admits the doubtful targets again. Returns whether there were any.
+    /// Call when no target is left: readmits those that may have recovered. Returns whether there
+    /// were any.
     pub fn handle_no_target(&mut self) -> bool {
         if self.readmittable.is_empty() {
             return false;
@@ -180,12 +181,12 @@ impl<'a> Retries<'a> {
         true
     }
 
-    /// What the next attempt leaves out.
+    /// The targets that the next attempt must avoid.
     pub fn excluded(&self) -> &[TriedTarget] {
         &self.excluded
     }
 
-    /// Every target that has failed, whether it is left out or not.
+    /// Every target that has failed, including readmitted ones.
     pub fn tried(&self) -> impl Iterator<Item = &TriedTarget> {
         self.excluded.iter().chain(&self.readmitted)
     }
@@ -213,7 +214,7 @@ impl<'a> Retries<'a> {
         }
     }
 
-    /// The budget comes last, because asking it spends it.
+    /// Checks the budget last, because checking it withdraws from it.
     fn check(
         &self,
         attempt: &FailedAttempt<'_>,
@@ -258,7 +259,7 @@ impl<'a> Retries<'a> {
             });
             return;
         }
-        // A gateway may answer later. An endpoint is asked twice only if a route's retry says so.
+        // A gateway may respond later. An endpoint is tried twice only if the route has `retry`.
         if matches!(target, TriedTarget::Gateway(_)) || (is_resend && self.route().is_some()) {
             self.readmittable.push(target.clone());
         }
@@ -278,7 +279,7 @@ impl<'a> Retries<'a> {
         self.route().is_none_or(|route| self.resent < max(route))
     }
 
-    /// Doubles with each retry, plus up to a half by chance.
+    /// Exponential backoff with up to 50 % jitter.
     fn backoff(&self) -> Duration {
         let Some(route) = self.route() else { return Duration::ZERO };
         let first = route.backoff.unwrap_or(limits::ROUTE_BACKOFF_DEFAULT);

@@ -1,12 +1,12 @@
-//! What becomes of a rollout next: wait, the next step, back to the weights from before, or done.
+//! Decides the next action of a rollout: wait, advance, roll back or finish.
 //!
 //! ```text
-//!  Window ──▶ Watch (sums since the step began) ──▶ Seen ──┐
-//!                           Rollout (replicated), now ─────┴──▶ next ──▶ Next
+//!  traffic window ──▶ RolloutMonitor (sums per step) ──▶ CanaryMetrics ──┐
+//!                                        Rollout (replicated), now ──────┴──▶ next ──▶ NextAction
 //! ```
 //!
-//! No step is made on metrics that are missing, old or too few. What is known and bad is enough to
-//! roll back, and so is a step that reaches its deadline.
+//! A rollout never advances on missing, stale or insufficient metrics. It rolls back as soon as the
+//! available metrics violate a guard, or when a step reaches its deadline.
 
 mod guard;
 mod monitor;
@@ -22,16 +22,16 @@ use crate::state::rollout::{RolloutRecord, RolloutTransition};
 
 pub use monitor::{CanaryMetrics, RolloutMonitor};
 
-/// What is to be done.
+/// What the leader should do with a rollout.
 #[derive(Debug, Clone, PartialEq)]
 pub enum NextAction {
-    /// Nothing yet, for this reason.
+    /// Do nothing yet, for this reason.
     Wait(String),
     Propose(RolloutTransition),
 }
 
-/// Decides about a rollout that has not ended. `by_hand` says who changed the weights, if somebody
-/// did.
+/// Decides the next action of an unfinished rollout. `manual_change` describes who changed the
+/// weights manually, if anyone did.
 pub fn next(
     rollout: &RolloutRecord,
     manual_change: Option<String>,
@@ -71,13 +71,13 @@ pub fn next(
     })
 }
 
-/// In whole seconds, of more than two minutes in whole minutes.
+/// Rounds up to whole seconds, or to whole minutes above two minutes.
 fn format_rounded(left: Duration) -> String {
     let unit = if left > Duration::from_secs(120) { 60 } else { 1 };
     duration::format(Duration::from_secs(left.as_secs().max(1).next_multiple_of(unit)))
 }
 
-/// Why the guards cannot say that the backend is well.
+/// The reason why the guards cannot pass the new backend yet, if there is one.
 fn inconclusive_reason(
     rollout: &RolloutRecord,
     metrics: &CanaryMetrics,
@@ -95,7 +95,7 @@ fn inconclusive_reason(
     guard::undecided(&rollout.plan, metrics)
 }
 
-/// What people are told of a service's rollout.
+/// The status of a service's rollout, as the API returns it.
 pub fn status(
     state: &State,
     service: &ServiceName,

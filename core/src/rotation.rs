@@ -1,7 +1,7 @@
-//! Whether the rotation of a CA may go to its next phase.
+//! Decides whether a CA rotation may advance to its next phase.
 //!
-//! A phase ends when every component that it concerns has caught up with it. A component that
-//! cannot be asked may still be carrying calls, so it is waited for too.
+//! A phase ends when every affected component has caught up with it. An unreachable component may
+//! still be carrying calls, so the rotation waits for it too.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::limits;
 use crate::liveness::{LivenessReport, MemberReport};
 use crate::state::{ClusterView, State};
 
-/// What is known of all components.
+/// The status of all components that a rotation may wait for.
 pub struct RotationProgress<'a> {
     pub state: &'a State,
     pub liveness: &'a LivenessReport,

@@ -1,14 +1,14 @@
-//! What a gateway counts while it serves: calls in flight, token buckets and wait queues.
+//! A gateway's mutable runtime state: calls in flight, token buckets and wait queues.
 //!
 //! ```text
-//!   Snapshot (immutable: what policies say) ──┐
+//!   Snapshot (immutable: policies) ───────────┐
 //!   LocalTable (immutable: endpoints) ────────┼──> GatewayView ──> admission, retry
 //!   Runtime (counters, shared by workers) ────┘
 //! ```
 //!
 //! The gateway owns one [`Runtime`] and derives the next from it for each new snapshot, so that
-//! counters survive every change that does not concern them. This is the only module of `core` with
-//! atomics and locks; the rules that use them stand in the modules above it.
+//! counters survive unrelated changes. This is the only module of `core` with atomics and locks;
+//! the rules that use them are in other modules.
 
 mod adaptive;
 mod concurrency;
@@ -30,7 +30,7 @@ pub(crate) use endpoints::{CountedCall, EndpointLoad, EndpointStats};
 pub use failures::RecentFailures;
 pub(crate) use rate::{RateGate, RateLimiter, TokenBucket};
 
-/// Everything that a gateway decides a call by, at one moment.
+/// The configuration and state on which a gateway bases its decisions about a call.
 #[derive(Debug, Clone, Copy)]
 pub struct GatewayView<'a> {
     pub snapshot: &'a Snapshot,
@@ -82,7 +82,7 @@ impl Runtime {
         next
     }
 
-    /// The endpoints at which requests failed a moment ago.
+    /// The endpoints at which requests recently failed.
     pub fn failures(&self) -> &RecentFailures {
         &self.failures
     }
@@ -102,8 +102,8 @@ impl<'a> GatewayView<'a> {
     }
 }
 
-/// The limiters for a new list of rate limits. A limit keeps its buckets if it is unchanged, or if
-/// only the callers that it names have changed, wherever it stands in the list.
+/// The limiters for a new list of rate limits. A limit keeps its buckets, regardless of its
+/// position in the list, if it is unchanged or only its callers have changed.
 fn carry_over(
     before: &[LimitEntry],
     limiters: &[Arc<RateLimiter>],

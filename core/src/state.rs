@@ -1,14 +1,17 @@
-//! The replicated state: the intent of the federation, who is trusted, what clusters define.
+//! The replicated state machine: configuration, trust, and the services that clusters report.
 //!
 //! ```text
-//!  Command --> apply --+--> refused: a value with a reason; only the audit grows
+//!  Command --> apply --+--> rejected: returns the reason; only the audit log grows
 //!                      +--> unchanged
-//!                      +--> changed: objects, virtual IPs, history, names for watches
+//!                      +--> changed: objects, virtual IPs, history, keys for watches
 //! ```
 //!
-//! `apply` is total and deterministic. A rule first checks everything, then changes; so a refused
-//! command leaves no trace but its audit entry. What can be derived (who has a service, which
-//! numbers are taken) is kept as an index and rebuilt by `codec::decode`.
+//! `apply` is total and deterministic. Each handler validates before it writes, so a rejected
+//! command leaves only its audit entry. Derived data (which clusters have a service, which
+//! addresses are taken) is kept in indexes that `codec::decode` rebuilds.
+//!
+//! History summaries and rejection messages are stored in the state. Their wording must not change,
+//! or nodes of different releases would diverge.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -63,25 +66,25 @@ pub(crate) use policy::service_refs;
 use sessions::RevokedSessions;
 use trust::{FederationRecord, Member};
 
-/// Everything that the members of the control plane agree on. A copy shares what neither writes.
+/// Everything that the control plane replicates through Raft. Clones are copy-on-write.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct State {
-    /// The Raft index of the last command, refused ones included.
+    /// The Raft index of the last command, including rejected ones.
     applied: u64,
     /// The revision of the last change.
     revision: Revision,
-    /// The latest time that a command carried; it never goes back.
+    /// The latest timestamp of any command. Never decreases.
     clock: Timestamp,
     federation: Option<FederationRecord>,
     members: BTreeMap<u64, Member>,
-    /// The highest Raft id of a member that is gone: none is used twice.
+    /// The highest Raft id of a removed member. Ids are never reused.
     #[serde(default, skip_serializing_if = "is_zero")]
     last_gone: u64,
     objects: Objects,
     clusters: Map<ClusterName, cluster::ClusterRecord>,
     vips: BTreeMap<ClusterName, CowArc<vip::Allocator<ServiceName>>>,
-    /// Of clusters that report virtual IPs of their own.
+    /// Only for clusters that allocate their own virtual IPs.
     #[serde(default)]
     gateway_ports: BTreeMap<ClusterName, CowArc<vip::Allocator<vip::PortKey>>>,
     history: CowArc<HistoryLog>,
@@ -89,16 +92,16 @@ pub struct State {
     rollouts: Map<ServiceName, rollout::RolloutRecord>,
     #[serde(default, skip_serializing_if = "is_none_ended")]
     ended: CowArc<RevokedSessions>,
-    /// The least that knows all kinds that were ever written: the history names them for long.
+    /// The oldest format that knows every kind ever written, because the history refers to them.
     #[serde(default, skip_serializing_if = "is_first")]
     kinds: Format,
-    /// Of the release that founded the federation, or to which an upgrade was finished.
+    /// The format of the release that bootstrapped the federation, or of the last finished upgrade.
     #[serde(default, skip_serializing_if = "is_first")]
     agreed: Format,
     /// The last revision that a restore or a recovery kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     restored_from: Option<Revision>,
-    /// The nodes that a recovery left behind, and when.
+    /// The nodes that a recovery removed, and when.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     dismissed: Vec<(Member, Timestamp)>,
     /// Derived: the clusters that have a service, exported or not.
@@ -106,28 +109,28 @@ pub struct State {
     holders: Map<ServiceName, BTreeSet<ClusterName>>,
 }
 
-/// What a command did.
+/// The result of applying a command.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ApplyResult {
-    /// The revision of the change; of the state, if nothing changed.
+    /// The revision of the change, or the current revision if nothing changed.
     pub revision: Revision,
     pub outcome: Result<Success, ApplyError>,
     /// The objects that changed, derived ones (kind Service) included.
     pub changed: Vec<Key>,
-    /// What is odd but allowed.
+    /// Warnings about input that is valid but probably unintended.
     pub warnings: Vec<String>,
 }
 
-/// What an accepted command did.
+/// What an accepted command returns.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Success {
-    /// One object was written or deleted, or was so before.
+    /// One object was written or deleted, or was already in that state.
     Written(Box<ObjectWrite>),
-    /// The one redemption of this token.
+    /// This join token was redeemed, which succeeds only once.
     Redeemed(JoinTokenSpec),
-    /// Objects were set back, these.
+    /// These objects were reverted.
     Reverted(Vec<ObjectChange>),
-    /// There is no object to show: bootstrap, members, reports.
+    /// There is no object to return, as for bootstrap, membership changes and reports.
     Accepted,
 }
 
@@ -142,7 +145,7 @@ pub struct ObjectWrite {
 }
 
 impl ApplyResult {
-    /// For those who wrote one object.
+    /// Converts the result into the API's response to a write of one object.
     pub fn into_written(self) -> Result<api::WriteResponse, ApplyError> {
         let (outcome, before, after) = match self.outcome? {
             Success::Written(write) => (write.outcome, write.before, write.after),
@@ -168,28 +171,28 @@ impl ApplyResult {
     }
 }
 
-/// When a command is applied.
+/// The revision and the time at which a command is applied.
 #[derive(Debug, Clone, Copy)]
 struct ApplyContext {
     revision: Revision,
-    /// The state's clock, which never goes back: for ages and rests.
+    /// The state's monotonic clock, used for object ages and address quarantine.
     now: Timestamp,
-    /// The proposer's clock: for what people and join tokens go by, so that one member with a
-    /// clock in the far future spoils nothing for good.
+    /// The proposer's clock, used for displayed times and token expiry. Unlike `now`, it recovers
+    /// after one node's clock was far in the future.
     proposed_at: Timestamp,
 }
 
-/// What a rule did to the state, for the record.
+/// What a command handler changed, for `commit` to record.
 #[derive(Debug)]
 struct Effect {
     success: Success,
-    /// In one line, for the history.
+    /// One line for the history.
     summary: String,
     changes: Vec<ObjectChange>,
     touched: BTreeSet<Key>,
-    /// Services whose definition or export changed: their virtual IPs are looked at again.
+    /// Services whose definition or export changed. Their virtual IPs are reconciled.
     services: BTreeSet<ServiceName>,
-    /// Worth an audit entry though no object changed.
+    /// Records an audit entry even if no object changed.
     audited: bool,
     warnings: Vec<String>,
 }
@@ -218,7 +221,7 @@ impl Effect {
 }
 
 impl State {
-    /// Applies the command at `revision_index` of the log; indices only grow.
+    /// Applies the command at `revision_index` of the Raft log. Indices must increase.
     pub fn apply(&mut self, revision_index: u64, command: Command) -> ApplyResult {
         assert!(revision_index > self.applied, "a command is applied once, in the log's order");
         self.applied = revision_index;
@@ -251,7 +254,7 @@ impl State {
                 warnings: effect.warnings,
             },
             Err(refused) => {
-                // An agent repairs a gap by itself; nobody needs to read of it.
+                // An agent recovers from a gap by itself, so that needs no audit entry.
                 if !refused.needs_full() {
                     let refused = Some(refused.to_string());
                     let reason = entry.reason.filter(|reason| check_reason(Some(reason)).is_ok());
@@ -276,7 +279,7 @@ impl State {
         self.clock = self.clock.max(next);
     }
 
-    /// What the command would do, and the state after it.
+    /// Dry run: returns the resulting state and the command's result, without changing `self`.
     pub fn preview(&self, command: Command) -> (Self, ApplyResult) {
         let mut copy = self.clone();
         let applied = copy.apply(self.applied + 1, command);
@@ -340,7 +343,7 @@ impl State {
         }
     }
 
-    /// The revision of the last change; what `compile` makes is of this revision.
+    /// The revision of the last change. Compiled snapshots carry this revision.
     pub fn revision(&self) -> Revision {
         self.revision
     }
@@ -350,12 +353,12 @@ impl State {
         self.applied
     }
 
-    /// The latest time that a command carried.
+    /// The latest timestamp of any command.
     pub fn clock(&self) -> Timestamp {
         self.clock
     }
 
-    /// The objects that name something, in the order of their keys.
+    /// The objects that contain this reference, ordered by key.
     pub(crate) fn referrers<'a>(
         &'a self,
         reference: &Reference,
@@ -373,8 +376,8 @@ impl State {
         self.objects.of_kind(kind)
     }
 
-    /// One object as a document. A Service's status is complete but for health; other status is
-    /// live knowledge, which is not here.
+    /// One object as a document. A Service has its status except for endpoint health. Other kinds
+    /// have none, because their status is not replicated.
     pub fn get(&self, key: &Key) -> Option<Document> {
         if key.kind != Kind::Service {
             return Some(self.objects.get(key)?.to_document(None));
@@ -388,7 +391,7 @@ impl State {
         self.keys(kind, namespace).filter_map(|key| self.get(&key)).collect()
     }
 
-    /// The names of `list`, for pages.
+    /// The keys of the objects that `list` returns, for pagination.
     pub fn keys<'a>(
         &'a self,
         kind: Kind,
@@ -402,33 +405,33 @@ impl State {
         })
     }
 
-    /// The names of all that changed after `revision`, gone objects included, in the order of their
-    /// last changes; `None` if that is no longer known and the reader must list again.
+    /// The keys of objects changed or deleted after `revision`, ordered by last change. `None` if
+    /// the journal no longer reaches back that far and the client must list again.
     pub fn changed_since(&self, revision: Revision) -> Option<Vec<Key>> {
         self.history.changed_since(revision)
     }
 
-    /// The newest `count` entries of the history, newest first, refused writes included.
+    /// The newest `count` history entries, newest first, including rejected writes.
     pub fn history(&self, count: usize) -> api::History {
         self.history.newest(count.min(limits::HISTORY_ENTRIES_MAX + limits::AUDIT_ENTRIES_MAX))
     }
 
-    /// The history, newest first, refused writes included.
+    /// The history, newest first, including rejected writes.
     pub fn entries(&self) -> impl Iterator<Item = &HistoryEntry> {
         self.history.entries()
     }
 
-    /// The oldest revision that a revert can bring back.
+    /// The oldest revision that a revert can restore.
     pub fn oldest_revision(&self) -> Revision {
         self.history.floor()
     }
 
-    /// Whether a revert can set an object back.
+    /// Whether a revert applies to this object.
     pub fn is_revertible(key: &Key) -> bool {
         revert::is_revertible(key)
     }
 
-    /// Rebuilds what is derived.
+    /// Rebuilds the derived indexes.
     fn rebuild(&mut self) {
         self.holders = Map::default();
         for (cluster, record) in &self.clusters {
@@ -475,12 +478,12 @@ fn cluster_key(cluster: &ClusterName) -> Key {
     Key { kind: Kind::Cluster, namespace: None, name }
 }
 
-/// The cluster that a resource of kind Cluster is about.
+/// The cluster that a Cluster resource names.
 fn cluster_name(name: &ResourceName) -> ClusterName {
     name.as_str().parse().expect("a resource name is a label")
 }
 
-/// What the API adds to an object that somebody wrote.
+/// The owner recorded in objects that are written through the API.
 const OWNER: Owner = Owner::Bridge;
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The status of the federation and of its objects: the state, completed by what is heard.
+//! Builds the status of the federation and its objects from the replicated state and liveness data.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use rialto_types::service::ServiceStatus;
 use crate::liveness::{self, LivenessReport};
 use crate::state::State;
 
-/// `unsettled` says why components that are alive may be missing from `heard`.
+/// `unsettled` lists the reasons why live components may be missing from `liveness`.
 pub fn federation(
     state: &State,
     liveness: &LivenessReport,
@@ -47,7 +47,7 @@ pub fn federation(
     }
 }
 
-/// Who serves `revision`, and every gateway that may not.
+/// Counts the subscribers that serve `revision`, and lists unreachable gateways that may not.
 pub fn convergence(
     state: &State,
     liveness: &LivenessReport,
@@ -81,7 +81,7 @@ pub fn convergence(
     convergence
 }
 
-/// Without the fingerprint of its CA, which core cannot compute.
+/// A cluster's status, without the fingerprint of its CA, which `core` cannot compute.
 pub fn cluster(
     state: &State,
     liveness: &LivenessReport,
@@ -100,7 +100,7 @@ pub fn cluster(
     })
 }
 
-/// Adds the health of its endpoints to the document of a Service.
+/// Adds endpoint health to the document of a Service.
 pub fn add_health(document: &mut Document, liveness: &LivenessReport) {
     let status = document.status.take().map(serde_json::from_value::<ServiceStatus>);
     let (Some(Ok(mut status)), Some(namespace)) = (status, &document.metadata.namespace) else {

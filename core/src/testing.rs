@@ -1,9 +1,9 @@
-//! What the tests of several modules share: a federation in words, and transcripts.
+//! Test support shared by several modules: transcript tests and the fixtures that they drive.
 //!
-//! - [`transcript`]: files of questions and answers, as a person reads them
-//! - [`session`]: the language of those about the state; [`show`]: about what the page shows
-//! - [`world`]: the language of those about calls: who asks, who is heard, who answers
-//! - [`random`]: histories of a small federation, by seed
+//! - [`transcript`]: runs files of commands and their expected output
+//! - [`session`]: commands for the replicated state; [`show`]: commands for the web UI's views
+//! - [`world`]: commands for one gateway's routing, health and DNS decisions
+//! - [`random`]: seeded random histories of a small federation
 
 pub(crate) mod random;
 pub(crate) mod session;

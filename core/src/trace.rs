@@ -1,14 +1,14 @@
-//! The trace that a request belongs to: read from its fields, begun where they name none, and
-//! written for whoever gets the request next.
+//! Trace context propagation: reads a request's trace from its headers, starts one if there is
+//! none, and writes the headers for the next hop.
 //!
-//! W3C Trace Context is understood, and B3 in one field or in several; what came is written in the
-//! form in which it came. A trace that begins here is W3C's.
+//! Supports W3C Trace Context, and B3 in single-header and multi-header form. The context is
+//! written in the formats in which it arrived. New traces use W3C.
 
 use std::fmt::{Arguments, Write as _};
 
 use serde::{Deserialize, Serialize};
 
-/// Of the traces that begin here, how many are followed whatever becomes of them.
+/// The fraction of new traces that are sampled regardless of their outcome.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "f64", into = "f64")]
 pub struct SampleRate {
@@ -22,7 +22,7 @@ pub struct InvalidSampleRate(f64);
 impl SampleRate {
     const WHOLE: u32 = 1_000_000;
 
-    /// The same answer for one trace everywhere.
+    /// Whether a trace is sampled. Depends only on the trace id, so all gateways agree.
     fn samples(self, trace: u128) -> bool {
         const MASK: u128 = u64::MAX as u128;
         let draw = (trace & MASK) * u128::from(Self::WHOLE) / (MASK + 1);
@@ -47,24 +47,24 @@ impl From<SampleRate> for f64 {
     }
 }
 
-/// Where a request stands in its trace.
+/// A request's trace context.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TraceContext {
     pub trace: u128,
-    /// The span of whoever sent the request.
+    /// The span id of the request's sender.
     pub parent: Option<u64>,
-    /// Whether the trace is followed even where all goes well.
+    /// Whether the trace is recorded even if the request succeeds.
     pub is_sampled: bool,
     formats: PropagationFormats,
-    /// Whether the trace's id came as 64 bits.
+    /// Whether the trace id arrived as 64 bits.
     is_short: bool,
-    /// B3's wish that every hop follows.
+    /// B3's debug flag, which forces sampling at every hop.
     is_debug: bool,
     /// W3C's flag that the trace's id is random, which every hop must pass on.
     is_random: bool,
 }
 
-/// In which a trace came.
+/// The propagation formats in which a trace context arrived.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct PropagationFormats {
     traceparent: bool,
@@ -72,7 +72,7 @@ struct PropagationFormats {
     b3_multi: bool,
 }
 
-/// Fields about traces, as they came.
+/// The raw trace headers of a request.
 #[derive(Default)]
 struct TraceHeaders<'a> {
     traceparent: Option<&'a str>,
@@ -83,10 +83,10 @@ struct TraceHeaders<'a> {
     flags: Option<&'a str>,
 }
 
-/// What one form says.
+/// The context parsed from one propagation format.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct ParsedContext {
-    /// Trace and span, and whether the former came as 64 bits.
+    /// The trace id, the span id, and whether the trace id has 64 bits.
     ids: Option<(u128, u64, bool)>,
     is_sampled: Option<bool>,
     is_debug: bool,
@@ -94,7 +94,7 @@ struct ParsedContext {
 }
 
 impl TraceContext {
-    /// `fields` are names and values; `draw` is the id of a trace that begins here.
+    /// Extracts the context from `headers`. If there is none, starts a trace with `draw` as its id.
     pub fn extract<'a>(
         headers: impl Iterator<Item = (&'a [u8], &'a [u8])>,
         rate: SampleRate,
@@ -126,20 +126,20 @@ impl TraceContext {
         }
     }
 
-    /// Whether [`Self::write`] writes another one in place of the field, or it means nothing now.
+    /// Whether to drop this header, because [`Self::write`] replaces it or it no longer applies.
     pub fn replaces(&self, name: &[u8]) -> bool {
         const B3_HEADERS: [&[u8]; 4] =
             [b"x-b3-traceid", b"x-b3-spanid", b"x-b3-parentspanid", b"x-b3-sampled"];
         let is = |known: &[u8]| name.eq_ignore_ascii_case(known);
         is(b"traceparent")
-            // It belongs to the former, and ends with it.
+            // `tracestate` is valid only together with its `traceparent`.
             || is(b"tracestate") && !self.formats.traceparent
             || is(b"b3") && self.formats.b3
             || self.formats.b3_multi && B3_HEADERS.into_iter().any(is)
     }
 
-    /// The fields, as lines of a head, for whoever gets the request from `span`, a child of
-    /// `parent`.
+    /// Appends the trace headers, as HTTP/1.1 header lines, for a request sent from `span`, a child
+    /// of `parent`.
     pub fn write(&self, span: u64, parent: Option<u64>, out: &mut String) {
         let Self { trace, is_sampled, formats, is_debug, .. } = *self;
         let digits = if self.is_short { 16 } else { 32 };
@@ -166,7 +166,7 @@ impl TraceContext {
         }
     }
 
-    /// W3C's form, which logs have, too.
+    /// The W3C `traceparent` value, which logs also use.
     pub fn traceparent(&self, span: u64) -> String {
         format!("00-{:032x}-{span:016x}-{:02x}", self.trace, self.flags())
     }
@@ -182,11 +182,11 @@ impl<'a> TraceHeaders<'a> {
         let mut raw = Self::default();
         let mut has_traceparent = false;
         for (name, value) in headers {
-            // Most fields are none of these.
+            // Compare lengths first, because most headers are none of these.
             let slot = match name.len() {
                 2 if name.eq_ignore_ascii_case(b"b3") => &mut raw.b3,
                 11 if name.eq_ignore_ascii_case(b"traceparent") => {
-                    // W3C: one that is repeated counts as none.
+                    // W3C: a repeated `traceparent` is invalid.
                     if std::mem::replace(&mut has_traceparent, true) {
                         raw.traceparent = None;
                         continue;
@@ -213,7 +213,7 @@ impl<'a> TraceHeaders<'a> {
     }
 }
 
-/// `VERSION-TRACE-SPAN-FLAGS`; later versions may have more behind that.
+/// Parses `VERSION-TRACE-SPAN-FLAGS`; later versions may append more fields.
 fn read_traceparent(text: &str) -> Option<ParsedContext> {
     let mut parts = text.split('-');
     let (version, trace, span, flags) =
@@ -238,7 +238,7 @@ fn read_traceparent(text: &str) -> Option<ParsedContext> {
     })
 }
 
-/// `TRACE-SPAN`, with `-STATE` and `-PARENT` behind it or not; or a state alone.
+/// Parses `TRACE-SPAN[-STATE[-PARENT]]`, or a state alone.
 fn read_b3(text: &str) -> ParsedContext {
     let state = |text: &str| (read_sampled(text), text == "d");
     let Some((trace, rest)) = text.split_once('-') else {
@@ -257,7 +257,7 @@ fn read_b3(text: &str) -> ParsedContext {
     })
 }
 
-/// Older senders write words.
+/// Older clients send `true` and `false`.
 fn read_sampled(text: &str) -> Option<bool> {
     match text {
         "1" | "true" => Some(true),
@@ -266,7 +266,7 @@ fn read_sampled(text: &str) -> Option<bool> {
     }
 }
 
-/// With whether it has 64 bits only.
+/// Returns the trace id and whether it has only 64 bits.
 fn read_trace_id(text: &str) -> Option<(u128, bool)> {
     let is_id = matches!(text.len(), 16 | 32) && text.bytes().all(|it| it.is_ascii_hexdigit());
     let id = u128::from_str_radix(text, 16).ok().filter(|id| is_id && *id != 0)?;

@@ -1,15 +1,15 @@
-//! The gateways' figures: kept for five minutes, merged from all members, and asked.
+//! Stores the gateways' traffic metrics for five minutes, merges them across nodes, and queries
+//! them.
 //!
 //! ```text
-//!   report of a gateway ──> Rings of the member that it talks to ──┐
-//!   other members' Rings, mirrored ────────────────────────────────┼──> Window ──> rates, series,
-//!   gateways that should report, members that do not answer ───────┘               links, gaps
+//!   gateway's report ──> MetricsStore of the node it uses ──┐
+//!   mirrors of the other nodes' stores ─────────────────────┼──> MetricsWindow ──> rates, series,
+//!   expected gateways, unreachable nodes ───────────────────┘                      links, gaps
 //! ```
 //!
-//! What must hold: nothing that was not reported is shown as zero. A gateway that should report and
-//! does not, and a member that does not answer, are gaps with a name; a step in which nobody who
-//! carries the traffic reported has no value. Figures are kept in bounds: what does not fit makes
-//! the past shorter, never wrong.
+//! Missing data is never shown as zero. A gateway that does not report and a node that does not
+//! respond are named as gaps, and a step has no value if none of the gateways that carry the
+//! traffic reported. Memory is limited: when the store is full, it drops the oldest data.
 
 mod prometheus;
 mod ring;
@@ -22,23 +22,23 @@ pub use prometheus::{Point, RangeQueries};
 pub use ring::{ForwardedReport, MetricsStore, ReportPage, ReportRejected};
 pub use window::{MetricsWindow, UnreachableNode, WindowCursor, WindowSources};
 
-/// Which gateway of the federation.
+/// Identifies a gateway within the federation.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct GatewayKey {
     pub cluster: ClusterName,
     pub id: InstanceId,
 }
 
-/// What a query looks at: between whom some traffic went.
+/// The labels by which a query selects and groups traffic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FlowSelector<'a> {
     /// The caller's cluster.
     pub from: &'a ClusterName,
-    /// The gateway near the caller, which counted.
+    /// The source gateway, which counted the traffic.
     pub gateway: &'a InstanceId,
-    /// What was dialled; `None` for what the gateway had to sum up.
+    /// The service that was called; `None` for the gateway's unlabelled overflow bucket.
     pub service: Option<&'a ServiceName>,
-    /// What the route chose; `None` if no choice was possible.
+    /// The backend that the route chose; `None` if it chose none.
     pub backend: Option<&'a ServiceName>,
     /// The cluster that served, or was tried last; `None` if none was tried.
     pub to: Option<&'a ClusterName>,

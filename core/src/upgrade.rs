@@ -1,4 +1,5 @@
-//! What may be stored while the release before must be able to start again, and when that ends.
+//! Limits what is stored while a downgrade must remain possible, and decides when an upgrade can
+//! finish.
 
 use rialto_types::error::{Code, Problem};
 use rialto_types::format::Format;
@@ -6,11 +7,11 @@ use rialto_types::upgrade::{MemberFormat, Upgrade};
 
 use crate::state::{Action, State};
 
-/// Told by what finishes an upgrade besides its own purpose.
+/// The warning of a command that finishes an upgrade as a side effect.
 pub const NO_DOWNGRADE_WARNING: &str =
     "this finishes the upgrade: the release before cannot be started again";
 
-/// Where things stand, while the members store up to `stored`.
+/// The status of the upgrade, while the control plane stores formats up to `stored`.
 pub fn status(state: &State, stored: Format, members: Vec<MemberFormat>) -> Upgrade {
     let finished = state.agreed_format() == Format::CURRENT;
     let warnings =
@@ -25,7 +26,7 @@ pub fn status(state: &State, stored: Format, members: Vec<MemberFormat>) -> Upgr
     }
 }
 
-/// Whether the action may be proposed as it is.
+/// Rejects an action that needs a newer format than `stored`.
 pub fn check_write(action: &Action, stored: Format) -> Result<(), Problem> {
     if action.format() <= stored {
         return Ok(());
@@ -39,8 +40,8 @@ pub fn check_write(action: &Action, stored: Format) -> Result<(), Problem> {
     Err(Problem::new(Code::NotSupported, text).with_hint(hint))
 }
 
-/// Every member must be known to run this release: the first one passes over commands that it
-/// cannot read, and would go on with another state.
+/// Checks that every node is known to run this release. The first release skips commands that it
+/// cannot read, so its state would diverge.
 pub fn check_finish<'a>(
     members: impl IntoIterator<Item = &'a MemberFormat>,
 ) -> Result<(), Problem> {
@@ -54,15 +55,15 @@ pub fn check_finish<'a>(
     Err(Problem::new(Code::InUse, text).with_hint(hint))
 }
 
-/// What a repair needs before it can be proposed.
+/// What must happen before an urgent repair can be proposed.
 #[derive(Debug, Default, PartialEq)]
 pub struct Repair {
     pub first: Option<Action>,
     pub warnings: Vec<String>,
 }
 
-/// Removing a member and replacing a leaked token cannot wait for members that may be lost: they
-/// finish the upgrade, if they need it, with those of `staying` that answer.
+/// Removing a node or replacing a leaked token cannot wait for nodes that may be lost. If such an
+/// action needs the new format, it finishes the upgrade with the reachable nodes among `remaining`.
 pub fn repair(
     action: &Action,
     stored: Format,
@@ -86,7 +87,7 @@ pub fn repair(
     })
 }
 
-/// One that was silent during a repair, and has passed over it since.
+/// Warns about a node that was unreachable during a repair, and has since skipped that command.
 fn left_behind(member: &MemberFormat) -> Option<String> {
     let what = member.reads.and(blocker(member))?;
     Some(format!("{what} and has missed changes: remove it, and let it join with an empty folder"))

@@ -1,14 +1,15 @@
-//! What the page shows: levels, sentences, ranks and groups, decided from what one member knows.
+//! The view models of the web UI: health levels, summaries, rankings and groups.
 //!
 //! ```text
 //!  State ────────── Catalog ──┐
-//!  heard by all members ──────┼──▶ Picture ──▶ overview, services, clusters, topology
-//!  gateways' figures ─────────┘       └── and the State ──▶ one service, one cluster
+//!  liveness of all nodes ─────┼──▶ FederationView ──▶ overview, services, clusters, topology
+//!  gateways' metrics ─────────┘       └── and the State ──▶ one service, one cluster
 //! ```
 //!
-//! A catalog is made once per revision, a picture once per look; the views are small steps from
-//! there. What must hold: nothing is healthy that nobody said is; proportions are counts, never
-//! the worst member; every list has a bound and says what it left out.
+//! A catalog is built once per revision, a federation view once per refresh, and each page is
+//! derived cheaply from those. Nothing is shown as healthy unless it was reported healthy.
+//! Proportions are counts, never the worst element. Every list has a limit and says how much it
+//! omits.
 
 mod access;
 mod attention;
@@ -45,13 +46,13 @@ pub use findings::clock_skew;
 pub use level_history::LevelHistory;
 pub use stats::ViewMetrics;
 
-/// What all members together hear, with ages.
+/// The merged liveness data of all control plane nodes, with ages.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ViewLiveness {
     pub agents: Vec<AgentReport>,
     pub subscribers: Vec<SubscriberStatus>,
     pub members: Vec<MemberStatus>,
-    /// Members that do not answer.
+    /// Control plane nodes that do not respond.
     pub gaps: Vec<ReportingGap>,
 }
 

@@ -1,8 +1,8 @@
-//! The answers that were asked for since names last changed, ready to send.
+//! A cache of encoded answers for names in the `clusterset.local` zone.
 //!
-//! A change of the snapshot, of an endpoint's health or of the machine's routes makes a new `Held`,
-//! and with it everything here is forgotten. Each thread that answers has answers of its own, so
-//! that none waits for another.
+//! A change of the snapshot, an endpoint's health or the host's routes creates a new `ZoneState`,
+//! which invalidates the whole cache. Each UDP thread has its own cache, so that none waits for
+//! another.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,24 +17,24 @@ use crate::zone::{DnsZone, ZoneState};
 
 #[derive(Debug, Default)]
 pub(crate) struct AnswerCache {
-    /// What they were made from.
+    /// The state from which the answers were built.
     state: Arc<ZoneState>,
     index: HashMap<Vec<u8>, usize>,
     answers: Vec<EncodedAnswer>,
     bytes: usize,
-    /// The question looked for, in lower case.
+    /// A scratch buffer for the lower-case question.
     key: Vec<u8>,
-    /// The last answer that was not kept.
+    /// The most recent answer that was not cached.
     uncached: EncodedAnswer,
 }
 
-/// What is known of a question.
+/// The result of a lookup.
 #[derive(Debug)]
 pub(crate) enum ZoneLookup<'a> {
     InZone(&'a EncodedAnswer),
     OutOfZone,
-    /// A name of ours before the first snapshot came: "there is no such name" would be a lie that
-    /// resolvers keep.
+    /// The name is in the zone, but no snapshot has arrived yet. NXDOMAIN would be wrong, and
+    /// resolvers would cache it.
     NotReady,
 }
 
@@ -61,7 +61,7 @@ impl AnswerCache {
         let Some(encoded) = EncodedAnswer::new(&answer, query.name()) else {
             return ZoneLookup::OutOfZone;
         };
-        // There is no end of names that do not exist, and of types that nothing has.
+        // Nonexistent names and unsupported types are unbounded, so they are not cached.
         if matches!(answer, DnsAnswer::NxDomain { .. }) || question.kind == DnsQueryType::Other {
             self.uncached = encoded;
             return ZoneLookup::InZone(&self.uncached);

@@ -1,4 +1,4 @@
-//! The DNS proxy's settings, with their defaults and reasons.
+//! The DNS proxy's configuration, with its defaults.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -19,40 +19,44 @@ mod upstream;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Config {
-    /// This proxy's name, unique among the DNS proxies of its cluster; or `--id`, `RIALTO_ID`.
+    /// This proxy's name, unique among the DNS proxies of its cluster. Can also be set by `--id` or
+    /// `RIALTO_ID`.
     #[serde(default)]
     pub id: Option<InstanceId>,
-    /// Certificate, last good snapshot and last good local table.
+    /// The directory for the certificate, the last good snapshot and the last good local table.
     pub data_folder: PathBuf,
-    /// The agent's Unix socket, where the first certificate comes from.
+    /// The agent's Unix socket, from which the proxy gets its first certificate.
     #[serde(default)]
     pub agent_socket: Option<PathBuf>,
-    /// Instead: the agent by the network, in Kubernetes.
+    /// The agent's network address, used instead of the socket in Kubernetes.
     #[serde(default)]
     pub agent: Option<AgentService>,
-    /// UDP and TCP addresses to answer on. Loopback by default: any other address is a decision.
+    /// UDP and TCP addresses to listen on. Loopback by default, so that exposing the proxy is an
+    /// explicit choice.
     #[serde(default = "listen_default")]
     pub listen: Vec<SocketAddr>,
-    /// TCP addresses to answer on over TLS, by custom with port 853. None by default.
+    /// Addresses for DNS over TLS, usually with port 853. None by default.
     #[serde(default)]
     pub listen_tls: Vec<SocketAddr>,
-    /// What clients by TLS check; by default the proxy's own certificate, which has no DNS name.
+    /// The certificate for DNS over TLS. Defaults to the proxy's own certificate, which has no DNS
+    /// name.
     #[serde(default)]
     pub tls: Option<CertificateFiles>,
-    /// Resolvers for names that are not ours, in order; by default those of the machine, without
-    /// this proxy's own addresses (`resolvers`).
+    /// Resolvers for names outside the zone, in order. Defaults to the host's resolvers, without
+    /// this proxy's own addresses (see `resolvers`).
     #[serde(default)]
     pub upstreams: Option<Vec<Upstream>>,
-    /// Who is answered; others get REFUSED. By default loopback, the private ranges (RFC 1918, RFC
-    /// 4193) and the shared one (RFC 6598), which EKS and overlay networks use: workloads have such
-    /// addresses, strangers of the internet do not.
+    /// The client ranges to serve; others get REFUSED. Defaults to loopback, the private ranges
+    /// (RFC 1918, RFC 4193) and the shared range (RFC 6598), which EKS and overlay networks use.
+    /// Workloads have such addresses; hosts on the internet do not.
     #[serde(default = "clients_default")]
     pub clients: Vec<IpNet>,
-    /// Health and metrics; on loopback, because they are not protected.
+    /// The address for health and metrics endpoints. Loopback by default, because they are
+    /// unauthenticated.
     #[serde(default = "admin_default")]
     pub admin: SocketAddr,
-    /// For how long after their end certificates are believed, of parts that are known: while the
-    /// control plane is away nothing renews them.
+    /// How long expired certificates of known components are still trusted. Nothing renews them
+    /// while the control plane is down.
     #[serde(default = "certificate_grace_default", with = "duration")]
     pub certificate_grace: Duration,
     /// After a request to stop, the proxy fails its readiness check and keeps answering for this

@@ -1,9 +1,9 @@
-//! The DNS proxy as a whole: identity, subscriptions, listeners, admin endpoints, and its end.
+//! Starts and stops the DNS proxy: identity, subscriptions, listeners and admin endpoints.
 //!
 //! ```text
-//!   agent socket ─> identity
-//!   bridge ─> snapshot ────┐
-//!   agent  ─> local table ─┴─> names ─> server <─ queries
+//!   agent socket ──> identity
+//!   control plane ─> snapshot ────┐
+//!   agent ─────────> local table ─┴─> zone ─> server <─ queries
 //! ```
 
 use std::net::SocketAddr;
@@ -38,10 +38,10 @@ use crate::server::DnsServer;
 use crate::tls::DotCertificate;
 use crate::zone::DnsZone;
 
-/// Runs a DNS proxy until `stop`; queries under way may end.
+/// Runs a DNS proxy until `stop` is cancelled, then lets queries in flight finish.
 ///
-/// Names that are not ours are answered before there is an identity: the agent that issues it may
-/// itself need this proxy to find the bridge.
+/// Names outside the zone are forwarded even before the proxy has an identity, because the agent
+/// that issues it may need this proxy to find the control plane.
 pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> {
     config.check()?;
     let listeners = bind(&config.listen).await?;
@@ -138,7 +138,8 @@ async fn after(stopping: &CancellationToken, delay: Duration) {
     tokio::time::sleep(delay).await;
 }
 
-/// Nobody is to miss a proxy that ends in order.
+/// Stops the background tasks. After a clean shutdown, also deregisters, so that the proxy is not
+/// reported as unreachable.
 async fn shutdown(mut tasks: JoinSet<&'static str>, clean: Option<&Arc<DnsProxyState>>) {
     tasks.shutdown().await;
     if let Some(bridges) = clean.and_then(|control| control.bridges.get()) {
@@ -146,7 +147,7 @@ async fn shutdown(mut tasks: JoinSet<&'static str>, clean: Option<&Arc<DnsProxyS
     }
 }
 
-/// What clients over TLS are shown.
+/// The certificate presented to DNS over TLS clients.
 fn certificate(config: &Config, own: &Arc<OnceLock<Identity>>) -> DotCertificate {
     match &config.tls {
         Some(files) => DotCertificate::Files(files.clone()),
@@ -154,7 +155,7 @@ fn certificate(config: &Config, own: &Arc<OnceLock<Identity>>) -> DotCertificate
     }
 }
 
-/// Who is asked for other names: those of the settings, or of the machine.
+/// The upstream resolvers: the configured ones, or else the host's.
 fn upstreams(
     config: &Config,
     discovery: Option<&ResolverDiscovery>,
@@ -170,7 +171,7 @@ fn upstreams(
     }
 }
 
-/// One task for each socket; all end by the same word.
+/// Starts one task per socket; `stop` cancels them all.
 fn start_serving(
     server: &Arc<DnsServer>,
     listeners: Vec<DnsListener>,
@@ -199,7 +200,7 @@ fn start_serving_tls(
     }
 }
 
-/// Gets the identity and follows both subscriptions; returns only with an error.
+/// Obtains the identity and subscribes to the snapshot and the local table. Returns only on error.
 async fn run_subscriptions(
     tasks: &mut JoinSet<&'static str>,
     control: &Arc<DnsProxyState>,
@@ -259,7 +260,7 @@ async fn bind_tls(config: &Config) -> anyhow::Result<Vec<TcpListener>> {
     Ok(listeners)
 }
 
-/// What the subscriptions feed and the admin endpoints show.
+/// The state that the subscriptions update and the admin endpoints show.
 struct DnsProxyState {
     identity: Arc<OnceLock<Identity>>,
     bridges: OnceLock<ControlPlaneNodes>,

@@ -1,4 +1,4 @@
-//! Queries as the server needs them, and the replies to them.
+//! Parses and validates DNS queries, and builds responses and upstream queries.
 
 use crate::limits;
 use hickory_server::proto::op::Message;
@@ -8,7 +8,7 @@ use crate::packet::{self, DnsHeader, Edns, HEADER, QUESTION_FIXED, code};
 
 const CLASS_IN: u16 = 1;
 
-/// A query that may be answered: one question of class IN, for a type of data.
+/// A valid query: one question of class IN, for a data type.
 #[derive(Debug, Clone)]
 pub(crate) struct DnsQuery {
     pub(crate) header: DnsHeader,
@@ -17,20 +17,20 @@ pub(crate) struct DnsQuery {
     pub(crate) edns: Option<Edns>,
 }
 
-/// Why a packet gets no real answer.
+/// Why a packet is not a valid query.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct InvalidQuery {
-    /// For the counter: a fixed set of words.
+    /// The metric label, from a fixed set.
     pub(crate) reason: &'static str,
-    /// What the client is told; `None` is silence.
+    /// The error response; `None` drops the packet.
     pub(crate) reply: Option<Vec<u8>>,
 }
 
-/// Reads a packet as far as needed to say what it is.
+/// Parses as much of a packet as is needed to validate it.
 pub(crate) fn read(bytes: &[u8]) -> Result<DnsQuery, InvalidQuery> {
     let silent = |reason| InvalidQuery { reason, reply: None };
     let header = packet::header(bytes).ok_or(silent("short"))?;
-    // Two servers that answer each other's answers would never end.
+    // Responding to a response could make two servers loop forever.
     if header.is_response {
         return Err(silent("answer"));
     }
@@ -75,10 +75,10 @@ pub(crate) fn read(bytes: &[u8]) -> Result<DnsQuery, InvalidQuery> {
     Ok(query)
 }
 
-/// What few queries have, signatures among them, is read with hickory's care; `None` if it is
-/// malformed.
+/// Parses unusual additional sections, such as signatures, with hickory. Returns `None` if the
+/// message is malformed.
 fn read_additionals(bytes: &[u8]) -> Option<Option<Edns>> {
-    // The decoder does not mind what follows the message.
+    // Check the layout first, because hickory ignores trailing bytes.
     packet::layout(bytes)?;
     let message = Message::from_vec(bytes).ok()?;
     Some(message.edns.map(|edns| Edns {
@@ -106,7 +106,7 @@ impl DnsQuery {
         }
     }
 
-    /// The question as the packet has it.
+    /// The question in wire format.
     pub(crate) fn wire_question(&self) -> packet::WireQuestion<'_> {
         let (name, fixed) = self.question.split_at(self.question.len() - QUESTION_FIXED);
         packet::WireQuestion {
@@ -117,36 +117,36 @@ impl DnsQuery {
         }
     }
 
-    /// Puts the question by which equal ones are known in `key`'s place. Only the name has a case:
-    /// the type HTTPS is 65, which would else become 97.
+    /// Writes the question to `key` as a cache key. Only the name is lower-cased: the type HTTPS is
+    /// 65, which would otherwise become 97.
     pub(crate) fn write_cache_key(&self, key: &mut Vec<u8>) {
         key.clear();
         key.extend(&self.question);
         key[..self.question.len() - QUESTION_FIXED].make_ascii_lowercase();
     }
 
-    /// Bytes that the client takes by UDP.
+    /// The maximum size of a UDP response to this client.
     pub(crate) fn udp_limit(&self) -> usize {
         let payload = self.edns.map_or(limits::DNS_UDP_BYTES_PLAIN, |edns| edns.payload);
         payload.clamp(limits::DNS_UDP_BYTES_PLAIN, limits::DNS_UDP_BYTES_MAX).into()
     }
 
-    /// An answer without records.
+    /// A response with this code and no records.
     pub(crate) fn error(&self, code: u16) -> Vec<u8> {
         DnsResponseBuilder::new(self, code, usize::MAX).finish()
     }
 
-    /// SERVFAIL: something of ours or upstream of us is not there.
+    /// A SERVFAIL response: the snapshot or the upstream resolvers are unavailable.
     pub(crate) fn failure(&self) -> Vec<u8> {
         self.error(code::SERVER_FAILURE.into())
     }
 
-    /// REFUSED: it is there, and not for this client.
+    /// A REFUSED response.
     pub(crate) fn refused(&self) -> Vec<u8> {
         self.error(code::REFUSED.into())
     }
 
-    /// Makes what an upstream said, to whoever asked, the answer to this query.
+    /// Adapts an upstream response, possibly fetched for another client, to this query.
     pub(crate) fn forwarded(&self, upstream: &[u8], limit: usize) -> Vec<u8> {
         if upstream.len() > limit {
             let mut reply = DnsResponseBuilder::new(self, u16::from(upstream[3] & 0x0f), limit);
@@ -163,7 +163,7 @@ impl DnsQuery {
     }
 }
 
-/// The answer to a query, as it grows: the question is the client's, byte for byte.
+/// Builds the response to a query. The question is copied from the query byte for byte.
 #[derive(Debug)]
 pub(crate) struct DnsResponseBuilder<'a> {
     query: &'a DnsQuery,
@@ -171,7 +171,7 @@ pub(crate) struct DnsResponseBuilder<'a> {
     bytes: Vec<u8>,
     /// Answers, authorities, additionals.
     counts: [u16; 3],
-    /// Bytes that records may fill it to.
+    /// The size up to which records may be added.
     max_len: usize,
 }
 
@@ -222,7 +222,7 @@ impl<'a> DnsResponseBuilder<'a> {
     pub(crate) fn finish(mut self) -> Vec<u8> {
         if let Some(client) = self.query.edns {
             self.counts[2] += 1;
-            // The code's higher bits have no place in the header (RFC 6891, 6.1.3).
+            // The code's upper bits go in the OPT record (RFC 6891, 6.1.3).
             let high = u8::try_from(self.code >> 4).expect("eight bits");
             put_opt(&mut self.bytes, high, client.dnssec_ok);
         }
@@ -242,7 +242,8 @@ fn put_opt(out: &mut Vec<u8>, code: u8, dnssec_ok: bool) {
     out.extend([code, 0, u8::from(dnssec_ok) << 7, 0, 0, 0]);
 }
 
-/// A query of our own to an upstream: the client's question, and nothing else of the client's.
+/// Builds a query for an upstream resolver, with the client's question and DNSSEC flags but none of
+/// its options.
 pub(crate) fn upstream_query(id: u16, query: &DnsQuery) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(HEADER + query.question.len() + packet::OPT_BYTES);
     bytes.extend(id.to_be_bytes());
@@ -250,7 +251,8 @@ pub(crate) fn upstream_query(id: u16, query: &DnsQuery) -> Vec<u8> {
     let additionals = u8::from(query.edns.is_some());
     bytes.extend([0x01, checking_disabled, 0, 1, 0, 0, 0, 0, 0, additionals]);
     bytes.extend(&query.question);
-    // Asked as the client asked, so that the answer has an OPT record exactly if it may have one.
+    // Use EDNS only if the client did, so that the response has an OPT record only if the client
+    // accepts one.
     if let Some(client) = query.edns {
         put_opt(&mut bytes, 0, client.dnssec_ok);
     }

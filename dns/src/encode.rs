@@ -1,8 +1,8 @@
-//! Answers as bytes: made once, then sent to everybody who asks the same.
+//! Encodes an answer once, so that it can be sent to every client that asks the same question.
 //!
-//! Names are compressed against the question alone (RFC 1035, 4.1.4), which is equally long in each
-//! equal query. So records mean the same wherever they stand in an answer, and what one client gets
-//! is copied from them: some of many, from another one on each time.
+//! Names are compressed only against the question (RFC 1035, 4.1.4), which has the same length in
+//! all equal queries. Encoded records are therefore position independent, and each response copies
+//! a rotating subset of them.
 
 use rialto_core::answer::{self, DnsAnswer, DnsRecord, RecordData, RecordGroup, Soa};
 
@@ -10,20 +10,21 @@ use crate::convert::{DnsQuery, DnsResponseBuilder};
 use crate::packet::{self, code};
 
 const CLASS_IN: u16 = 1;
-/// What marks a pointer.
+/// The bits that mark a compression pointer.
 const POINTER: usize = 0xc000;
 
-/// An answer to one question, for all who ask it.
+/// The encoded answer to one question.
 #[derive(Debug, Default)]
 pub(crate) struct EncodedAnswer {
     code: u8,
     groups: Vec<EncodedGroup>,
     bytes: Vec<u8>,
-    /// The SOA record of an answer without others.
+    /// The SOA record of a negative answer.
     authority: Vec<u8>,
 }
 
-/// What is given together: `bytes[start..middle]` answers, `bytes[middle..end]` belongs beside it.
+/// One record group: `bytes[start..middle]` is for the answer section, `bytes[middle..end]` for the
+/// additional section.
 #[derive(Debug, Clone, Copy)]
 struct EncodedGroup {
     start: usize,
@@ -34,7 +35,7 @@ struct EncodedGroup {
 }
 
 impl EncodedAnswer {
-    /// `question` is the name asked for in wire form; `None` for a name that is not ours.
+    /// `question` is the queried name in wire format. Returns `None` for a name outside the zone.
     pub(crate) fn new(answer: &DnsAnswer, question: &[u8]) -> Option<Self> {
         let mut encoded = Self::default();
         match answer {
@@ -70,20 +71,20 @@ impl EncodedAnswer {
         });
     }
 
-    /// Bytes of memory, nearly.
+    /// The approximate memory use in bytes.
     pub(crate) fn size(&self) -> usize {
         self.bytes.len() + self.authority.len() + self.groups.len() * size_of::<EncodedGroup>()
     }
 
-    /// The answer to a query, in at most `limit` bytes; of many records `draw` says which come
-    /// first.
+    /// Builds the response to a query, in at most `limit` bytes. `draw` selects the first record
+    /// group.
     pub(crate) fn reply(&self, query: &DnsQuery, limit: usize, draw: u64) -> Vec<u8> {
         let mut reply = DnsResponseBuilder::new(query, self.code.into(), limit);
         reply.set_authoritative();
         let rotated = || answer::rotate(&self.groups, draw, |part| part.answers.into());
         for part in rotated() {
             if !reply.answer(&self.bytes[part.start..part.middle], part.answers) {
-                // Records that fit are of use to who cannot ask by TCP (RFC 2181, 9).
+                // Keep the records that fit, for clients that cannot retry over TCP (RFC 2181, 9).
                 reply.set_truncated();
                 return reply.finish();
             }
@@ -91,7 +92,8 @@ impl EncodedAnswer {
         if !reply.authority(&self.authority, u16::from(!self.authority.is_empty())) {
             reply.set_truncated();
         }
-        // Addresses beside a SRV record are a courtesy (RFC 2782), and no reason to truncate.
+        // Additional addresses for SRV records are optional (RFC 2782), so omitting them is not
+        // truncation.
         for part in rotated().filter(|part| part.additional > 0) {
             if !reply.additional(&self.bytes[part.middle..part.end], part.additional) {
                 break;
@@ -149,7 +151,7 @@ fn put_soa(out: &mut Vec<u8>, soa: &Soa, question: &[u8]) {
     }
 }
 
-/// A name, whose end is a pointer into the question if it ends as that does.
+/// Writes a name, replacing a suffix that it shares with the question by a compression pointer.
 fn put_name(out: &mut Vec<u8>, text: &str, question: &[u8]) {
     let labels = text.split('.').filter(|label| !label.is_empty());
     let start = out.len();
@@ -173,7 +175,7 @@ fn put_name(out: &mut Vec<u8>, text: &str, question: &[u8]) {
     }
 }
 
-/// Where the labels of a name begin, without the root's.
+/// The offsets of a name's labels, without the root label.
 fn label_offsets(name: &[u8]) -> impl Iterator<Item = usize> {
     let next = move |at: &usize| Some(at + 1 + usize::from(*name.get(*at)?));
     std::iter::successors(Some(0), next)

@@ -1,12 +1,12 @@
-//! Names that are not ours: asked of upstream resolvers, kept for a while, passed on as they came.
+//! Forwards queries for names outside the zone to upstream resolvers, and caches the responses.
 //!
 //! ```text
-//! query -> cache -> (equal query under way? wait for it) -> upstream 1, 2, 3 -> cache -> answer
+//! query -> cache -> (same query in flight? wait for it) -> upstream 1, 2, 3 -> cache -> response
 //! ```
 //!
-//! Equal queries share one question upstream. That also ends loops: a query that comes back to this
-//! proxy, through whatever chain of resolvers, waits for itself until it fails, and multiplies
-//! nothing. Answers are passed on as bytes, so that record types of the future need no change here.
+//! Identical queries share one upstream query. That also breaks forwarding loops: a query that
+//! returns to this proxy through other resolvers waits for itself until it times out, and is not
+//! amplified. Responses are relayed as bytes, so new record types need no change here.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -32,17 +32,18 @@ mod upstream;
 use cache::Cache;
 use tls::DotClient;
 
-/// An upstream's whole answer.
+/// A complete upstream response.
 pub(crate) type ResponseBytes = Arc<Vec<u8>>;
 
-/// Asks upstream resolvers.
+/// Resolves queries through the upstream resolvers.
 #[derive(Debug)]
 pub(crate) struct Forwarder {
     upstreams: ArcSwap<Vec<Upstream>>,
     tls: DotClient,
-    /// The upstream that answered last: a dead one costs its timeout once, not for each query.
+    /// The upstream that responded last, so that a dead one costs one timeout instead of one per
+    /// query.
     preferred: AtomicUsize,
-    /// Queries in a row that none of them answered.
+    /// Consecutive queries to which no upstream responded.
     unanswered: AtomicUsize,
     cache: Mutex<Cache>,
     in_flight: Mutex<HashMap<QueryKey, watch::Receiver<Option<ForwardResult>>>>,
@@ -53,7 +54,7 @@ pub(crate) struct Forwarder {
 
 type ForwardResult = Result<ResponseBytes, ForwardError>;
 
-/// Why there is no answer.
+/// Why forwarding failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ForwardError {
     #[error("no upstream resolver is configured")]
@@ -77,7 +78,8 @@ impl ForwardError {
     }
 }
 
-/// What makes two queries equal: the question in lower case, and what the answer depends on.
+/// The key for caching and deduplication: the lower-case question and the flags that affect the
+/// response.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct QueryKey {
     question: Vec<u8>,
@@ -118,7 +120,8 @@ impl Forwarder {
         self.upstreams.load_full()
     }
 
-    /// Whether none of them answers, which one lost packet does not say.
+    /// Whether no upstream has responded to several queries in a row; one lost packet is not
+    /// enough.
     pub(crate) fn is_unreachable(&self) -> bool {
         self.unanswered.load(Ordering::Relaxed) >= limits::DNS_UNANSWERED_MAX
     }
@@ -127,12 +130,12 @@ impl Forwarder {
         self.upstreams.store(Arc::new(upstreams));
     }
 
-    /// An answer that is still good.
+    /// The cached response, unless it has expired.
     pub(crate) fn cached(&self, query: &DnsQuery) -> Option<ResponseBytes> {
         lock(&self.cache).get(&QueryKey::of(query), Instant::now())
     }
 
-    /// An upstream's answer to this query.
+    /// Forwards a query, or waits for an identical one that is in flight.
     pub(crate) async fn resolve(&self, query: &DnsQuery, source: IpAddr) -> ForwardResult {
         let _permit = self.permits.try_acquire().map_err(|_| ForwardError::Overloaded)?;
         let _source = self.per_source.try_acquire(source).ok_or(ForwardError::SourceOverloaded)?;
@@ -150,7 +153,7 @@ impl Forwarder {
                     return outcome;
                 }
                 InFlightRole::Follower(mut outcome) => {
-                    // A leader whose client left says nothing; somebody else leads.
+                    // If the leader is cancelled, it sends no result; loop to elect another.
                     if let Ok(outcome) = outcome.wait_for(Option::is_some).await
                         && let Some(outcome) = outcome.clone()
                     {
@@ -183,7 +186,7 @@ impl Forwarder {
             let index = (first + offset) % count;
             let upstream = &upstreams[index];
             match upstream::exchange(upstream, &self.tls, query, &self.metrics).await {
-                // A resolver that is up and cannot answer is worth a second opinion.
+                // This resolver is up but returned an error, so try the next one.
                 Ok(answer) if is_failure(&answer) => failed_answer = Some(Arc::new(answer)),
                 Ok(answer) => {
                     self.unanswered.store(0, Ordering::Relaxed);
@@ -216,7 +219,7 @@ enum InFlightRole {
     Follower(watch::Receiver<Option<ForwardResult>>),
 }
 
-/// Takes its query out of those under way when it ends, however it ends.
+/// Removes its query from the in-flight map when dropped, including on cancellation.
 struct InFlightGuard<'a> {
     forwarder: &'a Forwarder,
     key: &'a QueryKey,
@@ -228,7 +231,7 @@ impl Drop for InFlightGuard<'_> {
     }
 }
 
-/// A panic elsewhere leaves maps of whole values, which are as good as before.
+/// Ignores lock poisoning: a panic cannot leave these maps half updated.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

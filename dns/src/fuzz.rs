@@ -1,4 +1,4 @@
-//! Any bytes as a query, for fuzzing and for what fuzzing found.
+//! The fuzzing entry point, also used by regression tests: handles arbitrary bytes as a query.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::{Arc, LazyLock};
@@ -10,13 +10,13 @@ use crate::packet;
 use crate::server::{DnsServer, DnsTransport, QueryAction};
 use crate::zone::DnsZone;
 
-/// An answer is the query's, and walks as it should.
+/// Checks that any response has the query's id and is well-formed.
 pub fn queries(bytes: &[u8]) {
     static SERVER: LazyLock<Arc<DnsServer>> = LazyLock::new(|| server_of(Arc::default(), &[]));
     let caller = IpAddr::V4(Ipv4Addr::LOCALHOST);
     if let QueryAction::Reply(answer) = SERVER.handle(bytes, caller, DnsTransport::Udp) {
         assert_eq!(answer[..2], bytes[..2]);
-        // A question that cannot be read cannot be repeated.
+        // An unparsable question cannot be echoed, so the response may be a bare header.
         let is_header_only = answer.len() == packet::HEADER;
         assert!(is_header_only || packet::layout(&answer).is_some(), "{answer:?}");
     }
@@ -25,7 +25,7 @@ pub fn queries(bytes: &[u8]) {
     }
 }
 
-/// With the usual settings.
+/// A server with the default configuration.
 pub(crate) fn server_of(names: Arc<DnsZone>, upstreams: &[SocketAddr]) -> Arc<DnsServer> {
     let metrics = Arc::new(Metrics::default());
     let forwarder =

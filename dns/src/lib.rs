@@ -1,11 +1,11 @@
-//! The DNS proxy: federated names to virtual IPs, everything else forwarded.
+//! The DNS proxy: resolves federated names to virtual IPs and forwards all other queries.
 //!
 //! ```text
-//!   query ─> server ─> convert ─> answers ─────────────────> answer
-//!                         │          └─ asked first: names (core::answer) ─> encode
-//!                         └─ not ours ─> forward ─> cache, upstream resolvers
+//!   query ─> server ─> convert ─> answers (cache) ─────────> response
+//!                         │          └─ on a miss: zone (core::answer) ─> encode
+//!                         └─ outside the zone ─> forward ─> cache, upstream resolvers
 //!   control: identity, subscriptions, admin endpoints
-//!   machine: the machine's resolvers and routes, looked at each second
+//!   machine: polls the host's resolvers and routes every second
 //! ```
 
 mod answers;

@@ -1,4 +1,4 @@
-//! Where queries come in: UDP and TCP on one address, with room for a burst.
+//! Binds the UDP and TCP sockets of one address, with buffers large enough for a burst.
 
 use std::io;
 use std::net::SocketAddr;
@@ -14,11 +14,11 @@ mod datagrams;
 
 pub(crate) use datagrams::{DnsUdpSocket, ReceiveBatch};
 
-/// All sockets of one address, with the same port also where the system chose it.
+/// All sockets of one address. They share one port, even if it is ephemeral.
 #[derive(Debug)]
 pub(crate) struct DnsListener {
     pub(crate) address: SocketAddr,
-    /// The kernel gives each client's queries to one of them.
+    /// The kernel sends each client's queries to one of these (`SO_REUSEPORT`).
     pub(crate) udp: Vec<Arc<DnsUdpSocket>>,
     pub(crate) tcp: TcpListener,
 }
@@ -49,17 +49,18 @@ impl DnsListener {
     }
 }
 
-/// One for each core, and two at least: a client that floods one leaves the others free.
+/// The number of UDP sockets: one per core and at least two, so that a client that floods one
+/// leaves the others free.
 fn socket_count() -> usize {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     cores.clamp(limits::DNS_SOCKETS_MIN, limits::DNS_SOCKETS_MAX)
 }
 
-/// Lets queries that come at once wait for their turn.
+/// Enlarges the socket's receive buffer to absorb bursts.
 pub(crate) fn grow_receive_buffer(socket: &impl AsFd) -> io::Result<()> {
     let wanted = limits::DNS_SOCKET_BYTES;
     let options = SockRef::from(socket);
-    // The forced form passes over the system's bound and needs CAP_NET_ADMIN.
+    // `SO_RCVBUFFORCE` overrides the system limit and needs CAP_NET_ADMIN.
     if setsockopt(socket, sockopt::RcvBufForce, &wanted).is_err() {
         options.set_recv_buffer_size(wanted)?;
     }

@@ -1,9 +1,9 @@
-//! What the proxy must know of the machine that it runs on, looked at again each second.
+//! Polls the host's resolver configuration and routes every second.
 //!
 //! ```text
 //! resolv.conf and others ──▶ resolvers ──▶ forwarder
-//! routes of virtual IPs  ──▶ routed ─────▶ names
-//!                        └─ what people have to put right ──▶ agent ──▶ `rialto check`
+//! routes of virtual IPs  ──▶ routed ─────▶ zone
+//!                        └─ findings ──▶ agent ──▶ `rialto check`
 //! ```
 
 use std::io::ErrorKind;
@@ -25,11 +25,11 @@ use crate::resolvers::{self, ResolverDiscovery};
 use crate::server::DnsServer;
 use crate::zone::DnsZone;
 
-/// The kernel's IPv6 routes as text, those of addresses that are local included.
+/// The kernel's IPv6 routing table as text, including local routes.
 const ROUTES: &str = "/proc/net/ipv6_route";
-/// A route's mark that its addresses are this machine's (RTF_LOCAL).
+/// The flag of a route to this host's own addresses (RTF_LOCAL).
 const LOCAL: u32 = 0x8000_0000;
-/// Bits of the virtual ranges by default, for the commands that people are told.
+/// The default prefix lengths of the virtual IP ranges, for suggested commands.
 const RANGE_BITS: u8 = 64;
 const RANGE_BITS_V4: u8 = 16;
 
@@ -38,35 +38,36 @@ pub(crate) struct HostMonitor {
     pub(crate) id: InstanceId,
     pub(crate) zone: Arc<DnsZone>,
     pub(crate) server: Arc<DnsServer>,
-    /// `None` where the settings name the resolvers.
+    /// `None` if the upstream resolvers are configured explicitly.
     pub(crate) discovery: Option<ResolverDiscovery>,
-    /// Whether it has the agent's socket: then the cluster's gateways are here, too.
+    /// Whether the proxy uses the agent's Unix socket, in which case the gateways run on this host
+    /// too.
     pub(crate) is_colocated: bool,
     pub(crate) findings: watch::Sender<Vec<Finding>>,
 }
 
-/// What one look showed.
+/// The result of one poll.
 #[derive(Debug)]
 struct HostStatus {
-    /// `None` where the settings name them.
+    /// `None` if they are configured explicitly.
     resolvers: Option<Vec<SocketAddr>>,
     unrouted: Option<Unrouted>,
-    /// An IPv4 virtual IP that leads nowhere, although it should lead here.
+    /// An IPv4 virtual IP that should be routed to this host but is not.
     unrouted_v4: Option<Ipv4Addr>,
-    /// Resolvers of which none answers.
+    /// The upstream resolvers, if none of them responds.
     unreachable: Vec<Upstream>,
 }
 
-/// An IPv6 virtual IP that leads nowhere.
+/// An IPv6 virtual IP that is not routed to this host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Unrouted {
     address: Ipv6Addr,
-    /// Whether the machine has a network of IPv6, so that somebody may want it.
+    /// Whether the host has an IPv6 network address, so that the missing route matters.
     host_has_ipv6: bool,
 }
 
 impl HostMonitor {
-    /// Looks until dropped.
+    /// Polls until dropped.
     pub(crate) async fn watch(self) {
         let mut ticks = tokio::time::interval(limits::HOST_POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -162,7 +163,7 @@ fn findings(id: &InstanceId, status: &HostStatus) -> Vec<Finding> {
     findings
 }
 
-/// A virtual IP that is no address of this machine.
+/// Returns the first IPv4 virtual IP if it is not local to this host.
 fn unrouted_v4(snapshot: &Snapshot) -> Option<Ipv4Addr> {
     let all = snapshot.services.values().flat_map(|service| &service.virtual_ips);
     let address = all.copied().find_map(|ip| match ip {
@@ -173,8 +174,8 @@ fn unrouted_v4(snapshot: &Snapshot) -> Option<Ipv4Addr> {
     (refused.kind() == ErrorKind::AddrNotAvailable).then_some(address)
 }
 
-/// Looks whether the gateway is on this machine, which then has the IPv4 virtual IPs, and lacks the
-/// IPv6 ones. Elsewhere nothing can be told.
+/// Detects a host that has the IPv4 virtual IPs, and so runs the gateway, but lacks the IPv6 ones.
+/// On other hosts the routing cannot be checked.
 fn unrouted(snapshot: &Snapshot, routes: &Path) -> Option<Unrouted> {
     let mut both = snapshot.services.values().filter_map(|service| {
         let v4 = service.virtual_ips.iter().find(|ip| ip.is_ipv4())?;
@@ -200,8 +201,8 @@ fn check_route(address: Ipv6Addr, own: &[Ipv6Net]) -> Option<Unrouted> {
     (!is_routed).then(|| Unrouted { address, host_has_ipv6: own.iter().any(is_of_network) })
 }
 
-/// The addresses that are the machine's own. A socket cannot tell: to bind to one that only a route
-/// makes local is refused for IPv6.
+/// The host's local IPv6 ranges. Binding a socket cannot test this: for IPv6, it fails for an
+/// address that is local only through a route.
 fn local_ranges(routes: &str) -> Vec<Ipv6Net> {
     let range = |line: &str| {
         let fields: Vec<&str> = line.split_ascii_whitespace().collect();

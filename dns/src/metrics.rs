@@ -1,4 +1,4 @@
-//! What the DNS proxy counts.
+//! The DNS proxy's Prometheus metrics.
 
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -28,7 +28,7 @@ pub(crate) struct Metrics {
     refused: Family<DnsReasonLabel, Counter>,
     upstream_errors: Family<DnsReasonLabel, Counter>,
     pub(crate) forgeries: Counter,
-    // Those that most queries count are not looked up for each.
+    // Handles for the hot path, to avoid a label lookup per query.
     pub(crate) udp_queries: Counter,
     pub(crate) tcp_queries: Counter,
     pub(crate) zone_answers: Counter,

@@ -1,5 +1,5 @@
-//! DNS messages as bytes (RFC 1035, 4.1): what a forwarder must read and change without decoding
-//! records that it need not understand.
+//! Minimal parsing of the DNS wire format (RFC 1035, 4.1): only what a forwarder must read and
+//! patch, without decoding record data.
 
 /// Bytes of a message's header.
 pub(crate) const HEADER: usize = 12;
@@ -22,7 +22,7 @@ pub(crate) const TYPE_OPT: u16 = 41;
 /// Bytes of an OPT record without options.
 pub(crate) const OPT_BYTES: usize = 11;
 
-/// The fixed part of a message.
+/// The header of a DNS message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct DnsHeader {
     pub(crate) id: u16,
@@ -59,12 +59,12 @@ pub(crate) struct WireQuestion<'a> {
     pub(crate) name: &'a [u8],
     pub(crate) kind: u16,
     pub(crate) class: u16,
-    /// Where the message goes on.
+    /// The offset after the question.
     pub(crate) end: usize,
 }
 
 impl WireQuestion<'_> {
-    /// Names are equal in any case (RFC 1035, 2.3.3; RFC 4343).
+    /// Compares names case-insensitively (RFC 1035, 2.3.3; RFC 4343).
     pub(crate) fn is_same(&self, other: &WireQuestion<'_>) -> bool {
         // Length bytes are below 64 and so not letters.
         self.name.eq_ignore_ascii_case(other.name)
@@ -72,7 +72,7 @@ impl WireQuestion<'_> {
     }
 }
 
-/// Reads the first question. There is nothing before it that a pointer could lead to.
+/// Reads the first question. It cannot be compressed, because no name precedes it.
 pub(crate) fn question(packet: &[u8]) -> Option<WireQuestion<'_>> {
     let mut at = HEADER;
     loop {
@@ -100,16 +100,16 @@ pub(crate) fn question(packet: &[u8]) -> Option<WireQuestion<'_>> {
     })
 }
 
-/// What an OPT record says of its sender (RFC 6891, 6.1.2).
+/// The sender's EDNS parameters from an OPT record (RFC 6891, 6.1.2).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Edns {
-    /// Bytes that it takes by UDP.
+    /// The sender's maximum UDP payload size.
     pub(crate) payload: u16,
     pub(crate) version: u8,
     pub(crate) dnssec_ok: bool,
 }
 
-/// The OPT record that is all that follows `at`, as in most queries; `None` for anything else.
+/// Parses the common case in which a single OPT record follows `at`; `None` for anything else.
 pub(crate) fn only_edns(packet: &[u8], at: usize) -> Option<Edns> {
     let record = packet.get(at..)?;
     let [0, 0, 41, payload_high, payload_low, _, version, flags, _, high, low] =
@@ -129,7 +129,7 @@ pub(crate) fn only_edns(packet: &[u8], at: usize) -> Option<Edns> {
     Some(Edns { payload, version, dnssec_ok: flags & 0x80 != 0 })
 }
 
-/// A name in presentation form (RFC 1035, 5.1), with the last dot but for the root's.
+/// A name in presentation format (RFC 1035, 5.1) with a trailing dot; empty for the root.
 pub(crate) fn text(name: &[u8]) -> String {
     let (mut text, mut rest) = (String::with_capacity(name.len()), name);
     while let [length, more @ ..] = rest
@@ -148,14 +148,14 @@ pub(crate) fn text(name: &[u8]) -> String {
     text
 }
 
-/// Where things are in an answer.
+/// The offsets and TTLs in a response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Layout {
     pub(crate) question_end: usize,
-    /// Where times to live are, and what they are, without that of OPT.
+    /// The offset and value of each record's TTL, except OPT's.
     pub(crate) ttls: Vec<(usize, u32)>,
-    /// How long "there is no such thing" may be kept (RFC 2308, 5): of the SOA, the smaller of its
-    /// time to live and its minimum.
+    /// The TTL of a negative answer (RFC 2308, 5): the smaller of the SOA record's TTL and its
+    /// minimum field.
     pub(crate) negative_ttl: Option<u32>,
     pub(crate) has_opt: bool,
 }
@@ -166,7 +166,7 @@ impl Layout {
     }
 }
 
-/// Walks a message with one question; `None` if it is not whole.
+/// Walks a message with one question; `None` if it is malformed or incomplete.
 pub(crate) fn layout(packet: &[u8]) -> Option<Layout> {
     let [questions, answers, authorities, additionals] = header(packet)?.counts;
     if questions != 1 {
@@ -187,7 +187,7 @@ pub(crate) fn layout(packet: &[u8]) -> Option<Layout> {
         if kind == TYPE_OPT {
             layout.has_opt = true;
         } else {
-            // The highest bit makes it 0 (RFC 2181, 8).
+            // A TTL with the top bit set counts as 0 (RFC 2181, 8).
             layout.ttls.push((at + 4, if ttl >> 31 == 1 { 0 } else { ttl }));
         }
         let is_authority = number >= u32::from(answers) && number < before_additionals;
@@ -202,7 +202,7 @@ pub(crate) fn layout(packet: &[u8]) -> Option<Layout> {
     (at == packet.len()).then_some(layout)
 }
 
-/// The end of a name in place; where its pointers lead is the reader's business.
+/// The offset after a name. Does not follow compression pointers.
 fn skip_name(packet: &[u8], mut at: usize) -> Option<usize> {
     let start = at;
     loop {
@@ -222,7 +222,7 @@ fn skip_name(packet: &[u8], mut at: usize) -> Option<usize> {
     }
 }
 
-/// A query without a message: header and nothing else, for what could not be read further.
+/// A header-only error response, for a query that could not be parsed further.
 pub(crate) fn bare_error(query: &DnsHeader, code: u8) -> Vec<u8> {
     let [high, low] = query.id.to_be_bytes();
     let flags = 0x80 | (query.opcode & 0x0f) << 3 | u8::from(query.recursion_desired);

@@ -1,5 +1,4 @@
-//! Telling an operator of clients that are refused: once in a while, because anybody can send
-//! queries.
+//! Logs refused clients. The log is rate-limited, because anybody can send queries.
 
 use std::net::IpAddr;
 use std::sync::Mutex;
@@ -23,7 +22,7 @@ impl RefusalLog {
     }
 
     fn is_due(&self, now: Instant) -> bool {
-        // Who holds the lock tells, and that is enough.
+        // If another thread holds the lock, leave the logging to it.
         let Ok(mut logged_at) = self.logged_at.try_lock() else { return false };
         let is_due =
             logged_at.is_none_or(|logged_at| now - logged_at >= limits::REFUSAL_LOG_INTERVAL);

@@ -1,9 +1,8 @@
-//! Who resolves names that are not ours, where `upstreams` does not say it: the machine's own
-//! resolvers.
+//! Discovers the host's resolvers, which are used if `upstreams` is not configured.
 //!
-//! `/etc/resolv.conf` names this proxy once the workloads' resolver is the proxy, and then says
-//! nothing of others. What is looked at next are the files in which the platform keeps what it
-//! learned from the network, and then those resolvers that served before.
+//! Once workloads use this proxy, `/etc/resolv.conf` may list only the proxy. The next sources are
+//! the files in which the platform stores the network's resolvers, and then the resolvers that were
+//! last discovered.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6, UdpSocket};
 use std::path::{Path, PathBuf};
@@ -12,17 +11,18 @@ use crate::limits;
 
 /// What the C library reads (resolv.conf(5)).
 pub(crate) const SYSTEM_FILE: &str = "/etc/resolv.conf";
-/// In the same form: systemd-resolved's and NetworkManager's, without a stub of theirs.
+/// The files of systemd-resolved and NetworkManager that list the real resolvers instead of their
+/// stubs.
 const PLATFORM_FILES: &[&str] =
     &["/run/systemd/resolve/resolv.conf", "/run/NetworkManager/no-stub-resolv.conf"];
 
 const PORT: u16 = 53;
 
-/// Where resolvers are looked for, best first.
+/// The files in which to look for resolvers, in order of preference.
 #[derive(Debug, Clone)]
 pub(crate) struct ResolverDiscovery {
     files: Vec<PathBuf>,
-    /// Where those that were found are kept, in the same form.
+    /// Where discovered resolvers are persisted, in resolv.conf format.
     cache_file: PathBuf,
     /// The addresses that this proxy listens on.
     own: Vec<SocketAddr>,
@@ -38,14 +38,14 @@ impl ResolverDiscovery {
         Self { files, cache_file: data_dir.join("resolvers.conf"), own }
     }
 
-    /// The resolvers of the first file that names one which is not this proxy. They are kept for a
-    /// start at which no file does.
+    /// The resolvers in the first file that lists one other than this proxy. They are persisted for
+    /// a later start at which no file does.
     pub(crate) fn find(&self) -> Vec<SocketAddr> {
         let read = |path: &PathBuf| read(&std::fs::read_to_string(path).unwrap_or_default());
         let others = |path: &PathBuf| others(read(path), &self.own);
         let cached = others(&self.cache_file);
         let Some(found) = self.files.iter().map(others).find(|found| !found.is_empty()) else {
-            // The C library asks this machine where nobody is named.
+            // Like the C library, fall back to localhost.
             let local = SocketAddr::from((Ipv4Addr::LOCALHOST, PORT));
             return if cached.is_empty() { self::others([local], &self.own) } else { cached };
         };
@@ -59,8 +59,8 @@ impl ResolverDiscovery {
     }
 }
 
-/// The addresses of `nameserver` lines, as glibc and musl read them: the word begins the line, the
-/// address ends at white space, and a link-local one may name its interface.
+/// Parses `nameserver` lines as glibc and musl do: the keyword starts the line, the address ends at
+/// whitespace, and a link-local address may name its interface.
 fn read(text: &str) -> Vec<SocketAddr> {
     let address = |line: &str| {
         let rest = line.strip_prefix("nameserver")?;
@@ -77,12 +77,12 @@ fn read(text: &str) -> Vec<SocketAddr> {
     text.lines().filter_map(address).collect()
 }
 
-/// An interface's number, by which the kernel knows it; 0 for none.
+/// The kernel's index of an interface; 0 if there is none.
 fn scope(interface: &str) -> u32 {
     if let Ok(number) = interface.parse() {
         return number;
     }
-    // A name with a slash would be another file.
+    // A slash in the name would point at another file.
     let is_name = !interface.is_empty() && !interface.contains('/');
     let path = Path::new("/sys/class/net").join(interface).join("ifindex");
     let text = is_name.then(|| std::fs::read_to_string(path).ok()).flatten();
@@ -103,7 +103,7 @@ fn write(resolvers: &[SocketAddr]) -> String {
     text
 }
 
-/// Those that are not this proxy, as many as are used.
+/// The resolvers other than this proxy, up to the maximum number of upstreams.
 pub(crate) fn others(
     resolvers: impl IntoIterator<Item = SocketAddr>,
     own: &[SocketAddr],

@@ -1,16 +1,15 @@
-//! Queries in, answers out, by UDP and TCP.
+//! The DNS server: handles queries over UDP and TCP.
 //!
 //! ```text
-//!            react                                     finish
-//! packet ──▶ not a query: silence
-//!            refused: error at once
-//!            ours: answers (core::answer once a change), at once
-//!            not ours: cache ────────────────────────▶ forwarder, in a task of its own
+//! packet ──▶ not a query: dropped
+//!            refused: immediate error
+//!            in the zone: immediate answer (core::answer, cached until the zone changes)
+//!            outside the zone: cache ──▶ forwarder, in its own task
 //! ```
 //!
-//! Each UDP socket has a thread, which answers what it can at once, so that a name of ours never
-//! waits for an upstream. Connections are read by `hickory-server`, datagrams by us: it starts a
-//! task for each, which is twice the cost (`docs/decisions/0040-dns-packets-read-by-us.md`).
+//! Each UDP socket has a thread that answers inline whatever it can, so that a name in the zone
+//! never waits for an upstream. `hickory-server` reads TCP connections but not datagrams, because
+//! its task per datagram doubles the cost (`docs/decisions/0040-dns-packets-read-by-us.md`).
 
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -27,22 +26,22 @@ use crate::zone::DnsZone;
 mod tcp;
 mod udp;
 
-/// Bytes of a message by TCP at most.
+/// The maximum size of a message over TCP.
 const TCP_BYTES_MAX: usize = u16::MAX as usize;
 
 #[derive(Debug)]
 pub(crate) struct DnsServer {
     zone: Arc<DnsZone>,
     pub(crate) forwarder: Forwarder,
-    /// Who is answered.
+    /// The client ranges that are served.
     clients: Vec<IpNet>,
     refusal_log: RefusalLog,
     metrics: Arc<Metrics>,
-    /// Those that connections share.
+    /// The answer cache that all TCP connections share.
     answers: Mutex<AnswerCache>,
 }
 
-/// What a packet gets.
+/// What to do with a packet.
 #[derive(Debug)]
 pub(crate) enum QueryAction {
     Ignore,
@@ -76,14 +75,14 @@ impl DnsServer {
         Self { zone, forwarder, clients, refusal_log, metrics, answers }
     }
 
-    /// As `react_with`, for who has no answers of its own.
+    /// Like `handle_with`, but uses the shared answer cache.
     pub(crate) fn handle(
         &self,
         bytes: &[u8],
         source: IpAddr,
         transport: DnsTransport,
     ) -> QueryAction {
-        // A panic elsewhere leaves answers that are whole.
+        // Ignore lock poisoning: a panic cannot leave a partial answer in the cache.
         let mut answers = self.answers.lock().unwrap_or_else(PoisonError::into_inner);
         self.handle_with(&mut answers, bytes, source, transport)
     }
@@ -135,14 +134,14 @@ impl DnsServer {
         }
     }
 
-    /// What a stranger gets: its own question, without which resolvers take the answer for a broken
-    /// one.
+    /// Refuses a client outside the allowed ranges. The response echoes the question, because
+    /// resolvers otherwise treat it as malformed.
     fn refuse(&self, read: Result<DnsQuery, convert::InvalidQuery>, source: IpAddr) -> QueryAction {
         self.metrics.count_refused("client");
         self.refusal_log.log(source);
         let reply = match read {
             Ok(query) => Some(query.refused()),
-            // Answers with answers would loop, and go to whom somebody forged.
+            // Never respond to a response: that could loop, or reflect to a spoofed address.
             Err(refusal) => refusal.reply,
         };
         reply.map_or(QueryAction::Ignore, QueryAction::Reply)

@@ -1,17 +1,17 @@
-//! How much of something each source address holds: one client's flood must not take all of it.
+//! Per-source concurrency limits, so that one flooding client cannot exhaust a shared resource.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// Places by source address, the same number for each. Clones share them.
+/// Gives each source address the same number of permits. Clones share the counts.
 #[derive(Debug, Clone)]
 pub(crate) struct SourceLimiter {
     counts: Arc<Mutex<BTreeMap<IpAddr, usize>>>,
     limit: usize,
 }
 
-/// A place that is given back when dropped.
+/// A permit that is released when dropped.
 #[derive(Debug)]
 pub(crate) struct SourcePermit {
     limiter: SourceLimiter,
@@ -23,7 +23,7 @@ impl SourceLimiter {
         Self { counts: Arc::default(), limit }
     }
 
-    /// A place for `source`, if it has one left.
+    /// Returns `None` if `source` is at its limit.
     pub(crate) fn try_acquire(&self, source: IpAddr) -> Option<SourcePermit> {
         let mut counts = self.counts();
         let count = counts.entry(source).or_default();

@@ -1,4 +1,4 @@
-//! Packets and servers for this package's tests.
+//! Test helpers: packet builders and a sample server.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! By which certificate the proxy is known to clients that ask over TLS (RFC 7858).
+//! The server certificate for DNS over TLS (RFC 7858).
 
 use std::sync::{Arc, OnceLock};
 
@@ -13,7 +13,7 @@ pub use rialto_wire::identity::CertificateFiles;
 
 #[derive(Debug)]
 pub(crate) enum DotCertificate {
-    /// The proxy's identity, once it has one: for clients that want secrecy and check no name.
+    /// The proxy's identity, once it has one. For clients that want encryption but verify no name.
     Own(Arc<OnceLock<Identity>>),
     Files(CertificateFiles),
 }

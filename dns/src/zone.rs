@@ -1,4 +1,4 @@
-//! The names that are ours, as the newest snapshot and local table say.
+//! Holds the current data of the `clusterset.local` zone: the latest snapshot and local table.
 
 use std::sync::Arc;
 
@@ -7,13 +7,13 @@ use rialto_core::answer::{ReverseIndex, RoutedFamilies, ZoneData};
 use rialto_types::local::LocalTable;
 use rialto_types::snapshot::Snapshot;
 
-/// What answers are made from.
+/// The zone data that all server threads share.
 #[derive(Debug, Default)]
 pub(crate) struct DnsZone {
     state: ArcSwap<ZoneState>,
 }
 
-/// Replaced whole: who holds one has an answer's sources as they were at one moment.
+/// A consistent, immutable version of the zone's data. Each update replaces it whole.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ZoneState {
     pub(crate) snapshot: Option<Arc<Snapshot>>,
@@ -45,14 +45,14 @@ impl DnsZone {
         self.state.load_full()
     }
 
-    /// Whether nothing changed since `held` was got here.
+    /// Whether `state` is still the current version.
     pub(crate) fn is_current(&self, state: &Arc<ZoneState>) -> bool {
         std::ptr::eq(Arc::as_ptr(state), Arc::as_ptr(&self.state.load()))
     }
 }
 
 impl ZoneState {
-    /// What `core` answers from; `None` before the first snapshot.
+    /// The input for `core::answer`; `None` before the first snapshot.
     pub(crate) fn zone_data(&self) -> Option<ZoneData<'_>> {
         let snapshot = self.snapshot.as_deref()?;
         let (table, reverse_index) = (self.table.as_deref(), &*self.reverse_index);

@@ -1,10 +1,11 @@
-//! One line of JSON per request and flow: who called what, where it went, how it ended.
+//! The access log: one JSON line for each request and flow, with its caller, destination and
+//! outcome.
 //!
 //! ```text
-//!   flows of a worker --> buffer --(full, or a moment passed)--> bounded queue --> writer's thread
+//!   worker's flows --> buffer --(full, or flush interval)--> bounded queue --> writer thread
 //! ```
 //!
-//! A slow disk or terminal must not hold up traffic: what does not fit into the queue is dropped
+//! A slow disk or terminal must not block traffic, so records that overflow the queue are dropped
 //! and counted.
 
 use std::cell::{Cell, RefCell};
@@ -22,58 +23,58 @@ use rialto_types::service::Transport;
 mod line;
 pub(crate) mod otlp_sink;
 
-/// What one request or flow was. Borrowed: a record is written at once and never kept.
+/// One access log entry. It borrows its data because it is serialized immediately.
 #[derive(Debug, Clone)]
 pub struct AccessRecord<'a> {
-    /// When it began.
+    /// Start time.
     pub time: Timestamp,
-    /// Which gateway of the flow says this.
+    /// Whether the source or the destination gateway logs this entry.
     pub side: Side,
-    /// The same on every gateway that it passed.
+    /// The flow id, which is the same on both gateways.
     pub flow: u128,
     pub caller: Option<&'a SpiffeId>,
-    /// The cluster that speaks for the caller.
+    /// The cluster that vouches for the caller's identity.
     pub caller_cluster: &'a ClusterName,
-    /// Known near the caller only.
+    /// Only known at the source gateway.
     pub caller_address: Option<IpAddr>,
-    /// What the client dialled.
+    /// The service that the client connected to.
     pub service: &'a ServiceName,
     pub port: u16,
     pub transport: Transport,
     /// The rule that chose the backend, as `HTTPRoute books/reviews rule 0`.
     pub route: Option<&'a str>,
     pub backend: Option<&'a ServiceName>,
-    /// Where it was served, or last tried.
+    /// The cluster that served the call, or that was tried last.
     pub cluster: Option<&'a ClusterName>,
     pub gateway: Option<&'a InstanceId>,
     pub endpoint: Option<SocketAddr>,
     /// Absent for flows that are not HTTP.
     pub http: Option<HttpRecord<'a>>,
-    /// Why it failed, from the table of codes; absent if the service itself answered.
+    /// The gateway's error code; `None` if the service itself responded.
     pub code: Option<Code>,
-    /// The counter's label of a refusal or failure.
+    /// The `reason` metric label of a refusal or failure.
     pub reason: Option<&'a str>,
     pub attempts: u32,
     pub duration_us: u64,
-    /// Content, as it came over the wire.
+    /// Body or payload bytes, as received.
     pub bytes_from_client: u64,
     pub bytes_to_client: u64,
 }
 
-/// By default of a request whose head could not be read.
+/// The HTTP fields of an entry. The default describes a request whose headers could not be parsed.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct HttpRecord<'a> {
     pub method: &'a str,
     /// Without the query, which often holds secrets.
     pub path: &'a str,
-    /// Absent if the client got no answer.
+    /// `None` if the client got no response.
     pub status: Option<u16>,
     pub traceparent: Option<&'a str>,
-    /// Only of gRPC.
+    /// Only set for gRPC.
     pub grpc_status: Option<u16>,
 }
 
-/// The log of one worker.
+/// One worker's handle to the access log.
 #[derive(Debug)]
 pub struct AccessLog {
     buffer: RefCell<Vec<u8>>,
@@ -83,7 +84,7 @@ pub struct AccessLog {
 }
 
 impl AccessLog {
-    /// Writes on a thread of its own, which ends after the last worker's log.
+    /// Starts the writer thread, which exits when the last handle is dropped.
     pub fn start(output: Box<dyn Write + Send>) -> std::io::Result<(Self, thread::JoinHandle<()>)> {
         let (writer, lines) = sync_channel(limits::ACCESS_LOG_BUFFERS_MAX);
         let thread = thread::Builder::new()
@@ -92,12 +93,12 @@ impl AccessLog {
         Ok((Self::new(Some(writer)), thread))
     }
 
-    /// For another worker, into the same output: lines stay whole.
+    /// Creates a handle with the same output for another worker. Lines never interleave.
     pub fn for_worker(&self) -> Self {
         Self::new(self.writer.clone())
     }
 
-    /// Takes records and writes none.
+    /// Creates a log that discards all records.
     pub fn disabled() -> Self {
         Self::new(None)
     }
@@ -127,7 +128,7 @@ impl AccessLog {
         }
     }
 
-    /// Hands what is buffered to the writer.
+    /// Queues the buffered lines for the writer thread.
     pub fn flush(&self) {
         let lines = self.buffer.take();
         let Some(writer) = self.writer.as_ref().filter(|_| !lines.is_empty()) else { return };
@@ -140,7 +141,7 @@ impl AccessLog {
         }
     }
 
-    /// Flushes every moment, for as long as it is polled.
+    /// Flushes periodically. Never returns.
     pub async fn flush_periodically(&self) {
         loop {
             tokio::time::sleep(limits::ACCESS_LOG_DELAY_MAX).await;
@@ -148,7 +149,7 @@ impl AccessLog {
         }
     }
 
-    /// Records that were lost because the output was too slow or broke.
+    /// The number of records dropped because the output was too slow or failed.
     pub fn dropped(&self) -> u64 {
         self.dropped.get()
     }
@@ -160,8 +161,8 @@ impl Drop for AccessLog {
     }
 }
 
-/// What cannot be written, to a full disk for example, is tried again. Meanwhile the queue fills,
-/// and those who send count what is lost.
+/// The writer thread. It retries a failed write, for example on a full disk. Meanwhile the queue
+/// fills up and the workers count the records that they drop.
 fn write_lines(mut output: Box<dyn Write + Send>, lines: &Receiver<Vec<u8>>) {
     for lines in lines {
         let mut is_broken = false;
@@ -174,7 +175,7 @@ fn write_lines(mut output: Box<dyn Write + Send>, lines: &Receiver<Vec<u8>>) {
     }
 }
 
-/// As it is written.
+/// Serializes a record.
 #[cfg(test)]
 pub(crate) fn line_of(record: &AccessRecord<'_>) -> Vec<u8> {
     let mut line = Vec::new();

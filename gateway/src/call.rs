@@ -1,19 +1,19 @@
-//! The one path of every call: TCP, UDP and HTTP, from a local caller, a peer gateway, a fallback
-//! or a mirror.
+//! The call path shared by TCP, UDP and HTTP, whether a call comes from a local caller, a peer
+//! gateway, a fallback or a mirror.
 //!
 //! ```text
-//!   outbound:  choose ─> inject fault ─┬─> admit ─> Protocol::to_endpoint ─┬─> done
-//!                ^                     └─────────> Forward::to_peer ───────┤
-//!                └────────────────────── core::retry <─────────────────────┘
+//!   outbound:  choose ─> inject fault ─┬─> admit ─> CallProtocol::to_endpoint ─┬─> done
+//!                ^                     └─────────> PeerProtocol::to_peer ──────┤
+//!                └────────────────────── core::retry <─────────────────────────┘
 //!
-//!   inbound:   admit ─> choose an endpoint ─> Protocol::to_endpoint ─┬─> done
-//!                              ^                                     │
-//!                              └──────────── core::retry <───────────┘
+//!   inbound:   admit ─> choose an endpoint ─> CallProtocol::to_endpoint ─┬─> done
+//!                              ^                                         │
+//!                              └──────────── core::retry <───────────────┘
 //! ```
 //!
-//! A protocol supplies how to reach an endpoint and a peer, and tells its caller of a [`Stopped`]
-//! call. It never sees an endpoint's address without a permit, and is interrupted when a new
-//! snapshot revokes that permit.
+//! Each protocol implements how to reach an endpoint and a peer, and reports a [`CallAbort`] to its
+//! caller. A protocol only gets an endpoint's address together with a permit. It is interrupted
+//! when a new snapshot revokes that permit.
 
 use std::net::SocketAddr;
 
@@ -33,54 +33,55 @@ pub(crate) mod outbound;
 pub(crate) mod peer;
 pub(crate) mod permit;
 
-/// What a protocol supplies to both loops.
+/// The protocol-specific steps of the inbound and outbound loops.
 pub(crate) trait CallProtocol {
-    /// How a call ends that needs no further attempt, well or badly.
+    /// The final result of a call, successful or not. It is never retried.
     type Done;
 
-    /// Connects to the endpoint and carries the call to its end.
+    /// Connects to the endpoint and proxies the call until it ends.
     async fn to_endpoint(
         &mut self,
         attempt: &EndpointAttempt<'_>,
     ) -> Result<Self::Done, AttemptError>;
 
-    /// Resolves if the call cannot be held any longer, usually because its caller has left.
+    /// Runs while the call is delayed. Resolves if the call cannot wait any longer, usually because
+    /// the caller disconnected.
     async fn hold(&mut self, _reason: HoldReason) -> CallAbort {
         std::future::pending().await
     }
 }
 
-/// An admitted attempt at an endpoint of the own cluster.
+/// An admitted attempt on an endpoint in the local cluster.
 pub(crate) struct EndpointAttempt<'a> {
     pub(crate) address: SocketAddr,
-    /// The backend's port, as it is exported.
+    /// The backend's exported port.
     pub(crate) port: u16,
     pub(crate) flow: &'a FlowInfo,
     pub(crate) permit: &'a Permit,
-    /// Those by which the endpoint was chosen.
+    /// The tables from which the endpoint was chosen.
     pub(crate) tables: &'a Tables,
-    /// `None` at the destination gateway, which retries nothing that was delivered.
+    /// `None` at the destination gateway, which never retries a delivered call.
     pub(crate) retry: Option<outbound::RetryContext<'a>>,
 }
 
-/// Why a call is held back before an attempt.
+/// Why a call is delayed before an attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum HoldReason {
     /// It waits in the queue of a circuit breaker.
     Queue,
     /// An injected fault delays it.
     Delay,
-    /// An injected fault loses it: what the caller sends goes nowhere.
+    /// An injected fault drops it: everything that the caller sends is discarded.
     Loss,
 }
 
-/// An attempt that gave the caller nothing.
+/// A failed attempt that sent nothing to the caller.
 #[derive(Debug)]
 pub(crate) struct AttemptError {
     pub(crate) failure: AttemptFailure,
-    /// The `reason` label of the retry, if there is one.
+    /// The `reason` label of the retry metric, if the call is retried.
     pub(crate) reason: &'static str,
-    /// What the caller gets if this attempt was the last; `None` if the loop knows better.
+    /// The error for the caller if this attempt is the last. With `None`, the loop picks one.
     pub(crate) rejection: Option<Rejection>,
     pub(crate) can_replay: bool,
 }
@@ -103,7 +104,7 @@ impl AttemptError {
 /// Why the gateway ends a call itself.
 #[derive(Debug)]
 pub(crate) enum CallAbort {
-    /// Nothing of a response has reached the caller.
+    /// The call is rejected before any part of a response has reached the caller.
     Rejected(Rejection),
     /// A new snapshot forbids the call, which may be in the middle of its response.
     Revoked(Rejection),
@@ -118,7 +119,7 @@ pub(crate) enum CallAbort {
 }
 
 impl CallAbort {
-    /// For protocols that have no responses of their own.
+    /// For protocols in which the gateway cannot send a response.
     pub(crate) fn into_rejection(self) -> Rejection {
         match self {
             Self::Rejected(rejection) | Self::Revoked(rejection) => rejection,
@@ -132,14 +133,14 @@ impl CallAbort {
     }
 }
 
-/// An HTTP request as policies judge it: as the service gets it.
+/// An HTTP request as policies evaluate it, which is after route filters.
 #[derive(Clone, Copy)]
 pub(crate) struct RequestView<'a> {
     pub(crate) http: HttpRequest<'a>,
     pub(crate) headers: &'a dyn Headers,
 }
 
-/// A flow, and its request if it is one, as policies see them.
+/// Builds the input for policy checks from a flow and, for HTTP, its request.
 pub(crate) fn as_call<'a>(flow: &'a FlowInfo, request: Option<RequestView<'a>>) -> Call<'a> {
     let call = flow.as_call();
     let Some(RequestView { http, headers }) = request else { return call };

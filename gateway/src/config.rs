@@ -1,4 +1,4 @@
-//! The gateway's settings, with their defaults and reasons.
+//! The gateway's configuration file: fields, defaults and validation.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -26,23 +26,23 @@ pub use http::{Http1Config, Http2Config, HttpConfig, InvalidLimit};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Config {
-    /// This gateway's name, unique among the gateways of its cluster; or `--id`, `RIALTO_ID`.
+    /// This gateway's name, unique within its cluster. Can also be set with `--id` or `RIALTO_ID`.
     #[serde(default)]
     pub id: Option<InstanceId>,
-    /// Certificate, last good snapshot and last good local table.
+    /// Directory for the certificate and the last good snapshot and local table.
     pub data_folder: PathBuf,
-    /// The agent's Unix socket, where the first certificate comes from.
+    /// The agent's Unix socket, from which the gateway gets its first certificate.
     #[serde(default)]
     pub agent_socket: Option<PathBuf>,
-    /// Instead: the agent by the network, in Kubernetes.
+    /// The agent's network address, used in Kubernetes instead of `agentSocket`.
     #[serde(default)]
     pub agent: Option<AgentService>,
     pub tunnel: TunnelConfig,
-    /// Threads that carry traffic; as many as there are cores for this process by default.
+    /// Number of worker threads. Defaults to the number of cores available to the process.
     #[serde(default)]
     pub workers: Option<usize>,
-    /// Bytes that the buffers of all flows may hold together; by default a quarter of the
-    /// container's memory limit, or 256 MiB without one.
+    /// Total size of the buffers of all flows. Defaults to a quarter of the container's memory
+    /// limit, or 256 MiB if there is no limit.
     #[serde(default)]
     pub memory_budget_bytes: Option<usize>,
     #[serde(default)]
@@ -52,46 +52,48 @@ pub struct Config {
     /// Limits for HTTP/1.1 and HTTP/2.
     #[serde(default)]
     pub http: HttpConfig,
-    /// Health and metrics; on loopback, because they are not protected.
+    /// Address of the health and metrics endpoints. Defaults to loopback, because they have no
+    /// authentication.
     #[serde(default = "admin_default")]
     pub admin: SocketAddr,
     #[serde(default)]
     pub access_log: AccessLogTarget,
-    /// Who collects traces, and the access log where that says so.
+    /// The OTLP collector that receives traces, and the access log with `accessLog: otlp`.
     #[serde(default)]
     pub otlp: Option<OtlpCollector>,
-    /// Of the requests that come without a trace, how many begin one that is followed: from 0 to 1.
-    /// Nothing is traced without it; what fails always is with it.
+    /// Sampling rate, from 0 to 1, for requests that arrive without a trace context. If unset,
+    /// tracing is off. If set, failed requests are always traced.
     #[serde(default)]
     pub trace_share: Option<SampleRate>,
-    /// After a request to stop, the gateway fails its readiness check and keeps listening until
-    /// Kubernetes sends it no more connections, for this long at most.
+    /// On shutdown, the gateway fails its readiness check and keeps listening until Kubernetes
+    /// stops sending it connections, but no longer than this.
     #[serde(default, with = "duration")]
     pub handover_time_max: Duration,
-    /// After a request to stop, open flows may end by themselves for this long. Kubernetes grants a
-    /// pod 30 s by default; five are left to close.
+    /// On shutdown, open flows get this long to finish. Kubernetes' default grace period is 30 s;
+    /// the default here leaves 5 s for closing.
     #[serde(default = "drain_default", with = "duration")]
     pub drain_time_max: Duration,
-    /// For how long after their end certificates are believed, of parts that are known: while the
-    /// control plane is away nothing renews them.
+    /// How long expired certificates of known components are still trusted. Certificates cannot be
+    /// renewed while the control plane is down.
     #[serde(default = "certificate_grace_default", with = "duration")]
     pub certificate_grace: Duration,
 }
 
-/// The listener for other gateways.
+/// The tunnel listener, to which other gateways connect.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct TunnelConfig {
-    /// Address to listen on, by UDP and by TCP.
+    /// Address to listen on, for both UDP and TCP.
     pub listen: SocketAddr,
-    /// The same as other clusters see it; `listen` by default.
+    /// The address that other clusters dial. Defaults to `listen`.
     #[serde(default)]
     pub advertise: Option<SocketAddr>,
-    /// What carries flows to other gateways: by default what serves better, and what gets through.
+    /// The tunnel transports to use. By default, the gateway picks the better one that works for
+    /// each peer.
     #[serde(default)]
     pub carriers: TransportMode,
-    /// TCP address by which other clusters reach the tunnel where UDP is blocked; the same address
-    /// and port number as over UDP by default.
+    /// The TCP address that other clusters dial if UDP is blocked. Defaults to the UDP address and
+    /// port.
     #[serde(default)]
     pub advertise_tcp: Option<SocketAddr>,
     #[serde(default = "mtu_default")]
@@ -104,13 +106,13 @@ pub struct TunnelConfig {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum CaptureMode {
-    /// The gateway listens on every virtual IP itself; gateways on one host share them.
+    /// The gateway binds every virtual IP itself. Gateways on one host share the addresses.
     #[default]
     Bind,
-    /// The gateway listens on ports of its own that the bridge gave to services: in Kubernetes,
-    /// where a Service leads its cluster IP there.
+    /// The gateway listens on the ports that the control plane assigned to services. Used in
+    /// Kubernetes, where a Service forwards its cluster IP to such a port.
     Ports,
-    /// Only the far side is served.
+    /// No local listeners; the gateway serves only inbound flows from other gateways.
     Off,
 }
 
@@ -120,7 +122,7 @@ pub enum AccessLogTarget {
     #[default]
     Stdout,
     File(PathBuf),
-    /// To the collector that `otlp` names.
+    /// Sent to the collector configured in `otlp`.
     Otlp,
     Off,
 }
@@ -178,7 +180,7 @@ impl Config {
         {
             return Err(Error::MemoryBudget(bytes));
         }
-        // In Kubernetes the agent knows by which address the platform leads here.
+        // In Kubernetes, the agent discovers the gateway's external address.
         let advertised = self.tunnel.advertise.unwrap_or(listen);
         if self.agent.is_none() && advertised.ip().is_unspecified() {
             return Err(Error::Advertise(listen));
@@ -203,7 +205,7 @@ impl Config {
         self.id.as_ref().ok_or(Error::NoId)
     }
 
-    /// The cores count as the scheduler and the container's limit grant them.
+    /// The default core count respects CPU affinity and the container's CPU limit.
     pub(crate) fn workers(&self) -> usize {
         let cores = || std::thread::available_parallelism().map_or(1, usize::from);
         self.workers.unwrap_or_else(cores).min(limits::WORKERS_MAX)
@@ -213,7 +215,7 @@ impl Config {
         BootstrapSource::from_config(self.agent_socket.as_ref(), self.agent.as_ref())
     }
 
-    /// What the agent is told of the tunnel's address; `None` leaves it to the agent.
+    /// The tunnel address reported to the agent. With `None`, the agent determines it.
     pub(crate) fn advertised(&self) -> Option<SocketAddr> {
         let address = self.tunnel.advertise.unwrap_or(self.tunnel.listen);
         (!address.ip().is_unspecified()).then_some(address)

@@ -1,13 +1,13 @@
-//! The gateway's control side: identity, subscriptions, admin endpoints, and its end.
+//! Gateway lifecycle: identity, subscriptions, admin endpoints and shutdown.
 //!
 //! ```text
-//!   agent socket ─> identity ──────────────┐
-//!   bridge ─> snapshot ─> anchors, workers ├─> workers' threads (data path)
-//!   agent  ─> local table ───> workers     │
-//!   admin  <─ metrics, readiness <─────────┘
+//!   agent socket  ─> identity ───────────────────┐
+//!   control plane ─> snapshot ─> trust anchors ──┼─> worker threads (data path)
+//!   agent         ─> local table ────────────────┘         │
+//!   admin         <─ metrics, readiness <──────────────────┘
 //! ```
 //!
-//! Runs on the process's multi-thread runtime; the data path does not.
+//! This module runs on the process's multi-thread runtime. Each worker has its own runtime.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -63,7 +63,7 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
     gateway.run_until(stop).await
 }
 
-/// A gateway that has its identity and serves.
+/// A running gateway.
 pub struct Gateway {
     handover_time_max: Duration,
     drain_time_max: Duration,
@@ -83,7 +83,7 @@ impl fmt::Debug for Gateway {
 }
 
 impl Gateway {
-    /// Waits for the agent only if there is no identity yet.
+    /// Starts the gateway. Waits for the agent only if no identity is stored yet.
     pub async fn start(config: Config) -> anyhow::Result<Self> {
         config.check()?;
         let identity_dir = IdentityDir::new(config.data_folder.join("identity"));
@@ -156,7 +156,7 @@ impl Gateway {
         self.admin
     }
 
-    /// Serves until `stop`, then takes nothing new and waits for what is open.
+    /// Serves until `stop`, then stops accepting and drains open flows.
     pub async fn run_until(mut self, stop: CancellationToken) -> anyhow::Result<()> {
         let stopped = async {
             stop.cancelled().await;
@@ -185,9 +185,9 @@ impl Gateway {
     }
 }
 
-/// What the subscriptions feed and the admin endpoints show.
+/// Gateway-wide state, updated by the subscriptions and read by the admin endpoints.
 struct GatewayControl {
-    /// The own cluster's trust domain.
+    /// The local cluster's trust domain.
     local_domain: TrustDomain,
     identity: Identity,
     workers: Workers,
@@ -196,17 +196,17 @@ struct GatewayControl {
     snapshot_state: watch::Sender<subscribe::SubscriptionStatus>,
     agent_connected: watch::Sender<bool>,
     has_table: watch::Sender<bool>,
-    /// The anchors of other clusters, as the snapshot in service has them.
+    /// Trust anchors of other clusters, from the current snapshot.
     anchors: watch::Sender<Vec<(TrustDomain, Vec<u8>)>>,
-    /// The CAs that rotations have replaced. Connections that they vouched for may go on.
+    /// CAs replaced by rotation. Existing connections that they authenticated may stay open.
     rotated: watch::Sender<TrustBundle>,
-    /// Whether the platform still sends connections here, once this gateway is stopping.
+    /// During shutdown: whether the platform still routes connections to this gateway.
     routing: watch::Sender<Routing>,
     is_stopping: watch::Sender<bool>,
-    /// What the bridge is to be told of traffic.
+    /// Traffic reports waiting to be sent to the control plane.
     traffic: Outbox,
     quotas: LocalQuotas,
-    /// The counters of the snapshot in service; those of the next are derived from them.
+    /// Runtime counters for the current snapshot. The next snapshot's are derived from them.
     runtime: watch::Sender<Runtime>,
 }
 
@@ -287,7 +287,7 @@ impl GatewayControl {
         }
     }
 
-    /// What only gateways do; each task runs for ever.
+    /// Spawns the gateway-specific background tasks. None of them returns in normal operation.
     fn start(self: &Arc<Self>, tasks: &mut JoinSet<&'static str>, admin: TcpListener) {
         let control = Arc::clone(self);
         tasks.spawn(async move {
@@ -329,8 +329,8 @@ impl GatewayControl {
         }
     }
 
-    /// Believes the bridge and the own cluster by the identity's own word, every other cluster by
-    /// the snapshot's. Returns whether anything changed.
+    /// Rebuilds the trust bundle. Anchors of the control plane and the local cluster come from the
+    /// identity's bundle, all others from the snapshot. Returns whether the bundle changed.
     fn merge_anchors(&self) -> bool {
         let current = self.identity.bundle();
         let mut merged = TrustBundle::default();
@@ -350,7 +350,7 @@ impl GatewayControl {
         changed
     }
 
-    /// Takes from the workers what they counted, every two seconds.
+    /// Collects the workers' traffic statistics every two seconds.
     async fn report_traffic(&self) {
         let mut ticks = interval_at(Instant::now() + limits::TRAFFIC_STEP, limits::TRAFFIC_STEP);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -364,12 +364,12 @@ impl GatewayControl {
         }
     }
 
-    /// Passes changes of certificate and anchors on to the workers.
+    /// Notifies the workers when the certificate or the trust anchors change.
     async fn watch_identity(&self) {
         let mut changes = self.identity.watch();
         let mut certificate = self.identity.svid();
         while changes.changed().await.is_ok() {
-            // A renewal brings a bundle of its own, without the snapshot's anchors.
+            // A renewal replaces the bundle with one that lacks the snapshot's anchors.
             self.merge_anchors();
             let renewed = self.identity.svid();
             let notified = if Arc::ptr_eq(&renewed, &certificate) {

@@ -1,4 +1,5 @@
-//! UDP sockets of workloads: many datagrams pass in one call, in both directions.
+//! Batched I/O on workload-facing UDP sockets: one system call sends or receives many datagrams
+//! (GSO, GRO).
 
 use std::cell::RefCell;
 use std::fmt;
@@ -14,23 +15,23 @@ use socket2::{Domain, Protocol, Socket, Type};
 use tokio::io::Interest;
 use tokio::net::UdpSocket;
 
-/// Messages read in one call.
+/// Messages read per system call.
 const MESSAGES: usize = 8;
-/// Bytes that UDP over IPv4 has room for.
+/// The largest UDP payload over IPv4.
 const MESSAGE_BYTES: usize = 65_507;
 
-/// What the sockets of one worker share.
+/// Batch buffers and offload state, shared by the UDP sockets of one worker.
 pub(crate) struct UdpBatcher {
     state: UdpSocketState,
     recv_buffers: RefCell<[Box<[u8]>; MESSAGES]>,
     send_buffer: RefCell<Vec<u8>>,
 }
 
-/// The other end of a datagram.
+/// The remote end of a datagram.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct UdpPeer {
     pub(crate) address: SocketAddr,
-    /// By which of this machine's addresses they know each other.
+    /// The local address that the peer sends to, and that replies come from.
     pub(crate) local_ip: Option<IpAddr>,
 }
 
@@ -42,7 +43,8 @@ impl fmt::Debug for UdpBatcher {
 
 impl UdpBatcher {
     pub(crate) fn new() -> io::Result<Self> {
-        // Making it forbids a socket to send what has to be divided, which workloads may do.
+        // Use a throwaway socket: `UdpSocketState::new` disables IP fragmentation, which workloads
+        // may need.
         let probe = open(Ipv4Addr::UNSPECIFIED.into())?;
         Ok(Self {
             state: UdpSocketState::new(UdpSockRef::from(&probe))?,
@@ -53,7 +55,7 @@ impl UdpBatcher {
         })
     }
 
-    /// Hands over what has arrived, one by one.
+    /// Receives one batch and passes each datagram to the callback.
     pub(crate) fn poll_receive(
         &self,
         socket: &UdpSocket,
@@ -68,7 +70,7 @@ impl UdpBatcher {
             let mut slices = buffers.each_mut().map(|bytes| IoSliceMut::new(bytes));
             let receive = || {
                 count = self.state.recv(UdpSockRef::from(socket), &mut slices, &mut meta)?;
-                // Fewer than there was room for means that no more is there.
+                // A partial batch means that the socket is drained.
                 if count < MESSAGES { Err(io::ErrorKind::WouldBlock.into()) } else { Ok(()) }
             };
             match socket.try_io(Interest::READABLE, receive) {
@@ -82,7 +84,7 @@ impl UdpBatcher {
         for (meta, buffer) in meta[..count].iter().zip(&*buffers) {
             let peer = UdpPeer { address: meta.addr, local_ip: meta.dst_ip };
             let received = Bytes::copy_from_slice(&buffer[..meta.len]);
-            // One without content has a length, too.
+            // An empty datagram must be delivered too.
             for start in (0..meta.len.max(1)).step_by(meta.stride.max(1)) {
                 on_datagram(peer, received.slice(start..meta.len.min(start + meta.stride)));
             }
@@ -90,11 +92,12 @@ impl UdpBatcher {
         Poll::Ready(Ok(()))
     }
 
-    /// How many from the front may leave in one call: those of one length, and a shorter one.
+    /// How many leading datagrams fit into one GSO send: a run of equal length, plus one shorter
+    /// datagram.
     fn gso_batch_len(&self, datagrams: &[Bytes]) -> usize {
         let length = datagrams.first().map_or(0, Bytes::len);
         let Some(fitting) = MESSAGE_BYTES.checked_div(length) else { return 1 };
-        // The kernel divides a longer one that comes alone, and refuses several.
+        // The kernel fragments a long datagram that is sent alone, but rejects a batch of them.
         if length > limits::UDP_GSO_BYTES_MAX {
             return 1;
         }
@@ -104,8 +107,9 @@ impl UdpBatcher {
         same_len + usize::from(same_len < max && datagrams.get(same_len).is_some_and(is_last))
     }
 
-    /// Sends to one peer; neighbours of one length leave in one call. What the kernel has no room
-    /// for is dropped, as on any way; an error is what came of earlier ones.
+    /// Sends to one peer, batching consecutive datagrams of equal length. Datagrams that overflow
+    /// the socket buffer are dropped, as anywhere on a network. An error reports the failure of
+    /// earlier datagrams.
     pub(crate) fn send(
         &self,
         socket: &UdpSocket,
@@ -130,7 +134,8 @@ impl UdpBatcher {
                 segment_size: (count > 1).then_some(first.len()),
                 src_ip: peer.local_ip,
             };
-            // Nobody waits for room, so that the runtime need not know of it.
+            // Bypasses Tokio's readiness tracking, because nothing waits for the socket to become
+            // writable.
             match self.state.try_send(UdpSockRef::from(socket), &transmit) {
                 Err(error) if is_unreachable(&error) => return Err(error),
                 Ok(()) | Err(_) => datagrams = rest,
@@ -140,14 +145,14 @@ impl UdpBatcher {
     }
 }
 
-/// Whether the other end, or the way there, is gone. Other errors are about a datagram: one that is
-/// too long, for example.
+/// Whether the peer or the route to it is gone. Other errors concern a single datagram, for example
+/// one that is too long.
 fn is_unreachable(error: &io::Error) -> bool {
     use io::ErrorKind::{ConnectionRefused, HostUnreachable, NetworkUnreachable};
     matches!(error.kind(), ConnectionRefused | HostUnreachable | NetworkUnreachable)
 }
 
-/// A socket that gets datagrams joined, and says to which address each was sent.
+/// Opens a UDP socket with GRO that reports the destination address of each datagram.
 pub(crate) fn open(family: IpAddr) -> io::Result<Socket> {
     let unspecified = match family {
         IpAddr::V4(_) => SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)),
@@ -155,7 +160,7 @@ pub(crate) fn open(family: IpAddr) -> io::Result<Socket> {
     };
     let socket = Socket::new(Domain::for_address(unspecified), Type::DGRAM, Some(Protocol::UDP))?;
     socket.set_nonblocking(true)?;
-    // Without it they come one by one.
+    // Without GRO, datagrams arrive one at a time.
     if let Err(error) = setsockopt(&socket, sockopt::UdpGroSegment, &true) {
         tracing::debug!(%error, "the kernel does not join datagrams");
     }

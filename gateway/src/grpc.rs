@@ -1,4 +1,4 @@
-//! What gateways know of gRPC over HTTP/2: its statuses, its deadlines, and how it is answered.
+//! gRPC helpers: status codes, `grpc-timeout` and `grpc-message`.
 
 use std::fmt::Write;
 use std::time::Duration;
@@ -13,8 +13,8 @@ const UNIMPLEMENTED: u16 = 12;
 const INTERNAL: u16 = 13;
 pub(crate) const UNAVAILABLE: u16 = 14;
 
-/// What tells a caller of gRPC the same as a status of HTTP: as clients map it that get one, except
-/// for a time that is up, which has a status of its own.
+/// Maps an HTTP status to a gRPC status as gRPC clients do, except that timeouts become
+/// `DEADLINE_EXCEEDED`.
 pub(crate) fn status_of(http: u16) -> u16 {
     match http {
         200 => OK,
@@ -49,7 +49,7 @@ pub(crate) fn is_native(content_type: &[u8]) -> bool {
     content_type.strip_prefix(b"application/grpc").is_some_and(|rest| !rest.starts_with(b"-web"))
 }
 
-/// As people write it; a number that gRPC does not know is what it calls unknown.
+/// The canonical name of a status; `UNKNOWN` for an undefined number.
 pub(crate) fn name(status: u16) -> &'static str {
     const NAMES: [&str; 17] = [
         "OK",
@@ -73,12 +73,12 @@ pub(crate) fn name(status: u16) -> &'static str {
     NAMES.get(usize::from(status)).copied().unwrap_or(NAMES[usize::from(UNKNOWN)])
 }
 
-/// The value of `grpc-status`.
+/// Parses a `grpc-status` value.
 pub(crate) fn parse_status(value: &[u8]) -> Option<u16> {
     std::str::from_utf8(value.trim_ascii()).ok()?.parse().ok()
 }
 
-/// The value of `grpc-timeout`: up to eight digits and a unit.
+/// Parses a `grpc-timeout` value: up to eight digits and a unit.
 pub(crate) fn parse_timeout(value: &[u8]) -> Option<Duration> {
     let (unit, digits) = value.split_last()?;
     if !(1..=8).contains(&digits.len()) || !digits.iter().all(u8::is_ascii_digit) {
@@ -110,7 +110,7 @@ pub(crate) fn format_timeout(timeout: Duration) -> String {
     format!("{}H", u128::from(timeout.as_secs().div_ceil(3_600)).min(EIGHT_DIGITS))
 }
 
-/// Text as `grpc-message` has it.
+/// Percent-encodes text for `grpc-message`.
 pub(crate) fn encode_message(text: &str) -> String {
     let mut encoded = String::with_capacity(text.len());
     for byte in text.bytes() {

@@ -1,7 +1,7 @@
-//! A gateway that is asked to stop keeps listening until its platform sends it no more connections.
+//! Delays shutdown until the platform stops sending connections to this gateway.
 //!
-//! The agent reports when no EndpointSlice names the gateway any more. Each node applies that a
-//! little later, so the gateway also waits until new connections have stopped coming.
+//! The agent reports when the gateway is no longer in any EndpointSlice. Each node applies that
+//! change a little later, so the gateway also waits until new connections stop arriving.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::limits;
 
-/// Set by every connection and UDP flow that a local caller opens.
+/// A flag that every new connection or UDP flow from a local client sets.
 #[derive(Debug, Default)]
 pub(crate) struct ArrivalFlag(AtomicBool);
 

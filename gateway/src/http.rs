@@ -1,21 +1,21 @@
-//! HTTP between a client and an endpoint: heads parsed strictly, contents relayed as they come.
+//! The HTTP proxy. It parses headers strictly and streams bodies.
 //!
 //! ```text
-//!   near: client's TCP connection --+
-//!         client's stream (http2) --+--> client --+
-//!                                                 +--> exchange: request up, response down
-//!   far:  a peer gateway's stream ----------------+                 |
-//!                                     origin: connection, or stream (http2), of the endpoint
+//!   outbound: client's TCP connection --+
+//!             client's stream (http2) --+--> client --+
+//!                                                     +--> exchange: request up, response down
+//!   inbound:  a peer gateway's stream ----------------+                 |
+//!                                       upstream: the endpoint's connection, or stream (http2)
 //!
-//!   pure:  chunks --> collect::Collector --> head::RequestHead --> hop::write_request
-//!                        |                      |
-//!                        |                      +--> Framing --> body::Body --> cut chunks
-//!                        +--> Defect: a status and a reason, never a repair
+//!   no I/O:  chunks --> head_reader::HeadReader --> head::RequestHead --> hop::write_request
+//!                          |                           |
+//!                          |                           +--> Framing --> body::BodyDecoder
+//!                          +--> CodecError: a status and a reason; nothing is repaired
 //! ```
 //!
-//! A message from an HTTP/1.1 end travels as it came. A message from an HTTP/2 end travels in the
-//! neutral form (`head::neutral`, `frames`) and is converted only for a reader that needs HTTP/1.1.
-//! Only `side`, `client_sink`, `http2`, `origin`, `near` and `far` touch sockets and streams.
+//! An HTTP/1.1 message is forwarded in its wire format. An HTTP/2 message is forwarded in the
+//! neutral form (`head::neutral`, `frames`) and is only converted for a receiver that needs
+//! HTTP/1.1. Only `transport`, `client_sink`, `http2`, `upstream`, `outbound` and `inbound` do I/O.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -52,10 +52,10 @@ mod target;
 mod transport;
 mod upstream;
 
-/// As many as tell a request from other protocols.
+/// How many bytes are needed to tell HTTP from other protocols.
 pub(crate) const FIRST_BYTES: usize = 32;
 
-/// Whether a connection that begins so may carry requests: a method, a space, and a target.
+/// Whether a connection's first bytes look like a request line: a method, a space and a target.
 pub(crate) fn may_be_request(first: &[u8]) -> bool {
     let mut parts = first.splitn(2, |&byte| byte == b' ');
     let method = parts.next().unwrap_or_default();
@@ -64,7 +64,7 @@ pub(crate) fn may_be_request(first: &[u8]) -> bool {
         && target.is_none_or(|first| matches!(first, b'/' | b'*' | b'h'))
 }
 
-/// How a request ended, as its record says it.
+/// The HTTP and gRPC status of a request, for the access log.
 #[derive(Debug, Clone, Copy, Default)]
 struct ResponseStatus {
     http: Option<u16>,
@@ -77,18 +77,18 @@ impl From<u16> for ResponseStatus {
     }
 }
 
-/// What all requests of one worker share.
+/// State shared by all HTTP requests of one worker.
 #[derive(Debug)]
 pub(crate) struct HttpContext {
     pub(crate) shared: WorkerState,
     upstreams: upstream::UpstreamPool,
     pub(crate) streams: stream_pool::StreamPools,
     retry_budget: budget::DefaultRetryBudget,
-    /// Copies of requests that are under way.
+    /// The number of mirrored requests in flight.
     active_mirrors: Cell<usize>,
-    /// Room for the unread content of peers' requests that wait in line.
+    /// Limits the unread body bytes of queued inbound requests.
     pending_bytes: Semaphore,
-    /// Shorter in tests.
+    /// A `Cell` so that tests can shorten the timeouts.
     limits: Cell<exchange::RequestLimits>,
     linger_time_max: Duration,
     http2: config::Http2Config,
@@ -96,7 +96,7 @@ pub(crate) struct HttpContext {
 }
 
 impl HttpContext {
-    /// For one of so many workers.
+    /// Creates the context for one of `workers` workers.
     pub(crate) fn new(shared: WorkerState, config: &config::HttpConfig, workers: usize) -> Self {
         let upstreams = upstream::UpstreamPool::new(config, shared.metrics().memory.clone());
         Self {
@@ -113,13 +113,13 @@ impl HttpContext {
         }
     }
 
-    /// Ends what waits in vain for another request, for as long as it is polled.
+    /// Closes expired idle connections and streams periodically, until the gateway drains.
     pub(crate) async fn reap_idle(&self) {
         tokio::select! {
             () = self.sweep() => {}
             () = self.shared.draining() => {}
         }
-        // The connections to peers end with their streams.
+        // Connections to peers only close when they have no streams left.
         self.streams.close_all();
     }
 

@@ -1,5 +1,5 @@
-//! Local listeners: one per virtual IP and port of a service, or one per gateway port, opened and
-//! closed with the snapshot.
+//! Listeners for local workloads: one per virtual IP and port of a service, or one per gateway
+//! port. They are opened and closed as the snapshot changes.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -26,11 +26,11 @@ use crate::datagrams;
 use crate::shared::WorkerState;
 use crate::socket::set_options;
 
-/// A local workload's connection, and what it dialled.
+/// A connection from a local workload, and the service port that it dialled.
 #[derive(Debug)]
 pub(crate) struct Downstream {
     pub(crate) stream: TcpStream,
-    /// By which its workload is known as a caller.
+    /// The address that identifies the calling workload.
     pub(crate) source: SocketAddr,
     pub(crate) service: ServiceName,
     pub(crate) port: u16,
@@ -51,11 +51,11 @@ pub(crate) struct IngressListeners {
     handlers: ListenerHandlers,
     open: BTreeMap<ListenAddress, IngressListener>,
     failed: BTreeMap<ListenAddress, String>,
-    /// What is not listened for because nobody can serve it.
+    /// Addresses that are not bound because no endpoint can serve them.
     unserved: ServicePorts,
 }
 
-/// Where a gateway listens; a number may be a port of both transports.
+/// A socket address and its protocol. The same port number can be used for both TCP and UDP.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ListenAddress {
     transport: Transport,
@@ -71,25 +71,25 @@ impl fmt::Display for ListenAddress {
     }
 }
 
-/// The service and its port behind each.
+/// The service and port behind each listen address.
 type ServicePorts = BTreeMap<ListenAddress, (ServiceName, u16)>;
 
-/// Who takes what the listeners accept.
+/// Callbacks for accepted connections and for UDP sockets.
 #[derive(Clone)]
 struct ListenerHandlers {
     on_accept: Rc<dyn Fn(Downstream)>,
-    /// Reads a port of datagrams until it is aborted.
+    /// Spawns the task that reads a UDP socket until it is aborted.
     spawn_udp: Rc<dyn Fn(UdpListener) -> AbortHandle>,
     host_address: HostAddress,
 }
 
-/// By which of its addresses this machine's own programs are known as callers.
+/// The address that identifies processes on this host as callers.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct HostAddress(Rc<Cell<Option<IpAddr>>>);
 
 impl HostAddress {
-    /// Who sent something to `dialled`. The kernel gives a machine's programs the virtual IP that
-    /// they dial as their own, unless the route there names another one.
+    /// Returns the address that identifies the sender. When a local process dials a virtual IP, the
+    /// kernel uses that IP as the source too, unless the route specifies another one.
     pub(crate) fn source(&self, source: IpAddr, dialled: IpAddr) -> IpAddr {
         self.0.get().filter(|_| dialled == source).unwrap_or(source)
     }
@@ -104,12 +104,12 @@ impl fmt::Debug for IngressListeners {
 #[derive(Debug)]
 struct IngressListener {
     target: ListenerTarget,
-    /// Absent for datagrams, which are read by their task alone.
+    /// `None` for UDP, where the task owns the socket.
     socket: Option<Rc<TcpListener>>,
     task: AbortHandle,
 }
 
-/// What every connection of a listener dialled.
+/// The original destination of a listener's connections.
 #[derive(Debug, Clone)]
 struct ListenerTarget {
     address: IpAddr,
@@ -118,7 +118,7 @@ struct ListenerTarget {
 }
 
 impl IngressListeners {
-    /// `take` starts a flow for each connection, `read` those of a port of datagrams.
+    /// `on_accept` starts a flow for each TCP connection. `spawn_udp` serves a UDP socket.
     pub(crate) fn new(
         capture: CaptureMode,
         on_accept: Rc<dyn Fn(Downstream)>,
@@ -138,7 +138,7 @@ impl IngressListeners {
         &self.failed
     }
 
-    /// Opens what is missing and closes what is no longer a service. Flows go on.
+    /// Opens missing listeners and closes those of removed services. Open flows continue.
     pub(crate) fn reconcile(&mut self, shared: &WorkerState) {
         if self.capture == CaptureMode::Off || shared.is_draining() {
             return;
@@ -170,7 +170,7 @@ impl IngressListeners {
                     self.failed.remove(&listening);
                     self.open.insert(listening, listener);
                 }
-                // Nobody can call by a family that this machine does not know.
+                // The host does not support this address family, so no client can use it.
                 Err(error) if error.raw_os_error() == Some(Errno::EAFNOSUPPORT as i32) => {}
                 Err(error) => {
                     shared.metrics().listener_failures.inc();
@@ -189,12 +189,12 @@ impl IngressListeners {
         shared.update_stats(|share| share.listeners = self.open.len());
     }
 
-    /// What people have to put right so that services are reached from here.
+    /// Listener failures that an operator must fix.
     pub(crate) fn findings(&self) -> Vec<Finding> {
         findings(&self.failed)
     }
 
-    /// Opens what somebody can serve again.
+    /// Opens the listeners of services that have become available again.
     pub(crate) fn reopen(&mut self, shared: &WorkerState) {
         if self
             .unserved
@@ -205,8 +205,8 @@ impl IngressListeners {
         }
     }
 
-    /// Closes those for connections, after taking what the kernel has accepted already. Datagrams
-    /// have nobody else to go to as long as this process is there.
+    /// Closes the TCP listeners, after accepting the connections in their backlog. UDP sockets stay
+    /// open, because their datagrams cannot go to another gateway while this process runs.
     pub(crate) fn close_tcp(&mut self) {
         self.open.retain(|listen_address, listener| {
             let is_udp = listen_address.transport == Transport::Udp;
@@ -217,7 +217,7 @@ impl IngressListeners {
         });
     }
 
-    /// Ends the flows of datagrams, too.
+    /// Closes all listeners, which also ends the UDP flows.
     pub(crate) fn close_all(&mut self) {
         for listener in std::mem::take(&mut self.open).into_values() {
             listener.close(&self.handlers);
@@ -249,7 +249,7 @@ impl IngressListener {
         }
     }
 
-    /// Takes what waits, and nothing more.
+    /// Accepts the connections in the backlog and stops listening.
     fn close(&self, handlers: &ListenerHandlers) {
         self.task.abort();
         let Some(socket) = &self.socket else { return };
@@ -269,13 +269,13 @@ impl ListenerHandlers {
     }
 }
 
-/// The addresses to listen on. Two services on one address and port cannot be: virtual IPs are
-/// unique, and so are gateway ports.
+/// The addresses to listen on. Services cannot collide, because virtual IPs and gateway ports are
+/// unique.
 fn desired_listeners(snapshot: &Snapshot, capture: CaptureMode) -> ServicePorts {
     let mut wanted = BTreeMap::new();
     for (name, service) in &snapshot.services {
         let tcp = service.ports.iter().map(|port| (Transport::Tcp, port.port.get()));
-        // The endpoints of a headless service are dialled without gateways.
+        // Clients dial the endpoints of a headless service directly.
         let udp = service.udp_ports.iter().filter(|_| service.headless.is_none());
         let udp = udp.map(|port| (Transport::Udp, port.port.get()));
         for (transport, port) in tcp.chain(udp) {
@@ -349,7 +349,7 @@ fn bind(socket: &Socket, address: SocketAddr) -> io::Result<()> {
     socket.set_reuse_address(true)?;
     // Several gateways on one host share a virtual IP.
     socket.set_reuse_port(true)?;
-    // The range may be routed to this host later than the snapshot comes.
+    // The range may be routed to this host only after the snapshot arrives.
     if address.is_ipv4() {
         socket.set_freebind_v4(true)?;
     } else {
@@ -365,14 +365,14 @@ async fn accept(handlers: ListenerHandlers, socket: Rc<TcpListener>, target: Lis
             Ok((stream, source)) => handlers.accept(stream, source, &target),
             Err(error) => {
                 tracing::warn!(%error, "cannot accept a connection; are file descriptors left?");
-                // What is missing does not come back in the same instant.
+                // Back off: an immediate retry would hit the same resource limit.
                 tokio::time::sleep(limits::ACCEPT_BACKOFF).await;
             }
         }
     }
 }
 
-/// By which of its addresses this machine is known.
+/// The first address of this host that the local table lists as a caller.
 fn host_address(table: &LocalTable) -> Option<IpAddr> {
     let interfaces = nix::ifaddrs::getifaddrs().ok()?;
     let addresses = interfaces.filter_map(|interface| {

@@ -1,15 +1,16 @@
-//! The east-west gateway: capture, tunnel, relay, balancing, enforcement.
+//! The east-west gateway: traffic capture, tunnels, relaying, load balancing and policy
+//! enforcement.
 //!
 //! ```text
 //!   workload ─> ingress ─> call::outbound ─> tunnel ══════> tunnel ─> call::inbound ─> endpoint
 //!                          choose, admit, retry (core)                admit, choose (core)
 //!
 //!   control ─> workers ─> worker: starts the flows of one thread
-//!                           └──> shared: what they need; tables, choice, streams, counters
+//!                           └──> shared: per-worker state (tables, health, pool, counters)
 //! ```
 //!
-//! Modules use what stands below them only: `worker`, then `tcp`, `udp` and `http`, then `call`,
-//! `throttle` and `observe`, then `shared`, then `tunnel`.
+//! Modules depend only on lower layers. From the top: `worker`; `tcp`, `udp` and `http`; `call`,
+//! `throttle` and `observe`; `shared`; `tunnel`.
 
 pub mod access_log;
 mod call;
@@ -39,7 +40,7 @@ mod udp_flows;
 pub mod worker;
 mod workers;
 
-/// Parsers of what strangers send.
+/// Fuzzing entry points for the parsers of untrusted input.
 #[doc(hidden)]
 pub mod fuzz {
     pub use crate::http::fuzz::messages;

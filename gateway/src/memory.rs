@@ -1,8 +1,9 @@
-//! The memory budget of the gateway process: one counter that all workers charge their buffers to.
+//! The gateway's memory budget: one counter to which all workers charge their buffers.
 //!
-//! Whoever holds a flow's bytes, or has allowed a peer to send some, keeps a [`Reservation`] of
-//! that size. `rialto_core::memory` decides how large a buffer may become. A charge never fails and
-//! never waits: every flow can always make progress with a minimum buffer.
+//! Code that buffers a flow's bytes, or has granted a peer credit to send some, holds a
+//! [`Reservation`] of that size. `rialto_core::memory` decides how large a buffer may become. A
+//! charge never fails and never waits, so every flow can always make progress with a minimum
+//! buffer.
 
 use std::fmt;
 use std::sync::Arc;
@@ -20,7 +21,7 @@ mod trim;
 
 pub(crate) use trim::trim_periodically;
 
-/// A handle on the budget; clones share it.
+/// A handle to the budget; clones share it.
 #[derive(Debug, Clone)]
 pub struct MemoryBudget(Arc<BudgetCounter>);
 
@@ -95,7 +96,7 @@ impl Reservation {
         self.budget.usage()
     }
 
-    /// Charges `bytes` in place of the present size, even beyond the budget.
+    /// Changes the charge to `bytes`, even if that exceeds the budget.
     pub fn resize(&mut self, bytes: usize) {
         let used = &self.budget.0.used;
         if bytes > self.bytes {

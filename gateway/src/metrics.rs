@@ -1,4 +1,4 @@
-//! Every counter and gauge of the gateway, by name.
+//! The gateway's Prometheus metrics.
 
 mod local_counter;
 mod worker_stats;
@@ -22,12 +22,13 @@ use crate::tunnel::quic::StrayDatagrams;
 use local_counter::LocalCounter;
 pub use worker_stats::{PeerStats, WorkerStats, WorkerStatsMap};
 
-/// On which side of a flow this gateway is.
+/// The gateway's role in a flow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, EncodeLabelValue)]
 pub enum Side {
-    /// Next to the caller, who connected to it.
+    /// Outbound: the source gateway, to which the caller connected.
     Near,
-    /// Next to the endpoint, to which it connected; mostly in another cluster.
+    /// Inbound: the gateway that connected to the endpoint, usually for a caller in another
+    /// cluster.
     Far,
 }
 
@@ -91,20 +92,20 @@ pub struct Metrics {
     pub listener_failures: Counter,
     pub panics: Counter,
     pub snapshot_index: Gauge,
-    /// What each worker has at the moment.
+    /// Each worker's current gauges.
     pub workers: Arc<WorkerStatsMap>,
-    /// What people have to put right: words, which no metric has room for.
+    /// Problems that an operator must fix. They are text, so they cannot be metrics.
     pub findings: watch::Sender<Vec<Finding>>,
     pub stray_datagrams: Arc<StrayDatagrams>,
     pub(crate) arrivals: crate::handover::ArrivalFlag,
     pub memory: MemoryBudget,
-    /// Spans and log records for a collector.
+    /// Counters of the spans and log records exported to the collector.
     pub exported: ExportMetrics,
-    /// By service, as the workers report it every two seconds.
+    /// Per-service totals, which the workers update every two seconds.
     pub traffic: Arc<Totals>,
 }
 
-/// What nearly every flow and request of one side counts, without a look-up for each.
+/// The counters that nearly every flow of one side updates, cached to avoid label lookups.
 #[derive(Debug)]
 pub(crate) struct SideCounters {
     pub(crate) open: Gauge,
@@ -135,7 +136,7 @@ impl SideCounters {
         }
     }
 
-    /// Adds what was counted since the last time to the gateway's counters.
+    /// Adds the counts since the last flush to the gateway's counters.
     pub(crate) fn flush(&self) {
         let served = [&self.tcp_served, &self.udp_served, &self.http_served];
         let bytes = [&self.bytes_to_service, &self.bytes_to_caller];

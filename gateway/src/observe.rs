@@ -1,4 +1,4 @@
-//! What a flow or request showed: its line in the access log and its counters, when it ends.
+//! Tracks each flow or request, and writes its access log line, metrics and spans when it ends.
 
 use std::cell::{Cell, RefCell};
 use std::net::{IpAddr, SocketAddr};
@@ -35,11 +35,11 @@ pub(crate) struct ByteCounts {
 pub(crate) struct AttemptTiming {
     sent: Cell<Option<std::time::Instant>>,
     response: Cell<Option<(u16, std::time::Instant)>>,
-    /// Since when more of a body of a declared length is awaited.
+    /// Since when the gateway has been waiting for more of a body with a declared length.
     stalled: Cell<Option<std::time::Instant>>,
-    /// Bytes of the body so far, for a response that never ends.
+    /// Body bytes relayed so far, for a response that does not complete.
     relayed: Cell<u64>,
-    /// Counts the request as waiting until its response begins; only at the source gateway.
+    /// Counts the request as pending until its response starts. Only set at the source gateway.
     pending: RefCell<Option<PendingRequestGuard>>,
 }
 
@@ -55,18 +55,18 @@ impl AttemptTiming {
         Some(end.saturating_duration_since(self.sent.get()?))
     }
 
-    /// The response does not go to the caller.
+    /// Forgets a response that is not forwarded to the caller.
     pub(crate) fn discard_response(&self) {
         self.response.set(None);
     }
 
-    /// The gateway has held the request back, so the caller has waited although nothing was sent.
+    /// Starts the wait at `since`, for a request that the gateway delayed and never sent.
     pub(crate) fn set_waiting_since(&self, since: std::time::Instant) {
         self.sent.set(Some(since));
     }
 }
 
-/// Tells those who measure a request how its attempt goes.
+/// Reports an attempt's progress to its timing, the adaptive limit and the load balancer.
 #[derive(Debug)]
 pub(crate) struct Observer<'a> {
     limit_sample: Option<&'a AdaptivePermit>,
@@ -75,7 +75,7 @@ pub(crate) struct Observer<'a> {
 }
 
 impl Observer<'_> {
-    /// The endpoint has the whole request.
+    /// The whole request has been sent.
     pub(crate) fn on_request_sent(&self) {
         let now = std::time::Instant::now();
         self.timing.sent.set(Some(now));
@@ -107,7 +107,7 @@ impl Observer<'_> {
         self.timing.stalled.set(None);
     }
 
-    /// Nothing more comes; `None` if the attempt showed nothing of its endpoint.
+    /// The attempt has ended. `outcome` is `None` if it says nothing about the endpoint's health.
     pub(crate) fn on_end(&self, outcome: Option<Outcome>, now: std::time::Instant) {
         match (self.limit_sample, outcome) {
             (Some(sample), Some(Outcome::Served)) => sample.responded(now),
@@ -122,7 +122,7 @@ impl Observer<'_> {
     }
 }
 
-/// One flow or HTTP request, filled in as it goes.
+/// Everything recorded about one flow or HTTP request, like Envoy's `StreamInfo`.
 #[derive(Debug)]
 pub(crate) struct FlowInfo {
     side: Side,
@@ -132,7 +132,7 @@ pub(crate) struct FlowInfo {
     caller: CallerInfo,
     caller_address: Option<IpAddr>,
     service: ServiceName,
-    /// The service that is called instead, if the one dialled has fallen back to it.
+    /// The fallback service, once the call has fallen back to it.
     fallback: Option<ServiceName>,
     port: u16,
     transport: Transport,
@@ -140,14 +140,14 @@ pub(crate) struct FlowInfo {
     pub(crate) backend: Option<ServiceName>,
     target: Option<FlowTarget>,
     failure: Option<(Code, &'static str)>,
-    /// Whether the caller left before the request had ended.
+    /// Whether the caller disconnected before the request ended.
     is_abandoned: bool,
     timing: AttemptTiming,
     pub(crate) attempts: u32,
     pub(crate) bytes: ByteCounts,
-    /// What it counts for while it goes on.
+    /// Counts the flow towards its endpoint's load while it is active.
     endpoint_load: Option<LoadGuard>,
-    /// Only while the gateway traces.
+    /// Only set if tracing is enabled.
     trace: Option<Box<RefCell<RequestTrace>>>,
 }
 
@@ -201,7 +201,7 @@ impl FlowInfo {
         }
     }
 
-    /// It is one of datagrams.
+    /// Marks the flow as UDP.
     #[must_use]
     pub(crate) fn with_udp(self) -> Self {
         Self { transport: Transport::Udp, ..self }
@@ -219,7 +219,8 @@ impl FlowInfo {
         &self.timing
     }
 
-    /// From here on it is a call of that service. It is still counted for the one dialled.
+    /// Makes this a call to the fallback `service`. Metrics still count it for the original
+    /// service.
     pub(crate) fn set_fallback(&mut self, service: ServiceName) {
         self.fallback = Some(service);
         self.backend = None;
@@ -238,7 +239,7 @@ impl FlowInfo {
         self.trace = Some(Box::new(RefCell::new(trace)));
     }
 
-    /// Does nothing unless the gateway traces.
+    /// Does nothing unless tracing is enabled.
     pub(crate) fn with_trace(&self, change: impl FnOnce(&mut RequestTrace)) {
         if let Some(trace) = &self.trace {
             change(&mut trace.borrow_mut());
@@ -249,7 +250,7 @@ impl FlowInfo {
         &self.caller
     }
 
-    /// As policies see it, if it is no request.
+    /// The input for policy checks, without HTTP details.
     pub(crate) fn as_call(&self) -> Call<'_> {
         let service = self.effective_service();
         let backend = self.backend.as_ref().unwrap_or(service);
@@ -257,7 +258,7 @@ impl FlowInfo {
         Call { caller: &self.caller, operation, headers: None }
     }
 
-    /// What a peer gateway is told of the flow that it is to serve.
+    /// Builds the stream header that describes this flow to a peer gateway.
     pub(crate) fn header(&self, mode: StreamMode, chosen: &SelectedTarget) -> OpenHeader {
         let is_routed = chosen.backend != *self.effective_service() || chosen.port != self.port;
         OpenHeader {
@@ -294,14 +295,14 @@ impl FlowInfo {
         self.attempts += 1;
         let cluster = &tables.local.cluster;
         self.target = Some(FlowTarget::Endpoint(cluster.clone(), endpoint));
-        // To the far gateway that is what its request is about.
+        // The destination gateway has no attempt spans; its request span covers the endpoint.
         if self.side == Side::Near {
             self.with_trace(|trace| trace.begin_attempt(trace::of_endpoint(cluster, endpoint)));
         }
         self.timing = AttemptTiming::default();
         if self.transport == Transport::Tcp {
             let now = std::time::Instant::now();
-            // The last endpoint is done with before the next one counts.
+            // Release the previous endpoint before counting towards the next.
             self.endpoint_load = None;
             let Operation { service, backend, .. } = self.as_call().operation;
             self.endpoint_load =
@@ -318,25 +319,25 @@ impl FlowInfo {
         }
     }
 
-    /// The first failure stays: what follows are its consequences.
+    /// Records a failure. Only the first is kept, because later ones are its consequences.
     pub(crate) fn fail(&mut self, code: Code, reason: &'static str) {
         self.failure.get_or_insert((code, reason));
     }
 
-    /// The caller left before the request had ended.
+    /// Records that the caller disconnected before the request ended.
     pub(crate) fn abandon(&mut self) {
         self.is_abandoned = self.failure.is_none();
         self.fail(Code::RequestMalformed, "client_gone");
     }
 
-    /// The flow has ended.
+    /// Ends a TCP or UDP flow and records it.
     pub(crate) fn end(self, shared: &WorkerState) {
         self.record(None, shared);
     }
 
-    /// The request has ended.
+    /// Ends an HTTP request and records it.
     pub(crate) fn end_http(mut self, mut http: HttpRecord<'_>, shared: &WorkerState) {
-        // A response that broke off has still had a status and carried bytes.
+        // An interrupted response still has a status and a byte count.
         http.status = http.status.or(self.timing.response().map(|(status, _)| status));
         self.bytes.to_client = self.bytes.to_client.max(self.timing.relayed.get());
         self.record(Some(http), shared);
@@ -354,7 +355,8 @@ impl FlowInfo {
         let common = shared.counters(side);
         common.bytes_to_service.inc_by(self.bytes.from_client);
         common.bytes_to_caller.inc_by(self.bytes.to_client);
-        // A caller that leaves a stream was served; only its log line says how it ended.
+        // A caller that cancels a streaming response counts as served; only the access log shows
+        // the cancellation.
         match self.failure.filter(|_| outcome != Outcome::Served) {
             None if http.is_some() => common.http_served.inc(),
             None if self.transport == Transport::Udp => common.udp_served.inc(),
@@ -410,7 +412,7 @@ impl FlowInfo {
         }
     }
 
-    /// Where this flow is counted, by where it was placed.
+    /// The traffic counter for this flow's caller, service and current target.
     pub(crate) fn counter(&self, traffic: &TrafficCounters) -> Rc<TrafficCounter> {
         let cluster = match &self.target {
             Some(FlowTarget::Peer(peer)) => Some(&peer.cluster),
@@ -425,7 +427,7 @@ impl FlowInfo {
         })
     }
 
-    /// Reports the request as waiting where it is being tried, until a response begins.
+    /// Counts the request as pending on its current target until a response starts.
     pub(crate) fn await_response(&self, traffic: &TrafficCounters) {
         self.timing.pending.replace(Some(PendingRequestGuard::new(self.counter(traffic))));
     }
@@ -453,7 +455,8 @@ impl FlowInfo {
         }
     }
 
-    /// Only at the source gateway: the destination would count the same once more.
+    /// Updates the traffic counters. Only the source gateway does, so that a call is not counted
+    /// twice.
     fn count(
         &self,
         outcome: Outcome,
@@ -470,13 +473,14 @@ impl FlowInfo {
             counter.record_request(result, self.latency());
             counter.add_bytes(self.bytes.from_client, self.bytes.to_client);
         } else {
-            // Its bytes were counted as they passed.
+            // The relay has already counted its bytes.
             counter.record_flow(result);
         }
         (counter, result)
     }
 
-    /// Until the response began: how long a stream then lasts says nothing of its service.
+    /// The time until the response started. The duration of a stream says nothing about the
+    /// service.
     fn latency(&self) -> std::time::Duration {
         match self.timing.response() {
             Some((_, began)) => began.saturating_duration_since(self.started.into_std()),

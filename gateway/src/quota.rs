@@ -1,4 +1,4 @@
-//! This gateway's shares of the rate limits, which all its workers count by.
+//! This gateway's shares of the rate limits. All workers use the same shares.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
@@ -17,7 +17,7 @@ use crate::limits;
 pub(crate) struct LocalQuotas {
     cluster: ClusterName,
     holder: Mutex<QuotaClient>,
-    /// What the bridge is to be told; only the newest is of use.
+    /// The demand to report to the control plane. Only the latest value matters.
     demands: Mutex<Option<Demands>>,
     demands_ready: Notify,
 }
@@ -32,7 +32,7 @@ impl LocalQuotas {
         }
     }
 
-    /// Takes up the limits of a snapshot, before any worker serves it.
+    /// Applies the rate limits of a snapshot. Call it before any worker uses the snapshot.
     pub(crate) fn apply_snapshot(&self, snapshot: &Snapshot, runtime: &Runtime) {
         lock(&self.holder).handle_snapshot(snapshot, runtime, &self.cluster, Instant::now());
     }
@@ -41,7 +41,7 @@ impl LocalQuotas {
         lock(&self.holder).handle_shares(shares, Instant::now());
     }
 
-    /// Looks every moment at what is asked, and at how long nobody has said anything.
+    /// Periodically measures demand and checks how old the shares are. Never returns.
     pub(crate) async fn run(&self) {
         let mut ticks = interval(limits::QUOTA_STEP);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -55,7 +55,7 @@ impl LocalQuotas {
         }
     }
 
-    /// The newest demands, once there are any. A future that is dropped takes none.
+    /// Waits for the latest demands. Cancel safe.
     pub(crate) async fn next_demands(&self) -> Demands {
         loop {
             let notified = self.demands_ready.notified();
@@ -67,7 +67,7 @@ impl LocalQuotas {
         }
     }
 
-    /// For people who debug.
+    /// The current shares, for debugging.
     pub(crate) fn to_json(&self) -> serde_json::Value {
         let holder = lock(&self.holder);
         let shares = holder.shares().map(|(quota, share)| {

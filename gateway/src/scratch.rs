@@ -1,5 +1,5 @@
-//! Where the sockets of a worker are read into: one buffer for all, because most connections wait
-//! most of the time, and a buffer for each would wait with them.
+//! A read buffer shared by all sockets of a worker. Most connections are idle most of the time, so
+//! a buffer per connection would waste memory.
 
 use std::cell::RefCell;
 use std::future::poll_fn;
@@ -24,8 +24,8 @@ impl ScratchBuffer {
         Self { buffer: RefCell::default(), budget }
     }
 
-    /// Reads what has arrived, at most `bytes_max` and less when memory is short; an empty result
-    /// is the end. All but small reads are charged to the budget until they have been sent on.
+    /// Reads up to `bytes_max` bytes, or fewer under memory pressure. An empty result means EOF.
+    /// All but small reads are charged to the memory budget until they are dropped.
     pub(crate) fn read(
         &self,
         socket: &mut (impl AsyncRead + Unpin),

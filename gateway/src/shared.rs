@@ -1,7 +1,8 @@
-//! What the flows of one worker share: tables, choice, streams to peers, counters, and its end.
+//! Per-worker state that all flows use: routing tables, endpoint health, the tunnel pool, counters
+//! and drain state.
 //!
-//! Lives on the worker's thread; nothing of it is shared with other threads. Every decision is
-//! `rialto-core`'s.
+//! It lives on the worker's thread and is not shared with other threads. All decisions are made by
+//! `rialto-core`.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -44,17 +45,17 @@ use unknown_sources::UnknownSources;
 
 pub(crate) use choice::{CallTarget, SelectedTarget, TargetQuery};
 
-/// What flows decide by: both documents as they were at one moment, and the gateway's counters.
+/// A consistent view of the snapshot, the local table and the runtime counters.
 #[derive(Debug, Clone)]
 pub struct Tables {
     pub snapshot: Arc<Snapshot>,
     pub local: Arc<LocalTable>,
-    /// Made for this snapshot.
+    /// The counters that belong to this snapshot.
     pub runtime: Runtime,
 }
 
 impl Tables {
-    /// Nothing is exported and nobody is known.
+    /// Tables with no services and no known callers.
     pub fn empty(cluster: ClusterName) -> Self {
         let local = LocalTable {
             cluster,
@@ -71,27 +72,27 @@ impl Tables {
         GatewayView { snapshot: &self.snapshot, local: &self.local, runtime: &self.runtime }
     }
 
-    /// Whether these are the very same documents.
+    /// Whether both point to the same snapshot and local table.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.snapshot, &other.snapshot) && Arc::ptr_eq(&self.local, &other.local)
     }
 }
 
-/// Handle on what the flows of this thread share; clones are handles on the same.
+/// A handle to the state that this worker's flows share. Clones refer to the same state.
 #[derive(Clone)]
 pub(crate) struct WorkerState {
     inner: Rc<WorkerStateInner>,
 }
 
 struct WorkerStateInner {
-    /// The worker's number, from 0.
+    /// The worker's index, starting at 0.
     index: usize,
     tables: RefCell<Rc<Tables>>,
     tables_changed: Notify,
     /// Separate from `tables_changed`, because every open call waits for it.
     snapshots: SnapshotCounter,
     health: RefCell<Health>,
-    /// Told what health has noticed.
+    /// Called for each health change.
     notice: Box<dyn Fn(HealthNotice)>,
     pool: TunnelPool,
     metrics: Arc<Metrics>,
@@ -105,14 +106,14 @@ struct WorkerStateInner {
     draining: Cell<bool>,
     outbound: FlowCount,
     inbound: FlowCount,
-    /// The gateway begins to stop, or a flow of one that does has ended.
+    /// Notified when draining starts, and whenever a flow ends during the drain.
     changed: Notify,
     tasks: RefCell<JoinSet<()>>,
-    /// When time passed for health last.
+    /// Time of the last worker tick.
     last_tick: Cell<std::time::Instant>,
 }
 
-/// What [`Shared`] is made of.
+/// The arguments of [`WorkerState::new`].
 pub(crate) struct WorkerStateParts {
     pub(crate) index: usize,
     pub(crate) tables: Tables,
@@ -125,7 +126,7 @@ pub(crate) struct WorkerStateParts {
     pub(crate) udp: UdpLimits,
 }
 
-/// Flows of one side that are open, and what all of them count.
+/// The open flows and the counters of one side.
 #[derive(Debug)]
 struct FlowCount {
     open: Cell<usize>,
@@ -155,7 +156,7 @@ impl Drop for FlowGuard {
         let count = self.shared.count(self.side);
         count.open.set(count.open.get() - 1);
         count.counters.open.dec();
-        // Who waits for flows to end does so after that; all idle clients wait for it.
+        // Only the drain waits for flows to end. Notifying earlier would wake every idle client.
         if self.shared.is_draining() {
             self.shared.inner.changed.notify_waiters();
         }
@@ -211,12 +212,12 @@ impl WorkerState {
         Rc::clone(&self.inner.tables.borrow())
     }
 
-    /// The same for a glance.
+    /// Borrows the tables for one closure, without cloning the `Rc`.
     pub(crate) fn with_tables<T>(&self, read: impl FnOnce(&Tables) -> T) -> T {
         read(&self.inner.tables.borrow())
     }
 
-    /// Has every new flow decided by these; returns those before.
+    /// Installs the tables for all new flows and returns the previous ones.
     pub(crate) fn replace_tables(&self, tables: Tables) -> Rc<Tables> {
         let is_new = self.with_tables(|before| !Arc::ptr_eq(&before.snapshot, &tables.snapshot));
         if is_new {
@@ -231,8 +232,8 @@ impl WorkerState {
         &self.inner.snapshots
     }
 
-    /// Waits until the table says who this local source address is. A pod may call before the
-    /// agent's watch has told of it; one that stays unknown goes on without an identity.
+    /// Waits until the local table has an identity for this source address. A pod may call before
+    /// the agent has seen it. After a timeout, the flow continues without an identity.
     pub(crate) async fn wait_for_caller(&self, source: IpAddr) {
         let is_known = || {
             let tables = self.inner.tables.borrow();
@@ -265,12 +266,12 @@ impl WorkerState {
         &self.count(side).counters
     }
 
-    /// Says what this worker has at the moment.
+    /// Updates this worker's gauges.
     pub(crate) fn update_stats(&self, change: impl FnOnce(&mut WorkerStats)) {
         self.inner.metrics.workers.update(self.inner.index, change);
     }
 
-    /// Whether this worker speaks for all where one line of log is enough.
+    /// Whether this is worker 0, which logs the events that all workers see.
     pub(crate) fn is_first(&self) -> bool {
         self.inner.index == 0
     }
@@ -279,7 +280,7 @@ impl WorkerState {
         &self.inner.access_log
     }
 
-    /// `None` unless the gateway traces.
+    /// `None` if tracing is off.
     pub(crate) fn tracer(&self) -> Option<&Tracer> {
         self.inner.tracer.as_ref()
     }
@@ -308,7 +309,7 @@ impl WorkerState {
         &self.inner.health
     }
 
-    /// The endpoint for what a peer sent here.
+    /// Picks the local endpoint for an inbound stream.
     pub(crate) fn choose_endpoint(
         &self,
         tables: &Tables,
@@ -331,14 +332,14 @@ impl WorkerState {
         choose::choose_endpoint(&tables.snapshot, &tables.local, &health, &request, now, draw)
     }
 
-    /// Whether a client that dials this port should find somebody (`core::choose::is_served`).
+    /// Whether any endpoint can serve this port (`core::choose::is_served`).
     pub(crate) fn is_served(&self, service: &ServiceName, port: u16) -> bool {
         let (tables, health) = (self.inner.tables.borrow(), self.inner.health.borrow());
         let (snapshot, local) = (&tables.snapshot, &tables.local);
         choose::is_served(snapshot, local, &health, (service, port), std::time::Instant::now())
     }
 
-    /// How a request or connection to a local endpoint ended.
+    /// Records the outcome of a request or connection to a local endpoint.
     pub(crate) fn observe_endpoint(
         &self,
         transport: Transport,
@@ -360,13 +361,13 @@ impl WorkerState {
         }
     }
 
-    /// Time has passed for health; the moment before.
+    /// Records a worker tick and returns the time of the previous one.
     pub(crate) fn tick(&self, now: std::time::Instant) -> std::time::Instant {
         self.inner.last_tick.replace(now)
     }
 
-    /// Opens a stream and writes the header. The answer is for the caller to read, within
-    /// `opened.connection.answer_time_max()`; report silence with `suspect`.
+    /// Opens a stream and writes its header. The caller reads the response within
+    /// `opened.connection.response_timeout()` and reports a timeout with `suspect`.
     pub(crate) async fn open(
         &self,
         peer: &PeerId,
@@ -387,7 +388,7 @@ impl WorkerState {
         }
     }
 
-    /// A peer did not answer in its time.
+    /// Marks a peer that did not respond in time.
     pub(crate) fn suspect(&self, peer: &PeerId) {
         self.inner.pool.suspect(peer);
     }
@@ -396,12 +397,13 @@ impl WorkerState {
         self.inner.metrics.retries.get_or_create(&ReasonLabel { reason }).inc();
     }
 
-    /// Whether the gateway is stopping: connections of clients should end with what they carry.
+    /// Whether the gateway is draining. Client connections should close after their current
+    /// requests.
     pub(crate) fn is_draining(&self) -> bool {
         self.inner.draining.get()
     }
 
-    /// Resolves when the gateway begins to stop.
+    /// Resolves when the gateway starts draining.
     pub(crate) async fn draining(&self) {
         loop {
             let changed = self.inner.changed.notified();
@@ -412,19 +414,19 @@ impl WorkerState {
         }
     }
 
-    /// From here on connections end with what they carry.
+    /// Starts draining.
     pub(crate) fn drain(&self) {
         self.inner.draining.set(true);
         self.inner.changed.notify_waiters();
     }
 
-    /// Runs a flow in a task of its own; its panic ends it alone.
+    /// Spawns a flow as its own task, so a panic ends only that flow.
     pub(crate) fn spawn(&self, flow: impl Future<Output = ()> + 'static) {
         self.reap_tasks();
         self.inner.tasks.borrow_mut().spawn_local(flow);
     }
 
-    /// A task that has ended keeps its memory until this is called.
+    /// Frees finished tasks, which hold their memory until then, and counts panics.
     pub(crate) fn reap_tasks(&self) {
         let mut tasks = self.inner.tasks.borrow_mut();
         while let Some(ended) = tasks.try_join_next() {
@@ -434,13 +436,13 @@ impl WorkerState {
         }
     }
 
-    /// Cuts whatever is left.
+    /// Aborts all remaining tasks.
     pub(crate) async fn abort_tasks(&self) {
         let mut tasks = self.inner.tasks.take();
         tasks.shutdown().await;
     }
 
-    /// Counts a flow in, or `None` if there are too many.
+    /// Registers a new flow. Returns `None` at `FLOWS_MAX`.
     pub(crate) fn track_flow(&self, side: Side) -> Option<FlowGuard> {
         if self.counters(Side::Near).open.get() + self.counters(Side::Far).open.get()
             >= limits::FLOWS_MAX
@@ -453,7 +455,7 @@ impl WorkerState {
         Some(FlowGuard { shared: self.clone(), side })
     }
 
-    /// Flows of one side that are open.
+    /// The number of this worker's open flows on one side.
     pub(crate) fn open_flows(&self, side: Side) -> usize {
         self.count(side).open.get()
     }

@@ -1,4 +1,4 @@
-//! Options of TCP sockets, and a look at what came before anybody reads it.
+//! TCP socket helpers: options, resets, and peeking at a client's first bytes.
 
 use std::io;
 use std::time::Duration;
@@ -14,14 +14,14 @@ mod stats;
 pub(crate) use send::{poll_send, poll_send_slices};
 pub(crate) use stats::{AckTimer, TcpStats};
 
-/// Small writes leave at once, the kernel queues little, and a peer that vanished is noticed.
+/// Sets `TCP_NODELAY`, a low limit on unsent bytes, and keepalive.
 pub(crate) fn prepare(stream: &TcpStream) {
     if let Err(error) = set_options(&SockRef::from(stream)) {
         tracing::debug!(%error, "socket option not set");
     }
 }
 
-/// The same for a listener: the connections that it accepts inherit them.
+/// Sets the options of [`prepare`]. Connections accepted from a listener inherit them.
 pub(crate) fn set_options(socket: &Socket) -> io::Result<()> {
     let keepalive = TcpKeepalive::new()
         .with_time(limits::TCP_KEEPALIVE)
@@ -31,15 +31,15 @@ pub(crate) fn set_options(socket: &Socket) -> io::Result<()> {
     socket.set_tcp_keepalive(&keepalive)
 }
 
-/// The peer of this socket shall see a reset, not an end, when it is dropped.
+/// Makes the socket send RST instead of FIN when it is dropped.
 pub(crate) fn reset(stream: &TcpStream) {
     if let Err(error) = SockRef::from(stream).set_linger(Some(Duration::ZERO)) {
         tracing::debug!(%error, "socket option not set");
     }
 }
 
-/// Looks at what a client sends first until `judge` can tell; `None` if it ends, or fills the room,
-/// before. All of it stays in the socket.
+/// Peeks at a client's first bytes until `classify` returns a result. Returns `None` if the stream
+/// ends or `bytes_max` is reached first. Nothing is consumed.
 pub(crate) async fn peek_until<T>(
     stream: &TcpStream,
     bytes_max: usize,
@@ -55,7 +55,7 @@ pub(crate) async fn peek_until<T>(
         if ready.is_read_closed() || count == first.len() {
             return Ok(None);
         }
-        // What has been seen stays readable, so that only an edge tells of more.
+        // Peeked bytes stay readable, so clear the readiness to wait for new data.
         let none = || io::Result::<()>::Err(io::ErrorKind::WouldBlock.into());
         let _ = stream.try_io(Interest::READABLE, none);
     }

@@ -1,5 +1,5 @@
-//! Keeps tasks for the next job. A task that serves a call has some KiB of state: to allocate,
-//! copy and free that for each request would be a large part of what the request costs.
+//! Reuses tasks across jobs. A task that serves a call has a few KiB of state, and allocating,
+//! copying and freeing it would be a large part of each request's cost.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -9,10 +9,10 @@ use tokio::sync::Notify;
 
 use crate::limits;
 
-/// Jobs that wait for a task, and tasks that wait for a job; never both for long.
+/// A queue of jobs and a count of idle tasks.
 pub(crate) struct TaskPool<Job> {
     jobs: RefCell<VecDeque<Job>>,
-    /// Tasks that wait and that no job is meant for yet.
+    /// Idle tasks that have not been assigned a job.
     idle: Cell<usize>,
     arrived: Notify,
 }
@@ -32,7 +32,7 @@ impl<Job> TaskPool<Job> {
         }
     }
 
-    /// `None` if enough tasks wait already, so that this one should end.
+    /// Waits for the next job. Returns `None` if enough tasks are idle and this one should exit.
     pub(crate) async fn next(&self) -> Option<Job> {
         loop {
             let job = self.jobs.borrow_mut().pop_front();

@@ -1,7 +1,7 @@
-//! TCP flows: from a local workload to an endpoint, here or through a peer gateway, and from a peer
+//! The TCP proxy: from a local workload to a local endpoint or a peer gateway, and from a peer
 //! gateway to an endpoint.
 //!
-//! Payload is held back until the far side has accepted: a flow that meets silence can be tried
+//! No payload is sent until the destination accepts, so a flow that times out can be retried
 //! elsewhere without anything having been delivered. The client's bytes wait in the kernel.
 
 use std::net::SocketAddr;
@@ -26,7 +26,7 @@ pub(crate) mod inbound;
 pub(crate) mod outbound;
 mod server_name;
 
-/// How a connection ended that an endpoint had accepted.
+/// The result of relaying a connection that an endpoint accepted.
 type RelayResult = Result<(), copy::TcpRelayError>;
 
 fn record(flow: &mut FlowInfo, relayed: RelayResult) {
@@ -46,7 +46,7 @@ fn record(flow: &mut FlowInfo, relayed: RelayResult) {
     }
 }
 
-/// Connects to an endpoint and tells health how it went.
+/// Connects to an endpoint and reports the result to outlier detection.
 async fn connect(shared: &WorkerState, endpoint: SocketAddr) -> Result<TcpStream, AttemptError> {
     let connecting = TcpStream::connect(endpoint);
     match timeout(limits::ENDPOINT_CONNECT_TIME_MAX, connecting).await {

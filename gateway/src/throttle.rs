@@ -1,4 +1,4 @@
-//! Keeps the bytes of one flow within the limits of its service, next to the endpoint.
+//! Applies a service's bandwidth limits to one flow, at the endpoint's gateway.
 
 use std::time::Instant;
 
@@ -8,7 +8,7 @@ use rialto_core::rate::bytes::{self as limit, ByteGrant, DatagramLimiter, Toward
 
 use crate::shared::WorkerState;
 
-/// Goes by the policies of the moment: a flow may go on for days.
+/// Always uses the current policies, because a flow may last for days.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Throttle<'a> {
     pub(crate) shared: &'a WorkerState,
@@ -20,23 +20,23 @@ impl Throttle<'_> {
         self.shared.with_tables(|tables| limit::are_limited(tables.view(), &self.call))
     }
 
-    /// Books the flow's next turn, for so many bytes at most.
+    /// Reserves bandwidth for up to `ready` bytes.
     pub(crate) fn reserve(&self, ready: usize) -> ByteGrant {
         self.shared
             .with_tables(|tables| limit::reserve(tables.view(), &self.call, ready, Instant::now()))
     }
 
-    /// Waits for it; how many bytes may pass then.
+    /// Waits until a reservation is due. Returns how many bytes may be sent.
     pub(crate) async fn wait(&self, ByteGrant { bytes, wait }: ByteGrant) -> usize {
         if !wait.is_zero() {
             self.shared.metrics().throttled_bytes.inc_by(bytes as u64);
-            // On the heap, so that flows without a limit have no room for a timer.
+            // Boxed, so that the futures of unlimited flows do not contain a timer.
             Box::pin(tokio::time::sleep(wait)).await;
         }
         bytes
     }
 
-    /// Takes out the datagrams for which there is no room.
+    /// Drops the datagrams that exceed the limit.
     pub(crate) fn police(
         &self,
         flow: &DatagramLimiter,

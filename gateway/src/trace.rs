@@ -1,11 +1,11 @@
-//! What requests leave in traces: a span for each, and in the near gateway one for each attempt.
+//! Tracing: one span for each request, and at the source gateway one for each attempt.
 //!
 //! ```text
-//!   client's span --> near: request --> near: attempt --> far: request --> service's span
-//!                                  \--> near: attempt --> service's span
+//!   client span --> outbound request --> attempt --> inbound request --> service span
+//!                                    \--> attempt --> service span
 //! ```
 //!
-//! A worker gathers spans and hands them over; the exporter's task brings them to the collector.
+//! Each worker batches its spans, and the exporter's task sends them to the collector.
 
 use std::cell::RefCell;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -22,7 +22,7 @@ mod attributes;
 
 pub(crate) use attributes::{of_endpoint, of_peer};
 
-/// The traces of one worker.
+/// One worker's span buffer and sampling rate.
 #[derive(Debug)]
 pub struct Tracer {
     sampling: SampleRate,
@@ -35,17 +35,17 @@ impl Tracer {
         Self { sampling, sender, spans: RefCell::default() }
     }
 
-    /// For another worker.
+    /// Creates a tracer with the same configuration for another worker.
     pub(crate) fn for_worker(&self) -> Self {
         Self::new(self.sampling, self.sender.clone())
     }
 
-    /// Hands over what was gathered.
+    /// Sends the buffered spans to the exporter.
     pub(crate) fn flush(&self) {
         self.sender.send(Records::Spans(self.spans.take()));
     }
 
-    /// The request has ended. The trace's id, if people find the request in it.
+    /// Ends a request's trace. Returns the trace id if any span is exported.
     pub(crate) fn end(&self, trace: RequestTrace, record: &AccessRecord<'_>) -> Option<u128> {
         let mut spans = self.spans.borrow_mut();
         let (id, before) = (trace.context.trace, spans.len());
@@ -66,37 +66,37 @@ impl Drop for Tracer {
     }
 }
 
-/// What is known of a request's part in its trace.
+/// The tracing state of one request.
 #[derive(Debug)]
 pub(crate) struct RequestTrace {
     context: TraceContext,
-    /// The caller's `tracestate`, which the request also takes along unchanged.
+    /// The caller's `tracestate`, which is also forwarded unchanged.
     state: String,
     span: u64,
     began: Instant,
     began_unix_ns: u64,
-    /// For gRPC its method, else none.
+    /// The gRPC method, if any.
     rpc_method: Option<String>,
     host: Option<String>,
-    /// As it is sent, without what it says of traces, and without its last, empty line.
+    /// The head to forward, without its trace headers and its final empty line.
     head: Vec<u8>,
     attempts: Vec<AttemptSpan>,
 }
 
-/// One attempt of a near gateway to have a request served.
+/// One attempt by the source gateway.
 #[derive(Debug)]
 struct AttemptSpan {
     span: u64,
     began: Instant,
     ended: Option<Instant>,
-    /// Whom it asked, and why.
+    /// The attempt's target, and why it was chosen.
     attributes: Attributes,
     status: Option<u16>,
     failure: Option<&'static str>,
 }
 
 impl RequestTrace {
-    /// `draw` is the trace's id if it begins here.
+    /// `new_trace_id` is used if the request has no trace context.
     pub(crate) fn begin<'a>(
         tracer: &Tracer,
         headers: impl Iterator<Item = (&'a [u8], &'a [u8])>,
@@ -122,13 +122,13 @@ impl RequestTrace {
         }
     }
 
-    /// What the request asks, for those who read the trace.
+    /// Records the request's host and gRPC method as span attributes.
     pub(crate) fn describe(&mut self, host: Option<&[u8]>, rpc: Option<&str>) {
         self.host = host.map(|host| String::from_utf8_lossy(host).into_owned());
         self.rpc_method = rpc.map(str::to_owned);
     }
 
-    /// The head as it is to be sent but for traces.
+    /// Stores the head to forward, without its trace headers.
     pub(crate) fn set_head(&mut self, head: &[u8]) {
         self.head.clear();
         for line in head.split_inclusive(|byte| *byte == b'\n') {
@@ -139,7 +139,7 @@ impl RequestTrace {
         }
     }
 
-    /// The head for whoever gets the request now.
+    /// Returns the head with the trace headers for the next hop.
     pub(crate) fn head(&self) -> Bytes {
         let (span, parent) = match self.attempts.last() {
             Some(attempt) => (attempt.span, Some(self.span)),
@@ -150,7 +150,8 @@ impl RequestTrace {
         [&self.head[..], headers.as_bytes(), b"\r\n"].concat().into()
     }
 
-    /// Whether it is followed whatever becomes of it, so that its reasons are worth their price.
+    /// Whether the trace is exported regardless of its outcome. Only then is it worth explaining
+    /// routing decisions.
     pub(crate) fn is_sampled(&self) -> bool {
         self.context.is_sampled
     }
@@ -160,21 +161,21 @@ impl RequestTrace {
         self.context.traceparent(self.span)
     }
 
-    /// `attributes` say whom it asks.
+    /// `attributes` describe the attempt's target.
     pub(crate) fn begin_attempt(&mut self, attributes: Attributes) {
         let (span, began) = (new_id(), Instant::now());
         let (ended, status, failure) = (None, None, None);
         self.attempts.push(AttemptSpan { span, began, ended, attributes, status, failure });
     }
 
-    /// Why the last attempt asks whom it does.
+    /// Records why the current attempt's target was chosen.
     pub(crate) fn explain(&mut self, reasons: String) {
         if let Some(attempt) = self.attempts.last_mut() {
             attempt.attributes.push(("rialto.decision", reasons.into()));
         }
     }
 
-    /// With the status of an answer, or with why there was none that counts.
+    /// Ends the current attempt with its response status, its failure reason, or both.
     pub(crate) fn end_attempt(&mut self, status: Option<u16>, failure: Option<&'static str>) {
         if let Some(attempt) = self.attempts.last_mut().filter(|it| it.ended.is_none()) {
             attempt.ended = Some(Instant::now());
@@ -182,7 +183,7 @@ impl RequestTrace {
         }
     }
 
-    /// Adds its spans, if anybody is to see them.
+    /// Appends the spans if the request is sampled, failed, or had a failed attempt.
     fn end(mut self, record: &AccessRecord<'_>, spans: &mut Vec<OtlpSpan>) {
         let error = attributes::failure(record);
         let is_wanted = self.context.is_sampled
@@ -218,7 +219,7 @@ impl RequestTrace {
         });
     }
 
-    /// `reason` is how the attempt before it failed.
+    /// `reason` is why the previous attempt failed.
     fn attempt_span(
         &self,
         attempt: AttemptSpan,
@@ -236,7 +237,7 @@ impl RequestTrace {
             attributes.push(("rialto.retry_reason", reason.into()));
         }
         let failure = failure.map(str::to_owned);
-        // Who asks counts 4xx as failures, too.
+        // Client spans count 4xx as errors too.
         let refused = status.filter(|status| *status >= 400).map(|status| status.to_string());
         let failure = failure.or(refused);
         if let Some(failure) = &failure {

@@ -1,13 +1,12 @@
-//! What this gateway counts near its callers: by caller, service, backend and destination.
+//! Traffic statistics of the source gateway, by caller, service, backend and destination.
 //!
 //! ```text
-//!   flow ends ──> Counter (cells of one worker) ── every 2 s ──> Report ──> Outbox ──> bridge
-//!                                               └──> Totals ──> /metrics
+//!   flow ends ──> TrafficCounter (per worker) ── every 2 s ──> report ──> Outbox ──> control plane
+//!                                                   └──> Totals ──> /metrics
 //! ```
 //!
-//! Counting finds its cells by a hash of what the flow holds already: nothing is allocated for a
-//! caller, service, backend and destination that were met before. The number of counters is
-//! bounded; what is met beyond it is summed up without a name.
+//! A counter is looked up by a hash of borrowed flow fields, so a known combination allocates
+//! nothing. The number of counters is limited; traffic beyond the limit is summed as "other".
 
 mod merge;
 mod outbox;
@@ -37,17 +36,18 @@ pub(crate) use outbox::Outbox;
 pub(crate) use pending::PendingRequestGuard;
 pub(crate) use totals::Totals;
 
-/// The counters of one worker.
+/// The traffic counters of one worker.
 #[derive(Debug)]
 pub(crate) struct TrafficCounters {
     hasher: RandomState,
-    /// By the hash of their key; two keys may share one.
+    /// Indexed by key hash. Keys may collide.
     counters: RefCell<HashMap<u64, Vec<Rc<TrafficCounter>>>>,
-    /// Most requests are of the same traffic as the one before.
+    /// Caches the last lookup, because consecutive requests usually have the same key.
     latest: RefCell<Option<Rc<TrafficCounter>>>,
     count: Cell<usize>,
     other: Rc<TrafficCounter>,
-    /// When the numbering began: by the wall clock for a name, and by the one that never jumps.
+    /// When counting started. The wall clock time identifies the series; `began` is the monotonic
+    /// time.
     epoch: u64,
     began: Instant,
     reported: Cell<Instant>,
@@ -55,7 +55,7 @@ pub(crate) struct TrafficCounters {
     packets: RefCell<BTreeMap<ConnectionId, (u64, u64)>>,
 }
 
-/// Between whom a flow went, as it knows it.
+/// The borrowed form of a traffic key, for lookups without allocation.
 #[derive(Debug, Clone, Copy, Hash)]
 pub(crate) struct TrafficKeyRef<'a> {
     pub(crate) service: &'a ServiceName,
@@ -68,9 +68,9 @@ pub(crate) struct TrafficKeyRef<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CallResult {
     Served,
-    /// The service or the way to it failed.
+    /// The service or the path to it failed.
     Failed,
-    /// It was not to be served: forbidden, not exported, malformed, given up.
+    /// The call was rejected: denied, not exported, malformed or cancelled.
     Refused(Code),
 }
 
@@ -87,7 +87,7 @@ impl CallResult {
 impl CallResult {
     pub(super) const COUNT: usize = 3;
 
-    /// The place of its results among those of all kinds.
+    /// The index into per-result arrays.
     fn index(self) -> usize {
         match self {
             Self::Served => 0,
@@ -97,23 +97,23 @@ impl CallResult {
     }
 }
 
-/// A request that can be looked up in its trace.
+/// A traced request that serves as a metric exemplar.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct TraceExemplar {
     pub(crate) id: u128,
     pub(crate) latency: Duration,
 }
 
-/// What a counter had since it was asked last.
+/// What a counter recorded since the last report.
 #[derive(Debug)]
 struct CounterDelta {
     counts: TrafficCounts,
     latency_sum: Duration,
-    /// The last of each result.
+    /// The latest exemplar for each result.
     exemplars: [Option<TraceExemplar>; CallResult::COUNT],
 }
 
-/// Cells that a flow adds to.
+/// The counters for one traffic key.
 #[derive(Debug)]
 pub(crate) struct TrafficCounter {
     key: Option<TrafficKey>,
@@ -146,7 +146,7 @@ impl TrafficCounters {
         }
     }
 
-    /// The counter of this traffic.
+    /// Returns the counter for a key, and creates it if needed.
     pub(crate) fn counter(&self, lookup: &TrafficKeyRef<'_>) -> Rc<TrafficCounter> {
         if let Some(latest) = &*self.latest.borrow()
             && latest.matches(lookup)
@@ -174,7 +174,7 @@ impl TrafficCounters {
         counter
     }
 
-    /// What was counted since the last report, which `totals` get, too.
+    /// Builds the report for the interval since the last one, and adds it to `totals`.
     pub(crate) fn report(
         &self,
         connections: &[ConnectionReport],
@@ -182,7 +182,7 @@ impl TrafficCounters {
         now: Instant,
     ) -> TrafficReport {
         let since = |from: Instant| millis(now.saturating_duration_since(from));
-        // From end to end, so that rounding opens no gap between two reports.
+        // Subtract the rounded end times, so that rounding leaves no gap between two reports.
         let end_ms = since(self.began);
         let span_ms = end_ms.saturating_sub(millis(self.reported.get() - self.began)).max(1);
         self.reported.set(now);
@@ -194,14 +194,14 @@ impl TrafficCounters {
             ..TrafficReport::default()
         };
         totals.set_links(&report.links);
-        // What nobody used is dropped, unless somebody holds it.
+        // Drop unused counters, unless a flow still references them.
         self.latest.take();
         let mut counters = self.counters.borrow_mut();
         counters.retain(|_, same_hash| {
             same_hash.retain(|counter| {
                 let delta = counter.take(now);
                 let Some(key) = counter.key.as_ref().filter(|_| !delta.counts.is_empty()) else {
-                    // Nobody used it for a whole interval, and no flow holds it.
+                    // Unused for a whole interval: keep it only if a flow references it.
                     return Rc::strong_count(counter) > 1;
                 };
                 totals.add(Some(key), &delta);
@@ -282,19 +282,19 @@ impl TrafficCounter {
         })
     }
 
-    /// Counts a request, with what its caller waited.
+    /// Counts a request and its latency.
     pub(crate) fn record_request(&self, result: CallResult, latency: Duration) {
         self.record_flow(result);
         add(&self.latency[Histogram::bucket_of(latency)], 1);
         self.latency_sum.set(self.latency_sum.get().saturating_add(latency));
     }
 
-    /// The service answered a request with 4xx.
+    /// Counts a 4xx response from the service.
     pub(crate) fn client_error(&self) {
         add(&self.client_errors, 1);
     }
 
-    /// Counts a TCP flow: how long it lived says nothing of its service.
+    /// Counts a flow without a latency, because its duration says nothing about the service.
     pub(crate) fn record_flow(&self, result: CallResult) {
         add(&self.requests, 1);
         match result {
@@ -307,12 +307,12 @@ impl TrafficCounter {
         }
     }
 
-    /// The request is an example of those that end so.
+    /// Stores a request as the exemplar for its result.
     pub(crate) fn set_exemplar(&self, result: CallResult, exemplar: TraceExemplar) {
         self.exemplars[result.index()].set(Some(exemplar));
     }
 
-    /// Where a flow counts its bytes as they pass: those from the client, and those to it.
+    /// The live byte counters for a relay: from the client, and to the client.
     pub(crate) fn bytes(&self) -> (&Cell<u64>, &Cell<u64>) {
         (&self.bytes_from_client, &self.bytes_to_client)
     }
@@ -322,7 +322,7 @@ impl TrafficCounter {
         add(&self.bytes_to_client, bytes_to_client);
     }
 
-    /// What was counted, from zero again.
+    /// Returns the counts and resets them to zero.
     fn take(&self, now: Instant) -> CounterDelta {
         let counts = TrafficCounts {
             requests: self.requests.take(),

@@ -1,13 +1,19 @@
-//! The stream interface between flows and whatever carries them to another gateway.
+//! Multiplexed, mutually authenticated streams between gateways, over QUIC or over TLS on TCP.
 //!
 //! ```text
-//!  relay, http1 ──> SendStream / RecvStream ──> Connection ──> carrier (QUIC, or TLS over TCP)
-//!       pool ─────────────────────────────────────┘
+//!  tcp, http ───────────────┐
+//!  udp ──> datagrams ───────┴──> SendStream, RecvStream
+//!                                         │ belong to            ┌──> quic (UDP)
+//!  worker ──> pool ──> TunnelEndpoint ──> TunnelConnection ──────┤
+//!                      dials, accepts                            └──> tls (TCP)
 //! ```
 //!
-//! Carriers are a closed enum, not a trait: there are two, both ours, every call on the hot path
-//! is dispatched without a pointer, and the compiler lists each place that a new carrier has to
-//! fill. Another QUIC driver replaces the inside of `quic` and nothing else.
+//! A flow gets its stream from `pool` and starts it with a `header`. Gateways exchange each
+//! `message` on a separate control stream.
+//!
+//! Transports are an enum, not a trait. There are only two, the hot path avoids dynamic dispatch,
+//! and the compiler lists every place that a new transport must handle. Replacing the QUIC driver
+//! changes only `quic`.
 
 mod bulk;
 mod congestion;
@@ -43,7 +49,7 @@ pub use error::{ConnectionLost, ResetCode, StreamError};
 pub use load::ConnectionLoad;
 pub use stream::{CHUNKS_PER_READ, ChunksWritten, RecvStream, SendStream};
 
-/// One connection to a peer gateway. Clones are handles on the same connection.
+/// A connection to a peer gateway. Clones refer to the same connection.
 #[derive(Debug, Clone)]
 pub struct TunnelConnection {
     inner: TransportConnection,
@@ -55,7 +61,7 @@ enum TransportConnection {
     Tls(Arc<tls::TlsConnection>),
 }
 
-/// What carries a connection, as people know it.
+/// The transport of a tunnel connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum TransportKind {
     /// QUIC, over UDP.
@@ -82,7 +88,7 @@ impl fmt::Display for TransportKind {
     }
 }
 
-/// A number for logs and for the peer, unique in the process.
+/// Identifies a connection in logs and to the peer. Unique within the process.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
 )]
@@ -101,13 +107,13 @@ impl fmt::Display for ConnectionId {
     }
 }
 
-/// What the carrier knows of the path, for choice, timeouts and metrics.
+/// Path statistics from the transport, used for load balancing, timeouts and metrics.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ConnectionStats {
     pub round_trip: Duration,
-    /// The path alone: without queues, busy gateways and acknowledgements that were held back.
+    /// The minimum RTT, which excludes queueing, processing time and delayed acknowledgements.
     pub round_trip_min: Duration,
-    /// The probe timeout (RFC 9002 6.2.1), or what comes near it on another carrier.
+    /// The probe timeout (RFC 9002 6.2.1), or the retransmission timeout on TCP.
     pub probe_timeout: Duration,
     pub packets_sent: u64,
     pub packets_lost: u64,
@@ -139,7 +145,7 @@ impl TunnelConnection {
         }
     }
 
-    /// The certificates that the peer proved at the handshake, its own first.
+    /// The certificate chain that the peer presented in the handshake, leaf first.
     pub fn peer_certificates(&self) -> &[rustls::pki_types::CertificateDer<'static>] {
         match &self.inner {
             TransportConnection::Quic(connection) => connection.peer_certificates(),
@@ -154,8 +160,8 @@ impl TunnelConnection {
         }
     }
 
-    /// Opens a stream. The peer learns of it with the first bytes, so write the header at once:
-    /// a stream opened and not written would be accepted out of turn.
+    /// Opens a stream. The peer learns of it with the first bytes, so write the header immediately.
+    /// A stream that is opened but not written would be accepted out of order.
     pub async fn open(&self) -> Result<(SendStream, RecvStream), ConnectionLost> {
         match &self.inner {
             TransportConnection::Quic(connection) => connection.open().await,
@@ -171,7 +177,7 @@ impl TunnelConnection {
         }
     }
 
-    /// Opens the one stream for messages about the connection itself.
+    /// Opens the control stream, which carries messages between the two gateways.
     pub async fn open_control(&self) -> Result<SendStream, ConnectionLost> {
         match &self.inner {
             TransportConnection::Quic(connection) => connection.open_control().await,
@@ -186,7 +192,7 @@ impl TunnelConnection {
         }
     }
 
-    /// Cuts the connection and all its streams at once.
+    /// Closes the connection and all its streams immediately.
     pub fn close(&self, reason: &str) {
         match &self.inner {
             TransportConnection::Quic(connection) => connection.close(reason),
@@ -194,7 +200,7 @@ impl TunnelConnection {
         }
     }
 
-    /// Resolves when the connection has ended, whoever ended it.
+    /// Resolves when either side has closed the connection.
     pub async fn closed(&self) -> ConnectionLost {
         match &self.inner {
             TransportConnection::Quic(connection) => connection.closed().await,
@@ -223,14 +229,14 @@ impl TunnelConnection {
         }
     }
 
-    /// How long an answer may take before another gateway is tried.
+    /// How long to wait for the response to an open header before trying another gateway.
     pub fn response_timeout(&self) -> Duration {
         limits::OPEN_RESPONSE_TIME_MIN.max(limits::OPEN_RESPONSE_ROUND_TRIPS * self.round_trip())
     }
 
-    /// Resolves when it is time to look elsewhere for an answer: after `answer_time_max` if the
-    /// peer was not heard at all in its second half. A peer that is heard is only busy and gets
-    /// longer, or a burst of flows would be tried everywhere at once.
+    /// Resolves when the caller should try another gateway: after `response_timeout`, if nothing
+    /// was received in its second half. A peer that still sends packets is only busy and gets more
+    /// time, so a burst of flows is not retried everywhere at once.
     pub async fn response_overdue(&self) {
         let half = self.response_timeout() / 2;
         let deadline = Instant::now() + limits::SLOW_RESPONSE_TIME_MAX;
@@ -245,7 +251,7 @@ impl TunnelConnection {
         }
     }
 
-    /// Makes a peer that lives be heard. QUIC's acknowledges what it gets by itself.
+    /// Makes a live peer send something. Not needed for QUIC, which acknowledges packets itself.
     fn ping(&self) {
         match &self.inner {
             TransportConnection::Quic(_) => {}
@@ -253,7 +259,7 @@ impl TunnelConnection {
         }
     }
 
-    /// How long nothing has been received, in steps of the watch.
+    /// Time since anything was received, in steps of `TUNNEL_TICK`.
     pub fn idle_time(&self) -> Duration {
         match &self.inner {
             TransportConnection::Quic(connection) => connection.idle_time(),
@@ -268,8 +274,8 @@ impl TunnelConnection {
         }
     }
 
-    /// Resolves when every stream has ended and its last byte was acknowledged by the peer.
-    /// Call it after `Load::retire`.
+    /// Resolves when every stream has ended and the peer has acknowledged its last byte. Call it
+    /// after `ConnectionLoad::retire`.
     pub async fn drained(&self) {
         match &self.inner {
             TransportConnection::Quic(connection) => connection.drained().await,

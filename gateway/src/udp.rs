@@ -1,10 +1,11 @@
-//! Flows of datagrams: all between one address of a client and a service's port. A flow stays with
-//! its endpoint, ends by silence, and goes elsewhere when its endpoint or cluster is gone.
+//! The UDP proxy. A flow is all datagrams between one client address and one service port. It
+//! sticks to its endpoint, ends on idle timeout, and fails over when its endpoint or cluster is
+//! gone.
 //!
 //! ```text
-//!  port (one task each) ── by sender ──> client ─┐            ┌─> endpoint, here
-//!                                                ├── relay ───┤
-//!                        stream of a peer ───────┘            └─> stream to a peer
+//!  listener (one task each) ── by sender ──> client ─┐            ┌─> local endpoint
+//!                                                    ├── relay ───┤
+//!                          stream from a peer ───────┘            └─> stream to a peer
 //! ```
 
 use rialto_core::choose;
@@ -29,7 +30,7 @@ pub(crate) use client::UdpDispatcher;
 use relay::RelayEnd;
 use state::UdpFlowState;
 
-/// Whether the attempt's endpoint still belongs to the service: a flow may go on for days.
+/// Whether the attempt's endpoint still belongs to the service. A flow may last for days.
 fn is_current(shared: &WorkerState, attempt: &EndpointAttempt<'_>) -> bool {
     let backend = attempt.flow.as_call().operation.backend;
     let port = (Transport::Udp, attempt.port);
@@ -39,8 +40,8 @@ fn is_current(shared: &WorkerState, attempt: &EndpointAttempt<'_>) -> bool {
     })
 }
 
-/// A flow moves if its target is gone while datagrams are unanswered. A client that has had its
-/// answers begins a new flow with its next datagram.
+/// Fails over if the target is gone while datagrams have no response. A client that got its
+/// responses starts a new flow with its next datagram instead.
 fn finish_attempt(ended: RelayEnd, state: &mut UdpFlowState) -> Result<(), AttemptError> {
     let RelayEnd::Service(broken) = ended else { return Ok(()) };
     if let Some(broken) = broken {

@@ -1,8 +1,8 @@
-//! The UDP flows of one worker, and which of them are closed to make room for new ones.
+//! Tracks the UDP flows of one worker and evicts some when a limit is reached.
 //!
 //! UDP has no close, so a client that opens a socket for each datagram leaves a flow behind each
-//! time. At a limit, the idle flows that would time out first are closed. That order takes finished
-//! exchanges and unanswered flows before conversations.
+//! time. At a limit, the idle flows that would time out first are evicted. This evicts finished
+//! exchanges and flows without a response before ongoing conversations.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -84,8 +84,8 @@ impl UdpFlows {
         })
     }
 
-    /// Makes room for a local client's flow. `None` if too many evicted flows have not closed yet,
-    /// because they wait for a gateway that does not answer.
+    /// Adds a local client's flow, evicting others if needed. Returns `None` if too many evicted
+    /// flows are still open because they wait for an unresponsive gateway.
     pub(crate) fn add_outbound(self: &Rc<Self>, client: IpAddr, now: Instant) -> Option<FlowSlot> {
         let UdpLimits { flows_per_client_max, outbound_flows_max, .. } = self.limits;
         if self.closing.get() >= outbound_flows_max.get() {
@@ -102,8 +102,9 @@ impl UdpFlows {
         Some(self.add(Some(client), now))
     }
 
-    /// Makes room for a flow from another gateway. Active flows may exceed the limit: their source
-    /// gateway would send their last datagrams again if they were closed here.
+    /// Adds a flow from another gateway, evicting idle ones if needed. Active flows may exceed the
+    /// limit, because their source gateway would replay their last datagrams if they were closed
+    /// here.
     pub(crate) fn add_inbound(self: &Rc<Self>, now: Instant) -> FlowSlot {
         let limit = self.limits.inbound_flows_max;
         let excess = self.inbound.borrow().len().checked_sub(limit.get());

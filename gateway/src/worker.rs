@@ -1,14 +1,14 @@
-//! One worker: a thread with its own runtime, listeners, tunnel endpoint and flows.
+//! A worker: one thread with its own runtime, listeners, tunnel endpoint and flows.
 //!
 //! ```text
-//!   Command ──┐
-//!   tick ─────┼──> run ──> tables, health, listeners, peers
-//!   pool ─────┘                    │ read by
-//!                     flows: tcp, http (requests)
+//!   WorkerCommand ──┐
+//!   tick ───────────┼──> run ──> tables, health, listeners, peers
+//!   pool ───────────┘                    │ read by
+//!                            flows: tcp, udp, http
 //! ```
 //!
-//! Shares nothing on the hot path. Stands above the flows and starts them; what they need of it is
-//! below them, in `shared`.
+//! Workers share nothing but counters on the hot path. This module starts the flows; the state that
+//! they use is in `shared`, a lower layer.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -54,7 +54,7 @@ pub use command::{
 };
 pub use inspect::{WorkerDump, to_json};
 
-/// Handle on the worker of this thread; clones are handles on the same one.
+/// A handle to this thread's worker. Clones refer to the same worker.
 #[derive(Clone)]
 pub struct Worker {
     inner: Rc<WorkerInner>,
@@ -70,7 +70,7 @@ struct WorkerInner {
     listeners: RefCell<IngressListeners>,
     streams: TaskPool<InboundStream>,
     detector: Rc<detect::ProtocolDetector>,
-    /// Asks `run` to tell the peers at once of a change in health.
+    /// Makes `run` send a health summary to the peers immediately.
     summary_due: Notify,
     /// When the current interval began, and the refused connections in it.
     refusal_warnings: Cell<(Instant, u32)>,
@@ -82,7 +82,7 @@ impl fmt::Debug for Worker {
     }
 }
 
-/// What a worker is made of.
+/// The arguments of [`Worker::new`].
 struct WorkerParts {
     group: WorkerGroup,
     gateway: InstanceId,
@@ -195,7 +195,7 @@ impl Worker {
                 self.inner.summary_due.notify_one();
                 tracing::debug!(%address, "endpoint may serve again");
             }
-            // Each worker has connections of its own to the peer, and sees the same.
+            // Every worker sees the same peer events, so only the first logs them.
             HealthNotice::PeerUp { .. }
             | HealthNotice::PeerDown { .. }
             | HealthNotice::PeerDraining { .. }
@@ -290,7 +290,8 @@ fn as_ref(peer: &PeerId) -> PeerRef<'_> {
 
 const GATEWAY: rialto_types::id::Role = rialto_types::id::Role::Gateway;
 
-/// Its callbacks say nothing before the worker is whole, and nothing after its end.
+/// Starts the pool. Its callbacks do nothing before the worker is constructed or after it is
+/// dropped.
 fn start_pool(
     inner: &Weak<WorkerInner>,
     endpoint: TunnelEndpoint,
@@ -313,7 +314,7 @@ fn start_pool(
 }
 
 impl WorkerInner {
-    /// The gateway of another cluster that these certificates prove.
+    /// Verifies the certificate chain and returns the remote gateway that it identifies.
     fn identify(&self, certificates: &[CertificateDer<'static>]) -> Result<PeerId, String> {
         let now = identity::now();
         let id = self.identity.verify(certificates, &ExpectedPeer::Role(GATEWAY), now).map_err(
@@ -332,7 +333,7 @@ impl WorkerInner {
             Some(entry) if entry.name == tables.local.cluster => {
                 Err(format!("`{id}` is a gateway of this very cluster"))
             }
-            // Who was taken out keeps its certificate, and only that has an end.
+            // A removed gateway keeps its certificate, so expiry is the only way to lock it out.
             Some(entry)
                 if identity::peer::not_after(certificates).is_ok_and(|end| end < now)
                     && !entry.gateways.iter().any(|known| known.id == gateway) =>

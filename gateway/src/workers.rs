@@ -1,9 +1,9 @@
-//! All workers of a gateway behind one handle: each is told the same, and they answer as one.
+//! One handle to all workers of a gateway. It broadcasts commands and merges the replies.
 //!
 //! ```text
-//!                    ┌─> worker 0 ─┐
-//!   control ─> tell ─┼─> worker 1 ─┼─> one answer
-//!                    └─> worker … ─┘
+//!                         ┌─> worker 0 ─┐
+//!   control ─> broadcast ─┼─> worker 1 ─┼─> merged reply
+//!                         └─> worker … ─┘
 //! ```
 
 use std::net::SocketAddr;
@@ -31,7 +31,7 @@ use crate::worker::{
     self, Tables, WorkerCommand, WorkerDump, WorkerGroup, WorkerOptions, WorkerStartError,
 };
 
-/// What the control side tells its workers by. Clones reach the same ones.
+/// The command channels to all workers. Clones reach the same workers.
 #[derive(Debug, Clone)]
 pub(crate) struct Workers {
     commands: Arc<[mpsc::Sender<WorkerCommand>]>,
@@ -41,11 +41,12 @@ pub(crate) struct Workers {
 #[derive(Debug)]
 pub(crate) struct WorkerThreads {
     threads: Vec<worker::WorkerThread>,
-    /// The kernel numbers the workers anew when one of them leaves the tunnel's address.
+    /// Kept open, because the kernel renumbers the sockets on the tunnel address when one is
+    /// closed.
     _sockets: Vec<WorkerSocket>,
 }
 
-/// What all workers of a gateway are made of.
+/// The configuration that all workers of a gateway share.
 #[derive(Debug)]
 pub(crate) struct WorkersConfig {
     pub(crate) gateway: InstanceId,
@@ -78,13 +79,13 @@ impl WorkersConfig {
     }
 }
 
-/// A worker's thread has ended, or is about to.
+/// A worker's thread has exited, or is about to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the gateway is stopping")]
 pub(crate) struct Stopping;
 
 impl Workers {
-    /// Starts the threads and waits until all serve the tunnel's address, which is returned.
+    /// Starts the threads and waits until all have bound the tunnel address, which it returns.
     pub(crate) async fn start(
         count: usize,
         setup: &WorkersConfig,
@@ -112,7 +113,7 @@ impl Workers {
         ))
     }
 
-    /// Returns when every new flow is decided by this snapshot.
+    /// Returns once all new flows use this snapshot.
     pub(crate) async fn apply_snapshot(
         &self,
         snapshot: &Arc<Snapshot>,
@@ -126,24 +127,24 @@ impl Workers {
         self.request_all(snapshot).await.map(drop)
     }
 
-    /// The same for the local table.
+    /// Returns once all new flows use this local table.
     pub(crate) async fn apply_table(&self, table: &Arc<LocalTable>) -> Result<(), Stopping> {
         self.request_all(|done| WorkerCommand::Table { table: Arc::clone(table), done })
             .await
             .map(drop)
     }
 
-    /// The gateway has a new certificate.
+    /// Notifies the workers of a new certificate.
     pub(crate) async fn renew(&self) -> Result<(), Stopping> {
         self.broadcast(|| WorkerCommand::Renew).await
     }
 
-    /// The anchors have changed.
+    /// Notifies the workers that the trust anchors have changed.
     pub(crate) async fn recheck(&self, rotated: &Arc<TrustBundle>) -> Result<(), Stopping> {
         self.broadcast(|| WorkerCommand::Recheck { rotated: Arc::clone(rotated) }).await
     }
 
-    /// By the first worker's view: what one learns of endpoints and peers, all know soon.
+    /// Uses the first worker's view. All workers soon learn the same about endpoints and peers.
     pub(crate) async fn explain(&self, request: ExplainRequest) -> Result<Explanation, Stopping> {
         let (reply, explained) = oneshot::channel();
         let command = WorkerCommand::Explain { request, reply };
@@ -151,17 +152,17 @@ impl Workers {
         explained.await.map_err(|_| Stopping)
     }
 
-    /// What all have counted since the last report, as one.
+    /// The merged traffic of all workers since the last report.
     pub(crate) async fn report_traffic(&self) -> Result<TrafficReport, Stopping> {
         let reports = self.request_all(|reply| WorkerCommand::Traffic { reply }).await?;
         Ok(traffic::merge(reports))
     }
 
-    /// What those workers say that answer at once. Blocks for `INSPECT_TIME_MAX` at most.
+    /// The state of the workers that respond in time. Blocks for at most `INSPECT_TIME_MAX`.
     pub(crate) fn inspect(&self) -> Vec<WorkerDump> {
         let (reply, inspected) = std::sync::mpsc::sync_channel(self.commands.len());
         for commands in &*self.commands {
-            // One that is too busy to take it is missing in the answer.
+            // A worker whose queue is full is left out.
             let _ = commands.try_send(WorkerCommand::Inspect { reply: reply.clone() });
         }
         drop(reply);
@@ -173,13 +174,13 @@ impl Workers {
         std::iter::from_fn(next).collect()
     }
 
-    /// Has all take nothing new, end what is open within the bound, then stop.
+    /// Tells all workers to stop accepting, drain open flows for at most `within`, and exit.
     pub(crate) async fn stop(&self, within: Duration) {
-        // One that has ended already needs no word.
+        // An error only means that a worker has already exited.
         let _ = self.broadcast(|| WorkerCommand::Stop { within }).await;
     }
 
-    /// Resolves when a worker's thread has ended.
+    /// Resolves when any worker's thread has exited.
     pub(crate) async fn ended(&self) {
         let closed = self.commands.iter().map(|commands| Box::pin(commands.closed()));
         futures::future::select_all(closed).await;
@@ -209,7 +210,7 @@ impl Workers {
 }
 
 impl WorkerThreads {
-    /// Waits for all; the workers must have been told to stop.
+    /// Waits for all threads to exit. The workers must have been told to stop.
     pub(crate) async fn join(self) {
         futures::future::join_all(self.threads.into_iter().map(worker::WorkerThread::join)).await;
     }

@@ -1,10 +1,11 @@
-//! What to tell the bridge, given what it has.
+//! Computes the report delta to send to the control plane.
 
 use rialto_types::report::{ClusterReport, ReportChange, VirtualIps};
 
 use crate::aggregate::VersionedReport;
 
-/// The change from `base`, which the bridge has, to `next`; without a base, everything.
+/// Returns the delta from `base`, which the control plane has, to `next`. Without a base, the delta
+/// contains everything.
 pub fn change(epoch: u64, base: Option<&VersionedReport>, next: &VersionedReport) -> ReportChange {
     let report = &next.report;
     let differs = |(name, service): &(_, &_)| {
@@ -30,7 +31,7 @@ pub fn change(epoch: u64, base: Option<&VersionedReport>, next: &VersionedReport
     }
 }
 
-/// Without a base, or with one that left them to the bridge, all.
+/// Returns the changed virtual IPs, or all of them if there is no base or the base had none.
 fn virtual_ips(base: Option<&VersionedReport>, report: &ClusterReport) -> Option<VirtualIps> {
     let all = report.virtual_ips.as_ref()?;
     let Some(before) = base.and_then(|base| base.report.virtual_ips.as_ref()) else {

@@ -28,7 +28,7 @@ struct HealthCheckResponse {
     status: i32,
 }
 
-/// How busy the endpoint says it is, or why it is not healthy. The caller limits the time.
+/// Returns the load that the endpoint reports, or why it is unhealthy. The caller sets the timeout.
 pub(super) async fn check(address: SocketAddr, service: &str) -> Result<EndpointUsage, String> {
     let failed = |what: String| format!("the gRPC health check at {address} {what}");
     let not_connected = |error: tonic::transport::Error| {

@@ -1,5 +1,5 @@
-//! How busy an endpoint says that it is, in the answer to its check: Open Request Cost Aggregation,
-//! which gRPC and Envoy read, too. Pure.
+//! Parses the ORCA (Open Request Cost Aggregation) load report in a health check response. gRPC and
+//! Envoy read the same format. Pure.
 
 use rialto_types::usage::EndpointUsage;
 use serde::Deserialize;
@@ -7,7 +7,7 @@ use serde::Deserialize;
 /// `TEXT cpu_utilization=0.3,mem_utilization=0.8` or `JSON {"cpu_utilization":0.3}`.
 pub(super) const HEADER: &str = "endpoint-load-metrics";
 
-/// Shares of 1.
+/// Utilization as fractions of 1.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct OrcaLoadReport {
@@ -15,7 +15,7 @@ struct OrcaLoadReport {
     mem_utilization: Option<f64>,
 }
 
-/// What of the header's value is understood; what is not says nothing.
+/// Parses the header value and ignores what it does not recognize.
 pub(super) fn usage(value: &[u8]) -> EndpointUsage {
     let Ok(text) = std::str::from_utf8(value) else { return EndpointUsage::default() };
     let (form, payload) = text.trim().split_once(' ').unwrap_or_default();
@@ -43,7 +43,7 @@ fn parse_text(text: &str) -> OrcaLoadReport {
     load
 }
 
-/// `None` for what is no share of anything.
+/// `None` if the fraction is out of range.
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it is in range")]
 fn percent(share: f64) -> Option<u32> {
     (0.0..=f64::from(u16::MAX)).contains(&share).then(|| (share * 100.0).round() as u32)

@@ -1,4 +1,4 @@
-//! One look at an endpoint.
+//! Runs a single TCP, HTTP or gRPC health check probe.
 
 use std::io;
 use std::net::SocketAddr;
@@ -13,8 +13,7 @@ use super::{grpc, load};
 use crate::limits;
 use crate::provider::ProbeKind;
 
-/// How busy the endpoint says it is; or what was asked and what came, where that is not as it
-/// should be.
+/// Returns the load that the endpoint reports, or a description of the failure.
 pub(super) async fn run(probe: &ProbeKind, address: SocketAddr) -> Result<EndpointUsage, String> {
     let not_connected = |error: io::Error| format!("connecting to {address}: {error}");
     match probe {
@@ -36,9 +35,9 @@ pub(super) async fn run(probe: &ProbeKind, address: SocketAddr) -> Result<Endpoi
     }
 }
 
-/// Connects as far as the kernel there, and not to the application: the connection is reset before
-/// its last acknowledgement leaves. Some applications take those for attackers who come and say
-/// nothing; MySQL locks an address out after a hundred.
+/// Checks that the port is open without involving the application: the connection is reset before
+/// the handshake's final ACK is sent. Some applications treat clients that connect and send nothing
+/// as attackers; MySQL blocks an address after a hundred such connections.
 async fn is_open(address: SocketAddr) -> io::Result<()> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
     SockRef::from(&socket).set_tcp_quickack(false)?;
@@ -46,8 +45,8 @@ async fn is_open(address: SocketAddr) -> io::Result<()> {
     SockRef::from(&stream).set_linger(Some(Duration::ZERO))
 }
 
-/// The status of `GET path`, and how busy the endpoint says it is. The body is not read: the
-/// connection is dropped.
+/// Returns the status of `GET path` and the reported load. Drops the connection without reading the
+/// body.
 async fn get(stream: TcpStream, address: SocketAddr, path: &str) -> Option<(u16, EndpointUsage)> {
     let request = http::Request::get(path)
         .header(http::header::HOST, address.to_string())
@@ -62,7 +61,7 @@ async fn get(stream: TcpStream, address: SocketAddr, path: &str) -> Option<(u16,
         .ok()?;
     let response = sender.send_request(request);
     tokio::pin!(response, connection);
-    // A connection that ended may have brought the answer first.
+    // The response may have arrived before the connection closed.
     let response = tokio::select! {
         response = &mut response => response,
         _ = &mut connection => response.await,

@@ -1,4 +1,4 @@
-//! What an agent has besides when it runs in the Kubernetes cluster that it reads.
+//! The extra state and tasks of an agent that runs inside Kubernetes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ use crate::kubernetes::usage::MetricsPoller;
 use crate::limits;
 use crate::provider::kubernetes::AgentContext;
 
-/// What an agent has that runs in a Kubernetes cluster.
+/// The agent's Kubernetes client, configuration and shared state.
 pub(super) struct InCluster {
     pub(super) api: KubeClient,
     pub(super) namespace: String,
@@ -81,7 +81,7 @@ impl InCluster {
         }
     }
 
-    /// Each task runs for ever; one that ends ends the agent.
+    /// Starts Lease renewal and identity backup. If either task exits, the agent stops.
     pub(super) fn start(
         &self,
         tasks: &mut JoinSet<&'static str>,
@@ -98,7 +98,7 @@ impl InCluster {
         tasks.spawn(keeping.map(|()| "the keeper of the identity"));
     }
 
-    /// Leaves the identity and the Lease to the next agent.
+    /// Hands the identity and the Lease over to the next agent.
     pub(super) async fn leave(&self, config: &Config) {
         let dir = IdentityDir::new(config.data_folder.join("identity"));
         let leaving = async {
@@ -118,7 +118,7 @@ impl InCluster {
         Election::new(self.api.clone(), &self.namespace, &self.lease, self.holder.clone())
     }
 
-    /// Looks at the cluster for what people have to put right.
+    /// Starts the periodic cluster diagnostics.
     pub(super) fn start_diagnostics(
         &self,
         tasks: &mut JoinSet<&'static str>,
@@ -141,8 +141,8 @@ impl InCluster {
         tasks.spawn(diagnostics.run().map(|()| "the examination of the cluster"));
     }
 
-    /// In mode Control: follows what other clusters export, and writes it into this one; and
-    /// `measures` how busy pods are, where a policy asks for it.
+    /// In mode `Control`, subscribes to the snapshot and writes other clusters' exports into this
+    /// cluster. Also publishes pod load to `measures` where a policy needs it.
     pub(super) fn start_imports(
         &self,
         tasks: &mut JoinSet<&'static str>,
@@ -188,7 +188,8 @@ impl InCluster {
     }
 }
 
-/// The identity; in Kubernetes after the Lease was won, and kept before anything is done with it.
+/// Loads or obtains the identity. In Kubernetes, acquires the Lease first and persists the identity
+/// before it is used.
 pub(super) async fn acquire_identity(
     config: &Config,
     dir: &IdentityDir,

@@ -1,4 +1,4 @@
-//! The agent's identity: the one it kept, or the one that a join token brings.
+//! Obtains the agent's identity, from disk or by redeeming a join token.
 
 use std::path::{Path, PathBuf};
 
@@ -17,7 +17,7 @@ use tokio::time::{sleep, timeout};
 use crate::config::Config;
 use crate::{limits, link};
 
-/// The identity kept from before, or the one that the join token brings.
+/// Returns the persisted identity if it is usable, or else redeems the join token.
 pub(super) async fn join(config: &Config, dir: &IdentityDir) -> anyhow::Result<Enrolled> {
     let stored = dir.load().context("the identity cannot be loaded")?;
     let is_ours = |stored: &Enrolled| {
@@ -61,8 +61,8 @@ fn read_token(path: &Path) -> anyhow::Result<JoinToken> {
     token::decode(&text).context("the join token cannot be used")
 }
 
-/// Joins again by a new token while the control plane cannot be reached: it may have been restored
-/// at another address, or from a backup that does not know this cluster.
+/// Rejoins with a new token while the control plane is unreachable. The control plane may have been
+/// restored at another address, or from a backup that does not know this cluster.
 pub(super) struct Rejoin {
     pub(super) token_file: Option<PathBuf>,
     pub(super) identity: Identity,
@@ -99,7 +99,7 @@ impl Rejoin {
         }
     }
 
-    /// `false` if nobody answered at the token's addresses.
+    /// Returns `false` if none of the token's addresses responded.
     async fn redeem(&self, token: &JoinToken) -> anyhow::Result<bool> {
         let (id, trusted) = (self.identity.id(), self.identity.bundle());
         let is_ours = token.cluster.as_ref().map(trust_domain) == Some(id.trust_domain());
@@ -110,7 +110,8 @@ impl Rejoin {
         anyhow::ensure!(is_ours, "{elsewhere}");
         let (_, instance) = id.as_component().context("the identity is not an agent's")?;
         let redeemed = timeout(limits::REJOIN_TIME_MAX, enroll::redeem(token, &instance, ""));
-        // Not given up when the link comes back: the control plane may have admitted this token.
+        // Do not cancel if the session reconnects: the control plane may have accepted this token
+        // already.
         let Ok(redeemed) = redeemed.await else { return Ok(false) };
         let enrolled = redeemed?.0;
         // The server must have used the key of a CA that this agent trusts: the control plane's in

@@ -1,4 +1,4 @@
-//! What people are told of the registry and of endpoints that fail their checks. Pure.
+//! Builds findings about registry errors and failing endpoints. Pure.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use rialto_types::id::{InstanceId, ServiceName};
 use crate::aggregate::CheckTarget;
 use crate::limits;
 
-/// Faults of the registry as it stands, and why each endpoint fails; of services one finding each.
+/// Returns one finding for the registry errors and one for each service with failing endpoints.
 pub(super) fn collect(errors: &[String], failing: &BTreeMap<CheckTarget, String>) -> Vec<Finding> {
     let mut findings = Vec::new();
     if !errors.is_empty() {
@@ -29,7 +29,7 @@ pub(super) fn collect(errors: &[String], failing: &BTreeMap<CheckTarget, String>
     findings
 }
 
-/// Objects that cost themselves and nothing else.
+/// Reports skipped objects, which do not affect any others.
 pub(super) fn skipped(objects: &[String]) -> Option<Finding> {
     let text = || format!("left out: {}", join_truncated(objects));
     let fix = "correct or delete them; all other objects are in service";

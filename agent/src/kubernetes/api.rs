@@ -1,4 +1,4 @@
-//! Requests to the API server, watches, and what its refusals mean.
+//! The Kubernetes API client: requests, watches and error classification.
 
 use std::fmt;
 use std::io;
@@ -30,17 +30,17 @@ use tokio::time::timeout;
 use tower::retry::RetryLayer;
 use tower::{BoxError, ServiceBuilder};
 
-/// Where the API server is, and by what it and we are known. Kubernetes puts the last two into
+/// The API server's address, its CA and the agent's token. Kubernetes mounts the last two into
 /// every pod.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ApiServerConfig {
-    /// `HOST:PORT`; by default what Kubernetes says in the environment of a pod.
+    /// `HOST:PORT`. Defaults to the address in the pod's environment.
     #[serde(default)]
     pub address: Option<String>,
     #[serde(default = "ca_default")]
     pub ca_file: PathBuf,
-    /// The token of our service account; it is read for each request, because it changes.
+    /// The service account token. It is read for each request because it rotates.
     #[serde(default = "token_default")]
     pub token_file: PathBuf,
 }
@@ -61,7 +61,7 @@ fn token_default() -> PathBuf {
     format!("{SERVICE_ACCOUNT_DIR}/token").into()
 }
 
-/// Why the API server did not do what it was asked.
+/// Why a request to the API server failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error(
@@ -94,56 +94,56 @@ impl Error {
         if let Self::Refused { status, .. } = self { Some(*status) } else { None }
     }
 
-    /// Nothing of this name, or no such kind.
+    /// 404: the object or its kind does not exist.
     pub fn is_not_found(&self) -> bool {
         self.status() == Some(StatusCode::NOT_FOUND.as_u16())
     }
 
-    /// The position in the stream of changes is no longer kept: list again.
+    /// 410: the resource version has expired, and the caller must list again.
     pub fn is_gone(&self) -> bool {
         self.status() == Some(StatusCode::GONE.as_u16())
     }
 
-    /// The object cannot be as it was sent.
+    /// 422: the object failed validation.
     pub fn is_invalid(&self) -> bool {
         self.status() == Some(StatusCode::UNPROCESSABLE_ENTITY.as_u16())
     }
 
-    /// The kind as it is installed has no such field.
+    /// The installed CRD does not declare a field that was sent.
     pub fn is_undeclared(&self) -> bool {
         let Self::Refused { message, .. } = self else { return false };
         message.contains("field not declared in schema")
     }
 
-    /// Somebody else wrote the object meanwhile.
+    /// 409: another writer changed the object.
     pub fn is_conflict(&self) -> bool {
         self.status() == Some(StatusCode::CONFLICT.as_u16())
     }
 
-    /// Our account may not do this: RBAC has to be repaired.
+    /// 401 or 403: the agent's RBAC rules need fixing.
     pub fn is_forbidden(&self) -> bool {
         let status = self.status();
         status == Some(StatusCode::FORBIDDEN.as_u16())
             || status == Some(StatusCode::UNAUTHORIZED.as_u16())
     }
 
-    /// Whether it is about the one object that was asked for, so that others may fare better.
+    /// Whether the error concerns only the requested object, so that other requests may succeed.
     pub fn is_object_error(&self) -> bool {
         self.is_not_found() || self.is_conflict() || self.is_invalid() || self.is_forbidden()
     }
 
-    /// Trying again will not help before somebody changes something.
+    /// Whether retrying is useless until an operator changes something.
     pub fn is_permanent(&self) -> bool {
         self.is_undeclared() || self.is_invalid() || self.is_forbidden()
     }
 
-    /// How long the server wants to be left alone.
+    /// The delay that the server asked for before a retry.
     pub fn retry_after(&self) -> Option<Duration> {
         if let Self::Refused { retry_after, .. } = self { *retry_after } else { None }
     }
 }
 
-/// How a body that is sent is meant.
+/// The content type of a request body.
 #[derive(Debug, Clone, Copy)]
 pub enum BodyKind {
     /// A whole object.
@@ -154,8 +154,8 @@ pub enum BodyKind {
     Apply,
 }
 
-/// The API server, by `kube`'s client: all requests of all clones go over one HTTP/2 connection,
-/// which is probed while it is idle and made anew when it breaks.
+/// An API server client built on `kube`. All clones share one HTTP/2 connection, which is pinged
+/// while idle and reopened when it breaks.
 #[derive(Clone)]
 pub struct KubeClient {
     client: Client,
@@ -201,8 +201,8 @@ impl KubeClient {
         self.fetch(method, path, Some((kind, bytes))).await
     }
 
-    /// One page of the list at `query`, which ends in `?` or `&`. Lowers `limit` until the page
-    /// is small enough to be read; `next` is empty for the first page.
+    /// Gets one page of the list at `query`, which ends in `?` or `&`. Lowers `limit` until the
+    /// page fits the size limit. `next` is empty for the first page.
     pub async fn page<T: DeserializeOwned>(
         &self,
         query: &str,
@@ -221,7 +221,7 @@ impl KubeClient {
         }
     }
 
-    /// Opens a stream of changes.
+    /// Opens a watch.
     pub async fn watch<T: DeserializeOwned + Clone + Send + 'static>(
         &self,
         path: &str,
@@ -304,7 +304,7 @@ impl KubeClient {
         let path = path.split('?').next().unwrap_or_default().to_owned();
         #[expect(clippy::wildcard_enum_match_arm, reason = "all others say that nobody answered")]
         match error {
-            // So `kube` reads an object of no form that it knows.
+            // `kube` reports an unrecognized object this way.
             kube::Error::Api(status) if status.code == 0 => {
                 Error::Broken { path, what: "it is of no known form".into() }
             }
@@ -334,7 +334,7 @@ fn address_of_pod() -> Option<String> {
     Some(format!("{host}:{port}"))
 }
 
-/// What the server is too busy for is asked again when it says so.
+/// Retries requests that the server throttles, honouring `Retry-After`.
 fn retry_policy() -> RetryPolicy {
     let (least, most) = (limits::KUBERNETES_RETRY_MIN, limits::KUBERNETES_RETRY_MAX);
     let policy = RetryPolicy::new(least, most, limits::KUBERNETES_RETRIES_MAX, true);
@@ -377,8 +377,7 @@ fn tls_config(path: &PathBuf) -> Result<ClientConfig, Error> {
         .with_no_client_auth())
 }
 
-/// Takes several of these steps at once, in any order, so that what an answer takes is not waited
-/// for once for each object.
+/// Runs several requests concurrently, in any order, to avoid one round trip per object.
 pub fn concurrently<I>(steps: I) -> BufferUnordered<stream::Iter<I::IntoIter>>
 where
     I: IntoIterator<Item: Future>,
@@ -413,18 +412,18 @@ fn shortened(message: &str) -> String {
     message.chars().take(4 * limits::ERROR_TEXT_CHARS_MAX).collect()
 }
 
-/// What the API server says when it refuses.
+/// The body of an API server error.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct ErrorStatus {
     message: String,
 }
 
-/// One change of one object.
+/// One watch event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ObjectEvent<T> {
     Put(T),
     Deleted(T),
-    /// Nothing changed up to this position.
+    /// Nothing changed up to this resource version.
     Bookmark(String),
 }

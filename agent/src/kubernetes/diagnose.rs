@@ -1,8 +1,8 @@
-//! What an agent looks at in its own cluster every now and then, for `rialto check`: what no watch
-//! tells, and what a person has to put right.
+//! Periodic cluster diagnostics for `rialto check`. They find problems that no watch shows and that
+//! an operator must fix.
 //!
 //! ```text
-//! API server, cluster's DNS, a gateway ──▶ Facts ──judge──▶ findings ──▶ bridge
+//! API server, cluster DNS, a gateway ──▶ ClusterFacts ──evaluate──▶ findings ──▶ control plane
 //! ```
 
 use std::collections::BTreeMap;
@@ -32,27 +32,27 @@ mod source;
 
 use evaluate::{ClusterFacts, RbacRule};
 
-/// What is needed to look.
+/// The diagnostics task and its inputs.
 #[derive(Debug)]
 pub struct ClusterDiagnostics {
     pub api: KubeClient,
-    /// Where our own parts run.
+    /// The namespace of Rialto's components.
     pub namespace: String,
     pub mode: AgentMode,
-    /// `HOST:PORT` of a Service that leads to our gateways' admin listeners.
+    /// `HOST:PORT` of a Service in front of the gateways' admin listeners.
     pub probe: Option<String>,
-    /// The Secret and the Lease that are ours by name.
+    /// The names of the agent's Secret and Lease.
     pub secret: String,
     pub lease: String,
-    /// Gateways that run and whose address other clusters cannot be told.
+    /// Running gateways that have no address to advertise.
     pub unaddressed: watch::Receiver<Vec<InstanceId>>,
-    /// How the imports stand.
+    /// The status of the ServiceImport controller.
     pub imports: watch::Receiver<ImportHealth>,
     pub findings: watch::Sender<Vec<Finding>>,
 }
 
 impl ClusterDiagnostics {
-    /// Looks until dropped.
+    /// Runs until dropped.
     pub async fn run(mut self) {
         let mut reported = Vec::new();
         loop {
@@ -76,7 +76,7 @@ impl ClusterDiagnostics {
                 () = tokio::time::sleep(limits::DIAGNOSE_INTERVAL) => {}
                 () = names_resolve(), if names_fail => {}
                 changed = self.unaddressed.changed() => if changed.is_err() { return },
-                // Who only observes has nobody who makes imports.
+                // In mode `Observe` there is no import controller.
                 Ok(()) = self.imports.changed() => {}
             }
         }
@@ -141,14 +141,16 @@ async fn names_resolve() {
     }
 }
 
-/// One connection to a gateway: from where we called, and from where the gateway saw it come.
+/// The source address of one connection to a gateway: the real one, and the one that the gateway
+/// saw.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct SourceAddresses {
     pub(crate) own: IpAddr,
     pub(crate) observed: IpAddr,
 }
 
-/// The clusters whose pods do not answer ours. One that refuses is reached.
+/// Returns the clusters whose pods are unreachable from this one. A refused connection counts as
+/// reachable.
 async fn unreached(pods: &BTreeMap<ClusterName, SocketAddr>) -> Vec<(ClusterName, SocketAddr)> {
     let probes = pods.iter().map(async |(cluster, address)| {
         let within = limits::POD_PROBE_TIMEOUT;
@@ -163,7 +165,7 @@ async fn unreached(pods: &BTreeMap<ClusterName, SocketAddr>) -> Vec<(ClusterName
     futures::future::join_all(probes).await.into_iter().flatten().collect()
 }
 
-/// What our service account may do, as the API server says it.
+/// Returns the RBAC rules of the agent's service account.
 async fn rules(api: &KubeClient, namespace: &str) -> Result<Vec<RbacRule>, Error> {
     #[derive(Deserialize)]
     struct Review {
@@ -184,7 +186,7 @@ async fn rules(api: &KubeClient, namespace: &str) -> Result<Vec<RbacRule>, Error
     Ok(review.status.resource_rules)
 }
 
-/// The versions in which the cluster has the kinds of the MCS API; none where it lacks them.
+/// Returns the MCS API versions that the cluster serves; empty if the CRDs are missing.
 async fn exports(api: &KubeClient) -> Result<Vec<String>, Error> {
     #[derive(Deserialize)]
     struct ApiGroup {

@@ -1,8 +1,8 @@
-//! The agent's identity, kept in one Secret, so that a pod that is scheduled anew needs no token.
+//! Stores the agent's identity in a Secret, so that a rescheduled pod needs no join token.
 //!
-//! The folder stays the working copy: what a restart of the container finds is there, and every
-//! renewal goes to the Secret as well. The chart makes the Secret; we may read and change this one
-//! alone.
+//! The directory remains the working copy and survives container restarts. Every renewal is also
+//! written to the Secret. The chart creates the Secret, and the agent may read and change only this
+//! one.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ use serde_json::json;
 use super::api::{BodyKind, Error, KubeClient};
 use crate::limits;
 
-/// Where the identity is kept.
+/// The Secret that stores the identity.
 #[derive(Debug, Clone)]
 pub struct IdentitySecret {
     api: KubeClient,
@@ -36,8 +36,8 @@ impl IdentitySecret {
         Self { api, path: format!("/api/v1/namespaces/{namespace}/secrets/{name}") }
     }
 
-    /// Puts the kept identity into `folder`, if there is one. A Secret that we may not read is an
-    /// error: the token would be used up and its fruit lost.
+    /// Copies the stored identity, if any, into `dir`. An unreadable Secret is an error: otherwise
+    /// the join token would be used up and the new identity lost.
     pub async fn restore(&self, dir: &IdentityDir) -> anyhow::Result<()> {
         let unusable = || format!("the Secret for the identity, {}, cannot be used", self.path);
         let stored = self.load().await.with_context(unusable)?;
@@ -53,7 +53,7 @@ impl IdentitySecret {
         Ok(secret.data.unwrap_or_default().into_iter().filter_map(decode).collect())
     }
 
-    /// Keeps what is in `folder`.
+    /// Writes the contents of `dir` to the Secret.
     pub async fn store(&self, dir: &IdentityDir) -> anyhow::Result<()> {
         let contents = dir.contents().context("the identity cannot be read")?;
         let Some(contents) = contents else { return Ok(()) };
@@ -65,13 +65,13 @@ impl IdentitySecret {
         Ok(())
     }
 
-    /// Keeps what is in `folder` unless the Secret holds an identity, which may be a successor's.
+    /// Like `store`, unless the Secret already holds an identity, which may be a successor's.
     pub async fn store_if_missing(&self, dir: &IdentityDir) -> anyhow::Result<()> {
         if self.load().await?.is_empty() { self.store(dir).await } else { Ok(()) }
     }
 
-    /// Until dropped, writes the Secret whenever it differs from the folder: after a renewal, and
-    /// after somebody replaced it, as `helm upgrade --force` does.
+    /// Rewrites the Secret whenever it differs from the directory: after a renewal, or after
+    /// something like `helm upgrade --force` replaced it. Runs until dropped.
     pub async fn sync(self, dir: IdentityDir, identity: Identity) {
         let mut changes = identity.watch();
         loop {

@@ -1,13 +1,13 @@
-//! The Services by which pods reach what other clusters export: one per imported service, in our
-//! own namespace, whose cluster IP is the service's virtual IP here. It leads to the gateways, to
-//! the port that the bridge gave to the service.
+//! Reconciles the Services through which pods reach other clusters' exports. Each imported service
+//! gets one in Rialto's namespace, and its cluster IP is the service's virtual IP. It targets the
+//! gateway port that the control plane assigned to the service.
 //!
 //! ```text
-//! snapshot ──▶ wanted ─┐
-//! list     ──▶ held   ─┴─▶ plan ─▶ apply (server-side, our own field manager), delete
+//! snapshot ──▶ desired ─┐
+//! list     ──▶ current ─┴─▶ plan ─▶ apply (server-side, our own field manager), delete
 //! ```
 //!
-//! Our own Services are known by their label; others are never touched.
+//! The agent recognizes its own Services by a label and never touches others.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -34,10 +34,10 @@ use super::api::{BodyKind, Error, KubeClient, concurrently};
 use super::mcs::MANAGER;
 use super::owner::OwnerRef;
 
-/// The label of the Services that are ours to make and to delete.
+/// The label of the Services that the agent manages.
 pub const IMPORT: &str = "rialto.dev/import";
 
-/// A Service of ours: as it shall be, or as it is.
+/// The desired or current state of a managed Service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct DerivedService {
     service: ServiceName,
@@ -46,14 +46,14 @@ struct DerivedService {
     ports: BTreeMap<(PortProtocol, u16), (Option<String>, u16)>,
 }
 
-/// One thing to do.
+/// One write to the API server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum ServiceWrite {
     Apply { name: String, derived: DerivedService, addresses: Vec<IpAddr> },
     Delete { name: String },
 }
 
-/// What the snapshot asks for, by the names of the Services.
+/// Returns the Services that the snapshot requires, by object name.
 fn desired_services(
     snapshot: &Snapshot,
     selector: &BTreeMap<String, String>,
@@ -63,7 +63,8 @@ fn desired_services(
         let port = |(protocol, number, name): (PortProtocol, NonZeroU16, &Option<PortName>)| {
             let number = number.get();
             let target = *entry.gateway_ports.get(&number)?;
-            // Two clusters may each have one port without a name; a Service names all of several.
+            // Two clusters may each have one unnamed port, but a Service with several ports must
+            // name them all.
             let made_up = || match protocol {
                 PortProtocol::Tcp => format!("port-{number}"),
                 PortProtocol::Udp | PortProtocol::Sctp => {
@@ -85,16 +86,16 @@ fn desired_services(
     named.filter_map(derive).collect()
 }
 
-/// Readable, and unique where two names are alike in what fits.
+/// Returns a readable name. The hash keeps truncated names unique.
 fn object_name(service: &ServiceName) -> String {
     let hash = hex(&sha256(service.to_string().as_bytes()));
     let readable: String = service.name.as_str().chars().take(40).collect();
     format!("import-{readable}-{}", &hash[..8])
 }
 
-/// `known` are the addresses that services had: a Service that was deleted gets them back. The
-/// steps of a group may be taken at once: first what frees addresses, then what needs a certain
-/// one, then what takes any.
+/// Plans the writes in three groups, each of which may run concurrently: deletions, which free
+/// addresses; then Services that need a specific address; then those that take any. `known` has the
+/// previous addresses, which a deleted Service gets back.
 fn plan(
     desired: &BTreeMap<String, DerivedService>,
     current: &BTreeMap<String, Option<DerivedService>>,
@@ -195,13 +196,13 @@ struct LiveServicePort {
     name: Option<String>,
     protocol: PortProtocol,
     port: u16,
-    /// A number in what we write.
+    /// Always a number in the Services that the agent writes.
     #[serde(default)]
     target_port: Value,
 }
 
 impl LiveService {
-    /// `None` where it is not as we write, and has to be written again.
+    /// Returns `None` if the object is not in the form that the agent writes and must be rewritten.
     fn derived(&self, owner: &OwnerRef) -> Option<DerivedService> {
         if self.metadata.owner_references[0]["uid"] != owner.uid.as_str() {
             return None;
@@ -216,7 +217,7 @@ impl LiveService {
     }
 }
 
-/// Hands on what the bridge says that other clusters export.
+/// Forwards snapshots from the control plane to the import controllers.
 #[derive(Debug)]
 pub struct SnapshotForwarder {
     pub snapshot: watch::Sender<Option<Arc<Snapshot>>>,
@@ -235,22 +236,22 @@ impl ConfigHandler for SnapshotForwarder {
     }
 }
 
-/// Writes the Services.
+/// Reconciles the derived Services.
 #[derive(Debug)]
 pub struct ServiceController {
     pub api: KubeClient,
     pub namespace: String,
     pub selector: BTreeMap<String, String>,
-    /// The ClusterRole that owns what is written; the Lease, if there is none.
+    /// The ClusterRole that owns the Services. If unset, the Lease owns them.
     pub cluster_role: Option<String>,
     pub lease: String,
     pub snapshot: watch::Receiver<Option<Arc<Snapshot>>>,
-    /// The addresses as the provider sees them; a change may be a Service that somebody deleted.
+    /// The virtual IPs as the provider sees them. A change may mean that a Service was deleted.
     pub virtual_ips: watch::Receiver<Option<VirtualIps>>,
 }
 
 impl ServiceController {
-    /// Writes until dropped.
+    /// Reconciles until dropped.
     pub async fn run(mut self) {
         let mut backoff = Backoff::default();
         let mut known = VirtualIps::new();
@@ -298,7 +299,7 @@ impl ServiceController {
         let base = format!("/api/v1/namespaces/{}/services", self.namespace);
         let list: LiveServiceList = self.api.get(&format!("{base}?labelSelector={IMPORT}")).await?;
         let current = list.items.iter().map(|it| (it.metadata.name.clone(), it.derived(&owner)));
-        // One that cannot be written keeps no other from it.
+        // One failing Service does not block the others.
         let mut failed = None;
         let mut again = Vec::new();
         for mut steps in plan(desired, &current.collect(), known) {
@@ -317,7 +318,7 @@ impl ServiceController {
         failed.map_or(Ok(()), Err)
     }
 
-    /// Gives what is to be done yet.
+    /// Executes a write and returns its follow-up, if any.
     async fn execute(
         &self,
         base: &str,
@@ -353,7 +354,7 @@ impl ServiceController {
         Ok(None)
     }
 
-    /// Asks for certain addresses more than once.
+    /// Applies the Service, retrying if it requests specific addresses that are not free yet.
     async fn apply(
         &self,
         name: &str,
@@ -379,7 +380,7 @@ impl ServiceController {
         }
     }
 
-    /// A role of the release, which nobody deletes by habit as they do a Lease.
+    /// Prefers the release's ClusterRole, because operators routinely delete Leases.
     async fn owner(&self) -> Result<OwnerRef, Error> {
         match &self.cluster_role {
             Some(name) => OwnerRef::cluster_role(&self.api, name).await,

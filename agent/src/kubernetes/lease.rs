@@ -1,7 +1,7 @@
-//! One agent at a time: whoever holds the Lease reads, reports and writes; another one waits.
+//! Leader election among agents: the Lease holder reads, reports and writes, and the others wait.
 //!
-//! The holder's own clock counts: a Lease that was not seen to change for its whole duration is
-//! free, whatever the times in it say.
+//! Only the local clock counts. A Lease that was not seen to change for its whole duration is free,
+//! whatever its timestamps say.
 
 use std::time::{Duration, Instant};
 
@@ -15,7 +15,7 @@ use serde_json::json;
 
 use super::api::{BodyKind, Error, KubeClient};
 
-/// The part of `coordination.k8s.io/v1` Lease that decides; the rest belongs to others.
+/// The fields of a `coordination.k8s.io/v1` Lease that the election uses.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Lease {
     metadata: LeaseMetadata,
@@ -26,7 +26,7 @@ struct Lease {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct LeaseMetadata {
-    /// A write on top of another version is refused.
+    /// The API server rejects a write based on another version.
     resource_version: String,
 }
 
@@ -48,7 +48,7 @@ enum LeaseAction {
     Wait,
 }
 
-/// What was seen of a Lease. Pure.
+/// Tracks when a Lease last changed. Pure.
 #[derive(Debug)]
 struct LeaseObserver {
     holder: String,
@@ -84,7 +84,7 @@ impl LeaseObserver {
 #[derive(Debug)]
 pub struct Election {
     api: KubeClient,
-    /// Of the namespace's Leases, and of ours.
+    /// The path of the namespace's Leases; `path` is that of the agent's.
     list_path: String,
     path: String,
     name: String,
@@ -92,7 +92,7 @@ pub struct Election {
 }
 
 impl Election {
-    /// `holder` must be another one for each process: the pod's name.
+    /// `holder` must be unique to the process, such as the pod's name.
     pub fn new(api: KubeClient, namespace: &str, name: &str, holder: String) -> Self {
         let all = format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases");
         let (path, name) = (format!("{all}/{name}"), name.to_owned());
@@ -125,7 +125,8 @@ impl Election {
         }
     }
 
-    /// Frees the Lease if it is ours, so that the next agent need not wait for it to run out.
+    /// Releases the Lease if this agent holds it, so that the next agent need not wait for it to
+    /// expire.
     pub async fn release(&self) -> Result<(), Error> {
         let mut lease: Lease = self.api.get(&self.path).await?;
         if lease.spec.holder_identity.as_ref() != Some(&self.watch.holder) {
@@ -138,15 +139,16 @@ impl Election {
             .map(drop)
     }
 
-    /// Renews until the Lease is lost; then nobody may go on as if it were ours.
+    /// Renews the Lease until it is lost, then returns the reason. The caller must stop acting as
+    /// the holder.
     pub async fn hold(mut self) -> String {
         loop {
             tokio::time::sleep(limits::KUBERNETES_LEASE_RENEW).await;
             match self.attempt().await {
                 Ok(true) => {}
                 Ok(false) => return "another agent took the Lease".into(),
-                // With the API server gone nobody else can take it either, and what is served from
-                // memory stays right: only a Lease that is seen in another's hands ends us.
+                // While the API server is down, no other agent can take the Lease, and the state in
+                // memory stays valid. Stop only on seeing another holder.
                 Err(error) => tracing::warn!(%error, "the Lease was not renewed; trying again"),
             }
         }
@@ -154,7 +156,7 @@ impl Election {
 
     async fn attempt(&mut self) -> Result<bool, Error> {
         let lease: Lease = match self.api.get(&self.path).await {
-            // People delete Leases to have a new leader.
+            // Operators delete a Lease to force a new election.
             Err(error) if error.is_not_found() => self.create().await?,
             lease => lease?,
         };
@@ -178,7 +180,7 @@ impl Election {
         lease.spec.holder_identity = Some(self.watch.holder.clone());
         lease.spec.lease_duration_seconds = Some(limits::KUBERNETES_LEASE.as_secs());
         lease.spec.renew_time = Some(micro_time(now()));
-        // A conflict does not say who holds it: somebody may only have changed a label.
+        // A conflict does not imply another holder: a label may have changed.
         let sent = self.api.send::<Lease>(Method::PATCH, &self.path, BodyKind::MergePatch, &lease);
         sent.await.map(|_| true)
     }

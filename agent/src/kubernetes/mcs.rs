@@ -1,14 +1,14 @@
-//! The Multi-Cluster Services API (KEP-1645) in this cluster: a ServiceImport and its
-//! EndpointSlices for each service that some cluster exports, and the conditions of the cluster's
-//! own exports.
+//! Implements the Multi-Cluster Services API (KEP-1645): a ServiceImport and EndpointSlices for
+//! each exported service, and the conditions of this cluster's ServiceExports.
 //!
 //! ```text
 //! snapshot, addresses, exports ──▶ Desired ─┐
-//! list                         ──▶ held    ─┴─▶ Pass: server-side apply, delete, status
+//! list                         ──▶ live    ─┴─▶ Reconciler: server-side apply, delete, status
 //! ```
 //!
-//! Our own objects are known by our field manager; others are never touched. Where somebody else
-//! makes ServiceImports, we make none: two controllers would overwrite each other for ever.
+//! The agent recognizes its own objects by field manager and never touches others. If another
+//! controller creates ServiceImports, the agent creates none, because the two would overwrite each
+//! other forever.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -35,17 +35,17 @@ mod slice;
 use desired::Desired;
 use reconcile::{DetectedCrd, ForeignImport, ReconcileOutcome, Reconciler};
 
-/// Our name as a field manager, and as whom EndpointSlices name for their controller.
+/// The agent's name as a field manager and as the controller of EndpointSlices.
 pub(super) const MANAGER: &str = "rialto-agent";
 
-/// The cluster's ServiceExports, as far as their status needs it.
+/// The cluster's ServiceExports, reduced to what their status needs.
 pub type Exports = BTreeMap<ServiceName, ExportState>;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ExportState {
     pub validity: ExportValidity,
     pub generation: i64,
-    /// As they stand.
+    /// The current conditions.
     pub conditions: Vec<Condition>,
 }
 
@@ -57,34 +57,35 @@ pub enum ExportValidity {
     InvalidServiceType,
 }
 
-/// What a person may have to know of the imports.
+/// The import controller's state, for diagnostics.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ImportHealth {
-    /// Why none is written, if none is.
+    /// Why the controller writes no imports, if it does not.
     pub stopped: Option<String>,
-    /// What the API server said of one that it did not take.
+    /// The API server's error for a rejected import.
     pub refused: Option<String>,
-    /// Services with ports that lead nowhere, and which.
+    /// Services with unsupported ports, and those ports.
     pub unsupported: Vec<String>,
-    /// Of each other cluster with pods that are dialled themselves, one of them.
+    /// One sample pod of each other cluster whose pods are dialled directly.
     pub pods: BTreeMap<ClusterName, SocketAddr>,
 }
 
-/// Writes what the API demands.
+/// Reconciles the MCS API objects.
 #[derive(Debug)]
 pub struct McsController {
     pub api: KubeClient,
-    /// The ClusterRole that owns what is written: it is in no namespace, so that it can.
+    /// The ClusterRole that owns the objects. It is cluster-scoped, so it can own objects in any
+    /// namespace.
     pub owner: Option<String>,
     pub snapshot: watch::Receiver<Option<Arc<Snapshot>>>,
-    /// Of the Services as the cluster has them; `None` until they were read.
+    /// The virtual IPs of the cluster's Services; `None` until they are read.
     pub virtual_ips: watch::Receiver<Option<VirtualIps>>,
     pub exports: watch::Receiver<Arc<Exports>>,
     pub health: watch::Sender<ImportHealth>,
 }
 
 impl McsController {
-    /// Writes until dropped.
+    /// Reconciles until dropped.
     pub async fn run(mut self) {
         let mut backoff = Backoff::default();
         let mut written: Option<(Desired, Instant)> = None;
@@ -131,8 +132,8 @@ impl McsController {
 }
 
 impl McsController {
-    /// Waits for both: with one alone every import would lose its address and slices whenever an
-    /// agent starts. `None` when who tells of them has ended.
+    /// Waits for both inputs. With only one, every import would lose its address and slices
+    /// whenever an agent starts. Returns `None` if a sender is dropped.
     async fn wait_for_inputs(&mut self) -> Option<(Arc<Snapshot>, VirtualIps)> {
         let snapshot = self.snapshot.wait_for(Option::is_some).await.ok()?.clone()?;
         let virtual_ips = self.virtual_ips.wait_for(Option::is_some).await.ok()?.clone()?;
@@ -163,7 +164,7 @@ impl ReconcileOutcome {
     }
 }
 
-/// Says once who else makes ServiceImports, and that nobody does any more.
+/// Reports once when another controller appears, and once when it is gone.
 async fn report_outcome(
     api: &KubeClient,
     outcome: &ReconcileOutcome,

@@ -1,4 +1,4 @@
-//! Kubernetes' kinds, trimmed on the way in: what is not named here is never held in memory.
+//! Kubernetes object types, trimmed to the fields in use. Other fields are never kept in memory.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -9,13 +9,13 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 /// A kind that is listed and watched.
 pub trait Watched: Clone + DeserializeOwned + Send + 'static {
-    /// The kind in messages to people.
+    /// The kind's name in messages.
     const NAME: &'static str;
-    /// Paths of the collection, by preference: where the first is not served, the next is tried.
+    /// The collection's paths in order of preference. The next is tried if one is not served.
     const PATHS: &'static [&'static str];
-    /// Whether a cluster may be without the kind.
+    /// Whether a cluster may lack the kind.
     const OPTIONAL: bool;
-    /// The start of each query, if only some objects are wanted; it ends in `&`.
+    /// A query prefix that selects objects. It is empty or ends in `&`.
     const FILTER: &'static str;
 
     fn key(&self) -> ObjectKey;
@@ -43,7 +43,7 @@ macro_rules! watched {
 
 watched!(Namespace, false, "", "/api/v1/namespaces");
 watched!(Service, false, "", "/api/v1/services");
-// Pods that have ended call nobody, and some clusters keep very many.
+// Finished pods make no calls, and some clusters keep very many.
 watched!(
     Pod,
     false,
@@ -62,7 +62,7 @@ watched!(
 /// Namespace and name; cluster-wide kinds have an empty namespace.
 pub type ObjectKey = (Box<str>, Box<str>);
 
-/// Labels and annotations of which nothing is used.
+/// Labels or annotations that the agent ignores.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 pub struct Unused {}
 
@@ -83,7 +83,7 @@ fn is_present<'de, D: Deserializer<'de>>(value: D) -> Result<bool, D::Error> {
     Ok(Option::<IgnoredAny>::deserialize(value)?.is_some())
 }
 
-/// What can be read of any object.
+/// Any object, reduced to its metadata.
 #[derive(Debug, Default, Deserialize)]
 pub struct PartialObject {
     pub metadata: ObjectMeta,
@@ -93,7 +93,7 @@ pub struct PartialObject {
 #[derive(Debug, Deserialize)]
 pub struct ObjectList<T> {
     pub metadata: ListMetadata,
-    /// `null` where there are none.
+    /// `null` if the list is empty.
     pub items: Option<Vec<T>>,
 }
 
@@ -152,7 +152,7 @@ pub struct Condition {
     pub status: String,
     #[serde(default)]
     pub observed_generation: i64,
-    // The API server asks for both, but a CRD without its schema takes anything.
+    // The API server requires both fields, but a CRD without a schema accepts anything.
     #[serde(default)]
     pub last_transition_time: String,
     #[serde(default)]
@@ -172,10 +172,10 @@ pub struct Service {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 pub struct ServiceAnnotations {
-    /// Where other clusters reach a gateway, where the platform does not say so.
+    /// Overrides the address at which other clusters reach a gateway.
     #[serde(rename = "rialto.dev/advertise")]
     pub advertise: Option<Box<str>>,
-    /// The imported service that a Service of ours stands for, as NAMESPACE/NAME.
+    /// The imported service that a derived Service stands for, as NAMESPACE/NAME.
     #[serde(rename = "rialto.dev/service")]
     pub service: Option<Box<str>>,
 }
@@ -185,7 +185,7 @@ pub struct ServiceAnnotations {
 pub struct ServiceSpec {
     #[serde(rename = "type")]
     pub kind: Box<str>,
-    /// `None`, as a text, is Kubernetes' word for headless.
+    /// The string `None` means headless.
     #[serde(rename = "clusterIP")]
     pub cluster_ip: Box<str>,
     #[serde(rename = "clusterIPs")]
@@ -217,7 +217,7 @@ pub struct ClientIpConfig {
 pub struct ServicePort {
     pub name: Box<str>,
     pub port: u16,
-    /// TCP where it is absent.
+    /// Empty means TCP.
     pub protocol: Box<str>,
     pub app_protocol: Box<str>,
 }
@@ -314,13 +314,13 @@ pub struct PodStatus {
     pub conditions: PodConditions,
 }
 
-/// What a pod's conditions of these types say.
+/// The pod conditions that the agent uses.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(from = "Option<Vec<PodCondition>>")]
 pub struct PodConditions {
-    /// By the kubelet, or by who watches over nodes.
+    /// Set by the kubelet or the node controller.
     pub is_ready: bool,
-    /// By the kubelet alone.
+    /// Set by the kubelet only.
     pub are_containers_ready: bool,
 }
 

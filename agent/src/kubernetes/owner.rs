@@ -1,4 +1,4 @@
-//! The object that owns what we write: it goes when that goes.
+//! Owner references, so that Kubernetes garbage-collects the objects that the agent writes.
 
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -24,7 +24,7 @@ struct OwnerMetadata {
 }
 
 impl OwnerRef {
-    /// Of the whole cluster, so that it owns objects of every namespace.
+    /// A ClusterRole is cluster-scoped, so it can own objects in any namespace.
     pub(super) async fn cluster_role(api: &KubeClient, name: &str) -> Result<Self, Error> {
         let version = "rbac.authorization.k8s.io/v1";
         let path = format!("/apis/{version}/clusterroles/{name}");
@@ -53,7 +53,7 @@ impl OwnerRef {
         Ok(Self { api_version, kind, name, uid: object.metadata.uid })
     }
 
-    /// As the only one in an object's `ownerReferences`.
+    /// Returns an `ownerReferences` list with only this owner.
     pub(super) fn references(&self) -> Value {
         json!([{
             "apiVersion": self.api_version,

@@ -1,5 +1,5 @@
-//! Whose service account's token it is: the proof by which gateway and DNS pods get their first
-//! certificate.
+//! Authenticates gateway and DNS pods by their service account token (TokenReview) before they get
+//! their first certificate.
 
 use http::Method;
 use rialto_types::error::{Code, Problem};
@@ -9,13 +9,13 @@ use serde_json::json;
 
 use super::api::{BodyKind, KubeClient};
 
-/// The audience that the token must be for: one that leaks is of no use with the API server.
+/// The required token audience. A leaked token is therefore useless against the API server.
 pub const AUDIENCE: &str = "rialto";
 
 const PATH: &str = "/apis/authentication.k8s.io/v1/tokenreviews";
 const POD_NAME: &str = "authentication.kubernetes.io/pod-name";
 
-/// The service accounts of our own parts.
+/// The service accounts of Rialto's components.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct ServiceAccounts {
@@ -29,11 +29,11 @@ impl Default for ServiceAccounts {
     }
 }
 
-/// Asks the API server about tokens.
+/// Verifies tokens with the API server.
 #[derive(Debug, Clone)]
 pub struct TokenReviewer {
     pub api: KubeClient,
-    /// Where our parts run.
+    /// The namespace of Rialto's components.
     pub namespace: String,
     pub accounts: ServiceAccounts,
 }
@@ -44,7 +44,7 @@ struct TokenReview {
     status: TokenStatus,
 }
 
-/// What the API server says of a token.
+/// The result of a TokenReview.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 struct TokenStatus {
@@ -62,7 +62,7 @@ struct UserInfo {
 }
 
 impl TokenReviewer {
-    /// Whether `token` proves that the pod `id` of our own asks for `role`.
+    /// Checks that `token` belongs to Rialto's pod `id` and that this pod may have `role`.
     pub async fn review(&self, token: &str, role: Role, id: &InstanceId) -> Result<(), Problem> {
         let unavailable = |error: super::api::Error| {
             Problem::new(Code::AgentSilent, format!("the token could not be reviewed: {error}"))

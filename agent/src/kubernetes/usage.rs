@@ -1,7 +1,7 @@
-//! How busy the pods are of services with a limit for busy endpoints: what the metrics API says
-//! that they use, of what they may use.
+//! Polls the metrics API for pod CPU and memory use, relative to the pods' limits or requests.
 //!
-//! Only those services are asked for, so that an agent without such a policy asks nothing.
+//! Only services with a load-based rate limit are polled, so an agent without such a policy sends
+//! no requests.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ mod quantity;
 
 use quantity::Quantity;
 
-/// Looks every few seconds, for as long as the agent runs.
+/// Polls every few seconds for as long as the agent runs.
 pub(crate) struct MetricsPoller {
     pub(crate) api: KubeClient,
     pub(crate) snapshot: watch::Receiver<Option<Arc<Snapshot>>>,
@@ -41,7 +41,7 @@ struct SelectorSpec {
     selector: BTreeMap<String, String>,
 }
 
-/// A pod, as far as it says what it may use.
+/// A pod, reduced to its resource limits and requests.
 #[derive(Debug, Deserialize)]
 struct PodResources {
     metadata: NameOnly,
@@ -52,7 +52,7 @@ struct PodResources {
 #[serde(rename_all = "camelCase")]
 struct PodContainers {
     containers: Vec<Container>,
-    /// Native sidecars are among them. The others have ended, and are not measured.
+    /// Includes native sidecars. Other init containers have exited and have no metrics.
     #[serde(default)]
     init_containers: Vec<Container>,
 }
@@ -71,7 +71,7 @@ struct Resources {
     requests: CpuAndMemory,
 }
 
-/// What `metrics.k8s.io` says of a pod.
+/// A pod's usage from `metrics.k8s.io`.
 #[derive(Debug, Deserialize)]
 struct PodMetrics {
     metadata: NameOnly,
@@ -149,7 +149,7 @@ impl MetricsPoller {
     }
 }
 
-/// Services with a limit for busy endpoints, as many as are looked at.
+/// Returns the services with a load-based rate limit, up to the maximum.
 fn services_to_poll(snapshot: &Snapshot) -> Vec<ServiceName> {
     let limited = snapshot.traffic.values().filter(|entry| {
         let mut limits = entry.limits.iter().flat_map(|limits| &limits.says);
@@ -158,7 +158,7 @@ fn services_to_poll(snapshot: &Snapshot) -> Vec<ServiceName> {
     limited.map(|entry| entry.service.clone()).take(limits::USAGE_SERVICES_MAX).collect()
 }
 
-/// What pods use on average, of those that were measured.
+/// Returns the mean usage of the pods that have metrics.
 fn usage(pods: &[PodResources], measured: &[PodMetrics]) -> Option<EndpointUsage> {
     let by_name: BTreeMap<&str, &PodResources> =
         pods.iter().map(|pod| (&*pod.metadata.name, pod)).collect();
@@ -169,7 +169,8 @@ fn usage(pods: &[PodResources], measured: &[PodMetrics]) -> Option<EndpointUsage
     EndpointUsage::mean(&each)
 }
 
-/// Of the containers that say what they may use: their limits, or else their requests.
+/// Returns usage relative to each container's limit, or else its request. Skips containers with
+/// neither.
 fn usage_of(pod: &PodResources, measured: &PodMetrics) -> EndpointUsage {
     let percent = |part: fn(&CpuAndMemory) -> Option<Quantity>| {
         let (mut used, mut allowed) = (0.0, 0.0);

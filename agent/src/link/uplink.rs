@@ -1,4 +1,4 @@
-//! Which report to send, and on top of what. Pure.
+//! Decides which report to send next, and which base to compute its delta from. Pure.
 
 use std::time::Instant;
 
@@ -9,25 +9,25 @@ use rialto_types::report::ReportChange;
 use crate::aggregate::VersionedReport;
 use crate::aggregate::change::change;
 
-/// What the bridge has, as far as we know.
+/// Tracks which report the control plane has.
 #[derive(Debug)]
 pub struct Uplink {
     epoch: u64,
-    /// The reports that the bridge may name: the one it has, and the one under way.
+    /// The control plane's position names either the committed report or the one in flight.
     committed: Option<VersionedReport>,
     in_flight: Option<(VersionedReport, Instant)>,
-    /// What the members read: reports are written so.
+    /// The format that the control plane reads, in which reports are written.
     format: Format,
-    /// The report under way lacks what they read by now.
+    /// The report in flight omits data that the control plane can now read.
     is_outdated: bool,
     phase: UplinkPhase,
-    /// A refused report is not sent again before this, unless another one came.
+    /// The rejected revision, and when to retry it if no newer report replaces it.
     refused: Option<(u64, Option<Instant>)>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum UplinkPhase {
-    /// The bridge has not said yet what it has.
+    /// Waiting for the control plane's position.
     Handshake,
     Open,
 }
@@ -37,13 +37,13 @@ enum UplinkPhase {
 pub enum UplinkAction {
     Nothing,
     Send(ReportChange),
-    /// The report under way is not decided in time: the session is of no use.
+    /// The report in flight timed out, and the session must end.
     TimedOut,
 }
 
 impl Uplink {
-    /// `epoch` tells this run of the agent from others. It is raised if the control plane holds a
-    /// report of a later one, so it may come from a clock that is wrong.
+    /// `epoch` distinguishes this run of the agent from others. It may come from a wrong clock,
+    /// because it is raised if the control plane has a report with a later one.
     pub fn new(epoch: u64) -> Self {
         Self {
             epoch,
@@ -60,8 +60,8 @@ impl Uplink {
         self.epoch
     }
 
-    /// What the members read, said before their position and whenever it is more. A report that
-    /// said less than it could now is sent again, whole.
+    /// Records the control plane's format, which arrives before its position and whenever it rises.
+    /// A report that the older format truncated is resent in full.
     pub fn handle_format(&mut self, format: Format) {
         let previous = std::mem::replace(&mut self.format, format);
         let lacks =
@@ -70,7 +70,8 @@ impl Uplink {
         self.is_outdated |= self.in_flight.as_ref().is_some_and(|(report, _)| lacks(report));
     }
 
-    /// What the bridge has. If it is none of ours, everything is sent.
+    /// Records the control plane's position. If it matches no known report, the next report is sent
+    /// in full.
     pub fn handle_position(&mut self, epoch: u64, revision: u64) {
         if self.phase == UplinkPhase::Open {
             return;
@@ -100,7 +101,7 @@ impl Uplink {
     }
 
     pub fn handle_refused(&mut self, is_retryable: bool, now: Instant) {
-        // Whether anything of it was taken is not known.
+        // It is unknown whether any of it was applied.
         self.committed = None;
         self.is_outdated = false;
         if let Some((report, _)) = self.in_flight.take() {

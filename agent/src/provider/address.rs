@@ -1,4 +1,4 @@
-//! Which addresses may be endpoints: gateways dial them on behalf of strangers.
+//! Validates endpoint addresses, because gateways dial them on behalf of remote callers.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -15,7 +15,7 @@ const METADATA: [IpAddr; 2] = [
     IpAddr::V4(Ipv4Addr::new(100, 100, 100, 200)),
 ];
 
-/// Refuses addresses that no stranger may reach through us.
+/// Rejects addresses that remote callers must not reach through a gateway.
 pub fn check(address: IpAddr, loopback: Loopback) -> Result<(), String> {
     let (link_local, reserved) = match address {
         IpAddr::V4(v4) => (v4.is_link_local(), v4.octets()[0] >= 240 || v4.octets()[0] == 0),

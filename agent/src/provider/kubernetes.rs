@@ -1,14 +1,14 @@
-//! The registry of a Kubernetes cluster: its own API, watched.
+//! The Kubernetes provider: builds the registry by watching the cluster's API.
 //!
 //! ```text
-//! follow(Namespace) ─┐
-//! follow(Service)  ──┤
-//! follow(Slice)    ──┼─▶ updates (bounded) ─▶ Store ─▶ registry::build ─▶ Event
-//! follow(Pod)      ──┤
-//! follow(Export)   ──┘
+//! watch(Namespace) ─┐
+//! watch(Service)  ──┤
+//! watch(Slice)    ──┼─▶ updates (bounded) ─▶ ObjectCache ─▶ registry::build ─▶ RegistryEvent
+//! watch(Pod)      ──┤
+//! watch(Export)   ──┘
 //! ```
 //!
-//! What is known stays in service while the API server is gone.
+//! The cached state stays in use while the API server is down.
 
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -35,26 +35,27 @@ mod watch;
 pub use registry::AgentContext;
 use store::{CacheEffect, CacheUpdate, ObjectCache};
 
-/// A cluster, and what was last seen of it.
+/// Watches a cluster and caches its objects.
 #[derive(Debug)]
 pub struct KubernetesProvider {
     home: AgentContext,
     store: ObjectCache,
-    /// Where the cluster's exports are told, for their status.
+    /// Publishes the cluster's exports to the controller that writes their status.
     exports: Sender<Arc<Exports>>,
     updates: mpsc::Receiver<CacheUpdate>,
-    /// The host names that are to be looked up.
+    /// The host names to resolve.
     hosts: Sender<BTreeSet<Box<str>>>,
-    /// When what changed is told.
+    /// When to publish the pending changes.
     due: Option<Instant>,
-    /// A registry was told while some kind cannot be read: the faults are told again.
+    /// A registry was published while some kind is unreadable, so the errors must be published
+    /// again.
     errors_pending: bool,
-    /// Owns the tasks that watch.
+    /// Owns the watch tasks.
     _watchers: JoinSet<()>,
 }
 
 impl KubernetesProvider {
-    /// Starts to watch.
+    /// Starts the watches.
     pub fn new(api: &KubeClient, home: AgentContext, exports: Sender<Arc<Exports>>) -> Self {
         let (sender, updates) = mpsc::channel(limits::KUBERNETES_UPDATES_MAX);
         let mut watchers = JoinSet::new();
@@ -119,7 +120,8 @@ impl Provider for KubernetesProvider {
                         CacheEffect::Nothing => {}
                         CacheEffect::Errors => return RegistryEvent::Failed(self.store.errors()),
                         CacheEffect::Registry => {
-                            // The first change sets the time, so that a steady stream is told too.
+                            // The first change sets the deadline, so that a steady stream of
+                            // changes is published too.
                             let at = Instant::now() + limits::KUBERNETES_DEBOUNCE;
                             self.due = Some(self.due.map_or(at, |due| due.min(at)));
                         }

@@ -1,7 +1,7 @@
-//! The registry of a VM fleet or a laptop: one YAML file, read again when it changes.
+//! The static file provider for a VM fleet or a laptop: one YAML file, reloaded when it changes.
 //!
-//! The file is looked at each second rather than watched: polling sees a renamed file, a switched
-//! symbolic link and a network file system alike, and costs one `stat`.
+//! The file is polled every second instead of watched. Polling costs one `stat` and works for
+//! renames, swapped symbolic links and network file systems alike.
 
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -16,25 +16,25 @@ use crate::provider::{Provider, RegistryError, RegistryEvent};
 
 pub mod document;
 
-/// The file, and what was last seen of it.
+/// Polls a registry file.
 #[derive(Debug)]
 pub struct StaticFile {
     path: PathBuf,
     next_poll: Option<Instant>,
     state: FileState,
-    /// The look under way; kept here so that a dropped `next` does not lose it.
+    /// The poll in progress, stored here to make `next` cancel-safe.
     polling: Option<JoinHandle<(FileState, Option<RegistryEvent>)>>,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
 struct FileState {
     stamp: Option<FileStamp>,
-    /// Whether the stamp was too young at the last look to prove that nothing changed.
+    /// Whether the file was modified so recently that an equal stamp proves nothing.
     is_recent: bool,
     outcome: Option<RegistryEvent>,
 }
 
-/// What differs when a file was changed or replaced.
+/// The metadata that changes when a file is modified or replaced.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct FileStamp {
     modified: Option<SystemTime>,
@@ -47,7 +47,7 @@ impl StaticFile {
         Self { path: path.into(), next_poll: None, state: FileState::default(), polling: None }
     }
 
-    /// Reads the file if it changed, and tells what differs from the last time.
+    /// Reads the file if it changed, and returns an event if the result differs from the last one.
     fn poll(path: &Path, mut state: FileState) -> (FileState, Option<RegistryEvent>) {
         let event = match stamp(path) {
             Err(error) => {
@@ -94,7 +94,7 @@ impl Provider for StaticFile {
     }
 }
 
-/// What the file says now.
+/// Reads and parses the file.
 pub fn read(path: &Path) -> RegistryEvent {
     match read_bounded(path) {
         Err(error) => RegistryEvent::Failed(vec![unreadable(path, &error)]),

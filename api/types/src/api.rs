@@ -1,4 +1,4 @@
-//! What the REST API answers besides resources: history, status, convergence, explanations.
+//! REST API types other than resources: history, status, convergence and explanations.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -15,23 +15,23 @@ use crate::object::{Document, Key};
 pub struct DocumentList {
     pub items: Vec<Document>,
     pub revision: Revision,
-    /// Hand this back as `continue` for the next page.
+    /// Pass this as `continue` to get the next page.
     #[serde(rename = "continue", default, skip_serializing_if = "Option::is_none")]
     pub continue_token: Option<String>,
     /// How many items follow this page.
     pub remaining: u64,
-    /// Parts of the answer that could not be had, for example a silent member.
+    /// Why the response is incomplete, for example an unreachable control plane node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
 
-/// What a write did, or would do.
+/// The result of a write or its dry run.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "Written")]
 pub struct WriteResponse {
     pub outcome: WriteOutcome,
-    /// The revision of the change; of the state read for a dry run or when nothing changed.
+    /// The revision of the change. For a dry run or a no-op, the revision that was read.
     pub revision: Revision,
     /// The object before; absent if it was created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -42,7 +42,7 @@ pub struct WriteResponse {
     /// Further routes that the same shift created, changed or deleted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub other_routes: Vec<Key>,
-    /// What is odd but allowed: a route to a service that nobody exports, for example.
+    /// Valid but suspicious configuration, for example a route to a service that is not exported.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
@@ -61,36 +61,36 @@ pub enum WriteOutcome {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", tag = "event", content = "data")]
 pub enum WatchEvent {
-    /// The object as it is.
+    /// The object's current version.
     Put(Box<Document>),
     Delete(Key),
     /// Everything up to this revision has been sent.
     Bookmark(Revision),
-    /// The position asked for is gone: list again.
+    /// The requested revision is no longer available; list again.
     Reset(Revision),
 }
 
-/// One revision of the intent.
+/// One revision of the desired state.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HistoryEntry {
     pub revision: Revision,
     pub time: Timestamp,
-    /// Who: `token:NAME`, `agent:CLUSTER`, `member:ID`, `rollout:SERVICE`.
+    /// Who made the change: `token:NAME`, `agent:CLUSTER`, `member:ID` or `rollout:SERVICE`.
     pub actor: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// What, in one line.
+    /// A one-line description of the change.
     pub summary: String,
     /// The objects that changed, before and after.
     pub changes: Vec<ObjectChange>,
-    /// Set if the write was refused: audited, nothing changed.
+    /// Why the write was rejected. Rejected writes are audited but change nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refused: Option<String>,
 }
 
 impl HistoryEntry {
-    /// Whether somebody meant it: agents report on their own.
+    /// Whether the change came from a user or a rollout, not from an agent or control plane node.
     pub fn is_user_initiated(&self) -> bool {
         !self.actor.starts_with("agent:") && !self.actor.starts_with("member:")
     }
@@ -112,11 +112,11 @@ pub struct ObjectChange {
 pub struct History {
     /// Newest first.
     pub items: Vec<HistoryEntry>,
-    /// The oldest revision that is kept.
+    /// The oldest retained revision.
     pub oldest: Revision,
 }
 
-/// Who serves a revision and who does not yet.
+/// Which subscribers have acknowledged a revision.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Convergence {
@@ -125,11 +125,11 @@ pub struct Convergence {
     /// Subscribers with a live lease, and those whose state is Unknown.
     pub total: u32,
     pub missing: Vec<SubscriberStatus>,
-    /// Gateways that are not counted because nobody hears them. They may have stopped, or may still
-    /// serve an earlier revision.
+    /// Unreachable gateways, which are not counted. They may have stopped, or may still serve an
+    /// earlier revision.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unreachable: Vec<SubscriberStatus>,
-    /// Members that did not answer: their subscribers are not counted.
+    /// Control plane nodes that did not respond. Their subscribers are not counted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
@@ -149,8 +149,8 @@ pub struct FederationStatus {
     pub members: Vec<MemberStatus>,
     pub clusters: Vec<ClusterSummary>,
     pub subscribers: Vec<SubscriberStatus>,
-    /// A member fell silent or started again a few seconds ago: parts that only it heard may live,
-    /// and are not heard before they come back.
+    /// A control plane node became unreachable or restarted a few seconds ago. Components that were
+    /// connected to it may be running but have not reconnected yet.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unsettled: bool,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -173,15 +173,15 @@ pub struct MemberStatus {
     pub lag: Option<u64>,
 }
 
-/// What is told of a route, policy or export, if there is anything to tell.
+/// The status of a route, policy or export. Present only if it has problems.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ObjectStatus {
-    /// What of it cannot take effect.
+    /// What prevents the object, or part of it, from taking effect.
     pub problems: Vec<Problem>,
 }
 
-/// Another administrator's token, which only who asks knows: an answer that is lost loses nothing.
+/// Replaces the admin token. The client generates the token, so a lost response cannot lose it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct TokenReplacement {
@@ -189,23 +189,23 @@ pub struct TokenReplacement {
     pub token_hash: String,
 }
 
-/// The token before is refused from this revision on.
+/// The previous token is rejected from this revision on.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TokenReplaced {
     pub revision: Revision,
-    /// What else follows from it: that an upgrade is finished.
+    /// Side effects, such as finishing an upgrade.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
 
-/// A member of the control plane that is none any more.
+/// The result of removing a control plane node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberRemoved {
     pub id: InstanceId,
     pub revision: Revision,
-    /// What else follows from it: that an upgrade is finished.
+    /// Side effects, such as finishing an upgrade.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
@@ -226,18 +226,18 @@ pub struct ClusterSummary {
     pub name: ClusterName,
     pub drained: bool,
     pub agent: crate::cluster::ComponentContact,
-    /// Those that the agent knows, and those that died in the last minutes.
+    /// Gateways that the agent knows, plus those that died in the last few minutes.
     pub gateways: u32,
     pub gateways_live: u32,
     pub services: u32,
     pub exports: u32,
 }
 
-/// A made-up request to explain.
+/// A hypothetical request to explain.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ExplainRequest {
-    /// The cluster whose gateway chooses.
+    /// The source cluster.
     pub from_cluster: ClusterName,
     /// The caller: a SPIFFE ID; absent for an unknown caller.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -253,10 +253,10 @@ pub struct ExplainRequest {
     pub path: Option<String>,
     #[serde(default)]
     pub headers: std::collections::BTreeMap<String, String>,
-    /// Whether the port of UDP is meant where one of TCP has the same number.
+    /// Selects the UDP port if a TCP port has the same number.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub udp: bool,
-    /// The server name that the client asks for in TLS.
+    /// The TLS server name (SNI).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server_name: Option<String>,
     /// A gateway of the cluster; any by default.
@@ -264,16 +264,16 @@ pub struct ExplainRequest {
     pub gateway: Option<InstanceId>,
 }
 
-/// Why a request would go where it goes.
+/// How a request would be routed, and why.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Explanation {
     pub steps: Vec<ExplainStep>,
-    /// Where it would go, or why nowhere, in one line.
+    /// The destination, or why there is none, in one line.
     pub outcome: String,
     pub allowed: bool,
-    /// The gateway that answered, with its own view of health; absent if the bridge answered
-    /// without one (endpoint health is then Unknown).
+    /// The gateway that responded, using its own view of health. Absent if the control plane
+    /// responded without one; endpoint health is then Unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway: Option<InstanceId>,
     pub revision: Revision,
@@ -297,17 +297,17 @@ pub struct DrainResult {
     pub revision: Revision,
     /// Services whose traffic leaves (or comes back to) the cluster.
     pub moved: Vec<crate::id::ServiceName>,
-    /// Services that live only there and stay served from there.
+    /// Services that exist only in this cluster, which keeps serving them.
     pub kept: Vec<crate::id::ServiceName>,
-    /// It was so before.
+    /// The cluster was already in the requested state.
     #[serde(default)]
     pub unchanged: bool,
-    /// The command line that does the same.
+    /// The equivalent CLI command.
     #[serde(default)]
     pub command: String,
 }
 
-/// What a shift did, or would do.
+/// The result of a traffic shift or its dry run.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "Shifted")]
@@ -317,11 +317,11 @@ pub struct ShiftResult {
     /// What changes, as a unified diff of YAML.
     #[serde(default)]
     pub diff: String,
-    /// The command line that does the same.
+    /// The equivalent CLI command.
     pub command: String,
 }
 
-/// What a revert did, or would do.
+/// The result of a revert or its dry run.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "Reverted")]
@@ -331,7 +331,7 @@ pub struct RevertResult {
     /// What changes, as a unified diff of YAML.
     #[serde(default)]
     pub diff: String,
-    /// The command line that does the same.
+    /// The equivalent CLI command.
     pub command: String,
 }
 
@@ -341,17 +341,17 @@ pub struct RevertResult {
 pub struct ShiftRequest {
     /// Backend services of the parent's namespace, by name, with their weights.
     pub weights: std::collections::BTreeMap<crate::id::ResourceName, u32>,
-    /// Only of the calls with this header; everybody else is served as before.
+    /// Shifts only calls with this header; other calls are unaffected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub header: Option<crate::route::HeaderMatch>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// Also to backends that no cluster exports, whose share of the calls fails until one does.
+    /// Allows backends that no cluster exports. Their share of calls fails until one does.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub force: bool,
 }
 
-/// What must hold of an object for a write to happen (If-Match, If-None-Match).
+/// The precondition of a write (If-Match, If-None-Match).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Precondition {

@@ -1,4 +1,4 @@
-//! A control plane as one file, from which it can begin anew.
+//! The backup file from which a control plane can be restored.
 
 use std::fmt;
 
@@ -7,20 +7,20 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::{Revision, Timestamp};
 
-/// Whoever has it can be anybody in the federation: it holds the key of all issuers.
+/// A control plane backup. It unlocks every CA key, so its holder can impersonate any identity.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Backup {
     /// The federation's id.
     pub federation: String,
     pub taken_at: Timestamp,
-    /// What the state holds.
+    /// The revision of the state.
     pub revision: Revision,
-    /// The key that opens the issuers' keys; base64.
+    /// The sealing key that decrypts the CA keys, in base64.
     pub seal_key: String,
-    /// The whole state, as members keep it; base64.
+    /// The whole state, as control plane nodes store it, in base64.
     pub state: String,
-    /// SHA-256 of the state's bytes, in hex: a file that was cut or changed is refused.
+    /// SHA-256 of the state's bytes, in hex. A truncated or modified file is rejected.
     pub digest: String,
 }
 

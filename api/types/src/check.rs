@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::Code;
 
-/// Everything that was checked, in groups.
+/// The results of all checks, in groups.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "Checks")]
@@ -13,7 +13,7 @@ pub struct CheckReport {
     pub items: Vec<CheckOutcome>,
 }
 
-/// One thing that was checked.
+/// The result of one check.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "Check")]
@@ -27,7 +27,7 @@ pub struct CheckOutcome {
     pub subject: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub code: Option<Code>,
-    /// What to do about it.
+    /// How to fix it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fix: Option<String>,
 }
@@ -38,7 +38,7 @@ pub enum CheckLevel {
     Good,
     Warning,
     Failed,
-    /// No component that could tell is connected.
+    /// No component that could run the check is connected.
     Skipped,
 }
 

@@ -1,4 +1,4 @@
-//! Member clusters and the tokens by which they join.
+//! Clusters, their status, and join tokens.
 
 use std::fmt;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -18,7 +18,7 @@ use crate::limits;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct ClusterSpec {
-    /// Where the cluster is, for people and for preference among equals.
+    /// Where the cluster is. Informational, and a tie-breaker between equally preferred clusters.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub region: Option<String>,
     /// The range that this cluster's virtual IPs are taken from. Default `246.0.0.0/16`: no known
@@ -31,8 +31,8 @@ pub struct ClusterSpec {
     /// The cluster's own ranges (pods, services, hosts): virtual IPs must not lie in them.
     #[schemars(with = "Vec<String>")]
     pub reserved_ranges: Vec<IpNet>,
-    /// A drained cluster gets traffic only for services that live nowhere else. A write that
-    /// leaves it out does not change it.
+    /// A drained cluster gets traffic only for services that exist nowhere else. A write that omits
+    /// this field does not change it.
     pub drained: bool,
 }
 
@@ -78,7 +78,7 @@ pub fn trust_domain(cluster: &ClusterName) -> TrustDomain {
     format!("{cluster}.rialto").parse().expect("a cluster name is valid in a trust domain")
 }
 
-/// The trust domain of the control plane's members; no cluster can be named so.
+/// The control plane's trust domain. It cannot collide with a cluster's.
 pub fn bridge_trust_domain() -> TrustDomain {
     "rialto".parse().expect("a valid trust domain")
 }
@@ -91,57 +91,56 @@ pub struct GatewayAddress {
     /// UDP address of the gateway's QUIC endpoint, as other clusters see it.
     #[schemars(with = "String")]
     pub address: SocketAddr,
-    /// Where its tunnel is reached over TCP; absent if that is the address and port number of
-    /// `address`.
+    /// TCP address of the gateway's tunnel; absent if it has the same IP and port as `address`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>")]
     pub tcp: Option<SocketAddr>,
 }
 
 impl GatewayAddress {
-    /// Where its tunnel is reached over TCP.
+    /// The address of the gateway's tunnel over TCP.
     pub fn tcp_address(&self) -> SocketAddr {
         self.tcp.unwrap_or(self.address)
     }
 
-    /// The least format that reads it.
+    /// The oldest format that can represent this address.
     pub fn format(&self) -> Format {
         if self.tcp.is_some() { Format::GATEWAY_TCP } else { Format::FIRST }
     }
 
-    /// A reader without carriers over TCP needs no address for them.
+    /// Drops the TCP address for readers that have no TCP transport.
     #[must_use]
     pub fn for_reader(self, reader: Format) -> Self {
         Self { tcp: self.tcp.filter(|_| reader >= Format::GATEWAY_TCP), ..self }
     }
 }
 
-/// What is observed of a cluster.
+/// The observed state of a cluster.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterStatus {
     pub trust_domain: TrustDomain,
-    /// SHA-256 of the issuer certificate (the trust anchor), in hex.
+    /// SHA-256 of the cluster's CA certificate (its trust anchor), in hex.
     pub anchor_fingerprint: Option<String>,
-    /// Whether the agent holds a live lease, and since when it was last heard.
+    /// Whether the agent holds a live lease, and when it was last seen.
     pub agent: ComponentContact,
     pub gateways: Vec<GatewayAddress>,
     /// Gateways and DNS proxies that subscribe to the snapshot.
     pub subscribers: Vec<SubscriberStatus>,
     pub services: u32,
     pub exports: u32,
-    /// What the agent says of itself and its cluster; absent if it never did.
+    /// The agent's diagnostics of itself and its cluster; absent if it never sent any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub examined: Option<AgentDiagnostics>,
 }
 
-/// Whether a part is heard from. Never "connected" by default.
+/// The liveness of a component. Never defaults to connected.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "Contact")]
 pub struct ComponentContact {
     pub state: ContactState,
-    /// Time since the part was last heard, in milliseconds; absent if it never was.
+    /// Milliseconds since the component was last seen; absent if it never was.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub age_ms: Option<u64>,
 }
@@ -149,9 +148,9 @@ pub struct ComponentContact {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum ContactState {
     Connected,
-    /// Nobody who can answer knows.
+    /// No reachable control plane node knows.
     Unknown,
-    /// Its lease ended.
+    /// Unreachable: its lease expired.
     Silent,
 }
 
@@ -166,24 +165,24 @@ pub struct SubscriberStatus {
     /// The newest revision that it acknowledged.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub acked: Option<Revision>,
-    /// Why it refused a newer one.
+    /// Why it rejected a newer revision.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub refused: Option<String>,
     /// Its release.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-    /// Which form of documents it reads.
+    /// The newest document format that it reads.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub format: Option<u32>,
 }
 
-/// What joins by a token. Gateways and DNS proxies get their certificates through their agent.
+/// The role that a join token grants. Gateways and DNS proxies get certificates from their agent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 #[schemars(rename = "Joiner")]
 pub enum JoinRole {
     Agent,
-    /// A member of the control plane.
+    /// A control plane node.
     Member,
 }
 
@@ -202,11 +201,11 @@ impl fmt::Display for JoinRole {
     }
 }
 
-/// A one-use token by which an agent or a member joins.
+/// A single-use token with which an agent or a control plane node joins.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct JoinTokenSpec {
-    /// What joins: an agent of `cluster`, or a member of the control plane.
+    /// What joins: an agent of `cluster`, or a control plane node.
     pub role: JoinRole,
     /// Required unless `role` is `member`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -214,12 +213,12 @@ pub struct JoinTokenSpec {
     /// SHA-256 of the token's secret, in hex; the secret itself is shown once and never stored.
     pub secret_hash: String,
     pub expires_at: Timestamp,
-    /// Set when the token was redeemed; a used token is refused.
+    /// When the token was redeemed. A used token is rejected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub used_at: Option<Timestamp>,
 }
 
-/// A wish for a join token.
+/// A request for a join token.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct JoinTokenRequest {
@@ -230,16 +229,16 @@ pub struct JoinTokenRequest {
     #[serde(default = "token_ttl_default", with = "duration")]
     #[schemars(with = "duration::Text")]
     pub ttl: Duration,
-    /// Where the agent will run: decides the command of the answer.
+    /// Where the agent will run. Determines the `command` in the response.
     #[serde(default)]
     pub platform: Platform,
 }
 
-/// Where a part runs.
+/// Where a component runs.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Platform {
-    /// A machine, with the binary and a file of settings.
+    /// A machine, with the binary and a configuration file.
     #[default]
     Machine,
     /// A Kubernetes cluster, with the Helm chart.
@@ -250,11 +249,11 @@ fn token_ttl_default() -> Duration {
     limits::JOIN_TOKEN_TTL_DEFAULT
 }
 
-/// The answer to a wish for a join token.
+/// A newly issued join token.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct JoinTokenIssued {
-    /// The token, shown once: `rialto1.` and base64url of its parts (`types::token`).
+    /// The token, shown only once: `rialto1.` followed by its fields in base64url.
     pub token: String,
     pub expires_at: Timestamp,
     /// The command that redeems it, to paste on the machine that joins.

@@ -1,6 +1,6 @@
-//! The command line that does what an action of the API does.
+//! Builds the CLI command that is equivalent to an API action.
 //!
-//! `cli` tests that it takes each of these.
+//! A test in `cli` checks that each of these parses.
 
 use std::collections::BTreeMap;
 
@@ -65,14 +65,14 @@ pub fn describe(key: &Key) -> String {
     }
 }
 
-/// What to look at first where no single object is at fault.
+/// The command to suggest when no single object is at fault.
 pub const CHECK: &str = "rialto check";
 
 fn reason_flag(reason: Option<&str>) -> String {
     reason.map(|reason| format!(" --reason {}", quoted(reason))).unwrap_or_default()
 }
 
-/// One word for a POSIX shell, whatever is in it.
+/// Quotes any text as one POSIX shell word.
 fn quoted(text: &str) -> String {
     format!("'{}'", text.replace('\'', r"'\''"))
 }

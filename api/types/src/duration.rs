@@ -5,12 +5,12 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serializer};
 
-/// How a duration looks to readers of a schema, for `#[schemars(with = "duration::Text")]`.
+/// The JSON schema of a duration, for `#[schemars(with = "duration::Text")]`.
 #[derive(Debug, JsonSchema)]
 #[schemars(inline, extend("pattern" = "^([0-9]+(ms|s|m|h))+$"))]
 pub struct Text(pub String);
 
-/// The same for the window of traffic figures, 2s to 5m, in its usual spellings.
+/// The JSON schema of a live traffic window: the usual spellings of 2s to 5m.
 #[derive(Debug, JsonSchema)]
 #[schemars(inline, extend("pattern" = WINDOW))]
 pub struct ShortWindow(pub String);
@@ -18,7 +18,7 @@ pub struct ShortWindow(pub String);
 const WINDOW: &str = "^(([2-9]|[1-9][0-9]|[12][0-9]{2}|300)s|[1-5]m|[1-4]m[0-5]?[0-9]s\
                       |([2-9]|[1-9][0-9]|[12][0-9]{2})[0-9]{3}ms|300000ms)$";
 
-/// The same for the window of past traffic, 5m to 744h.
+/// The JSON schema of a historical traffic window: 5m to 744h.
 #[derive(Debug, JsonSchema)]
 #[schemars(inline, extend("pattern" = LONG_WINDOW))]
 pub struct LongWindow(pub String);
@@ -31,7 +31,7 @@ pub fn parse(text: &str) -> Result<Duration, String> {
     let invalid = || format!("`{text}` is not a duration: expected numbers with ms, s, m or h");
     let (mut rest, mut whole_ms) = (text, 0_u64);
     while let Some((part_ms, after)) = part(rest) {
-        // What is longer could not be read again as it is written.
+        // A longer duration would not parse again after formatting.
         whole_ms = whole_ms.checked_add(part_ms).ok_or_else(invalid)?;
         rest = after;
     }
@@ -39,7 +39,7 @@ pub fn parse(text: &str) -> Result<Duration, String> {
     if is_whole { Ok(Duration::from_millis(whole_ms)) } else { Err(invalid()) }
 }
 
-/// One number with its unit, in milliseconds, and what follows.
+/// Parses one number and unit. Returns the milliseconds and the remaining text.
 fn part(text: &str) -> Option<(u64, &str)> {
     let (number, rest) = text.split_at(text.bytes().take_while(u8::is_ascii_digit).count());
     let (unit, rest) = rest.split_at(rest.bytes().take_while(u8::is_ascii_lowercase).count());

@@ -8,7 +8,7 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// One line of the table.
+/// Defines [`Code`] from a table with one row per error code.
 macro_rules! codes {
     ($($name:ident = $number:literal, $status:literal, $retry:ident, $title:literal;)+) => {
         /// A stable error code; its text form is `RIA` and four digits.
@@ -109,13 +109,13 @@ impl fmt::Display for Code {
 }
 
 impl Code {
-    /// The code of a text such as `RIA6001`.
+    /// Parses a code such as `RIA6001`.
     pub fn from_text(text: &str) -> Option<Code> {
         let number: u16 = text.strip_prefix("RIA")?.parse().ok()?;
         Code::ALL.iter().copied().find(|code| code.number() == number)
     }
 
-    /// Whether parts of the first format know the code.
+    /// Whether components that read only the first format know the code.
     pub(crate) fn is_of_first_format(self) -> bool {
         matches!(
             self.number(),
@@ -149,8 +149,8 @@ impl JsonSchema for Code {
     }
 }
 
-/// An error and its causes in one line, for logs, problems and the command line. A message of ours
-/// never repeats its cause; where other people's do, the cause is left out.
+/// Displays an error and its causes on one line. Skips a cause that the previous message already
+/// contains, as some third-party errors do.
 #[derive(Debug, Clone, Copy)]
 pub struct Chain<'a>(pub &'a dyn std::error::Error);
 
@@ -171,7 +171,7 @@ impl fmt::Display for Chain<'_> {
     }
 }
 
-/// An error as every interface shows it (RFC 9457, with fields of our own).
+/// An error as every interface returns it: RFC 9457 problem details, with extension fields.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema, thiserror::Error)]
 #[serde(rename_all = "camelCase")]
 #[error("{code}: {detail}")]
@@ -200,7 +200,7 @@ pub struct Problem {
 }
 
 impl Problem {
-    /// The text with the next step, for a log.
+    /// The message followed by its hint, for logs.
     pub fn message_with_hint(&self) -> String {
         self.hint.as_ref().map_or_else(|| self.to_string(), |hint| format!("{self}; {hint}"))
     }

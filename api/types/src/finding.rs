@@ -1,4 +1,4 @@
-//! What an agent found out about itself and the cluster that it runs in, for people.
+//! An agent's diagnostics of itself and its cluster.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -6,16 +6,16 @@ use serde::{Deserialize, Serialize};
 use crate::id::Timestamp;
 use crate::limits;
 
-/// One thing that was looked at.
+/// The result of one diagnostic check.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Finding {
-    /// What was looked at, such as `source addresses`.
+    /// What was checked, such as `source addresses`.
     pub about: String,
     pub level: FindingLevel,
-    /// What was seen.
+    /// What the check found.
     pub text: String,
-    /// What a person should do; absent where nothing is to be done.
+    /// How to fix it; absent if no action is needed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fix: Option<String>,
 }
@@ -25,7 +25,7 @@ pub enum FindingLevel {
     Good,
     Warning,
     Failed,
-    /// It could not be looked at.
+    /// The check could not run.
     Unknown,
 }
 
@@ -34,7 +34,7 @@ impl Finding {
         Self { about: about.to_owned(), level, text: text.into(), fix: None }
     }
 
-    /// The same with texts that a person reads at once.
+    /// Truncates each text to [`limits::FINDING_TEXT_CHARS_MAX`].
     pub fn truncated(self) -> Self {
         let clip = |text: String| text.chars().take(limits::FINDING_TEXT_CHARS_MAX).collect();
         let Self { about, level, text, fix } = self;
@@ -47,13 +47,13 @@ impl Finding {
     }
 }
 
-/// What an agent tells its bridge of itself.
+/// The diagnostics that an agent sends to the control plane.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DiagnosticsReport {
     /// The agent's release.
     pub version: String,
-    /// The agent's clock when it told this.
+    /// The agent's clock when it sent the report.
     pub at: Timestamp,
     /// In Kubernetes, the name of the agent's pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -61,16 +61,16 @@ pub struct DiagnosticsReport {
     pub findings: Vec<Finding>,
 }
 
-/// The same as the bridge shows it.
+/// An agent's latest diagnostics.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "Examined")]
 pub struct AgentDiagnostics {
     /// The agent's release.
     pub version: String,
-    /// How far the agent's clock is ahead of the bridge's; negative if it is behind.
+    /// How far the agent's clock is ahead of the control plane's; negative if it is behind.
     pub clock_ahead_ms: i64,
-    /// Time since the agent told this.
+    /// Milliseconds since the agent sent the report.
     pub age_ms: u64,
     /// In Kubernetes, the name of the agent's pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -1,37 +1,35 @@
-//! Which form of its documents a part reads, so that parts of several releases understand each
-//! other.
+//! Document format versions, which let components of different releases interoperate.
 //!
-//! Each part says its format in its first message to another, and gets only what it can read. Who
-//! says none is of the first release. A document that is not the same in all formats has one
-//! function `for_reader`, which writes it for an older reader and states what becomes of what the
-//! older form cannot say.
+//! Each component announces its format in its first message and receives only what it can read. A
+//! component that announces none is from the first release. A document that differs between formats
+//! has one `for_reader` function, which converts it for an older reader and documents what happens
+//! to anything the older format cannot represent.
 //!
-//! A new field or variant of a document gets a constant here, which becomes [`Format::OWN`], and a
-//! place in that document's `format` and `for_reader`.
+//! To add a field or variant to a document, add a constant here, make it [`Format::CURRENT`], and
+//! handle it in that document's `format` and `for_reader`.
 
 use serde::{Deserialize, Serialize};
 
-/// Higher ones read everything that lower ones do.
+/// A format version. A reader of one format also reads all lower ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(from = "u32", into = "u32")]
 pub struct Format(u8);
 
 impl Format {
-    /// What a part reads that does not say what it reads.
+    /// Assumed for a component that announces no format.
     pub const FIRST: Self = Self(1);
     /// Gateways have an address for the tunnel over TCP.
     pub const GATEWAY_TCP: Self = Self(2);
-    /// Members of the control plane can go; accounts of workloads have names with dots.
+    /// Removal of control plane nodes; service account names with dots.
     pub const THIRD: Self = Self(3);
-    /// Ports speak HTTP/2; routes change requests and answers; the administrator's token can be
-    /// replaced.
+    /// HTTP/2 ports; route filters; replacement of the admin token.
     pub const FOURTH: Self = Self(4);
-    /// Ports of UDP; routes of datagrams, by the server name of TLS and of gRPC; HTTPRoutes with
-    /// regular expressions, retries, sessions, mirrors and CORS.
+    /// UDP ports; UDPRoute, TLSRoute and GRPCRoute; HTTPRoutes with regular expressions, retries,
+    /// session persistence, mirrors and CORS.
     pub const FIFTH: Self = Self(5);
-    /// More ways to treat the calls of a service.
+    /// More TrafficPolicy features.
     pub const SIXTH: Self = Self(6);
-    /// Limits for busy endpoints, and for each endpoint; importance by headers.
+    /// Rate limits by endpoint utilization and per endpoint; importance by headers.
     pub const SEVENTH: Self = Self(7);
     /// Shifts that move every port and rule of a service; rollout steps with a deadline; rate
     /// limits that are divided for each caller; rotation of CAs and of the sealing key; join tokens
@@ -40,7 +38,7 @@ impl Format {
     /// What this release reads and writes.
     pub const CURRENT: Self = Self::EIGHTH;
 
-    /// The format in which something is stored; `None` if a newer release wrote it.
+    /// Parses a stored format number; `None` if a newer release wrote it.
     pub fn from_stored(number: u8) -> Option<Self> {
         (Self::FIRST.0..=Self::CURRENT.0).contains(&number).then_some(Self(number))
     }
@@ -61,7 +59,7 @@ impl Default for Format {
     }
 }
 
-/// What another part said. Of a newer one it is enough to know that it reads all that we write.
+/// Converts a peer's announced format. A newer one is clamped, since it reads all that we write.
 impl From<u32> for Format {
     fn from(announced: u32) -> Self {
         Self(u8::try_from(announced).unwrap_or(u8::MAX)).clamp(Self::FIRST, Self::CURRENT)

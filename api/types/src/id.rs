@@ -1,4 +1,4 @@
-//! Names that exist only when they are valid: parse once at the border, trust everywhere after.
+//! Validated names and identifiers. They are parsed once at the boundary and trusted afterwards.
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::limits;
 
-/// Why a text is not the name that it was given as.
+/// A string is not a valid name or identifier.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     #[error("`{text}` is not a valid {what}: expected {expected}")]
@@ -25,7 +25,7 @@ fn invalid(what: &'static str, text: &str, expected: &'static str) -> Error {
 const LABEL: &str =
     "1 to 63 lower-case letters, digits or dashes, with a letter or digit at both ends (RFC 1123)";
 
-/// The same for readers of a schema.
+/// The same rule as a JSON schema pattern.
 const LABEL_PATTERN: &str = "^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$";
 
 fn is_label(text: &str) -> bool {
@@ -35,7 +35,7 @@ fn is_label(text: &str) -> bool {
     bytes.len() <= 63 && end(bytes.first()) && end(bytes.last()) && bytes.iter().all(inner)
 }
 
-/// Shared, not copied, by its clones: a gateway clones names for each request.
+/// Defines a validated string type. Clones share the text: a gateway clones names per request.
 macro_rules! text_id {
     (
         $(#[$doc:meta])*
@@ -100,7 +100,7 @@ macro_rules! text_id {
 }
 
 text_id!(
-    /// A member cluster or VM fleet of the federation (KEP-2149's cluster id: one RFC 1123 label).
+    /// A cluster or VM fleet of the federation (KEP-2149's cluster id: one RFC 1123 label).
     ClusterName, "cluster name", LABEL, is_label, LABEL_PATTERN
 );
 text_id!(
@@ -112,7 +112,7 @@ text_id!(
     ResourceName, "resource name", LABEL, is_label, LABEL_PATTERN
 );
 text_id!(
-    /// The account of a workload, in its namespace: a ServiceAccount of Kubernetes.
+    /// A workload's Kubernetes ServiceAccount, within its namespace.
     AccountName,
     "account name",
     "1 to 253 characters: RFC 1123 labels, with dots between them",
@@ -123,7 +123,7 @@ text_id!(
     PortName, "port name", LABEL, is_label, LABEL_PATTERN
 );
 text_id!(
-    /// One gateway, DNS proxy, agent or bridge member, unique in its cluster and role.
+    /// A gateway, DNS proxy, agent or control plane node; unique within its cluster and role.
     InstanceId, "instance id", LABEL, is_label, LABEL_PATTERN
 );
 text_id!(
@@ -168,17 +168,17 @@ impl SpiffeId {
         Self(format!("spiffe://{domain}/ns/{namespace}/sa/{account}").into())
     }
 
-    /// The identity of one of our own parts: `spiffe://TRUST-DOMAIN/rialto/ROLE/ID`.
+    /// The identity of a Rialto component: `spiffe://TRUST-DOMAIN/rialto/ROLE/ID`.
     pub fn component(domain: &TrustDomain, role: Role, id: &InstanceId) -> Self {
         Self(format!("spiffe://{domain}/rialto/{role}/{id}").into())
     }
 
-    /// The trust domain that vouches for this identity.
+    /// The trust domain of this identity.
     pub fn trust_domain(&self) -> TrustDomain {
         TrustDomain(self.split().0.into())
     }
 
-    /// Whether the trust domain vouches for this identity.
+    /// Whether this identity belongs to `domain`.
     pub fn is_in(&self, domain: &TrustDomain) -> bool {
         self.split().0 == domain.as_str()
     }
@@ -192,7 +192,7 @@ impl SpiffeId {
         self.0["spiffe://".len()..].split_once('/').expect("a SPIFFE ID has a path")
     }
 
-    /// Our own part's role and id, or `None` for the identity of a workload.
+    /// The component's role and id, or `None` for a workload identity.
     pub fn as_component(&self) -> Option<(Role, InstanceId)> {
         let rest = self.path().strip_prefix("rialto/")?;
         let (role, id) = rest.split_once('/')?;
@@ -205,7 +205,7 @@ impl SpiffeId {
         Some((namespace.parse().ok()?, account.parse().ok()?))
     }
 
-    /// Whether the path is in the space reserved for our own parts, well-formed or not.
+    /// Whether the path is reserved for Rialto components, even if it is malformed.
     pub fn is_reserved(&self) -> bool {
         self.path().split('/').next() == Some("rialto")
     }
@@ -220,13 +220,13 @@ impl SpiffeId {
     }
 }
 
-/// What one of our own parts is; the third segment of its SPIFFE ID.
+/// The role of a Rialto component, as it appears in its SPIFFE ID.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
-    /// A member of the control plane.
+    /// A control plane node.
     Member,
     Agent,
     Gateway,
@@ -320,9 +320,9 @@ impl fmt::Debug for ServiceName {
     }
 }
 
-/// A point in the history of the intent: (federation epoch, Raft index), ordered.
+/// A version of the desired state, ordered by federation epoch and then Raft index.
 ///
-/// A restore starts a new epoch, so that the edge never refuses a restored federation for good.
+/// A restore starts a new epoch, so that subscribers do not reject the restored state as outdated.
 /// Text form: `EPOCH.INDEX`.
 #[derive(
     Debug,
@@ -400,7 +400,7 @@ impl Timestamp {
         std::time::Duration::from_millis(now.unix_ms.saturating_sub(self.unix_ms))
     }
 
-    /// At most the end of the year 9999: RFC 3339 has no text for a later time.
+    /// Adds a duration, saturating at the end of the year 9999, the last that RFC 3339 can express.
     pub fn plus(self, duration: std::time::Duration) -> Self {
         let ms = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         Self { unix_ms: self.unix_ms.saturating_add(ms).min(253_402_300_799_999) }
@@ -469,7 +469,7 @@ fn parse_with_offset(text: &str) -> Option<Timestamp> {
         "-" => local_ms + offset_ms,
         _ => return None,
     };
-    // The last day of the year 9999 could not be written again.
+    // An offset can push the time past the year 9999, which has no text form.
     Some(Timestamp { unix_ms }).filter(|time| time.to_string().len() == 24)
 }
 

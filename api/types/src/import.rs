@@ -1,5 +1,5 @@
-//! What the Multi-Cluster Services API (KEP-1645) says of a service beyond what gateways need: it
-//! goes from the exporting Service to the ServiceImports of all clusters.
+//! Service properties that the Multi-Cluster Services API (KEP-1645) copies from the exporting
+//! Service to the ServiceImports of all clusters. Gateways do not need them.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,16 +11,16 @@ use serde::{Deserialize, Serialize};
 use crate::id::PortName;
 use crate::service::{AppProtocol, ServicePort, Transport};
 
-/// What an import takes over from the exporting Service and its export.
+/// The properties that an import inherits from the exporting Service and its export.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct ImportProperties {
-    /// All ports, also those that no gateway carries.
+    /// All ports, including those that gateways do not support.
     pub ports: Vec<ImportPort>,
     /// In the Service's order.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub ip_families: Vec<IpFamily>,
-    /// How many seconds a client stays with an endpoint; `None` if it does not.
+    /// The client IP affinity timeout in seconds; `None` without affinity.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client_affinity_s: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -35,7 +35,7 @@ pub struct ImportProperties {
     pub annotations: BTreeMap<String, String>,
 }
 
-/// One port, as Kubernetes has it.
+/// A port, as Kubernetes defines it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ImportPort {
@@ -47,7 +47,7 @@ pub struct ImportPort {
     pub app_protocol: Option<String>,
 }
 
-/// As Kubernetes names it.
+/// A port's protocol, as Kubernetes names it.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
@@ -69,16 +69,16 @@ pub enum IpFamily {
     V6,
 }
 
-/// A property that the exports of a service contradict each other in.
+/// A property on which the exports of a service disagree.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Conflict {
     pub reason: ConflictReason,
-    /// Which cluster says what against whom, and what follows.
+    /// Which clusters disagree, on what, and the consequence.
     pub message: String,
 }
 
-/// The reasons of the condition `Conflict`, in the words of the API.
+/// The reasons that the MCS API defines for the `Conflict` condition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum ConflictReason {
     PortConflict,
@@ -94,12 +94,12 @@ pub enum ConflictReason {
 }
 
 impl ImportPort {
-    /// Whether gateways carry it between clusters.
+    /// Whether gateways can proxy this port between clusters.
     pub fn is_supported(&self) -> bool {
         self.unsupported_reason().is_none()
     }
 
-    /// For people; `None` if gateways carry it.
+    /// Why gateways cannot proxy this port; `None` if they can.
     pub fn unsupported_reason(&self) -> Option<&'static str> {
         (self.protocol == PortProtocol::Sctp).then_some("gateways carry TCP and UDP only")
     }

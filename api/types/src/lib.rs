@@ -1,33 +1,33 @@
-//! Rialto's vocabulary: what every part and every outsider calls things.
+//! The types that all Rialto components and API clients share.
 //!
-//! - [`id`]: names that are valid because they exist
-//! - [`object`]: the one shape of every resource, and the kinds
-//! - [`owner`]: who may change one
+//! - [`id`]: validated names and identifiers
+//! - [`object`]: the common shape of resources, and their kinds
+//! - [`owner`]: who may change a resource
 //! - [`cluster`], [`service`], [`route`], [`policy`]: specs and status, by subject
-//! - [`api`]: what REST answers besides resources
-//! - [`backup`]: a control plane as one file
-//! - [`upgrade`]: whether the release before can still be started
-//! - [`import`]: what the Multi-Cluster Services API says of a service
-//! - [`report`]: what a cluster says upward
-//! - [`finding`]: what an agent found out about its cluster, for people
-//! - [`format`]: which form of all these documents a part reads
-//! - [`snapshot`], [`local`]: what a gateway or DNS proxy gets from the bridge and from its agent
-//! - [`rollout`]: traffic that moves step by step, watched
-//! - [`fault`]: faults on demand, started and stopped
-//! - [`quota`]: limits of the whole federation, and the gateways' shares
-//! - [`traffic`]: what gateways count of what they carry, and what is told of it
+//! - [`api`]: REST types other than resources
+//! - [`backup`]: control plane backups
+//! - [`upgrade`]: upgrade status, and whether a downgrade is still possible
+//! - [`import`]: service properties of the Multi-Cluster Services API
+//! - [`report`]: what an agent reports to the control plane
+//! - [`finding`]: an agent's diagnostics
+//! - [`format`]: document format versions
+//! - [`snapshot`], [`local`]: data plane configuration from the control plane and the agent
+//! - [`rollout`]: progressive traffic shifts with automatic rollback
+//! - [`fault`]: starting and stopping fault injection
+//! - [`quota`]: global rate limits and each gateway's share
+//! - [`traffic`]: traffic statistics
 //! - [`validity`]: when a certificate is trusted, renewed and replaced
 //! - [`rotation`]: replacing a CA or the sealing key
 //! - [`check`]: what `rialto check`, the web UI and the alerts report
-//! - [`token`]: what a join token carries
-//! - [`session`]: how a person's browser signs in
-//! - [`view`]: what the web page shows
+//! - [`token`]: the contents of a join token
+//! - [`session`]: browser sign-in
+//! - [`view`]: what the web UI shows
 //! - [`error`]: the table of error codes
-//! - [`map`]: maps whose copies share what neither writes
-//! - [`limits`]: every bound, with unit and reason
+//! - [`map`]: a copy-on-write ordered map
+//! - [`limits`]: shared limits, each with its unit and reason
 //! - [`duration`]: durations as text
-//! - [`text`]: text files as people save them
-//! - [`command`]: the command line that does the same
+//! - [`text`]: decoding text files that users write
+//! - [`command`]: the CLI equivalents of API actions
 
 pub mod api;
 pub mod backup;

@@ -1,15 +1,14 @@
-//! The bounds that several packages share, each with its unit and its reason. A package's own are
-//! in its `limits.rs`.
+//! Limits that several packages share, each with its unit and reason. Each package has its own
+//! `limits.rs` for the rest.
 //!
-//! What is no bound is elsewhere: sizes of formats beside their decoders, and the demo's own
-//! numbers in the demo.
+//! Wire format sizes are next to their decoders, and the demo's constants are in the demo.
 
 use std::num::NonZeroU32;
 use std::time::Duration;
 
 // text
 
-/// Characters of a bad input that an error repeats: enough to recognise it, too few to flood a log.
+/// Characters of bad input that an error quotes: enough to recognise it, too few to flood a log.
 pub const ERROR_TEXT_CHARS_MAX: usize = 120;
 /// Bytes of all labels, or all annotations, of one object (Kubernetes allows 256 KiB in all).
 pub const METADATA_BYTES_MAX: usize = 64 * 1024;
@@ -18,7 +17,7 @@ pub const METADATA_BYTES_MAX: usize = 64 * 1024;
 
 /// Clusters of one federation: a snapshot names each of them.
 pub const CLUSTERS_MAX: usize = 1_000;
-/// Services that one cluster may report; the state is held in memory by every member.
+/// Services that one cluster may report. Every control plane node holds the state in memory.
 pub const SERVICES_PER_CLUSTER_MAX: usize = 10_000;
 /// Ports of one service, as a ServiceImport of Kubernetes.
 pub const PORTS_PER_SERVICE_MAX: usize = 64;
@@ -48,16 +47,15 @@ pub const ROUTE_PATTERNS_MAX: usize = 128;
 /// Bytes of a compiled regular expression: some thousand characters of text. All of one route take
 /// 8 MiB at most.
 pub const ROUTE_PATTERN_BYTES_MAX: usize = 64 * 1024;
-/// Bytes that each worker may keep to compare with it quickly.
+/// Bytes of DFA cache that each worker may keep for one regular expression.
 pub const ROUTE_PATTERN_CACHE_BYTES_MAX: usize = 256 * 1024;
-/// Repeats of one request that a route may ask for: with the first they are as many attempts as a
-/// gateway makes.
+/// Retries that a route may configure. With the first try, this is a gateway's maximum of attempts.
 pub const ROUTE_RETRIES_MAX: u32 = 7;
-/// The same where it asks and says no number, as with Envoy.
+/// Retries if a route enables them without a number, as in Envoy.
 pub const ROUTE_RETRIES_DEFAULT: u32 = 1;
-/// The longest wait between two of them: the client waits, too.
+/// The longest backoff between retries; the client is waiting too.
 pub const ROUTE_BACKOFF_MAX: Duration = Duration::from_secs(10);
-/// The first wait where the route states none, as with Envoy.
+/// The first backoff if the route sets none, as in Envoy.
 pub const ROUTE_BACKOFF_DEFAULT: Duration = Duration::from_millis(25);
 /// Targets of one policy (Gateway API: 16).
 pub const POLICY_TARGETS_MAX: usize = 16;
@@ -67,71 +65,70 @@ pub const POLICY_RULES_MAX: usize = 64;
 pub const WORKSPACE_NAMESPACES_MAX: usize = 1_000;
 /// Envoy's overprovisioning factor of 1.4: spill starts below 72 % healthy.
 pub const OVERPROVISIONING_PERCENT_DEFAULT: u32 = 140;
-/// Answers of status 5xx in a row after which an endpoint is ejected, as long as no policy says
-/// otherwise (Envoy's `consecutive_5xx`).
+/// Consecutive 5xx responses that eject an endpoint by default (Envoy's `consecutive_5xx`).
 pub const OUTLIER_ERRORS_DEFAULT: u32 = 5;
-/// Refused, broken or timed-out connections in a row after which it is: fewer, because a process
-/// that is gone shows itself at once.
+/// Consecutive refused, reset or timed-out connections that eject an endpoint. Lower, because a
+/// dead process fails immediately.
 pub const OUTLIER_CONNECTION_FAILURES_DEFAULT: u32 = 2;
-/// The most failures in a row that a policy may wait for: more never come in a row by chance.
+/// The highest consecutive-failure threshold of a policy; longer runs never occur by chance.
 pub const OUTLIER_FAILURES_MAX: u32 = 1_000;
-/// The longest idle time of connections that a policy states: who keeps them for longer keeps them.
+/// The longest idle timeout of a policy; anything longer is effectively no timeout.
 pub const IDLE_MAX: Duration = Duration::from_secs(7 * 24 * 3_600);
-/// Calls of an endpoint that are judged together: of fewer, chance would eject good ones.
+/// Calls in one outlier detection sample; with fewer, chance would eject healthy endpoints.
 pub const EJECTION_SAMPLE_DEFAULT: u32 = 50;
-/// Requests that may wait for one service in a gateway: each holds one of its flows.
+/// Requests that may queue for one service in a gateway; each occupies a flow.
 pub const PENDING_MAX: u32 = 10_000;
-/// How long they wait, unless a policy says it: a peak passes, an overload does not.
+/// The default queue timeout: long enough for a burst, not for an overload.
 pub const PENDING_TIME_DEFAULT: Duration = Duration::from_secs(1);
-/// And at most: longer than most clients bear.
+/// The longest queue timeout: longer than most clients wait.
 pub const PENDING_TIME_MAX: Duration = Duration::from_secs(60);
-/// Share of the requests that may be sent again after they may have been delivered: a service that
-/// fails for everyone must not get a multiple of its load.
+/// Percentage of requests that may be retried after they may have been delivered. Keeps retries
+/// from multiplying the load on a failing service.
 pub const RETRY_PERCENT_DEFAULT: u32 = 20;
-/// Such retries that may come at once: a busy minute of a small service.
+/// The default burst of such retries: a busy minute of a small service.
 pub const RETRY_BURST_DEFAULT: u32 = 50;
-/// The most that a policy may say: more would bound nothing.
+/// The largest retry burst of a policy; more would limit nothing.
 pub const RETRY_BURST_MAX: u32 = 100_000;
 /// The first ejection; each further one is twice as long.
 pub const EJECTION_DEFAULT: Duration = Duration::from_secs(5);
 /// The longest ejection (Envoy's `max_ejection_time`).
 pub const EJECTION_MAX: Duration = Duration::from_secs(300);
-/// Of a service's endpoints in one cluster at most this share is ejected at once, so that a fault
-/// that all share does not pile the load on a few.
+/// Percentage of a service's endpoints in one cluster that may be ejected at once, so that a common
+/// failure does not concentrate the load on a few.
 pub const EJECTED_PERCENT_DEFAULT: u32 = 50;
-/// The time in which a cluster that could not serve gets its share back, unless a policy says
-/// otherwise: caches fill and connections are made by the first calls.
+/// The default time over which a recovered cluster regains its share; the first calls warm caches
+/// and open connections.
 pub const FAILBACK_DEFAULT: Duration = Duration::from_secs(10);
-/// The longest time in which a share grows: who is new for longer is never done.
+/// The longest slow start or failback ramp.
 pub const RAMP_MAX: Duration = Duration::from_secs(15 * 60);
-/// Rate limits of one policy: all that fit are looked at for each request.
+/// Rate limits of one policy; every matching one is evaluated for each request.
 pub const RATE_LIMITS_MAX: usize = 16;
-/// The longest time that a rate is of: beyond it a restart of a gateway forgets too much.
+/// The longest rate limit period; with longer ones a gateway restart would forget too much.
 pub const RATE_TIME_MAX: Duration = Duration::from_secs(3600);
-/// Requests that may wait for a service in one gateway however slow it gets: fewer would refuse the
-/// chance peaks of a service that is well.
+/// The default floor of the adaptive concurrency limit; less would reject a healthy service's
+/// random bursts.
 pub const ADAPTIVE_MIN_DEFAULT: NonZeroU32 = NonZeroU32::new(8).expect("not 0");
-/// And however fast it is: the flows of a gateway.
+/// The default ceiling of the adaptive concurrency limit: the flows of a gateway.
 pub const ADAPTIVE_MAX_DEFAULT: NonZeroU32 = NonZeroU32::new(10_000).expect("not 0");
-/// Faults on demand of one policy: each call draws for all.
+/// Injected faults of one policy; each call is evaluated against all of them.
 pub const FAULTS_MAX: usize = 16;
-/// The longest time that a fault on demand lasts: who forgets it finds it gone.
+/// The longest duration of an injected fault, so that a forgotten one expires.
 pub const FAULT_TIME_MAX: Duration = Duration::from_secs(3600);
-/// The longest wait that it puts in front of a call: longer than most clients bear.
+/// The longest injected delay: longer than most clients wait.
 pub const FAULT_DELAY_MAX: Duration = Duration::from_secs(60);
-/// Bytes of an answer that stands in for a service: every gateway holds it.
+/// Bytes of a fallback response body; every gateway holds it in memory.
 pub const FALLBACK_BYTES_MAX: usize = 16 * 1024;
-/// Revisions whose diff is kept for `history` and `revert`: memory of every member.
+/// Revisions whose diff every control plane node keeps in memory for `history` and `revert`.
 pub const HISTORY_ENTRIES_MAX: usize = 1_000;
-/// Refused writes and changed reports that the audit keeps. A ring of their own: a chatty agent
-/// or a failing script must not push out what `revert` needs.
+/// Rejected writes and report changes in the audit log. They have their own ring buffer, so that a
+/// noisy agent or a failing script cannot evict what `revert` needs.
 pub const AUDIT_ENTRIES_MAX: usize = 1_000;
-/// Members of the control plane: more than five only cost, two more while replacing.
+/// Control plane nodes: five are enough, plus two during a replacement.
 pub const MEMBERS_MAX: usize = 7;
 
 // join and identity
 
-/// A join token can be redeemed this long unless said otherwise.
+/// The default lifetime of a join token.
 pub const JOIN_TOKEN_TTL_DEFAULT: Duration = Duration::from_secs(15 * 60);
 /// The longest life of a join token.
 pub const JOIN_TOKEN_TTL_MAX: Duration = Duration::from_secs(24 * 3600);
@@ -140,19 +137,19 @@ pub const JOIN_TOKEN_TTL_MAX: Duration = Duration::from_secs(24 * 3600);
 pub const JOIN_TOKEN_TTL_LONG_MAX: Duration = Duration::from_secs(90 * 24 * 3600);
 /// Certificates live this long and are renewed at half of it.
 pub const CERTIFICATE_TTL: Duration = Duration::from_secs(24 * 3600);
-/// After its end a certificate is believed for so long, from parts that are known: a control plane
-/// may be away over a week of holidays, and calls go on.
+/// How long a known component's certificate stays trusted after it expires, so that calls continue
+/// if the control plane is down for a week of holidays.
 pub const CERTIFICATE_GRACE: Duration = Duration::from_secs(7 * 24 * 3600);
-/// The shortest life: half of it is left for a renewal that must be tried again.
+/// The shortest certificate lifetime; half of it is left for retrying a renewal.
 pub const CERTIFICATE_TTL_MIN: Duration = Duration::from_secs(10);
-/// Issuer certificates, the anchors of trust domains.
+/// The lifetime of CA certificates, the trust anchors.
 pub const ISSUER_TTL: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
-/// Clocks may differ by this much: certificates are valid from so long ago.
+/// The tolerated clock skew; certificates are backdated by this much.
 pub const CLOCK_SKEW_MAX: Duration = Duration::from_secs(300);
-/// A difference that people are warned of: a tenth of it, and more than any machine has whose clock
-/// is synchronised.
+/// The clock skew that causes a warning: a tenth of the maximum, and more than any synchronised
+/// machine has.
 pub const CLOCK_SKEW_WARNING: Duration = Duration::from_secs(30);
-/// Bytes of a small file of our own: addresses of members, or of the gateways last seen.
+/// Bytes of a file of cached addresses: control plane nodes, or the gateways last seen.
 pub const CONTACTS_FILE_BYTES_MAX: u64 = 64 * 1024;
 
 // REST
@@ -165,11 +162,11 @@ pub const REST_PAGE_MAX: usize = 500;
 /// A write waits this long for its commit.
 pub const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
-// sessions of browsers
+// browser sessions
 
 /// A sign-in lasts a working day.
 pub const SESSION_TTL: Duration = Duration::from_secs(12 * 3600);
-/// A one-use code to sign in with: long enough to walk to another screen.
+/// The lifetime of a single-use sign-in code: long enough to walk to another screen.
 pub const SIGN_IN_CODE_TTL: Duration = Duration::from_secs(600);
 
 // control streams
@@ -178,25 +175,25 @@ pub const SIGN_IN_CODE_TTL: Duration = Duration::from_secs(600);
 pub const GRPC_MESSAGE_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// Messages that wait for one subscriber; a full queue closes its stream, which then resumes.
 pub const SUBSCRIBER_QUEUE: usize = 64;
-/// A part that was not heard for this long is Silent.
+/// A component that has not been seen for this long is unreachable (`Silent`).
 pub const LEASE: Duration = Duration::from_secs(6);
-/// Parts say that they live this often: three may be lost within one lease.
+/// The heartbeat interval: three heartbeats fit in one lease.
 pub const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
-/// A stream on which the other side was silent for so long is ended: a lease, and a second for a
-/// sign of life on its way.
+/// A stream is closed after receiving nothing for this long: a lease, plus a second for a heartbeat
+/// in transit.
 pub const STREAM_IDLE_TIMEOUT: Duration = Duration::from_secs(7);
 /// First and longest wait between two attempts to connect; jittered.
 pub const RECONNECT_BACKOFF_MIN: Duration = Duration::from_millis(100);
 pub const RECONNECT_BACKOFF_MAX: Duration = Duration::from_secs(5);
-/// A TLS or gRPC connection is made within this time or given up.
+/// The timeout for establishing a TLS or gRPC connection.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Connections that wait for a control plane node or an agent to accept them.
 pub const LISTEN_BACKLOG: u32 = 1024;
-/// Silence on a gRPC connection after which it is probed, and how long the answer may take: a dead
-/// peer is noticed within two leases even where no lease runs.
+/// The idle time before a gRPC keepalive ping, and the ping's timeout. A dead peer is detected
+/// within two leases, even on a connection that has no lease.
 pub const GRPC_KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 pub const GRPC_KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(5);
-/// A listener that cannot accept (no file descriptor is free) rests this long.
+/// How long a listener pauses when `accept` fails, as it does without a free file descriptor.
 pub const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 /// At shutdown, calls in flight may take this long to end before their connections are cut.
 pub const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
@@ -205,66 +202,63 @@ pub const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 
 /// Bytes of a static registry file: 10,000 services of 400 bytes.
 pub const STATIC_FILE_BYTES_MAX: u64 = 4 * 1024 * 1024;
-/// Bytes of a message with a whole `LocalTable`: both at up to 300 bytes each.
+/// Bytes of a message with a whole `LocalTable`, at up to 300 bytes per endpoint or caller.
 pub const LOCAL_TABLE_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 // agent in Kubernetes
 
-/// Characters of each of its texts: some lines on a terminal.
+/// Characters of each text of a finding: a few lines on a terminal.
 pub const FINDING_TEXT_CHARS_MAX: usize = 1_000;
-/// Seconds that a client stays with an endpoint where a Service does not say (Kubernetes: 3 hours).
+/// The client IP affinity timeout if a Service sets none (Kubernetes: 3 hours).
 pub const KUBERNETES_AFFINITY_S_DEFAULT: u32 = 10_800;
 
-// health and choice
+// health and load balancing
 
-/// A peer gateway that was silent for the longer of this and `PEER_SILENCE_PTOS` probe timeouts is
-/// offered nothing.
+/// A peer gateway gets no calls once it has been unresponsive for the longer of this and
+/// `PEER_SILENCE_PTOS` probe timeouts.
 pub const PEER_SILENCE_MIN: Duration = Duration::from_secs(1);
 /// Probe timeouts (RFC 9002, section 6.2) of silence.
 pub const PEER_SILENCE_PTOS: u32 = 3;
 
 // HTTP/1.1 through the gateway
 
-/// A head that has begun must be whole within this time, however slowly it drips.
+/// The time allowed for receiving all headers, counted from their first byte.
 pub const HTTP_HEAD_TIMEOUT: Duration = Duration::from_secs(15);
 
-// traffic figures
+// traffic statistics
 
-/// A gateway tells what it counted this often; also the step of a series: short enough that a
-/// person sees a change at once, long enough that a thousand reports a second stay bearable.
+/// How often a gateway reports statistics, and the step of a time series. Short enough to show a
+/// change at once, long enough to stay near a thousand reports a second.
 pub const TRAFFIC_STEP: Duration = Duration::from_secs(2);
-/// The time that rates are of unless said otherwise: long enough for a 95th percentile of a slow
-/// service, short enough to be called now.
+/// The default window of rates: long enough for the p95 of a slow service, yet still current.
 pub const TRAFFIC_WINDOW_DEFAULT: Duration = Duration::from_secs(30);
-/// The longest time that rates can be of: all that is kept.
+/// The longest window of rates: everything that is retained.
 pub const TRAFFIC_WINDOW_MAX: Duration = Duration::from_secs(300);
-/// How far back a Prometheus is asked: a month.
+/// How far back Prometheus is queried: a month.
 pub const TRAFFIC_PAST_MAX: Duration = Duration::from_secs(31 * 24 * 3600);
-/// A gateway that has not reported for so long is silent: a lease, as for every other part.
+/// A gateway that has not reported for this long is unreachable: a lease, as for any component.
 pub const TRAFFIC_SILENCE: Duration = LEASE;
-/// One interval: a worker that was held up longer than this starts anew, which is a gap.
+/// The longest reporting interval. A worker that stalls for longer starts over, leaving a gap.
 pub const TRAFFIC_SPAN_MAX: Duration = Duration::from_secs(60);
-/// Callers, services, backends and destinations that a gateway tells apart in one report, of 300
-/// bytes each as JSON; the rest is summed up.
+/// Distinct (caller, service, backend, destination) entries in one report, at 300 bytes of JSON
+/// each. The rest are aggregated.
 pub const TRAFFIC_ENTRIES_MAX: usize = 1_024;
 /// Peer gateways in one report.
 pub const TRAFFIC_LINKS_MAX: usize = 1_024;
 
-// limits of the whole federation
+// global rate limits
 
-/// Gateways tell what is asked of them, and get their shares, this often: demand that moves is
-/// followed within two seconds, for two small messages each.
+/// How often gateways report demand and receive their shares. Shares follow a change in demand
+/// within two seconds, at two small messages per interval.
 pub const QUOTA_STEP: Duration = Duration::from_millis(500);
 
 // rollouts
 
-/// The least time of a step: gateways take a moment to divide anew, and tell what they count every
-/// two seconds.
+/// The shortest step: gateways need a moment to apply new weights, and report every two seconds.
 pub const ROLLOUT_STEP_MIN: Duration = Duration::from_secs(10);
-/// The longest time of a step: who waits longer means to steer by hand.
+/// The longest step; anything longer is a manual rollout.
 pub const ROLLOUT_STEP_MAX: Duration = Duration::from_secs(30 * 24 * 3600);
-/// Guards of one rollout: each figure twice, with room.
+/// Guards of one rollout: enough for two on each metric.
 pub const ROLLOUT_GUARDS_MAX: usize = 8;
-/// Requests before guards say that a backend is well, unless said otherwise: of fewer, one error
-/// alone would be more than a hundredth.
+/// The default number of requests before guards can pass. With fewer, one error exceeds 1%.
 pub const ROLLOUT_REQUESTS_DEFAULT: u64 = 100;

@@ -12,8 +12,7 @@ use crate::id::{AccountName, ClusterName, Namespace, ResourceName, ServiceName};
 use crate::service::Transport;
 use crate::usage::EndpointUsage;
 
-/// Everything that decisions need to know of the own cluster. A table shares with the one before
-/// what did not change.
+/// The local cluster's endpoints and callers. Unchanged entries are shared with the previous table.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct LocalTable {
@@ -23,39 +22,39 @@ pub struct LocalTable {
     /// Counts changes inside an epoch.
     pub revision: u64,
     pub services: BTreeMap<ServiceName, Arc<[LocalEndpoint]>>,
-    /// By the source address that a connection shows.
+    /// Callers by the source address of their connections.
     pub callers: Arc<BTreeMap<IpAddr, LocalCaller>>,
-    /// How busy the endpoints of a service are on average, where somebody says so.
+    /// The average utilization of each service's endpoints, where known.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub usage: BTreeMap<ServiceName, EndpointUsage>,
 }
 
-/// What makes a table of another one of the same epoch.
+/// The delta between two tables of the same epoch.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct LocalChange {
-    /// What is new or differs; `None` is gone.
+    /// New or changed services; `None` removes one.
     pub services: BTreeMap<ServiceName, Option<Arc<[LocalEndpoint]>>>,
-    /// The same of callers.
+    /// New or changed callers; `None` removes one.
     pub callers: BTreeMap<IpAddr, Option<LocalCaller>>,
-    /// The same of how busy endpoints are.
+    /// New or changed utilization; `None` removes it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub usage: BTreeMap<ServiceName, Option<EndpointUsage>>,
 }
 
 impl LocalTable {
-    /// Whether an agent made it, and not a gateway that waits for its first one.
+    /// Whether this table came from an agent, unlike the placeholder that a gateway starts with.
     pub fn is_from_agent(&self) -> bool {
         self.epoch > 0
     }
 
-    /// Without what is true of a moment alone, which tells nobody anything who starts later.
+    /// A copy for persisting: utilization is dropped, since it would be stale after a restart.
     #[must_use]
     pub fn without_usage(&self) -> Self {
         Self { usage: BTreeMap::new(), ..self.clone() }
     }
 
-    /// As an older gateway reads it, which takes a caller that it cannot be told for nobody.
+    /// Converts the table for an older gateway, to which callers it cannot represent are unknown.
     #[must_use]
     pub fn for_reader(self: Arc<Self>, reader: Format) -> Arc<Self> {
         if reader < Format::SEVENTH && !self.usage.is_empty() {
@@ -102,7 +101,7 @@ impl LocalChange {
     }
 }
 
-/// Walks both in order, because a table is compared often and differs in little.
+/// Diffs two maps in one ordered pass; tables are compared often and differ little.
 fn differences<K: Ord + Clone, V: PartialEq + Clone>(
     before: &BTreeMap<K, V>,
     after: &BTreeMap<K, V>,
@@ -136,9 +135,9 @@ fn merge<K: Ord, V>(map: &mut BTreeMap<K, V>, change: BTreeMap<K, Option<V>>) {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct LocalEndpoint {
     pub address: IpAddr,
-    /// The service's port number to the endpoint's own.
+    /// Maps the service's TCP ports to the endpoint's target ports.
     pub ports: BTreeMap<u16, u16>,
-    /// The same of UDP ports.
+    /// Maps the service's UDP ports to the endpoint's target ports.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub udp_ports: BTreeMap<u16, u16>,
     pub health: EndpointHealth,
@@ -156,7 +155,7 @@ impl LocalEndpoint {
         Some(SocketAddr::new(self.address, *ports.get(&port)?))
     }
 
-    /// The same of all its ports.
+    /// The transport and address of each of the endpoint's ports.
     pub fn targets(&self) -> impl Iterator<Item = (Transport, SocketAddr)> {
         let tcp = self.ports.values().map(|port| (Transport::Tcp, *port));
         let udp = self.udp_ports.values().map(|port| (Transport::Udp, *port));
@@ -164,7 +163,7 @@ impl LocalEndpoint {
     }
 }
 
-/// What the agent's active checks say. Nothing is healthy by default.
+/// The result of the agent's active health checks. Never defaults to healthy.
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -172,12 +171,12 @@ impl LocalEndpoint {
 pub enum EndpointHealth {
     Healthy,
     Unhealthy,
-    /// No check is configured, or none has finished yet: used, after the healthy ones.
+    /// No health check is configured, or none has finished yet. Healthy endpoints are preferred.
     #[default]
     Unknown,
 }
 
-/// Who a local source address is.
+/// The workload identity behind a local source address.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct LocalCaller {

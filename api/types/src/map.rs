@@ -1,12 +1,12 @@
-//! An ordered map whose copies share what neither of them writes.
+//! A copy-on-write ordered map with structural sharing.
 //!
 //! ```text
-//!  copy ──▶ leaves ──▶ leaf ──▶ item          a write after a copy makes anew one leaf of pointers
+//!  clone ─▶ leaves ──▶ leaf ──▶ item          a write after a clone copies one leaf of pointers
 //!                 └──▶ leaf ──▶ items         and the list of leaves; everything else stays shared
 //! ```
 //!
-//! So a state or a snapshot of ten thousand services is copied for the price of a pointer, changed
-//! for the price of the change, and compared with an earlier copy only where they differ.
+//! Cloning a state or snapshot of ten thousand services copies one pointer. A change costs only
+//! what it touches, and a comparison with an earlier clone skips what they share.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
@@ -18,20 +18,20 @@ use std::sync::Arc;
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// Items of a leaf: of 10,000 a write copies about as many pointers here as in the list of leaves.
+/// Items per leaf. At 10,000 items, a write copies about as many pointers here as in the leaf list.
 const LEAF_ITEMS: usize = 64;
 
 type Item<K, V> = Arc<(K, V)>;
 type Leaf<K, V> = Arc<Vec<Item<K, V>>>;
 
-/// See the module.
+/// An ordered map whose clones share unchanged entries.
 pub struct Map<K, V> {
     /// In order; none is empty.
     leaves: Arc<Vec<Leaf<K, V>>>,
     count: usize,
 }
 
-/// One key of which two maps say something else.
+/// A key whose value differs between two maps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Difference<'a, K, V> {
     pub key: &'a K,
@@ -86,7 +86,7 @@ impl<K: Ord, V> Map<K, V> {
         self.find(key).1.is_ok()
     }
 
-    /// From the first key that is not below `key` on.
+    /// Iterates from the first key that is not less than `key`.
     pub fn starting_at<'a, Q: Ord + ?Sized>(
         &'a self,
         key: &Q,
@@ -100,7 +100,7 @@ impl<K: Ord, V> Map<K, V> {
         rest.skip(place).map(|item| (&item.0, &item.1))
     }
 
-    /// Everything of which `before` says something else, in the order of the keys.
+    /// The differences from `before`, in key order.
     pub fn since<'a>(&'a self, before: &'a Self) -> Vec<Difference<'a, K, V>>
     where
         V: PartialEq,
@@ -142,7 +142,7 @@ impl<K: Ord, V> Map<K, V> {
         }
     }
 
-    /// The leaf in which a key is, or belongs, and its place there.
+    /// The leaf that holds or would hold `key`, and the index within it.
     fn find<Q: Ord + ?Sized>(&self, key: &Q) -> (usize, Result<usize, usize>)
     where
         K: Borrow<Q>,
@@ -159,7 +159,7 @@ impl<K: Ord, V> Map<K, V> {
 }
 
 impl<K: Ord, V> Map<K, V> {
-    /// Gives what stood there, which copies may share.
+    /// Returns the replaced entry, which clones may still share.
     pub fn insert(&mut self, key: K, value: V) -> Option<Arc<(K, V)>> {
         let (at, place) = self.find(&key);
         let item = Arc::new((key, value));
@@ -214,7 +214,7 @@ impl<K: Ord + Clone, V: Clone> Map<K, V> {
         Some(&mut Arc::make_mut(&mut Arc::make_mut(leaf)[place]).1)
     }
 
-    /// What is there, or a fresh value that is there from now on.
+    /// Returns the value for `key`, inserting the default if there is none.
     pub fn get_or_default(&mut self, key: &K) -> &mut V
     where
         V: Default,
@@ -226,7 +226,7 @@ impl<K: Ord + Clone, V: Clone> Map<K, V> {
     }
 }
 
-/// After all others: a full leaf stays full, so that names which come in order waste no room.
+/// Appends an item. A full leaf is not split, so keys inserted in order waste no space.
 fn push<K, V>(leaves: &mut Vec<Leaf<K, V>>, item: Item<K, V>) {
     match leaves.last_mut().filter(|leaf| leaf.len() < LEAF_ITEMS) {
         Some(leaf) => Arc::make_mut(leaf).push(item),
@@ -234,7 +234,7 @@ fn push<K, V>(leaves: &mut Vec<Leaf<K, V>>, item: Item<K, V>) {
     }
 }
 
-/// A place between the items of a map.
+/// A cursor over the items of a map.
 struct MapCursor<'a, K, V> {
     leaves: &'a [Leaf<K, V>],
     place: usize,

@@ -1,7 +1,7 @@
-//! The one shape of every resource: `apiVersion`, `kind`, `metadata`, `spec`, `status`.
+//! The common shape of every resource: `apiVersion`, `kind`, `metadata`, `spec`, `status`.
 //!
-//! REST bodies, files and, later, custom resources are this document. Unknown fields are refused
-//! everywhere, with the path of the field.
+//! REST bodies, files and custom resources all use this document. Unknown fields are always
+//! rejected, with the field's path.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -30,7 +30,7 @@ mod selectors;
 
 pub use kind::Kind;
 
-/// Which resource: kind, namespace where the kind has one, name.
+/// Identifies a resource by kind, namespace (if the kind has one) and name.
 #[derive(
     Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
@@ -41,7 +41,7 @@ pub struct Key {
 }
 
 impl fmt::Display for Key {
-    /// `KIND NAME` or `KIND NAMESPACE/NAME`, for people.
+    /// `KIND NAME` or `KIND NAMESPACE/NAME`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.namespace {
             Some(namespace) => write!(f, "{} {namespace}/{}", self.kind, self.name),
@@ -50,7 +50,7 @@ impl fmt::Display for Key {
     }
 }
 
-/// What is said about a resource besides its intent.
+/// A resource's name, labels and server-managed fields.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Metadata {
@@ -90,7 +90,7 @@ impl Metadata {
     }
 }
 
-/// The intent of a resource, by kind.
+/// The desired state of a resource, by kind.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "kind", content = "spec")]
 pub enum Spec {
@@ -167,7 +167,7 @@ impl Spec {
         }
     }
 
-    /// The services that a route has copies sent to, each with the field that names it.
+    /// The services that a route mirrors requests to, each with its field path.
     pub fn mirrors(&self) -> Vec<(String, &MirrorRef)> {
         match self {
             Spec::HttpRoute(spec) => route::mirrors(spec.rules.iter().map(|it| &*it.filters)),
@@ -185,7 +185,7 @@ impl Spec {
         }
     }
 
-    /// The spec alone, as it stands in a document.
+    /// The spec alone, as it appears in a document.
     pub fn to_value(&self) -> Value {
         let value = match self {
             Spec::Cluster(spec) => serde_json::to_value(spec),
@@ -225,7 +225,7 @@ impl Resource {
         }
     }
 
-    /// The least format that reads it.
+    /// The oldest format that can represent this resource.
     pub fn format(&self) -> Format {
         if let Spec::HttpRoute(spec) = &self.spec {
             return spec.format();
@@ -251,7 +251,7 @@ impl Resource {
     }
 }
 
-/// A resource as it stands in a file, a request or an answer.
+/// A resource as it appears in a file, request or response.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Document {
@@ -260,7 +260,7 @@ pub struct Document {
     pub metadata: Metadata,
     #[serde(default)]
     pub spec: Value,
-    /// What the federation observes; ignored in requests.
+    /// The observed state; ignored in requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<Value>,
 }
@@ -307,7 +307,7 @@ impl Document {
         Ok(document)
     }
 
-    /// The object's name among all; `None` if its kind is not known.
+    /// The object's key; `None` if its kind is unknown.
     pub fn key(&self) -> Option<Key> {
         let Metadata { namespace, name, .. } = self.metadata.clone();
         Some(Key { kind: self.kind.parse().ok()?, namespace, name })
@@ -322,7 +322,7 @@ impl Document {
         }
     }
 
-    /// The typed resource; what only the server sets is dropped.
+    /// Parses and validates the resource, dropping server-managed fields.
     pub fn into_resource(self) -> Result<Resource, Error> {
         let kind: Kind = self.kind.parse()?;
         if !kind.api_versions().contains(&&*self.api_version) {
@@ -391,7 +391,7 @@ fn check_metadata(kind: Kind, metadata: &Metadata, subject: &str) -> Result<(), 
     Ok(())
 }
 
-/// What the types alone do not say about a spec: (field, reason) of the first fault.
+/// Validates what the types cannot express. Returns the field and reason of the first error.
 fn check_spec(spec: &Spec) -> Result<(), (String, String)> {
     match spec {
         Spec::Cluster(spec) => spec.check(),
@@ -423,7 +423,7 @@ fn field_error(
         (_, ".") => prefix.to_string(),
         _ => format!("{prefix}.{path}"),
     };
-    // The field says where; a position may be one in JSON that nobody wrote.
+    // Drop the position: it may refer to generated JSON, and the field path locates the error.
     let message = error.inner().to_string();
     let message = message.rsplit_once(" at line ").map_or(&*message, |(message, _)| message);
     Error::Field { subject: subject.into(), field, reason: text::humanize_error(message) }

@@ -1,4 +1,4 @@
-//! Who may change an object.
+//! Resource ownership: the API, or one cluster's registry.
 
 use std::fmt;
 
@@ -17,7 +17,7 @@ pub enum Owner {
     /// Written through the API.
     #[default]
     Bridge,
-    /// Stated by a cluster's own registry; change it there.
+    /// Defined in a cluster's own registry; change it there.
     Agent(ClusterName),
 }
 

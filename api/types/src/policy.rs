@@ -1,4 +1,4 @@
-//! Workspaces, failover, access, and how calls are treated.
+//! Workspaces, and the failover, access and traffic policies.
 
 use std::fmt;
 
@@ -35,7 +35,7 @@ pub struct WorkspaceSpec {
     pub description: Option<String>,
 }
 
-/// The service that a policy is about.
+/// The service that a policy applies to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct TargetRef {
@@ -44,7 +44,7 @@ pub struct TargetRef {
     pub name: ResourceName,
 }
 
-/// In which order clusters serve, when the nearer ones cannot.
+/// The order in which traffic fails over to other clusters.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct FailoverPolicySpec {
@@ -65,14 +65,14 @@ fn overprovisioning_default() -> u32 {
 
 /// Who may call a service.
 ///
-/// A service that no policy selects is open to every caller of the federation. As soon as one
-/// ALLOW policy selects it, only what some ALLOW rule fits may call; DENY goes before ALLOW.
+/// A service that no policy selects is open to every caller in the federation. Once an ALLOW policy
+/// selects it, only calls that match an ALLOW rule are allowed. DENY takes precedence over ALLOW.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct AccessPolicySpec {
     pub target_refs: Vec<TargetRef>,
     pub action: AccessAction,
-    /// One rule that fits is enough. An ALLOW policy without rules allows nobody.
+    /// The policy matches if any rule matches. An ALLOW policy without rules allows nobody.
     #[serde(default)]
     pub rules: Vec<AccessRule>,
 }
@@ -96,7 +96,7 @@ pub struct AccessRule {
     pub to: Vec<AccessOperation>,
 }
 
-/// All that is stated must fit; inside one list, one is enough.
+/// Matches callers. Every field that is set must match; within a list, any entry may match.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct AccessSource {
@@ -110,8 +110,9 @@ pub struct AccessSource {
     pub workspaces: Vec<ResourceName>,
 }
 
-/// All that is stated must fit. On a port that is not HTTP, methods and paths cannot be seen: there
-/// an operation that states any fits in a DENY policy and does not in an ALLOW policy.
+/// Matches requests. Every field that is set must match. On a non-HTTP port, methods and paths are
+/// not visible, so an operation that sets either matches in a DENY policy but not in an ALLOW
+/// policy.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct AccessOperation {
@@ -133,7 +134,7 @@ impl IdentityPattern {
         &self.0
     }
 
-    /// Whether an identity fits.
+    /// Whether `identity` matches the pattern.
     pub fn matches(&self, identity: &SpiffeId) -> bool {
         let (domain, path) = self.split();
         let text = identity.as_str();
@@ -233,7 +234,7 @@ impl AccessPolicySpec {
 }
 
 impl AccessOperation {
-    /// Whether it fits whatever is asked, seen or not.
+    /// Whether it matches every call, including non-HTTP ones.
     pub fn is_any(&self) -> bool {
         self.methods.is_empty() && self.paths.is_empty()
     }

@@ -1,39 +1,39 @@
-//! Rate limits that several gateways keep together: their demands, and the shares they get.
+//! Rate limits that several gateways enforce together: their demands, and the shares they get.
 //!
-//! A share is so many parts of a million of the limit, whatever that is: who divides need not know
-//! the policy, and a changed one finds its shares in place.
+//! A share is in millionths of the limit. The leader can therefore divide a limit without knowing
+//! the policy, and shares stay valid when the policy changes.
 
 use serde::{Deserialize, Serialize};
 
 use crate::id::ServiceName;
 use crate::policy::LimitScope;
 
-/// The parts of a whole limit.
+/// The share that stands for the whole limit.
 pub const WHOLE: u32 = 1_000_000;
 
-/// Which limit.
+/// Identifies a rate limit.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Quota {
     pub service: ServiceName,
-    /// Its place among the limits of the service, from 0.
+    /// Its zero-based index among the service's limits.
     pub place: u32,
 }
 
-/// A division of all quotas; the newer one counts.
+/// Identifies one allocation of all quotas; the newer one wins.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct QuotaRound {
-    /// Of the leader that divided.
+    /// The Raft term of the leader that made the allocation.
     pub term: u64,
     pub number: u64,
 }
 
-/// What a gateway says, every moment.
+/// A gateway's periodic report of demand.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Demands {
-    /// The newest division that it has.
+    /// The newest allocation that it has received.
     pub seen: QuotaRound,
     pub demands: Vec<Demand>,
     /// Releases before format 8 ignore these, and the gateway then keeps an equal share.
@@ -41,14 +41,14 @@ pub struct Demands {
     pub pooled: Vec<PoolDemand>,
 }
 
-/// What callers ask at one gateway of a limit that has a bucket per cluster or per caller.
+/// One gateway's demand for a limit that has a bucket per cluster or per caller.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PoolDemand {
     #[serde(flatten)]
     pub quota: Quota,
     pub scope: LimitScope,
-    /// Gateways that share the limit, this one too, as its snapshot has them.
+    /// How many gateways share the limit according to its snapshot, including this one.
     pub sharers: u32,
     /// The busiest buckets: the hash of the caller, and the demand in parts of [`WHOLE`].
     pub keys: Vec<(u64, u32)>,
@@ -68,21 +68,21 @@ pub struct PoolShare {
     pub keys: Vec<(u64, u32)>,
 }
 
-/// What it says of one limit.
+/// One gateway's demand for one limit.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Demand {
     #[serde(flatten)]
     pub quota: Quota,
-    /// What callers want at present, refused or not.
+    /// The current demand, including rejected calls.
     pub asked: u32,
-    /// What it lets through.
+    /// The share that the gateway currently enforces.
     pub held: u32,
-    /// Gateways that share the limit, this one too, as its snapshot has them.
+    /// How many gateways share the limit according to its snapshot, including this one.
     pub sharers: u32,
 }
 
-/// What a gateway is given, for a lease.
+/// The shares granted to a gateway for one lease.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct QuotaShares {

@@ -1,5 +1,5 @@
-//! What a cluster reports upward: definitions (kept in Raft) and summaries of health (soft state).
-//! No endpoints, headless services excepted.
+//! What an agent reports to the control plane: service definitions (stored in Raft) and health
+//! summaries (soft state). Endpoints are reported only for headless services.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -14,18 +14,18 @@ use crate::import::ImportProperties;
 use crate::service::{self, ServicePort};
 use crate::snapshot::HeadlessEndpoint;
 
-/// All that a cluster's registry states, as far as other clusters may know it.
+/// The part of a cluster's registry that other clusters may know.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ClusterReport {
     pub cluster: ClusterName,
     /// `None` means that every namespace exists there.
     pub namespaces: Option<Vec<Namespace>>,
-    /// Shared with the report before, which a change leaves alike but for a few.
+    /// Unchanged services are shared with the previous report.
     pub services: BTreeMap<ServiceName, Arc<ReportedService>>,
     pub gateways: Vec<GatewayAddress>,
-    /// The virtual IPs that the cluster's platform gave to imported services; `None` leaves them to
-    /// the bridge.
+    /// The virtual IPs that the cluster's platform assigned to imported services. With `None`, the
+    /// control plane assigns them.
     #[serde(default)]
     pub virtual_ips: Option<VirtualIps>,
 }
@@ -44,7 +44,7 @@ impl ClusterReport {
         }
     }
 
-    /// The least format that reads it.
+    /// The oldest format that can represent this report.
     pub fn format(&self) -> Format {
         format(&self.gateways, self.services.values().map(Arc::as_ref))
     }
@@ -70,16 +70,16 @@ pub struct ReportedService {
     /// The ready endpoints of a headless service; `None` for others.
     #[serde(default)]
     pub headless: Option<Vec<HeadlessEndpoint>>,
-    /// How many seconds a caller stays with an endpoint; `None` if it does not.
+    /// The client IP affinity timeout in seconds; `None` without affinity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_affinity_s: Option<u32>,
-    /// What a registry with an object for the export says besides.
+    /// Details of the export, if the registry has an export object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub export: Option<ReportedExport>,
 }
 
 impl ReportedService {
-    /// The least format that reads it.
+    /// The oldest format that can represent this service.
     pub fn format(&self) -> Format {
         service::format_of(&self.ports)
     }
@@ -89,12 +89,12 @@ impl ReportedService {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ReportedExport {
-    /// When it was made: the oldest export of a service wins.
+    /// When it was created. The oldest export of a service wins conflicts.
     pub since: Timestamp,
     pub traits: ImportProperties,
 }
 
-/// How many endpoints of a service port are fit to serve, in one cluster.
+/// How many endpoints of a service port are healthy in one cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct HealthSummary {
@@ -104,43 +104,43 @@ pub struct HealthSummary {
     pub total: u32,
 }
 
-/// A port that no endpoint of a cluster can serve, as each one's own check says.
+/// A port that fails its health check on every endpoint of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct DeadPort {
     pub service: ServiceName,
     pub port: u16,
 }
 
-/// A change of a cluster's report, on top of the report that `base` numbers.
+/// A delta to a cluster's report.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ReportChange {
     pub cluster: ClusterName,
-    /// Tells one run of an agent from another. A later run has a higher one.
+    /// Identifies a run of the agent. A later run has a higher epoch.
     pub epoch: u64,
-    /// The report that this builds on; `None` replaces everything. A base that the receiver does
-    /// not have is a gap: it asks for the whole report.
+    /// The revision that this delta applies to; `None` replaces everything. A receiver that does
+    /// not have the base asks for the whole report.
     pub base: Option<u64>,
-    /// The number of the report that results.
+    /// The revision of the resulting report.
     pub revision: u64,
     pub namespaces: Option<Vec<Namespace>>,
     pub gateways: Vec<GatewayAddress>,
     /// Services that are new or differ.
     pub services: BTreeMap<ServiceName, ReportedService>,
     pub removed: Vec<ServiceName>,
-    /// Virtual IPs that are new or differ; an empty list takes one back. `None` leaves them to the
-    /// bridge.
+    /// New or changed virtual IPs; an empty list releases a service's. With `None`, the control
+    /// plane assigns them.
     #[serde(default)]
     pub virtual_ips: Option<VirtualIps>,
 }
 
 impl ReportChange {
-    /// The least format that reads it.
+    /// The oldest format that can represent this delta.
     pub fn format(&self) -> Format {
         format(&self.gateways, self.services.values())
     }
 
-    /// As members of that format take it. What they cannot be told is told when they read more.
+    /// Converts the delta for older control plane nodes. What is omitted is sent once they upgrade.
     #[must_use]
     pub fn for_reader(mut self, reader: Format) -> Self {
         let gateways = self.gateways.into_iter();

@@ -1,9 +1,9 @@
-//! Rollouts: traffic that goes to another backend step by step, and comes back by itself when a
-//! guard breaks.
+//! Rollouts shift traffic to another backend in steps, and roll back automatically if a guard
+//! fails.
 //!
-//! - [`Plan`]: the steps, how long each lasts, and the [`Guard`]s that watch them
-//! - [`RolloutRequest`], [`Steer`]: what people ask for
-//! - [`Rollout`]: what they are told
+//! - [`RolloutPlan`]: the steps, their duration, and the [`Guard`]s that watch them
+//! - [`RolloutRequest`], [`RolloutControl`]: what users request
+//! - [`Rollout`]: the status that they get back
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -23,18 +23,18 @@ use crate::traffic::Rates;
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[schemars(rename = "Plan")]
 pub struct RolloutPlan {
-    /// Percent of the traffic, growing, such as `[1, 10, 50, 100]`.
+    /// Increasing percentages of the traffic, such as `[1, 10, 50, 100]`.
     pub steps: Vec<u8>,
-    /// The least time that each step lasts.
+    /// The minimum duration of each step.
     #[serde(with = "duration")]
     #[schemars(with = "duration::Text")]
     pub every: Duration,
-    /// What must hold of the new backend's requests, such as `errors<1%` and `p99<200ms`. Without
-    /// guards the steps go by time alone.
+    /// Conditions on the new backend's requests, such as `errors<1%` and `p99<200ms`. Without
+    /// guards, steps advance on time alone.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(with = "Vec<GuardText>")]
     pub guards: Vec<Guard>,
-    /// So many requests must have gone to the new backend before its guards say that it is well.
+    /// How many requests the new backend must receive before its guards can pass.
     #[serde(default = "requests_default")]
     pub requests: u64,
 }
@@ -44,7 +44,7 @@ fn requests_default() -> u64 {
 }
 
 impl RolloutPlan {
-    /// What is wrong with it: the field, and why.
+    /// The field and reason of the first validation error.
     pub fn validation_error(&self) -> Option<(&'static str, String)> {
         let is_percent = |percent: &u8| (1..=100).contains(percent);
         let grows = self.steps.windows(2).all(|pair| pair[0] < pair[1]);
@@ -65,11 +65,11 @@ impl RolloutPlan {
     }
 }
 
-/// What must hold of the requests that the new backend gets.
+/// A condition on the requests that the new backend receives.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub enum Guard {
-    /// Errors of requests stay below so many millionths.
+    /// The error rate stays below this many parts per million.
     Errors { below_ppm: u32 },
     /// A quantile of the latency stays below a time.
     Latency { quantile: Quantile, below: Duration },
@@ -103,7 +103,7 @@ impl Quantile {
     }
 }
 
-/// How a guard looks to readers of a schema.
+/// The JSON schema of a guard.
 #[derive(Debug, JsonSchema)]
 #[schemars(inline, extend("pattern" = "^(errors<[0-9.]+%|p(50|95|99)<[0-9]+(ms|s|m|h))$"))]
 pub struct GuardText(pub String);
@@ -130,7 +130,7 @@ impl FromStr for Guard {
     }
 }
 
-/// Millionths of a percentage above 0 and up to 100, with at most four decimals.
+/// Parses a percentage above 0 and up to 100, with at most four decimals, into parts per million.
 fn ppm(percent: &str) -> Option<u32> {
     let (whole, fraction) = percent.split_once('.').unwrap_or((percent, ""));
     let is_number = |digits: &str| digits.bytes().all(|byte| byte.is_ascii_digit());
@@ -171,12 +171,11 @@ impl From<Guard> for String {
     }
 }
 
-/// Begins a rollout.
+/// Starts a rollout.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RolloutRequest {
-    /// Who is to get the traffic: a service of the same namespace, or a cluster that has the
-    /// service.
+    /// The target: a service in the same namespace, or a cluster that has the service.
     pub to: ResourceName,
     pub plan: RolloutPlan,
     /// The longest that a step may last. If the guards cannot judge the backend by then, the
@@ -186,28 +185,29 @@ pub struct RolloutRequest {
     pub deadline: Option<Duration>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// Also to a backend that no cluster exports yet, whose share fails until one does.
+    /// Allows a backend that no cluster exports yet. Its share of calls fails until one does.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub force: bool,
 }
 
-/// What a person does with a rollout.
+/// A manual action on a rollout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum RolloutControl {
-    /// No further step; the guards go on watching.
+    /// Stops advancing; the guards stay active.
     Pause,
     Resume,
-    /// Ends it with the weights from before; one that has ended is forgotten.
+    /// Ends the rollout and restores the original weights. Removes a rollout that has already
+    /// ended.
     Stop,
-    /// Ends it with the weights as they are; one that has ended is forgotten.
+    /// Ends the rollout and keeps the current weights. Removes a rollout that has already ended.
     Keep,
 }
 
 impl RolloutControl {
     pub const ALL: [Self; 4] = [Self::Pause, Self::Resume, Self::Stop, Self::Keep];
 
-    /// As it stands in the path of an action.
+    /// The action's name in the REST path.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Pause => "pause",
@@ -218,20 +218,20 @@ impl RolloutControl {
     }
 }
 
-/// Where a rollout stands.
+/// The phase of a rollout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "Phase")]
 pub enum RolloutPhase {
     Running,
     Paused,
-    /// The last step held.
+    /// The last step passed.
     Done,
-    /// A guard broke: the weights are those from before.
+    /// Rolled back: a guard failed and the original weights were restored.
     WentBack,
-    /// A person ended it.
+    /// A user ended it.
     Stopped,
-    /// Somebody changed the weights by hand, which are left as they are.
+    /// Abandoned: someone changed the weights manually, and they are left as they are.
     GivenUp,
 }
 
@@ -258,13 +258,13 @@ impl RolloutPhase {
     }
 }
 
-/// A rollout as people see it.
+/// The status of a rollout.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Rollout {
     /// The service that clients call.
     pub service: ServiceName,
-    /// Who is to get its traffic.
+    /// The backend or cluster that traffic is shifted to.
     pub to: ResourceName,
     pub plan: RolloutPlan,
     /// The longest that a step may last; absent if the rollout began before the upgrade to
@@ -273,25 +273,26 @@ pub struct Rollout {
     #[schemars(with = "Option<duration::Text>")]
     pub deadline: Option<Duration>,
     pub phase: RolloutPhase,
-    /// The present step, the first being 1.
+    /// The current step, counted from 1.
     pub step: u32,
     /// The share of `to` at this step.
     pub percent: u8,
-    /// The revision that began it.
+    /// The revision that started it.
     pub began: Revision,
     pub began_at: Timestamp,
-    /// When the present step began; if it has ended, when it did.
+    /// When the current step started, or when the rollout ended.
     pub since: Timestamp,
-    /// The weights from before, which it goes back to.
+    /// The original weights, which a rollback restores.
     pub before: BTreeMap<ResourceName, u32>,
     /// Why it ended, or what it waits for.
     pub why: String,
-    /// The requests that `to` got since the step began; absent if it has ended, or nobody tells.
+    /// The traffic to `to` since the step started; absent if the rollout has ended or no gateway
+    /// reports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rates: Option<Rates>,
 }
 
-/// All rollouts that are known, in the order of their services.
+/// All known rollouts, ordered by service.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Rollouts {

@@ -74,7 +74,7 @@ pub struct BackendRef {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<u16>")]
     pub port: Option<NonZeroU16>,
-    /// The cluster that is to serve this share; others do while it cannot. Any cluster by default.
+    /// The preferred cluster for this share; others serve it while that one cannot. Any by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<ClusterName>,
     /// Share of the traffic, in proportion to the sum of all weights of the rule; 0 means none.
@@ -94,7 +94,7 @@ pub struct HttpRouteSpec {
     pub rules: Vec<HttpRule>,
 }
 
-/// A request that fits one of `matches` goes to one of `backendRefs`.
+/// A request that matches any of `matches` goes to one of `backendRefs`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct HttpRule {
@@ -103,10 +103,10 @@ pub struct HttpRule {
     /// Without the field, the rule matches every request.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub matches: Vec<HttpMatch>,
-    /// What becomes of a request and its answer.
+    /// Filters that modify the request and its response.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub filters: Vec<HttpFilter>,
-    /// Empty, or only weights of 0, answers 500, as Gateway API has it.
+    /// If empty, or if all weights are 0, requests get status 500, as Gateway API specifies.
     #[serde(default)]
     pub backend_refs: Vec<BackendRef>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -118,7 +118,7 @@ pub struct HttpRule {
     pub session_persistence: Option<SessionPersistence>,
 }
 
-/// All that is stated must fit.
+/// Every field that is set must match.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct HttpMatch {
@@ -132,7 +132,7 @@ pub struct HttpMatch {
     pub method: Option<String>,
 }
 
-/// How a path must look.
+/// A condition on the request path.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PathMatch {
@@ -144,10 +144,10 @@ pub struct PathMatch {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum PathMatchKind {
     Exact,
-    /// By whole segments: `/a` fits `/a` and `/a/b`, not `/ab`.
+    /// Matches whole segments: `/a` matches `/a` and `/a/b`, but not `/ab`.
     #[default]
     PathPrefix,
-    /// Of the whole path; the syntax is RE2's.
+    /// Must match the whole path; RE2 syntax.
     RegularExpression,
 }
 
@@ -169,11 +169,11 @@ pub struct HeaderMatch {
 pub enum ValueMatchKind {
     #[default]
     Exact,
-    /// Of the whole value; the syntax is RE2's.
+    /// Must match the whole value; RE2 syntax.
     RegularExpression,
 }
 
-/// Routes connections of a service to services, by weight; of a UDPRoute, flows of datagrams.
+/// Routes a service's TCP connections, or in a UDPRoute its UDP flows, to backends by weight.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct TcpRouteSpec {
@@ -190,8 +190,8 @@ pub struct TcpRule {
     pub backend_refs: Vec<BackendRef>,
 }
 
-/// Routes connections of a service to services, by the server name that a client asks for in TLS,
-/// which ends at the workload.
+/// Routes a service's TLS connections to backends by server name (SNI). TLS is passed through to
+/// the workload.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct TlsRouteSpec {
@@ -203,7 +203,7 @@ pub struct TlsRouteSpec {
 }
 
 impl ParentRef {
-    /// The service that a route in `namespace` means.
+    /// The referenced service, for a route in `namespace`.
     pub fn service(&self, namespace: &Namespace) -> ServiceName {
         let namespace = self.namespace.as_ref().unwrap_or(namespace);
         ServiceName::new(namespace.clone(), self.name.clone())
@@ -230,13 +230,13 @@ impl BackendRef {
         Self { cluster, ..Self::new(service.name.clone(), weight) }
     }
 
-    /// What a shift calls it: its cluster, where it has one.
+    /// The backend's name in a shift: its cluster if it has one, otherwise its service.
     pub fn share_name(&self) -> ResourceName {
         let cluster = self.cluster.as_ref().and_then(|cluster| cluster.as_str().parse().ok());
         cluster.unwrap_or_else(|| self.name.clone())
     }
 
-    /// The service that a route in `namespace` means.
+    /// The referenced service, for a route in `namespace`.
     pub fn service(&self, namespace: &Namespace) -> ServiceName {
         let namespace = self.namespace.as_ref().unwrap_or(namespace);
         ServiceName::new(namespace.clone(), self.name.clone())
@@ -245,7 +245,7 @@ impl BackendRef {
 
 type FieldError = (String, String);
 
-/// A list has at least and at most so many items.
+/// Checks that a list's length is in range.
 pub(crate) fn check_count(
     field: &str,
     count: usize,
@@ -274,7 +274,7 @@ fn check_backends(field: &str, backends: &[BackendRef], at_least: usize) -> Resu
 }
 
 impl HttpRule {
-    /// Whether it does no more than choose among its backends.
+    /// Whether the rule only picks a backend: no filters, timeouts, retries or session persistence.
     pub fn is_plain(&self) -> bool {
         self.filters.is_empty()
             && self.timeouts.is_none()
@@ -288,7 +288,7 @@ impl HttpRule {
         self.matches.is_empty() || self.matches.iter().any(is_empty)
     }
 
-    /// Whether the gateway answers by itself.
+    /// Whether the gateway responds with a redirect.
     pub fn redirects(&self) -> bool {
         self.filters.iter().any(|filter| filter.request_redirect.is_some())
     }
@@ -314,7 +314,7 @@ impl HttpRule {
 }
 
 impl HttpRouteSpec {
-    /// The least format that reads it.
+    /// The oldest format that can represent this route.
     pub fn format(&self) -> Format {
         self.rules.iter().map(HttpRule::format).max().unwrap_or_default()
     }
@@ -399,7 +399,7 @@ pub(crate) fn check_method(method: &str) -> Result<(), String> {
     Err(format!("`{method}` is not a method: expected upper-case letters, as `GET`"))
 }
 
-/// Whether a path has one reading only: no empty or dot segment, no encoded slash.
+/// Whether a path is unambiguous: no empty or dot segment, and no encoded slash.
 pub fn is_normal_path(path: &str) -> bool {
     let bytes = path.as_bytes();
     let encoded = |w: &[u8]| {
@@ -416,7 +416,7 @@ fn has_cluster(backends: &[BackendRef]) -> bool {
 }
 
 impl TcpRouteSpec {
-    /// The least format that reads it.
+    /// The oldest format that can represent this route.
     pub fn format(&self) -> Format {
         let is_new = self.rules.iter().any(|rule| has_cluster(&rule.backend_refs));
         if is_new { Format::FOURTH } else { Format::FIRST }

@@ -30,24 +30,24 @@ use crate::snapshot::UdpServicePort;
 )]
 #[serde(rename_all = "lowercase")]
 pub enum AppProtocol {
-    /// Bytes, balanced per connection.
+    /// Opaque TCP, balanced per connection.
     #[default]
     Tcp,
     /// HTTP, balanced and routed per request; endpoints speak HTTP/1.1.
     Http,
-    /// The same, and endpoints speak HTTP/2 without TLS: gRPC, above all.
+    /// Like `http`, but endpoints speak cleartext HTTP/2, as gRPC servers do.
     #[serde(alias = "grpc", alias = "h2c")]
     Http2,
-    /// HTTP where a client sends a request, bytes where it sends anything else.
+    /// HTTP if the client sends an HTTP request, otherwise opaque TCP.
     Auto,
-    /// The same where nobody has said what it is: a client that waits for its server to speak first
-    /// gets bytes.
+    /// Like `auto`, for ports with no declared protocol. A client that waits for the server to
+    /// speak first is proxied as opaque TCP.
     Detect,
-    /// Datagrams, balanced per flow: all between one address of a client and the port.
+    /// UDP, balanced per flow: all datagrams between one client address and the port.
     Udp,
 }
 
-/// Whose port numbers are meant: a service may have 53 of both.
+/// The transport protocol of a port. A service may use one number, such as 53, with both.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Transport {
     #[default]
@@ -67,7 +67,7 @@ impl AppProtocol {
         }
     }
 
-    /// What `appProtocol` says in Kubernetes; what is not known is passed as bytes.
+    /// Parses a Kubernetes `appProtocol`. Unknown values are opaque TCP.
     pub fn from_kubernetes(app_protocol: &str) -> Self {
         match app_protocol {
             "http" => AppProtocol::Http,
@@ -76,8 +76,8 @@ impl AppProtocol {
         }
     }
 
-    /// What a port's name says where nothing is stated: `http`, `http-api`, `grpc`, `tcp-redis`. A
-    /// name is no promise, so that clients may still send what they like.
+    /// Infers the protocol from a port name such as `http`, `http-api`, `grpc` or `tcp-redis`. A
+    /// name is only a hint, so clients may still send something else.
     pub fn from_port_name(port: &str) -> Self {
         match port.split('-').next() {
             Some("grpc") if port.starts_with("grpc-web") => AppProtocol::Auto,
@@ -88,12 +88,12 @@ impl AppProtocol {
         }
     }
 
-    /// Whether gateways see requests, by which they route and judge.
+    /// Whether gateways parse requests for routing and policy.
     pub fn is_http(self) -> bool {
         !matches!(self, AppProtocol::Tcp | AppProtocol::Udp)
     }
 
-    /// Whether somebody has said so.
+    /// Whether the port is declared as HTTP, rather than detected.
     pub fn is_declared_http(self) -> bool {
         self.is_http() && self != AppProtocol::Detect
     }
@@ -102,7 +102,7 @@ impl AppProtocol {
         if self == AppProtocol::Udp { Transport::Udp } else { Transport::Tcp }
     }
 
-    /// The least format that reads it.
+    /// The oldest format that has this protocol.
     pub fn format(self) -> Format {
         match self {
             AppProtocol::Tcp | AppProtocol::Http => Format::FIRST,
@@ -127,8 +127,8 @@ pub struct ServicePort {
 }
 
 impl ServicePort {
-    /// For a part that reads that format: one that does not know HTTP/2 passes its bytes, one that
-    /// does not know UDP is not told of the port.
+    /// Converts the port for an older reader: unknown protocols become opaque TCP, and UDP ports
+    /// are omitted.
     pub fn for_reader(mut self, reader: Format) -> Option<Self> {
         if self.app_protocol.format() > reader {
             if self.app_protocol == AppProtocol::Udp {
@@ -140,15 +140,15 @@ impl ServicePort {
     }
 }
 
-/// The least format that reads all of them.
+/// The oldest format that can represent all of `ports`.
 pub(crate) fn format_of(ports: &[ServicePort]) -> Format {
     ports.iter().map(|port| port.app_protocol.format()).max().unwrap_or_default()
 }
 
-/// A service is offered to the other clusters.
+/// Exports a service to the other clusters.
 ///
-/// The document is MCS's ServiceExport; it stands for the service of its own name and namespace.
-/// One field is ours: the API is not inside a cluster, so `clusters` says which clusters export.
+/// This is the MCS ServiceExport, which exports the service with the same name and namespace.
+/// Rialto adds `clusters`, because its API is not inside any one cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct ServiceExportSpec {
@@ -157,14 +157,14 @@ pub struct ServiceExportSpec {
     pub clusters: Vec<ClusterName>,
 }
 
-/// What all clusters together say of a service; the `status` of kind Service.
+/// A service aggregated across all clusters; the `status` of kind Service.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ServiceStatus {
     /// `NAME.NAMESPACE.svc.clusterset.local`.
     pub dns_name: String,
     pub ports: Vec<ServicePort>,
-    /// Ports that it is exported with and that lead nowhere from other clusters.
+    /// Exported ports that other clusters cannot reach.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_carried: Vec<UnsupportedPort>,
     pub headless: bool,
@@ -186,7 +186,7 @@ impl From<&UdpServicePort> for ServicePort {
     }
 }
 
-/// A port that gateways do not carry between clusters.
+/// A port that gateways cannot proxy between clusters.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "PortNotCarried")]
@@ -197,7 +197,7 @@ pub struct UnsupportedPort {
     #[schemars(with = "u16")]
     pub port: std::num::NonZeroU16,
     pub protocol: PortProtocol,
-    /// Why, for people.
+    /// A human-readable reason.
     pub reason: String,
 }
 
@@ -225,7 +225,7 @@ pub struct ServiceInCluster {
     /// Who exports it: `bridge` (a ServiceExport) or the cluster's own registry.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub exported_by: Option<Owner>,
-    /// Per port, what the cluster's agent last said of the endpoints; absent when Unknown.
+    /// The endpoint counts that the agent last reported, per port; absent when Unknown.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub endpoints: Vec<EndpointCount>,
 }
@@ -237,7 +237,7 @@ pub struct EndpointCount {
     pub port: u16,
     pub healthy: u32,
     pub total: u32,
-    /// Time since the cluster said so, in milliseconds.
+    /// Milliseconds since the cluster reported the count.
     pub age_ms: u64,
 }
 

@@ -1,4 +1,4 @@
-//! How a person's browser signs in.
+//! Browser sign-in and sessions.
 
 use std::fmt;
 
@@ -7,14 +7,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::Timestamp;
 
-/// What signs somebody in: one of the two.
+/// Sign-in credentials. Set exactly one field.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct SignIn {
     /// An API token.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub token: Option<String>,
-    /// A one-use code that somebody with a token had made.
+    /// A single-use code, created with an API token.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub code: Option<String>,
 }
@@ -33,11 +33,11 @@ pub struct BrowserSession {
     /// `token:NAME`, as the audit shows it.
     pub actor: String,
     pub expires_at: Timestamp,
-    /// Every write by the cookie repeats this in the header `X-Rialto-CSRF`.
+    /// The CSRF token. Cookie-authenticated writes must send it in `X-Rialto-CSRF`.
     pub csrf: String,
-    /// The federation's id, for the page's head.
+    /// The federation's id, shown in the web UI's header.
     pub federation: String,
-    /// The release of the member that answers.
+    /// The release of the control plane node that responded.
     pub version: String,
 }
 
@@ -49,13 +49,13 @@ impl fmt::Debug for BrowserSession {
     }
 }
 
-/// A code that signs in once, at the member that made it.
+/// A single-use sign-in code, valid at the control plane node that created it.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SignInCode {
     pub code: String,
     pub expires_at: Timestamp,
-    /// To be put behind the page's address: browsers send no fragment to a server.
+    /// The URL fragment to append to the web UI's address. Browsers never send it to a server.
     pub fragment: String,
 }
 

@@ -1,8 +1,10 @@
-//! The numbered document that one cluster's gateways and DNS proxies get from the bridge.
+//! The snapshot: the versioned configuration that the control plane sends to one cluster's gateways
+//! and DNS proxies.
 //!
-//! A snapshot is a set of named, immutable entries. The bridge encodes each entry once (JSON) and
-//! hashes those bytes; a delta names entries by name and hash (`wire`'s `control.proto`). What a
-//! receiver cannot read in an `access/` entry denies that service and nothing else.
+//! A snapshot is a set of named, immutable entries. The control plane encodes each entry once as
+//! JSON and hashes those bytes; a delta refers to entries by name and hash (`wire`'s
+//! `control.proto`). If a receiver cannot parse an `access/` entry, it denies calls to that service
+//! only.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -32,7 +34,7 @@ pub use addresses::{AssignedAddress, AssignedAddresses};
 pub use limit::{LimitEntry, LimitKey};
 pub use traffic::{FallbackEntry, FaultEntry, FromPolicy, ImportanceEntry, TrafficEntry};
 
-/// One entry, by what it is about. The name is the entry's identity in deltas.
+/// One entry of a snapshot. Its name identifies it in deltas.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub enum SnapshotEntry {
@@ -54,13 +56,13 @@ pub enum SnapshotEntry {
     Owners(OwnersEntry),
 }
 
-/// A peer cluster (or the own one): how to reach it and whom to believe.
+/// A peer cluster or the local one: its gateways and trust anchors.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ClusterEntry {
     pub name: ClusterName,
     pub trust_domain: TrustDomain,
-    /// The issuer certificates (DER, base64) that speak for this trust domain, and for no other.
+    /// The CA certificates (DER, base64) that are trusted for this trust domain only.
     pub anchors: Vec<String>,
     pub gateways: Vec<GatewayAddress>,
     pub drained: bool,
@@ -68,7 +70,7 @@ pub struct ClusterEntry {
     pub region: Option<String>,
 }
 
-/// What the DNS proxy must know besides the services.
+/// What the DNS proxy needs besides the services.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct NamesEntry {
@@ -77,7 +79,7 @@ pub struct NamesEntry {
     pub namespaces: Option<Vec<Namespace>>,
 }
 
-/// Whose callers are, for those who count them.
+/// Namespace ownership, for attributing callers to workspaces in metrics.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct OwnersEntry {
@@ -90,14 +92,14 @@ pub struct OwnersEntry {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ServiceEntry {
     pub name: ServiceName,
-    /// All ports of TCP, after the merge of all exporting clusters.
+    /// All TCP ports, merged across the exporting clusters.
     pub ports: Vec<ServicePort>,
-    /// The clusters that export it, each with the numbers of these ports that it serves as merged.
+    /// The clusters that export it, each with the merged ports that it serves.
     pub clusters: BTreeMap<ClusterName, Vec<u16>>,
     /// The virtual IPs by which this snapshot's cluster reaches it; empty for headless services.
     pub virtual_ips: Vec<IpAddr>,
-    /// By port, where this snapshot's gateways listen for it: in a cluster whose platform leads its
-    /// own address of the service there. Empty elsewhere.
+    /// Maps service ports to the ports on which this cluster's gateways listen for them. Set only
+    /// where the platform forwards its own address for the service to the gateways.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub gateway_ports: BTreeMap<u16, u16>,
     /// The named endpoints of a headless service; `None` for others.
@@ -112,8 +114,8 @@ pub struct ServiceEntry {
 }
 
 impl ServiceEntry {
-    /// Whether gateways carry a port that an export states. Agents of earlier releases tell of
-    /// ports of UDP by their exports alone.
+    /// Whether gateways proxy an exported port. Agents of earlier releases report UDP ports only in
+    /// their exports.
     pub fn proxies(&self, port: &ImportPort) -> bool {
         match port.protocol {
             PortProtocol::Tcp => true,
@@ -123,13 +125,13 @@ impl ServiceEntry {
     }
 }
 
-/// What the agent of a Kubernetes cluster writes into it of a service that is exported somewhere.
+/// What a Kubernetes agent writes into its cluster for an exported service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ImportEntry {
     pub service: ServiceName,
     pub headless: bool,
-    /// As all exports together say.
+    /// Merged across all exports.
     pub traits: ImportProperties,
     /// The clusters that export it, each with the ports that it serves.
     pub clusters: BTreeMap<ClusterName, Vec<ImportPort>>,
@@ -144,7 +146,7 @@ pub struct UdpServicePort {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<PortName>,
     pub port: NonZeroU16,
-    /// Those that export it.
+    /// The clusters that export it.
     pub clusters: Vec<ClusterName>,
 }
 
@@ -156,16 +158,16 @@ pub struct HeadlessEndpoint {
     /// The endpoint's own label, if it has one.
     pub hostname: Option<ResourceName>,
     pub address: IpAddr,
-    /// By service port, where it listens; a port that is not here is the endpoint's own too.
+    /// Maps service ports to target ports. An unlisted port maps to itself.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub ports: BTreeMap<u16, u16>,
-    /// The same of UDP ports.
+    /// The same mapping for UDP ports.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub udp_ports: BTreeMap<u16, u16>,
 }
 
 impl HeadlessEndpoint {
-    /// As its own cluster's agent knows it.
+    /// Builds the entry from the agent's local endpoint.
     pub fn new(cluster: &ClusterName, endpoint: &LocalEndpoint) -> Self {
         let moved = |ports: &BTreeMap<u16, u16>| {
             let moved = ports.iter().filter(|(port, target)| port != target);
@@ -185,17 +187,17 @@ impl HeadlessEndpoint {
         self.ports.get(&port).copied().unwrap_or(port)
     }
 
-    /// The same of a UDP port.
+    /// Where a UDP service port is reached on this endpoint.
     pub fn udp_target(&self, port: u16) -> u16 {
         self.udp_ports.get(&port).copied().unwrap_or(port)
     }
 }
 
-/// In which order clusters serve.
+/// A service's failover order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct FailoverEntry {
-    /// The FailoverPolicy that says so; `None` for the default (local first, then all others).
+    /// The FailoverPolicy in effect; `None` for the default (local first, then all others).
     pub policy: Option<ResourceName>,
     pub order: Vec<ClusterName>,
     pub overprovisioning_percent: u32,
@@ -213,33 +215,33 @@ pub struct RouteEntry {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RouteRule {
-    /// The route object and the number of its rule, for people: `HTTPRoute books/reviews rule 0`.
+    /// The route and rule number, for messages: `HTTPRoute books/reviews rule 0`.
     pub source: String,
     /// The parent's port that the rule is for; `None` means all.
     pub port: Option<u16>,
-    /// Whether the rule is an HTTPRoute's (it then fits HTTP ports only).
+    /// Whether the rule comes from an HTTPRoute, and so matches HTTP ports only.
     pub http: bool,
-    /// Whether it is a UDPRoute's.
+    /// Whether the rule comes from a UDPRoute.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub udp: bool,
-    /// A TLSRoute's: the names that a client may ask for, in lower case, `*.` in front for all
-    /// below. Empty for the other routes.
+    /// A TLSRoute's server names, in lower case; a leading `*.` matches all subdomains. Empty for
+    /// other routes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub server_names: Vec<String>,
-    /// What a request must look like; `None` fits all.
+    /// The request match; `None` matches everything.
     pub condition: Option<HttpMatch>,
     /// The regular expressions of the condition, compiled by [`Snapshot::insert`].
     #[serde(skip)]
     pub patterns: Patterns,
     pub backends: Vec<WeightedBackend>,
-    /// Without those that `mirrors` has.
+    /// All filters except mirrors, which are in `mirrors`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub filters: Vec<HttpFilter>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub mirrors: Vec<MirrorEntry>,
     #[serde(with = "duration::option", default)]
     pub timeout: Option<Duration>,
-    /// The same of each attempt at a backend.
+    /// The per-try timeout.
     #[serde(with = "duration::option", default, skip_serializing_if = "Option::is_none")]
     pub attempt_timeout: Option<Duration>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -285,7 +287,7 @@ impl RouteRule {
         self.condition.as_ref().is_some_and(HttpMatch::has_pattern)
     }
 
-    /// A rule of a kind of route that the reader does not know is left out.
+    /// Converts the rule for an older reader; `None` if the reader lacks this kind of route.
     fn for_reader(mut self, reader: Format) -> Option<Self> {
         if reader < Format::EIGHTH {
             self.session_secret = None;
@@ -294,7 +296,7 @@ impl RouteRule {
             if self.has_pattern() {
                 self = self.into_rejecting();
             }
-            // Who cannot bound an attempt bounds all of them by its time.
+            // Without per-try timeouts, apply that timeout to the whole request.
             self.timeout = self.timeout.into_iter().chain(self.attempt_timeout.take()).min();
             self.retry = None;
             self.session = None;
@@ -308,8 +310,9 @@ impl RouteRule {
         (self.format() <= reader).then_some(self)
     }
 
-    /// Who cannot compare refuses all that might fit: a later rule, to which it would leave it,
-    /// could lead to what this one keeps requests from.
+    /// Turns the rule into one that rejects every request it might match, for a reader without
+    /// regular expressions. Falling through to a later rule could send requests where this rule
+    /// keeps them from.
     fn into_rejecting(self) -> Self {
         Self {
             source: format!("{} (a newer gateway is needed for it)", self.source),
@@ -327,13 +330,13 @@ pub struct WeightedBackend {
     pub service: ServiceName,
     /// `None` means the port that the client dialled.
     pub port: Option<u16>,
-    /// Who is to serve this share while it can.
+    /// The cluster that serves this share while it can.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<ClusterName>,
     pub weight: u32,
 }
 
-/// A service that gets a copy of so many requests of so many.
+/// A service that gets a copy of `numerator` out of every `denominator` requests.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct MirrorEntry {
@@ -345,7 +348,7 @@ pub struct MirrorEntry {
     pub denominator: u32,
 }
 
-/// The policies of one service.
+/// The access policies of one service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct AccessEntry {
@@ -354,7 +357,7 @@ pub struct AccessEntry {
 }
 
 impl AccessEntry {
-    /// Denies the service to everybody. The policy's name is what refused callers are told.
+    /// Denies all callers. They see the policy's name in the error.
     pub fn deny_all(service: ServiceName) -> Self {
         let name = "needs-a-newer-gateway".parse().expect("a valid name");
         let everybody = CompiledRule { from: Vec::new(), to: Vec::new() };
@@ -378,8 +381,8 @@ pub struct CompiledRule {
     pub to: Vec<AccessOperation>,
 }
 
-/// As `policy::AccessSource`, with workspaces replaced by what they own. An empty list fits all;
-/// a workspace without namespaces compiles to `Some(vec![])`, which fits nobody.
+/// A `policy::AccessSource` with workspaces expanded to namespaces. An empty list matches everyone.
+/// A workspace without namespaces compiles to `Some(vec![])`, which matches nobody.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct CompiledSource {
@@ -403,7 +406,7 @@ impl SnapshotEntry {
         }
     }
 
-    /// The least format that reads it.
+    /// The oldest format that can represent this entry.
     pub fn format(&self) -> Format {
         match self {
             SnapshotEntry::Cluster(entry) => {
@@ -421,7 +424,7 @@ impl SnapshotEntry {
         }
     }
 
-    /// As a gateway, DNS proxy or agent of that format gets it; `None` if it gets nothing of it.
+    /// Converts the entry for an older reader; `None` if it must be omitted.
     pub fn for_reader(&self, reader: Format) -> Option<Self> {
         if self.format() <= reader {
             return Some(self.clone());
@@ -437,7 +440,7 @@ impl SnapshotEntry {
                 let ports = ports.filter_map(|port| port.for_reader(reader)).collect();
                 Some(SnapshotEntry::Service(ServiceEntry { ports, ..entry.clone() }))
             }
-            // Requests still go to its backends, as they came; redirects are refused there.
+            // Requests still reach the backends, unmodified; redirect rules reject them.
             SnapshotEntry::Route(entry) => {
                 let rules = entry.rules.iter().cloned();
                 let rules = rules.filter_map(|rule| rule.for_reader(reader)).collect();
@@ -453,8 +456,8 @@ impl SnapshotEntry {
         }
     }
 
-    /// What stands for an entry that the reader's format has no form for. Who may call a service is
-    /// never left open: it is denied to everybody. Everything else is left out.
+    /// The substitute for an entry that the reader's format cannot represent. An access entry fails
+    /// closed and denies everyone; any other entry is omitted.
     pub(crate) fn substitute(&self) -> Option<Self> {
         match self {
             SnapshotEntry::Access(entry) => {
@@ -476,7 +479,7 @@ impl SnapshotEntry {
     }
 }
 
-/// A whole snapshot, indexed for decisions. A copy shares what neither writes.
+/// A whole snapshot, indexed for lookups. Clones share unchanged entries.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Snapshot {
     pub revision: Revision,
@@ -490,11 +493,11 @@ pub struct Snapshot {
     pub owners: Option<OwnersEntry>,
 }
 
-/// What is known of a service's policies.
+/// A service's access policies, or the fact that they could not be parsed.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Access {
     Policies(AccessEntry),
-    /// The entry came but could not be read: everything is denied until it can.
+    /// The entry could not be parsed. All calls are denied until it can be.
     Unreadable,
 }
 
@@ -539,7 +542,7 @@ impl Snapshot {
         }
     }
 
-    /// Takes the entry of that name out; a name of no kind is of no entry.
+    /// Removes the named entry; ignores names of unknown kinds.
     pub fn remove(&mut self, name: &str) {
         let (kind, of) = name.split_once('/').unwrap_or((name, ""));
         if kind == "names" {
@@ -560,7 +563,7 @@ impl Snapshot {
         }
     }
 
-    /// The entries again, in the order of their names' kinds.
+    /// All entries, grouped by kind.
     pub fn entries(&self) -> Vec<SnapshotEntry> {
         let clusters = self.clusters.values().cloned().map(SnapshotEntry::Cluster);
         let names = self.names.iter().cloned().map(SnapshotEntry::Names);

@@ -1,10 +1,11 @@
-//! Text files as people save them. Windows' programs write UTF-16, or UTF-8 with a mark before it.
+//! Decodes text files that users write. Windows programs save UTF-16, or UTF-8 with a byte order
+//! mark.
 
 mod parse_errors;
 
 pub use parse_errors::humanize_error;
 
-/// The text, or which line cannot be read and what to do.
+/// Decodes UTF-8 or UTF-16. The error names the bad line and says how to fix it.
 pub fn decode(bytes: Vec<u8>) -> Result<String, String> {
     let unit = match bytes.get(..2) {
         Some([0xff, 0xfe]) => u16::from_le_bytes,
@@ -28,8 +29,8 @@ fn decode_utf8(bytes: Vec<u8>) -> Result<String, String> {
     }
 }
 
-/// The first line that a no-break space indents, as a copy from a web page has it: YAML takes it
-/// for content, and complains of something else.
+/// The first line that is indented with a no-break space, as text copied from a web page can be.
+/// YAML treats that as content and reports a misleading error.
 pub fn find_nbsp_indent(text: &str) -> Option<usize> {
     let is_odd = |line: &str| {
         let indent = line.chars().take_while(|letter| letter.is_whitespace());

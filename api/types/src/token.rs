@@ -1,4 +1,4 @@
-//! The text of a join token: all that a machine needs to find the bridge and to trust it.
+//! The contents of a join token: all that a machine needs to find and trust the control plane.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,13 +11,13 @@ use crate::id::{ClusterName, ResourceName};
 pub struct JoinToken {
     /// The JoinToken object.
     pub name: ResourceName,
-    /// 32 random bytes in hex; the bridge stores only their SHA-256.
+    /// 32 random bytes in hex; the control plane stores only their SHA-256.
     pub secret: String,
     pub role: JoinRole,
     pub cluster: Option<ClusterName>,
-    /// `HOST:PORT` of the bridge members' gRPC listeners.
+    /// `HOST:PORT` of the control plane nodes' gRPC listeners.
     pub bridges: Vec<String>,
-    /// SHA-256 of the bridge's issuer certificate (DER), in hex: the server is authenticated by it.
+    /// SHA-256 of the control plane's CA certificate (DER), in hex. It authenticates the server.
     pub fingerprint: String,
 }
 

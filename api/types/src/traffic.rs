@@ -1,11 +1,11 @@
-//! What gateways count of the traffic that they carry, and what people are told of it.
+//! Traffic statistics: what gateways report and what the API returns.
 //!
-//! - [`Report`]: what one gateway counted in one interval, told to the bridge
+//! - [`TrafficReport`]: what one gateway counted in one interval
 //! - [`Histogram`]: latencies in fixed buckets, the same everywhere, so that sums stay exact
-//! - [`Query`]: what the API is asked; [`Traffic`] and its parts: what it answers
-//! - [`PastQuery`], [`Past`]: the same of longer times
+//! - [`TrafficQuery`], [`TrafficSummary`]: the API's query and response
+//! - [`TrafficHistoryQuery`], [`TrafficHistory`]: the same for longer periods
 //!
-//! What nobody reported is absent or a named [`Gap`], never zero.
+//! Unreported data is absent or listed as a [`ReportingGap`], never zero.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,14 +27,14 @@ pub use histogram::{BUCKETS, Histogram, quantile_ms};
 pub use history::{TrafficHistory, TrafficHistoryQuery};
 pub use transport::{TransportChoice, TransportReason, TunnelTransport};
 
-/// What one gateway counted between two moments, near its callers.
+/// What one source gateway counted in one interval.
 ///
-/// Both moments are on the gateway's own clock, so that a delay on the way to the bridge does not
-/// move them; what is missing between two reports is a gap.
+/// Both ends of the interval are on the gateway's clock, so delivery delays do not shift them. Time
+/// that no report covers is a gap.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TrafficReport {
-    /// When the gateway began to count (Unix milliseconds); another number means a restart.
+    /// When the gateway started counting (Unix milliseconds); a new value means a restart.
     pub epoch: u64,
     /// Milliseconds from then to the end of the interval.
     pub end_ms: u64,
@@ -42,8 +42,8 @@ pub struct TrafficReport {
     pub span_ms: u64,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub entries: Vec<TrafficRecord>,
-    /// The sum of what found no place among the entries.
-    #[serde(default, skip_serializing_if = "TrafficCounts::is_empty")]
+    /// The aggregate of everything that exceeded the entry limit.
+    #[serde(default, skip_serializing_if = "Counts::is_empty")]
     pub other: TrafficCounts,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub links: Vec<LinkReport>,
@@ -59,13 +59,13 @@ pub struct TrafficRecord {
     pub counts: TrafficCounts,
 }
 
-/// Between whom traffic went, as the gateway near the caller knows it.
+/// The source and destination of traffic, as the source gateway sees them.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TrafficKey {
-    /// What the caller dialled.
+    /// The service that the caller dialled.
     pub service: ServiceName,
-    /// What the route chose; absent if no choice was possible.
+    /// The backend that the route chose; absent if it could not choose one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backend: Option<ServiceName>,
     /// The cluster that served it, or was tried last; absent if none was tried.
@@ -76,20 +76,20 @@ pub struct TrafficKey {
     pub caller: Option<SpiffeId>,
 }
 
-/// HTTP requests and TCP flows, counted when they end; bytes of a TCP flow as they pass.
+/// Counters of HTTP requests and TCP flows, updated when they end. TCP bytes count as they pass.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TrafficCounts {
     #[serde(skip_serializing_if = "is_zero")]
     pub requests: u64,
-    /// Answers of status 5xx, and what failed on its way.
+    /// 5xx responses, and calls that failed in transit.
     #[serde(skip_serializing_if = "is_zero")]
     pub errors: u64,
-    /// What was not to be served: forbidden by a policy, not exported, malformed, or given up by
-    /// the caller. Not an error of the service.
+    /// Calls that were denied by a policy, not exported, malformed, or cancelled by the caller.
+    /// These are not errors of the service.
     #[serde(skip_serializing_if = "is_zero")]
     pub refused: u64,
-    /// Why, for those of them of which the gateway knows it.
+    /// Refused calls by error code, where the gateway knows it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty", deserialize_with = "known_codes")]
     pub refused_by: BTreeMap<Code, u64>,
     /// Responses of the service itself with a status of 4xx, or its equivalent in gRPC. Neither
@@ -100,7 +100,7 @@ pub struct TrafficCounts {
     pub bytes_from_client: u64,
     #[serde(skip_serializing_if = "is_zero")]
     pub bytes_to_client: u64,
-    /// Of HTTP requests: how long a TCP flow lives says nothing of its service.
+    /// HTTP requests only; a TCP flow's duration says nothing about its service.
     #[serde(skip_serializing_if = "Histogram::is_empty")]
     pub latency: Histogram,
     /// HTTP requests that still wait for their response headers at the end of the interval, by how
@@ -130,7 +130,7 @@ impl TrafficCounts {
     }
 }
 
-/// What the carrier measured towards one gateway of another cluster.
+/// Transport statistics for the link to one gateway of another cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LinkReport {
@@ -147,7 +147,7 @@ pub struct LinkReport {
     pub carried: Option<TransportChoice>,
 }
 
-/// Why a report is not taken.
+/// Why a traffic report is rejected.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("a report of traffic cannot be read")]
@@ -165,7 +165,7 @@ fn span_max_ms() -> u64 {
 }
 
 impl TrafficReport {
-    /// Reads a report from its JSON, and believes nothing that cannot be.
+    /// Parses a JSON report and rejects impossible values.
     pub fn parse(document: &[u8]) -> Result<Self, Error> {
         let report: Self = serde_json::from_slice(document).map_err(Error::Unreadable)?;
         let bounds = [
@@ -194,8 +194,8 @@ impl TrafficReport {
         Ok(report)
     }
 
-    /// As a bridge of that format takes it. It passes over fields that it does not know, but one of
-    /// the first format refuses a report for an unknown code: such refusals go without a reason.
+    /// Converts the report for an older control plane. Those ignore unknown fields, but format 1
+    /// rejects a report with an unknown error code, so such refusals lose their code.
     #[must_use]
     pub fn for_reader(mut self, reader: Format) -> Self {
         if reader == Format::FIRST {
@@ -212,31 +212,31 @@ impl TrafficReport {
     }
 }
 
-/// Without those of newer gateways.
+/// Deserializes counts by error code, skipping codes that only newer gateways know.
 fn known_codes<'de, D: Deserializer<'de>>(from: D) -> Result<BTreeMap<Code, u64>, D::Error> {
     let by_code = BTreeMap::<String, u64>::deserialize(from)?;
     Ok(by_code.iter().filter_map(|(code, count)| Some((Code::from_text(code)?, *count))).collect())
 }
 
-/// What gateways that report at present counted lately.
+/// Recent traffic statistics from the gateways that are currently reporting.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Rates {
-    /// HTTP requests, and TCP flows that ended, in the time asked for.
+    /// HTTP requests and finished TCP flows in the window.
     pub requests: u64,
-    /// Answers of status 5xx, and failures on the way.
+    /// 5xx responses, and calls that failed in transit.
     pub errors: u64,
-    /// What was not to be served: forbidden by a policy, not exported, malformed, or given up by
-    /// the caller. Not among the errors.
+    /// Calls that were denied by a policy, not exported, malformed, or cancelled by the caller. Not
+    /// counted as errors.
     pub refused: u64,
     pub requests_per_second: f64,
     pub errors_per_second: f64,
     pub refused_per_second: f64,
-    /// Errors of requests, 0 to 1.
+    /// The error rate, 0 to 1.
     pub error_share: f64,
     /// Payload in both directions.
     pub bytes_per_second: f64,
-    /// Of HTTP requests, in milliseconds, as the caller's gateway saw it; absent without any.
+    /// HTTP latency in milliseconds, measured at the source gateway; absent without requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub p50_ms: Option<f64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -245,7 +245,7 @@ pub struct Rates {
     pub p99_ms: Option<f64>,
 }
 
-/// Rates of equal steps, oldest first; null where nobody who carries the traffic reported.
+/// A time series of rates, oldest first; null where no relevant gateway reported.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Series {
@@ -259,7 +259,7 @@ pub struct Series {
 }
 
 impl Series {
-    /// The last part of it, of this length.
+    /// Keeps only the most recent `over` of the series.
     pub fn last(mut self, over: Duration) -> Self {
         let steps = over.as_millis().div_ceil(u128::from(self.step_ms.max(1)));
         let steps = usize::try_from(steps).unwrap_or(usize::MAX);
@@ -271,12 +271,12 @@ impl Series {
     }
 }
 
-/// Somebody who did not tell what it knows: what is shown lacks it.
+/// A component that did not report, so its data is missing.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "Gap")]
 pub struct ReportingGap {
-    /// A member of the control plane that does not answer.
+    /// A control plane node that does not respond.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<InstanceId>,
     /// A gateway that does not report, and its cluster.
@@ -284,39 +284,39 @@ pub struct ReportingGap {
     pub cluster: Option<ClusterName>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway: Option<InstanceId>,
-    /// For how long; absent if it was never heard.
+    /// Milliseconds since it was last seen; absent if it never was.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub silent_ms: Option<u64>,
     pub text: String,
 }
 
-/// Which traffic, and of what time; absent fields choose all.
+/// Selects traffic and a time window. Absent fields match everything.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct TrafficQuery {
-    /// Only what was dialled by this name, `NAMESPACE/NAME`.
+    /// Only calls to this service, `NAMESPACE/NAME`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub service: Option<ServiceName>,
-    /// Only callers of this cluster.
+    /// Only calls from this cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub from: Option<ClusterName>,
-    /// Only what this cluster served.
+    /// Only calls served by this cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub to: Option<ClusterName>,
-    /// The time that rates are of, 2s to 5m; 30s by default.
+    /// The window for rates, 2s to 5m; 30s by default.
     #[serde(skip_serializing_if = "Option::is_none", with = "duration::option")]
     #[schemars(with = "Option<duration::ShortWindow>")]
     pub over: Option<Duration>,
 }
 
 impl TrafficQuery {
-    /// The time that rates are of.
+    /// The validated window for rates.
     pub fn over(&self) -> Result<Duration, Problem> {
         check_window(self.over.unwrap_or(limits::TRAFFIC_WINDOW_DEFAULT))
     }
 }
 
-/// What is asked for, if figures go back as far.
+/// Checks that a window is within the retained statistics.
 pub fn check_window(over: Duration) -> Result<Duration, Problem> {
     let bounds = limits::TRAFFIC_STEP..=limits::TRAFFIC_WINDOW_MAX;
     if bounds.contains(&over) {
@@ -329,24 +329,24 @@ pub fn check_window(over: Duration) -> Result<Duration, Problem> {
         .with_expected(format!("{min} to {max}")))
 }
 
-/// What went from one cluster, to one service, in one cluster.
+/// Traffic from one cluster to one service in one destination cluster.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FlowRates {
     /// The caller's cluster.
     pub from: ClusterName,
-    /// What was dialled; absent for what a gateway had to sum up.
+    /// The service that was dialled; absent for traffic that a gateway had to aggregate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<ServiceName>,
     /// The cluster that served; absent if none was found.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<ClusterName>,
-    /// Absent if only gateways that are silent carried it.
+    /// Absent if only unreachable gateways carried it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rates: Option<Rates>,
 }
 
-/// The way from one gateway to another.
+/// Statistics of the link from one gateway to another.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LinkRates {
@@ -362,30 +362,30 @@ pub struct LinkRates {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub loss_share: Option<f64>,
     pub packets_per_second: f64,
-    /// By what new flows are carried, and why; absent if the gateway does not tell.
+    /// The transport of new flows, and why it was chosen; absent if the gateway does not report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub carried: Option<TransportChoice>,
     /// How long ago it was measured.
     pub age_ms: u64,
 }
 
-/// What the gateways of all clusters carry.
+/// The traffic through the gateways of all clusters.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "Traffic")]
 pub struct TrafficSummary {
-    /// The time that `total` and `flows` are of.
+    /// The window of `total` and `flows`.
     pub over_ms: u64,
-    /// Absent if nobody who carries this reported.
+    /// Absent if no relevant gateway reported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub total: Option<Rates>,
-    /// The most requests first.
+    /// Sorted by requests, descending.
     pub flows: Vec<FlowRates>,
-    /// Flows beyond the bound of this list.
+    /// How many flows were left out of the list.
     pub omitted: u64,
     pub series: Series,
     pub links: Vec<LinkRates>,
-    /// Who did not answer or report: what is shown lacks what only they know.
+    /// Components that did not respond or report; their data is missing.
     pub gaps: Vec<ReportingGap>,
 }
 

@@ -1,10 +1,9 @@
-//! How busy the endpoints of a service are.
+//! CPU and memory utilization of endpoints.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// In percent of what an endpoint may use. More than 100 is used by those that may take what others
-/// leave.
+/// Utilization as a percentage of an endpoint's allocation. Burstable endpoints can exceed 100.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[schemars(rename = "Usage")]
@@ -16,7 +15,7 @@ pub struct EndpointUsage {
 }
 
 impl EndpointUsage {
-    /// What several endpoints use on average, of those that say so; `None` if none does.
+    /// The mean over the endpoints that report a value; `None` if none does.
     pub fn mean(endpoints: &[Self]) -> Option<Self> {
         let mean = |part: fn(&Self) -> Option<u32>| {
             let reported = endpoints.iter().filter_map(part);

@@ -1,9 +1,9 @@
-//! What the web page shows: judged, summed up and put in order by the server.
+//! The views of the web UI. The server evaluates, aggregates and sorts them.
 //!
-//! - [`Query`]: which view, as its path and parameters say
-//! - [`overview`], [`services`], [`service`], [`clusters`], [`topology`], [`changes`]: the answers
+//! - [`ViewQuery`]: selects a view by its path and parameters
+//! - [`overview`], [`services`], [`service`], [`clusters`], [`topology`], [`changes`]: responses
 //!
-//! Ages are in milliseconds at the moment of the answer. What is not known is `unknown` or absent,
+//! Ages are in milliseconds at the time of the response. Unknown values are `unknown` or absent,
 //! never zero.
 
 use schemars::JsonSchema;
@@ -19,22 +19,22 @@ pub mod service;
 pub mod services;
 pub mod topology;
 
-/// How something is.
+/// A health level.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "lowercase")]
 pub enum Level {
     Healthy,
-    /// It serves, but not all of it, or not without errors.
+    /// Serving, but with unhealthy parts or with errors.
     Degraded,
-    /// It does not serve.
+    /// Not serving.
     Failing,
-    /// Nobody offers it: a service that no cluster exports.
+    /// A service that no cluster exports.
     Idle,
-    /// Nobody who can tell is heard.
+    /// No component that could report on it is connected.
     Unknown,
-    /// It was told to give its traffic away.
+    /// Being drained of its traffic.
     Draining,
 }
 
@@ -51,7 +51,7 @@ impl Level {
     }
 }
 
-/// How many of some things are at which level.
+/// Counts by health level.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "Proportions")]
@@ -90,7 +90,7 @@ impl LevelCounts {
     }
 }
 
-/// What something is about.
+/// A reference to a resource, component or link.
 #[derive(
     Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
@@ -130,7 +130,7 @@ impl From<&Key> for Ref {
     }
 }
 
-/// Which view is asked for.
+/// Selects a view.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ViewQuery {
     Overview(overview::OverviewQuery),
@@ -142,7 +142,7 @@ pub enum ViewQuery {
     Changes(changes::ChangesQuery),
 }
 
-/// A view, as its query asks.
+/// The response to a [`ViewQuery`].
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(untagged)]
 pub enum ViewResponse {

@@ -1,4 +1,4 @@
-//! The admin endpoints that every part has: `/livez`, `/readyz`, `/metrics`, `/debug/snapshot`,
+//! The admin endpoints of every component: `/livez`, `/readyz`, `/metrics`, `/debug/snapshot`,
 //! `/source`, and on control plane nodes `/anchors`.
 
 use std::collections::BTreeSet;
@@ -24,13 +24,13 @@ use tokio::sync::watch;
 use crate::identity::proof::{self, AnchorProof};
 use crate::identity::{self, Identity};
 
-/// What a part tells of itself.
+/// The state that a component exposes on its admin endpoints.
 pub trait Admin: Send + Sync + 'static {
-    /// What is not ready yet, each with what it waits for; empty means ready.
+    /// What the component is still waiting for; empty means ready.
     fn pending(&self) -> Vec<String>;
 
-    /// The same for `/readyz?peers=optional`, without what only other instances of this component
-    /// can bring about. An orchestrator that starts them one after another waits for this.
+    /// Like `pending`, for `/readyz?peers=optional`: omits what depends on other instances of this
+    /// component. An orchestrator that starts instances one by one waits for this.
     fn pending_without_peers(&self) -> Vec<String> {
         self.pending()
     }
@@ -40,18 +40,18 @@ pub trait Admin: Send + Sync + 'static {
         None
     }
 
-    /// What the part is believed by, once it has one.
+    /// The component's identity, once it has one.
     fn identity(&self) -> Option<Identity>;
 
     /// All metrics in OpenMetrics text form.
     fn metrics(&self) -> String;
 
-    /// What the part serves, for people who debug; without secrets.
+    /// The component's current state, for debugging. Contains no secrets.
     fn debug(&self) -> Value;
 }
 
-/// Answers for a component that is still waiting for something, and for the component itself once
-/// it runs.
+/// Serves the admin endpoints while a component starts, and delegates to the component once it
+/// runs.
 #[derive(Debug)]
 pub struct StartupAdmin<A> {
     running: OnceLock<Arc<A>>,
@@ -64,7 +64,7 @@ impl<A> StartupAdmin<A> {
         Self { running: OnceLock::new(), waiting: watch::Sender::new((waits_for.into(), false)) }
     }
 
-    /// `is_alone` if it has done all that it can do without another instance of itself.
+    /// Set `only_peers` if the component needs nothing but another instance of itself.
     pub fn wait_for_peer(&self, what: &str, only_peers: bool) {
         self.waiting.send_replace((what.into(), only_peers));
     }
@@ -113,8 +113,8 @@ pub fn encode_metrics(registry: &prometheus_client::registry::Registry) -> Strin
     text
 }
 
-/// Peers that an identity refused since the start, by reason, as a counter `peers_refused`, and
-/// what is left of its own certificate's life.
+/// Exports an identity's metrics: `peers_refused` by reason, and the remaining lifetime of its
+/// certificate.
 #[derive(Debug)]
 pub struct IdentityMetrics(pub Identity);
 
@@ -149,7 +149,7 @@ pub async fn serve<A: Admin>(listener: TcpListener, admin: Arc<A>) -> std::io::R
     axum::serve(listener, service).await
 }
 
-/// From where we see the caller: whether the network translates addresses on the way.
+/// Returns the caller's source address, which reveals NAT on the path.
 async fn source(ConnectInfo(caller): ConnectInfo<SocketAddr>) -> String {
     format!("{}\n", caller.ip().to_canonical())
 }
@@ -190,8 +190,8 @@ async fn metrics<A: Admin>(State(admin): State<Arc<A>>, headers: HeaderMap) -> R
     ([(CONTENT_TYPE, kind)], text).into_response()
 }
 
-/// OpenMetrics in the form before it, which names a counter as its samples, and has neither
-/// exemplars nor a last line.
+/// Converts OpenMetrics to the Prometheus text format, which names a counter like its samples and
+/// has no exemplars and no `# EOF`.
 fn to_prometheus_text(text: &str) -> String {
     let counter = |line: &str| {
         line.strip_prefix("# TYPE ").and_then(|it| it.strip_suffix(" counter")).map(str::to_owned)

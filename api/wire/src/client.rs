@@ -34,10 +34,10 @@ pub(crate) use connection::exchange;
 pub use connection::{Error as ConnectError, RestEndpoint, tls_config};
 pub use events::WatchEvents;
 
-/// Why a request has no answer to use.
+/// Why a request failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The server refused, and said why.
+    /// The server returned an error.
     #[error("{}: {}", .0.code, .0.detail)]
     Refused(Box<Problem>),
     #[error("cannot reach the bridge at `{server}`; is it running, and is `--server` right?")]
@@ -48,7 +48,7 @@ pub enum Error {
     UnexpectedResponse { server: String, status: StatusCode },
 }
 
-/// How a write is to happen.
+/// Options for a write request.
 #[derive(Debug, Clone, Default)]
 pub struct WriteOptions {
     pub dry_run: bool,
@@ -56,7 +56,7 @@ pub struct WriteOptions {
     pub precondition: Precondition,
 }
 
-/// One server, one token.
+/// A REST client for one server and one token.
 #[derive(Debug, Clone)]
 pub struct RestClient {
     server: RestEndpoint,
@@ -75,7 +75,7 @@ impl RestClient {
         self.call(Method::GET, &path(key), None::<&()>, &[]).await
     }
 
-    /// Every page of a list, as one.
+    /// Fetches all pages of a list.
     pub async fn list(
         &self,
         kind: Kind,
@@ -136,7 +136,7 @@ impl RestClient {
         self.call(Method::DELETE, &path, None::<&()>, &options.headers()).await
     }
 
-    /// Events of a list, from now or from after a revision.
+    /// Watches a list, from now or from after a revision.
     pub async fn watch(
         &self,
         kind: Kind,
@@ -215,7 +215,7 @@ impl RestClient {
         self.call(Method::GET, "/api/v1/rollouts", None::<&()>, &[]).await
     }
 
-    /// Makes this the service's one fault on demand, or ends them all.
+    /// Replaces the service's injected faults with `request`, or removes them all.
     pub async fn set_fault(
         &self,
         service: &ServiceName,
@@ -232,7 +232,7 @@ impl RestClient {
         self.call(Method::POST, &path, None::<&()>, &[]).await
     }
 
-    /// Takes back what one revision changed, and nothing else.
+    /// Reverts the changes of one revision only.
     pub async fn undo(
         &self,
         revision: Revision,
@@ -256,7 +256,7 @@ impl RestClient {
         self.call(Method::DELETE, &path, None::<&()>, &[]).await
     }
 
-    /// Its own token is refused from then on.
+    /// Replaces the administrator's token. This client's token is rejected afterwards.
     pub async fn replace_token(
         &self,
         replacement: &TokenReplacement,
@@ -266,18 +266,18 @@ impl RestClient {
         self.call(Method::POST, &path, Some(replacement), &[]).await
     }
 
-    /// Whether the release before can still be started, and what each member reads.
+    /// Returns whether a downgrade is still possible, and the format that each node reads.
     pub async fn upgrade(&self) -> ClientResult<Upgrade> {
         self.call(Method::GET, "/api/v1/upgrade", None::<&()>, &[]).await
     }
 
-    /// The release before does not start from then on.
+    /// Finishes the upgrade, which makes a downgrade impossible.
     pub async fn finish_upgrade(&self, options: &WriteOptions) -> ClientResult<Upgrade> {
         let path = with_query("/api/v1/upgrade/finish", &options.query());
         self.call(Method::POST, &path, None::<&()>, &[]).await
     }
 
-    /// Everything that the control plane holds, keys included.
+    /// Returns the control plane's full state, including keys.
     pub async fn backup(&self) -> ClientResult<Backup> {
         self.call(Method::POST, "/api/v1/backup", None::<&()>, &[]).await
     }

@@ -1,7 +1,7 @@
-//! Where the members of the control plane are: learned when joining, kept up with ever after.
+//! Tracks the addresses of the control plane nodes and keeps a channel to them.
 //!
-//! Every heartbeat of a member names all members, so that a part that joined when there was one
-//! finds the two that came later, after that one is lost, and after its own restart.
+//! Every heartbeat from a node lists all nodes. A component that joined through one node therefore
+//! finds those added later, even after that node is lost or the component restarts.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -20,7 +20,7 @@ use crate::identity::{ExpectedPeer, Identity};
 use crate::subscribe::Dial;
 use crate::{limits, transport};
 
-/// The way to the control plane; clones share it.
+/// The control plane's addresses and a channel to them, shared by clones.
 #[derive(Clone)]
 pub struct ControlPlaneNodes {
     shared: Arc<NodesInner>,
@@ -38,7 +38,7 @@ struct NodeChannel {
 }
 
 impl ControlPlaneNodes {
-    /// `start` spreads parts over the members: the position of the first one to try.
+    /// `start` is the index of the first node to try, which spreads components over the nodes.
     pub fn new(
         identity: Identity,
         dir: IdentityDir,
@@ -58,24 +58,24 @@ impl ControlPlaneNodes {
         self.shared.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Where the control plane is, as far as this component knows.
+    /// The known addresses of the control plane nodes.
     pub fn addresses(&self) -> Vec<String> {
         self.current().contacts.bridges.clone()
     }
 
-    /// A channel that connects by itself, to the next member after each loss.
+    /// A channel that connects lazily and moves to the next node after each failure.
     pub fn channel(&self) -> Channel {
         self.current().channel.clone()
     }
 
-    /// For subscriptions: the channel as it is at each attempt.
+    /// Returns a dialer for subscriptions, which uses the current channel for each attempt.
     pub fn dial(&self) -> Dial {
         let bridges = self.clone();
         Arc::new(move || std::future::ready(Ok(bridges.channel())).boxed())
     }
 
-    /// Tells the control plane that this part ends in order. If nobody hears it, or an older
-    /// release does, the part is missed for a while.
+    /// Notifies the control plane of a graceful shutdown. If the message is lost or reaches an
+    /// older release, the component shows as unreachable for a while.
     pub async fn leave(&self) {
         let mut client = ControlClient::new(self.channel());
         let told = timeout(limits::LEAVE_TIMEOUT, client.leave(LeaveRequest {})).await;
@@ -84,7 +84,7 @@ impl ControlPlaneNodes {
         }
     }
 
-    /// A member named all members. Later attempts go to these; streams that are open stay.
+    /// Replaces the node addresses. New connections use them; open streams are not affected.
     pub fn set_addresses(&self, addresses: &[String]) {
         let mut current = self.current();
         if addresses.is_empty() || current.contacts.bridges == addresses {
@@ -119,7 +119,7 @@ impl std::fmt::Debug for ControlPlaneNodes {
     }
 }
 
-/// By which of its addresses this machine would speak to another one; nothing is sent.
+/// Returns the local address that this machine would use to reach `other`. Sends nothing.
 pub fn local_address_for(other: SocketAddr) -> Option<IpAddr> {
     let any: IpAddr = match other {
         SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),

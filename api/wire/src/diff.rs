@@ -1,4 +1,4 @@
-//! What a change changes, as a unified diff of YAML: one text for the command line and the page.
+//! Renders an object change as a unified diff of YAML, for the command line and the web UI.
 
 use rialto_types::object::{Document, Metadata};
 
@@ -10,7 +10,7 @@ pub struct Error {
     source: serde_saphyr::ser::Error,
 }
 
-/// The diff of two states of an object; empty if its intent is the same.
+/// Returns the diff of two versions of an object; empty if the desired state is the same.
 pub fn unified(
     name: &str,
     before: Option<&Document>,
@@ -37,12 +37,12 @@ pub fn unified(
     Ok(diff.lines().map(|line| line.to_string() + "\n").collect())
 }
 
-/// The same as text to show; what cannot be written says so in its place.
+/// Like [`unified`], but returns the error's text on failure.
 pub fn unified_or_error(name: &str, before: Option<&Document>, after: Option<&Document>) -> String {
     unified(name, before, after).unwrap_or_else(|error| format!("{error}\n"))
 }
 
-/// The document without what only the server sets: it would differ each time.
+/// Strips the server-set fields, which would differ every time.
 fn desired_state(document: &Document) -> Document {
     let metadata = &document.metadata;
     Document {

@@ -1,10 +1,10 @@
-//! How a part gets its identity, keeps it on disk, and renews it.
+//! How a component obtains, persists and renews its identity.
 //!
 //! ```text
-//! agent, member ── redeem(token) ──▶ bridge          the server is known by the token's fingerprint
-//! gateway, dns ── first ──▶ agent ──▶ bridge         the client is known to the kernel (Unix socket),
-//!                                                     or by a service account's token (Kubernetes)
-//! later: keep_renewed, over mutual TLS, at half of each certificate's life
+//! agent, node  ── redeem(token) ──▶ control plane       the token's fingerprint pins the server
+//! gateway, dns ── bootstrap ──▶ agent ──▶ control plane  Unix peer credentials, or a service
+//!                                                        account token in Kubernetes
+//! later: keep_renewed, over mutual TLS, at half of each certificate's lifetime
 //! ```
 
 use std::collections::BTreeMap;
@@ -40,7 +40,7 @@ mod renewal;
 
 pub use renewal::{install, keep_renewed};
 
-/// Why an identity could not be had or kept.
+/// Why an identity could not be obtained or stored.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("the certificate request was refused{}", advice(.0))]
@@ -67,34 +67,35 @@ pub enum Error {
     NotValidNow { offered: Validity, now: Timestamp },
 }
 
-/// What to do, which a problem's own text leaves out.
+/// Returns the problem's hint, which its `Display` omits.
 fn advice(problem: &Problem) -> String {
     problem.hint.as_ref().map(|hint| format!("; {hint}")).unwrap_or_default()
 }
 
-/// Why settings do not say where the first certificate comes from.
+/// The configuration does not name exactly one source for the first certificate.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("set either `agentSocket` or `agent`: the first certificate comes from there")]
 pub struct NoAgent;
 
-/// The agent of a cluster, by the network: in Kubernetes, where parts do not share a machine.
+/// How to reach a cluster's agent over the network. Used in Kubernetes, where components do not
+/// share a machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct AgentService {
     pub cluster: ClusterName,
     /// `HOST:PORT` of the agent's TLS listener.
     pub address: String,
-    /// SHA-256 of the cluster's issuer certificate, in hex: the agent is known by it.
+    /// The SHA-256 of the cluster's CA certificate, in hex, which authenticates the agent.
     #[serde(default)]
     pub anchor: String,
     /// A PEM file with the cluster's current CA certificates, which take the place of `anchor`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub anchors_file: Option<PathBuf>,
-    /// A projected token of this part's service account, for the audience `rialto`.
+    /// A projected token of this component's service account, for the audience `rialto`.
     pub token_file: PathBuf,
 }
 
-/// Where a part that has no certificate asks for its first one.
+/// Where a component requests its first certificate.
 #[derive(Debug, Clone)]
 pub enum BootstrapSource {
     Socket(PathBuf),
@@ -102,7 +103,7 @@ pub enum BootstrapSource {
 }
 
 impl BootstrapSource {
-    /// From the settings of a part, of which exactly one is set.
+    /// Builds the source from a component's configuration, which must set exactly one of the two.
     pub fn from_config(
         socket: Option<&PathBuf>,
         service: Option<&AgentService>,
@@ -146,19 +147,19 @@ impl BootstrapSource {
     }
 }
 
-/// Where a part's counterparts are.
+/// The addresses that a component connects to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct PeerAddresses {
-    /// `None` for members of the control plane.
+    /// `None` for control plane nodes.
     pub cluster: Option<ClusterName>,
-    /// `HOST:PORT` of the bridge's gRPC listeners.
+    /// `HOST:PORT` of the control plane's gRPC listeners.
     pub bridges: Vec<String>,
     /// `HOST:PORT` of the agent's mutual TLS listener, for gateways and DNS proxies.
     pub agent: Option<String>,
 }
 
-/// An identity, whom it believes, and where its counterparts are.
+/// The result of enrollment: a certificate, a trust bundle and peer addresses.
 #[derive(Debug)]
 pub struct Enrolled {
     pub svid: Svid,
@@ -166,7 +167,8 @@ pub struct Enrolled {
     pub contacts: PeerAddresses,
 }
 
-/// The folder in which a part keeps its identity: `identity.pem`, `anchors.pem`, `contacts.json`.
+/// The directory that stores a component's identity: `identity.pem`, `anchors.pem` and
+/// `contacts.json`.
 #[derive(Debug, Clone)]
 pub struct IdentityDir {
     path: PathBuf,
@@ -177,7 +179,7 @@ impl IdentityDir {
         Self { path: path.into() }
     }
 
-    /// What was kept; `None` before the part has joined.
+    /// Loads the stored identity; `None` before the component has joined.
     pub fn load(&self) -> Result<Option<Enrolled>, Error> {
         let svid = match Svid::load(&self.file("identity.pem")) {
             Err(error) if error.is_not_found() => return Ok(None),
@@ -191,7 +193,8 @@ impl IdentityDir {
         Ok(Some(Enrolled { svid, bundle, contacts }))
     }
 
-    /// Keeps an identity; the certificate comes last, because its presence says that all is there.
+    /// Stores an identity. The certificate is written last, because its presence marks the identity
+    /// as complete.
     pub fn store(&self, enrolled: &Enrolled) -> Result<(), Error> {
         let make = |source| file::Error::Write { path: self.path.clone(), source };
         std::fs::create_dir_all(&self.path).map_err(make).map_err(Error::Dir)?;
@@ -204,26 +207,26 @@ impl IdentityDir {
         svid.store(&self.file("identity.pem")).map_err(Error::Svid)
     }
 
-    /// Keeps where the counterparts are.
+    /// Stores the peer addresses.
     pub fn store_contacts(&self, contacts: &PeerAddresses) -> Result<(), Error> {
         let contacts = serde_json::to_vec(contacts).expect("text keys only");
         file::write_private(&self.file("contacts.json"), &contacts).map_err(Error::Dir)
     }
 
-    /// The name of the join token that brought this identity; empty if it is not known.
+    /// The name of the join token that issued this identity; empty if unknown.
     pub fn joined_by(&self) -> String {
         let bytes = file::read_private(&self.file(JOINED_BY), limits::CONTACTS_FILE_BYTES_MAX);
         String::from_utf8(bytes.unwrap_or_default()).unwrap_or_default()
     }
 
-    /// Keeps an identity that a join token brought.
+    /// Stores an identity together with the name of its join token.
     pub fn store_joined(&self, enrolled: &Enrolled, token: &JoinToken) -> Result<(), Error> {
         self.store(enrolled)?;
         let name = token.name.as_str().as_bytes();
         file::write_private(&self.file(JOINED_BY), name).map_err(Error::Dir)
     }
 
-    /// The identity as named contents, to keep it elsewhere as well; `None` before there is one.
+    /// Returns the identity's files by name, for a copy elsewhere; `None` if there is no identity.
     pub fn contents(&self) -> Result<Option<BTreeMap<String, Vec<u8>>>, Error> {
         let mut contents = BTreeMap::new();
         for name in FILES {
@@ -238,7 +241,7 @@ impl IdentityDir {
         Ok(Some(contents))
     }
 
-    /// Puts back what [`contents`](Self::contents) gave; `false` if there is no whole identity.
+    /// Writes back the result of [`contents`](Self::contents). Returns `false` if it is incomplete.
     pub fn restore(&self, contents: &BTreeMap<String, Vec<u8>>) -> Result<bool, Error> {
         if FILES.iter().any(|name| !contents.contains_key(*name)) {
             return Ok(false);
@@ -257,12 +260,12 @@ impl IdentityDir {
     }
 }
 
-/// The certificate comes last, because its presence says that all is there.
+/// The certificate is last, because its presence marks the identity as complete.
 const FILES: [&str; 3] = ["contacts.json", "anchors.pem", "identity.pem"];
 const JOINED_BY: &str = "joined-by";
 
-/// Redeems a join token at the bridge; `id` is the instance id that the part wants, `address` a new
-/// member's gRPC address (empty for others). Waits while no bridge answers.
+/// Redeems a join token at the control plane, retrying until a node responds. `id` is the requested
+/// instance id. `address` is a new node's gRPC address, and empty for other components.
 pub async fn redeem(
     token: &JoinToken,
     id: &InstanceId,
@@ -305,8 +308,8 @@ pub async fn redeem(
     Ok((enrolled, member))
 }
 
-/// A gateway's or DNS proxy's first certificate, from its agent. Waits while the agent does not
-/// answer.
+/// Requests a gateway's or DNS proxy's first certificate from its agent, retrying until the agent
+/// responds.
 pub async fn bootstrap(
     source: &BootstrapSource,
     role: Role,
@@ -347,8 +350,8 @@ pub async fn bootstrap(
     Ok(enrolled)
 }
 
-/// The identity kept in `folder`, or the first one from the agent; one that nobody believes any
-/// more, `grace` after its end, is replaced there too.
+/// Returns the identity stored in `dir`. Requests a new one from the agent if there is none, or if
+/// it expired more than `grace` ago.
 pub async fn load_or_bootstrap(
     dir: &IdentityDir,
     source: &BootstrapSource,
@@ -374,7 +377,7 @@ pub async fn renew_at_agent(channel: Channel, csr: Vec<u8>) -> Result<Credential
     renewed.map(tonic::Response::into_inner).map_err(|status| status_problem(&status))
 }
 
-/// Joins a key with what was issued for it.
+/// Combines a key with the credentials issued for it.
 fn enroll(
     request: KeyRequest,
     credentials: Credentials,
@@ -394,7 +397,7 @@ fn enroll(
     Ok(Enrolled { svid, bundle, contacts })
 }
 
-/// Calls until there is an answer that more calls would not change.
+/// Retries a call until it succeeds or fails permanently.
 async fn retry<T, F>(mut call: impl FnMut() -> F) -> Result<T, Error>
 where
     F: Future<Output = Result<tonic::Response<T>, tonic::Status>>,

@@ -1,28 +1,28 @@
-//! Signs of life on a stream: when this end gives one, and whether the other one does.
+//! Stream heartbeats: when to send one, and when the peer has timed out.
 
 use crate::limits;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval};
 
-/// The beat of one end of a stream.
+/// The heartbeat timer of one end of a stream.
 #[derive(Debug)]
 pub struct HeartbeatTimer {
     interval: Interval,
     last_seen: Instant,
-    /// Beats since then.
+    /// Ticks since `last_seen`.
     missed: u32,
 }
 
-/// What is due at a beat.
+/// What to do at a tick.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HeartbeatTick {
-    /// A sign of life to the other end.
+    /// Send a heartbeat to the peer.
     Send,
-    /// The end of the stream: the other one was silent for [`limits::STREAM_SILENCE_MAX`].
+    /// End the stream: the peer has sent nothing for too long.
     TimedOut,
 }
 
 impl Default for HeartbeatTimer {
-    /// A stream that begins now.
+    /// Starts the timer now.
     fn default() -> Self {
         let mut interval = interval(limits::HEARTBEAT_INTERVAL);
         interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -31,12 +31,12 @@ impl Default for HeartbeatTimer {
 }
 
 impl HeartbeatTimer {
-    /// Something came from the other end.
+    /// Records that a message arrived from the peer.
     pub fn record_activity(&mut self) {
         (self.last_seen, self.missed) = (Instant::now(), 0);
     }
 
-    /// Waits for the next beat, the first of which is at once; may be dropped while it waits.
+    /// Waits for the next tick; the first is immediate. Cancel-safe.
     pub async fn next(&mut self) -> HeartbeatTick {
         let due = self.interval.tick().await;
         let stalled = due.elapsed() > limits::HEARTBEAT_INTERVAL;

@@ -1,22 +1,22 @@
-//! Who a part of Rialto is, and who it believes: SPIFFE X.509-SVIDs over TLS 1.3.
+//! Component identities and peer authentication: SPIFFE X.509-SVIDs over TLS 1.3.
 //!
-//! - [`svid`]: a part's own certificate and key, in memory and on disk
-//! - [`bundle`]: the anchors of each trust domain, never pooled
-//! - [`crypto`]: the provider of cryptography
-//! - [`peer`]: the one decision whether a peer's certificate is believed
-//! - [`tls`]: rustls configurations that ask [`peer`]
-//! - [`named`]: certificates that name a host, for clients that are none of Rialto's
-//! - [`issuer`]: issuer certificates and signing of requests
+//! - [`svid`]: a component's certificate and key, in memory and on disk
+//! - [`bundle`]: the trust anchors of each trust domain, never pooled
+//! - [`crypto`]: the cryptography provider
+//! - [`peer`]: the only place that verifies a peer's certificate
+//! - [`tls`]: rustls configurations that use [`peer`]
+//! - [`host_cert`]: host name certificates, for clients outside Rialto
+//! - [`issuer`]: CA certificates and the signing of requests
 //! - [`key`]: new keys and their certificate requests
-//! - [`fingerprint`]: SHA-256 of a certificate, as join tokens carry it
-//! - [`proof`]: the control plane's CA, vouched for by the administrator's token
+//! - [`fingerprint`]: the SHA-256 of a certificate, as in join tokens
+//! - [`proof`]: the control plane's CAs, authenticated by the administrator's token
 //! - [`token`]: the text form of join tokens
-//! - [`file`]: private files, written aside and renamed
+//! - [`file`]: private files, written atomically
 //!
 //! ```text
 //!   Identity (one per process, shared by clones)
-//!     svid   --> asked by every new handshake for our certificate
-//!     bundle --> asked by every new handshake for the peer's anchor
+//!     svid   --> read by every new handshake for our certificate
+//!     bundle --> read by every new handshake for the peer's trust anchor
 //! ```
 //!
 //! Clocks: validity starts [`limits::CLOCK_SKEW_MAX`] before a certificate is issued. Peers also
@@ -68,14 +68,14 @@ pub fn now() -> Timestamp {
     Timestamp::default().plus(since)
 }
 
-/// Which peer is wanted: the identity must be proved and also be this.
+/// Which identities to accept from an authenticated peer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ExpectedPeer {
-    /// Whoever an anchor of its trust domain vouches for.
+    /// Any identity signed by a trust anchor of its domain.
     Anyone,
-    /// A part with this role, of any trust domain in the bundle.
+    /// A component with this role, in any trust domain of the bundle.
     Role(Role),
-    /// A part with this role in this trust domain: the gateways of one cluster, for example.
+    /// A component with this role in this trust domain, such as the gateways of one cluster.
     Component { domain: TrustDomain, role: Role },
     /// This identity alone.
     Exactly(SpiffeId),
@@ -152,7 +152,7 @@ impl Identity {
         Self { shared: Arc::new(shared) }
     }
 
-    /// Trusts certificates for so long before and after their validity.
+    /// Sets how long before and after their validity certificates are trusted.
     #[must_use]
     pub fn with_grace(self, grace: Duration) -> Self {
         let grace = u64::try_from(grace.as_millis()).unwrap_or(u64::MAX);
@@ -164,7 +164,7 @@ impl Identity {
         Duration::from_millis(self.shared.grace.load(Ordering::Relaxed))
     }
 
-    /// The identity that a peer's chain proves at `now`, if it is believed and `expected`.
+    /// Returns the peer's identity if its chain is trusted at `now` and matches `expected`.
     pub fn verify(
         &self,
         chain: &[CertificateDer<'_>],
@@ -202,7 +202,8 @@ impl Identity {
         self.warning(now).into_iter().chain(self.disk_errors().finding()).collect()
     }
 
-    /// From two thirds of the certificate's life on: that nothing renewed it at half of it.
+    /// Warns if renewal is overdue, from two thirds of the certificate's lifetime on, or if the
+    /// last new certificate was rejected.
     pub fn warning(&self, now: Timestamp) -> Option<Finding> {
         let svid = self.svid();
         let (due, end) = (svid.renew_at(), svid.not_after());
@@ -226,7 +227,7 @@ impl Identity {
         Some(Finding::new("certificate", level, text).with_fix(fix))
     }
 
-    /// What the part with this identity could not write.
+    /// The component's failed disk writes.
     pub fn disk_errors(&self) -> &DiskErrors {
         &self.shared.disk_errors
     }
@@ -249,7 +250,7 @@ impl Identity {
         self.shared.changes.send_replace(());
     }
 
-    /// Believes the anchors of `bundle` and no others.
+    /// Replaces the trust bundle.
     pub fn set_bundle(&self, bundle: TrustBundle) {
         self.shared.bundle.store(Arc::new(bundle));
         self.shared.changes.send_replace(());
@@ -260,8 +261,8 @@ impl Identity {
         self.shared.changes.subscribe()
     }
 
-    /// Counts a refused peer by its reason. The TLS verifiers count for themselves; callers count
-    /// what they refuse after the handshake.
+    /// Counts a refused peer by reason. The TLS verifiers count their own refusals; callers count
+    /// those after the handshake.
     pub fn count_refusal(&self, reason: &'static str) {
         let mut refusals = self.shared.refusals.lock().unwrap_or_else(PoisonError::into_inner);
         *refusals.entry(reason).or_default() += 1;

@@ -1,19 +1,19 @@
-//! What crosses Rialto's borders.
+//! The protocols and transports between Rialto's processes.
 //!
 //! - [`grpc`]: generated stubs, and the only conversions between them and the types
-//! - [`subscribe`]: the receiving side of the snapshot stream and of the local table
-//! - [`beat`]: signs of life on a stream
-//! - [`admin`]: `/livez`, `/readyz`, `/metrics` of every part
-//! - [`digest`]: SHA-256 as hashes and fingerprints use it
-//! - [`identity`]: certificates, whom they prove, and whom we believe
-//! - [`bridges`]: where the members of the control plane are
-//! - [`enroll`]: how a part gets its identity, keeps and renews it
-//! - [`listener`]: how a listener ends
+//! - [`subscribe`]: the receiving side of the snapshot and local table streams
+//! - [`heartbeat`]: stream heartbeats
+//! - [`admin`]: `/livez`, `/readyz` and `/metrics` of every component
+//! - [`digest`]: SHA-256 for hashes and fingerprints
+//! - [`identity`]: certificates, trust bundles and peer verification
+//! - [`control_plane`]: the addresses of the control plane nodes
+//! - [`enroll`]: obtaining, persisting and renewing an identity
+//! - [`listener`]: listener shutdown
 //! - [`transport`]: gRPC connections over mutual TLS and Unix sockets
 //! - [`rest`]: the REST API over a `ControlPlane` trait; [`openapi`]: its description
-//! - [`web`]: servers that know nothing of the federation
+//! - [`web`]: an HTTP client for servers outside the federation
 //! - [`client`]: the typed client of the REST API
-//! - [`diff`]: what a change changes, as text
+//! - [`diff`]: unified diffs of objects
 
 pub mod admin;
 pub mod client;

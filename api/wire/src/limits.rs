@@ -1,5 +1,4 @@
-//! The bounds of what crosses a process, each with its unit and its reason, beside those that
-//! several packages share.
+//! The wire protocols' limits, each with its unit and reason. Also re-exports the shared limits.
 
 use std::time::Duration;
 
@@ -7,14 +6,15 @@ pub(crate) use rialto_types::limits::*;
 
 // join and identity
 
-/// Certificates of one chain: leaf and issuer, with room for both issuers of a rotation. Counted
-/// before any of them is parsed.
+/// Certificates per chain: a leaf and its CA, with headroom for both CAs of a rotation. Checked
+/// before any is parsed.
 pub(crate) const CERTIFICATE_CHAIN_MAX: usize = 4;
-/// Anchors of one trust domain: the old and the new issuer of a rotation, with room for one undone.
+/// Trust anchors per trust domain: the old and new CA of a rotation, with headroom for a reverted
+/// one.
 pub(crate) const ANCHORS_PER_DOMAIN_MAX: usize = 4;
 /// Bytes of a certificate request: an ECDSA P-256 request without names has 200.
 pub(crate) const CSR_BYTES_MAX: usize = 4 * 1024;
-/// Characters of a join token's text: five member addresses of 255 characters, with room.
+/// Characters of a join token: five node addresses of 255 characters, with headroom.
 pub(crate) const JOIN_TOKEN_CHARS_MAX: usize = 4 * 1024;
 /// Bytes of a file with a certificate chain and its key: under 3 KiB.
 pub(crate) const SVID_FILE_BYTES_MAX: u64 = 64 * 1024;
@@ -23,64 +23,64 @@ pub(crate) const BUNDLE_FILE_BYTES_MAX: u64 = 8 * 1024 * 1024;
 
 // subscriptions
 
-/// Deltas on disk beside a small snapshot, in bytes, before it is written whole again.
+/// The minimum bytes of journalled deltas before a snapshot is rewritten in full.
 pub(crate) const SNAPSHOT_JOURNAL_BYTES_MIN: usize = 64 * 1024;
 
 // REST
 
-/// A request body must be whole within this time, however slowly it drips: the largest needs
-/// 0.6 Mbit/s, and whoever sends nothing holds a connection no longer than with a slow head.
+/// The deadline for a whole request body. The largest body needs 0.6 Mbit/s, and an idle client
+/// holds a connection no longer than one with slow headers.
 pub(crate) const REST_BODY_TIMEOUT: Duration = Duration::from_secs(15);
-/// Bytes of a connection that are looked at before anybody reads its first request; what follows
-/// does not pass through this memory.
+/// The size of the buffer that peeks at a connection's first bytes. Later reads bypass it.
 pub(crate) const REST_FIRST_BYTES: usize = 512;
-/// Handshakes on their way when a listener ends may be done within this time: a round trip within a
-/// site. Who comes in it is refused a second later than usual.
+/// How long a closing listener waits for TCP handshakes in progress: one round trip within a site.
+/// A client that arrives in this window is refused a second later than usual.
 pub(crate) const REST_LAST_HANDSHAKES: Duration = Duration::from_millis(5);
-/// A connection that a stop finds without any request may still bring one within this time.
+/// How long a connection without a request may still send one after shutdown begins.
 pub(crate) const REST_LAST_REQUEST: Duration = Duration::from_millis(500);
-/// How often a write of a Cluster is tried when the object changed while its drain was read.
+/// Attempts to write a Cluster that keeps changing while its drain state is read.
 pub(crate) const REST_WRITE_ATTEMPTS_MAX: u32 = 4;
 /// Entries of the history, by default.
 pub(crate) const REST_HISTORY_DEFAULT: usize = 50;
-/// Bytes of one event of a watch: no object of the API is as large.
+/// Bytes of one watch event, which is more than any API object.
 pub(crate) const REST_EVENT_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// Silence after which a watch sends a comment, so that proxies keep it open.
+/// The idle time after which a watch sends a comment, so that proxies keep it open.
 pub(crate) const REST_WATCH_KEEPALIVE: Duration = Duration::from_secs(15);
 
-// what the page shows
+// web UI
 
-/// Silence on a live stream after which it sends a comment: the page tells lost connections by it.
+/// The idle time after which a live stream sends a comment. The web UI uses it to detect lost
+/// connections.
 pub(crate) const LIVE_HEARTBEAT: Duration = Duration::from_secs(5);
 /// Views of one live stream: a page shows a few at once.
 pub(crate) const LIVE_VIEWS_MAX: usize = 8;
 
-// sessions of browsers
+// browser sessions
 
-/// Bytes of a session's cookie: 250 as it is, with room.
+/// Bytes of a session cookie, which currently has 250.
 pub(crate) const SESSION_COOKIE_BYTES_MAX: usize = 1024;
 
 // control streams
 
-/// A part that ends tells so within this time: its supervisor waits, and a control plane that is
-/// away is no reason to end late.
+/// The timeout of the shutdown notice. The supervisor is waiting, and an unreachable control plane
+/// must not delay the exit.
 pub(crate) const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
-/// As many signs of life are missing then: when this end stood still itself, as a process that was
-/// stopped, those of the other end may be waiting to be read.
+/// Heartbeats that must be missed before a stream times out. After this process was paused, the
+/// peer's heartbeats may be waiting unread.
 pub(crate) const STREAM_MISSED_MIN: u32 = 3;
 /// TLS handshakes that a listener has open at once; more wait in the kernel's queue.
 pub(crate) const HANDSHAKES_MAX: usize = 256;
-/// gRPC connections of one member: agents, gateways and DNS proxies of the largest federation that
-/// share it; more wait in the kernel's queue.
+/// gRPC connections per control plane node, sized for its share of the largest federation. More
+/// wait in the kernel's queue.
 pub(crate) const GRPC_CONNECTIONS_MAX: usize = 4 * 1024;
-/// Streams that one gRPC connection has open at once; parts need a handful.
+/// Concurrent streams per gRPC connection; components need only a few.
 pub(crate) const GRPC_STREAMS_MAX: u32 = 256;
-/// A part looks this often whether its certificate has lived half of its life.
+/// How often a component checks whether its certificate is due for renewal.
 pub(crate) const RENEWAL_POLL: Duration = Duration::from_secs(5);
 /// A gateway or DNS proxy that has had no connection to its agent for so long reports that, and
 /// asks for a new certificate. Longer than the longest backoff between two attempts.
 pub(crate) const AGENT_LOST_AFTER: Duration = Duration::from_secs(8);
-/// The longest pause before a gateway or DNS proxy dials its agent again: a new agent is to serve
+/// The maximum delay before a gateway or DNS proxy redials its agent, so that a new agent serves
 /// all of them within two seconds.
 pub(crate) const AGENT_RECONNECT_MAX: Duration = Duration::from_millis(500);
 /// TCP connections that are tried to one address, and the time after which the next one starts. A
@@ -91,40 +91,38 @@ pub(crate) const CONNECT_ATTEMPT_DELAY: Duration = Duration::from_millis(300);
 /// and for how long. The rest of its connections is left for components that have joined.
 pub(crate) const ANONYMOUS_CONNECTIONS_MAX: usize = 1024;
 pub(crate) const ANONYMOUS_CONNECTION_TIME_MAX: Duration = Duration::from_secs(60);
-/// Two renewals are at least so far apart: a part whose clock is ahead of the bridge's gets
-/// certificates of which half is over already, and would ask without a pause.
+/// The minimum time between renewals. A component whose clock is ahead of the control plane's gets
+/// certificates that are already due, and would otherwise renew in a tight loop.
 pub(crate) const RENEWAL_PAUSE: Duration = Duration::from_secs(1);
 
 // agent in Kubernetes
 
-/// The local table is kept on disk at most this often: what is newer than the kept one is told
-/// again by the agent.
+/// The minimum time between disk writes of the local table. The agent resends anything newer.
 pub(crate) const LOCAL_TABLE_PERSIST_INTERVAL: Duration = Duration::from_secs(1);
 
 // traces and logs for a collector
 
-/// Batches of records that wait for the exporter; gateways hand over up to 64 records at once, of a
-/// KiB each: 16 MiB.
+/// Queued batches in the exporter. Gateways submit up to 64 records of 1 KiB at once, so this is 16
+/// MiB.
 pub(crate) const OTLP_QUEUE_MAX: usize = 256;
 /// Records after which a batch is sent at once; collectors take messages of up to 4 MiB.
 pub(crate) const OTLP_BATCH_MAX: usize = 512;
-/// A batch that is not full is sent after this time: a person waits for the trace of a request.
+/// The maximum delay of a partial batch, kept short because users wait for traces.
 pub(crate) const OTLP_DELAY_MAX: Duration = Duration::from_secs(1);
 /// Bytes of one text in a record, such as a path.
 pub(crate) const OTLP_TEXT_BYTES_MAX: usize = 1024;
-/// A collector has so long to answer; its own clients wait 10 s by default.
+/// The export request timeout; OpenTelemetry's own clients default to 10 s.
 pub(crate) const OTLP_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// A batch that no collector takes is dropped after this time, which a restart of one needs.
+/// How long a batch is retried before it is dropped: enough for a collector restart.
 pub(crate) const OTLP_RETRY_TIME_MAX: Duration = Duration::from_secs(30);
-/// The first pause before a collector is asked again; each is twice the one before.
+/// The first retry delay, which doubles each time.
 pub(crate) const OTLP_BACKOFF_MIN: Duration = Duration::from_millis(250);
-/// What is left at the end of a process is sent within this time, of the 5 s that are left of
-/// Kubernetes' 30 s after the longest drain.
+/// The timeout of the final flush. The longest drain leaves 5 s of Kubernetes' 30 s grace period.
 pub(crate) const OTLP_FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
 // servers outside the federation
 
-/// Somebody waits for what is asked there.
+/// The request timeout, kept short because a user is waiting.
 pub(crate) const WEB_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// Of a Prometheus' answer to our questions, which has some KiB.
+/// Bytes of a response. Prometheus' responses to Rialto's queries have a few KiB.
 pub(crate) const WEB_RESPONSE_BYTES_MAX: usize = 1024 * 1024;

@@ -1,20 +1,21 @@
-//! The end of a listener that cuts nobody off: who came is served, who comes now is turned away.
+//! Graceful listener shutdown: stops new connections without resetting established ones.
 
 use std::io;
 
 use socket2::{SockFilter, SockRef};
 use tokio::net::TcpListener;
 
-/// The kernel accepts no new connections from now on; those that it has accepted can be taken. Who
-/// comes before the listener is closed tries again by itself, and is refused or finds another one.
+/// Makes the kernel drop new SYNs, while queued connections can still be accepted. A client that
+/// arrives before the listener closes retransmits its SYN, and is then refused or reaches another
+/// listener.
 pub fn stop_accepting(listener: &TcpListener) {
     if let Err(error) = drop_syn_segments(listener) {
         tracing::debug!(%error, "a connection that comes in this instant may be reset");
     }
 }
 
-/// A socket's filter sees segments from their TCP header on: it passes all that do not open a
-/// connection.
+/// Attaches a BPF filter that drops SYN segments. The filter sees each segment from its TCP header
+/// on.
 fn drop_syn_segments(listener: &TcpListener) -> io::Result<()> {
     const LOAD_BYTE: u16 = 0x30;
     const JUMP_IF_SET: u16 = 0x45;

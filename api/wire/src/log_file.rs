@@ -1,5 +1,5 @@
-//! A log file that others may move away at any time, as logrotate does: what follows goes into a
-//! new one at the old place. Nobody has to send a signal.
+//! A log file that supports rotation without a signal. When a tool like logrotate moves it away,
+//! writing continues in a new file at the same path.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
@@ -10,18 +10,18 @@ use std::path::{Path, PathBuf};
 pub struct LogFile {
     path: PathBuf,
     file: File,
-    /// Whether its last line may be torn: by a full disk, or by the end of who wrote it.
+    /// Whether the last line may be incomplete, after a full disk or a crash.
     may_be_torn: bool,
 }
 
 impl LogFile {
-    /// Appends to what is there.
+    /// Opens the file for appending.
     pub fn open(path: PathBuf) -> io::Result<Self> {
         let file = append(&path)?;
         Ok(Self { path, file, may_be_torn: true })
     }
 
-    /// Whether the open file is still the one at its place.
+    /// Whether the path still refers to the open file.
     fn is_in_place(&self) -> bool {
         let identity = |it: std::fs::Metadata| (it.dev(), it.ino());
         let here = std::fs::metadata(&self.path).map(identity);
@@ -33,7 +33,7 @@ fn append(path: &PathBuf) -> io::Result<File> {
     OpenOptions::new().create(true).append(true).open(path)
 }
 
-/// Pipes are not looked at, and neither is what may only be written.
+/// Whether the file ends in an incomplete line. Pipes and unreadable files count as complete.
 fn is_torn(path: &Path) -> bool {
     let mut last = [b'\n'];
     let length = std::fs::metadata(path).map_or(0, |it| if it.is_file() { it.len() } else { 0 });
@@ -47,9 +47,9 @@ impl Write for LogFile {
         self.file.write(bytes)
     }
 
-    /// Whole lines: none is torn by a move.
+    /// Writes whole lines, so that a rotation never splits one.
     fn write_all(&mut self, lines: &[u8]) -> io::Result<()> {
-        // Where no new file can be made, the old one is better than none.
+        // If no new file can be created, keep writing to the old one.
         if !self.is_in_place()
             && let Ok(file) = append(&self.path)
         {

@@ -1,4 +1,4 @@
-//! The OpenAPI 3.1 document, built from the descriptions that stand beside the routes.
+//! Builds the OpenAPI 3.1 document from the descriptions declared with the routes.
 
 use rialto_types::error::Problem;
 use rialto_types::object::{Kind, Metadata};
@@ -28,7 +28,7 @@ impl Method {
 
 type SchemaOf = fn(&mut OpenApiBuilder) -> Value;
 
-/// What a request carries.
+/// The schema of a request or response body.
 pub(crate) enum BodySchema {
     Schema(Value),
     Type(SchemaOf),
@@ -40,14 +40,14 @@ impl BodySchema {
     }
 }
 
-/// What an answer carries.
+/// The body of a response.
 pub(crate) enum ResponseContent {
     Json(BodySchema),
     Text(&'static str),
     Empty,
 }
 
-/// What the document says of one route.
+/// The OpenAPI description of one route.
 pub(crate) struct ApiOperation {
     method: Method,
     pub(crate) path: String,
@@ -56,7 +56,7 @@ pub(crate) struct ApiOperation {
     query: Option<SchemaOf>,
     body: Option<BodySchema>,
     responses: Vec<(u16, ResponseContent)>,
-    /// What the answer is if the caller asks for a stream.
+    /// Describes the server-sent events, if the route can stream.
     events: Option<&'static str>,
     is_public: bool,
 }
@@ -85,25 +85,25 @@ impl ApiOperation {
         self
     }
 
-    /// An answer without a body.
+    /// Adds a response without a body.
     pub(crate) fn empty_response(mut self, status: u16) -> Self {
         self.responses.push((status, ResponseContent::Empty));
         self
     }
 
-    /// An answer that is text of a media type.
+    /// Adds a text response of this media type.
     pub(crate) fn text_response(mut self, status: u16, media_type: &'static str) -> Self {
         self.responses.push((status, ResponseContent::Text(media_type)));
         self
     }
 
-    /// The same answer as a stream of server-sent events, and what these are.
+    /// Also offers the response as server-sent events, which `events` describes.
     pub(crate) fn or_events(mut self, events: &'static str) -> Self {
         self.events = Some(events);
         self
     }
 
-    /// Asked without a token or a session.
+    /// Marks the route as requiring no authentication.
     pub(crate) fn public(mut self) -> Self {
         self.is_public = true;
         self
@@ -139,7 +139,7 @@ impl OpenApiBuilder {
         T::json_schema(&mut self.generator).to_value()
     }
 
-    /// The document of a kind, with its own spec and status.
+    /// Adds the object schema of a kind, with its spec and status, and returns a reference to it.
     pub(crate) fn object_schema(
         &mut self,
         kind: Kind,
@@ -275,7 +275,8 @@ impl OpenApiBuilder {
     }
 }
 
-/// Generators of clients know maps by `additionalProperties`, and not by a pattern of their keys.
+/// Replaces `patternProperties` with `additionalProperties`, which is how client generators
+/// recognize maps.
 fn simplify_maps(schema: &mut Value) {
     match schema {
         Value::Object(fields) => {

@@ -1,11 +1,11 @@
-//! Traces and logs for a collector of OpenTelemetry, by its protocol (OTLP) over gRPC or HTTP.
+//! Exports traces and logs to an OpenTelemetry collector, by OTLP over gRPC or HTTP.
 //!
 //! ```text
-//!   Sender ──> bounded queue ──> batch ──> collector
-//!      \__ full: dropped, counted            \__ away: the batch waits, then is dropped, counted
+//!   OtlpSender ──> bounded queue ──> batch ──> collector
+//!      \__ full: dropped, counted                \__ down: retried, then dropped, counted
 //! ```
 //!
-//! Whoever sends never waits, and a collector that is away or slow costs memory up to a bound.
+//! Senders never block, and memory stays bounded when the collector is down or slow.
 
 mod collector;
 mod connect;
@@ -49,7 +49,7 @@ pub use record::{
     Attributes, OtlpLog, OtlpResource, OtlpSpan, OtlpSpanKind, Records, Severity, Value, truncate,
 };
 
-/// What became of records, by `signal` and `result`.
+/// Counts exported records by `signal` and `result`.
 #[derive(Debug, Clone, Default)]
 pub struct ExportMetrics(Arc<Family<ExportLabels, Counter>>);
 
@@ -67,7 +67,7 @@ impl ExportMetrics {
         registry.register("exported", help, Family::clone(&self.0));
     }
 
-    /// Records of one signal that ended so.
+    /// The number of records of one signal with this result.
     pub fn count(&self, signal: &'static str, result: &'static str) -> u64 {
         self.0.get_or_create(&ExportLabels { signal, result }).get()
     }
@@ -79,7 +79,7 @@ impl ExportMetrics {
     }
 }
 
-/// Sends records to one collector, in a task of the runtime where it was started.
+/// Sends records to one collector, in a task on the runtime that started it.
 #[derive(Debug)]
 pub struct Exporter {
     sender: OtlpSender,
@@ -88,8 +88,8 @@ pub struct Exporter {
 }
 
 impl Exporter {
-    /// `source` is who says all this. Fails only for files that cannot be used: the collector may
-    /// come later.
+    /// Starts the exporter for the component `source`. Fails only if a configured file is unusable;
+    /// the collector may come up later.
     pub fn start(
         collector: &OtlpCollector,
         source: &OtlpResource,
@@ -107,7 +107,7 @@ impl Exporter {
         self.sender.clone()
     }
 
-    /// Sends what is left, if the collector takes it soon.
+    /// Flushes the remaining records, with a short timeout.
     pub async fn finish(self) {
         let Self { end, mut task, .. } = self;
         end.cancel();
@@ -118,7 +118,7 @@ impl Exporter {
     }
 }
 
-/// Takes records from any thread, and never waits.
+/// Queues records from any thread without blocking.
 #[derive(Debug, Clone)]
 pub struct OtlpSender {
     queue: mpsc::Sender<Records>,

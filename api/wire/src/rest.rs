@@ -1,12 +1,12 @@
-//! The REST API: a router over [`ControlPlane`], with its own description.
+//! The REST API: an axum router over [`ControlPlane`], with its OpenAPI description.
 //!
 //! ```text
-//! request ──authenticate──▶ receive ──▶ parse ──▶ ControlPlane ──▶ JSON, ETag
-//!                             every fault ──▶ problem+json
+//! request ──authenticate──▶ read body ──▶ parse ──▶ ControlPlane ──▶ JSON, ETag
+//!                             any error ──▶ problem+json
 //! ```
 //!
-//! Each route is stated once, with what OpenAPI must say of it (`rest/routes.rs`): the router and
-//! the document cannot differ.
+//! Each route is declared once, together with its OpenAPI description (`rest/routes.rs`), so the
+//! router and the document cannot differ.
 
 mod actions;
 mod faults;
@@ -65,41 +65,41 @@ pub use session::{NewSession, RestPeer};
 pub use views::RenderedView;
 pub use web_ui::{UnpackError, WebUi};
 
-/// Who asks, and how.
+/// The actor and options of a write.
 #[derive(Debug, Clone, Default)]
 pub struct WriteContext {
-    /// `token:NAME`, as the audit shows it.
+    /// `token:NAME`, as in the audit log.
     pub actor: String,
-    /// Why, in the asker's words.
+    /// The reason that the caller gave.
     pub reason: Option<String>,
-    /// Whether to say what would happen, and store nothing.
+    /// Whether to report the result without storing it.
     pub dry_run: bool,
 }
 
-/// Which part of a list.
+/// Which page of a list to return.
 #[derive(Debug, Clone)]
 pub struct PageRequest {
     pub limit: usize,
-    /// What the page before handed out.
+    /// The token from the previous page.
     pub continue_token: Option<String>,
 }
 
 type ApiResult<T> = Result<T, Problem>;
 
-/// What the API needs of a bridge member.
+/// The operations that the API needs from a control plane node.
 pub trait ControlPlane: Send + Sync + 'static {
     /// The actor that a bearer token stands for.
     fn authenticate(&self, token: &str) -> Option<String>;
 
-    /// Whether this node has the state, without which it can authenticate nobody.
+    /// Whether this node has the replicated state, which it needs to authenticate requests.
     fn has_state(&self) -> bool;
 
-    /// The session that a cookie's value is, if it is still good.
+    /// Decodes a session cookie, if it is still valid.
     fn session(&self, sealed: &str) -> Option<BrowserSession>;
 
     fn sign_in(&self, proof: &SignIn, from: IpAddr) -> ApiResult<NewSession>;
 
-    /// Ends the session at every member.
+    /// Ends the session on every node.
     fn sign_out(&self, session: &BrowserSession) -> impl Future<Output = ApiResult<()>> + Send;
 
     /// Resolves when the session was ended by signing out.
@@ -131,8 +131,7 @@ pub trait ControlPlane: Send + Sync + 'static {
         context: WriteContext,
     ) -> impl Future<Output = ApiResult<WriteResponse>> + Send;
 
-    /// What changed after `since` and what changes from then on; the whole list first if `since`
-    /// is absent.
+    /// Streams the changes after `since`. Without `since`, the whole list comes first.
     fn watch(
         &self,
         kind: Kind,
@@ -148,7 +147,7 @@ pub trait ControlPlane: Send + Sync + 'static {
         context: WriteContext,
     ) -> impl Future<Output = ApiResult<HistoryEntry>> + Send;
 
-    /// Takes back what one revision changed, and nothing else.
+    /// Reverts the changes of one revision only.
     fn undo(
         &self,
         revision: Revision,
@@ -192,8 +191,8 @@ pub trait ControlPlane: Send + Sync + 'static {
 
     fn rollouts(&self) -> impl Future<Output = ApiResult<Rollouts>> + Send;
 
-    /// Makes this the service's one fault on demand, or ends them all: the writes, and the revision
-    /// that has them.
+    /// Replaces the service's injected faults with `request`, or removes them all. Returns the
+    /// writes and their revision.
     fn set_fault(
         &self,
         service: ServiceName,
@@ -201,30 +200,30 @@ pub trait ControlPlane: Send + Sync + 'static {
         context: WriteContext,
     ) -> impl Future<Output = ApiResult<(Vec<WriteResponse>, Revision)>> + Send;
 
-    /// Takes a member of the control plane out for good.
+    /// Permanently removes a control plane node.
     fn remove_member(
         &self,
         name: InstanceId,
         context: WriteContext,
     ) -> impl Future<Output = ApiResult<MemberRemoved>> + Send;
 
-    /// Puts another administrator's token in place of the present one.
+    /// Replaces the administrator's token.
     fn replace_token(
         &self,
         replacement: TokenReplacement,
         context: WriteContext,
     ) -> impl Future<Output = ApiResult<TokenReplaced>> + Send;
 
-    /// Whether the release before can still be started, and what each member reads.
+    /// Returns whether a downgrade is still possible, and the format that each node reads.
     fn upgrade(&self) -> impl Future<Output = ApiResult<Upgrade>> + Send;
 
-    /// Lets the members store all that this release can.
+    /// Lets the nodes store this release's format, which makes a downgrade impossible.
     fn finish_upgrade(
         &self,
         context: WriteContext,
     ) -> impl Future<Output = ApiResult<Upgrade>> + Send;
 
-    /// Everything that the members hold, keys included.
+    /// Returns the control plane's full state, including keys.
     fn backup(&self, actor: String) -> impl Future<Output = ApiResult<Backup>> + Send;
 
     fn status(&self) -> impl Future<Output = ApiResult<FederationStatus>> + Send;
@@ -244,7 +243,7 @@ pub trait ControlPlane: Send + Sync + 'static {
         context: WriteContext,
     ) -> impl Future<Output = ApiResult<SealKeyReplaced>> + Send;
 
-    /// Who serves the revision; the current one if absent.
+    /// Returns which components serve the revision, by default the current one.
     fn convergence(
         &self,
         revision: Option<Revision>,
@@ -255,7 +254,7 @@ pub trait ControlPlane: Send + Sync + 'static {
         query: view::ViewQuery,
     ) -> impl Future<Output = ApiResult<Arc<RenderedView>>> + Send;
 
-    /// What the views say, at once and whenever they change.
+    /// Streams each view immediately and whenever it changes.
     fn live(&self, topics: Vec<Topic>) -> ApiResult<BoxStream<'static, LiveEvent>>;
 
     fn explain(
@@ -263,20 +262,20 @@ pub trait ControlPlane: Send + Sync + 'static {
         request: ExplainRequest,
     ) -> impl Future<Output = ApiResult<Explanation>> + Send;
 
-    /// What the gateways carry.
+    /// Returns the gateways' current traffic statistics.
     fn traffic(
         &self,
         query: traffic::TrafficQuery,
     ) -> impl Future<Output = ApiResult<TrafficSummary>> + Send;
 
-    /// What they carried, further back than members remember.
+    /// Returns traffic statistics older than the nodes keep.
     fn past(
         &self,
         query: TrafficHistoryQuery,
     ) -> impl Future<Output = ApiResult<TrafficHistory>> + Send;
 }
 
-/// The whole API as a router, and the page where the API has no path.
+/// Builds the API's router, which serves the web UI on all other paths.
 pub fn router<C: ControlPlane>(control_plane: Arc<C>, ui: WebUi) -> Router {
     let whole_body = || axum::middleware::from_fn(receive::buffer_body);
     let authenticate =
@@ -297,8 +296,8 @@ pub fn router<C: ControlPlane>(control_plane: Arc<C>, ui: WebUi) -> Router {
         .with_state(control_plane)
 }
 
-/// What a browser must not do with any answer: guess its type, tell others where it came from, or
-/// keep what was asked with a token.
+/// Sets headers that stop browsers from sniffing the type, sending a referrer, or caching
+/// authenticated responses.
 async fn security_headers(mut response: Response) -> Response {
     let headers = response.headers_mut();
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
@@ -312,8 +311,8 @@ async fn unknown_method(request: Request) -> Response {
     response::ApiError(Problem::new(Code::ReadOnly, detail)).into_response()
 }
 
-/// Lets a request through with its caller, or says why not: the one place that looks at tokens,
-/// cookies and where a write comes from.
+/// Authenticates a request and attaches its principal. This is the only place that checks tokens,
+/// cookies and the origin of writes.
 async fn authenticate<C: ControlPlane>(
     State(control_plane): State<Arc<C>>,
     mut request: Request,
@@ -335,7 +334,7 @@ async fn authenticate<C: ControlPlane>(
     }
 }
 
-/// A token, if one is shown, else a session.
+/// Authenticates by bearer token if there is one, or else by session.
 fn caller<C: ControlPlane>(control_plane: &C, request: &Request) -> Result<Principal, Problem> {
     let headers = request.headers();
     if let Some(header) = headers.get(AUTHORIZATION) {

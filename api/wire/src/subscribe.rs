@@ -1,12 +1,12 @@
-//! The receiving side of the snapshot stream and of the local table.
+//! The receiving side of the snapshot and local table streams.
 //!
 //! ```text
-//! bridge ──Delta(parts)──▶ Assembly ──whole, hashes checked──▶ Receiver::apply ──▶ ack | refused
-//!                             │
-//!                             └─▶ last good on disk, and the deltas since; served after a restart
+//! control plane ──delta chunks──▶ Assembler ──verified──▶ ConfigHandler::apply ──▶ ack | refused
+//!                                    │
+//!                                    └─▶ last good snapshot and later deltas on disk, for restarts
 //! ```
 //!
-//! A stream that breaks is dialled again with backoff; an older revision is never taken.
+//! A broken stream reconnects with backoff. An older revision is never accepted.
 
 mod assembly;
 mod backoff;
@@ -36,41 +36,40 @@ pub use disk::{DiskCache, Error as DiskError};
 pub use snapshot::{Config, Dial, SubscriptionStatus, watch_snapshot};
 pub use table::{AgentLink, TableConfig, restore_table, watch_table};
 
-/// What a gateway or DNS proxy does with what it receives.
+/// The callbacks through which a gateway or DNS proxy receives configuration and sends reports.
 pub trait ConfigHandler: Send + Sync + 'static {
-    /// Puts the snapshot into service; returns when every worker serves it. An error is sent to
-    /// the bridge as a refusal, and the one before stays in service.
+    /// Applies the snapshot and returns when every worker serves it. An error is sent to the
+    /// control plane as a rejection, and the previous snapshot stays in use.
     fn apply(&self, snapshot: Arc<Snapshot>) -> impl Future<Output = Result<(), String>> + Send;
 
-    /// Puts the local table into service.
+    /// Applies the local table.
     fn apply_table(&self, table: Arc<LocalTable>) -> impl Future<Output = ()> + Send;
 
-    /// Explains a made-up request with the health that this part itself sees.
+    /// Explains a hypothetical request, using this component's own view of health.
     fn explain(
         &self,
         request: ExplainRequest,
     ) -> impl Future<Output = Result<Explanation, Problem>> + Send;
 
-    /// What to tell the bridge of traffic next, once there is something. A future that is dropped
-    /// takes nothing with it. A part that carries no traffic has nothing to tell.
+    /// Waits for the next traffic report. Cancel-safe. Never resolves for a component that carries
+    /// no traffic.
     fn next_traffic(&self) -> impl Future<Output = traffic::TrafficReport> + Send {
         std::future::pending()
     }
 
-    /// What to tell the bridge of the federation's limits next; as above.
+    /// Waits for the next report of demand on global rate limits. Cancel-safe.
     fn next_demands(&self) -> impl Future<Output = quota::Demands> + Send {
         std::future::pending()
     }
 
-    /// Takes its shares of them.
+    /// Receives this gateway's shares of the global rate limits.
     fn apply_shares(&self, _shares: &quota::QuotaShares) {}
 
-    /// What people have to put right on this part's machine; `rialto check` gets it by way of the
-    /// agent.
+    /// Problems on this component's machine, which reach `rialto check` through the agent.
     fn findings(&self) -> Option<watch::Receiver<Vec<Finding>>> {
         None
     }
 
-    /// Takes the agent's answer to whether the platform still sends connections here.
+    /// Receives the agent's view of whether the platform still routes connections here.
     fn apply_routing(&self, _routing: Routing) {}
 }

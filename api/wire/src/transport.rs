@@ -19,8 +19,8 @@ pub use server::{bind, bind_local, serve, serve_local};
 /// HTTP/2, the only protocol of the control listeners.
 pub const ALPN: &[u8] = b"h2";
 
-/// Request extension: who sent the request over mutual TLS; `None` is a client without certificate,
-/// whom only a service that says so may answer.
+/// Request extension: the sender's mutual TLS identity. `None` is an anonymous client, which a
+/// service must allow explicitly.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeerIdentity(pub Option<SpiffeId>);
 

@@ -1,5 +1,5 @@
-//! Servers outside the federation, such as collectors and a Prometheus: plain, or with a
-//! certificate as the public web has it. They know no identity of ours, but may ask for headers.
+//! An HTTP client for servers outside the federation, such as collectors and Prometheus. It uses
+//! plaintext or ordinary TLS, presents no Rialto identity, and can add configured headers.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -21,7 +21,7 @@ use crate::client::{exchange, with_query};
 use crate::identity::crypto;
 use crate::limits;
 
-/// Why a server cannot be used at all.
+/// Why a server's configuration is unusable.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("`{0}` is no host that a certificate could name")]
@@ -37,7 +37,7 @@ pub enum Error {
     Url(#[from] InvalidBaseUrl),
 }
 
-/// TLS towards a host, whose certificate the machine's roots or those of a file vouch for.
+/// Returns a TLS connector that verifies `host` against the system's roots or those in `ca_file`.
 pub(crate) fn tls_connector(
     host: &str,
     ca_file: Option<&Path>,
@@ -77,7 +77,7 @@ fn read_anchors(path: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
     }
 }
 
-/// Lines of `NAME: VALUE`; others are left out, as a comment is.
+/// Parses lines of `NAME: VALUE` and skips all others, such as comments.
 pub(crate) fn headers(text: &str) -> HeaderMap {
     let fields = text.lines().filter_map(|line| line.split_once(':'));
     let fields = fields.filter_map(|(name, value)| {
@@ -87,22 +87,22 @@ pub(crate) fn headers(text: &str) -> HeaderMap {
     fields.collect()
 }
 
-/// A server that answers by HTTP, as settings name it.
+/// The configuration of an external HTTP server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ExternalServer {
-    /// `http://HOST:PORT`, `https` for TLS, and the path before its own ones, if it has one.
+    /// `http://HOST:PORT`, or `https` for TLS, with an optional path prefix.
     pub url: BaseUrl,
-    /// A file with what the server asks to be sent, a token for example, as lines of
-    /// `NAME: VALUE`. Read anew for each request.
+    /// A file with request headers, such as a token, as lines of `NAME: VALUE`. It is read for each
+    /// request.
     #[serde(default)]
     pub headers_file: Option<PathBuf>,
-    /// Certificates, in PEM, of those who vouch for a server by TLS; the machine's by default.
+    /// CA certificates in PEM for verifying the server. Defaults to the system's.
     #[serde(default)]
     pub ca_file: Option<PathBuf>,
 }
 
-/// The beginning of all URLs of a server, without a `/` at its end.
+/// A server's base URL, without a trailing `/`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct BaseUrl {
@@ -150,7 +150,7 @@ impl From<BaseUrl> for String {
     }
 }
 
-/// Why there is no answer to use.
+/// Why a request failed.
 #[derive(Debug, thiserror::Error)]
 pub enum FetchError {
     #[error("it cannot be asked")]
@@ -170,7 +170,7 @@ pub enum FetchError {
 }
 
 impl ExternalServer {
-    /// What stands at a path, which begins with `/`.
+    /// Gets the body at `path`, which begins with `/`.
     pub async fn get(&self, path: &str, query: &[(&str, String)]) -> Result<Bytes, FetchError> {
         let request = self.send(Method::GET, with_query(path, query), &[], Bytes::new());
         let request = timeout(limits::WEB_REQUEST_TIMEOUT, request);
@@ -181,7 +181,7 @@ impl ExternalServer {
         Ok(response.into_body())
     }
 
-    /// The response, whatever its status. The caller bounds the time.
+    /// Returns the response, whatever its status. The caller sets the timeout.
     pub(crate) async fn post(
         &self,
         path: &str,
@@ -218,7 +218,7 @@ impl ExternalServer {
         let stream = TcpStream::connect(address).await.map_err(FetchError::Unreachable)?;
         let response = if *is_secure {
             let (host, ca_file) = (authority.host().to_owned(), self.ca_file.clone());
-            // The machine's roots are some hundred files.
+            // Loading the system's roots reads some hundred files.
             let made =
                 spawn_blocking(move || tls_connector(&host, ca_file.as_deref(), b"http/1.1"));
             let (tls, name) = made.await.expect("it does not panic")?;

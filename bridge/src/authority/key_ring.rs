@@ -1,7 +1,7 @@
-//! The sealing keys of a node: `seal.key`, and during a rotation `seal.ID.key`.
+//! A node's sealing keys: `seal.key`, and during a rotation also `seal.ID.key`.
 //!
-//! Every node stores the next key before the state is sealed with it. When the state names that
-//! key, it becomes `seal.key`, and the others are deleted.
+//! Every node stores the next key before the state is sealed with it. Once the state refers to that
+//! key, it becomes `seal.key` and the others are deleted.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -14,7 +14,7 @@ const CURRENT: &str = "seal.key";
 
 #[derive(Debug)]
 pub struct KeyRing {
-    /// `None` where the keys are in memory only.
+    /// `None` if the keys are in memory only.
     directory: Option<PathBuf>,
     /// The current key first.
     keys: Mutex<Vec<SealKey>>,
@@ -27,7 +27,7 @@ impl From<SealKey> for KeyRing {
 }
 
 impl KeyRing {
-    /// The keys in a data directory; `None` before the first start.
+    /// Loads the keys from a data directory. Returns `None` before the first start.
     pub(crate) fn load(directory: &Path) -> Result<Option<Self>, Error> {
         let Some(current) = SealKey::load(&directory.join(CURRENT))? else { return Ok(None) };
         let mut keys = vec![current];
@@ -43,7 +43,7 @@ impl KeyRing {
         Ok(Self { directory: Some(directory.to_owned()), ..key.into() })
     }
 
-    /// The key that the state names; the current one if it names none.
+    /// Returns the key with this ID, or the current key if `id` is `None`.
     pub fn get(&self, id: Option<&str>) -> Result<SealKey, Error> {
         let found = self.keys().iter().find(|key| id.is_none_or(|id| key.id() == id)).cloned();
         found.ok_or_else(|| Error::Missing { id: id.unwrap_or_default().into() })
@@ -62,7 +62,7 @@ impl KeyRing {
         Ok(())
     }
 
-    /// Makes the key that the state names the only one, if it is not the current one yet.
+    /// If `id` is a pending key, makes it current and deletes all others.
     pub(crate) fn promote(&self, id: Option<&str>) -> Result<(), Error> {
         let mut keys = self.keys();
         let Some(next) = keys[1..].iter().find(|key| Some(&*key.id()) == id).cloned() else {
@@ -70,7 +70,7 @@ impl KeyRing {
         };
         if let Some(directory) = &self.directory {
             file::write_private(&directory.join(CURRENT), next.as_bytes()).map_err(Error::File)?;
-            // One that stays is loaded again, and deleted by the next rotation.
+            // A file that cannot be deleted is loaded again, and the next rotation deletes it.
             next_files(directory).iter().for_each(|path| drop(std::fs::remove_file(path)));
         }
         *keys = vec![next];

@@ -1,4 +1,4 @@
-//! The key file of the members, which seals issuer keys in the state.
+//! The sealing key, shared by all nodes, which encrypts the CA keys in the replicated state.
 
 use std::path::{Path, PathBuf};
 
@@ -8,10 +8,10 @@ use rialto_wire::digest::hex;
 use rialto_wire::identity::file;
 
 const KEY_BYTES: usize = 32;
-/// First byte of everything sealed; another scheme gets another number.
+/// The first byte of all sealed data. It identifies the encryption scheme.
 const VERSION: u8 = 1;
 
-/// Why something could not be sealed or opened.
+/// A failure to load, store or use a sealing key.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("the file of the seal key cannot be used")]
@@ -32,22 +32,22 @@ pub enum Error {
     Sealed,
 }
 
-/// 32 bytes that every member of the control plane has in a private file, and nothing else has.
+/// A 32-byte key that only control plane nodes have, each in a private file.
 #[derive(Clone)]
 pub struct SealKey([u8; KEY_BYTES]);
 
 impl SealKey {
-    /// The key from bytes: drawn at the first start, or handed over when a member joins.
+    /// The bytes are generated at the first start, or received when a node joins.
     pub fn from_bytes(bytes: [u8; KEY_BYTES]) -> Self {
         Self(bytes)
     }
 
-    /// A secret: it goes only into the key file and to a member that joins.
+    /// Secret: write it only to the key file, or send it to a joining node.
     pub fn as_bytes(&self) -> &[u8; KEY_BYTES] {
         &self.0
     }
 
-    /// Writes the key to a file that only its owner can read; never over another key.
+    /// Writes the key to a file that only its owner can read. Never overwrites a different key.
     pub fn store(&self, path: &Path) -> Result<(), Error> {
         match Self::load(path) {
             Ok(Some(stored)) if stored.0 == self.0 => Ok(()),
@@ -57,7 +57,7 @@ impl SealKey {
         }
     }
 
-    /// Reads the key file; `None` if there is none, before the first start.
+    /// Reads the key file. Returns `None` if it does not exist, as before the first start.
     pub fn load(path: &Path) -> Result<Option<Self>, Error> {
         let bytes = match file::read_private(path, 2 * KEY_BYTES as u64) {
             Ok(bytes) => bytes,
@@ -100,12 +100,12 @@ impl SealKey {
         Ok(secret.to_vec())
     }
 
-    /// Names the key in the state, and reveals nothing about it.
+    /// Identifies the key in the replicated state without revealing it.
     pub fn id(&self) -> String {
         hex(&self.derive("the name of a sealing key").0[..8])
     }
 
-    /// A key for one purpose, the same on every member.
+    /// Derives a subkey for one purpose. Every node derives the same subkey.
     pub(crate) fn derive(&self, purpose: &str) -> Self {
         let key = hmac::Key::new(hmac::HMAC_SHA256, &self.0);
         let tag = hmac::sign(&key, purpose.as_bytes());

@@ -1,4 +1,4 @@
-//! Secrets of join tokens and of the administrator: shown once, kept as their hash.
+//! Secrets of join tokens and of the admin token. Each is shown once and stored as a hash.
 
 use std::path::Path;
 
@@ -12,21 +12,21 @@ use crate::limits;
 /// Marks an administrator's token, so that scanners for leaked secrets can find it.
 const ADMIN_PREFIX: &str = "rialto-admin.";
 
-/// A secret that was just made. Its text is shown once; the state keeps [`Secret::hash`].
+/// A token secret in plain text. It is shown once; the state stores only its hash.
 pub struct TokenSecret(String);
 
 impl TokenSecret {
-    /// The secret of a join token, from random bytes.
+    /// Builds a join token's secret from random bytes.
     pub fn join_token(random: [u8; 32]) -> Self {
         Self(hex(&random))
     }
 
-    /// The administrator's token, from random bytes.
+    /// Builds an admin token from random bytes.
     pub fn admin_token(random: [u8; 32]) -> Self {
         Self(format!("{ADMIN_PREFIX}{}", hex(&random)))
     }
 
-    /// The administrator's token that somebody else made, from its file.
+    /// Reads a user-supplied admin token from a file.
     pub(crate) fn read(path: &Path) -> anyhow::Result<Self> {
         let file = path.display();
         let bytes = std::fs::read(path).with_context(|| format!("cannot read `{file}`"))?;
@@ -40,7 +40,7 @@ impl TokenSecret {
         Ok(Self(token.to_owned()))
     }
 
-    /// The text to show, once, to who asked for it.
+    /// Returns the plain text, to be shown once to the requester.
     pub fn reveal(&self) -> &str {
         &self.0
     }
@@ -49,14 +49,13 @@ impl TokenSecret {
         Self::hash_of(&self.0)
     }
 
-    /// SHA-256 in hex, as the state keeps it. Not salted and not slow: what is hashed has 256 bits
-    /// of chance, which no dictionary holds.
+    /// Returns the hex SHA-256 that the state stores. It needs no salt or slow hash, because a
+    /// token has 256 bits of entropy.
     pub fn hash_of(token: &str) -> String {
         hex(&sha256(token.as_bytes()))
     }
 
-    /// Whether `shown` is the secret with this hash, in a time that does not depend on where they
-    /// differ.
+    /// Checks in constant time whether `token` has this hash.
     pub fn verify(token: &str, known_hash: &str) -> bool {
         verify_slices_are_equal(Self::hash_of(token).as_bytes(), known_hash.as_bytes()).is_ok()
     }

@@ -1,4 +1,4 @@
-//! What a subscriber lacks of what is published, in the form that it reads.
+//! Tracks what a subscriber has, and computes its next delta in a format that it can read.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -11,21 +11,21 @@ use rialto_wire::grpc::{Delta, Entry, EntryName};
 use super::{EncodedEntry, Entries, PublishedSnapshot};
 use crate::limits;
 
-/// What one subscriber holds, as far as it is known.
+/// The known state of one subscriber.
 #[derive(Debug, Default)]
 pub struct DeltaCursor {
     reader: Format,
     revision: Revision,
     baseline: DeltaBaseline,
-    /// Names that were removed at revisions of which the subscriber has not said that it took them.
+    /// Names removed at revisions that the subscriber has not acknowledged yet.
     removed: VecDeque<(Revision, Vec<String>)>,
     sent_revision: Option<Revision>,
 }
 
 #[derive(Debug)]
 enum DeltaBaseline {
-    /// What the subscriber said, by hash. An empty hash stands for an entry that was sent, but
-    /// perhaps not taken.
+    /// The hashes that the subscriber reported. An empty hash marks an entry that was sent but may
+    /// not have been applied.
     Reported(BTreeMap<String, Bytes>),
     Sent(Entries),
 }
@@ -37,13 +37,14 @@ impl Default for DeltaBaseline {
 }
 
 impl DeltaCursor {
-    /// From what the subscriber says it has.
+    /// Starts from the entries that the subscriber reports having.
     pub fn new(reader: Format, revision: Revision, have: Vec<EntryName>) -> Self {
         let hashes = have.into_iter().map(|entry| (entry.name, entry.hash)).collect();
         Self { reader, revision, baseline: DeltaBaseline::Reported(hashes), ..Self::default() }
     }
 
-    /// The parts of the delta that takes the subscriber to `published`; none if it is there.
+    /// Returns the parts of the delta that brings the subscriber to `published`, or none if it is
+    /// up to date.
     pub fn advance(&mut self, published: &PublishedSnapshot) -> Vec<Delta> {
         let revision = published.revision;
         if self.sent_revision == Some(revision) || revision < self.revision {
@@ -62,13 +63,13 @@ impl DeltaCursor {
         split_delta(revision, missing, removed)
     }
 
-    /// The subscriber has everything up to `revision`.
+    /// Records that the subscriber has everything up to `revision`.
     pub fn ack(&mut self, revision: Revision) {
         self.removed.retain(|(removed, _)| *removed > revision);
     }
 
-    /// The subscriber did not take what was sent last: send all of it again next time, and take
-    /// nothing for removed.
+    /// Records that the subscriber rejected the last delta. The next delta resends all entries and
+    /// all unacknowledged removals.
     pub fn nack(&mut self) {
         let mut hashes: BTreeMap<String, Bytes> = match std::mem::take(&mut self.baseline) {
             DeltaBaseline::Reported(hashes) => {
@@ -85,7 +86,7 @@ impl DeltaCursor {
 }
 
 impl DeltaBaseline {
-    /// What is to be sent to a reader of this format, and the names of what is to go.
+    /// Returns the entries to send to a reader of this format, and the names to remove.
     fn diff(&self, published: &Entries, reader: Format) -> (Vec<Entry>, Vec<String>) {
         match self {
             Self::Reported(hashes) => {
@@ -115,7 +116,7 @@ impl DeltaBaseline {
     }
 }
 
-/// Cuts a delta into messages of a bounded size.
+/// Splits a delta into messages of limited size.
 fn split_delta(revision: Revision, entries: Vec<Entry>, removed: Vec<String>) -> Vec<Delta> {
     let part = || Delta { revision: Some(revision.into()), ..Delta::default() };
     let mut parts = vec![Delta { removed, ..part() }];

@@ -1,5 +1,4 @@
-//! A log that begins with a state and one member: the first of a federation, or the last that is
-//! left of one.
+//! Creates a log that starts from a given state with a single member, for bootstrap and recovery.
 
 use std::path::Path;
 
@@ -21,7 +20,8 @@ pub enum InitLogError {
     Snapshot(#[from] snapshot::Error),
 }
 
-/// Fills an empty folder, so that `member` goes on alone from `state`, the next thing after `end`.
+/// Initializes an empty directory so that `member` continues alone from `state`, at the index after
+/// `end`.
 pub fn init_log(
     dir: &Path,
     member: MemberId,

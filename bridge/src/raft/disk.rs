@@ -1,4 +1,4 @@
-//! The folder of one member as a flat set of files: the seam at which a simulation injects faults.
+//! A node's Raft directory as a flat set of files. Simulation tests inject faults at this trait.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Write};
@@ -10,18 +10,18 @@ pub(super) mod memory;
 #[cfg(test)]
 mod tests;
 
-/// What the log and the snapshots ask of a file system.
+/// The file system operations that the log and snapshots need.
 ///
-/// An error of `create`, `write` or `sync` leaves the file in an unknown state. Callers never try
-/// again: after a failed flush the kernel may have dropped the dirty pages and report success.
+/// An error from `create`, `write` or `sync` leaves the file in an unknown state. Callers must not
+/// retry: after a failed flush, the kernel may drop the dirty pages and then report success.
 pub trait Disk: Send {
     /// Names of all files, in no particular order.
     fn list(&self) -> io::Result<Vec<String>>;
 
     fn read(&self, name: &str) -> io::Result<Vec<u8>>;
 
-    /// Makes a file of `size` bytes: `content`, then zeros. Durable on return, and a crash leaves
-    /// either the whole file or none.
+    /// Creates a file of `size` bytes: `content`, padded with zeros. It is durable on return, and a
+    /// crash leaves either the whole file or none.
     fn create(&mut self, name: &str, content: &[u8], size: u64) -> io::Result<()>;
 
     /// Writes inside a file made by `create`; durable only after `sync`.
@@ -31,11 +31,11 @@ pub trait Disk: Send {
 
     fn remove(&mut self, name: &str) -> io::Result<()>;
 
-    /// The file as an operator finds it.
+    /// The path to show in messages.
     fn path(&self, name: &str) -> PathBuf;
 }
 
-/// A folder of the real file system, held by one process at a time.
+/// A directory on the real file system, locked by one process at a time.
 #[derive(Debug)]
 pub struct RaftDir {
     path: PathBuf,
@@ -73,7 +73,7 @@ impl RaftDir {
             }
             Err(TryLockError::Error(source)) => return Err(prepare(source)),
         }
-        // What a crash left half made was never acknowledged.
+        // Temporary files left by a crash were never acknowledged.
         for name in names(path).map_err(prepare)? {
             if name.ends_with(TEMP_SUFFIX) {
                 fs::remove_file(path.join(name)).map_err(prepare)?;

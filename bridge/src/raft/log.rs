@@ -1,8 +1,8 @@
-//! The write-ahead log of one member: segments of frames, one flush per batch, every byte checked.
+//! A node's write-ahead log: segment files of checksummed frames, with one flush per batch.
 //!
-//! Segments are prefilled with zeros: a commit then changes no file size (a third less time per
-//! flush than a growing file), a full disk shows when a segment is made and not in the middle of a
-//! write, and a file that is too short is damage and not a torn tail.
+//! Segments are prefilled with zeros, for three reasons. A commit does not change the file size,
+//! which makes a flush a third faster. A full disk is detected when a segment is created, not in
+//! the middle of a write. A short file is always corruption, never a torn tail.
 
 use std::io;
 use std::path::PathBuf;
@@ -31,7 +31,8 @@ pub(super) struct LogBatch {
     pub(super) hard_state: Option<HardState>,
 }
 
-/// What a log starts from; one frame, so that a crash leaves all of it or an empty segment.
+/// The initial contents of a log. They are one frame, so a crash leaves all of it or an empty
+/// segment.
 #[derive(Debug, Default)]
 pub(super) struct InitialState {
     pub(super) snapshot_mark: SnapshotMark,
@@ -39,16 +40,16 @@ pub(super) struct InitialState {
     pub(super) hard_state: HardState,
 }
 
-/// What the log says after a restart.
+/// The state recovered from the log at startup.
 #[derive(Debug, Default, PartialEq, Clone)]
 pub(super) struct Recovered {
     pub(super) owner: LogOwner,
     pub(super) snapshot_mark: SnapshotMark,
     pub(super) membership: Membership,
     pub(super) hard_state: HardState,
-    /// Without a gap from the entry after `snapshot_mark.base`.
+    /// Contiguous, starting at the entry after `snapshot_mark.base`.
     pub(super) entries: Vec<Entry>,
-    /// The file and offset at which a write that never ended was cut off.
+    /// The file and offset at which a torn write was truncated.
     pub(super) torn: Option<(PathBuf, u64)>,
 }
 
@@ -98,7 +99,7 @@ pub enum Error {
     Short { path: PathBuf, commit: u64, last: u64 },
 }
 
-/// The open log; the folder is passed to each call because the snapshots share it.
+/// An open log. Each call takes the disk as an argument, because the snapshots share it.
 #[derive(Debug)]
 pub(super) struct Wal {
     sizes: Sizes,
@@ -106,7 +107,7 @@ pub(super) struct Wal {
     /// Where the next frame goes in the last segment.
     position: usize,
     sequence: u64,
-    /// What a new segment repeats at its start, so that older ones can go.
+    /// Repeated at the start of each new segment, so that older segments can be deleted.
     checkpoint: Checkpoint,
 }
 
@@ -118,13 +119,13 @@ struct Checkpoint {
     hard_state: HardState,
 }
 
-/// Reads and checks everything, without a word of its own in the log.
+/// Reads and verifies the whole log without appending to it.
 pub(super) fn recover(disk: &mut dyn Disk) -> Result<Option<Recovered>, Error> {
     Ok(segment::scan(disk)?.map(|scan| scan.recovered))
 }
 
 impl Wal {
-    /// Reads and checks everything. `None` when the folder holds no log.
+    /// Reads and verifies the whole log. Returns `None` if the directory has no log.
     pub(super) fn open(
         disk: &mut dyn Disk,
         sizes: Sizes,
@@ -146,13 +147,13 @@ impl Wal {
         log.rewrite_tail(disk)?;
         log.checkpoint.owner.boot += 1;
         recovered.owner = log.checkpoint.owner;
-        // A start that cannot write should fail here and not at the first vote.
+        // A node that cannot write should fail at startup, not at its first vote.
         log.write(disk, log.checkpoint.records())?;
         Ok(Some((log, recovered)))
     }
 
-    /// After a flush that failed, the kernel may show bytes that are not on the disk and will never
-    /// write them: what counts from now on is written once more. Older segments were flushed.
+    /// Rewrites and flushes the last segment. After a failed flush, the kernel may return bytes
+    /// that are not on disk and never will be. Older segments are known to be flushed.
     fn rewrite_tail(&self, disk: &mut dyn Disk) -> Result<(), Error> {
         let Some(name) = self.segments.last().map(segment::Segment::name) else { return Ok(()) };
         let bytes = disk.read(&name).map_err(|source| io_error(disk, "read", &name, source))?;
@@ -161,7 +162,7 @@ impl Wal {
         disk.sync(&name).map_err(|source| io_error(disk, "flush", &name, source))
     }
 
-    /// A new log. Refuses nothing: the caller knows that the folder is empty.
+    /// Creates a log. The caller must have checked that the directory is empty.
     pub(super) fn create(
         disk: &mut dyn Disk,
         sizes: Sizes,
@@ -189,8 +190,8 @@ impl Wal {
         let mut records = Vec::new();
         records.extend(batch.snapshot_mark.map(WalRecord::SnapshotMark));
         records.extend(batch.membership.map(WalRecord::Membership));
-        // A batch may take several frames, and a crash may keep only the first: term and vote go
-        // before the entries, the commit index that may count them goes after.
+        // A batch may span several frames, and a crash may keep only the first. So write the term
+        // and vote before the entries, and a commit index that covers them after.
         if let Some(hard_state) = &batch.hard_state {
             let mut early = hard_state.clone();
             early.commit = early.commit.min(commit_before.max(mark_index));
@@ -216,7 +217,7 @@ impl Wal {
         Ok(())
     }
 
-    /// As it is on disk.
+    /// The commit index on disk.
     pub(super) fn commit(&self) -> u64 {
         self.checkpoint.hard_state.commit
     }
@@ -295,7 +296,7 @@ impl Wal {
 }
 
 impl Checkpoint {
-    /// Takes over what is durable by now; a segment begun in the middle of a batch repeats no more.
+    /// Applies records that are now durable. A segment started mid-batch must repeat only those.
     fn update(&mut self, written: &mut Vec<WalRecord>) {
         for record in written.drain(..) {
             match record {
@@ -334,7 +335,7 @@ impl Recovered {
                 if entry.index > first + known {
                     return Err("an entry leaves a gap to the one before it");
                 }
-                // Below the first one: it replaced a tail whose beginning went with older segments.
+                // An index below the first entry replaces a tail that started in a deleted segment.
                 self.entries.truncate(entry.index.saturating_sub(first) as usize);
                 self.entries.push(entry);
             }
@@ -343,14 +344,14 @@ impl Recovered {
     }
 }
 
-/// Keeps what follows `base`; nothing, when the entries belong to another history.
+/// Keeps the entries after `base`, or none if they conflict with it.
 pub(super) fn discard_below(entries: &mut Vec<Entry>, base: LogPosition) {
     let Some((first, term)) = entries.first().map(|entry| (entry.index, entry.term)) else {
         return;
     };
     if first > base.index {
-        // Terms never fall: what is older than the base does not follow it. Only a log whose older
-        // segments are gone begins like this.
+        // Terms never decrease, so an entry with an older term cannot follow the base. This happens
+        // only after older segments were deleted.
         if term < base.term {
             entries.clear();
         }

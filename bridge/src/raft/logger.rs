@@ -1,4 +1,4 @@
-//! raft's log lines as tracing events, one level lower: its news is our detail.
+//! Forwards the `raft` crate's logs to `tracing`, with info and debug lowered by one level.
 
 use slog::{Drain, KV, Level, Logger, Never, OwnedKVList, Record, o};
 use std::fmt::{Arguments, Write};

@@ -1,4 +1,5 @@
-//! One member: node, log, snapshots, state machine and callers, driven by events without a clock.
+//! One Raft replica: its node, log, snapshots, state machine and pending requests. It is driven by
+//! events and reads no clock.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -27,7 +28,8 @@ use super::{
     RaftStatus, ReceivedSnapshot, SnapshotError, StartMode, StateMachine,
 };
 
-/// Why a member must end its process: what is on disk, or in memory, cannot be trusted any more.
+/// A fatal error: the state on disk or in memory can no longer be trusted, so the process must
+/// exit.
 #[derive(Debug, thiserror::Error)]
 pub enum FatalError {
     #[error("the raft log failed")]
@@ -94,7 +96,7 @@ pub(super) struct Replica {
     applied: u64,
     snapshot_interval: u64,
     bytes_since_snapshot: usize,
-    /// The file of a snapshot whose message raft is about to judge.
+    /// A received snapshot whose message raft is about to process.
     received: Option<PendingSnapshot>,
     last_contact: BTreeMap<MemberId, Instant>,
 }
@@ -104,8 +106,8 @@ struct PendingSnapshot {
     file: Bytes,
 }
 
-/// The beginning of every federation, so that a new member always starts from a snapshot and one
-/// that lost its data is told apart from it.
+/// The position of every federation's initial snapshot. A new member therefore always starts from a
+/// snapshot, which distinguishes it from a member that lost its data.
 const FIRST: LogPosition = LogPosition { index: 1, term: 1 };
 
 impl Replica {
@@ -172,7 +174,8 @@ impl Replica {
     pub(super) fn tick(&mut self) -> Result<(), FatalError> {
         self.node.tick();
         self.requests.tick();
-        // Raft needs no durable commit index, but a member that starts alone shows what it knows.
+        // Raft does not need a durable commit index, but it lets a node that restarts without a
+        // quorum serve what it knows.
         let hard_state = self.node.hard_state();
         if hard_state.commit > self.log.commit() {
             let batch = LogBatch { hard_state: Some(hard_state), ..LogBatch::default() };
@@ -207,7 +210,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Does all that raft wants done: the one place that handles its output.
+    /// Processes all of raft's pending output: send, persist, apply. Nothing else handles that
+    /// output.
     pub(super) fn process_ready(&mut self) -> Result<(), FatalError> {
         if let Some(id) = self.requests.start_read_batch() {
             self.node.read(id);
@@ -280,7 +284,7 @@ impl Replica {
         }
     }
 
-    /// One that hands over is still the leader, and takes nothing more.
+    /// A leader that is transferring leadership rejects requests, and must not name itself.
     fn not_leader(&self) -> Error {
         Error::NotLeader { leader: self.node.leader().filter(|leader| *leader != self.id) }
     }
@@ -319,7 +323,7 @@ impl Replica {
                 return Ok(());
             }
         };
-        // Whatever else waits must not stand between the message and its file.
+        // Process pending output first, so that the next output belongs to this snapshot.
         self.process_ready()?;
         let position = snapshot.position;
         self.received = Some(PendingSnapshot { snapshot, file });
@@ -336,7 +340,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Sends; returns the members to whom it could not.
+    /// Sends the messages. Returns the members whose messages were dropped.
     fn send(&self, messages: Vec<OutgoingRaftMessage>) -> Vec<MemberId> {
         let mut dropped = Vec::new();
         for OutgoingRaftMessage { to, message, snapshot } in messages {
@@ -450,14 +454,14 @@ impl Replica {
     }
 }
 
-/// Begins an empty folder as `options.start` allows.
+/// Initializes an empty directory according to `options.start`.
 fn init_storage(
     options: &RaftOptions,
     disk: &mut dyn Disk,
     machine: &dyn StateMachine,
     sizes: log::Sizes,
 ) -> Result<(Wal, Recovered), RaftStartError> {
-    // A crash in the middle of a bootstrap leaves the first snapshot alone.
+    // A crash during bootstrap can leave the initial snapshot without a log.
     let leftover = snapshot::list(disk)?;
     if leftover.iter().any(|position| *position != FIRST) {
         return Err(RaftStartError::LogLost);
@@ -496,7 +500,7 @@ fn restore_snapshot(
     Ok(SnapshotInfo { position, conf_state: snapshot.conf_state })
 }
 
-/// A bad message is dropped; one that proves our own data lost ends this member.
+/// Drops an invalid message. A message that proves this member lost data is fatal.
 fn handle_step_error(from: MemberId, error: StepError) -> Result<(), FatalError> {
     if let StepError::DataLost { .. } = error {
         return Err(FatalError::DataLost(error.to_string()));

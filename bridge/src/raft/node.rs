@@ -1,11 +1,11 @@
-//! raft's `RawNode` without IO and clock: messages and ticks in, one `Output` at a time out.
+//! Wraps raft's `RawNode` without I/O or a clock: it takes messages and ticks, and yields one
+//! `ReadyBatch` at a time.
 //!
 //! ```text
-//! step, tick, propose, read --> [ Node ] --> take_output --> flush it --> persisted --> apply --> applied
+//! step, tick, propose, read --> [ RaftNode ] --> take_output --> flush --> persisted --> apply --> applied
 //! ```
 //!
-//! The only file that calls `RawNode`. What raft answers with a panic is checked before it is
-//! asked.
+//! This is the only file that calls `RawNode`. It validates any input that would make raft panic.
 
 use crate::limits::{
     RAFT_APPEND_BYTES_MAX, RAFT_COMMITTED_BYTES_MAX, RAFT_INFLIGHT_APPENDS_MAX,
@@ -27,7 +27,7 @@ use super::{MemberId, MembershipChange, RaftRole};
 #[derive(Debug, Clone)]
 pub(super) struct Config {
     pub(super) member: MemberId,
-    /// Equal bounds plus one make the timeout certain, for tests.
+    /// Tests set the maximum to the minimum plus one, for a deterministic timeout.
     pub(super) election_ticks_min: usize,
     pub(super) election_ticks_max: usize,
     pub(super) heartbeat_ticks: usize,
@@ -35,7 +35,7 @@ pub(super) struct Config {
     pub(super) applied: u64,
 }
 
-/// Unique over all members and restarts: `boot` grows with each opening of the log.
+/// Unique across members and restarts, because `boot` increases each time the log is opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct RequestId {
     pub(super) member: u64,
@@ -51,7 +51,7 @@ pub(super) struct OutgoingRaftMessage {
     pub(super) snapshot: Option<LogPosition>,
 }
 
-/// What to send at once, and what to make durable before calling `persisted`.
+/// Messages to send immediately, and data to persist before calling `persisted`.
 #[derive(Debug)]
 pub(super) struct ReadyBatch {
     pub(super) messages: Vec<OutgoingRaftMessage>,
@@ -62,7 +62,7 @@ pub(super) struct ReadyBatch {
     pub(super) hard_state: Option<HardState>,
 }
 
-/// What became allowed by the flush.
+/// Messages to send and entries to apply once the flush is done.
 #[derive(Debug)]
 pub(super) struct AfterFlush {
     pub(super) messages: Vec<OutgoingRaftMessage>,
@@ -98,7 +98,7 @@ pub(super) enum StepError {
     Blank,
     #[error("member {0} is not a member here")]
     Unknown(MemberId),
-    /// Not the message's fault: this member must stop.
+    /// The message is valid, but this member must stop.
     #[error(
         "the other members know that member {member} had data up to entry {known}, but its folder \
          has {last}; its data was lost, so remove the folder and join again as a new member"
@@ -147,12 +147,12 @@ impl RaftNode {
             max_committed_size_per_ready: RAFT_COMMITTED_BYTES_MAX,
             check_quorum: true,
             pre_vote: true,
-            // A lease would trust clocks.
+            // Lease-based reads would depend on clocks.
             read_only_option: ReadOnlyOption::Safe,
             ..raft::Config::default()
         };
         let mut raw = RawNode::new(&raft_config, state, &logger())?;
-        // Nobody else can win, so there is nothing to wait for.
+        // A sole voter always wins, so skip the election timeout.
         let alone = members.conf_state.voters == [config.member.get()]
             && members.conf_state.voters_outgoing.is_empty();
         if alone {
@@ -166,12 +166,12 @@ impl RaftNode {
         // raft 0.7 leaves a joint membership by itself only if the leader that entered it stays.
         let joint = !self.members.conf_state.voters_outgoing.is_empty();
         if joint && self.is_leader() && !self.raw.raft.has_pending_conf() {
-            // Refused only when leadership is moving; the next tick asks again.
+            // This fails only during a leadership transfer; the next tick retries.
             let _ = self.raw.propose_conf_change(Vec::new(), ConfChangeV2::default());
         }
     }
 
-    /// `has_snapshot` says that the file which this message announces has arrived.
+    /// `has_snapshot` is the position of the snapshot file that arrived with this message.
     pub(super) fn step(
         &mut self,
         from: MemberId,
@@ -183,7 +183,7 @@ impl RaftNode {
         self.raw.step(message).map_err(|_| StepError::Unknown(from))
     }
 
-    /// The index that the command will have if it is ever committed under this leader.
+    /// Returns the index that the command will have if it is committed under this leader.
     pub(super) fn propose(&mut self, id: RequestId, command: Bytes) -> Result<u64, ProposeError> {
         if !self.is_leader() || self.raw.raft.lead_transferee.is_some() {
             return Err(ProposeError::NotLeader);
@@ -200,12 +200,12 @@ impl RaftNode {
         if !self.is_leader() {
             return Err(ProposeError::NotLeader);
         }
-        // raft would replace the proposal by an empty entry and say nothing.
+        // raft would silently replace the proposal with an empty entry.
         if self.raw.raft.has_pending_conf() || !self.members.conf_state.voters_outgoing.is_empty() {
             return Err(ProposeError::ChangePending);
         }
         let mut proposal = ConfChangeV2::default();
-        // One step where one member changes: no loss can fall between two.
+        // A single-member change takes one step, so a failure cannot leave it half done.
         proposal.set_transition(ConfChangeTransition::Auto);
         match change {
             MembershipChange::AddLearner(member) => {
@@ -223,7 +223,7 @@ impl RaftNode {
             MembershipChange::Remove(member) if !is_member(&self.members.conf_state, *member) => {
                 return Err(ProposeError::NotMember(*member));
             }
-            // Another one has to lead first; it takes the change when it is asked again.
+            // Transfer leadership first. The caller retries the change at the new leader.
             MembershipChange::Remove(member) if *member == self.member => {
                 self.transfer_leadership();
                 return Err(ProposeError::NotLeader);
@@ -238,7 +238,7 @@ impl RaftNode {
         Ok(self.raw.raft.raft_log.last_index())
     }
 
-    /// Lets the voter lead that has the most of the log, if there is another one.
+    /// Transfers leadership to the most up-to-date other voter, if there is one.
     pub(super) fn transfer_leadership(&mut self) {
         let voters = self.members.conf_state.voters.iter().filter_map(|id| MemberId::new(*id));
         let others = voters.filter(|voter| *voter != self.member);
@@ -248,7 +248,8 @@ impl RaftNode {
         }
     }
 
-    /// The answer comes as a read of an `Output`, or never: the caller asks again.
+    /// Requests a read index. It arrives in `ReadyBatch::reads`, or never, so the caller must
+    /// retry.
     pub(super) fn read(&mut self, id: RequestId) {
         self.raw.read_index(id.to_bytes());
     }
@@ -262,7 +263,7 @@ impl RaftNode {
         self.raw.report_snapshot(member.get(), status);
     }
 
-    /// `None` when nothing is to be done. No other call may come before `persisted`.
+    /// Returns `None` if there is nothing to do. Otherwise the next call must be `persisted`.
     pub(super) fn take_output(&mut self) -> Option<ReadyBatch> {
         if self.ready.is_some() || !self.raw.has_ready() {
             return None;
@@ -281,14 +282,14 @@ impl RaftNode {
                 conf_state: metadata.get_conf_state().clone(),
             }
         });
-        // A commit index alone is learned again after a restart; it goes along with the next flush.
+        // A new commit index alone needs no flush: it is relearned after a restart.
         let hard_state = ready.must_sync().then(|| self.raw.raft.hard_state());
         let entries = ready.take_entries();
         self.ready = Some(ready);
         Some(ReadyBatch { messages, reads, snapshot, entries, hard_state })
     }
 
-    /// The last `Output` is durable.
+    /// Reports that the last `ReadyBatch` is durable.
     pub(super) fn persisted(&mut self, output: ReadyBatch) -> AfterFlush {
         let mut ready = self.ready.take().expect("an output is persisted once");
         if let Some(snapshot) = output.snapshot {
@@ -310,8 +311,8 @@ impl RaftNode {
         }
     }
 
-    /// The new members, to be made durable with `index` before anything else is done; `None` when
-    /// they were restored from a later index or the change did not fit.
+    /// Returns the new membership, which the caller must persist before anything else. Returns
+    /// `None` if the membership was restored from a later index or the change is invalid.
     pub(super) fn apply_membership(
         &mut self,
         index: u64,
@@ -325,7 +326,7 @@ impl RaftNode {
                 self.members = Membership { index, conf_state };
                 Some(self.members.clone())
             }
-            // All members refuse it alike: it is judged by the members before it.
+            // Every member rejects it, because each validates it against the same membership.
             Err(error) => {
                 tracing::warn!(index, %error, "membership change refused");
                 None
@@ -337,7 +338,7 @@ impl RaftNode {
         self.raw.advance_apply_to(index);
     }
 
-    /// Our own snapshot is durable and the log below `base` is not needed any more.
+    /// Reports that a local snapshot is durable, so the log before `base` can be dropped.
     pub(super) fn set_snapshot(&mut self, snapshot: SnapshotInfo, base: LogPosition) {
         self.raw.mut_store().set_snapshot(snapshot, base);
     }
@@ -350,7 +351,7 @@ impl RaftNode {
         &self.members
     }
 
-    /// With a commit index that the durable log covers.
+    /// Returns the hard state, with the commit index capped at the end of the durable log.
     pub(super) fn hard_state(&self) -> HardState {
         let mut hard_state = self.raw.raft.hard_state();
         hard_state.commit = hard_state.commit.min(self.raw.store().last().index);
@@ -382,7 +383,7 @@ impl RaftNode {
         }
     }
 
-    /// What the leader knows to be durable at `member`.
+    /// The last index that the leader knows to be durable at `member`.
     pub(super) fn matched(&self, member: MemberId) -> Option<u64> {
         if !self.is_leader() {
             return None;
@@ -390,7 +391,7 @@ impl RaftNode {
         self.raw.raft.prs().get(member.get()).map(|progress| progress.matched)
     }
 
-    /// Whether the members are known, and this one is none of them.
+    /// Whether the membership is known and excludes this member.
     pub(super) fn is_removed(&self) -> bool {
         !self.is_blank() && !is_member(&self.members.conf_state, self.member)
     }
@@ -418,7 +419,8 @@ impl RaftNode {
                 if self.is_blank() { Err(StepError::Blank) } else { Ok(()) }
             }
             MessageType::MsgHeartbeat => {
-                // The leader sends what this member once acknowledged. raft would panic.
+                // The leader's commit index covers only what this member acknowledged, so a higher
+                // one means data loss. raft would panic.
                 let last = self.raw.raft.raft_log.last_index();
                 if current && message.commit > last {
                     return Err(StepError::DataLost {
@@ -540,7 +542,7 @@ pub(super) fn committed_entry(mut entry: Entry) -> Committed {
             Ok(change) => CommittedKind::Membership(change),
             Err(_) => CommittedKind::Noop,
         },
-        // The first form of membership changes is never proposed here.
+        // `ConfChange` (v1) is never proposed here.
         EntryType::EntryConfChange => CommittedKind::Noop,
     };
     Committed { index: entry.index, id, kind }

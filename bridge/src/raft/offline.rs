@@ -1,4 +1,4 @@
-//! What a member's folder holds, read without the member: it may be stopped, or run meanwhile.
+//! Reads a node's Raft directory without modifying it. The node may be stopped or running.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use super::log;
 use super::node::{Committed, CommittedKind, committed_entry};
 use super::snapshot;
 
-/// The oldest state that the log continues, and the commands after it, each with its index.
+/// The oldest snapshot that the log continues from, and the later commands with their indexes.
 #[derive(Debug)]
 pub struct LogContents {
     pub state: Vec<u8>,
@@ -18,19 +18,19 @@ pub struct LogContents {
     pub end: LogEnd,
 }
 
-/// Where a log ends.
+/// The last position of a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogEnd {
     pub index: u64,
     pub term: u64,
 }
 
-/// How much of a log counts.
+/// How much of the log to read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LogExtent {
-    /// What the member knew to be on a majority.
+    /// Only the entries that the node knew to be committed.
     Committed,
-    /// Also what it had from a leader and knew nothing more of.
+    /// Also the entries that may not have been committed.
     All,
 }
 
@@ -71,7 +71,7 @@ pub fn read(dir: &Path, extent: LogExtent) -> Result<LogContents, ReadLogError> 
     Ok(LogContents { state: snapshot.state, commands: commands.collect(), end })
 }
 
-/// Leaves what it reads as it is: also a write that never ended, which a start would cut.
+/// Ignores all writes, so even a torn write, which a normal start truncates, stays as it is.
 struct ReadOnlyDisk(PathBuf);
 
 impl Disk for ReadOnlyDisk {

@@ -1,4 +1,4 @@
-//! Callers that wait: for their proposal to be applied, or for a read index to be confirmed.
+//! Pending requests: proposals that wait to be applied, and reads that wait for a read index.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ pub(super) enum ProposalReply {
 #[derive(Debug)]
 pub(super) enum ProposalOutcome {
     Applied(Bytes),
-    /// The members of that moment did not fit the change.
+    /// The change was not valid for the membership at that index.
     Refused,
 }
 
@@ -31,14 +31,14 @@ pub(super) type ReadReply = oneshot::Sender<Result<u64, Error>>;
 #[derive(Debug)]
 pub(super) struct PendingRequests {
     last: RequestId,
-    /// By the index that a proposal has if it is ever committed.
+    /// Keyed by the index that a proposal has if it is committed.
     proposals: BTreeMap<u64, PendingProposal>,
     reads: Reads,
 }
 
 #[derive(Debug)]
 struct PendingProposal {
-    /// In which this member led.
+    /// The term in which it was proposed.
     term: u64,
     id: RequestId,
     reply: ProposalReply,
@@ -46,10 +46,10 @@ struct PendingProposal {
 
 #[derive(Debug, Default)]
 struct Reads {
-    /// Came since the last question; one question serves them all.
+    /// Reads that arrived since the last read index request. One request serves them all.
     queued: Vec<ReadReply>,
     in_flight: BTreeMap<RequestId, ReadBatch>,
-    /// By the index that must be applied first.
+    /// Keyed by the index that must be applied first.
     confirmed: BTreeMap<u64, Vec<ReadReply>>,
 }
 
@@ -80,7 +80,8 @@ impl PendingRequests {
         }
     }
 
-    /// The entry at `index` was applied; who waits there, waits for it or has lost its place.
+    /// Completes the proposal that waits for `index`, or fails it if another entry was applied
+    /// there.
     pub(super) fn applied(
         &mut self,
         index: u64,
@@ -96,8 +97,8 @@ impl PendingRequests {
             reply.send(index, outcome);
             return;
         }
-        // Another leader's entry stands there, and what we proposed after it is gone too; but not
-        // what we proposed when we led again.
+        // Another leader's entry replaced ours, so our later proposals of that term are lost too.
+        // Proposals from a later term are kept.
         reply.fail(Error::NotLeader { leader });
         let (gone, later) =
             self.proposals.split_off(&index).into_iter().partition(|(_, it)| it.term <= term);
@@ -106,7 +107,7 @@ impl PendingRequests {
         gone.into_values().for_each(|it| it.reply.fail(Error::NotLeader { leader }));
     }
 
-    /// A snapshot took the place of all entries up to `index`; what became of each is not known.
+    /// Fails all proposals up to `index`. A snapshot replaced them, so their outcome is unknown.
     pub(super) fn replaced(&mut self, index: u64) {
         let later = self.proposals.split_off(&(index + 1));
         for proposal in std::mem::replace(&mut self.proposals, later).into_values() {
@@ -118,7 +119,7 @@ impl PendingRequests {
         self.reads.queued.push(reply);
     }
 
-    /// The question to ask raft now, if anyone has one.
+    /// Starts a read index request for the queued reads, if there are any.
     pub(super) fn start_read_batch(&mut self) -> Option<RequestId> {
         if self.reads.queued.is_empty() {
             return None;
@@ -145,7 +146,7 @@ impl PendingRequests {
         }
     }
 
-    /// Forgets callers that gave up and asks again for reads that got no answer.
+    /// Drops cancelled requests and requeues reads that got no response.
     pub(super) fn tick(&mut self) {
         self.proposals.retain(|_, proposal| !proposal.reply.is_closed());
         for replies in self.reads.confirmed.values_mut() {

@@ -1,10 +1,11 @@
-//! Snapshots of the state machine in files: made aside, checked block by block, the last two kept.
+//! State machine snapshot files. They are written atomically and checksummed per block, and the
+//! last two are kept.
 //!
 //! ```text
 //! | magic 8 | index 8 | term 8 | body length 8 | crc 4 | { block of up to 64 KiB | crc 4 }... |
 //! ```
 //!
-//! The body is the membership, length first, then the state. The same bytes travel to a peer.
+//! The body is the length-prefixed membership, then the state. Peers are sent the same bytes.
 
 use std::io;
 use std::path::PathBuf;
@@ -50,7 +51,7 @@ pub enum Error {
     Missing { path: PathBuf },
 }
 
-/// Where a file that was not read from disk is wrong.
+/// Corruption in snapshot bytes, which need not come from a local file.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the snapshot is damaged at byte {offset}: {what}")]
 pub(super) struct Corruption {
@@ -148,7 +149,7 @@ pub(super) fn load(disk: &dyn Disk, position: LogPosition) -> Result<RaftSnapsho
     Ok(snapshot)
 }
 
-/// Removes all but the newest two up to `newest`, and those above it, which no log refers to.
+/// Keeps the last two snapshots up to `newest`. Also removes later ones, which no log refers to.
 pub(super) fn remove_old(disk: &mut dyn Disk, newest: LogPosition) -> Result<(), Error> {
     let found = list(disk)?;
     let superseded = found.iter().filter(|position| position.index <= newest.index).rev();

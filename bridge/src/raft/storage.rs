@@ -1,5 +1,5 @@
-//! raft's view of what is durable: the entries since the base, the last snapshot, hard state,
-//! members.
+//! raft's `Storage`: the durable entries since the base, the last snapshot, the hard state and the
+//! membership.
 
 use std::cell::Cell;
 
@@ -21,7 +21,7 @@ pub(super) struct DurableState {
     base: LogPosition,
     entries: Vec<Entry>,
     snapshot: SnapshotInfo,
-    /// A peer needs a snapshot that names it, and the last one does not.
+    /// Set when a peer needs a snapshot that lists it as a member, and the last one does not.
     snapshot_wanted: Cell<bool>,
 }
 
@@ -64,14 +64,14 @@ impl DurableState {
         self.entries.extend(entries);
     }
 
-    /// A snapshot replaced the log up to it; entries of the same history that follow it stay.
+    /// Replaces the log up to the snapshot. Later entries are kept unless they conflict with it.
     pub(super) fn install(&mut self, snapshot: SnapshotInfo) {
         self.compact(snapshot.position);
         self.base = snapshot.position;
         self.snapshot = snapshot;
     }
 
-    /// Our own snapshot was saved.
+    /// Records a locally taken snapshot and compacts the log up to `base`.
     pub(super) fn set_snapshot(&mut self, snapshot: SnapshotInfo, base: LogPosition) {
         self.compact(base);
         self.snapshot = snapshot;
@@ -92,7 +92,7 @@ impl DurableState {
             .map_or(self.base, |entry| LogPosition { index: entry.index, term: entry.term })
     }
 
-    /// The place of a durable entry, or of the base.
+    /// Returns the position of a durable entry, or of the base.
     pub(super) fn position(&self, index: u64) -> Option<LogPosition> {
         if index == self.base.index {
             return Some(self.base);
@@ -101,7 +101,8 @@ impl DurableState {
         self.entries.get(at as usize).map(|entry| LogPosition { index, term: entry.term })
     }
 
-    /// The base that leaves no more than this before `index`, and nothing that is kept already.
+    /// Returns the compaction point that keeps at most `entries` and `bytes` up to `index`. It is
+    /// never before the current base.
     pub(super) fn base_before(&self, index: u64, entries: usize, bytes: usize) -> LogPosition {
         let end = (index.saturating_sub(self.base.index) as usize).min(self.entries.len());
         let mut left = bytes;
@@ -160,10 +161,10 @@ impl Storage for DurableState {
         Ok(self.last().index)
     }
 
-    /// The message carries no state: the file goes to the peer on a stream of its own.
+    /// Returns only metadata. The file is sent to the peer on a separate stream.
     fn snapshot(&self, request_index: u64, to: u64) -> raft::Result<Snapshot> {
         let SnapshotInfo { position, conf_state } = &self.snapshot;
-        // A peer ignores a snapshot that does not name it, and would be sent it for ever.
+        // A peer ignores a snapshot that does not list it, so raft would resend it forever.
         let names_peer = conf_state.voters.contains(&to) || conf_state.learners.contains(&to);
         if position.index < request_index || !names_peer {
             self.snapshot_wanted.set(true);

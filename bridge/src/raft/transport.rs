@@ -1,4 +1,4 @@
-//! How messages leave for the other members; the raft thread never waits for a peer.
+//! The Raft transport between nodes. The Raft thread never blocks on a peer.
 
 use std::path::PathBuf;
 
@@ -13,17 +13,17 @@ pub mod server;
 #[cfg(test)]
 mod tests;
 
-/// By which a member says which one it is, so that one that was removed hears of it.
+/// The header with the sender's member ID. It lets the receiver tell a removed member to stop.
 const MEMBER_HEADER: &str = "rialto-member";
 
-/// The way to the other members. Must not block: a queue per peer, bounded, and what does not fit
-/// is dropped, which raft repairs.
+/// Sends messages to the other members. It must not block: use a bounded queue per peer and drop on
+/// overflow, because raft retransmits.
 pub trait Peers: Send {
-    /// An error says that the message was dropped; raft then probes before it sends more.
+    /// An error means that the message was dropped. raft then probes the peer before it sends more.
     fn send(&self, to: MemberId, message: Bytes) -> Result<(), Unreachable>;
 
-    /// Sends the file, then the message that announces it. However it ends,
-    /// `Raft::report_snapshot` must be called, or `to` never gets another entry.
+    /// Sends the file and its message. `Raft::report_snapshot` must be called whatever the result,
+    /// or `to` never gets another entry.
     fn send_snapshot(&self, to: MemberId, message: Bytes, file: PathBuf);
 }
 

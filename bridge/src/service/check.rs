@@ -1,4 +1,4 @@
-//! Gathers what `core::check` needs, for the REST API, the web UI and the metrics.
+//! Collects the input of `core::check`, for the REST API, the web UI and metrics.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -43,7 +43,7 @@ impl NodeService {
         Ok(CheckReport { items: items.await })
     }
 
-    /// Checks again and again, until dropped.
+    /// Runs the checks periodically until dropped.
     pub(crate) async fn watch_checks(self: &Arc<Self>) {
         let mut pause = limits::CHECK_INTERVAL;
         loop {
@@ -53,7 +53,7 @@ impl NodeService {
             let checks = self.check().await.unwrap_or_default();
             let problems = checks.problems().take(limits::CHECKS_SHOWN_MAX).cloned().collect();
             self.problems.send_replace(problems);
-            // Waiting for a node that does not answer is no work.
+            // Time spent waiting for an unreachable node does not count as work.
             let work = began.elapsed().min(limits::MEMBER_RPC_TIMEOUT);
             pause = limits::CHECK_INTERVAL.max(work * limits::CHECK_DUTY_DIVISOR);
         }

@@ -1,4 +1,4 @@
-//! Agents' sessions, and the subscriptions of gateways and DNS proxies.
+//! The `Control` gRPC service: agent sessions, and the subscriptions of gateways and DNS proxies.
 
 use std::collections::BTreeMap;
 use std::pin::{Pin, pin};
@@ -40,7 +40,7 @@ use crate::traffic::PushError;
 type Replies<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 type ExplainCall = (Bytes, oneshot::Sender<ExplainAnswer>);
 
-/// The gateways that are subscribed here and can be asked.
+/// The gateways subscribed at this node that can serve `explain` requests.
 #[derive(Debug, Default)]
 pub(crate) struct Subscribers {
     open: Mutex<BTreeMap<(ClusterName, InstanceId), mpsc::Sender<ExplainCall>>>,
@@ -56,7 +56,7 @@ impl Subscribers {
         receiver
     }
 
-    /// Asks a gateway of the cluster that is subscribed here.
+    /// Sends an `explain` request to a gateway of the cluster that is subscribed at this node.
     pub(super) async fn explain(
         &self,
         cluster: &ClusterName,
@@ -88,7 +88,7 @@ impl Subscribers {
     }
 }
 
-/// The gRPC face of sessions and subscriptions.
+/// The gRPC service for sessions and subscriptions.
 #[derive(Debug, Clone)]
 pub(crate) struct ControlService(pub(crate) Arc<NodeService>);
 
@@ -112,7 +112,7 @@ impl Control for ControlService {
             reads: Format::FIRST,
             sent_format: Format::FIRST,
         };
-        // Ends with its stream: the receiver's drop closes `replies`.
+        // The task ends with its stream, because dropping the receiver closes `replies`.
         tokio::spawn(session.run(request.into_inner()));
         Ok(Response::new(Box::pin(ReceiverStream::new(outgoing))))
     }
@@ -121,7 +121,7 @@ impl Control for ControlService {
         &self,
         request: Request<Streaming<SubscriberMessage>>,
     ) -> Result<Response<Self::SubscribeStream>, Status> {
-        // An agent writes into its cluster what the others export.
+        // An agent subscribes in order to import other clusters' exports.
         let roles = [Role::Gateway, Role::Dns, Role::Agent];
         let (cluster, role, id) = authenticate_component(request.extensions(), &roles)?;
         let (replies, outgoing) = mpsc::channel(limits::SUBSCRIBER_QUEUE);
@@ -153,14 +153,15 @@ struct AgentSession {
     id: InstanceId,
     replies: mpsc::Sender<Result<AgentReply, Status>>,
     reads: Format,
-    /// What it was told that the members read.
+    /// The storage format that the agent was last sent.
     sent_format: Format,
-    /// The highest epoch that it was told of, or has reported in.
+    /// The highest epoch that the agent was sent or has reported.
     epoch: u64,
 }
 
 impl AgentSession {
-    /// Reads the hello. Until then the session must not take the place of the cluster's agent.
+    /// Reads and validates the hello. Until then, this session must not replace the cluster's
+    /// agent.
     async fn handshake(&mut self, incoming: &mut Streaming<AgentMessage>) -> Result<(), Problem> {
         let first = tokio::time::timeout(limits::CONNECT_TIMEOUT, incoming.message()).await;
         let Ok(Ok(Some(AgentMessage { message: Some(FromAgent::Hello(hello)) }))) = first else {
@@ -221,7 +222,7 @@ impl AgentSession {
             if !self.service.liveness.lock().agent_seen(&self.cluster, stream, Instant::now()) {
                 break;
             }
-            // A newer agent says something that this release does not know: a sign of life.
+            // An unknown message from a newer agent still counts as a heartbeat.
             let Some(message) = message else { continue };
             if self.handle(message, stream).await.is_err() {
                 break;
@@ -236,7 +237,7 @@ impl AgentSession {
         if self.stored_position().is_some_and(|stored| stored.epoch > self.epoch) {
             return Err(());
         }
-        // An agent may have more to say than could be stored before an upgrade was finished.
+        // After an upgrade is finished, the agent may report data that could not be stored before.
         if self.sent_format < self.reads.min(self.service.store.format()) {
             self.send_position().await?;
         }
@@ -328,7 +329,7 @@ struct Subscription {
     replies: mpsc::Sender<Result<BridgeMessage, Status>>,
 }
 
-/// Why a subscription ends.
+/// Signals that the subscription has ended.
 struct SubscriptionEnded;
 
 impl Subscription {
@@ -340,7 +341,8 @@ impl Subscription {
             let _ = self.replies.send(Err(problem_status(&problem))).await;
             return;
         };
-        // A member that is behind would send an older snapshot, which the subscriber refuses.
+        // Start at the subscriber's revision: it would reject an older snapshot from a lagging
+        // node.
         let current = hello.revision.unwrap_or_default().into();
         let cursor = DeltaCursor::new(hello.format.into(), current, hello.have);
         let stream =
@@ -358,7 +360,8 @@ impl Subscription {
         tracing::info!(%cluster, %role, %id, "subscriber disconnected");
     }
 
-    /// Why the subscriber will refuse everything: it has followed another restore or recovery.
+    /// Returns why the subscriber will reject every snapshot, if it has a revision from a later
+    /// restore or recovery.
     fn epoch_conflict(&self, current: Revision) -> Option<String> {
         let own = self.service.store.read().revision();
         (own != Revision::default() && current.epoch > own.epoch).then(|| {
@@ -369,7 +372,7 @@ impl Subscription {
         })
     }
 
-    /// Sends no snapshot before `ready`.
+    /// Serves the subscription. Sends no snapshot until `ready` resolves.
     async fn serve(
         &self,
         mut incoming: Streaming<SubscriberMessage>,
@@ -396,7 +399,7 @@ impl Subscription {
                     if !self.service.liveness.lock().subscriber_seen(&self.key, stream, now) {
                         return Err(SubscriptionEnded);
                     }
-                    // Nothing is what a newer release says and this one does not know.
+                    // `None` is an unknown message from a newer release.
                     if let Some(message) = message {
                         self.handle(message, stream, &mut cursor, &mut pending);
                     }
@@ -407,7 +410,7 @@ impl Subscription {
                         return Err(SubscriptionEnded);
                     }
                     let current = published.borrow_and_update().clone();
-                    // Nothing until the cluster is compiled for its first subscriber.
+                    // This is `None` until the cluster is compiled for its first subscriber.
                     for delta in current.iter().flat_map(|current| cursor.advance(current)) {
                         self.send(ToSubscriber::Delta(delta))?;
                     }
@@ -435,7 +438,8 @@ impl Subscription {
         }
     }
 
-    /// A subscriber that does not read is cut off; it resumes where it was.
+    /// Disconnects a subscriber whose queue is full. It resumes from its revision when it
+    /// reconnects.
     fn send(&self, message: ToSubscriber) -> Result<(), SubscriptionEnded> {
         let message = BridgeMessage { message: Some(message) };
         self.replies.try_send(Ok(message)).map_err(|_| SubscriptionEnded)
@@ -462,7 +466,7 @@ impl Subscription {
             }
             FromSubscriber::Explained(response) => {
                 if let Some(reply) = pending.remove(&response.id) {
-                    // Whoever asked may have given up.
+                    // The caller may have given up.
                     let _ = reply.send(response);
                 }
             }
@@ -486,7 +490,8 @@ impl Subscription {
         (*role == Role::Gateway).then(gateway)
     }
 
-    /// Keeps what a gateway counted; what cannot be kept is a gap, and the stream goes on.
+    /// Stores a gateway's traffic report. A rejected report leaves a gap but does not end the
+    /// stream.
     fn record_traffic(&self, document: &[u8]) {
         let (cluster, id) = (&self.key.cluster, &self.key.id);
         let Some(gateway) = self.gateway() else {

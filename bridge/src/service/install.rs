@@ -1,4 +1,4 @@
-//! The one command that makes a part join, to paste where it will run.
+//! Builds the shell command that joins a component with a new token.
 
 use rialto_types::cluster::{JoinRole, JoinTokenRequest, Platform, trust_domain};
 use rialto_types::error::{Code, Problem};
@@ -7,14 +7,15 @@ use rialto_wire::identity::Fingerprint;
 
 use super::{ApiResult, NodeService};
 
-/// A command that lacks only the token.
+/// A join command, complete except for the token.
 #[derive(Debug)]
 pub(super) enum JoinCommand {
-    /// Further members have settings of their own.
+    /// Another control plane node, which has its own configuration file.
     Member,
-    /// All parts of a machine in one process, from the token alone.
+    /// All components of a machine in one process, configured by the token alone.
     Machine,
-    /// The chart. Its gateways and DNS proxies know the agent by the cluster's anchor.
+    /// The Helm chart. Its gateways and DNS proxies verify the agent with the cluster's trust
+    /// anchor.
     Kubernetes { cluster: ClusterName, anchor: Fingerprint },
 }
 
@@ -42,7 +43,7 @@ impl JoinCommand {
 }
 
 impl NodeService {
-    /// Fails where there is no such command, before a token is made for it.
+    /// Fails if the request has no valid command. Call it before creating the token.
     pub(super) fn install_command(&self, request: &JoinTokenRequest) -> ApiResult<JoinCommand> {
         match (request.platform, request.role, &request.cluster) {
             (Platform::Machine, JoinRole::Member, _) => Ok(JoinCommand::Member),

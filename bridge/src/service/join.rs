@@ -1,4 +1,4 @@
-//! Redemption of join tokens, and certificates.
+//! Redeems join tokens and issues certificates.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -29,7 +29,7 @@ use crate::raft::{MemberId, MembershipChange};
 use crate::store::CommandOutcome;
 use crate::trust::domain_of;
 
-/// The gRPC face of redemption.
+/// The gRPC service for redeeming join tokens.
 #[derive(Debug, Clone)]
 pub(crate) struct JoinService(pub(crate) Arc<NodeService>);
 
@@ -54,7 +54,7 @@ impl NodeService {
         let instance: InstanceId = request.id.parse().map_err(|error| malformed(&error))?;
         let secret_hash = TokenSecret::hash_of(&request.secret);
         self.catch_up().await?;
-        // What fails here is not proposed: strangers cannot fill the log.
+        // Check before proposing, so that unauthenticated clients cannot fill the log.
         let checked = self.store.read().check_token(&name, &secret_hash, now()).cloned();
         let spec = checked.map_err(Problem::from)?;
         let redeem = RedeemToken { name, secret_hash, instance: instance.clone() };
@@ -66,7 +66,7 @@ impl NodeService {
         }
         let domain = domain_of(spec.cluster.as_ref());
         let id = SpiffeId::component(&domain, spec.role.role(), &instance);
-        // Certified before the token is used up, so that a bad request does not cost the token.
+        // Sign before the token is consumed, so that a bad request does not waste it.
         let mut credentials = self.certify(&id, &request.certificate_request)?;
         let token =
             Some(redeem.name.clone()).filter(|_| Format::from(request.format) >= Format::EIGHTH);
@@ -85,8 +85,8 @@ impl NodeService {
         Ok(credentials)
     }
 
-    /// Waits, for a limited time, until it is known whether a cluster's agent is alive. With
-    /// `needs_all_nodes`, an agent that may be connected to a silent node is waited for too.
+    /// Waits, with a timeout, until it is known whether the cluster's agent is alive. With
+    /// `needs_all_nodes`, also waits for an agent that may be connected to an unreachable node.
     pub(super) async fn vacancy(&self, cluster: &ClusterName, needs_all_nodes: bool) -> Vacancy {
         let began = Instant::now();
         loop {
@@ -101,7 +101,8 @@ impl NodeService {
         }
     }
 
-    /// The first report of a second agent would replace all that the first one told.
+    /// Rejects a second agent, whose first report would replace everything the first agent
+    /// reported.
     async fn check_vacant(&self, cluster: &ClusterName, redeem: &RedeemToken) -> ApiResult<()> {
         match self.vacancy(cluster, true).await {
             Vacancy::Vacant => return Ok(()),
@@ -121,7 +122,7 @@ impl NodeService {
             .with_hint(hint))
     }
 
-    /// Shuts out the cluster's earlier agent, whose certificate stays valid.
+    /// Locks out the cluster's previous agent, whose certificate stays valid.
     async fn admit_agent(
         &self,
         cluster: &ClusterName,
@@ -134,7 +135,8 @@ impl NodeService {
         self.commit(format!("member:{}", self.id), None, action).await.map(drop)
     }
 
-    /// A name that is taken, or an address that leads nowhere, does not cost the token.
+    /// Checks the name and address first, so that a duplicate name or unusable address does not
+    /// waste the token.
     fn check_new_member(&self, name: &InstanceId, address: &str) -> ApiResult<()> {
         members::check_address(address)?;
         let state = self.store.read();
@@ -143,8 +145,8 @@ impl NodeService {
         state.check_member(&member).map_err(Problem::from)
     }
 
-    /// Enters the new member under the next free id. Another one that joins in the same moment may
-    /// take it first; ids are never shared, so the one after is tried.
+    /// Adds the new member under the next free ID. If a concurrent join takes that ID, tries the
+    /// one after it.
     async fn reserve_raft_id(&self, name: InstanceId, address: String) -> ApiResult<u64> {
         let mut last = None;
         for _ in 0..limits::MEMBERS_MAX {
@@ -172,8 +174,8 @@ impl NodeService {
             address: known.address,
             name: known.name.to_string(),
         });
-        // A key that was replaced before this node was entered must not be handed out. A learner
-        // does not count towards the quorum of this read.
+        // Catch up, so as not to hand out a key that was replaced before this node was added. A
+        // learner does not count towards the quorum of this read.
         self.catch_up().await?;
         let seal_key = self.authority.keys().get(self.store.read().seal());
         let seal_key = seal_key.map_err(|error| Problem::new(Code::Internal, error.to_string()))?;
@@ -184,7 +186,7 @@ impl NodeService {
         })
     }
 
-    /// A certificate for the caller itself, or, for an agent, for a part of its cluster.
+    /// Issues a certificate to the caller, or at an agent's request to a component of its cluster.
     pub(super) fn issue(&self, request: Request<IssueRequest>) -> ApiResult<Credentials> {
         let caller = match request.extensions().get::<PeerIdentity>() {
             Some(PeerIdentity(Some(id))) => id.clone(),
@@ -247,8 +249,9 @@ impl NodeService {
         })
     }
 
-    /// Whom a part must believe: the bridge, and its own cluster. Gateways learn the other
-    /// clusters' anchors from their snapshot; members believe everybody.
+    /// Returns the trust anchors for a component: those of the control plane and of its own
+    /// cluster. Gateways get the other clusters' anchors from their snapshot. Control plane nodes
+    /// get all of them.
     fn anchors(&self, cluster: Option<&ClusterName>) -> ApiResult<Vec<Anchor>> {
         let state = self.store.read();
         let decode = |domain: &TrustDomain, issuer: &SealedCa| -> ApiResult<Anchor> {

@@ -1,4 +1,4 @@
-//! A member that goes for good.
+//! Permanently removes a node from the control plane.
 
 use rialto_core::state::command::Action;
 use rialto_core::{liveness, members, upgrade};
@@ -11,8 +11,8 @@ use super::{ApiResult, NodeService, membership_problem};
 use crate::raft::{MemberId, MembershipChange, MembershipError};
 
 impl NodeService {
-    /// First Raft's members change, then the state: what fails between the two is done by asking
-    /// again.
+    /// Changes the Raft membership first, then the state. After a failure between the two,
+    /// repeating the request completes the removal.
     pub(super) async fn remove_member(
         &self,
         name: InstanceId,

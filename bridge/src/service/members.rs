@@ -1,4 +1,4 @@
-//! What the other members ask.
+//! The gRPC service that the other control plane nodes call.
 
 use std::sync::Arc;
 use std::time::Instant;

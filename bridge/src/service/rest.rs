@@ -1,4 +1,4 @@
-//! What people ask: the REST API's `ControlPlane`.
+//! Implements the REST API's `ControlPlane` trait.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -56,7 +56,7 @@ use crate::recovery;
 use crate::store::CommandOutcome;
 use crate::views::{self, Freshness};
 
-/// The REST face of a member.
+/// A node's REST API handler.
 #[derive(Debug, Clone)]
 pub(crate) struct RestService(pub(crate) Arc<NodeService>);
 
@@ -75,7 +75,8 @@ impl NodeService {
         Ok(self.with_warnings(*written, &self.store.copy()).await)
     }
 
-    /// Says of what was written what cannot take effect, and which gateways do without it.
+    /// Adds warnings for settings that cannot take effect, and for gateways too old to apply the
+    /// object.
     async fn with_warnings(&self, written: WriteResponse, state: &State) -> WriteResponse {
         let mut written = with_problems(written, state);
         let key = written.after.as_ref().and_then(Document::key);
@@ -87,7 +88,7 @@ impl NodeService {
         written
     }
 
-    /// Writes to a copy of the state only.
+    /// Performs a dry run on a copy of the state.
     async fn preview(
         &self,
         action: Action,
@@ -101,7 +102,7 @@ impl NodeService {
         Ok(self.with_warnings(applied.into_written()?, copy).await)
     }
 
-    /// Asks a gateway of the cluster, wherever it is subscribed.
+    /// Sends an `explain` request to a gateway of the cluster, at whichever node it is subscribed.
     async fn explain_at_gateway(&self, request: &ExplainRequest) -> Option<ExplainAnswer> {
         let bytes = bytes::Bytes::from(serde_json::to_vec(request).expect("text keys only"));
         let (cluster, gateway) = (&request.from_cluster, request.gateway.as_ref());
@@ -114,7 +115,7 @@ impl NodeService {
     }
 }
 
-/// Says of what was written everything that cannot take effect.
+/// Adds a warning for each part of the written object that cannot take effect.
 fn with_problems(written: WriteResponse, state: &State) -> WriteResponse {
     let key = written.after.as_ref().and_then(Document::key);
     let Some(resource) = key.as_ref().and_then(|key| state.resource(key)) else { return written };
@@ -136,7 +137,7 @@ fn not_found(key: &Key) -> Problem {
     Problem::new(Code::NotFound, format!("{key} does not exist")).with_subject(key).with_hint(hint)
 }
 
-/// A place in a list: the revision that it was read at, and the last key that was sent.
+/// Encodes a pagination token: the revision of the list, and the last key sent.
 fn encode_continue(revision: Revision, key: &Key) -> String {
     let namespace = key.namespace.as_ref().map(ToString::to_string).unwrap_or_default();
     URL_SAFE_NO_PAD.encode(format!("{revision} {namespace} {}", key.name))
@@ -571,7 +572,7 @@ impl ControlPlane for RestService {
     }
 
     async fn traffic(&self, query: traffic::TrafficQuery) -> ApiResult<TrafficSummary> {
-        // Answers without a leader, too, as the status does.
+        // Like the status, this works without a leader.
         let over = query.over()?;
         let window = self.0.traffic().await;
         Ok(run_blocking(move || window.query(&query, over)).await)

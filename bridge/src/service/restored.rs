@@ -1,4 +1,4 @@
-//! A subscriber whose snapshot is from before a restore knows things that the state has lost.
+//! Handles a subscriber whose snapshot predates a restore, and so has data that the state lost.
 
 use rialto_core::state::command::{Action, Command};
 use rialto_types::cluster::ContactState;
@@ -10,8 +10,8 @@ use super::NodeService;
 use crate::limits;
 
 impl NodeService {
-    /// Returns when the subscriber may be sent this control plane's snapshot: when the state has
-    /// taken back its addresses, and the agents have reported the services behind them again.
+    /// Waits until it is safe to send the subscriber a snapshot: the state has adopted its
+    /// addresses, and the agents have reported their services again.
     pub(super) async fn reconcile_after_restore(
         &self,
         cluster: &ClusterName,
@@ -36,11 +36,12 @@ impl NodeService {
         }
     }
 
-    /// `false` if it is to be tried again.
+    /// Adopts the subscriber's addresses. Returns `false` if the call should be retried.
     async fn adopt(&self, cluster: &ClusterName, addresses: &[u8]) -> bool {
         // Subscribers of earlier releases send none.
         let Ok(addresses) = serde_json::from_slice(addresses) else { return true };
-        // Callers already hold what another subscriber of the cluster was sent since the restore.
+        // Clients already use the addresses that another subscriber of the cluster got after the
+        // restore.
         let (gathered, epoch) = (self.gather().await, self.store.read().revision().epoch);
         let mut acked =
             gathered.merged.subscribers_of(cluster).filter_map(|subscriber| subscriber.acked);
@@ -58,7 +59,7 @@ impl NodeService {
         !self.commit(actor, None, action).await.is_err_and(|problem| problem.code.is_retryable())
     }
 
-    /// Nobody waits for a cluster that is drained, or that never had an agent.
+    /// Ignores clusters that are drained or never had an agent.
     async fn are_agents_back(&self) -> bool {
         let gathered = self.members.gather_cached(|| self.own_report()).await;
         let state = self.store.read();

@@ -1,5 +1,4 @@
-//! Rollouts: what the leader does for them, and what people ask of them. What is to be done is
-//! decided in `core::rollout`.
+//! Drives rollouts on the leader and serves the rollout API. `core::rollout` makes the decisions.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -23,12 +22,12 @@ use super::{ApiResult, NodeService};
 use crate::limits;
 use crate::raft;
 
-/// What this member has counted for each open rollout.
+/// This node's traffic statistics for each open rollout.
 #[derive(Debug, Default)]
 pub(crate) struct RolloutTrackers(Mutex<BTreeMap<ServiceName, RolloutMonitor>>);
 
 impl RolloutTrackers {
-    /// What is known of the rollout, and the time by which it is judged.
+    /// Updates and returns the rollout's statistics, and the time at which to evaluate them.
     fn observe(
         &self,
         service: &ServiceName,
@@ -48,8 +47,9 @@ impl RolloutTrackers {
 }
 
 impl NodeService {
-    /// Counts the traffic of every rollout's step. While this member leads, it moves them on, too.
-    /// Followers count as well, so that a new leader knows what came before its five minutes.
+    /// Measures the current step of every rollout, and advances rollouts while this node is the
+    /// leader. Followers measure too, so that a new leader has data older than the five-minute
+    /// traffic window.
     pub(crate) async fn watch_rollouts(&self) {
         let mut ticks = tokio::time::interval(limits::TRAFFIC_STEP);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -67,7 +67,7 @@ impl NodeService {
                 }
                 continue;
             }
-            // A new leader may not have applied yet what the last one did.
+            // A new leader may not have applied its predecessor's commands yet.
             match self.catch_up().await {
                 Ok(()) => self.advance_rollouts().await,
                 Err(problem) => tracing::debug!(%problem, "rollouts wait for a majority"),
@@ -97,7 +97,7 @@ impl NodeService {
             let NextAction::Propose(order) = rollout::next(&rollout, by_hand, &stats, now) else {
                 continue;
             };
-            // Another member may lead by now.
+            // Another node may be the leader by now.
             if !self.is_leader() {
                 return;
             }
@@ -143,7 +143,7 @@ impl NodeService {
         self.write_proposal(proposal, context).await
     }
 
-    /// Writes a shift, and adds what it does not move to the warnings.
+    /// Writes a shift, and adds warnings about traffic that it does not move.
     pub(super) async fn write_proposal(
         &self,
         proposal: ShiftProposal,
@@ -165,7 +165,7 @@ impl NodeService {
         self.write(action, context).await
     }
 
-    /// All that are remembered, with what those under way wait for.
+    /// Lists all stored rollouts, and what the open ones are waiting for.
     pub(super) async fn rollouts(&self) -> ApiResult<Rollouts> {
         self.catch_up().await?;
         let window =

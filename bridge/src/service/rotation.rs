@@ -1,4 +1,4 @@
-//! Replacing a CA or the sealing key. The rules are in `core::rotation` and `core::state`.
+//! Rotates a CA or the sealing key. The rules are in `core::rotation` and `core::state`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -171,7 +171,7 @@ impl NodeService {
         Ok(SealKeyReplaced { revision: self.store.read().revision(), keys })
     }
 
-    /// Each CA's key as it is sealed now, and as it is sealed with `key`.
+    /// Maps each sealed CA key to the same key sealed with `key`.
     fn resealed(&self, state: &State, key: &SealKey) -> ApiResult<BTreeMap<String, String>> {
         let next = crate::authority::CertAuthority::new(key.clone(), Duration::ZERO);
         let mut keys = BTreeMap::new();
@@ -188,7 +188,7 @@ impl NodeService {
     }
 
     pub(super) async fn add_seal_key(&self, key: SealKey) -> ApiResult<()> {
-        // A promotion deletes the other keys, so that of the last rotation must come first.
+        // Promoting a key deletes the others, so finish the previous rotation's promotion first.
         self.catch_up().await?;
         let keys = self.authority.keys();
         let promoted = keys.promote(self.store.read().seal());
@@ -207,7 +207,8 @@ fn internal(error: &dyn std::error::Error) -> Problem {
     Problem::new(Code::Internal, Chain(error).to_string())
 }
 
-/// A CA that is not valid now would stop every renewal. What is no CA at all fails elsewhere.
+/// Rejects a CA outside its validity period, which would block all renewals. A certificate that
+/// cannot be parsed is rejected elsewhere.
 fn check_valid(certificate: &[u8]) -> ApiResult<()> {
     let Some(ca) = TrustAnchor::parse(certificate).ok().filter(|ca| !ca.is_valid(now())) else {
         return Ok(());

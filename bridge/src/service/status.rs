@@ -1,4 +1,4 @@
-//! What only soft state knows: added to documents, and told to the other members.
+//! Liveness status (soft state), added to documents and reported to the other nodes.
 
 use std::time::Instant;
 
@@ -16,7 +16,7 @@ use crate::authority;
 use crate::members::LivenessReports;
 use crate::raft;
 
-/// Whether documents of the kind have a status that only soft state completes.
+/// Whether the status of this kind includes liveness data.
 pub(super) fn has_live_status(kind: Kind) -> bool {
     match kind {
         Kind::Cluster | Kind::Service => true,
@@ -35,7 +35,7 @@ pub(super) fn has_live_status(kind: Kind) -> bool {
 }
 
 impl NodeService {
-    /// What this member itself hears.
+    /// Returns this node's own liveness report.
     pub(crate) fn own_report(&self) -> LivenessReport {
         let status = self.raft.status().borrow().clone();
         let role = match status.role {
@@ -62,12 +62,12 @@ impl NodeService {
         liveness.report(Some(member), now)
     }
 
-    /// What all members hear.
+    /// Returns the liveness reports of all nodes.
     pub(crate) async fn gather(&self) -> LivenessReports {
         self.members.gather(self.own_report()).await
     }
 
-    /// Adds to a document what only soft state knows.
+    /// Adds liveness data to a document's status.
     pub(super) fn add_status(&self, document: &mut Document, gathered: &LivenessReports) {
         match document.kind.parse() {
             Ok(Kind::Cluster) => {
@@ -102,14 +102,14 @@ impl NodeService {
         Some(ClusterStatus { anchor_fingerprint: self.anchor_fingerprint(&name), ..status })
     }
 
-    /// Of the CA that signs for the cluster.
+    /// Returns the fingerprint of the cluster's signing CA.
     pub(crate) fn anchor_fingerprint(&self, name: &ClusterName) -> Option<String> {
         let anchor =
             authority::trust_anchor(&trust_domain(name), self.store.read().cluster(name)?.issuer);
         Some(Fingerprint::of(&anchor.ok()?).to_string())
     }
 
-    /// Answers without a leader, too: that is when it is needed most.
+    /// Works without a leader, which is when the status is needed most.
     pub(super) fn status(&self, state: &State, gathered: &LivenessReports) -> FederationStatus {
         let members = liveness::member_statuses(&self.members.all(), &gathered.members);
         status::federation(state, &gathered.merged, members, &gathered.warnings)

@@ -1,4 +1,4 @@
-//! Another administrator's token.
+//! Replaces the admin token.
 
 use rialto_core::state::command::Action;
 use rialto_core::upgrade;
@@ -8,7 +8,7 @@ use rialto_wire::rest::WriteContext;
 
 use super::{ApiResult, NodeService};
 
-/// Of SHA-256.
+/// The length of a SHA-256 digest in hex.
 const HEX_DIGITS: usize = 64;
 
 impl NodeService {

@@ -1,4 +1,5 @@
-//! What may be stored, and the end of the way back. The rules are in `core::upgrade`.
+//! Checks which formats may be stored, and finishes an upgrade, which rules out a downgrade. The
+//! rules are in `core::upgrade`.
 
 use std::time::Instant;
 
@@ -16,7 +17,7 @@ use crate::limits;
 impl NodeService {
     pub(super) async fn check_format(&self, action: &Action) -> ApiResult<()> {
         if action.format() > self.store.format() {
-            // The upgrade may just have been finished at another member.
+            // The upgrade may just have been finished at another node.
             self.catch_up().await?;
         }
         upgrade::check_write(action, self.store.format())
@@ -43,7 +44,8 @@ impl NodeService {
         Ok(Upgrade { warnings: self.wait_for_all_nodes(after.revision).await, ..after })
     }
 
-    /// Names those that are late. A member tells what it has applied after it wrote its snapshot.
+    /// Waits until all nodes have applied `revision`, and returns a warning for each late one. A
+    /// node reports its applied index only after writing its snapshot.
     async fn wait_for_all_nodes(&self, revision: Revision) -> Vec<String> {
         let began = Instant::now();
         loop {

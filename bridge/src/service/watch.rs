@@ -1,8 +1,8 @@
-//! Watches: the list first, or what changed since, then every change as it is applied. Changes come
-//! in their order; quick ones of one object come as its last.
+//! REST watches. A watch sends the full list, or the changes since a revision, then each change as
+//! it is applied. Changes arrive in order, and rapid changes to one object are coalesced.
 //!
-//! Soft state is asked once per batch, so that an object of a watch says what `get` says of it. A
-//! change of soft state alone is no event.
+//! Liveness is fetched once per batch, so that a watched object matches what `get` returns. A
+//! change in liveness alone produces no event.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use tokio::sync::watch;
 
 use super::{NodeService, status};
 
-/// One watch: where it is, and what it asks for.
+/// The filter and position of one watch.
 struct WatchCursor {
     service: Arc<NodeService>,
     revisions: watch::Receiver<Revision>,
@@ -26,7 +26,7 @@ struct WatchCursor {
     sent: Option<Revision>,
 }
 
-/// The events of a kind from `since` on.
+/// Streams the events of one kind after `since`.
 pub(super) fn events(
     service: Arc<NodeService>,
     kind: Kind,
@@ -67,8 +67,8 @@ impl WatchCursor {
     }
 }
 
-/// What a watcher that knows everything up to `sent` lacks. The bookmark at its end is the position
-/// to resume from: whoever has one event of a batch may lack another one that is older.
+/// Returns the events after `sent`. Clients must resume from the bookmark at the end, because a
+/// batch is not ordered by revision.
 fn batch(
     state: &State,
     kind: Kind,
@@ -81,7 +81,7 @@ fn batch(
         return list(state, kind, namespace).chain([bookmark]).collect();
     };
     let Some(changed) = changed else {
-        // Too long ago: the watcher starts over with the list that follows.
+        // The revision is too old, so the watcher starts over with a full list.
         let reset = [WatchEvent::Reset(revision)];
         return reset.into_iter().chain(list(state, kind, namespace)).chain([bookmark]).collect();
     };

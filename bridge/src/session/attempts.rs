@@ -1,4 +1,4 @@
-//! How often an address may fail to sign in.
+//! Rate-limits failed sign-ins per client address.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -24,7 +24,7 @@ impl FailureWindow {
 }
 
 impl SignInLimiter {
-    /// Whether the address may try; how long it must wait if not.
+    /// Checks whether the address may try. The error is how long it must wait.
     pub(super) fn check(&self, from: IpAddr, now: Instant) -> Result<(), Duration> {
         let window = self.failures.get(&self.key_for(from));
         let window = window.filter(|window| now < window.ends());
@@ -41,7 +41,7 @@ impl SignInLimiter {
         window.count += 1;
     }
 
-    /// Addresses beyond the bound share one count.
+    /// Addresses beyond the limit share one counter.
     fn key_for(&self, from: IpAddr) -> IpAddr {
         let has_room = self.failures.len() < limits::SIGN_IN_ADDRESSES_MAX;
         if has_room || self.failures.contains_key(&from) {

@@ -1,4 +1,4 @@
-//! One-use codes, kept as their hashes in this member's memory.
+//! Single-use sign-in codes, stored as hashes in this node's memory.
 
 use std::collections::VecDeque;
 use std::time::Instant;
@@ -26,7 +26,7 @@ impl std::fmt::Debug for IssuedCode {
 }
 
 impl SignInCodes {
-    /// The oldest code gives way when there is no room.
+    /// Evicts the oldest code when the store is full.
     pub(super) fn add(&mut self, code: &str, actor: String, now: Instant) {
         self.remove_expired(now);
         if self.issued.len() >= limits::SIGN_IN_CODES_MAX {
@@ -35,7 +35,7 @@ impl SignInCodes {
         self.issued.push_back(IssuedCode { hash: TokenSecret::hash_of(code), actor, created: now });
     }
 
-    /// The actor that the code stands for, once.
+    /// Consumes the code and returns its actor.
     pub(super) fn redeem(&mut self, code: &str, now: Instant) -> Option<String> {
         self.remove_expired(now);
         let at = self.issued.iter().position(|issued| TokenSecret::verify(code, &issued.hash))?;

@@ -1,4 +1,4 @@
-//! Live streams: every second each view is looked at once, and sent if it changed.
+//! Live view streams. Each view is checked once a second, and sent if it changed.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use tokio::time::{Instant, Interval, MissedTickBehavior};
 use crate::service::NodeService;
 use crate::views::Freshness;
 
-/// One stream: what it follows, and what was sent last.
+/// One stream: its topics, and what was last sent for each.
 struct ViewStream {
     service: Arc<NodeService>,
     topics: Vec<TopicState>,
@@ -84,7 +84,7 @@ impl ViewStream {
 }
 
 impl TopicState {
-    /// News at once; ages alone now and then, so that they are not far from the truth.
+    /// A change is sent immediately. An unchanged view is resent periodically, to refresh its ages.
     fn is_due(&self, digest: &ViewDigest, now: Instant) -> bool {
         self.sent.as_ref().is_none_or(|sent| {
             let is_old = now.saturating_duration_since(sent.at) >= limits::LIVE_REFRESH;

@@ -1,4 +1,4 @@
-//! `apply`: resources of files become the state of the federation.
+//! `apply`: creates or updates resources from files.
 
 use std::path::PathBuf;
 
@@ -15,7 +15,7 @@ use crate::failure::{CliError, Exit};
 use crate::limits;
 use crate::print::{self, OutputFormat, Printer, Style};
 
-/// Create or change what files say, and nothing else
+/// Create or update resources from files
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -26,10 +26,10 @@ pub(crate) struct Arguments {
     /// The same as `--file`
     #[arg(value_name = "FILE|DIR|-", required_unless_present = "files")]
     named: Vec<PathBuf>,
-    /// A file of YAML or JSON documents, a folder of them, or `-` for stdin; may be repeated
+    /// A YAML or JSON file, a directory of them, or `-` for stdin; may be repeated
     #[arg(short, long = "file", value_name = "FILE|DIR|-")]
     files: Vec<PathBuf>,
-    /// The namespace of resources that name none
+    /// The namespace of resources that do not set one
     #[arg(short, long)]
     namespace: Option<Namespace>,
     #[command(flatten)]
@@ -38,13 +38,13 @@ pub(crate) struct Arguments {
     api: ApiOptions,
 }
 
-/// How a change is to happen.
+/// The options of commands that write.
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct ChangeOptions {
     /// Show what would change, and change nothing
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Why; kept in the history
+    /// Why you make this change; recorded in the history
     #[arg(long, value_name = "TEXT")]
     pub(crate) reason: Option<String>,
     #[command(flatten)]
@@ -72,7 +72,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
             Ok(written) => results.record(&printer, key, written, arguments.options.dry_run)?,
             Err(error) => {
                 let failure = CliError::from(error);
-                // Every other object would meet the same: say it once.
+                // Every other object would fail the same way, so report it once.
                 if matches!(failure.exit, Exit::Unreachable | Exit::Usage)
                     || is_unauthenticated(&failure)
                 {
@@ -91,7 +91,7 @@ fn is_unauthenticated(failure: &CliError) -> bool {
     failure.text.starts_with(&rialto_types::error::Code::Unauthenticated.to_string())
 }
 
-/// What a verb that writes several objects has achieved.
+/// Collects and prints the results of a command that writes several objects.
 #[derive(Debug, Default)]
 pub(crate) struct WriteBatch {
     written: Vec<WriteResponse>,
@@ -125,14 +125,14 @@ impl WriteBatch {
         Ok(())
     }
 
-    /// The warnings that are shown: of many objects come as many, and the first say it all.
+    /// The warnings that still fit the display limit. Many objects tend to repeat the same ones.
     fn warnings_to_show<'a>(&mut self, warnings: &'a [String]) -> &'a [String] {
         let room = limits::WARNINGS_SHOWN_MAX.saturating_sub(self.warned);
         self.warned += warnings.len();
         &warnings[..warnings.len().min(room)]
     }
 
-    /// How many were not shown.
+    /// How many warnings were not shown.
     fn hidden_warnings(&self) -> usize {
         self.warned.saturating_sub(limits::WARNINGS_SHOWN_MAX)
     }
@@ -141,7 +141,7 @@ impl WriteBatch {
         self.failed.push(exit);
     }
 
-    /// Waits if asked to, prints the rest, and says how it went.
+    /// Waits for convergence if requested, prints the summary, and returns the exit code.
     pub(crate) async fn finish(
         self,
         client: &RestClient,
@@ -192,7 +192,7 @@ impl WriteBatch {
     }
 }
 
-/// One object's outcome, or what it would be.
+/// Renders one object's outcome, or its diff in a dry run.
 pub(crate) fn outcome(
     key: &Key,
     written: &WriteResponse,

@@ -1,4 +1,4 @@
-//! `backup`: the whole control plane as one file.
+//! `backup`: writes the control plane's state to one file.
 
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
@@ -10,19 +10,19 @@ use rialto_wire::web::BaseUrl;
 use super::ApiOptions;
 use crate::failure::{CliError, Exit};
 
-/// Write everything that the control plane holds into one file
+/// Back up the control plane to one file
 ///
-/// `rialto restore` begins a control plane from it. The file holds the key of all issuers: whoever
-/// has it can be anybody in the federation, so that only its owner can read it.
+/// `rialto restore` restores a control plane from it. The file unlocks every CA key, so its holder
+/// can impersonate any identity in the federation. It is readable only by its owner.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
     /// The file to write, or a directory for `rialto-FEDERATION-TIME.backup`
     #[arg(value_name = "FILE|DIR")]
     file: PathBuf,
-    /// In a directory: afterwards delete all but this many backups of this federation
+    /// With a directory: keep only this many backups of this federation
     #[arg(long, value_name = "COUNT")]
     keep: Option<NonZeroUsize>,
-    /// Instead of `--ca-file`: a node's admin port, which proves the CA by the token
+    /// Instead of `--ca-file`: fetch the CA from a node's admin port, verified with the token
     #[arg(long, value_name = "URL", value_parser = |url: &str| BaseUrl::try_from(url.to_owned()))]
     ca_from: Option<BaseUrl>,
     #[command(flatten)]
@@ -71,7 +71,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
 
 const SUFFIX: &str = ".backup";
 
-/// `newest` stays even if a wrong clock gave it an early name.
+/// Deletes old backups. `newest` is kept even if a wrong clock gave it an early name.
 fn prune(directory: &Path, prefix: &str, newest: &Path, keep: NonZeroUsize) -> std::io::Result<()> {
     let mut others = Vec::new();
     for entry in std::fs::read_dir(directory)? {

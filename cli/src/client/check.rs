@@ -1,5 +1,4 @@
-//! `check`: everything that is wrong, in groups, with what to do about it. The rules are in
-//! `core::check`.
+//! `check`: lists problems in groups, with their fixes. The rules are in `core::check`.
 
 use rialto_core::check::{CheckInput, StoredObjects, text};
 use rialto_types::check::{CheckLevel, CheckOutcome};
@@ -13,14 +12,14 @@ use super::get::now;
 use crate::failure::{CliError, Exit};
 use crate::print::Style;
 
-/// Find what is wrong, and say what to do about it
+/// Check the federation for problems and suggest fixes
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   rialto check
   rialto check --fail-on warning")]
 pub(crate) struct Arguments {
-    /// End with exit code 8 if there are warnings, and nothing worse
+    /// Exit with code 8 if there are warnings but no failures
     #[arg(long, value_enum, value_name = "LEVEL")]
     fail_on: Option<FailOn>,
     #[command(flatten)]
@@ -44,7 +43,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     })
 }
 
-/// What it says, for others to read.
+/// The uncoloured output of `check`, for a support bundle.
 pub(super) async fn text(client: &RestClient) -> Result<String, CliError> {
     Ok(render(&fetch_checks(client).await?, Style::default()))
 }
@@ -58,7 +57,7 @@ async fn fetch_checks(client: &RestClient) -> Result<Vec<CheckOutcome>, Error> {
     }
 }
 
-/// For a control plane of an earlier release, which does not check by itself.
+/// Runs the checks in the client, for an older control plane that has no check endpoint.
 async fn check_locally(client: &RestClient) -> Result<Vec<CheckOutcome>, Error> {
     let mut seen = CheckInput::new(client.status().await?);
     match stored(client).await {

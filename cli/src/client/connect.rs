@@ -1,4 +1,4 @@
-//! Which bridge a verb talks to, and as whom.
+//! Connection options: the control plane's address, its CA, and the API token.
 
 use std::ffi::{OsStr, OsString};
 use std::net::SocketAddr;
@@ -17,7 +17,7 @@ use crate::failure::{CliError, Exit};
 #[derive(Debug, Clone, clap::Args)]
 #[command(next_help_heading = "Connection")]
 pub(crate) struct ConnectionOptions {
-    /// Where the bridge is; plain HTTP only on loopback
+    /// The control plane's URL; plain HTTP only on loopback
     #[arg(
         long,
         value_name = "URL",
@@ -26,13 +26,13 @@ pub(crate) struct ConnectionOptions {
         hide_env_values = true
     )]
     server: String,
-    /// A file with the token to show
+    /// A file that contains the API token
     #[arg(long, value_name = "FILE", env = "RIALTO_TOKEN_FILE", hide_env_values = true)]
     token_file: Option<PathBuf>,
     /// The control plane's CA, or that of its host name, as PEM [default: the machine's CAs]
     #[arg(long, value_name = "FILE", env = "RIALTO_CA_FILE", hide_env_values = true)]
     ca_file: Option<PathBuf>,
-    /// Give up on one request after this time
+    /// The timeout of each request
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration::parse)]
     timeout: Duration,
 }
@@ -52,7 +52,7 @@ impl ConnectionOptions {
         self.client_with(tls)
     }
 
-    /// Takes the control plane's CA from a node's admin port, which proves it by the token.
+    /// Fetches the control plane's CA from a node's admin port and verifies it with the token.
     pub(crate) async fn client_with_ca_from(
         &self,
         admin: web::BaseUrl,
@@ -72,7 +72,7 @@ impl ConnectionOptions {
         Ok(RestClient::new(server, self.token()?, self.timeout))
     }
 
-    /// Without a file the token is empty: the bridge's refusal says what to do.
+    /// Without a file the token is empty; the control plane's error then says what to do.
     pub(super) fn token(&self) -> Result<String, CliError> {
         let Some(path) = &self.token_file else { return Ok(String::new()) };
         let text = read(path, "--token-file")?;
@@ -105,14 +105,14 @@ fn tls_config(path: &Path) -> Result<Arc<rustls::ClientConfig>, CliError> {
 const HTTP: &[u8] = b"http/1.1";
 const CA_FILE_HINT: &str = "take `identity/anchors.pem` from the bridge's data folder";
 
-/// Options that most verbs have, each with a value.
+/// Options that most commands have, each with a value.
 const COMMON: [&str; 6] =
     ["--server", "--token-file", "--ca-file", "--timeout", "--output", "--namespace"];
 const COMMON_SHORT: [&str; 2] = ["-o", "-n"];
 
-/// People also write them before the verb, `rialto --server URL status`, and there they move behind
-/// it. Options that are global for clap would be options of the servers, too, whose `--token-file`
-/// is another one.
+/// Moves common options that precede the command, as in `rialto --server URL status`, to after it.
+/// They cannot be clap globals: the servers would inherit them, and have a different
+/// `--token-file`.
 pub(crate) fn reorder_common_options(
     arguments: impl IntoIterator<Item = OsString>,
 ) -> Vec<OsString> {
@@ -133,7 +133,7 @@ pub(crate) fn reorder_common_options(
     ordered
 }
 
-/// One of those options, and whether its value is in the same word.
+/// Recognises a common option, and whether the same argument includes its value.
 fn common(word: &OsStr) -> Option<(OsString, bool)> {
     let text = word.to_str()?;
     let (name, has_value) = match text.split_once('=') {

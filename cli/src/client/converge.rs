@@ -16,7 +16,8 @@ use crate::print::{self, OutputFormat, Printer, Style};
 
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct WaitOptions {
-    /// Return when every gateway and DNS proxy serves it, or say which do not [default time: 60s]
+    /// Wait until every gateway and DNS proxy serves the change, or list those that do not [default
+    /// time: 60s]
     #[arg(
         long,
         value_name = "DURATION",
@@ -28,11 +29,11 @@ pub(crate) struct WaitOptions {
     wait: Option<Duration>,
 }
 
-/// What was waited for, and how it ended.
+/// The result of waiting for a revision.
 #[derive(Debug, Clone)]
 pub(crate) struct WaitResult {
     pub(crate) convergence: Convergence,
-    /// Those that serve the revision, as far as the bridge knows them.
+    /// The subscribers that the control plane knows to serve the revision.
     pub(crate) acked: Vec<SubscriberStatus>,
     took: Duration,
 }
@@ -73,7 +74,7 @@ fn poll_interval(waited: Duration) -> Duration {
     (waited / 10).clamp(limits::WAIT_POLL_INTERVAL_MIN, limits::WAIT_POLL_INTERVAL_MAX)
 }
 
-/// What a change answered and, for programs, who serves it.
+/// A write's response and its convergence, for JSON and YAML output.
 #[derive(Debug, Serialize)]
 struct ChangeOutput<'a, T> {
     #[serde(flatten)]
@@ -82,8 +83,8 @@ struct ChangeOutput<'a, T> {
     convergence: Option<&'a Convergence>,
 }
 
-/// Ends a verb that made one change: says what it did, waits if asked to, says who serves it.
-/// Without a revision nothing was changed.
+/// Finishes a command that made one change: prints the result, waits if requested, and lists who
+/// serves it. No revision means that nothing changed.
 pub(crate) async fn finish_change<T: Serialize>(
     client: &RestClient,
     printer: &Printer,
@@ -109,7 +110,7 @@ pub(crate) async fn finish_change<T: Serialize>(
     }
 }
 
-/// Whether waiting longer changes nothing: all serve it, or those that do not have refused it.
+/// Whether waiting is over: every subscriber has either acknowledged or rejected the revision.
 fn is_settled(convergence: &Convergence) -> bool {
     convergence.is_complete()
         || (convergence.warnings.is_empty()
@@ -125,7 +126,7 @@ impl WaitResult {
         match () {
             () if self.convergence.is_complete() => Exit::Done,
             () if missing.iter().any(waits_for) => Exit::TimedOut,
-            // Nobody who is heard and willing is missing.
+            // Only unreachable or rejecting subscribers are missing.
             () if !missing.is_empty() || !warnings.is_empty() => Exit::Partial,
             () => Exit::TimedOut,
         }

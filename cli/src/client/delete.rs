@@ -1,4 +1,4 @@
-//! `delete`: objects by name, or those of files.
+//! `delete`: deletes objects by name or from files.
 
 use std::path::PathBuf;
 
@@ -11,7 +11,7 @@ use super::{documents, target};
 use crate::failure::{CliError, Exit};
 use crate::print;
 
-/// Delete objects by kind and name, or those that files name
+/// Delete objects by kind and name, or from files
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -27,7 +27,7 @@ pub(crate) struct Arguments {
     /// The namespace of the names, instead of NAMESPACE/
     #[arg(short, long)]
     namespace: Option<Namespace>,
-    /// Delete what these files name; may be repeated
+    /// Delete the objects in these files; may be repeated
     #[arg(short, long = "file", value_name = "FILE|DIR|-", conflicts_with = "kind")]
     files: Vec<PathBuf>,
     #[command(flatten)]
@@ -60,7 +60,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     results.finish(&client, &arguments.options, &printer).await
 }
 
-/// What depends on others goes first.
+/// The keys to delete. For files, dependents come before what they refer to.
 fn keys(arguments: &Arguments) -> Result<Vec<Key>, CliError> {
     let Some(kind) = arguments.kind else {
         let found = documents::read(&arguments.files, arguments.namespace.as_ref())?;

@@ -1,4 +1,4 @@
-//! `describe`: one object with all that concerns it.
+//! `describe`: shows the details of one object.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ mod capacity;
 mod in_force;
 mod requests;
 
-/// Show one object with all that concerns it: state, related objects, last changes
+/// Show an object's status, related objects and recent changes
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -45,23 +45,23 @@ pub(crate) struct Arguments {
     api: ApiOptions,
 }
 
-/// An object and all that concerns it.
+/// An object with its related data.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct ObjectDetails {
     object: Document,
-    /// Routes and policies that name the service.
+    /// Routes and policies that refer to the service.
     related: Vec<Document>,
     /// Why endpoints of the service fail, by cluster.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     failing: BTreeMap<ResourceName, String>,
-    /// What callers of the service got in the last 30 seconds.
+    /// The service's request statistics for the last 30 seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     requests: Option<requests::RequestSummary>,
-    /// From and to the gateways of a cluster.
+    /// Links from and to the cluster's gateways.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     links: Vec<LinkRates>,
-    /// What clusters take of the service, where a policy says it.
+    /// Capacity and load by cluster, where a policy sets a capacity.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     capacity: BTreeMap<ClusterName, capacity::CapacityUsage>,
     /// The service's last rollout.
@@ -213,7 +213,7 @@ fn service(document: &Document, style: Style) -> String {
     text
 }
 
-/// What the agents say of endpoints of the service that fail their checks.
+/// The agents' findings about endpoints of the service that fail their health checks.
 async fn health_findings(
     client: &RestClient,
     key: &Key,
@@ -235,7 +235,7 @@ fn failing(failing: &BTreeMap<ResourceName, String>, style: Style) -> String {
     failing.iter().map(line).collect()
 }
 
-/// What is measured between this cluster's gateways and others; nothing if nobody tells.
+/// Link statistics between this cluster's gateways and others; empty if unavailable.
 async fn links(client: &RestClient, key: &Key) -> Vec<LinkRates> {
     let Ok(traffic) = client.traffic(&TrafficQuery::default()).await else { return Vec::new() };
     let name = key.name.to_string();
@@ -243,7 +243,7 @@ async fn links(client: &RestClient, key: &Key) -> Vec<LinkRates> {
     traffic.links.into_iter().filter(is_of).collect()
 }
 
-/// Routes and policies that name the service.
+/// Routes and policies that refer to the service.
 async fn related(client: &RestClient, key: &Key) -> Result<Vec<Document>, CliError> {
     let policies = [Kind::FailoverPolicy, Kind::AccessPolicy, Kind::TrafficPolicy];
     let kinds = Kind::ROUTES.into_iter().chain(policies);
@@ -267,7 +267,7 @@ fn routes_and_policies(related: &[Document], style: Style) -> String {
     format!("\n{}\n{text}", style.heading("routes and policies"))
 }
 
-/// What a TrafficPolicy states, defaults included.
+/// Renders a TrafficPolicy's spec, including defaults.
 fn traffic_policy(document: &Document) -> String {
     if document.kind != Kind::TrafficPolicy.as_str() {
         return String::new();
@@ -280,7 +280,7 @@ fn traffic_policy(document: &Document) -> String {
     text.lines().map(|line| format!("      {line}\n")).collect()
 }
 
-/// What of a route, policy or export cannot take effect.
+/// Renders what prevents a route, policy or export from taking effect.
 fn problems(document: &Document, style: Style) -> String {
     let status = columns::status::<ObjectStatus>(document);
     let problems = status.into_iter().flat_map(|status| status.problems);

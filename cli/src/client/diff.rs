@@ -1,4 +1,4 @@
-//! What a change changes, as a unified diff of YAML, painted for a terminal.
+//! Renders a change as a coloured unified diff of YAML.
 
 use rialto_types::object::Document;
 use rialto_wire::diff;
@@ -6,7 +6,7 @@ use rialto_wire::diff;
 use crate::failure::CliError;
 use crate::print::Style;
 
-/// The diff of two states of an object; empty if its intent is the same.
+/// The diff between two versions of an object; empty if their desired state is the same.
 pub(crate) fn unified(
     name: &str,
     before: Option<&Document>,

@@ -1,4 +1,4 @@
-//! Files of resources: YAML with any number of documents, or JSON, each fault with its line.
+//! Reads resources from multi-document YAML or JSON files, and reports errors with their line.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -27,7 +27,7 @@ pub(crate) struct LoadedResource {
 }
 
 impl LoadedResource {
-    /// What is sent to apply it.
+    /// The document to send to the API.
     pub(crate) fn document(&self) -> Document {
         let mut document = self.resource.to_document(None);
         if let Some(spec) = document.spec.as_object_mut().filter(|_| self.keeps_drain) {
@@ -37,7 +37,7 @@ impl LoadedResource {
     }
 }
 
-/// A place in a file.
+/// A position in a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SourceLocation {
     pub(crate) file: String,
@@ -53,8 +53,7 @@ impl fmt::Display for SourceLocation {
     }
 }
 
-/// Reads all resources, or says everything that is wrong with them. `namespace` is for those that
-/// name none.
+/// Reads all resources, or reports all errors. `namespace` is the default namespace.
 pub(crate) fn read(
     paths: &[PathBuf],
     namespace: Option<&Namespace>,
@@ -78,12 +77,12 @@ pub(crate) fn read(
         return Err(CliError::usage(format!("no resource in {}", given.join(", ")))
             .with_hint("a resource has `apiVersion`, `kind`, `metadata` and `spec`"));
     }
-    // What others refer to goes first, so that no write is refused for the order of files.
+    // Referenced kinds go first, so that the order of files cannot cause a rejection.
     found.sort_by_key(|found| found.resource.spec.kind());
     Ok(found)
 }
 
-/// The files that are meant: themselves, or those of a folder by name; `-` is stdin.
+/// Expands directories to their YAML and JSON files, sorted by name; `-` is stdin.
 fn files(paths: &[PathBuf]) -> Result<Vec<PathBuf>, CliError> {
     let mut files = Vec::new();
     for path in paths {
@@ -126,7 +125,7 @@ fn read_text(path: &Path) -> Result<String, CliError> {
     text::decode(bytes).map_err(unreadable)
 }
 
-/// The resources of one text, or its faults, each as `FILE:LINE:COLUMN: …`.
+/// Parses the resources in a text. Errors have the form `FILE:LINE:COLUMN: …`.
 fn parse(
     file: &str,
     text: &str,
@@ -140,7 +139,8 @@ fn parse(
 
 const NO_BREAK_SPACE: char = '\u{a0}';
 
-/// A copy from a web page has no-break spaces where YAML needs spaces. Those within a value stay.
+/// Replaces no-break spaces, as copied from web pages, where YAML needs spaces. Those within a
+/// value are kept.
 fn with_plain_spaces(text: &str) -> String {
     let (mut before, mut letters) = ('\n', text.chars().peekable());
     let mut plain = String::with_capacity(text.len());
@@ -182,7 +182,7 @@ fn resources(
     if errors.is_empty() { Ok(found) } else { Err(errors) }
 }
 
-/// What `kubectl get` prints of an object and nobody wrote.
+/// Metadata that Kubernetes sets and `kubectl get` prints.
 const KUBERNETES_METADATA: [&str; 9] = [
     "creationTimestamp",
     "deletionTimestamp",
@@ -285,7 +285,8 @@ fn unknown_field(error: &Error) -> Option<String> {
     rest.split_once('`').map(|(name, _)| name.to_string())
 }
 
-/// The error, with the kind that is meant. A document as a whole is no field.
+/// Formats an error, suggesting the kind that was meant. An error in the whole document has no
+/// field.
 fn error_message(error: Error) -> String {
     match error {
         Error::Field { subject, field, reason } if field == "." => format!("{subject}: {reason}"),

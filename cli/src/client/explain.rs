@@ -1,4 +1,4 @@
-//! `explain`: why a request would go where it goes.
+//! `explain`: shows how a request would be routed.
 
 use std::collections::BTreeMap;
 
@@ -10,9 +10,9 @@ use super::ApiOptions;
 use crate::failure::{CliError, Exit};
 use crate::print::Style;
 
-/// Say why a request would go where it goes, or why nowhere
+/// Show how a request would be routed, or why it would fail
 ///
-/// Ends with 1 if the request would not arrive, and with 9 if no gateway answered that could tell.
+/// Exits with 1 if the request would not arrive, and with 9 if no gateway responded.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -34,7 +34,7 @@ pub(crate) struct Arguments {
     /// A header of the request, as `NAME: VALUE`; may be repeated
     #[arg(long = "header", value_name = "NAME: VALUE", value_parser = header)]
     headers: Vec<(String, String)>,
-    /// The server name that the client asks for in TLS, where a TLSRoute looks at it
+    /// The TLS server name (SNI), for TLSRoutes
     #[arg(long, value_name = "NAME")]
     server_name: Option<String>,
     /// Ask this gateway of the cluster [default: any]
@@ -134,11 +134,11 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
 enum ExplainVerdict {
     Arrives,
     Refused,
-    /// Whether somebody serves it is for a gateway to say, and none answered.
+    /// Only a gateway knows whether an endpoint can serve it, and none responded.
     Unknown,
 }
 
-/// A refusal says its code first: allowed, for example, but served by nobody.
+/// A failed outcome starts with an error code, even if the call is allowed but nothing serves it.
 fn verdict(explanation: &Explanation) -> ExplainVerdict {
     match explanation.gateway {
         _ if !explanation.allowed || explanation.outcome.starts_with("RIA") => {

@@ -1,4 +1,4 @@
-//! `fault`: calls of a service fail on demand, for a while.
+//! `fault`: starts and stops fault injection.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use super::apply::{ChangeOptions, WriteBatch};
 use crate::failure::{CliError, Exit};
 use crate::print;
 
-/// Have a share of a service's calls fail or wait, for a while
+/// Inject errors or delays into a service's calls for a limited time
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -25,25 +25,25 @@ pub(crate) struct Arguments {
     /// The service that clients call, or one version of it
     #[arg(value_name = "NAMESPACE/SERVICE")]
     service: ServiceName,
-    /// Answer with this status: 400 to 599
+    /// Respond with this HTTP status: 400 to 599
     #[arg(long, value_name = "STATUS", conflicts_with = "reset")]
     abort: Option<u16>,
     /// Reset the caller's connection
     #[arg(long)]
     reset: bool,
-    /// Leave the call without an answer; drop datagrams
+    /// Never respond to the call; drop datagrams
     #[arg(long, conflicts_with_all = ["abort", "reset", "delay"])]
     loss: bool,
-    /// Have the call wait before it goes on or fails
+    /// Delay the call before it proceeds or fails
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     delay: Option<Duration>,
-    /// The share of the calls
+    /// The percentage of calls affected
     #[arg(long, default_value_t = 100)]
     percent: u32,
-    /// Only calls of these identities; may be repeated
+    /// Only calls from these identities; may be repeated
     #[arg(long, value_name = "IDENTITY", value_parser = identity)]
     from: Vec<IdentityPattern>,
-    /// When it ends by itself: at most an hour
+    /// How long the fault lasts; at most an hour
     #[arg(
         long = "for",
         value_name = "DURATION",
@@ -51,7 +51,7 @@ pub(crate) struct Arguments {
         value_parser = duration::parse
     )]
     time: Duration,
-    /// End the service's faults at once
+    /// Stop all of the service's faults now
     #[arg(long, conflicts_with_all = ["abort", "reset", "loss", "delay", "from"])]
     stop: bool,
     #[command(flatten)]

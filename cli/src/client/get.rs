@@ -1,4 +1,4 @@
-//! `get`: objects as a table, or as what `apply` takes.
+//! `get`: prints objects as a table, or as documents that `apply` accepts.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -32,7 +32,7 @@ pub(crate) struct Arguments {
     /// Only this namespace [default: all]
     #[arg(short, long)]
     namespace: Option<Namespace>,
-    /// Then show what changes, until Ctrl-C
+    /// Keep watching for changes until Ctrl-C
     #[arg(short, long)]
     watch: bool,
     #[command(flatten)]
@@ -111,7 +111,7 @@ pub(super) fn now() -> Timestamp {
     Timestamp::from_unix_ms(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
 }
 
-/// What to do about an empty list.
+/// The message for an empty list, with a next step.
 pub(super) fn empty(kind: Kind, namespace: Option<&Namespace>) -> String {
     let place = namespace.map(|n| format!(" in namespace {n}")).unwrap_or_default();
     let next = match kind {

@@ -12,8 +12,8 @@ use crate::print::{self, OutputFormat, Style, TextTable};
 
 /// Show who changed what, newest first
 ///
-/// The table has what people changed; `--all` adds what agents and members report by themselves,
-/// which the forms for programs always have.
+/// The table lists changes by users. `--all` adds automatic changes by agents and control plane
+/// nodes, which JSON and YAML output always includes.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -21,15 +21,15 @@ Examples:
   rialto history 1.35
   rialto history --diff --limit 3")]
 pub(crate) struct Arguments {
-    /// Only this revision, with what it changed
+    /// Show only this revision, with its diff
     revision: Option<Revision>,
-    /// How many of the newest to show
+    /// How many entries to show
     #[arg(long, value_name = "COUNT", default_value_t = 20)]
     limit: usize,
-    /// Also what agents and members report
+    /// Include automatic changes by agents and control plane nodes
     #[arg(short, long)]
     all: bool,
-    /// Show what each changed, as a diff
+    /// Show each change as a diff
     #[arg(long)]
     diff: bool,
     #[command(flatten)]
@@ -76,8 +76,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     Ok(Exit::Done)
 }
 
-/// The newest changes that people made. Most are among the newest of all; the others are asked for
-/// where those are not enough.
+/// The newest changes by users. Fetches the whole history only if the recent part has too few.
 async fn fetch_user_changes(client: &RestClient, limit: usize) -> Result<History, CliError> {
     let newest = limit.max(limits::DESCRIBE_LOOK_BACK_MAX);
     let history = client.history(newest).await?;
@@ -99,7 +98,7 @@ async fn fetch_user_changes(client: &RestClient, limit: usize) -> Result<History
     Ok(history)
 }
 
-/// The first `limit` entries that somebody meant, and how many others stand between them.
+/// The first `limit` changes by users, and how many automatic ones were skipped.
 fn user_changes(history: History, limit: usize) -> (History, usize) {
     let mut omitted = 0;
     let mut items = Vec::new();

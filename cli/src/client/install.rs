@@ -1,4 +1,4 @@
-//! `install`: what makes a cluster use the federation and is no part of the chart.
+//! `install`: cluster setup that the Helm chart cannot do.
 
 use crate::failure::{CliError, Exit};
 
@@ -7,10 +7,10 @@ pub(super) mod corefile;
 pub(super) mod dns;
 mod platform;
 
-/// Make a cluster use the federation's names
+/// Configure a cluster to resolve the federation's names
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum InstallCommand {
-    /// Let a Kubernetes cluster's DNS forward `clusterset.local` to Rialto
+    /// Make a Kubernetes cluster's DNS forward `clusterset.local` to Rialto
     Dns(dns::Arguments),
 }
 

@@ -1,4 +1,4 @@
-//! `join`: a new part may join once.
+//! `join`: issues join tokens, and joins clusters and machines to the federation.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::{machine, print};
 
 mod kubernetes;
 
-/// Let a cluster or a member of the control plane join
+/// Add a cluster, a machine or a control plane node to the federation
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum JoinSubcommand {
     Token(JoinTokenArguments),
@@ -23,26 +23,26 @@ pub(crate) enum JoinSubcommand {
     Machine(machine::Join),
 }
 
-/// What every new token has.
+/// Options for issuing a join token.
 #[derive(Debug, clap::Args)]
 struct TokenOptions {
-    /// How long the token can be used, at most 2160h [default: 15m; for a Secret 168h]
+    /// How long the token is valid, at most 2160h [default: 15m; for a Secret 168h]
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     ttl: Option<Duration>,
-    /// Why; kept in the history
+    /// Why you make this change; recorded in the history
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
 }
 
-/// Issue a token that can be used once
+/// Issue a single-use join token
 ///
-/// The token alone goes to stdout: `rialto join token --cluster east > east.token` keeps it.
+/// Only the token goes to stdout, so `rialto join token --cluster east > east.token` saves it.
 #[derive(Debug, clap::Args)]
 pub(crate) struct JoinTokenArguments {
-    /// The cluster that joins, by its agent
+    /// Issue the token for this cluster's agent
     #[arg(long, value_name = "NAME", required_unless_present = "member")]
     cluster: Option<ClusterName>,
-    /// Instead: a member of the control plane joins
+    /// Issue the token for a control plane node
     #[arg(long, conflicts_with = "cluster")]
     member: bool,
     #[command(flatten)]
@@ -59,7 +59,7 @@ pub(super) async fn run(command: JoinSubcommand) -> Result<Exit, CliError> {
     }
 }
 
-/// Of what happens on this machine alone.
+/// Converts the result of a local machine operation to an exit code.
 pub(super) fn to_exit(outcome: anyhow::Result<()>) -> Result<Exit, CliError> {
     outcome.map(|()| Exit::Done).map_err(|error| CliError::failed(format!("{error:#}")))
 }
@@ -93,7 +93,7 @@ fn warn_of_loopback(issued: &JoinTokenIssued) {
     }
 }
 
-/// What to say of a token whose addresses lead whoever joins to its own machine.
+/// The warning for a token that contains only loopback addresses.
 fn loopback_warning(bridges: &[String]) -> Option<String> {
     let is_loopback = |address: &String| {
         let ip = address.parse::<SocketAddr>().map(|address| address.ip().to_canonical());
@@ -106,7 +106,8 @@ fn loopback_warning(bridges: &[String]) -> Option<String> {
     ))
 }
 
-/// The command holds the secret: it is shown only to whom the token itself is shown.
+/// Describes the token. The join command contains the secret, so it is printed only if the token
+/// goes to a terminal too.
 fn explanation(request: &JoinTokenRequest, issued: &JoinTokenIssued, is_terminal: bool) -> String {
     let who = match &request.cluster {
         Some(cluster) => format!("the {} of cluster {cluster}", request.role),

@@ -1,4 +1,4 @@
-//! `members`: who is in the control plane, and taking one out.
+//! `members`: lists and removes control plane nodes.
 
 use rialto_types::id::InstanceId;
 use rialto_wire::client::WriteOptions;
@@ -8,7 +8,7 @@ use crate::confirm::ConfirmOptions;
 use crate::failure::{CliError, Exit};
 use crate::print::{self, OutputFormat};
 
-/// List the members of the control plane, or take one out
+/// List the control plane nodes, or remove one
 #[derive(Debug, clap::Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub(crate) struct Arguments {
@@ -23,18 +23,18 @@ enum MembersCommand {
     Remove(Remove),
 }
 
-/// Take a member out for good: one that is lost, or not wanted any more
+/// Permanently remove a lost or unwanted control plane node
 ///
-/// Its name is free again. To replace it, start a member with an empty data folder and a token from
-/// `rialto join token --member`.
+/// Its name can then be reused. To replace it, start a node with an empty data directory and a
+/// token from `rialto join token --member`.
 #[derive(Debug, clap::Args)]
 struct Remove {
-    /// The member's name
+    /// The node's name
     name: InstanceId,
-    /// Say whether it can go, and leave it
+    /// Check whether it can be removed, without removing it
     #[arg(long)]
     dry_run: bool,
-    /// Why; kept in the history
+    /// Why you make this change; recorded in the history
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
     #[command(flatten)]

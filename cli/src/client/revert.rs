@@ -1,4 +1,4 @@
-//! `revert`: the intent as it was, as a new revision, or one change taken back.
+//! `revert`: restores an earlier desired state as a new revision, or undoes a single change.
 
 use rialto_types::api::HistoryEntry;
 use rialto_types::id::Revision;
@@ -9,11 +9,11 @@ use super::{converge, history};
 use crate::failure::{CliError, Exit};
 use crate::print::OutputFormat;
 
-/// Bring back the intent of a revision, or take back one change alone
+/// Revert to an earlier revision, or undo a single change
 ///
-/// Everything that came after it is undone, whoever changed it; `--dry-run` shows what that is.
-/// Clusters that were created or deleted since stay as they are. `--only` takes back what one
-/// revision changed, and leaves what came after it.
+/// All later changes are undone, whoever made them; `--dry-run` shows them. Clusters that were
+/// created or deleted since then are not affected. `--only` undoes one revision and keeps the later
+/// ones.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -21,10 +21,10 @@ Examples:
   rialto revert 1.35 --dry-run
   rialto revert 1.35 --wait")]
 pub(crate) struct Arguments {
-    /// The revision whose state comes back; `rialto history` lists them
+    /// The revision to revert to; `rialto history` lists them
     #[arg(required_unless_present = "only")]
     revision: Option<Revision>,
-    /// Instead: take back what this revision changed, if its object was not changed again
+    /// Undo only this revision, if its object has not changed since
     #[arg(long, value_name = "REVISION", conflicts_with = "revision")]
     only: Option<Revision>,
     #[command(flatten)]
@@ -33,7 +33,6 @@ pub(crate) struct Arguments {
     api: ApiOptions,
 }
 
-/// What is to be taken back.
 #[derive(Debug, Clone, Copy)]
 enum RevertTarget {
     To(Revision),

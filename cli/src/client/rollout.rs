@@ -1,4 +1,4 @@
-//! `rollout`: traffic that moves step by step, and `shift --steps`, which begins it.
+//! `rollout`, and the options of `shift --steps`, which starts one.
 
 use std::time::Duration;
 
@@ -15,20 +15,19 @@ use super::{ApiOptions, converge};
 use crate::failure::{CliError, Exit};
 use crate::print::{self, OutputFormat, Style, TextTable};
 
-/// How `shift` moves traffic by itself.
+/// The options that make `shift` a rollout.
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct RolloutOptions {
     /// Move the traffic to one backend in these steps, in percent, such as `1,10,50,100`
     #[arg(long, value_name = "PERCENT,...", value_delimiter = ',')]
     steps: Vec<u8>,
-    /// How long each step lasts at least, 10s or more; 5m unless said otherwise
+    /// The minimum duration of each step, 10s or more; 5m by default
     #[arg(long, value_name = "TIME", requires = "steps", value_parser = duration::parse)]
     every: Option<Duration>,
-    /// Go back to the weights from before unless this holds, such as `errors<1%` or `p99<200ms`;
-    /// may be repeated
+    /// Roll back unless this condition holds, such as `errors<1%` or `p99<200ms`; may be repeated
     #[arg(long = "guard", value_name = "GUARD", requires = "steps")]
     guards: Vec<Guard>,
-    /// Requests that the backend must have got before the next step; 100 unless said otherwise
+    /// Requests that the backend must receive before the next step; 100 by default
     #[arg(long, value_name = "COUNT", requires = "guards")]
     requests: Option<u64>,
     /// Roll back if the guards cannot judge a step within this time; one hour more than `--every`
@@ -49,9 +48,9 @@ impl RolloutOptions {
     }
 }
 
-/// List traffic that moves step by step, or steer it
+/// List, pause, resume or stop rollouts
 ///
-/// `rialto shift SERVICE BACKEND --steps` begins a rollout.
+/// `rialto shift SERVICE BACKEND --steps` starts a rollout.
 #[derive(Debug, clap::Args)]
 #[command(
     args_conflicts_with_subcommands = true,
@@ -70,11 +69,11 @@ pub(crate) struct Arguments {
 
 #[derive(Debug, clap::Subcommand)]
 enum RolloutSubcommand {
-    /// Make no further step; the guards go on watching
+    /// Stop advancing; the guards stay active
     Pause(RolloutSelector),
-    /// Go on after a pause
+    /// Continue a paused rollout
     Resume(RolloutSelector),
-    /// End it with the weights from before
+    /// End the rollout and restore the original weights
     Stop(StopArguments),
 }
 
@@ -176,7 +175,7 @@ fn phase_name(phase: RolloutPhase) -> &'static str {
     }
 }
 
-/// A service's last rollout. A bridge of an older release knows none.
+/// A service's last rollout; `None` also if the control plane is too old to have rollouts.
 pub(super) async fn fetch(client: &RestClient, key: &Key) -> Option<Rollout> {
     let rollouts = client.rollouts().await.ok()?;
     rollouts.items.into_iter().find(|rollout| {

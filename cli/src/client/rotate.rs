@@ -1,4 +1,4 @@
-//! `rotate`: replaces a CA or the sealing key while traffic goes on.
+//! `rotate`: replaces a CA or the sealing key without interrupting traffic.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -15,7 +15,7 @@ use crate::confirm::ConfirmOptions;
 use crate::failure::{CliError, Exit};
 use crate::{limits, print};
 
-/// Replace a CA or the sealing key, without a failed call
+/// Replace a CA or the sealing key without interrupting traffic
 #[derive(Debug, clap::Subcommand)]
 #[command(after_help = "\
 Examples:
@@ -61,10 +61,10 @@ pub(crate) struct CaRotationOptions {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct RotateOptions {
-    /// Say what would be done, and change nothing
+    /// Show what would be done, and change nothing
     #[arg(long)]
     dry_run: bool,
-    /// Why; kept in the history
+    /// Why you make this change; recorded in the history
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
     #[command(flatten)]
@@ -197,7 +197,8 @@ impl RotationDriver {
         Ok(status)
     }
 
-    /// `--force` also waits first, so that it leaves behind only what cannot follow.
+    /// Waits for the current phase to end. `--force` also waits first, so that it skips only the
+    /// components that cannot catch up.
     async fn finish_phase(
         &mut self,
         mut status: RotationStatus,
@@ -235,7 +236,7 @@ impl RotationDriver {
 
     async fn send(&mut self, request: RotationRequest) -> Result<RotationStatus, Error> {
         let status = self.client.rotate(&request, &self.options.common.write_options()).await?;
-        // The node that answers will soon show a certificate of the new CA.
+        // The node will soon present a certificate from the new CA.
         self.client.trust(&TrustBundle::from_pem(status.anchors.as_bytes()));
         Ok(status)
     }

@@ -1,4 +1,4 @@
-//! `shift`, `drain`, `undrain`: traffic goes elsewhere.
+//! `shift`, `drain` and `undrain`: move traffic between backends or clusters.
 
 use std::collections::BTreeMap;
 
@@ -16,9 +16,9 @@ use super::rollout::RolloutOptions;
 use crate::failure::{CliError, Exit};
 use crate::print::{self, OutputFormat};
 
-/// Divide a service's traffic by weight, between versions or between clusters
+/// Split a service's traffic by weight between versions or clusters
 ///
-/// With `--steps` it moves to one of them by itself, and comes back when a guard breaks.
+/// With `--steps`, traffic moves to one backend automatically, and rolls back if a guard fails.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -31,17 +31,17 @@ pub(crate) struct ShiftArguments {
     /// The service that clients call
     #[arg(value_name = "NAMESPACE/SERVICE")]
     service: ServiceName,
-    /// Services of the same namespace with their weights, such as `reviews-v1=90 reviews-v3=10`, or
-    /// clusters, such as `west=90 east=10`; with `--steps` the one that is to take over, alone
+    /// Services in the same namespace with their weights, such as `reviews-v1=90 reviews-v3=10`, or
+    /// clusters, such as `west=90 east=10`; with `--steps`, only the target's name
     #[arg(value_name = "BACKEND=WEIGHT", required = true, value_parser = share)]
     weights: Vec<BackendWeight>,
-    /// Only calls with this header, as `NAME: VALUE`; everybody else is served as before
+    /// Shift only calls with this header, as `NAME: VALUE`; other calls are unaffected
     #[arg(long, value_name = "NAME: VALUE", value_parser = explain::header)]
     #[arg(conflicts_with = "steps")]
     header: Option<(String, String)>,
     #[command(flatten)]
     steps: RolloutOptions,
-    /// Also to a backend that no cluster exports yet: its share fails until one does
+    /// Allow a backend that no cluster exports yet; its share fails until one does
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -75,7 +75,7 @@ pub(crate) struct UndrainArguments {
     drain: DrainArguments,
 }
 
-/// A backend and its weight, which one that takes over in steps has not.
+/// A backend and its weight. The target of a rollout has no weight.
 type BackendWeight = (ResourceName, Option<u32>);
 
 fn share(text: &str) -> Result<BackendWeight, String> {

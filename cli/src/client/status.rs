@@ -16,14 +16,14 @@ use crate::failure::{CliError, Exit};
 use crate::limits;
 use crate::print::{self, OutputFormat, Style, TextTable};
 
-/// Show the whole federation: members, clusters, and who serves the current revision
+/// Show control plane nodes, clusters, and which components serve the current revision
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
     #[command(flatten)]
     api: ApiOptions,
 }
 
-/// The status, and what is between the clusters.
+/// The status together with the links between clusters.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct StatusOutput<'a> {
@@ -35,7 +35,7 @@ struct StatusOutput<'a> {
 pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let (client, printer) = arguments.api.open()?;
     let status = client.status().await?;
-    // What the gateways do not tell at the moment hides nothing else.
+    // Missing traffic statistics must not hide the rest of the status.
     let links = client.traffic(&TrafficQuery::default()).await.map(|traffic| traffic.links);
     let shown = StatusOutput { status: &status, links: links.unwrap_or_default() };
     printer.value(&shown, |style| match printer.format {
@@ -109,7 +109,7 @@ fn clusters(status: &FederationStatus) -> String {
     table.render()
 }
 
-/// What the cluster's slowest gateway or DNS proxy serves; a question mark if one is not heard.
+/// The revision of the cluster's slowest gateway or DNS proxy, with `?` if one is unreachable.
 fn oldest_revision(status: &FederationStatus, cluster: &ClusterName) -> String {
     let of_cluster = || status.subscribers.iter().filter(|s| s.cluster == *cluster);
     let Some(oldest) = of_cluster().map(|subscriber| subscriber.acked).min() else {
@@ -144,7 +144,7 @@ fn data_planes(status: &FederationStatus, style: Style) -> String {
     text
 }
 
-/// By what calls between clusters are carried, and why.
+/// Renders which transport each pair of clusters uses, and why.
 fn transports(links: &[LinkRates]) -> String {
     let mut pairs: BTreeMap<String, BTreeSet<(&ClusterName, &ClusterName)>> = BTreeMap::new();
     for link in links {

@@ -1,8 +1,8 @@
-//! `support`: one archive with what a maintainer asks for, without secrets.
+//! `support`: writes a support bundle with secrets redacted.
 //!
-//! - `support/bundle.rs`: the files, within their bounds, and the archive that they become
-//! - `support/secrets.rs`: what is left out of every one of them
-//! - `support/machine.rs`: the facts of this machine
+//! - `support/bundle.rs`: collects files within size limits and packs the archive
+//! - `support/secrets.rs`: redacts secrets from every file
+//! - `support/machine.rs`: collects system information
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -29,20 +29,21 @@ mod secrets;
 
 use bundle::Bundle;
 
-/// Write one archive with what a maintainer asks for
+/// Write a support bundle for a bug report
 ///
-/// It has versions, status, findings, objects, recent history, traffic, the metrics and debug pages
-/// of the parts on this machine, and the machine's facts. Tokens and keys are left out. What cannot
-/// be had is named in it, so that it is useful while the bridge is away, too.
+/// The archive has versions, status, findings, objects, recent history, traffic, the metrics and
+/// debug pages of the components on this machine, and system information. Tokens and keys are
+/// redacted. Anything unavailable is listed in it, so it is useful even if the control plane is
+/// down.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   rialto support
   rialto support case-17.tar.gz --part 10.0.0.7:9903")]
 pub(crate) struct Arguments {
-    /// The file to write; by default it is named after the time
+    /// The file to write; by default its name has a timestamp
     file: Option<PathBuf>,
-    /// The admin address of a part, instead of the usual ones of this machine; may be repeated
+    /// A component's admin address, instead of the default local ones; may be repeated
     #[arg(long = "part", value_name = "IP:PORT")]
     parts: Vec<SocketAddr>,
     #[command(flatten)]
@@ -51,7 +52,7 @@ pub(crate) struct Arguments {
     connection: ConnectionOptions,
 }
 
-/// Where the parts of a machine have their admin pages unless their settings say otherwise.
+/// The default admin addresses of the components.
 const DEFAULT_ADMIN_ADDRESSES: [([u8; 4], u16); 4] = [
     ([127, 0, 0, 1], 7602),
     ([127, 0, 0, 1], 9902),
@@ -103,7 +104,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     Ok(Exit::Done)
 }
 
-/// What the bridge tells, each for itself: of a control plane without a majority some still comes.
+/// Fetches each API document separately: some are available even without a quorum.
 async fn documents(bundle: &mut Bundle, client: &RestClient) {
     add(bundle, "status.json", client.status()).await;
     add(bundle, "traffic.json", client.traffic(&TrafficQuery::default())).await;
@@ -136,7 +137,7 @@ async fn add<T: Serialize, E: std::error::Error>(
     }
 }
 
-/// The admin pages of a part. Few machines have all of the usual ones.
+/// Fetches a component's admin pages. Few machines run all components.
 async fn pages(bundle: &mut Bundle, address: SocketAddr, is_named: bool) {
     for page in PAGES {
         let result =

@@ -1,4 +1,4 @@
-//! Objects as they are named on the command line.
+//! Parses the kinds and object names given on the command line.
 
 use clap::builder::{PossibleValue, TypedValueParser};
 pub(crate) use rialto_core::check::text::object_name as name;
@@ -7,7 +7,7 @@ use rialto_types::object::{Key, Kind};
 
 use crate::failure::CliError;
 
-/// A kind on the command line. Help texts and shells have the list; other spellings are taken, too.
+/// Parses a kind. Help and shell completion list the plurals; other spellings are accepted too.
 #[derive(Debug, Clone)]
 pub(crate) struct KindParser;
 
@@ -28,7 +28,7 @@ impl TypedValueParser for KindParser {
     }
 }
 
-/// Parses a kind; near misses are told.
+/// Parses a kind, and suggests the closest one for a typo.
 pub(crate) fn kind(text: &str) -> Result<Kind, String> {
     if let Ok(kind) = text.parse() {
         return Ok(kind);
@@ -50,7 +50,7 @@ pub(crate) fn kind(text: &str) -> Result<Kind, String> {
     }
 }
 
-/// The spelling that differs least, if it is near enough to be meant.
+/// The closest spelling, if it is close enough to be a typo.
 pub(crate) fn nearest<'a>(text: &str, spellings: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let text = text.to_ascii_lowercase();
     let short = |kind: &str| kind.to_ascii_lowercase().contains(&text) && text.len() >= 3;
@@ -63,7 +63,7 @@ pub(crate) fn nearest<'a>(text: &str, spellings: impl Iterator<Item = &'a str>) 
     candidates.first().map(|(_, spelling)| *spelling)
 }
 
-/// Levenshtein's distance.
+/// The Levenshtein distance.
 fn edit_distance(from: &str, to: &str) -> usize {
     let to: Vec<char> = to.chars().collect();
     let mut row: Vec<usize> = (0..=to.len()).collect();

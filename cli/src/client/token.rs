@@ -1,4 +1,4 @@
-//! `token`: the administrator's.
+//! `token`: replaces the admin token.
 
 use rialto_bridge::authority::TokenSecret;
 use rialto_types::api::{TokenReplaced, TokenReplacement};
@@ -10,16 +10,16 @@ use super::ApiOptions;
 use crate::failure::{CliError, Exit};
 use crate::print;
 
-/// The administrator's token
+/// Manage the admin token
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum TokenCommand {
     Replace(Replace),
 }
 
-/// Make another token; the present one and all sessions of the page end
+/// Issue a new admin token, revoking the current one and all web UI sessions
 #[derive(Debug, clap::Args)]
 pub(crate) struct Replace {
-    /// Why; kept in the history
+    /// Why you make this change; recorded in the history
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
     #[command(flatten)]
@@ -40,7 +40,7 @@ pub(super) async fn run(TokenCommand::Replace(arguments): TokenCommand) -> Resul
     let replacement = TokenReplacement { token_hash: secret.hash() };
     let result = client.replace_token(&replacement, &options).await;
     if result.is_err() {
-        // Of a lost answer nobody knows what it was.
+        // If the response was lost, the replacement may still have happened.
         print::note(&format!(
             "Should the present token be refused now, this one is in place: {token}"
         ));

@@ -1,4 +1,4 @@
-//! `top`: what goes where at present, how fast and how well.
+//! `top`: shows live traffic statistics.
 
 use std::time::Duration;
 
@@ -11,23 +11,23 @@ use super::ApiOptions;
 use crate::failure::{CliError, Exit};
 use crate::print::{self, OutputFormat, Style, TextTable};
 
-/// Show what goes where: requests, errors and latencies, as the gateways count them
+/// Show live traffic: requests, errors and latencies, as the gateways count them
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   rialto top
   rialto top --service books/reviews --over 5m")]
 pub(crate) struct Arguments {
-    /// Only what callers dial by this name
+    /// Only calls to this service
     #[arg(long, value_name = "NAMESPACE/SERVICE")]
     service: Option<ServiceName>,
-    /// Only callers of this cluster
+    /// Only calls from this cluster
     #[arg(long, value_name = "CLUSTER")]
     from: Option<ClusterName>,
-    /// Only what this cluster serves
+    /// Only calls served by this cluster
     #[arg(long, value_name = "CLUSTER")]
     to: Option<ClusterName>,
-    /// The time that rates are of, 2s to 5m [default: 30s]
+    /// The window for rates, 2s to 5m [default: 30s]
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     over: Option<Duration>,
     #[command(flatten)]
@@ -93,7 +93,7 @@ fn flows(traffic: &TrafficSummary, columns: Columns, style: Style) -> String {
         ];
         match rates {
             Some(rates) => row.extend(cells(rates, style)),
-            // Only gateways that are silent carried it.
+            // Only unreachable gateways carried it.
             None => row.extend(["?"; 7].map(str::to_string)),
         }
         row.truncate(shown);
@@ -116,7 +116,7 @@ fn cells(rates: &Rates, style: Style) -> [String; 7] {
     ]
 }
 
-/// Three digits at most: more would claim more than the buckets know.
+/// Formats a latency with at most three digits; the buckets are no more precise.
 fn latency(ms: Option<f64>) -> String {
     match ms {
         None => String::new(),

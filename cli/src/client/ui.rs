@@ -1,4 +1,4 @@
-//! `ui`: a link that signs a browser in.
+//! `ui`: prints a sign-in link for the web UI.
 
 use crate::limits;
 use rialto_types::duration;
@@ -7,9 +7,9 @@ use super::ApiOptions;
 use crate::failure::{CliError, Exit};
 use crate::print;
 
-/// Print a link that opens the web page and signs in, once
+/// Print a single-use link that opens the web UI and signs in
 ///
-/// The code stands behind `#`, which browsers send to no server: it ends up in no log.
+/// The code is in the URL fragment, which browsers never send to a server, so it is not logged.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
     #[command(flatten)]

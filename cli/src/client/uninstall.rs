@@ -1,4 +1,4 @@
-//! `uninstall`: leaves a Kubernetes cluster as it was before it joined.
+//! `uninstall`: removes Rialto from a Kubernetes cluster.
 
 use std::fmt;
 use std::time::Instant;
@@ -24,42 +24,42 @@ use crate::print;
 mod exports;
 pub(super) mod target;
 
-/// Take Rialto out of a cluster again
+/// Remove Rialto from a cluster
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum UninstallCommand {
-    /// Take the block out of CoreDNS' configuration that `install dns` put in
+    /// Remove the block that `install dns` added to the Corefile
     Dns(Dns),
-    /// Take a Kubernetes cluster out of the federation, and Rialto out of the cluster
+    /// Remove a Kubernetes cluster from the federation, and Rialto from the cluster
     Kubernetes(Box<UninstallKubernetes>),
 }
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Dns {
-    /// Say what would change, and change nothing
+    /// Show what would change, and change nothing
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
     cluster: KubeOptions,
 }
 
-/// Take a Kubernetes cluster out of the federation, and Rialto out of the cluster
+/// Remove a Kubernetes cluster from the federation, and Rialto from the cluster
 ///
 /// Drains the cluster, undoes `install dns`, uninstalls the release, waits until everything that
-/// the agent made is gone, takes its conditions off people's ServiceExports, and deletes the
-/// Cluster. The kinds of the MCS API stay, with what people made of them. After a bare `helm
-/// uninstall` it does what is left.
+/// the agent created is gone, removes its conditions from your ServiceExports, and deletes the
+/// Cluster. The MCS CRDs and the objects that you created stay. After a plain `helm uninstall`, it
+/// does the remaining steps.
 #[derive(Debug, clap::Args)]
 pub(crate) struct UninstallKubernetes {
     /// The cluster's name in the federation
     #[arg(value_name = "NAME")]
     name: ClusterName,
-    /// Say what would be done, and do nothing
+    /// Show what would be done, and change nothing
     #[arg(long)]
     dry_run: bool,
-    /// Leave the Cluster in the federation, for a release that comes again
+    /// Keep the Cluster in the federation, for a later reinstall
     #[arg(long)]
     keep_cluster: bool,
-    /// Why; kept in the history
+    /// Why you make this change; recorded in the history
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
     #[command(flatten)]
@@ -133,7 +133,7 @@ async fn kubernetes(arguments: UninstallKubernetes) -> Result<Exit, CliError> {
     Ok(Exit::Done)
 }
 
-/// Moves traffic away before the gateways go; what only this cluster has ends with it.
+/// Moves traffic away before the gateways stop. Services that exist only here become unavailable.
 async fn drain(
     client: &RestClient,
     name: &ClusterName,
@@ -148,7 +148,7 @@ async fn drain(
     Ok(())
 }
 
-/// Whether the release is there, which must be that of this very cluster.
+/// Whether the release is installed. Fails if it belongs to a different cluster.
 pub(super) async fn is_installed(
     cluster: &KubeCluster,
     name: &ClusterName,
@@ -180,10 +180,10 @@ pub(super) async fn is_installed(
     Ok(true)
 }
 
-/// The releases that `filter` fits, in whatever state they are.
+/// The Helm arguments that list the releases matching `filter`, in any state.
 fn list_args<'a>(namespace: &'a str, filter: &'a str) -> Vec<&'a str> {
     let base = ["list", "--namespace", namespace, "--filter", filter, "--output=json"];
-    // Helm 3 lists only what is deployed or failed by itself, and Helm 4 has no `--all`.
+    // By default Helm 3 lists only deployed and failed releases, and Helm 4 has no `--all`.
     let states = ["--deployed", "--failed", "--pending", "--uninstalling"];
     base.into_iter().chain(states).collect()
 }
@@ -196,8 +196,8 @@ fn uninstall_args<'a>(namespace: &'a str, release: &'a str) -> Vec<&'a str> {
     vec!["uninstall", release, "--namespace", namespace, "--wait"]
 }
 
-/// Waits for the cluster's garbage collection, and takes off what it does not know: conditions on
-/// objects of other people.
+/// Waits for Kubernetes' garbage collection, and removes what that misses: the agent's conditions
+/// on users' objects.
 async fn until_clean(cluster: &KubeCluster) -> Result<(), CliError> {
     let began = Instant::now();
     loop {
@@ -231,7 +231,7 @@ fn is_ours(metadata: &ObjectMeta) -> bool {
     labels.and_then(|labels| labels.get(MANAGED_BY.0)).is_some_and(|by| by == MANAGED_BY.1)
 }
 
-/// What the agent made of one kind.
+/// Lists the objects of one kind that the agent created.
 async fn managed_objects<K>(kind: &str, objects: Objects<K>) -> Result<Vec<String>, CliError>
 where
     K: Resource<DynamicType = ()> + Clone + DeserializeOwned + fmt::Debug,

@@ -1,4 +1,4 @@
-//! `unshift`: a service's traffic is not divided any more.
+//! `unshift`: removes a service's traffic split.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use super::apply::{ChangeOptions, WriteBatch};
 use crate::failure::{CliError, Exit};
 use crate::print;
 
-/// End a shift: the service itself serves again, the nearest cluster first
+/// End a shift: the service itself serves its calls again, nearest cluster first
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -23,7 +23,7 @@ pub(crate) struct Arguments {
     /// The service that clients call
     #[arg(value_name = "NAMESPACE/SERVICE")]
     service: ServiceName,
-    /// Only what `shift --header` made: callers who send it are served as everybody else
+    /// Remove only the rule that `shift --header` added
     #[arg(long)]
     header: bool,
     #[command(flatten)]

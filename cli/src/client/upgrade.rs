@@ -1,4 +1,4 @@
-//! `upgrade`: whether the release before can still be started, and the end of that.
+//! `upgrade`: shows whether a downgrade is still possible, and finishes an upgrade.
 
 use rialto_core::check::text::{UPGRADE_NEXT, UPGRADE_UNFINISHED};
 use rialto_types::format::Format;
@@ -9,7 +9,7 @@ use super::ApiOptions;
 use crate::failure::{CliError, Exit};
 use crate::print::{self, TextTable};
 
-/// Say where an upgrade of the control plane stands, or finish it
+/// Show the status of a control plane upgrade, or finish it
 #[derive(Debug, clap::Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub(crate) struct Arguments {
@@ -24,23 +24,24 @@ enum UpgradeCommand {
     Finish(Finish),
 }
 
-/// Allow all that this release can do, and give up the way back
+/// Enable all features of this release; a downgrade is then impossible
 ///
-/// Until then the members store only what the release before reads, so that it can be started again
-/// on their folders. Every member must run this release, and answer.
+/// Until then, control plane nodes store only what the previous release can read, so that it can
+/// still start on their data directories. Every node must run this release and be reachable.
 #[derive(Debug, clap::Args)]
 struct Finish {
-    /// Say whether it can be finished, and leave it
+    /// Check whether the upgrade can be finished, without finishing it
     #[arg(long)]
     dry_run: bool,
-    /// Why; kept in the history
+    /// Why you make this change; recorded in the history
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
     #[command(flatten)]
     api: ApiOptions,
 }
 
-/// A node calls the upgrade to its own release finished, and that may not be this command's.
+/// The message for a finished upgrade. A node reports on its own release, which may be older than
+/// this command's.
 fn finished(upgrade: &Upgrade) -> &'static str {
     match upgrade.newest < Format::CURRENT {
         true => {

@@ -1,5 +1,5 @@
-//! A small bookstore of real HTTP servers that know nothing of Rialto. Each also answers calls of
-//! gRPC, by which `stock` is known, and messages by WebSocket and as datagrams.
+//! A small bookstore of plain HTTP servers that do not depend on Rialto. Each also serves gRPC (as
+//! the `stock` service), WebSocket and UDP.
 //!
 //! ```text
 //! productpage -> details
@@ -7,8 +7,8 @@
 //!             -> reviews v2, v3 -> ratings
 //! ```
 //!
-//! They find each other by federated name. Every answer says which service, version, cluster and
-//! instance it comes from.
+//! They call each other by federated name. Every response names the service, version, cluster and
+//! instance that sent it.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -47,7 +47,7 @@ pub(crate) enum BookstoreService {
     Ratings,
 }
 
-/// Serve one part of the bookstore
+/// Run one service of the bookstore
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Arguments {
     service: BookstoreService,
@@ -69,14 +69,14 @@ pub(crate) struct Arguments {
     ratings: Url,
 }
 
-/// Answers without calling anybody.
+/// Responds without calling other services.
 pub(crate) const ABOUT_PATH: &str = "/about";
 
 const TRACE_HEADER: &str = "traceparent";
 
 type ResponseBody = BoxBody<Bytes, Infallible>;
 
-/// Serves until SIGTERM, then ends the open requests.
+/// Serves until SIGTERM, then drains open requests.
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let listen = arguments.listen;
     let listener =
@@ -104,7 +104,7 @@ async fn serve(listener: TcpListener, arguments: Arguments, ended: impl Future<O
             accepted = listener.accept() => accepted,
             () = &mut ended => break,
         };
-        // Out of descriptors, or a client that is gone already: the next one may do better.
+        // Out of file descriptors, or the client is gone. Try the next connection.
         let Ok((stream, caller)) = accepted else {
             tokio::task::yield_now().await;
             continue;
@@ -166,7 +166,7 @@ async fn handle(
         return grpc_response(&about(arguments, caller));
     }
     if ![Method::GET, Method::HEAD].contains(request.method()) {
-        // Read, so that a client that sends a body sees it taken.
+        // Read the body, so that the client sees it consumed.
         let body = Limited::new(request.into_body(), limits::BODY_BYTES_MAX).collect().await;
         return match body {
             Ok(body) => {
@@ -271,7 +271,7 @@ fn download(size: &str) -> Response<ResponseBody> {
     response
 }
 
-/// From here on the connection is a WebSocket.
+/// Builds the response that upgrades the connection to WebSocket.
 fn upgrade_response(accepted: http::HeaderValue) -> Response<ResponseBody> {
     let mut response = Response::new(Full::default().boxed());
     *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
@@ -282,7 +282,7 @@ fn upgrade_response(accepted: http::HeaderValue) -> Response<ResponseBody> {
     response
 }
 
-/// The answer to a call of gRPC, with the status behind it.
+/// Builds a gRPC response, with the status in the trailers.
 fn grpc_response(reply: &Value) -> Response<ResponseBody> {
     let mut trailers = HeaderMap::new();
     trailers.insert("grpc-status", 0.into());

@@ -1,4 +1,4 @@
-//! The client verbs of this program, run as a person would: in a process, by their options.
+//! Runs this program's CLI commands as a user would: as a subprocess with arguments.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::limits;
 
-/// Who runs verbs, and against which server.
+/// The executable, server and token that commands use.
 #[derive(Clone, Debug)]
 pub(crate) struct CliRunner {
     pub(crate) exe: PathBuf,
@@ -48,7 +48,7 @@ impl CliRunner {
         })
     }
 
-    /// Runs a verb that must succeed, and gives its output.
+    /// Runs a command that must succeed, and returns its stdout.
     pub(crate) async fn run_ok(&self, arguments: &[&str]) -> anyhow::Result<String> {
         let CliOutput { code, stdout: output, stderr: errors } = self.run(arguments).await?;
         if code != Some(0) {
@@ -58,7 +58,7 @@ impl CliRunner {
         Ok(output)
     }
 
-    /// What `explain` says, wherever the call would end.
+    /// Returns the output of `explain`, whether or not the call would be allowed.
     pub(crate) async fn explain(&self, caller: &str, service: &str) -> anyhow::Result<String> {
         let result = self.run(&["explain", "--from", caller, "--to", service]).await?;
         ensure!(!result.stdout.is_empty(), "`rialto explain` said: {}", result.stderr.trim());
@@ -76,7 +76,7 @@ impl CliRunner {
             .with_context(|| format!("the answer of `rialto {}` is no JSON", arguments.join(" ")))
     }
 
-    /// Repeats a verb until it succeeds, and says how long that took.
+    /// Retries a command until it succeeds, and returns how long that took.
     pub(crate) async fn retry(
         &self,
         arguments: &[&str],

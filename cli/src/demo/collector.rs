@@ -1,5 +1,5 @@
-//! The way from the demo's gateways to a collector of this machine. Their networks lead nowhere
-//! else, so that a process that stays outside carries what comes to a Unix socket.
+//! Relays traces from the demo's gateways to a collector on the host. The namespaces have no route
+//! to the host, so a process outside them forwards from a Unix socket.
 
 use std::io::Read as _;
 use std::net::SocketAddr;
@@ -14,13 +14,13 @@ use tokio::net::{TcpStream, UnixListener};
 
 use super::plan::Network;
 
-/// Carries what the gateways send to a collector outside of their networks
+/// Relay the gateways' traces to a collector outside their networks
 #[derive(Debug, clap::Args)]
 pub(crate) struct RelayArgs {
     collector: SocketAddr,
 }
 
-/// As a gateway's settings have it.
+/// Returns the collector endpoint for a gateway's configuration.
 pub(crate) fn endpoint(collector: SocketAddr, network: Network, dir: &Path) -> String {
     match network {
         Network::Loopback => format!("http://{collector}"),
@@ -32,21 +32,21 @@ fn socket(dir: &Path) -> PathBuf {
     dir.join("collector.sock")
 }
 
-/// Must be called before this process leaves the host's network. The child ends with this process,
-/// by the end of its input.
+/// Spawns the relay. Must be called before this process leaves the host's network. The relay exits
+/// when its stdin closes, so it ends with this process.
 pub(crate) fn spawn_relay(file: &Path, dir: &Path, collector: SocketAddr) -> anyhow::Result<Child> {
     Command::new(file)
         .args(["demo", "outside", "--folder"])
         .arg(dir)
         .arg(collector.to_string())
         .stdin(Stdio::piped())
-        // Ctrl-C is not for it: gateways tell of their last requests when they stop.
+        // Keep Ctrl-C from the relay, because gateways flush their last traces when they stop.
         .process_group(0)
         .spawn()
         .context("could not start the way to the collector")
 }
 
-/// Until the demo has ended.
+/// Relays connections until the demo ends.
 pub(crate) fn run_relay(dir: &Path, arguments: &RelayArgs) -> anyhow::Result<()> {
     let runtime = super::runtime()?;
     let collector = arguments.collector;
@@ -55,13 +55,13 @@ pub(crate) fn run_relay(dir: &Path, arguments: &RelayArgs) -> anyhow::Result<()>
         let _inside = runtime.enter();
         UnixListener::bind(&path).with_context(|| format!("could not bind `{}`", path.display()))?
     };
-    // Gateways run as other users; the folder says who may come here.
+    // Gateways run as other users. The directory's permissions control access.
     std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o666))?;
     runtime.spawn(async move {
         while let Ok((mut inside, _)) = listener.accept().await {
             tokio::spawn(async move {
                 if let Ok(mut outside) = TcpStream::connect(collector).await {
-                    // Either end may end it.
+                    // Either side may close the connection.
                     let _ = copy_bidirectional(&mut inside, &mut outside).await;
                 }
             });

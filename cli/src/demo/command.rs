@@ -1,6 +1,6 @@
-//! `rialto demo ps`, `kill`, `stop` and `start`: what another terminal does to a running demo.
+//! `rialto demo ps`, `kill`, `stop` and `start`: controls a running demo from another terminal.
 //!
-//! One request and one answer per connection of a Unix socket, a line of JSON each.
+//! Each Unix socket connection carries one request and one response, each a line of JSON.
 
 use std::fmt::Write as _;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -20,17 +20,17 @@ use super::process::Supervisor;
 pub(crate) enum ProcessRequest {
     /// Show the processes of the demo
     Ps,
-    /// Kill a process with SIGKILL, as a crash does
+    /// Kill a process with SIGKILL, to simulate a crash
     Kill {
         /// The process, as `rialto demo ps` names it
         name: String,
     },
-    /// End a process with SIGTERM, as an upgrade does
+    /// Stop a process with SIGTERM, as an upgrade does
     Stop {
         /// The process, as `rialto demo ps` names it
         name: String,
     },
-    /// Start a process again that was killed or stopped
+    /// Restart a process that was killed or stopped
     Start {
         /// The process, as `rialto demo ps` names it
         name: String,
@@ -43,7 +43,7 @@ enum ProcessReply {
     Refused(String),
 }
 
-/// Asks the running demo and returns what to print.
+/// Sends a request to the running demo and returns the text to print.
 pub(crate) fn send(dir: &Path, request: &ProcessRequest) -> anyhow::Result<String> {
     super::running::RunningDemo::find(dir)?;
     let mut stream = BlockingStream::connect(socket_path(dir))
@@ -60,14 +60,14 @@ pub(crate) fn send(dir: &Path, request: &ProcessRequest) -> anyhow::Result<Strin
     }
 }
 
-/// Answers commands, one after the other, until the future is dropped.
+/// Serves commands one at a time until the future is dropped.
 pub(crate) async fn serve(
     listener: UnixListener,
     supervisor: &mut Supervisor,
 ) -> anyhow::Result<()> {
     loop {
         let (stream, _) = listener.accept().await.context("could not take a command")?;
-        // A client that is gone or writes nonsense harms itself alone.
+        // A failed or malformed connection affects only that client.
         let _ = handle_connection(BufStream::new(stream), supervisor).await;
     }
 }
@@ -108,7 +108,7 @@ async fn execute(request: &ProcessRequest, supervisor: &mut Supervisor) -> anyho
         }
         ProcessRequest::Start { name } => {
             let begun = tokio::time::Instant::now();
-            // Others may be needed for it, which can be started only after this answer.
+            // It may depend on other processes, which cannot be started until this request returns.
             let started = timeout(limits::RESTART_TIMEOUT, supervisor.restart(name));
             let Ok(served) = started.await else {
                 return Ok(format!("{name} runs, but does not serve yet; its log says why\n"));

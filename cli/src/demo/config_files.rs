@@ -1,4 +1,5 @@
-//! The settings of every server of the demo, and the registries of its clusters, as files.
+//! Writes the configuration files of the demo's servers, and the service registries of its
+//! clusters.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -20,7 +21,7 @@ pub(crate) struct Files {
     dir: PathBuf,
     /// Where gateways send traces.
     pub(crate) collector: Option<String>,
-    /// Where members ask for earlier times.
+    /// The Prometheus that control plane nodes query for history.
     pub(crate) prometheus: Option<SocketAddr>,
 }
 
@@ -78,7 +79,7 @@ impl Files {
         self.write_agent_with(plan, site, site.name(), (plan.agent(site), plan.agent_admin(site)))
     }
 
-    /// An agent that joins with the named token and gets in nobody's way.
+    /// Configures an extra agent that joins with the named token and listens on ephemeral ports.
     pub(crate) fn write_extra_agent(
         &self,
         plan: AddressPlan,
@@ -138,14 +139,14 @@ impl Files {
             "dataFolder": self.data(&name),
             "agentSocket": self.socket(site.name()),
             "listen": [plan.resolver(site)],
-            // The networks of the demo lead nowhere else.
+            // The demo's networks have no route to an upstream resolver.
             "upstreams": [],
             "admin": plan.dns_admin(site),
         });
         write(&self.config(&name), &config)
     }
 
-    /// Writes resources for `rialto apply` and gives the file.
+    /// Writes resources for `rialto apply` and returns the path.
     pub(crate) fn write_resources(&self, name: &str, resources: &Value) -> anyhow::Result<PathBuf> {
         let path = self.resources(name);
         write(&path, resources)?;
@@ -190,7 +191,7 @@ fn registry_of(site: DemoSite, plan: AddressPlan) -> Value {
             json!({
                 "namespace": NAMESPACE,
                 "name": name,
-                // Kept at home, to be asked for in vain.
+                // One service is not exported, to show that other clusters cannot resolve it.
                 "export": name != PRIVATE_SERVICE,
                 "ports": ports_of(&name),
                 "check": { "type": "http", "path": "/health", "interval": "1s", "timeout": "1s" },
@@ -221,7 +222,7 @@ fn ports_of(service: &str) -> Vec<Value> {
     }
 }
 
-/// Also answers datagrams.
+/// Also serves UDP.
 pub(crate) const DATAGRAM_SERVICE: &str = "details";
 
 /// Served by the same processes as `ratings`, and not exported.
@@ -241,7 +242,7 @@ fn services_of(app: App) -> Vec<String> {
     }
 }
 
-/// The account of a workload, which the last part of its identity is.
+/// A workload's service account, which is the last segment of its identity.
 pub(crate) fn account(workload: &Workload) -> &'static str {
     match workload.app {
         App::ProductPage => "productpage",

@@ -1,8 +1,8 @@
-//! The whole federation of the demo: three bridges, three clusters, the bookstore.
+//! The demo's federation: three control plane nodes, three clusters and the bookstore.
 //!
 //! ```text
-//! bridge 1 -> administrator's token -> tokens -> bridges 2, 3
-//!                                   -> clusters -> tokens -> agents -> gateways, DNS proxies
+//! bridge-1 -> admin token -> join tokens -> bridge-2, bridge-3
+//!                         -> clusters -> join tokens -> agents -> gateways, DNS proxies
 //! ```
 
 use std::fs;
@@ -27,7 +27,7 @@ use super::plan::{
 };
 use super::process::{ProcessSpec, ReadinessProbe, Supervisor};
 
-/// Everything that a step of the story acts on.
+/// Everything that a scenario step acts on.
 #[derive(Debug)]
 pub(crate) struct DemoFederation {
     pub(crate) plan: AddressPlan,
@@ -77,7 +77,7 @@ impl DemoFederation {
         Ok(())
     }
 
-    /// From nothing to a federation that answers by name in every cluster.
+    /// Starts everything, and waits until every service responds by name in every cluster.
     pub(crate) async fn start(&mut self) -> anyhow::Result<()> {
         for workload in WORKLOADS {
             if let Some(spec) = app_spec(workload, self.plan) {
@@ -148,7 +148,7 @@ impl DemoFederation {
         Ok(())
     }
 
-    /// A server of ours, with the settings of its name.
+    /// Returns the spec of a Rialto server that uses the configuration file `name`.
     pub(crate) fn server(
         &self,
         component: &str,
@@ -163,7 +163,7 @@ impl DemoFederation {
             &[component, "--config", &config],
             ready,
         );
-        // Servers use no names; the host's own resolver files are as good.
+        // Servers resolve no names, so they can use the host's resolver files.
         spec.resolver_of = None;
         spec
     }
@@ -187,7 +187,7 @@ impl DemoFederation {
         self.cli.run_ok(&arguments).await
     }
 
-    /// Waits until a cluster's client gets a good answer from a service.
+    /// Waits until a cluster's client gets a successful response from a service.
     pub(crate) async fn wait_for_service(
         &self,
         site: DemoSite,
@@ -207,7 +207,7 @@ impl DemoFederation {
         }
     }
 
-    /// A load from a workload of a cluster, to its end.
+    /// Runs the load generator from a workload of a cluster until it finishes.
     pub(crate) async fn load(
         &self,
         site: DemoSite,
@@ -225,7 +225,7 @@ impl DemoFederation {
         serde_json::from_str(&output).context("the load gave no report")
     }
 
-    /// Starts a load that goes on until `end_load`.
+    /// Starts a load generator that runs until `end_load`.
     pub(crate) fn begin_load(
         &mut self,
         site: DemoSite,
@@ -257,7 +257,7 @@ impl DemoFederation {
         report.with_context(|| format!("the load gave no report: {}", log.trim()))
     }
 
-    /// What a client needs where the network does not place it.
+    /// Returns the source address and resolver options that a client needs without namespaces.
     fn client_args(&self, site: DemoSite, workload: &str) -> anyhow::Result<Vec<String>> {
         if self.plan.network == Network::Namespaces {
             return Ok(Vec::new());
@@ -269,7 +269,7 @@ impl DemoFederation {
         Ok(vec!["--source".to_owned(), source, "--resolver".to_owned(), resolver])
     }
 
-    /// Runs any program at a place and gives its standard output.
+    /// Runs a program at a location and returns its stdout.
     pub(crate) async fn run_at(
         &self,
         place: &NetworkLocation,
@@ -303,7 +303,7 @@ pub(crate) fn url(service: &str, path: &str) -> String {
     format!("http://{}:{BOOKSTORE_PORT}{path}", host_name(service))
 }
 
-/// Who may call `reviews`: the product pages, and nobody else.
+/// A policy that allows only `productpage` to call `reviews`.
 pub(crate) fn reviews_policy() -> Value {
     json!({
         "apiVersion": "rialto.dev/v1alpha1",
@@ -321,7 +321,7 @@ pub(crate) fn reviews_policy() -> Value {
 
 pub(crate) const REVIEWS_POLICY: &str = "reviews-callers";
 
-/// How a workload's server is started, if it has one.
+/// Returns the spec of a workload's server, if it has one.
 fn app_spec(workload: &Workload, plan: AddressPlan) -> Option<ProcessSpec> {
     let (service, version) = match workload.app {
         App::ProductPage => ("productpage", "v1"),

@@ -1,4 +1,4 @@
-//! REST from outside of the demo's networks to whichever bridge is alive.
+//! Forwards REST connections from the host to any live control plane node.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 use super::limits;
 
-/// Carries connections until the future is dropped, and ends them with it.
+/// Forwards connections until the future is dropped, which also closes them.
 pub(crate) async fn forward(listener: TcpListener, bridges: Vec<SocketAddr>) {
     let bridges: Arc<[SocketAddr]> = bridges.into();
     let limit = Arc::new(Semaphore::new(limits::FORWARD_CONNECTIONS_MAX));
@@ -20,7 +20,7 @@ pub(crate) async fn forward(listener: TcpListener, bridges: Vec<SocketAddr>) {
         while connections.try_join_next().is_some() {}
         let permit = Arc::clone(&limit).acquire_owned().await;
         let Ok((mut outside, _)) = listener.accept().await else {
-            // Out of descriptors; those in use will be given back.
+            // Out of file descriptors; wait for some to be released.
             tokio::time::sleep(limits::FORWARD_ACCEPT_DELAY).await;
             continue;
         };

@@ -1,13 +1,13 @@
-//! The one message of the bookstore's gRPC service: a text, as its field 1.
+//! Encodes and decodes the bookstore's only gRPC message, which has a string in field 1.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 
 pub(crate) const CONTENT_TYPE: &str = "application/grpc";
 
-/// Field 1, with a length in front.
+/// The protobuf tag of field 1, length-delimited.
 const TEXT_FIELD: u8 = 0x0a;
 
-/// A message with its prefix: not compressed, so long.
+/// Encodes a message with the gRPC prefix: the compression flag and the length.
 pub(crate) fn encode(text: &str) -> Bytes {
     let mut message = BytesMut::new();
     if !text.is_empty() {
@@ -27,7 +27,7 @@ pub(crate) fn encode(text: &str) -> Bytes {
     framed.freeze()
 }
 
-/// The text of a message; `None` if it is none of ours.
+/// Returns the text of a message, or `None` if it has another shape.
 pub(crate) fn decode(framed: &[u8]) -> Option<&[u8]> {
     let [0, _, _, _, _, TEXT_FIELD, rest @ ..] = framed else { return None };
     let length_bytes = rest.iter().position(|byte| byte & 0x80 == 0)? + 1;

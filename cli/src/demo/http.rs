@@ -1,5 +1,5 @@
-//! The plain client of the bookstore and of the load: names, connections, one request at a time, or
-//! one call of gRPC. It knows nothing of Rialto.
+//! The HTTP and gRPC client of the bookstore and the load generator. It sends one request at a time
+//! per connection, and does not depend on Rialto.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::str::FromStr;
@@ -40,18 +40,18 @@ impl FromStr for Url {
     }
 }
 
-/// Where a client's connections come from and who tells it addresses.
+/// A client's source address and DNS resolver.
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
 pub(crate) struct ClientOptions {
-    /// The source address of connections, where the network does not give the right one
+    /// The source address of connections, if the network does not assign the right one
     #[arg(long)]
     pub(crate) source: Option<Ipv4Addr>,
-    /// A DNS server to ask instead of the system's resolver
+    /// A DNS server to use instead of the system's resolver
     #[arg(long)]
     pub(crate) resolver: Option<SocketAddr>,
 }
 
-/// What went wrong, by what the server may have seen of the request.
+/// A failed request, classified by how far it got.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
 )]
@@ -61,14 +61,14 @@ pub(crate) enum RequestFailure {
     Name,
     /// No connection; the request was never sent.
     Connect,
-    /// The connection ended after the request was sent and before an answer began.
+    /// The connection closed after the request was sent and before the response began.
     NoAnswer,
-    /// The answer ended before its end.
+    /// The response was truncated.
     CutShort,
     Timeout,
-    /// An answer with a status of 400 or more.
+    /// A response with a status of 400 or more.
     Status,
-    /// The body is not what its checksum says.
+    /// The body does not match its checksum.
     WrongBytes,
 }
 
@@ -104,7 +104,7 @@ impl DemoConnection {
         Ok(Self::Http1(sender))
     }
 
-    /// For calls of gRPC.
+    /// Opens an HTTP/2 connection for gRPC.
     pub(crate) async fn open_http2(
         url: &Url,
         vantage: ClientOptions,
@@ -118,8 +118,7 @@ impl DemoConnection {
         Ok(Self::Http2(sender))
     }
 
-    /// Sends a GET, or calls by gRPC, and gives the head of the answer; the body is read by the
-    /// caller.
+    /// Sends a GET or a gRPC call and returns the response. The caller reads the body.
     pub(crate) async fn get(
         &mut self,
         url: &Url,
@@ -133,7 +132,7 @@ impl DemoConnection {
                     request = request.header(*name, value);
                 }
                 let request = request.body(Full::default()).map_err(|_| RequestFailure::Connect)?;
-                // A kept connection that the server has closed was never sent the request.
+                // If the server closed an idle connection, the request was never sent.
                 sender.ready().await.map_err(|_| RequestFailure::Connect)?;
                 sender.send_request(request).await
             }

@@ -1,4 +1,4 @@
-//! Every bound of the demo, with its unit and its reason. Those of the product are in
+//! The demo's limits, each with its unit and rationale. The product's limits are in
 //! `rialto_types::limits`.
 
 use std::time::Duration;
@@ -7,63 +7,62 @@ use std::time::Duration;
 
 /// Processes of one demo: twice what it starts.
 pub(crate) const PROCESSES_MAX: usize = 64;
-/// From the start of a process until it serves: a cold debug build on two busy cores needs some
-/// seconds, more is a hang.
+/// Time for a process to become ready. A cold debug build on two busy cores needs a few seconds.
 pub(crate) const READY_TIMEOUT: Duration = Duration::from_secs(90);
-/// The same of one that somebody starts again, who is told then how it is.
+/// Time that `rialto demo start` waits for readiness before it reports the state.
 pub(crate) const RESTART_TIMEOUT: Duration = Duration::from_secs(20);
-/// Between two looks whether a process serves, or has said what is waited for.
+/// The interval between readiness probes or log checks.
 pub(crate) const READY_POLL: Duration = Duration::from_millis(20);
-/// One such look: a process on the same machine answers at once or not at all.
+/// The timeout of one probe. A local process responds immediately or not at all.
 pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// From SIGTERM to SIGKILL.
 pub(crate) const STOP_TIMEOUT: Duration = Duration::from_secs(15);
-/// Bytes of a command to the running demo, and of its answer.
+/// Bytes of a command to the running demo, and of its response.
 pub(crate) const COMMAND_BYTES_MAX: usize = 64 * 1024;
-/// A command comes whole within this time, or its client is passed over.
+/// Time to receive a whole command before its client is dropped.
 pub(crate) const COMMAND_READ_TIMEOUT: Duration = Duration::from_secs(2);
-/// A command is answered within this time: starting a process again waits until it serves.
+/// Time to respond to a command. A restart waits until the process is ready.
 pub(crate) const COMMAND_REPLY_TIMEOUT: Duration = Duration::from_secs(60);
-/// A client verb ends within this time: the longest `--wait`, and some.
+/// The timeout of a CLI command: the longest `--wait`, plus a margin.
 pub(crate) const CLI_TIMEOUT: Duration = Duration::from_secs(75);
-/// Between two attempts of a verb or a call that is repeated until it succeeds.
+/// The delay between retries of a command or request.
 pub(crate) const RETRY_DELAY: Duration = Duration::from_millis(50);
-/// A program that is run at a place ends within this time: just below `STEP_TIMEOUT`, so that it
-/// is the program that is named.
+/// The timeout of a program run in the demo. It is just below `STEP_TIMEOUT`, so that the error
+/// names the program.
 pub(crate) const PROGRAM_TIMEOUT: Duration = Duration::from_secs(290);
-/// The longest time that a command line option of the demo can name.
+/// The longest duration that a demo option accepts.
 pub(crate) const DURATION_MAX: Duration = Duration::from_secs(3_600);
 
 // REST from outside
 
 /// Connections at a time from outside of the demo to its REST API.
 pub(crate) const FORWARD_CONNECTIONS_MAX: usize = 256;
-/// A bridge on the same machine answers at once or not at all.
+/// A local control plane node accepts immediately or not at all.
 pub(crate) const FORWARD_CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
-/// A listener that cannot accept (no file descriptor is free) rests this long.
+/// The delay after a failed accept, for example when no file descriptor is free.
 pub(crate) const FORWARD_ACCEPT_DELAY: Duration = Duration::from_millis(10);
 
 // link
 
-/// Bytes in front of a rate-limited link: 100 ms at 20 Mbit/s, 2 ms at 1 Gbit/s.
+/// Bytes queued for a rate-limited link: 100 ms at 20 Mbit/s, 2 ms at 1 Gbit/s.
 pub(crate) const LINK_QUEUE_BYTES_MAX: usize = 256 * 1024;
-/// Bytes on their way over a link: 1 Gbit/s with half a second of delay.
+/// Bytes in flight on a link: 1 Gbit/s with half a second of delay.
 pub(crate) const LINK_IN_FLIGHT_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Bytes of each packet socket of the link: 60 ms of 1 Gbit/s, when the switch does not get a core.
 pub(crate) const LINK_SOCKET_BYTES: usize = 8 * 1024 * 1024;
-/// Frames moved on one way before the next way gets its turn.
+/// Frames moved in one direction before the next direction gets its turn.
 pub(crate) const LINK_BATCH_FRAMES: usize = 64;
-/// One way, unless it is changed: 20 ms there and back, like two regions of one continent.
+/// The default one-way delay: a 20 ms round trip, like two regions on one continent.
 pub(crate) const LINK_DELAY: Duration = Duration::from_millis(10);
-/// The switch answers a command within this time.
+/// Time for the switch to respond to a command.
 pub(crate) const LINK_REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
 // bookstore
 
-/// Bytes of a question or an answer that is a datagram: what every network takes whole.
+/// Bytes of a UDP request or response; small enough to avoid fragmentation on any network.
 pub(crate) const DATAGRAM_BYTES_MAX: usize = 1_200;
 
-/// Bytes of one answer of the bookstore, downloads excepted, and of a body that it takes.
+/// Bytes of a bookstore request or response body, except downloads.
 pub(crate) const BODY_BYTES_MAX: usize = 1024 * 1024;
 /// Bytes of one download from the bookstore.
 pub(crate) const DOWNLOAD_BYTES_MAX: u64 = 1024 * 1024 * 1024;
@@ -76,43 +75,43 @@ pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) const LOAD_REQUESTS_MAX: u64 = 10_000_000;
 /// Connections of one load at a time.
 pub(crate) const LOAD_PARALLEL_MAX: usize = 10_000;
-/// Answers of a load that wait to be counted; then its workers wait.
+/// Results queued for counting before the workers block.
 pub(crate) const LOAD_OBSERVATIONS_MAX: usize = 1_024;
-/// Different reasons of refusals that a report counts, and bytes of one: a sentence or two.
+/// Distinct error texts that a report counts, and the bytes of each: a sentence or two.
 pub(crate) const LOAD_REASONS_MAX: usize = 16;
 pub(crate) const LOAD_REASON_BYTES_MAX: usize = 512;
-/// A server that refuses at once is not asked a million times a second.
+/// The delay after a failure, so that a server that fails fast is not flooded.
 pub(crate) const LOAD_FAILURE_DELAY: Duration = Duration::from_millis(10);
-/// From connecting to the end of an answer: a debug build on a busy machine needs ten seconds to
-/// sum a large download up.
+/// Time from connecting to the end of a response. A debug build on a busy machine needs ten seconds
+/// to checksum a large download.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
-/// One question by datagram and its answer.
+/// The timeout of one UDP request.
 pub(crate) const DATAGRAM_TIMEOUT: Duration = Duration::from_secs(2);
-/// The system's resolver blocks a thread per name. More of them at a time overflow the socket of
-/// any DNS server, and each datagram lost that way costs the resolver's five seconds.
+/// Concurrent lookups by the system resolver, each of which blocks a thread. More would overflow a
+/// DNS server's socket, and each lost datagram costs the resolver's five-second timeout.
 pub(crate) const RESOLVING_MAX: usize = 16;
-/// One question to a DNS server, and how often it is asked.
+/// The timeout of one DNS query, and the number of attempts.
 pub(crate) const RESOLVE_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) const RESOLVE_ATTEMPTS: usize = 2;
 
-// story
+// scenario
 
 /// A step that takes longer hangs: the slowest takes 25 s in a debug build on two idle cores.
 pub(crate) const STEP_TIMEOUT: Duration = Duration::from_secs(300);
-/// One service may take this long until it answers for the first time.
+/// Time for a service to send its first successful response.
 pub(crate) const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
-/// The oldest news of an agent in a federation where all is well: one sign of life.
+/// The longest time since a healthy agent was last seen: one heartbeat interval.
 pub(crate) const LAST_SEEN_MAX: Duration = Duration::from_secs(2);
 /// Writes resume within this time after the leader's death; a used token is refused within it.
 pub(crate) const RESUME_TIME_MAX: Duration = Duration::from_secs(20);
 /// Traffic that left a cluster is back within this time.
 pub(crate) const RETURN_TIME_MAX: Duration = Duration::from_secs(20);
-/// The carrier between two clusters is what it should be within this time: a blocked one is tried
-/// again after at most 35 s at first, and reports come every two.
+/// Time for two clusters to switch to the expected transport. A blocked transport is first retried
+/// after at most 35 s, and reports arrive every 2 s.
 pub(crate) const TRANSPORT_SWITCH_MAX: Duration = Duration::from_secs(60);
-/// A load goes on this long before something is broken under it.
+/// How long the load runs before a failure is injected.
 pub(crate) const BEFORE_FAILURE: Duration = Duration::from_secs(1);
-/// And this long after: every bound of a failover has passed by then.
+/// How long it runs afterwards; longer than every failover timeout.
 pub(crate) const AFTER_FAILURE: Duration = Duration::from_secs(3);
-/// Requests that a killed gateway can take with it: one of each connection of the load.
+/// Requests that may fail when a gateway is killed: one per load generator connection.
 pub(crate) const IN_FLIGHT_MAX: u64 = 4;

@@ -3,12 +3,11 @@
 //! ```text
 //!  east: wan0 === east |  hub namespace  | west === wan0 :west
 //!                      |  packet sockets |
-//!  vms:  wan0 === vms  |  + 12 `Line`s   | control === wan0 :control
+//!  vms:  wan0 === vms  |  + 12 shapers   | control === wan0 :control
 //! ```
 //!
-//! Everything between two sites crosses it (UDP, TCP, ping), because it carries Ethernet frames.
-//! TUN devices are refused to ordinary users and the netem qdisc is missing in many kernels; packet
-//! sockets need neither.
+//! It forwards Ethernet frames, so all traffic between two sites (UDP, TCP, ping) crosses it. It
+//! uses packet sockets, because TUN devices need privileges and many kernels lack the netem qdisc.
 
 use std::io::Write as _;
 use std::os::fd::{AsFd as _, AsRawFd as _, OwnedFd};
@@ -37,7 +36,7 @@ pub(crate) mod control;
 pub(crate) mod shape;
 
 sockopt_impl!(
-    /// Carries checksum offload across the socket: frames of local senders are not yet summed.
+    /// Preserves checksum offload across the socket, because local frames have no checksum yet.
     PacketVnetHeader,
     SetOnly,
     nix::libc::SOL_PACKET,
@@ -50,7 +49,7 @@ const VNET_HEADER_BYTES: usize = 10;
 /// A frame of 1,500 bytes with its Ethernet header and one VLAN tag.
 const FRAME_BYTES_MAX: usize = VNET_HEADER_BYTES + 1_518;
 
-/// The link-layer address of a site's `wan0`; the switch finds a frame's way by its last byte.
+/// The MAC address of a site's `wan0`. The switch forwards frames by its last byte.
 pub(crate) fn mac(site: DemoSite) -> String {
     format!("02:00:00:00:58:{:02x}", site.number())
 }
@@ -81,7 +80,7 @@ struct LinkSwitch {
     commands: UnixDatagram,
     /// By sender, then by receiver, in the order of `Site::ALL`.
     lines: Vec<Vec<Shaper<EthernetFrame>>>,
-    /// Buffers to use again.
+    /// Buffers for reuse.
     free: Vec<EthernetFrame>,
     refused_by_kernel: u64,
 }
@@ -100,7 +99,7 @@ impl LinkSwitch {
         Ok(Self { ports, commands, lines, free: Vec::new(), refused_by_kernel: 0 })
     }
 
-    /// Delivers what is due and takes in what waits, a batch each, so that neither starves.
+    /// Delivers due frames and receives waiting ones, one batch each, so that neither starves.
     fn turn(&mut self, now: Instant) -> bool {
         let mut moved = false;
         for from in 0..self.ports.len() {
@@ -167,7 +166,7 @@ impl LinkSwitch {
             };
             let bytes = serde_json::to_vec(&reply).expect("a reply has no map with odd keys");
             if let Some(path) = sender.as_pathname() {
-                // The one who asked may be gone; that is no matter of ours.
+                // The client may be gone.
                 let _ = self.commands.send_to(&bytes, path);
             }
         }
@@ -210,7 +209,7 @@ fn receiver(frame: &[u8]) -> Option<usize> {
     frame.get(VNET_HEADER_BYTES + 5).map(|number| usize::from(*number))
 }
 
-/// By the protocol in the header of IPv4 or IPv6 (RFC 791, RFC 8200).
+/// Checks the protocol field of the IPv4 or IPv6 header (RFC 791, RFC 8200).
 fn is_udp(frame: &[u8]) -> bool {
     const UDP: u8 = 17;
     let Some((header, packet)) =

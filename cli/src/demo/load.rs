@@ -1,11 +1,13 @@
-//! A client that counts: the gentle load of the demo and the independent witness of its story.
+//! The load generator. It produces the demo's background traffic and independently verifies the
+//! scenario.
 //!
-//! It resolves a name, sends requests, and reports what came back and who answered. It is bounded
-//! in requests and in time, and ends early, with its report, on SIGTERM or SIGINT.
+//! It resolves a name, sends requests, and reports the results and which backends responded. It
+//! stops at a request count or time limit, or early on SIGTERM or SIGINT, and always prints its
+//! report.
 //!
 //! ```text
 //! worker --+
-//! worker --+--> observations (bounded) --> Report --> JSON on standard output
+//! worker --+--> observations (bounded) --> LoadReport --> JSON on stdout
 //! worker --+
 //! ```
 
@@ -34,31 +36,31 @@ use super::{grpc, limits};
 
 pub(crate) mod report;
 
-/// Send requests and count the answers
+/// Send requests and count the responses
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Arguments {
     url: Url,
-    /// Requests in all
+    /// The total number of requests
     #[arg(long)]
     count: Option<u64>,
     /// How long, for example `10s`
     #[arg(long = "for", value_parser = parse_duration)]
     duration: Option<Duration>,
-    /// Connections at a time
+    /// Concurrent connections
     #[arg(long, default_value_t = 1)]
     parallel: usize,
-    /// Requests per second over all connections; as fast as they are answered if absent
+    /// Requests per second over all connections; unlimited by default
     #[arg(long)]
     rate: Option<f64>,
     #[arg(long, value_enum, default_value_t = ConnectionMode::Keep)]
     connections: ConnectionMode,
-    /// Calls of gRPC by HTTP/2 instead of requests
+    /// Send gRPC calls over HTTP/2 instead of HTTP requests
     #[arg(long)]
     grpc: bool,
-    /// Messages over a WebSocket instead of requests
+    /// Send WebSocket messages instead of HTTP requests
     #[arg(long, conflicts_with = "grpc")]
     websocket: bool,
-    /// Datagrams instead of requests
+    /// Send UDP datagrams instead of HTTP requests
     #[arg(long, conflicts_with_all = ["grpc", "websocket"])]
     udp: bool,
     #[command(flatten)]
@@ -67,11 +69,11 @@ pub(crate) struct Arguments {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum ConnectionMode {
-    /// One request after the other on each
+    /// Reuse each connection for sequential requests
     Keep,
-    /// A new one for each request
+    /// Open a new connection for each request
     Fresh,
-    /// Like `keep`, but none is closed before all have had an answer
+    /// Like `keep`, but close no connection until all have had a response
     Hold,
 }
 
@@ -133,7 +135,7 @@ pub(crate) async fn measure(
         };
         let mut stopped = stopped.clone();
         tasks.spawn(async move {
-            // A request under way when time is up is not counted: it neither failed nor succeeded.
+            // A request still in flight at the deadline counts as neither a failure nor a success.
             tokio::select! {
                 () = worker.run() => {}
                 _ = stopped.wait_for(|stop| *stop) => {}
@@ -177,7 +179,7 @@ struct LoadWorker {
 impl LoadWorker {
     async fn run(mut self) {
         let mut ticker = self.arguments.rate.map(|rate| {
-            // One after another from the start on: together they would begin with a burst.
+            // Stagger the workers, so that they do not start with a burst.
             let first = self.start + Duration::from_secs_f64(self.number as f64 / rate);
             let period = Duration::from_secs_f64(self.arguments.parallel as f64 / rate);
             let mut ticker = interval_at(first, period);
@@ -207,7 +209,7 @@ impl LoadWorker {
         }
     }
 
-    /// One message and its answer.
+    /// Sends one message and reads the response.
     async fn message(&mut self) -> Result<RequestOutcome, RequestFailure> {
         let Arguments { url, vantage, udp, connections, .. } = &self.arguments;
         let mut client = match self.message_client.take() {
@@ -246,7 +248,7 @@ impl LoadWorker {
             Err(_) => return RequestOutcome::Failed(RequestFailure::Timeout),
         };
         let outcome = read(response).await;
-        // After a cut answer the connection is of no use.
+        // A connection cannot be reused after a truncated response.
         let whole = !matches!(outcome, RequestOutcome::Failed(_));
         if whole && self.arguments.connections != ConnectionMode::Fresh {
             self.connection = Some(connection);
@@ -259,7 +261,7 @@ fn take(tickets: &AtomicU64) -> bool {
     tickets.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok()
 }
 
-/// The first line of a refusal's text, by whomever it is.
+/// Returns the first line of an error response's body.
 fn reason(body: &[u8]) -> String {
     String::from_utf8_lossy(body).lines().next().unwrap_or_default().to_owned()
 }

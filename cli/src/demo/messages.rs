@@ -1,5 +1,4 @@
-//! The bookstore by single messages: each that comes is answered by one, over a WebSocket or as
-//! datagrams.
+//! The bookstore's WebSocket and UDP protocols: each message gets one response.
 
 use std::net::SocketAddr;
 
@@ -19,7 +18,7 @@ use tokio_tungstenite::{WebSocketStream, client_async};
 use super::http::{ClientOptions, RequestFailure, Url, address_of, connect};
 use super::limits;
 
-/// What a client asks over.
+/// A WebSocket or UDP client.
 #[derive(Debug)]
 pub(crate) enum MessageClient {
     WebSocket(Box<WebSocketStream<TcpStream>>),
@@ -45,9 +44,9 @@ impl MessageClient {
         Ok(Self::Datagrams(socket))
     }
 
-    /// One question and its answer.
+    /// Sends one request and waits for the response.
     pub(crate) async fn request(&mut self) -> Result<Bytes, RequestFailure> {
-        // A datagram that was lost is not sent again.
+        // A lost datagram is not retransmitted.
         let time_max = match self {
             Self::WebSocket(_) => limits::REQUEST_TIMEOUT,
             Self::Datagrams(_) => limits::DATAGRAM_TIMEOUT,
@@ -77,12 +76,12 @@ impl MessageClient {
     }
 }
 
-/// What accepts the offer of a client.
+/// Computes `Sec-WebSocket-Accept` from the client's key.
 pub(crate) fn accept_key(offered: &HeaderValue) -> HeaderValue {
     derive_accept_key(offered.as_bytes()).parse().expect("base64 is a header value")
 }
 
-/// Answers each message of a WebSocket that was accepted, until its client ends.
+/// Responds to each message on an accepted WebSocket until the client closes it.
 pub(crate) async fn serve_websocket(upgrade: OnUpgrade, response: String) {
     let Ok(upgraded) = upgrade.await else { return };
     let socket = WebSocketStream::from_raw_socket(TokioIo::new(upgraded), Role::Server, None).await;
@@ -101,11 +100,11 @@ async fn respond_to_all<S: AsyncRead + AsyncWrite + Unpin>(
     Ok(())
 }
 
-/// Answers each datagram for as long as the process lives.
+/// Responds to each datagram until the process exits.
 pub(crate) async fn serve_datagrams(socket: UdpSocket, response: impl Fn(SocketAddr) -> String) {
     let mut request = [0; limits::DATAGRAM_BYTES_MAX];
     loop {
-        // An error is about an earlier answer, whose client is gone.
+        // An error refers to an earlier response whose client is gone.
         if let Ok((_, caller)) = socket.recv_from(&mut request).await {
             let _ = socket.send_to(response(caller).as_bytes(), caller).await;
         }

@@ -1,19 +1,19 @@
-//! The networks of the demo: one process tree in namespaces of its own, as root or not.
+//! The demo's networks: one process tree in its own namespaces, with or without root.
 //!
 //! ```text
-//! rialto demo             host's network; user namespace (unless root); holds FOLDER/lock
+//! rialto demo             host's network; user namespace (unless root); holds DIR/lock
 //!   rialto demo inside    first process of a PID namespace, own mounts: runs everything
-//!     rialto demo enter   into one of FOLDER/netns/*, own /etc/resolv.conf, then exec of a server
+//!     rialto demo enter   enters one of DIR/netns/*, own /etc/resolv.conf, then execs a server
 //! ```
 //!
-//! When the outermost process dies, the inner one gets the lock that the outer held, and ends; with
-//! the first process of a PID namespace the kernel ends all others, and with them goes every
-//! namespace, mount and interface. The host's `ip netns` names are never used.
+//! When the outer process dies, the inner one acquires its lock and exits. Because it is the first
+//! process of its PID namespace, the kernel then kills all others, which releases every namespace,
+//! mount and interface. The host's `ip netns` names are never used.
 //!
-//! REST: the outermost process opens the listening socket before it leaves the host's user
-//! namespace and hands it down as the inner one's standard input. A socket stays on the network
-//! where it was opened, so the inner process forwards from the host with no process in between.
-//! (Rejected: a forwarder outside and a Unix socket inwards, which is one more process and copy.)
+//! The outer process opens the REST listener before it leaves the host's user namespace, and passes
+//! it to the inner one as stdin. A socket stays in the network where it was opened, so the inner
+//! process accepts connections from the host directly. A forwarder and a Unix socket would add a
+//! process and a copy.
 
 use std::fs::{self, File};
 use std::io::Write as _;
@@ -46,7 +46,7 @@ pub(crate) fn leave_host() -> anyhow::Result<()> {
     map_user(0, user.as_raw(), 0, group.as_raw())
 }
 
-/// Maps one user and one group of the parent namespace into this one: all that needs no privilege.
+/// Maps one user and one group of the parent namespace into this one, which needs no privilege.
 fn map_user(user: u32, outer_user: u32, group: u32, outer_group: u32) -> anyhow::Result<()> {
     let entries = [
         ("/proc/self/setgroups", "deny".to_owned()),
@@ -59,8 +59,8 @@ fn map_user(user: u32, outer_user: u32, group: u32, outer_group: u32) -> anyhow:
     Ok(())
 }
 
-/// Tries in a process of its own what the demo needs; the error says what is refused and the way
-/// out.
+/// Checks in a child process that namespaces are available. The error says what was denied and how
+/// to fix it.
 pub(crate) fn probe(program: &Path) -> anyhow::Result<()> {
     let tried = Command::new(program)
         .args(["demo", "probe"])
@@ -115,12 +115,12 @@ pub(crate) struct Namespaces {
 }
 
 impl Namespaces {
-    /// Builds all networks and leaves this process in that of the bridges.
+    /// Builds all networks, and leaves this process in the control plane's network.
     ///
     /// Must be called by the first process of the PID namespace while it has one thread.
     pub(crate) fn build(dir: &Path, plan: AddressPlan) -> anyhow::Result<Self> {
         unshare_mounts()?;
-        // Refused where a container hides parts of /proc; its old /proc then serves as well.
+        // This fails if a container masks parts of /proc. The existing /proc is then good enough.
         let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
         let _ = mount(Some("proc"), "/proc", Some("proc"), flags, None::<&str>);
         let namespaces = Self { dir: dir.to_owned() };
@@ -168,7 +168,7 @@ impl Namespaces {
         })
     }
 
-    /// Lets go of what is mounted in the folder, so that it can be removed from inside.
+    /// Unmounts the namespace directory, so that it can be removed from inside.
     pub(crate) fn unmount(dir: &Path) {
         let _ = umount2(&dir.join("netns"), MntFlags::MNT_DETACH);
     }
@@ -185,9 +185,9 @@ impl Namespaces {
             .with_context(|| format!("could not make a network for `{name}`"))?;
         mount(Some("/proc/self/ns/net"), &path, None::<&str>, MsFlags::MS_BIND, None::<&str>)
             .with_context(|| format!("could not keep the network of `{name}`"))?;
-        // Router solicitations and the like would only cross the link for nothing.
+        // Avoid needless router solicitations and similar traffic on the link.
         let _ = fs::write("/proc/sys/net/ipv6/conf/default/disable_ipv6", "1");
-        // What `demo exec` runs has no privilege, and must serve port 80 and ping all the same.
+        // Programs run by `demo exec` are unprivileged, but must be able to bind port 80 and ping.
         let _ = fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
         let _ = fs::write("/proc/sys/net/ipv4/ping_group_range", "0 2147483647");
         ip(name, "link set lo up\n")
@@ -210,7 +210,7 @@ impl Namespaces {
 
     fn node_commands(&self, site: DemoSite, plan: AddressPlan) -> String {
         let mut text = format!(
-            // One packet is one packet: the link's loss must not take 64 KiB at a time.
+            // Disable GSO, so that the link loses single packets instead of 64 KiB at a time.
             "link set wan0 address {} gso_max_segs 1 txqueuelen 4000 up\n",
             link::mac(site)
         );
@@ -225,7 +225,7 @@ impl Namespaces {
         }
         let node = plan.node(site);
         text += &format!("address add {node}/32 dev lo\n");
-        // A workload's packets must not leak to other sites, which could not answer them.
+        // A workload's packets must not leak to other sites, which have no route back.
         let (workloads_here, links) = (plan.workload(site, 0), plan.link(DemoSite::Control, 0));
         text += &format!("rule add from {workloads_here}/24 to {links}/16 prohibit\n");
         text += &format!("route add local {} dev lo src {node}\n", plan.vip_range(site));
@@ -265,7 +265,7 @@ fn namespace_path(dir: &Path, name: &str) -> PathBuf {
     dir.join("netns").join(name)
 }
 
-/// Nothing that is mounted from here on is seen by the host.
+/// Enters a private mount namespace, so that the host does not see later mounts.
 fn unshare_mounts() -> anyhow::Result<()> {
     unshare(CloneFlags::CLONE_NEWNS).context("the kernel refuses a mount namespace")?;
     mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_PRIVATE, None::<&str>)

@@ -1,20 +1,20 @@
-//! Who has which address and port in the demo.
+//! The demo's address plan.
 //!
 //! `S` is the site's number: control 0, east 1, west 2, vms 3.
 //!
-//! | what | in namespaces | on loopback (namespaces forbidden) |
+//! | what | in namespaces | on loopback (without namespaces) |
 //! |---|---|---|
-//! | bridges 1 to 3, on the inter-cluster link | `10.88.0.11` to `.13` | `127.88.0.11` to `.13` |
+//! | control plane nodes 1 to 3, on the link | `10.88.0.11` to `.13` | `127.88.0.11` to `.13` |
 //! | a cluster's gateways, on the link | `10.88.S.11`, `.12` | `127.88.S.11`, `.12` |
-//! | a cluster's node: agent, DNS proxy | `10.89.S.1`, names on port 53 | `127.89.S.1`, names on 5353 |
+//! | a cluster's node: agent, DNS proxy | `10.89.S.1`, DNS on port 53 | `127.89.S.1`, DNS on 5353 |
 //! | a workload, by its host number | `10.89.S.H` | `127.89.S.H` |
-//! | what only the node itself reaches: REST, admin pages, the agent | `127.88.S.H` | the same |
+//! | node-local only: REST, admin ports, the agent | `127.88.S.H` | the same |
 //! | virtual IPs | `246.0.0.0/16` in each cluster | `127.(240+S).0.0/16` |
 //!
-//! In namespaces, a cluster is a "node" namespace (gateways, agent, DNS proxy) and one namespace
-//! per workload behind it, so that a program's source address is its workload's whatever it dials.
-//! Only `10.88` is routed between sites: workloads of two clusters cannot reach each other except
-//! through the gateways.
+//! With namespaces, a cluster is a "node" namespace (gateways, agent, DNS proxy) and one namespace
+//! per workload behind it, so a program always has its workload's source address. Only `10.88` is
+//! routed between sites, so workloads of two clusters can reach each other only through the
+//! gateways.
 
 use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -23,7 +23,7 @@ use std::str::FromStr;
 use ipnet::Ipv4Net;
 use serde::{Deserialize, Serialize};
 
-/// What separates the clusters of the demo.
+/// How the demo's clusters are isolated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Network {
@@ -34,7 +34,7 @@ pub(crate) enum Network {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum DemoSite {
-    /// Where the bridges are.
+    /// The site of the control plane.
     Control,
     East,
     West,
@@ -80,7 +80,7 @@ impl FromStr for DemoSite {
     }
 }
 
-/// A place where a process of the demo runs: a site's node, or one of its workloads.
+/// Where a demo process runs: a site's node, or one of its workloads.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct NetworkLocation {
     pub(crate) site: DemoSite,
@@ -123,9 +123,9 @@ pub(crate) enum App {
     Details,
     Reviews(&'static str),
     Ratings,
-    /// Runs nothing of ours: what `demo exec` runs without `--as`.
+    /// Has no server. `demo exec` uses it by default.
     Console,
-    /// The load generator and the story's measuring client.
+    /// The load generator, also used for the scenario's measurements.
     Client,
 }
 
@@ -143,7 +143,8 @@ const fn workload(site: DemoSite, name: &'static str, host: u8, app: App) -> Wor
 
 pub(crate) const CONSOLE: &str = "console";
 
-/// `reviews-v2` lives only in west and `ratings` only in vms; every other service has two homes.
+/// `reviews-v2` runs only in west and `ratings` only in vms. Every other service runs in two
+/// clusters.
 pub(crate) const WORKLOADS: &[Workload] = &[
     workload(DemoSite::East, CONSOLE, 9, App::Console),
     workload(DemoSite::East, "client", 10, App::Client),
@@ -164,11 +165,11 @@ pub(crate) const WORKLOADS: &[Workload] = &[
     workload(DemoSite::Vms, "ratings-1", 51, App::Ratings),
 ];
 
-/// Of the bookstore, and of its services.
+/// The port of the bookstore's servers and services.
 pub(crate) const BOOKSTORE_PORT: u16 = 9080;
-/// Not the usual one, which Debian's package takes on every address.
+/// Not the default port, which Debian's package binds on every address.
 const PROMETHEUS_PORT: u16 = 7690;
-/// UDP, where a cluster's gateways listen for those of others.
+/// The UDP port on which gateways accept tunnels from other clusters.
 const TUNNEL_PORT: u16 = 7443;
 const BRIDGE_PORT: u16 = 7600;
 pub(crate) const REST_PORT: u16 = 7601;
@@ -183,7 +184,7 @@ const NODE_HOST: u8 = 1;
 pub(crate) const GATEWAY_HOSTS: [u8; 2] = [11, 12];
 pub(crate) const BRIDGE_HOSTS: [u8; 3] = [11, 12, 13];
 
-/// Every address of the demo, from the kind of network alone.
+/// Computes every address of the demo from the kind of network.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct AddressPlan {
     pub(crate) network: Network,
@@ -264,7 +265,7 @@ impl AddressPlan {
     }
 }
 
-/// A loopback address that no other part of the demo has, on the node's own loopback.
+/// Returns a node-local loopback address that is unique in the demo.
 fn node_local(site: DemoSite, host: u8) -> Ipv4Addr {
     Ipv4Addr::new(127, 88, site.number(), host)
 }

@@ -1,4 +1,4 @@
-//! The servers of the demo as child processes: started, waited for, killed by name, started again.
+//! Supervises the demo's child processes: starts, awaits, kills and restarts them by name.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -17,14 +17,14 @@ use super::limits;
 use super::namespaces::Namespaces;
 use super::plan::{DemoSite, NetworkLocation};
 
-/// How to start one process; kept, so that it can be started again.
+/// How to start one process. It is kept for restarts.
 #[derive(Clone, Debug)]
 pub(crate) struct ProcessSpec {
     pub(crate) name: String,
-    /// The network it runs in: a place's, or the hub's.
+    /// The network it runs in: a location's, or the hub's.
     pub(crate) network: String,
     pub(crate) resolver_of: Option<DemoSite>,
-    /// One that is installed, instead of this one.
+    /// An installed program to run instead of this executable.
     pub(crate) program: Option<&'static str>,
     pub(crate) arguments: Vec<String>,
     pub(crate) ready: ReadinessProbe,
@@ -40,7 +40,7 @@ impl ProcessSpec {
         Self {
             name: name.to_owned(),
             network: place.to_string(),
-            // The bridges use no names.
+            // Control plane nodes resolve no names.
             resolver_of: (place.site != DemoSite::Control).then_some(place.site),
             program: None,
             arguments: arguments.iter().map(|argument| (*argument).to_owned()).collect(),
@@ -49,24 +49,24 @@ impl ProcessSpec {
     }
 }
 
-/// How a process shows that it serves.
+/// How to tell that a process is ready.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ReadinessProbe {
     Immediate,
-    /// A line of its log begins so.
+    /// A line of its log starts with this text.
     Line(String),
-    /// A GET of the path is answered with 200, asked in the process's own network.
+    /// A GET of the path, sent in the process's own network, returns 200.
     Http(SocketAddr, String),
 }
 
 #[derive(Debug)]
 struct ChildProcess {
     child: Child,
-    /// Where its part of the log begins: earlier runs wrote the rest.
+    /// The log offset at which this run starts.
     log_start: u64,
 }
 
-/// Owns every child; those still there die with it.
+/// Owns every child process. Dropping it kills them.
 #[derive(Debug)]
 pub(crate) struct Supervisor {
     program: PathBuf,
@@ -119,7 +119,7 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Waits until the process serves; its log is named if it does not.
+    /// Waits until the process is ready. The error names its log file.
     pub(crate) async fn ready(&mut self, name: &str) -> anyhow::Result<()> {
         let begun = Instant::now();
         while !self.seems_ready(name).await? {
@@ -145,7 +145,7 @@ impl Supervisor {
         self.ready(&name).await
     }
 
-    /// Starts again what was killed or stopped, and waits until it serves.
+    /// Restarts a killed or stopped process, and waits until it is ready.
     pub(crate) async fn restart(&mut self, name: &str) -> anyhow::Result<()> {
         let spec = self.spec(name)?.clone();
         self.start(spec).await
@@ -155,18 +155,18 @@ impl Supervisor {
         self.launch(self.spec(name)?.clone())
     }
 
-    /// SIGKILL, and gone on return.
+    /// Sends SIGKILL and waits for the process to exit.
     pub(crate) async fn kill(&mut self, name: &str) -> anyhow::Result<ExitStatus> {
         let mut running = self.take(name)?;
         running.child.start_kill().with_context(|| format!("could not kill `{name}`"))?;
         running.child.wait().await.with_context(|| format!("could not wait for `{name}`"))
     }
 
-    /// SIGTERM, and SIGKILL for what does not end in time.
+    /// Sends SIGTERM, then SIGKILL if the process does not exit in time.
     pub(crate) async fn stop(&mut self, name: &str) -> anyhow::Result<ExitStatus> {
         let mut running = self.take(name)?;
         if let Some(process) = running.child.id() {
-            // It may have ended just now, which is as good.
+            // It may have just exited, which is fine.
             let _ = kill(Pid::from_raw(process.cast_signed()), Signal::SIGTERM);
         }
         match timeout(limits::STOP_TIMEOUT, running.child.wait()).await {
@@ -216,7 +216,7 @@ impl Supervisor {
         self.specs.remove(name);
     }
 
-    /// `demo enter` in a network, to be followed by a command.
+    /// Builds a `demo enter` command for a network. The caller appends the program.
     pub(crate) fn command_at(&self, network: &str, resolver_of: Option<DemoSite>) -> Command {
         let mut command = Command::new(&self.program);
         command.args(["demo", "enter", "--folder"]).arg(&self.dir);

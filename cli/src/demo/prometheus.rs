@@ -1,4 +1,4 @@
-//! A Prometheus beside the demo, which scrapes every part and has the alerts of `deploy/`.
+//! Runs a Prometheus that scrapes every demo component and loads the alerts from `deploy/`.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -19,7 +19,7 @@ pub(crate) fn ensure_installed() -> anyhow::Result<()> {
     ran.context("could not run `prometheus`; install it, or leave out `--prometheus`").map(drop)
 }
 
-/// Writes its settings, and says how it is started.
+/// Writes its configuration and returns its process spec.
 pub(crate) fn prepare(files: &Files, plan: AddressPlan) -> anyhow::Result<ProcessSpec> {
     let (config, rules) = (files.config(PROGRAM), files.config("prometheus.rules"));
     let scrape = json!({ "job_name": "rialto", "static_configs": [{ "targets": targets(plan) }] });

@@ -1,6 +1,7 @@
-//! A name to an IPv4 address: by the system's resolver, or by one question to a given server.
+//! Resolves a name to an IPv4 address, with the system resolver or by querying a given server.
 //!
-//! The second way is for machines without namespaces, where `/etc/resolv.conf` cannot name a port.
+//! The direct query is for machines without namespaces, because `/etc/resolv.conf` cannot name a
+//! port.
 
 use std::net::{IpAddr, SocketAddr};
 

@@ -1,7 +1,7 @@
-//! The one demo that a user can have running, as other terminals find it.
+//! Lets other terminals find a user's running demo.
 //!
-//! `FOLDER/lock` is held by the outermost process as long as it lives; `FOLDER/demo.json` says
-//! where to enter.
+//! The outer process locks `DIR/lock` for as long as it runs. `DIR/demo.json` says which namespaces
+//! to enter.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::namespaces::enter::HostUser;
 use super::plan::Network;
 
-// Of fcntl(2), as wide as the fields they are for.
+// fcntl(2) constants, cast to the width of their fields.
 const SHARED: libc::c_short = libc::F_RDLCK as libc::c_short;
 const EXCLUSIVE: libc::c_short = libc::F_WRLCK as libc::c_short;
 const NONE: libc::c_short = libc::F_UNLCK as libc::c_short;
@@ -24,7 +24,7 @@ const FROM_START: libc::c_short = libc::SEEK_SET as libc::c_short;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct RunningDemo {
-    /// The inner process, by its number on the host.
+    /// The PID of the inner process on the host.
     pub(crate) process: u32,
     pub(crate) network: Network,
     pub(crate) user: Option<HostUser>,
@@ -51,7 +51,7 @@ pub(crate) fn default_dir() -> PathBuf {
     std::env::temp_dir().join(format!("rialto-demo-{}", nix::unistd::geteuid()))
 }
 
-/// Makes the folder anew, and holds it as long as the returned file lives.
+/// Creates or empties the directory, and locks it until the returned file is dropped.
 pub(crate) fn lock_dir(dir: &Path) -> anyhow::Result<File> {
     let shown = dir.display();
     DirBuilder::new()
@@ -72,7 +72,7 @@ pub(crate) fn lock_dir(dir: &Path) -> anyhow::Result<File> {
         }
         Err(error) => return Err(error).context("could not lock the folder"),
     }
-    // What a demo left that was killed together with its inner process.
+    // Remove the leftovers of a demo that was killed together with its inner process.
     for entry in fs::read_dir(dir).with_context(|| format!("could not read `{shown}`"))? {
         let path = entry.context("could not read the run folder")?.path();
         if path == lock_path(dir) {
@@ -100,9 +100,8 @@ pub(crate) fn wait_for_end(dir: &Path) -> anyhow::Result<File> {
     }
 }
 
-/// Asks without taking: a demo that starts at that moment must not find a lock of who only asks.
-/// That is why these are locks of an open file description (fcntl(2)), and not those of flock(2),
-/// which can only be tried.
+/// Tests the lock without taking it, so that a demo starting at that moment is not blocked. This
+/// needs open file description locks (fcntl(2)); flock(2) can only test by acquiring.
 fn is_locked(lock: &File) -> anyhow::Result<bool> {
     let mut query = whole_file(SHARED);
     fcntl(lock, FcntlArg::F_OFD_GETLK(&mut query)).context("could not ask for the lock")?;

@@ -1,7 +1,6 @@
-//! `rialto demo --script`: the story of a federation, unattended, each step with its figure.
+//! `rialto demo --script`: runs an unattended scenario and prints a measurement for each step.
 //!
-//! Every figure is counted by a client that knows nothing of Rialto's insides: the load of `load`,
-//! `dig`, or a verb's answer.
+//! Every measurement comes from an external client: the load generator, `dig`, or a CLI command.
 
 use std::io::Write as _;
 use std::process::ExitCode;
@@ -25,7 +24,7 @@ struct StepReporter {
     failed: u32,
 }
 
-/// Tells the whole story; the exit code is that of a failed step, if there is one.
+/// Runs the whole scenario. The exit code is a failure if any step failed.
 pub(crate) async fn run(
     federation: &mut DemoFederation,
     program: Program,
@@ -49,7 +48,7 @@ async fn run_steps(
     program: Program,
     reporter: &mut StepReporter,
 ) -> anyhow::Result<()> {
-    /// A step that fails leaves the federation to the next one all the same.
+    /// The scenario continues after a failed step.
     macro_rules! step {
         ($name:literal, $step:path) => {
             let begun = Instant::now();

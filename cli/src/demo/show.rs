@@ -1,4 +1,4 @@
-//! What runs while the demo runs, and what a person is told about it.
+//! Runs the demo's federation and prints its instructions.
 
 use std::io::Write as _;
 use std::net::{SocketAddr, TcpListener};
@@ -34,7 +34,7 @@ pub(crate) async fn run(
     let server = match plan.network {
         Network::Loopback => outside,
         Network::Namespaces => {
-            // What the host listens on cannot be dialled from here.
+            // The host's listener is not reachable from inside the namespaces.
             let inside = SocketAddr::from(([127, 0, 0, 1], REST_PORT));
             let listener = tokio::net::TcpListener::bind(inside).await;
             forwards.spawn(forward(listener.context("could not open REST inside")?, bridges));
@@ -83,7 +83,7 @@ pub(crate) async fn run(
     result
 }
 
-/// A load that shows on a page and not on a battery.
+/// Enough load to show in the web UI without draining a battery.
 const BACKGROUND_LOAD: &[&str] = &["--rate", "5", "--parallel", "2"];
 
 async fn serve_commands(dir: &Path, federation: &mut DemoFederation) -> anyhow::Result<ExitCode> {
@@ -112,7 +112,7 @@ impl ShutdownSignals {
     }
 }
 
-/// For whoever must find out why something failed, before the folder goes.
+/// Saves the logs for debugging before the directory is removed.
 fn keep_logs(dir: &Path) -> anyhow::Result<()> {
     let saved = dir.with_extension("logs");
     let _ = std::fs::remove_dir_all(&saved);
@@ -124,8 +124,8 @@ const NO_WEB_UI: &str = "\
 This binary has no web page: it was built without `ui/`. With Node.js 20.19 or newer, `make demo` in
 a checkout builds both.\n\n";
 
-/// The page's address, with a code that signs in once. Plain HTTP on loopback, so that no browser
-/// warns of a certificate.
+/// Returns the web UI's URL with a single-use sign-in code. It uses plain HTTP on loopback, so that
+/// browsers show no certificate warning.
 async fn web_ui_link(outside: SocketAddr, federation: &DemoFederation) -> anyhow::Result<String> {
     if !rialto_bridge::has_web_ui() {
         return Ok(NO_WEB_UI.into());
@@ -148,7 +148,7 @@ pub(crate) fn loopback_notice(reason: &anyhow::Error) -> String {
     )
 }
 
-/// For people, so on standard error; standard output is for data.
+/// Prints text for the user to stderr, because stdout is for data.
 pub(crate) fn print_note(text: &str) -> anyhow::Result<()> {
     write!(std::io::stderr(), "{text}").context("could not print")
 }

@@ -1,4 +1,4 @@
-//! The commands that the demo prints for a person to try.
+//! The example commands that the demo prints for the user to try.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -123,7 +123,7 @@ fn capacity_to_try(plan: AddressPlan, file: &Path, policy: &Path) -> String {
     )
 }
 
-/// More calls than are allowed.
+/// Commands that exceed the rate limit.
 fn overload_to_try(plan: AddressPlan, file: &Path) -> String {
     let Network::Namespaces = plan.network else { return String::new() };
     format!(
@@ -175,7 +175,7 @@ fn telemetry_to_try(plan: AddressPlan, files: &Files, outside: SocketAddr) -> St
     )
 }
 
-/// One trace with a name that is easily found again, through every service of the bookstore.
+/// A command that sends one trace, with a recognizable ID, through every bookstore service.
 fn traces_to_try(plan: AddressPlan) -> String {
     let Network::Namespaces = plan.network else { return String::new() };
     format!(
@@ -189,7 +189,7 @@ fn traces_to_try(plan: AddressPlan) -> String {
 /// Easily recognised.
 const TRACE: &str = "0123456789abcdef0123456789abcdef";
 
-/// Calls by name, as the free workload or as another.
+/// Commands that call services by name, from the console or another workload.
 fn calls_to_try(plan: AddressPlan, file: &Path) -> String {
     match plan.network {
         Network::Namespaces => format!(
@@ -226,7 +226,7 @@ fn calls_to_try(plan: AddressPlan, file: &Path) -> String {
     }
 }
 
-/// What `details` takes: few enough calls that a person can go beyond.
+/// Limits for `details`, low enough to exceed by hand.
 fn details_policy() -> Value {
     let spec = json!({
         "limits": [
@@ -250,7 +250,7 @@ fn capacity_policy() -> Value {
     traffic_policy("details-capacity", "details", spec)
 }
 
-/// What stands in for the one endpoint of `ratings`.
+/// A fallback response for when the only endpoint of `ratings` is down.
 fn ratings_policy() -> Value {
     let body = "{\"stars\": []}\n";
     let answer = json!({ "status": 200, "body": body, "contentType": "application/json" });

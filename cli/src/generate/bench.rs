@@ -1,5 +1,5 @@
-//! State on disk for one of two gateways that are measured without a control plane: what a bridge
-//! and an agent would have sent them.
+//! Writes the state that a control plane and an agent would have sent, for one of two gateways in a
+//! benchmark.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -30,20 +30,20 @@ pub(super) mod names;
 
 const FAR: &str = "far";
 const NEAR: &str = "near";
-/// Nobody listens there: a gateway that has its documents needs nobody.
+/// An address where nothing listens. A gateway with persisted state needs no control plane.
 const UNUSED_ADDRESS: &str = "127.0.0.1:1";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
-    /// The folder of the pair; each gateway's data folder is made in it
+    /// The directory for both gateways; each one's data directory is created in it
     #[arg(long)]
     folder: PathBuf,
     #[arg(long, value_enum)]
     side: BenchSide,
-    /// Near: the address of the service; far: the address of the tunnel
+    /// Near (source): the service's address; far (destination): the tunnel's address
     #[arg(long)]
     listen: SocketAddr,
-    /// Near: the far gateways; far: the origin
+    /// Near (source): the destination gateways; far (destination): the origin server
     #[arg(long, num_args = 1.., required = true)]
     upstream: Vec<SocketAddr>,
     #[arg(long, value_enum)]
@@ -51,7 +51,7 @@ pub(crate) struct Arguments {
     /// The service's port, the same on both sides
     #[arg(long)]
     port: NonZeroU16,
-    /// With a policy for everything that may become of a call, whose bounds no load reaches
+    /// Enable every traffic policy feature, with limits that no load reaches
     #[arg(long)]
     policies: bool,
 }
@@ -79,8 +79,8 @@ enum BenchProtocol {
     Udp,
 }
 
-/// Prints the gateway's data folder, which has the name of the gateway. Not to be run twice at once
-/// for one folder.
+/// Writes the state and prints the gateway's data directory, which is named after the gateway. Must
+/// not run concurrently for one directory.
 pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let folder = &arguments.folder;
     let (near, far) = (issuer(folder, BenchSide::Near)?, issuer(folder, BenchSide::Far)?);
@@ -109,7 +109,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The issuer of one side, made at the first call and kept for the gateways that come later.
+/// One side's CA, created on the first call and persisted for later gateways.
 fn issuer(folder: &Path, side: BenchSide) -> anyhow::Result<Issuer> {
     let path = |ending: &str| folder.join(format!("{}.{ending}", side.name()));
     let (certificate, key) = (path("issuer"), path("key"));
@@ -254,7 +254,7 @@ fn name(side: &str) -> ClusterName {
     side.parse().expect("a cluster name")
 }
 
-/// Both sides know a far gateway by its address.
+/// Both sides derive a destination gateway's id from its address.
 fn gateway_at(address: SocketAddr) -> InstanceId {
     let label = address.ip().to_string().replace(['.', ':'], "-");
     format!("at-{label}").parse().expect("a label")

@@ -1,4 +1,4 @@
-//! The Helm charts, which the binary carries so that nobody needs a checkout.
+//! The Helm charts, embedded in the binary so that users need no checkout.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! The admin pages of a part.
+//! Fetches a component's admin pages.
 
 use std::io;
 use std::net::SocketAddr;
@@ -14,7 +14,7 @@ pub(crate) struct AdminPage {
     pub(crate) text: String,
 }
 
-/// By HTTP/1.0, whose answers end with the connection.
+/// Uses HTTP/1.0, so the response ends when the connection closes.
 pub(crate) async fn get(address: SocketAddr, page: &str) -> io::Result<AdminPage> {
     let mut stream = TcpStream::connect(address).await?;
     let request = format!("GET /{page} HTTP/1.0\r\nHost: {address}\r\nAccept: text/plain\r\n\r\n");

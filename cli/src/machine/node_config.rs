@@ -1,4 +1,4 @@
-//! The settings of a machine that has none: what works at once, written for people to go on from.
+//! Generates a working initial configuration for a machine, as a starting point for users.
 
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _, UdpSocket};
@@ -26,7 +26,7 @@ pub(crate) const NO_SERVICES: &str = "\
 services: []
 ";
 
-/// By which the kernel takes virtual IPs as its own, and by which it leaves them again.
+/// The routes that make the kernel treat virtual IPs as local. `leave` deletes the same routes.
 pub(crate) const ROUTES: [&str; 2] = [
     "ip route replace local 246.0.0.0/16 dev lo",
     "ip -6 route replace local fd52:6961:6c74:6f00::/64 dev lo",
@@ -35,17 +35,17 @@ pub(crate) const ROUTES: [&str; 2] = [
 /// Where the gateways of other clusters reach this machine, by UDP and TCP.
 pub(crate) const PORT: u16 = 9443;
 
-/// Where the parts of a machine have their files.
+/// The file paths of a machine's components.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct NodePaths {
     pub(crate) registry: &'static str,
     pub(crate) data: &'static str,
     pub(crate) run: &'static str,
-    /// Absent where it is named at the start.
+    /// `None` if the token file is passed on the command line.
     pub(crate) token: Option<&'static str>,
 }
 
-/// What a machine is called, and how others and its own programs reach it.
+/// A machine's name, and how other clusters and its own programs reach it.
 #[derive(Debug, Clone)]
 pub(crate) struct NodeAddresses {
     pub(crate) name: InstanceId,
@@ -54,7 +54,7 @@ pub(crate) struct NodeAddresses {
 }
 
 impl NodeAddresses {
-    /// `takes_port` says whether the DNS proxy will be allowed the usual port.
+    /// `takes_port` is whether the DNS proxy will be able to bind port 53.
     pub(crate) fn from(token: &JoinToken, takes_port: bool) -> anyhow::Result<Self> {
         let address = token.bridges.iter().find_map(|bridge| address_towards(bridge));
         let address = address.with_context(|| {
@@ -105,17 +105,17 @@ dns:
     )
 }
 
-/// By which of its addresses this machine speaks to `bridge`.
+/// The local address that this machine uses to reach `bridge`.
 fn address_towards(bridge: &str) -> Option<IpAddr> {
     bridge.to_socket_addrs().ok()?.find_map(local_address_for)
 }
 
-/// Whether the usual port is free, and we may take it.
+/// Whether port 53 is free and this process may bind it.
 pub(crate) fn can_bind_dns_port() -> bool {
     UdpSocket::bind((Ipv4Addr::LOCALHOST, 53)).is_ok()
 }
 
-/// This machine's, as far as it is a name for a part.
+/// This machine's host name, or `node` if that is not a valid instance id.
 fn name() -> InstanceId {
     let host = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     let first = host.trim().split('.').next().unwrap_or_default().to_lowercase();

@@ -1,5 +1,4 @@
-//! What makes a machine a node of its cluster, step by step, and what takes that back. Decides from
-//! what is on the machine; does nothing.
+//! Plans the steps of `join machine` and `leave` from the machine's state. No I/O.
 
 use std::path::Path;
 
@@ -13,26 +12,27 @@ pub(super) const PATHS: NodePaths = NodePaths {
 };
 pub(super) const NODE_CONFIG: &str = "/etc/rialto/node.yaml";
 const TOKEN: &str = "/etc/rialto/join.token";
-/// Where the unit is if no package brought it.
+/// Where the unit is installed if no package provides it.
 const UNIT: &str = "/etc/systemd/system/rialto-node.service";
-/// Where the unit finds the program then.
+/// Where the binary is installed for that unit.
 const PROGRAM: &str = "/usr/local/lib/rialto/rialto";
 const UNIT_TEXT: &str = include_str!("../../../deploy/systemd/rialto-node.service");
 const RESOLVED: &str = "/etc/systemd/resolved.conf.d/rialto.conf";
 pub(super) const RESOLV_CONF: &str = "/etc/resolv.conf";
 const NAMESERVER_LINE: &str = "nameserver 127.0.0.1 # Rialto";
 
-/// What is on the machine.
+/// The machine's current state.
 #[derive(Debug, Clone)]
 pub(super) struct MachineState {
-    /// This very program.
+    /// The path of the running binary.
     pub(super) program: String,
     pub(super) has_systemd: bool,
-    /// systemd-resolved answers the machine's programs.
+    /// The machine resolves names through systemd-resolved.
     pub(super) has_resolved: bool,
-    /// It has a list of resolvers for all names, in which one more would be asked for all of them.
+    /// systemd-resolved has global resolvers. One added to that list would get queries for all
+    /// names.
     pub(super) has_global_dns: bool,
-    /// Some package brought `rialto-node.service`.
+    /// A package provides `rialto-node.service`.
     pub(super) has_package: bool,
     pub(super) has_user: bool,
     pub(super) resolv_conf: String,
@@ -43,12 +43,12 @@ pub(super) struct MachineState {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum PlanStep {
     Run(String),
-    /// The same, and no harm if it fails: what it takes back may not be there.
+    /// Like `Run`, but a failure is ignored: what it undoes may not exist.
     Try(String),
     Write {
         path: &'static str,
         text: String,
-        /// Nobody but the parts may read it.
+        /// Readable only by the components' user.
         is_secret: bool,
     },
     Remove(&'static str),
@@ -74,7 +74,7 @@ pub(super) fn join(machine: &MachineState, addresses: &NodeAddresses, token: &st
     }
     if machine.has_systemd {
         if !machine.has_package {
-            // A unit sees no home folder, where the program may be now.
+            // The unit cannot access home directories, where the binary may be now.
             let copy = format!("install -D -m 0755 {} {PROGRAM}", machine.program);
             add(PlanStep::Run(copy), "where the unit finds it");
             let unit = UNIT_TEXT.replace("/usr/bin/rialto", PROGRAM);
@@ -90,7 +90,7 @@ pub(super) fn join(machine: &MachineState, addresses: &NodeAddresses, token: &st
         }
     }
     if machine.has_resolved && machine.has_global_dns {
-        // People have to say who is asked for what.
+        // The user must decide which resolver serves which names.
     } else if machine.has_resolved {
         let port = addresses.dns_port;
         let text = format!("[Resolve]\nDNS=127.0.0.1:{port}\nDomains=~clusterset.local\n");
@@ -103,7 +103,7 @@ pub(super) fn join(machine: &MachineState, addresses: &NodeAddresses, token: &st
     plan
 }
 
-/// Data and settings go; a registry file that somebody wrote stays.
+/// Removes data and configuration, but keeps a registry file that the user edited.
 pub(super) fn leave(machine: &MachineState) -> MachinePlan {
     let mut plan = Vec::new();
     let mut add = |step, reason: &str| plan.push((step, reason.to_owned()));
@@ -142,7 +142,7 @@ pub(super) fn leave(machine: &MachineState) -> MachinePlan {
     plan
 }
 
-/// Whether a file of systemd-resolved's settings names resolvers.
+/// Whether a systemd-resolved configuration file sets `DNS=`.
 pub(super) fn has_dns_servers(settings: &str) -> bool {
     let value = |line: &str| {
         Some(line.trim().strip_prefix("DNS")?.trim_start().strip_prefix('=')?.trim().len())
@@ -150,7 +150,7 @@ pub(super) fn has_dns_servers(settings: &str) -> bool {
     settings.lines().filter_map(value).any(|length| length > 0)
 }
 
-/// The plan as people read it.
+/// Renders the plan for the user.
 pub(super) fn show(plan: &MachinePlan) -> String {
     let line = |(step, reason): &(PlanStep, String)| {
         let what = match step {

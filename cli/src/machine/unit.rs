@@ -1,4 +1,4 @@
-//! How the machine's units of systemd are doing.
+//! Checks the state of the machine's systemd units.
 
 use std::net::SocketAddr;
 use std::process::Command;
@@ -11,10 +11,10 @@ use crate::limits;
 
 const NODE: &str = "rialto-node";
 const SEPARATE_UNITS: [&str; 3] = ["rialto-agent", "rialto-gateway", "rialto-dns"];
-/// It is the last to be ready: it needs the agent and the bridge.
+/// The gateway's admin address. It is ready last, since it needs the agent and control plane.
 const GATEWAY: ([u8; 4], u16) = ([127, 0, 0, 1], 9903);
 
-/// Parts with units of their own have the same folders and ports as a node.
+/// Fails if components run as separate units, which use the same directories and ports as a node.
 pub(super) fn ensure_no_separate_units() -> anyhow::Result<()> {
     let states = stdout_of("systemctl", &[&["is-active"], &SEPARATE_UNITS[..]].concat());
     ensure!(
@@ -25,7 +25,7 @@ pub(super) fn ensure_no_separate_units() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Waits until the node that was just started serves, or says why it does not.
+/// Waits until the newly started node is ready, or reports why it is not.
 pub(super) async fn until_joined(bridges: &[String]) -> anyhow::Result<()> {
     let end = Instant::now() + limits::JOIN_WAIT_MAX;
     while Instant::now() < end {
@@ -52,7 +52,7 @@ pub(super) async fn until_joined(bridges: &[String]) -> anyhow::Result<()> {
     )
 }
 
-/// Nothing where the program is missing.
+/// A program's stdout; empty if the program is missing.
 fn stdout_of(program: &str, arguments: &[&str]) -> String {
     let output = Command::new(program).args(arguments).output();
     output.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default()

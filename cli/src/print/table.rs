@@ -1,4 +1,4 @@
-//! Columns of text.
+//! Renders text tables.
 
 use super::escape::{self, one_line};
 
@@ -14,7 +14,7 @@ impl TextTable {
         Self { headings: headings.iter().map(|text| (*text).to_string()).collect(), rows: vec![] }
     }
 
-    /// An empty cell shows as a dash: a gap would look like a fault of the table.
+    /// Adds a row. An empty cell shows as a dash, because a gap would look like a layout error.
     pub(crate) fn row(&mut self, cells: Vec<String>) {
         assert_eq!(cells.len(), self.headings.len(), "a row has a cell for each heading");
         let dash = |cell: String| if cell.is_empty() { "–".to_string() } else { one_line(&cell) };

@@ -1,4 +1,4 @@
-//! Settings for a machine that joins without any, in the folder where `rialto node` is started.
+//! Creates the configuration in the working directory when `rialto node` first starts without one.
 
 use std::fs::File;
 use std::io::{ErrorKind, Write as _};
@@ -13,7 +13,7 @@ const CONFIG_FILE: &str = "node.yaml";
 const PATHS: NodePaths =
     NodePaths { registry: "fleet.yaml", data: "node", run: "node", token: None };
 
-/// The settings beside us; made from the token if there are none.
+/// The path of the configuration file, generated from the join token if it does not exist.
 pub(super) fn ensure_config(token_file: Option<&Path>) -> anyhow::Result<PathBuf> {
     let path = PathBuf::from(CONFIG_FILE);
     if path.exists() {
@@ -47,7 +47,7 @@ fn instructions(addresses: &NodeAddresses) -> String {
     )
 }
 
-/// What is there stays.
+/// Writes a file unless it already exists.
 fn write_new(path: &str, text: &str) -> anyhow::Result<()> {
     let written = match File::create_new(path) {
         Err(error) if error.kind() == ErrorKind::AlreadyExists => return Ok(()),

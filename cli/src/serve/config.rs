@@ -1,4 +1,4 @@
-//! Settings of the parts: read from a file, and judged before anything starts.
+//! Loads and validates the components' configuration files before anything starts.
 
 use std::path::Path;
 
@@ -11,12 +11,12 @@ use serde::de::DeserializeOwned;
 
 use crate::print::{self, OutputFormat, Printer};
 
-/// What a part, or all of one machine, starts with.
+/// The configuration of one component, or of a whole node.
 pub(super) trait ComponentConfig: DeserializeOwned {
-    /// Whether a start would take them.
+    /// Validates the configuration as a start would.
     fn check(&self) -> anyhow::Result<()>;
 
-    /// The agent's among them: they name a registry.
+    /// The agent's configuration, if this includes one; it names the registry.
     fn agent(&self) -> Option<&rialto_agent::Config> {
         None
     }
@@ -50,7 +50,7 @@ impl ComponentConfig for rialto_agent::Config {
     }
 }
 
-/// The settings of all parts of one machine, each as it has them alone.
+/// The configuration of all components of one machine, each in its standalone form.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NodeConfig {
@@ -82,7 +82,7 @@ pub(super) fn invalid_message(path: &Path) -> String {
     format!("the settings in `{}` cannot be used", path.display())
 }
 
-/// The settings, or where the fault is, what is expected there and what to do.
+/// Parses the configuration. An error says where it is, what was expected and what to do.
 fn parse<C: DeserializeOwned>(text: &str) -> anyhow::Result<C> {
     let options = serde_saphyr::options! { with_snippet: false };
     let mut field = String::new();
@@ -105,8 +105,8 @@ fn parse<C: DeserializeOwned>(text: &str) -> anyhow::Result<C> {
     })
 }
 
-/// What `--check` says of settings that a start would take. A part starts with a registry file that
-/// is not good, and waits for a better one; who asks is told now.
+/// Prints the result of `--check` for a valid configuration. Also validates the registry file: an
+/// agent would start with a bad one and wait for a fix, but `--check` reports it.
 pub(super) fn print_check(path: &Path, config: &impl ComponentConfig) -> anyhow::Result<()> {
     let mut text = format!("the settings in `{}` can be used\n", path.display());
     if let Some(RegistrySource::Static(registry)) = config.agent().map(|agent| &agent.registry) {

@@ -1,4 +1,4 @@
-//! How many sockets and files the process may hold.
+//! Raises the process's file descriptor limit.
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 

@@ -1,4 +1,4 @@
-//! Which of our names a name is.
+//! Parses a name in the `clusterset.local` zone and looks up what it refers to.
 
 use std::borrow::Cow;
 use std::net::{IpAddr, SocketAddr};
@@ -10,7 +10,7 @@ use rialto_types::snapshot::{HeadlessEndpoint, ServiceEntry, Snapshot, UdpServic
 
 use super::{RoutedFamilies, ZoneData};
 
-/// A name that exists.
+/// A name that exists in the zone.
 pub(super) enum ZoneName<'a> {
     /// `clusterset.local`
     Zone,
@@ -20,7 +20,7 @@ pub(super) enum ZoneName<'a> {
     Service(ZoneService<'a>),
     /// `_PORT._tcp.SERVICE...`, `_PORT._udp.SERVICE...`
     Port(ZoneService<'a>, ZonePort<'a>),
-    /// A name that exists only because others are below it (RFC 8020).
+    /// A name that exists only because other names are below it (RFC 8020).
     EmptyNonTerminal,
 }
 
@@ -31,7 +31,7 @@ pub(super) enum ZonePort<'a> {
     Udp(&'a UdpServicePort),
 }
 
-/// A service, with the endpoints that DNS answers by name.
+/// A service in the zone, with its endpoints if it is headless.
 pub(super) struct ZoneService<'a> {
     pub(super) entry: &'a ServiceEntry,
     /// `None` unless the service is headless.
@@ -39,7 +39,7 @@ pub(super) struct ZoneService<'a> {
     routed: RoutedFamilies,
 }
 
-/// Finds a lower-case name of our zone; `None` if it does not exist.
+/// Looks up a lower-case name in the zone; `None` if it does not exist.
 pub(super) fn find<'a>(zone: &ZoneData<'a>, name: &str) -> Option<ZoneName<'a>> {
     let snapshot = zone.snapshot;
     let name = name.strip_suffix('.').unwrap_or(name);
@@ -89,13 +89,13 @@ impl<'a> ZoneService<'a> {
         Self { entry, endpoints, routed: zone.routed }
     }
 
-    /// A service that has a name.
+    /// Looks up a service; `None` if it has no DNS name.
     pub(super) fn find(zone: &ZoneData<'a>, name: &ServiceName) -> Option<Self> {
         let service = Self::new(zone.snapshot.services.get(name)?, zone);
         (!service.is_absent()).then_some(service)
     }
 
-    /// Those that lead to a gateway.
+    /// The virtual IPs that are routed to a gateway.
     pub(super) fn virtual_ips(&self) -> impl Iterator<Item = IpAddr> + use<'a> {
         let routed = self.routed;
         let is_routed = move |ip: &IpAddr| ip.is_ipv4() || routed == RoutedFamilies::Both;
@@ -107,13 +107,13 @@ impl<'a> ZoneService<'a> {
         self.endpoints.as_ref().is_some_and(|endpoints| endpoints.is_empty())
     }
 
-    /// Those of TCP come first.
+    /// All ports, TCP first.
     pub(super) fn ports(&self) -> impl Iterator<Item = ZonePort<'a>> + use<'a> {
         let tcp = self.entry.ports.iter().map(ZonePort::Tcp);
         tcp.chain(self.entry.udp_ports.iter().map(ZonePort::Udp))
     }
 
-    /// Where the endpoints of a headless service listen for a port, its first one by default.
+    /// The endpoint addresses of a headless service for `port`, by default its first port.
     pub(super) fn headless_targets(&self, port: Option<u16>) -> Vec<(ClusterName, SocketAddr)> {
         let port = self.ports().find(|own| port.is_none_or(|port| port == own.number()));
         let dial = |endpoint: &HeadlessEndpoint| {
@@ -168,7 +168,7 @@ impl<'a> ZonePort<'a> {
         }
     }
 
-    /// Where an endpoint listens for it; `None` if its cluster does not export it.
+    /// The endpoint's target port; `None` if its cluster does not export this port.
     pub(super) fn target(self, entry: &ServiceEntry, endpoint: &HeadlessEndpoint) -> Option<u16> {
         let number = self.number();
         match self {
@@ -184,7 +184,7 @@ impl<'a> ZonePort<'a> {
     }
 }
 
-/// The exported endpoints, those of the own cluster as its agent knows them.
+/// The exported endpoints, with those of the local cluster taken from the agent's table.
 fn with_local_endpoints<'a>(
     entry: &ServiceEntry,
     exported: &'a [HeadlessEndpoint],
@@ -203,7 +203,7 @@ fn with_local_endpoints<'a>(
     Cow::Owned(local.chain(others).collect())
 }
 
-/// The endpoint's own label, or its address with dashes (the MCS conformance suite asks for it).
+/// The endpoint's hostname, or its address with dashes (as the MCS conformance suite requires).
 pub(super) fn label(endpoint: &HeadlessEndpoint) -> Cow<'_, str> {
     match &endpoint.hostname {
         Some(hostname) => Cow::Borrowed(hostname.as_str()),

@@ -1,4 +1,4 @@
-//! The records of a service, a port, an endpoint.
+//! Builds the A, AAAA and SRV records of services, ports and endpoints.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -24,7 +24,8 @@ pub(super) fn for_service(
         None => service.virtual_ips().collect(),
         Some(endpoints) => endpoints.iter().map(|endpoint| endpoint.address).collect(),
     };
-    // Endpoints of one host may share its address, and a set has no record twice (RFC 2181, 5).
+    // Endpoints on one host may share an address, but an RRset must not have duplicates (RFC 2181,
+    // 5).
     let mut seen = BTreeSet::new();
     let of_kind = addresses.into_iter().filter(|address| match kind {
         DnsQueryType::A => address.is_ipv4(),
@@ -39,8 +40,8 @@ pub(super) fn for_service(
     distinct.map(|ip| RecordGroup::one(address(owner, ip))).collect()
 }
 
-/// SRV records of some ports; ports of one number are one record. Who asks a headless service dials
-/// an endpoint itself, so that its records have the endpoint's own ports.
+/// SRV records for `ports`, one per port number. Clients of a headless service connect to endpoints
+/// directly, so its records have the endpoints' target ports.
 pub(super) fn srv_records(
     service: &ZoneService<'_>,
     ports: &[ZonePort<'_>],

@@ -1,4 +1,4 @@
-//! Which of our names an address has (MCS DNS specification 1.0.0, 2.3.3 and 2.4.3).
+//! Reverse lookups: PTR records for an address (MCS DNS specification 1.0.0, 2.3.3 and 2.4.3).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -12,7 +12,7 @@ use super::name::ZoneService;
 use super::records::{record, target};
 use super::{RecordData, RecordGroup, ZoneData};
 
-/// The services of each address in one snapshot, looked up once somebody asks for an address.
+/// Maps addresses to services for one snapshot. Built on the first reverse query.
 #[derive(Debug, Default)]
 pub struct ReverseIndex(OnceLock<BTreeMap<IpAddr, BTreeSet<ServiceName>>>);
 
@@ -33,7 +33,7 @@ impl ReverseIndex {
     }
 }
 
-/// The names of an address; none for one that is not ours.
+/// The PTR records of an address; empty if it belongs to no service.
 pub(super) fn names(zone: &ZoneData<'_>, address: IpAddr, owner: &Arc<str>) -> Vec<RecordGroup> {
     let mut names: BTreeSet<String> = BTreeSet::new();
     for service in zone.reverse_index.services(zone.snapshot, address) {

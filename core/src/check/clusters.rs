@@ -1,5 +1,5 @@
-//! What agents found out about their clusters, whether clocks and releases agree, and whether the
-//! gateways of each pair of clusters hear each other.
+//! Cluster checks: agent diagnostics, clock and version skew, and gateway connectivity between each
+//! pair of clusters.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,7 +27,7 @@ fn parse_statuses(documents: &[Document]) -> ClusterStatuses {
     named.collect()
 }
 
-/// What the agents say, and how their clocks stand.
+/// Checks each cluster's agent diagnostics, clock skew and component versions.
 pub(super) fn check_each(documents: &[Document], version: &str) -> Vec<CheckOutcome> {
     let clusters = parse_statuses(documents);
     let mut findings = Vec::new();
@@ -60,7 +60,7 @@ fn from_agent_finding(cluster: &ClusterName, found: &finding::Finding) -> Option
     })
 }
 
-/// One line for all that is in order.
+/// Summarizes all of an agent's passing findings in one line.
 fn passing_summary(cluster: &ClusterName, diagnosis: &AgentDiagnostics) -> Option<CheckOutcome> {
     let good = diagnosis.findings.iter().filter(|found| found.level == FindingLevel::Good);
     let about: Vec<&str> = good.map(|found| found.about.as_str()).collect();
@@ -68,7 +68,7 @@ fn passing_summary(cluster: &ClusterName, diagnosis: &AgentDiagnostics) -> Optio
     (!about.is_empty()).then(|| CheckOutcome::new(INSIDE, Level::Good, text))
 }
 
-/// Which components are of another release than the program that checks.
+/// Warns about components that run a different release from this program.
 fn check_versions(clusters: &ClusterStatuses, own: &str) -> Vec<CheckOutcome> {
     let mut others: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
     for (name, cluster) in clusters {
@@ -91,8 +91,8 @@ fn check_versions(clusters: &ClusterStatuses, own: &str) -> Vec<CheckOutcome> {
     others.into_iter().map(finding).collect()
 }
 
-/// Whether gateways that live hear each other, each of them; a connection serves both ways, whoever
-/// dialled.
+/// Checks that every live gateway is connected to each other cluster. A connection works in both
+/// directions, whichever side opened it.
 pub(super) fn check_connectivity(
     documents: &[Document],
     traffic: Option<&TrafficSummary>,
@@ -149,7 +149,7 @@ pub(super) fn check_connectivity(
     findings
 }
 
-/// The gateways of two clusters that have a connection to the other one.
+/// The gateways in either cluster that have a connection to the other cluster.
 fn connected<'a>(
     traffic: &'a TrafficSummary,
     left: &ClusterName,

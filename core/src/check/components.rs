@@ -1,4 +1,4 @@
-//! Whether members, clusters, gateways and DNS proxies do what they should.
+//! Health checks of control plane nodes, clusters, gateways and DNS proxies.
 
 use crate::limits;
 use rialto_types::api::{ClusterSummary, FederationStatus, MemberRole};
@@ -53,7 +53,7 @@ pub(super) fn control_plane(status: &FederationStatus) -> Vec<CheckOutcome> {
 
 pub(super) fn check_upgrade(upgrade: &Upgrade) -> Option<CheckOutcome> {
     if !upgrade.finished {
-        // No warning: a pipeline that fails on those would force the step that cannot be undone.
+        // Not a warning: a pipeline that fails on warnings would force the irreversible step.
         let text = format!("{}; next: {}", UPGRADE_UNFINISHED, UPGRADE_NEXT);
         return Some(CheckOutcome::new("control plane", Level::Good, text));
     }
@@ -70,7 +70,7 @@ pub(super) fn clusters(status: &FederationStatus) -> Vec<CheckOutcome> {
     status.clusters.iter().map(|summary| cluster(status, summary)).collect()
 }
 
-/// What may be missing only because a member is.
+/// The fix shown when a component may only look missing because a control plane node is.
 const RETRY_SOON: &str = "a member of the control plane is gone or new; look again in a moment";
 
 fn cluster(status: &FederationStatus, cluster: &ClusterSummary) -> CheckOutcome {

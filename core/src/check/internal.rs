@@ -1,5 +1,5 @@
-//! Checks of what only control plane nodes know: their own findings and clocks, the CAs, and what
-//! gateways and DNS proxies say with their heartbeats.
+//! Checks of data that the REST API does not expose: the control plane nodes' own findings and
+//! clocks, the CAs, and the heartbeats of gateways and DNS proxies.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ const CONTROL_PLANE: &str = "control plane";
 #[derive(Debug, Clone, Default)]
 pub struct InternalStatus {
     pub nodes: Vec<(InstanceId, NodeDiagnostics)>,
-    /// How many nodes the configuration asks for, where they form their group by themselves.
+    /// The configured number of nodes, if they bootstrap their Raft group automatically.
     pub group_size: Option<usize>,
     pub authorities: Vec<CaStatus>,
     pub heartbeats: Vec<HeartbeatStatus>,
@@ -68,7 +68,7 @@ impl InternalStatus {
         checks
     }
 
-    /// Components that cannot reach an agent which is alive. A dead agent has its own check.
+    /// Finds components that cannot reach their running agent. A dead agent has its own check.
     pub(super) fn check_agent_connections(&self, status: &FederationStatus) -> Vec<CheckOutcome> {
         let is_connected = |state| state == ContactState::Connected;
         let lost = self.heartbeats.iter().filter(

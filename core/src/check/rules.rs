@@ -1,4 +1,5 @@
-//! Whether routes and policies can do what they say, and whether that is all that is meant.
+//! Checks that routes and policies take effect, and warns about effects that are probably
+//! unintended.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
@@ -16,7 +17,7 @@ use super::{CheckOutcome, Level};
 
 const RULES: &str = "routes and policies";
 
-/// What of routes, policies and exports cannot take effect, as the bridge says it.
+/// Reports the problems in the status of routes, policies and exports, and adds warnings.
 pub(super) fn rules(objects: &[Document], now: Timestamp) -> Vec<CheckOutcome> {
     let mut findings = Vec::new();
     for document in objects {
@@ -45,16 +46,16 @@ pub(super) fn rules(objects: &[Document], now: Timestamp) -> Vec<CheckOutcome> {
     findings
 }
 
-/// The objects of a kind whose spec this program knows, each with its spec.
+/// The objects of a kind, each with its parsed spec. Skips specs that this release cannot parse.
 fn of_kind<T: DeserializeOwned>(objects: &[Document], kind: Kind) -> Vec<(&Document, T)> {
     let of_kind = objects.iter().filter(|object| object.kind == kind.as_str());
     of_kind.filter_map(|it| Some((it, serde_json::from_value(it.spec.clone()).ok()?))).collect()
 }
 
-/// A route of a service, for one port or all, and whether it takes every request.
+/// A route, its port (`None` for all ports), and whether it has a catch-all rule.
 type RouteBinding<'a> = (&'a Document, Option<NonZeroU16>, bool);
 
-/// Services some of whose requests no rule takes. That may be meant, and rarely is.
+/// Warns about services that have routes but no catch-all rule, which is rarely intended.
 fn check_catch_all(objects: &[Document]) -> Vec<CheckOutcome> {
     let mut routes: BTreeMap<ServiceName, Vec<RouteBinding<'_>>> = BTreeMap::new();
     let of_grpc = of_kind::<GrpcRouteSpec>(objects, Kind::GrpcRoute).into_iter();
@@ -87,7 +88,7 @@ fn check_catch_all(objects: &[Document]) -> Vec<CheckOutcome> {
     findings
 }
 
-/// Services whose calls fail because somebody wants it for a while.
+/// Warns about services with active fault injection.
 fn check_fault_injection(objects: &[Document], now: Timestamp) -> Vec<CheckOutcome> {
     let mut findings = Vec::new();
     for (policy, spec) in of_kind::<TrafficPolicySpec>(objects, Kind::TrafficPolicy) {
@@ -104,7 +105,7 @@ fn check_fault_injection(objects: &[Document], now: Timestamp) -> Vec<CheckOutco
     findings
 }
 
-/// Failover policies that wait for the end of a division between clusters.
+/// Warns about failover policies that are overridden by a traffic split between clusters.
 fn check_cluster_splits(objects: &[Document]) -> Vec<CheckOutcome> {
     let routes = objects.iter().filter_map(|it| Some((it, it.clone().into_resource().ok()?)));
     let mut splits: BTreeMap<ServiceName, &Document> = BTreeMap::new();

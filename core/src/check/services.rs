@@ -1,4 +1,4 @@
-//! Whether services can be served, by each cluster that offers them.
+//! Checks that each service has healthy endpoints in every cluster that exports it.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +32,7 @@ pub(super) fn services(services: &[Document], failing: &[ServiceRow]) -> Vec<Che
             *unknown.entry((*cluster).clone()).or_default() += 1;
         }
         findings.extend(serving.check(&name));
-        // Without any healthy endpoint it is plain that requests fail, and why.
+        // With no healthy endpoint, failing requests need no finding of their own.
         let row = failing.iter().find(|row| format!("{}/{}", row.namespace, row.name) == name);
         let is_dead = serving.healthy.is_empty() && !serving.dead.is_empty();
         findings.extend(row.filter(|_| !is_dead).and_then(|row| failing_requests(&name, row)));
@@ -69,11 +69,11 @@ fn failing_requests(name: &str, row: &ServiceRow) -> Option<CheckOutcome> {
     Some(CheckOutcome::new(SERVICES, level, text).fix(fix))
 }
 
-/// The clusters that export a service, by what their endpoints can do: each is sent callers.
+/// The clusters that export a service, grouped by endpoint health.
 #[derive(Default)]
 struct ExportHealth<'a> {
     healthy: Vec<&'a ClusterName>,
-    /// With how many endpoints, none of which is healthy.
+    /// Clusters with no healthy endpoint, each with its number of endpoints.
     dead: Vec<(&'a ClusterName, u32)>,
     unknown: Vec<&'a ClusterName>,
 }

@@ -1,4 +1,4 @@
-//! The words of checks, which the command line also uses in its tables.
+//! Text formatting for checks. The CLI also uses it in its tables.
 
 use std::time::Duration;
 
@@ -15,8 +15,8 @@ pub const UPGRADE_UNFINISHED: &str =
 pub const UPGRADE_NEXT: &str =
     "`rialto upgrade finish`, once this release is to stay on every member";
 
-/// All checks under their headings, and a summary. `paint` colours the mark of a level, or a
-/// heading if it gets none.
+/// Renders all checks under their group headings, followed by a summary. `paint` colours the mark
+/// of a level, or a heading when it is given `None`.
 pub fn render(checks: &[CheckOutcome], paint: impl Fn(Option<Level>, &str) -> String) -> String {
     let mut text = String::new();
     let mut group = "";
@@ -58,13 +58,13 @@ pub fn contact(contact: &ComponentContact) -> String {
     }
 }
 
-/// Healthy and all endpoints of a service in one cluster, by its weakest port.
+/// The healthy and total endpoint counts of a service in one cluster, for its least healthy port.
 pub fn endpoint_count(inside: &ServiceInCluster) -> Option<(u32, u32)> {
     let weakest = inside.endpoints.iter().min_by_key(|port| port.healthy);
     weakest.map(|port| (port.healthy, port.total))
 }
 
-/// The status of a document; absent where a newer bridge says something else.
+/// Parses a document's status. `None` if it is absent or a newer control plane changed its shape.
 pub fn status<T: DeserializeOwned>(item: &Document) -> Option<T> {
     serde_json::from_value(item.status.clone()?).ok()
 }
@@ -74,7 +74,7 @@ pub fn name(subscriber: &SubscriberStatus) -> String {
     format!("{} {} {}", subscriber.cluster, subscriber.role, subscriber.id)
 }
 
-/// Why a subscriber does not serve a revision.
+/// Describes why a subscriber is not serving the current revision.
 pub fn lag_reason(subscriber: &SubscriberStatus) -> String {
     let at = match subscriber.acked {
         Some(acked) => format!("at {acked}"),
@@ -91,7 +91,7 @@ pub fn lag_reason(subscriber: &SubscriberStatus) -> String {
     }
 }
 
-/// How many gateways live of those that there are; a question mark while nobody can know.
+/// Formats live and total gateways as `2/3`, or as `?/3` while the live count is unknown.
 pub fn gateways(status: &FederationStatus, cluster: &ClusterSummary) -> String {
     let ClusterSummary { gateways, gateways_live, .. } = cluster;
     if status.unsettled && gateways_live < gateways {
@@ -100,7 +100,7 @@ pub fn gateways(status: &FederationStatus, cluster: &ClusterSummary) -> String {
     format!("{gateways_live}/{gateways}")
 }
 
-/// `NAMESPACE/NAME`, or `NAME` where the kind has no namespace: as every verb takes it.
+/// `NAMESPACE/NAME`, or `NAME` for a kind without namespaces. Every command accepts this form.
 pub fn object_name(document: &Document) -> String {
     match &document.metadata.namespace {
         Some(namespace) => format!("{namespace}/{}", document.metadata.name),

@@ -1,11 +1,11 @@
-//! One caller stays with one cluster and endpoint (`sessionAffinity: ClientIP`), and nobody
-//! remembers anybody: of the places that fit, a caller's address takes the one that it ranks
-//! highest (rendezvous hashing). All gateways rank alike, before and after a restart; a place that
-//! is lost moves its own callers, one that comes takes from each other place its part.
+//! Stateless client affinity (`sessionAffinity: ClientIP`) by rendezvous hashing: a caller goes to
+//! the eligible cluster and endpoint that its key ranks highest. All gateways rank alike, also
+//! after a restart. Removing a target moves only its own callers; a new target takes an even share
+//! from each of the others.
 //!
-//! The near gateway makes the key from what it alone sees, the caller's address; the far one gets
-//! the key with the request. The arithmetic is part of the protocol between gateways: those of two
-//! releases agree as long as it stays.
+//! The source gateway derives the key from the caller's address, which only it sees, and sends the
+//! key to the destination gateway. The hash is part of the protocol between gateways, so it must
+//! not change between releases.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -13,7 +13,7 @@ use rialto_types::id::ServiceName;
 
 use super::mix;
 
-/// Stands for a caller of a service; says nothing else of either.
+/// An opaque hash of a caller and a service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AffinityKey(u64);
 
@@ -42,7 +42,7 @@ impl AffinityKey {
         Self::with_service(service, hash)
     }
 
-    /// Stands for whoever sends this value to the service.
+    /// The key for a header or cookie value sent to the service.
     pub(super) fn from_value(value: &[u8], service: &ServiceName) -> Self {
         let mut hash = Fnv::default();
         hash.write(value);
@@ -56,7 +56,7 @@ impl AffinityKey {
         Self(mix(hash.0, 0))
     }
 
-    /// As a peer's gateway sent it.
+    /// Restores a key that a peer gateway sent.
     pub fn from_number(number: u64) -> Self {
         Self(number)
     }
@@ -65,8 +65,8 @@ impl AffinityKey {
         self.0
     }
 
-    /// A key that selects this endpoint while it serves. Its last byte stays the session's own, so
-    /// that the sessions of a lost endpoint spread over the others.
+    /// A key that selects this endpoint while it is available. The last byte is kept, so that the
+    /// sessions of a lost endpoint spread over the others.
     pub(super) fn pinned_to(self, endpoint: EndpointId) -> Self {
         Self(endpoint.0 << 8 | self.0 & 0xff)
     }
@@ -75,7 +75,7 @@ impl AffinityKey {
         EndpointId(self.0 >> 8) == EndpointId::of(endpoint)
     }
 
-    /// In place of a random draw: the same for the caller, spread evenly over callers.
+    /// Replaces a random number: stable for one caller, uniform across callers.
     pub(super) fn draw(self, step: u64) -> u64 {
         mix(self.0, step)
     }
@@ -93,10 +93,10 @@ impl AffinityKey {
         self.rank(hash)
     }
 
-    /// The rank of one that takes `weight` times the callers of one of weight 1. Its own weight
-    /// alone moves it, so that the others' callers stay.
+    /// The rank of a target that gets callers in proportion to `weight`. It depends on no other
+    /// target's weight, so a weight change moves no callers between the others.
     pub(super) fn rank_weighted(self, name: &str, weight: u64) -> f64 {
-        // The greatest of `weight` even draws, as its logarithm; 0 has none.
+        // The logarithm of the maximum of `weight` uniform samples. Weight 0 ranks lowest.
         let uniform = (self.rank_name(name) as f64 + 1.0) / (u64::MAX as f64 + 2.0);
         uniform.ln() / weight as f64
     }
@@ -122,7 +122,7 @@ impl Fnv {
         }
     }
 
-    /// An IPv4 address is the same in either notation.
+    /// Hashes an IPv4 address and its IPv4-mapped form alike.
     fn address(&mut self, address: IpAddr) {
         match address.to_canonical() {
             IpAddr::V4(address) => self.write(&address.octets()),

@@ -1,7 +1,7 @@
-//! Which of the endpoints that fit gets a call, where a TrafficPolicy says it.
+//! The load balancing algorithms that a TrafficPolicy can select.
 //!
-//! What is under way, and how long calls take, is counted by who connects ([`serve`]); a choice
-//! only reads it, so that asking why changes nothing.
+//! The gateway that connects to the endpoint records calls in flight and latencies
+//! ([`track_load`]). Selection only reads them, so `explain` has no side effects.
 
 use std::cell::Cell;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -19,7 +19,7 @@ use crate::health::EndpointOutcome;
 use crate::limits;
 use crate::runtime::{CountedCall, EndpointLoad, EndpointStats, GatewayView};
 
-/// What a policy says of a service's endpoints, with what is counted of them.
+/// A service's load balancing policy.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct BalancingPolicy<'a> {
     entry: &'a TrafficEntry,
@@ -27,7 +27,7 @@ pub(super) struct BalancingPolicy<'a> {
 }
 
 impl<'a> BalancingPolicy<'a> {
-    /// Those of the backend, else those of the service dialled.
+    /// The backend's policy, or else the requested service's.
     pub(super) fn of(
         snapshot: &'a Snapshot,
         dialled: &ServiceName,
@@ -47,7 +47,7 @@ impl<'a> BalancingPolicy<'a> {
         &self.stated.says
     }
 
-    /// The policy, for people.
+    /// The policy's name, for `explain`.
     pub(super) fn source(&self) -> String {
         format!("TrafficPolicy {}/{}", self.entry.service.namespace, self.stated.policy)
     }
@@ -56,7 +56,8 @@ impl<'a> BalancingPolicy<'a> {
         self.config().algorithm == Algorithm::ConsistentHash
     }
 
-    /// What places a request, where the same value always goes to the same endpoint.
+    /// The consistent hash key of a request; `None` if another algorithm is used or the value is
+    /// missing.
     pub(super) fn key(&self, request: &RouteRequest<'_>) -> Option<AffinityKey> {
         if !self.is_hash() {
             return None;
@@ -74,7 +75,7 @@ impl<'a> BalancingPolicy<'a> {
         value.map(|value| AffinityKey::from_value(value, service))
     }
 
-    /// How the key places requests, for people.
+    /// Describes the hash key, for `explain`.
     pub(super) fn describe_hash(&self) -> String {
         let what = match (&self.config().header, &self.config().cookie) {
             (Some(name), _) => format!("each value of the header `{name}`"),
@@ -84,7 +85,7 @@ impl<'a> BalancingPolicy<'a> {
         format!("{what} has its place (ConsistentHash, {})", self.source())
     }
 
-    /// How an endpoint is picked, for people; `None` if by chance or a value.
+    /// Describes the algorithm, for `explain`; `None` for `Random` and `ConsistentHash`.
     pub(super) fn describe(&self) -> Option<&'static str> {
         match self.config().algorithm {
             Algorithm::Random | Algorithm::ConsistentHash => None,
@@ -94,7 +95,7 @@ impl<'a> BalancingPolicy<'a> {
         }
     }
 
-    /// What an endpoint has under way, for people; nothing where that does not count.
+    /// Describes an endpoint's calls in flight, for `explain`; empty if the algorithm ignores them.
     pub(super) fn describe_load(&self, ctx: &PickContext<'_, '_>, endpoint: SocketAddr) -> String {
         if !matches!(self.config().algorithm, Algorithm::LeastRequest | Algorithm::PeakEwma) {
             return String::new();
@@ -107,7 +108,7 @@ impl<'a> BalancingPolicy<'a> {
         Some(&ctx.health.runtime().service(&self.entry.service)?.endpoints)
     }
 
-    /// One of `count` endpoints; `pass` counts those that passed their turn on.
+    /// Picks one of `count` endpoints. `pass` is the number of earlier picks that were skipped.
     pub(super) fn pick(
         &self,
         ctx: &PickContext<'_, '_>,
@@ -133,7 +134,7 @@ impl<'a> BalancingPolicy<'a> {
     }
 }
 
-/// Of two endpoints by chance the one that costs less; one without calls costs nothing.
+/// Picks the cheaper of two random endpoints (P2C). An endpoint without statistics costs nothing.
 fn power_of_two_choices(
     stats: &EndpointStats,
     count: usize,
@@ -151,17 +152,17 @@ fn power_of_two_choices(
     if cost(second) < cost(first) { second } else { first }
 }
 
-/// How long a call to the endpoint would take, in seconds, if those under way came before it.
+/// The peak EWMA cost: the expected latency in seconds, if the calls in flight are served first.
 fn peak_ewma_cost(stats: &EndpointStats, load: &EndpointLoad, now: Instant) -> f64 {
     let in_flight = f64::from(load.in_flight());
     match stats.latency(load, now) {
         Some((latency, age)) => latency.as_secs_f64() * decay(age) * (in_flight + 1.0),
-        // Who has not answered yet may be slow.
+        // An endpoint that has not responded yet may be slow.
         None => limits::LATENCY_UNKNOWN.as_secs_f64() * in_flight,
     }
 }
 
-/// What is left of a latency after so long.
+/// The weight of a latency sample of this age.
 fn decay(age: Duration) -> f64 {
     (-age.as_secs_f64() / limits::LATENCY_DECAY_TIME.as_secs_f64()).exp()
 }
@@ -169,7 +170,7 @@ fn decay(age: Duration) -> f64 {
 fn key_of(endpoint: SocketAddr) -> u64 {
     let mut hasher = DefaultHasher::new();
     endpoint.hash(&mut hasher);
-    // Smaller numbers are those of ports.
+    // Set the top bit, because round robin uses port numbers as keys.
     hasher.finish() | 1 << 63
 }
 
@@ -188,19 +189,19 @@ fn cookie<'a>(pairs: &'a [u8], wanted: &str) -> Option<&'a [u8]> {
     })
 }
 
-/// A call that an endpoint serves, for as long as this lives.
+/// Counts a call as in flight at its endpoint until this is dropped.
 #[derive(Debug)]
 pub struct LoadGuard {
     call: CountedCall,
     is_timed: bool,
-    /// When the request had been sent and the answer began: how long each of them lasts is not the
-    /// endpoint's doing.
+    /// When the request was fully sent and when the response started. Upload and download times do
+    /// not count towards the endpoint's latency.
     sent: Cell<Option<Instant>>,
     responded: Cell<Option<Instant>>,
 }
 
-/// Counts a call that goes to an endpoint, where a policy balances by that. The port is the
-/// backend's.
+/// Starts tracking a call to an endpoint, if the load balancing algorithm needs it. `port` is the
+/// backend's port.
 pub fn track_load(
     view: GatewayView<'_>,
     (dialled, backend): (&ServiceName, &ServiceName),
@@ -220,19 +221,19 @@ pub fn track_load(
 }
 
 impl LoadGuard {
-    /// The endpoint has the whole request, which some answer before.
+    /// Records that the request is fully sent, unless the response has already started.
     pub fn sent(&self, now: Instant) {
         if self.responded.get().is_none() {
             self.sent.set(Some(now));
         }
     }
 
-    /// The answer begins.
+    /// Records the start of the response.
     pub fn responded(&self, now: Instant) {
         self.responded.set(Some(now));
     }
 
-    /// The request was answered, or not: a longer time counts at once, a shorter one by and by.
+    /// Updates the peak EWMA: a higher latency applies at once, a lower one gradually.
     pub fn end(&self, outcome: EndpointOutcome, now: Instant) {
         let Some(load) = self.call.load().filter(|_| self.is_timed) else { return };
         let end = self.responded.get().unwrap_or(now);
@@ -243,7 +244,7 @@ impl LoadGuard {
             let left = decay(age);
             let decayed = before.mul_f64(left);
             let is_faster = outcome == EndpointOutcome::Success && sample < before;
-            // Who fails soon is not fast.
+            // A fast failure must not make an endpoint look fast.
             if is_faster { decayed + sample.mul_f64(1.0 - left) } else { sample.max(decayed) }
         });
         self.call.record_latency(latency, now);

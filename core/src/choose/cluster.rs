@@ -1,4 +1,4 @@
-//! Which cluster serves: order, drain, spill, reachability.
+//! Selects a cluster by priority, health and reachability, with spillover and draining.
 
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -19,38 +19,38 @@ use crate::health::{GatewayState, Health, HealthCounts, Outliers, PeerRef};
 /// All load, in basis points: Envoy counts whole percents and loses the remainder.
 const FULL: u64 = 10_000;
 
-/// Everything that the choice of a cluster, gateway or endpoint looks at.
+/// The inputs for selecting a cluster, gateway or endpoint.
 #[derive(Clone, Copy)]
 pub(super) struct PickContext<'a, 'r> {
     pub(super) snapshot: &'a Snapshot,
     pub(super) table: &'a LocalTable,
     pub(super) health: &'r Health,
-    /// The backend that the route chose, and the own cluster's endpoints of it.
+    /// The local endpoints of `service`, the backend that the route chose.
     pub(super) endpoints: &'a [LocalEndpoint],
     pub(super) service: &'a ServiceEntry,
     pub(super) transport: Transport,
-    /// Whether a request of HTTP is placed, and not a connection.
+    /// Whether the call is an HTTP request rather than a connection.
     pub(super) is_request: bool,
     pub(super) port: u16,
-    /// Whom the route gives this share.
+    /// The cluster that the route's backend names, if any.
     pub(super) preferred: Option<&'a ClusterName>,
-    /// The caller that is to stay where it is.
+    /// The caller's affinity key, if any.
     pub(super) affinity: Option<AffinityKey>,
-    /// What a policy says of the service's balancing.
+    /// The service's load balancing policy.
     pub(super) balancing: Option<BalancingPolicy<'a>>,
     pub(super) excluded: &'r [Excluded<'r>],
     pub(super) now: Instant,
 }
 
-/// How a gateway may be used.
+/// Whether a usable gateway is connected or untried.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum GatewayAvailability {
     Up,
-    /// Never heard: only if none is up.
+    /// Never connected; used only if no gateway is up.
     Untried,
 }
 
-/// A cluster that may serve, with its rank: lower first.
+/// A cluster that may serve the call. Lower ranks are preferred.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Candidate<'a> {
     pub(super) cluster: &'a ClusterName,
@@ -59,12 +59,12 @@ pub(super) struct Candidate<'a> {
 }
 
 impl Candidate<'_> {
-    /// Among those of one rank.
+    /// The weight within its priority level.
     fn weight(&self) -> u64 {
         if self.rank.is_unknown { 1 } else { self.counts.usable.into() }
     }
 
-    /// Whether it is known to have an endpoint that can serve.
+    /// Whether the cluster is known to have a usable endpoint.
     pub(super) fn has_usable_endpoint(&self) -> bool {
         !self.rank.is_unknown && self.counts.usable > 0
     }
@@ -73,7 +73,7 @@ impl Candidate<'_> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
     is_drained: bool,
-    /// Nothing is known of its endpoints.
+    /// No health summary is available.
     is_unknown: bool,
     level: usize,
 }
@@ -139,18 +139,19 @@ pub(super) fn choose<'a, T: DecisionTrace>(
     Err(ctx.no_cluster_error())
 }
 
-/// What decides between clusters that all may serve.
+/// How to choose between eligible clusters: at random or by affinity.
 #[derive(Debug, Clone, Copy)]
 enum Pick {
     Random(u64),
-    /// Who stands lowest, from 0 to `FULL`, is served by the first level.
+    /// `position` ranges from 0 to `FULL`; the lowest positions go to the first priority level.
     Affinity {
         key: AffinityKey,
         position: u64,
     },
 }
 
-/// The levels in order, each with what it takes of all load: up to its ability, of what is left.
+/// The priority levels in order, each with its load: its availability, capped by the load that is
+/// left.
 fn levels<'c, 'a>(
     group: &'c [Candidate<'a>],
     overprovisioning: u64,
@@ -162,7 +163,7 @@ fn levels<'c, 'a>(
     })
 }
 
-/// The level whose turn it is; then one cluster of the level by its number of usable endpoints.
+/// Picks a priority level by load, then a cluster in it, weighted by usable endpoints.
 fn spill<'a>(
     group: &[Candidate<'a>],
     overprovisioning: u64,
@@ -173,7 +174,7 @@ fn spill<'a>(
     let mut rest = match pick {
         Pick::Random(draw) => draw.checked_rem(available)?,
         Pick::Affinity { position, .. } if position < available => position,
-        // What all levels together are not able to take, they share.
+        // The levels share the load that exceeds their combined availability.
         Pick::Affinity { key, .. } => key.draw(2).checked_rem(available)?,
     };
     for (level, taken) in levels {
@@ -208,7 +209,7 @@ fn pick_in_level<'a>(level: &[Candidate<'a>], pick: Pick) -> Option<&'a ClusterN
     None
 }
 
-/// How much of all load a level can take. An unknown level may be asked for all.
+/// The share of all load that a level can take. A level of unknown health can take all of it.
 fn availability(level: &[Candidate<'_>], overprovisioning: u64) -> u64 {
     if level.iter().any(|candidate| candidate.rank.is_unknown) {
         return FULL;
@@ -251,9 +252,9 @@ impl<'a> PickContext<'a, '_> {
         }
     }
 
-    /// What decides among a group. Callers that are to stay have a standing in all load. While the
-    /// own cluster comes first, it keeps those whose endpoint there serves; who spills is picked
-    /// among the others, so that each level has the same share as by draws.
+    /// Chooses how to pick within a group. A caller with affinity gets a stable position in the
+    /// load. If the local cluster ranks first, it keeps the callers whose preferred endpoint is
+    /// usable. Only the others spill over, and each level gets the same share as with random picks.
     fn pick(&self, group: &[Candidate<'_>], draw: u64) -> Pick {
         let Some(key) = self.affinity else { return Pick::Random(draw) };
         let own = group.first().filter(|first| *first.cluster == self.table.cluster);
@@ -266,7 +267,7 @@ impl<'a> PickContext<'a, '_> {
         Pick::Affinity { key, position }
     }
 
-    /// Where an endpoint listens for the port.
+    /// The endpoint's address for the requested port.
     pub(super) fn target(&self, endpoint: &LocalEndpoint) -> Option<SocketAddr> {
         endpoint.target(self.transport, self.port)
     }
@@ -279,13 +280,13 @@ impl<'a> PickContext<'a, '_> {
         self.excluded.contains(&Excluded::Endpoint(address))
     }
 
-    /// Whether an endpoint can serve once its ejection, if any, is disregarded.
+    /// Whether an endpoint is usable if outlier ejection is ignored.
     fn may_be_tried(&self, endpoint: &LocalEndpoint) -> bool {
         endpoint.health != EndpointHealth::Unhealthy
             && self.target(endpoint).is_some_and(|address| !self.is_tried(address))
     }
 
-    /// Whether a cluster that is not drained has an endpoint for it, as far as is known.
+    /// Whether a cluster is not drained, and has a usable endpoint or unknown health.
     fn can_serve(&self, cluster: &ClusterName) -> bool {
         let known = self.service.clusters.get_key_value(cluster);
         let candidate = known.and_then(|(cluster, _)| self.candidate(cluster).ok());
@@ -293,7 +294,7 @@ impl<'a> PickContext<'a, '_> {
             .is_some_and(|it| !it.rank.is_drained && (it.rank.is_unknown || it.counts.usable > 0))
     }
 
-    /// The common case without a list: the own cluster comes first and can take everything.
+    /// Fast path without allocation: the local cluster ranks first and can take all load.
     fn local_takes_all(&self) -> bool {
         let own = &self.table.cluster;
         let Ok(candidate) = self.candidate(own) else { return false };
@@ -302,7 +303,7 @@ impl<'a> PickContext<'a, '_> {
         is_first && availability(&[candidate], overprovisioning) == FULL
     }
 
-    /// The cluster as a candidate, or why it is none.
+    /// The cluster as a candidate, or the reason why it is skipped.
     fn candidate(&self, cluster: &'a ClusterName) -> Result<Candidate<'a>, &'static str> {
         if !is_exported_by(self.service, cluster, self.transport, self.port) {
             return Err("it does not export the port");
@@ -349,7 +350,8 @@ impl<'a> PickContext<'a, '_> {
     }
 }
 
-/// 0 for the first cluster to use: own, then the policy's order, then the own region, then all.
+/// The priority level, 0 first: the local cluster, the policy's order, the local region, all
+/// others.
 fn priority_level(
     snapshot: &Snapshot,
     service: &ServiceEntry,
@@ -373,21 +375,22 @@ fn is_same_region(snapshot: &Snapshot, own: &ClusterName, cluster: &ClusterName)
     region(cluster).is_some_and(|of_cluster| region(own) == Some(of_cluster))
 }
 
-/// A cluster's place in the order in which clusters serve a port.
+/// A cluster's entry in the failover order of a port.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct RankedCluster<'a> {
     pub cluster: &'a ClusterName,
     pub is_drained: bool,
-    /// In the region of the caller's cluster.
+    /// Whether it is in the same region as the caller's cluster.
     pub is_same_region: bool,
     /// `None` if nothing is known of its endpoints.
     pub counts: Option<HealthCounts>,
-    /// Of the calls, 0 to 1.
+    /// The fraction of calls that it gets, 0 to 1.
     pub share: f64,
 }
 
-/// The clusters that serve a port for callers of `own`, best first, by what is `known` of their
-/// endpoints: the ranking of `choose`, for those who see reports and not peers.
+/// The clusters that serve a port for callers in `own`, best first. Ranks as `choose` does, but
+/// takes endpoint counts from `known`, because the control plane has agent reports instead of peer
+/// health.
 pub fn order<'a>(
     snapshot: &Snapshot,
     service: &'a ServiceEntry,
@@ -429,7 +432,7 @@ pub fn order<'a>(
     candidates.iter().zip(shares).map(ranked).collect()
 }
 
-/// The part of all calls that each of a group gets.
+/// The fraction of all calls that each cluster in a group gets.
 fn shares(group: &[Candidate<'_>], overprovisioning: u64) -> Vec<f64> {
     let levels = levels(group, overprovisioning);
     let available: u64 = levels.clone().map(|(_, taken)| taken).sum();

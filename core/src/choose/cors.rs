@@ -1,10 +1,10 @@
-//! What a browser is told of who may read an answer, and ask for it (Fetch standard, CORS).
+//! CORS: builds the headers of preflight and actual responses (Fetch standard).
 
 use rialto_types::route::{Cors, CorsOrigin, HeaderField, HeaderModifier};
 
 use super::HttpRequest;
 
-/// All fields by which a server speaks of it. The route's word replaces the service's.
+/// All CORS response headers. The route's values replace the service's.
 const HEADERS: [&str; 6] = [
     "access-control-allow-origin",
     "access-control-allow-credentials",
@@ -14,7 +14,7 @@ const HEADERS: [&str; 6] = [
     "access-control-max-age",
 ];
 
-/// The method that a browser asks permission for before it sends a request.
+/// The method that a preflight request asks about; `None` if it is not a preflight request.
 pub(super) fn requested_method<'a>(http: &HttpRequest<'a>) -> Option<&'a str> {
     if http.method != "OPTIONS" || value(http, "origin").is_none() {
         return None;
@@ -22,7 +22,7 @@ pub(super) fn requested_method<'a>(http: &HttpRequest<'a>) -> Option<&'a str> {
     value(http, "access-control-request-method")
 }
 
-/// The answer to such a question: without a permission for who gets none.
+/// The headers of a preflight response. An origin that is not allowed gets no CORS headers.
 pub(super) fn preflight(cors: &Cors, http: &HttpRequest<'_>) -> Vec<HeaderField> {
     let mut headers = origin_headers(cors, http);
     if headers.iter().any(|header| header.name == HEADERS[0]) {
@@ -42,7 +42,7 @@ pub(super) fn preflight(cors: &Cors, http: &HttpRequest<'_>) -> Vec<HeaderField>
     headers
 }
 
-/// Has an answer of the service say what the route does.
+/// Makes `response` replace the service's CORS headers with the route's.
 pub(super) fn apply(cors: &Cors, http: &HttpRequest<'_>, response: &mut HeaderModifier) {
     let is_other = |header: &HeaderField| !is_cors_header(&header.name);
     response.set.retain(is_other);
@@ -55,7 +55,7 @@ pub(super) fn is_cors_header(name: &str) -> bool {
     HEADERS.iter().any(|known| name.eq_ignore_ascii_case(known))
 }
 
-/// The fields of an answer to the request itself.
+/// The CORS headers of the response to an actual request.
 fn response_headers(cors: &Cors, http: &HttpRequest<'_>) -> Vec<HeaderField> {
     let mut headers = origin_headers(cors, http);
     if headers.iter().any(|header| header.name == HEADERS[0]) {
@@ -64,13 +64,13 @@ fn response_headers(cors: &Cors, http: &HttpRequest<'_>) -> Vec<HeaderField> {
     headers
 }
 
-/// Who may read, where it is the one who asks.
+/// The headers that allow the request's origin, if the policy allows it.
 fn origin_headers(cors: &Cors, http: &HttpRequest<'_>) -> Vec<HeaderField> {
     let is_for_all = cors.allow_origins.iter().any(|origin| origin == "*");
     if is_for_all && !cors.allow_credentials {
         return vec![header(HEADERS[0], "*".into())];
     }
-    // Caches must not give one origin's answer to another.
+    // Caches must not serve one origin's response to another.
     let mut headers = vec![header("vary", "Origin".into())];
     let sent = value(http, "origin");
     let is_allowed =
@@ -84,7 +84,7 @@ fn origin_headers(cors: &Cors, http: &HttpRequest<'_>) -> Vec<HeaderField> {
     headers
 }
 
-/// With credentials a browser takes `*` by its letter, so that it gets what it asks for instead.
+/// With credentials, browsers treat `*` literally, so the requested values are echoed instead.
 fn list(
     name: &str,
     allowed: &[String],
@@ -107,7 +107,7 @@ fn origin_matches(allowed: &str, origin: &str) -> bool {
         return false;
     }
     match allowed.host.strip_prefix('*') {
-        // Whole labels, as many as there are: what follows the star begins with a dot.
+        // The wildcard matches one or more whole labels, because its suffix starts with a dot.
         Some(suffix) => {
             let start = origin.host.len().checked_sub(suffix.len()).filter(|start| *start > 0);
             let end = start.and_then(|start| origin.host.get(start..));
@@ -117,7 +117,7 @@ fn origin_matches(allowed: &str, origin: &str) -> bool {
     }
 }
 
-/// A field that comes once and is text.
+/// The value of a header that occurs exactly once and is UTF-8.
 fn value<'a>(http: &HttpRequest<'a>, name: &str) -> Option<&'a str> {
     let mut values = http.headers.iter().filter(|(known, _)| known.eq_ignore_ascii_case(name));
     let value = std::str::from_utf8(values.next()?.1).ok()?;

@@ -1,4 +1,5 @@
-//! A local endpoint: healthy before unknown, ejected ones last, unhealthy ones never.
+//! Selects a local endpoint. Prefers healthy over unchecked endpoints, uses ejected ones last, and
+//! never uses unhealthy ones.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -14,7 +15,7 @@ use super::trace::{DecisionTrace, Stage};
 use super::{CallError, mix, pick_index};
 use crate::health::Outliers;
 
-/// How many classes `class` tells apart, the best first.
+/// The number of preference classes that `class` returns; 0 is best.
 const CLASSES: usize = 4;
 /// The classes after this one are ejected.
 const LAST_USABLE_CLASS: usize = 1;
@@ -48,7 +49,7 @@ pub(super) fn choose<T: DecisionTrace>(
         }
         None => {
             let nth = |at| eligible().nth(at).expect("below the count");
-            // What is known of connections says nothing of datagrams.
+            // Load statistics cover connections, not datagrams.
             let balancer = ctx.balancing.filter(|_| ctx.transport == Transport::Tcp);
             if let Some((balancer, how)) =
                 balancer.and_then(|balancer| Some((balancer, balancer.describe()?)))
@@ -83,7 +84,7 @@ fn class(
     Some((class, address))
 }
 
-/// Whether the endpoint that a caller ranks highest of all, fit or not, can serve it.
+/// Whether the endpoint that the key ranks highest among all endpoints is usable.
 pub(super) fn is_preferred_usable(ctx: &PickContext<'_, '_>, key: AffinityKey) -> bool {
     let all = ctx.endpoints.iter();
     let all = all.filter_map(|endpoint| Some((ctx.target(endpoint)?, endpoint.health)));
@@ -95,8 +96,8 @@ pub(super) fn is_preferred_usable(ctx: &PickContext<'_, '_>, key: AffinityKey) -
     })
 }
 
-/// The endpoint that the caller ranks highest. To one that has just come back, its callers return
-/// one after another.
+/// The eligible endpoint that the key ranks highest. Callers return gradually to an endpoint that
+/// is ramping up.
 fn pick_by_affinity(
     ctx: &PickContext<'_, '_>,
     key: AffinityKey,
@@ -119,8 +120,8 @@ fn no_endpoint_error(ctx: &PickContext<'_, '_>) -> CallError {
     CallError::new(Code::NoHealthyEndpoint, text)
 }
 
-/// An endpoint that is new or has just come back passes most of its turns on; after a few passes
-/// the turn is taken, because all may have just come.
+/// Applies slow start: a new or recovered endpoint skips most of its picks. After four skips the
+/// pick stands, because all endpoints may be ramping up.
 fn pick_with_slow_start(
     ctx: &PickContext<'_, '_>,
     draw: u64,
@@ -138,7 +139,7 @@ fn pick_with_slow_start(
 }
 
 impl PickContext<'_, '_> {
-    /// The share of its turns that an endpoint takes, in percent.
+    /// The percentage of its picks that an endpoint accepts.
     fn share_percent(&self, address: SocketAddr) -> u32 {
         let share = self.outliers().share_percent(address, self.now);
         let ramp = self.balancing.map_or(Duration::ZERO, |balancer| balancer.config().slow_start);
@@ -149,11 +150,12 @@ impl PickContext<'_, '_> {
     }
 }
 
-/// Which ejections count for a set of endpoints: the oldest, at most so many.
+/// The ejections that are enforced for a set of endpoints: the oldest, up to the maximum ejection
+/// percentage.
 struct Ejections<'a> {
     outliers: &'a Outliers,
     now: Instant,
-    /// An ejection counts if it came before this one.
+    /// An ejection is enforced if its sequence number is below this.
     before: u64,
 }
 
@@ -175,7 +177,8 @@ impl<'a> Ejections<'a> {
         if ejected().count() <= allowed {
             return Self { outliers, now, before: u64::MAX };
         }
-        // The `allowed` smallest sequences, found without a list: this is rare and the set small.
+        // Finds the `allowed` smallest sequence numbers without allocating: this is rare, and the
+        // set is small.
         let rank = |sequence: u64| ejected().filter(|other| *other < sequence).count();
         let before = ejected().find(|sequence| rank(*sequence) == allowed).unwrap_or(0);
         Self { outliers, now, before }

@@ -1,6 +1,6 @@
-//! A cluster that could not serve and comes back takes few of its calls at first, and all of them
-//! after a while. The others go on to clusters that are known to serve; if there is none, or who is
-//! asked has no room, it takes them at once.
+//! Gradual failback: a recovered cluster ramps up from a small share of its calls to all of them.
+//! The remaining calls go to clusters that are known to be healthy. If there is none, or it is at
+//! capacity, the recovered cluster takes them at once.
 
 use std::time::Duration;
 
@@ -14,15 +14,15 @@ use crate::health::ramp_percent;
 use crate::limits;
 
 impl<'a> PickContext<'a, '_> {
-    /// Whether a cluster leaves this call to another one, if there is one.
+    /// Whether a cluster that is ramping up passes this call to another cluster, if there is one.
     pub(super) fn is_deferred_by(&self, cluster: &ClusterName, draw: u64) -> bool {
         let share = self.failback_percent(cluster);
-        // A caller that is to stay comes back once, and not each time anew.
+        // A caller with affinity moves back once, instead of flapping between clusters.
         let turn = || self.affinity.map_or_else(|| mix(draw, 3), |key| key.draw(3)) % 100;
         share < 100 && turn() >= u64::from(share)
     }
 
-    /// Those of a group to whom `chosen` leaves a call.
+    /// The clusters in `group` that can take a call that `chosen` defers.
     pub(super) fn alternatives<T: DecisionTrace>(
         &self,
         group: &[Candidate<'a>],
@@ -33,14 +33,14 @@ impl<'a> PickContext<'a, '_> {
         group.iter().filter(|it| self.is_fully_available(it)).copied().collect()
     }
 
-    /// Whether a cluster can take the calls that another one leaves.
+    /// Whether a cluster has a usable endpoint and is not ramping up.
     pub(super) fn is_fully_available(&self, candidate: &Candidate<'_>) -> bool {
         candidate.has_usable_endpoint() && self.failback_percent(candidate.cluster) == 100
     }
 
-    /// The share of its calls that a cluster takes, in percent.
+    /// The percentage of its calls that a cluster accepts.
     pub(super) fn failback_percent(&self, cluster: &ClusterName) -> u32 {
-        // A connection would stay where it was sent for these few seconds.
+        // No default ramp for connections: they would stay on the other cluster long after it ends.
         let default = if self.is_request { limits::FAILBACK_DEFAULT } else { Duration::ZERO };
         let ramp = self.balancing.map_or(default, |it| it.config().failback);
         if ramp.is_zero() {
@@ -55,7 +55,7 @@ impl<'a> PickContext<'a, '_> {
         share(health.since_recovery(cluster, service, self.port, now))
     }
 
-    /// While all endpoints that serve come back from their ejection, the cluster does.
+    /// The local cluster ramps up while all its usable endpoints are ramping up after an ejection.
     fn endpoint_ramp_percent(&self) -> u32 {
         let outliers = self.outliers();
         if outliers.is_empty() {

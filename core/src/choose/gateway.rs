@@ -1,4 +1,4 @@
-//! A gateway of the chosen cluster: one that is up, by draw; else one that was never heard.
+//! Selects a gateway of the chosen cluster: one that is up, or else one that was never connected.
 
 use rialto_types::error::Code;
 use rialto_types::id::ClusterName;
@@ -27,7 +27,8 @@ pub(super) fn choose<'a, T: DecisionTrace>(
         };
         let count = eligible().count();
         let chosen = match ctx.affinity {
-            // What one gateway knows of its cluster's health, another may not know yet.
+            // Keep a caller on one gateway, because gateways may differ in their view of endpoint
+            // health.
             Some(key) => eligible().max_by_key(|gateway| key.rank_name(gateway.id.as_str())),
             None => eligible().nth(pick_index(draw, count)),
         };

@@ -1,5 +1,4 @@
-//! Which requests are copied, and where the copies go: to the service that the route names, as
-//! calls of that service.
+//! Request mirroring: samples the requests to copy. A copy is sent as a call to the mirror service.
 
 use std::sync::Arc;
 
@@ -8,10 +7,10 @@ use rialto_types::snapshot::{MirrorEntry, Snapshot};
 
 use super::mix;
 
-/// Draws of one request that are independent of those by which it is placed.
+/// The first `mix` step for mirrors, so that sampling is independent of routing.
 const FIRST_STEP: u64 = 16;
 
-/// Those that get a copy of a request with this draw.
+/// The mirrors that get a copy of the request with this `draw`.
 pub(super) fn sampled(mirrors: &[MirrorEntry], draw: u64) -> impl Iterator<Item = &MirrorEntry> {
     mirrors.iter().zip(FIRST_STEP..).filter_map(move |(mirror, step)| {
         let sample = mix(draw, step).checked_rem(mirror.denominator.into())?;
@@ -19,7 +18,7 @@ pub(super) fn sampled(mirrors: &[MirrorEntry], draw: u64) -> impl Iterator<Item 
     })
 }
 
-/// The snapshot by which a copy is placed: no route leads it on from the mirror.
+/// The snapshot for routing a mirrored request: the mirror service's own routes are removed.
 pub fn mirror_snapshot(snapshot: &Arc<Snapshot>, mirror: &ServiceName) -> Arc<Snapshot> {
     let mut snapshot = Arc::clone(snapshot);
     if snapshot.routes.contains_key(mirror) {

@@ -1,4 +1,5 @@
-//! The first rule that fits, and one of its backends by weight (Gateway API's semantics).
+//! Route matching: finds the first matching rule and picks a backend by weight (Gateway API
+//! semantics).
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -14,18 +15,18 @@ use super::trace::{DecisionTrace, Stage};
 use super::{CallError, FlowKind, HttpRequest, RouteRequest, has_port, protocol_of, session};
 use crate::normalize::{self, MethodOverride, decoded};
 
-/// What serves the request.
+/// The backend that a route selected.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct SelectedBackend<'a> {
     pub(super) backend: &'a ServiceEntry,
     pub(super) port: u16,
-    /// Who is to serve it while it can.
+    /// The cluster to prefer while it can serve.
     pub(super) cluster: Option<&'a ClusterName>,
     pub(super) source: Option<&'a str>,
     pub(super) timeout: Option<Duration>,
-    /// What stands for the request's session, if the route has any.
+    /// The affinity key of the request's session, if the rule has session persistence.
     pub(super) session: Option<AffinityKey>,
-    /// Whether the session chose the backend, and not the weights.
+    /// Whether the session's pin chose the backend, rather than the weights.
     pub(super) is_pinned: bool,
 }
 
@@ -106,8 +107,8 @@ pub(super) fn choose<'a, T: DecisionTrace>(
     })
 }
 
-/// Where the request's session has been served, if the rule still leads there. That holds even for
-/// a weight of 0 (GEP-1619).
+/// The backend to which the request's session is pinned, if the rule still lists it. This applies
+/// even at weight 0 (GEP-1619).
 fn follow_pin<'a>(
     snapshot: &'a Snapshot,
     rule: &'a RouteRule,
@@ -131,12 +132,12 @@ fn follow_pin<'a>(
     })
 }
 
-/// No time at all means no limit (Gateway API, HTTPRouteTimeouts).
+/// A zero timeout disables the timeout (Gateway API, HTTPRouteTimeouts).
 fn timeout(rule: &RouteRule) -> Option<Duration> {
     rule.timeout.filter(|timeout| !timeout.is_zero())
 }
 
-/// Whether a route of the service keeps clients with their endpoints.
+/// Whether any route of the service has session persistence.
 pub(super) fn has_sessions(snapshot: &Snapshot, service: &ServiceName) -> bool {
     let mut rules = snapshot.routes.get(service).into_iter().flat_map(|entry| &entry.rules);
     rules.any(|rule| rule.session.is_some())
@@ -148,7 +149,7 @@ pub fn pins_sessions(snapshot: &Snapshot, service: &ServiceName) -> bool {
     rules.any(|rule| rule.session_secret.is_some())
 }
 
-/// The rule that fits first; `None` if no route is attached to the port.
+/// The first matching rule; `None` if no route is attached to the port.
 pub(super) fn find_rule<'a, T: DecisionTrace>(
     snapshot: &'a Snapshot,
     parent: &ServiceEntry,
@@ -160,8 +161,8 @@ pub(super) fn find_rule<'a, T: DecisionTrace>(
     let is_udp = matches!(request.flow, FlowKind::Udp);
     let is_http = !is_udp
         && match protocol_of(parent, request.port).unwrap_or_default() {
-            // Such a port may have been one of TCP, with a route for connections.
-            // Of such a port connections are none of an HTTPRoute's, which may be for other ports.
+            // These ports may have a TCPRoute, so they count as HTTP only if an HTTPRoute is
+            // attached. A connection that was not detected as HTTP never uses an HTTPRoute.
             AppProtocol::Detect if matches!(request.flow, FlowKind::Tcp { .. }) => false,
             AppProtocol::Auto | AppProtocol::Detect | AppProtocol::Http2 => {
                 rules().filter(is_of_port).any(|it| it.http)
@@ -186,7 +187,8 @@ pub(super) fn find_rule<'a, T: DecisionTrace>(
             }
         }
     }
-    // Who names no server may speak anything else, on a port that no TCPRoute is for.
+    // A client without SNI may speak another protocol, so it passes even if no TCPRoute is
+    // attached.
     let has_no_sni = !is_http && matches!(request.flow, FlowKind::Tcp { server_name: None });
     if is_attached && !has_no_sni {
         let hint = match request.flow {
@@ -203,8 +205,8 @@ pub(super) fn find_rule<'a, T: DecisionTrace>(
     Ok(None)
 }
 
-/// Rejects a request that would take another rule than `matched` if it were read as a server may
-/// read it. Otherwise `/public/../admin` would pass a route that serves only `/public`.
+/// Rejects a request that would match a different rule after a server has normalized it. Otherwise
+/// `/public/../admin` would pass a route that serves only `/public`.
 fn check_unambiguous<'a>(
     rules: impl Iterator<Item = &'a RouteRule> + Clone,
     matched: &RouteRule,
@@ -270,7 +272,7 @@ enum PathComparison {
     Decoded,
 }
 
-/// What of the request does not fit; `None` if all does.
+/// The part of the request that does not match the rule; `None` if it matches.
 fn mismatch(
     rule: &RouteRule,
     flow: &FlowKind<'_>,
@@ -332,7 +334,7 @@ fn server_name_matches(name: &str, sni: &str) -> bool {
     }
 }
 
-/// Of conditions on the same name only the first counts (Gateway API, HTTPRouteMatch).
+/// If several conditions have the same name, only the first counts (Gateway API, HTTPRouteMatch).
 fn first_of_each(
     conditions: &[HeaderMatch],
     is_same: impl Fn(&str, &str) -> bool,
@@ -352,7 +354,7 @@ fn path_matches(
     let (wanted, is_prefix) = match kind {
         PathMatchKind::RegularExpression => return patterns.matches_path(path.as_bytes()),
         PathMatchKind::Exact => (value.as_str(), false),
-        // A slash at the end of a prefix means nothing: `/a/` matches `/a`.
+        // A trailing slash in a prefix is ignored: `/a/` matches `/a`.
         PathMatchKind::PathPrefix => (value.strip_suffix('/').unwrap_or(value), true),
     };
     match comparison {
@@ -384,7 +386,7 @@ fn host_matches(
     name.eq_ignore_ascii_case(wanted_name) && (wanted_port.is_none() || wanted_port == port)
 }
 
-/// A header that comes several times has the values joined by commas (RFC 9110, section 5.3).
+/// The values of a repeated header are joined by commas (RFC 9110, section 5.3).
 fn header_matches(condition: &HeaderMatch, headers: &[(&str, &[u8])]) -> bool {
     let mut rest = Some(condition.value.as_bytes());
     let mut is_first = true;
@@ -402,7 +404,7 @@ fn header_matches(condition: &HeaderMatch, headers: &[(&str, &[u8])]) -> bool {
     !is_first && rest.is_some_and(<[u8]>::is_empty)
 }
 
-/// The values of a header, joined where it comes several times; `None` if it does not come.
+/// The comma-joined values of a header; `None` if it is absent.
 fn joined<'a>(name: &str, headers: &[(&str, &'a [u8])]) -> Option<Cow<'a, [u8]>> {
     let of_name = headers.iter().filter(|(known, _)| known.eq_ignore_ascii_case(name));
     let mut values = of_name.map(|(_, value)| value.trim_ascii());
@@ -415,7 +417,8 @@ fn joined<'a>(name: &str, headers: &[(&str, &'a [u8])]) -> Option<Cow<'a, [u8]>>
     Some(joined)
 }
 
-/// The first parameter of the name counts, percent-decoded (Gateway API leaves both open).
+/// The first query parameter whose percent-decoded name is `wanted` (Gateway API leaves both
+/// choices open).
 fn query_param<'a>(wanted: &str, query: &'a str) -> Option<&'a str> {
     let mut pairs = query.split('&').map(|pair| pair.split_once('=').unwrap_or((pair, "")));
     pairs.find(|(name, _)| decoded(name).eq(wanted.bytes())).map(|(_, value)| value)

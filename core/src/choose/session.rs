@@ -31,7 +31,7 @@ pub struct StickySession<'a> {
     now_s: u64,
 }
 
-/// Who served a request.
+/// The backend, cluster and endpoint that served a request.
 #[derive(Debug, Clone, Copy)]
 pub struct ServedBy<'a> {
     pub backend: &'a ServiceName,
@@ -66,7 +66,7 @@ impl<'a> StickySession<'a> {
         self.token.key
     }
 
-    /// The session, pinned to whoever served a request that was sent to `dialled_port`.
+    /// Pins the session to the target that served a request sent to `dialled_port`.
     pub fn pinned_to(mut self, served: &ServedBy<'_>, dialled_port: u16) -> Self {
         let new = Pin::new(served);
         let is_of_rule = |pin: &Pin| backend_of(self.rule, dialled_port, pin).is_some();

@@ -1,10 +1,11 @@
-//! Who listens to a decision. `Off` costs nothing; `explain` writes the steps down.
+//! Records the steps of a routing decision for `explain`. On the data path, `NoTrace` makes this
+//! free.
 
 use std::fmt;
 
 use rialto_types::api::ExplainStep;
 
-/// A part of the decision.
+/// The stage of a decision to which a step belongs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stage {
     Name,
@@ -36,14 +37,15 @@ impl Stage {
     }
 }
 
+/// Receives the steps of a routing decision.
 pub trait DecisionTrace {
-    /// Whether anybody listens: what is costly to say is not even looked up otherwise.
+    /// Whether steps are recorded. If not, callers skip the work of describing them.
     const ENABLED: bool;
 
     fn step(&mut self, stage: Stage, text: fmt::Arguments<'_>);
 }
 
-/// Nobody listens.
+/// Discards all steps.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct NoTrace;
 

@@ -1,4 +1,4 @@
-//! Access entries: the policies of each service, with workspaces replaced by what they own.
+//! Compiles each service's AccessPolicies, expanding workspaces into their namespaces.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use rialto_types::snapshot::{AccessEntry, CompiledPolicy, CompiledRule, Compiled
 
 use crate::state::{Reference, State};
 
-/// The policies of a service in the order of their names, if there are any.
+/// The policies of a service, ordered by name. `None` if it has none.
 pub(super) fn compile(state: &State, service: &ServiceName) -> Option<AccessEntry> {
     let policies = state.referrers(&Reference::Service(service.clone())).filter_map(|resource| {
         let Spec::AccessPolicy(spec) = &resource.spec else { return None };
@@ -23,8 +23,8 @@ pub(super) fn compile(state: &State, service: &ServiceName) -> Option<AccessEntr
     (!policies.is_empty()).then(|| AccessEntry { service: service.clone(), policies })
 }
 
-/// Methods and paths that are asked for where they cannot be seen: there an ALLOW rule lets nobody
-/// in, and a DENY rule nobody through.
+/// Reports rules that match on methods or paths of a non-HTTP port. On such a port an ALLOW rule
+/// allows nothing, and a DENY rule denies everything from its callers.
 pub(super) fn check_operations(state: &State, resource: &Resource, problems: &mut Vec<Problem>) {
     let (Spec::AccessPolicy(spec), Some(namespace)) =
         (&resource.spec, &resource.metadata.namespace)
@@ -65,8 +65,8 @@ pub(super) fn check_operations(state: &State, resource: &Resource, problems: &mu
     }
 }
 
-/// Warns of rules that match everything because they state nothing. Earlier releases stored an
-/// empty list such as `identities: []` in this shape.
+/// Warns about empty rules, which match everything. Earlier releases stored an empty list such as
+/// `identities: []` in this shape.
 pub(super) fn check_empty_rules(resource: &Resource, problems: &mut Vec<Problem>) {
     let mut warn = |field: String, detail: String| {
         let hint = "if it was written with an empty list, fill the list or remove it; to match all \
@@ -113,7 +113,7 @@ fn compile_policy(name: &ResourceName, spec: &AccessPolicySpec, state: &State) -
     }
 }
 
-/// A workspace that does not exist owns nothing: a source that names only such fits nobody.
+/// An unknown workspace has no namespaces, so a source that names only those matches no caller.
 pub(super) fn compile_source(source: &AccessSource, state: &State) -> CompiledSource {
     let owned = source.workspaces.iter().flat_map(|workspace| namespaces_of(state, workspace));
     let owned: BTreeSet<Namespace> = owned.cloned().collect();

@@ -1,4 +1,4 @@
-//! What of one object cannot take effect, and why: for who writes it, and who looks at it later.
+//! Finds the parts of one object that cannot take effect, to report on write and in its status.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use rialto_types::object::{Document, Key, Resource, Spec};
 use super::{Compilation, access, failover, routes, traffic};
 use crate::state::{State, service_refs};
 
-/// An object as people see it.
+/// An object as the API returns it, with its problems in its status.
 pub fn document(state: &State, key: &Key) -> Option<Document> {
     let mut document = state.get(key)?;
     let problems = state.resource(key).map(|resource| of(state, resource)).unwrap_or_default();
@@ -21,7 +21,7 @@ pub fn document(state: &State, key: &Key) -> Option<Document> {
     Some(document)
 }
 
-/// Everything that the compiler finds about the object.
+/// All problems that the compiler finds in the object.
 pub fn of(state: &State, resource: &Resource) -> Vec<Problem> {
     let mut problems = Vec::new();
     check_references(state, resource, &mut problems);
@@ -60,7 +60,7 @@ pub fn of(state: &State, resource: &Resource) -> Vec<Problem> {
         | Spec::ServiceExport(_)
         | Spec::AccessPolicy(_) => {}
     }
-    // Others that name the same services are not asked about.
+    // Drop the problems of other objects that refer to the same services.
     let (own, of_rule) = (resource.key().to_string(), format!("{} rule ", resource.key()));
     let is_own = |subject: &String| *subject == own || subject.starts_with(&of_rule);
     for problem in found {
@@ -71,7 +71,7 @@ pub fn of(state: &State, resource: &Resource) -> Vec<Problem> {
     failures_first(problems)
 }
 
-/// What callers feel stands before everything else, and instead of the same said as an oddity.
+/// Puts problems that make calls fail first, and drops other problems about the same fields.
 fn failures_first(problems: Vec<Problem>) -> Vec<Problem> {
     let is_failure = |problem: &Problem| problem.code == Code::NotExported;
     let (mut failures, others): (Vec<_>, Vec<_>) = problems.into_iter().partition(is_failure);
@@ -80,7 +80,7 @@ fn failures_first(problems: Vec<Problem>) -> Vec<Problem> {
     failures
 }
 
-/// Names of services, clusters and workspaces that lead nowhere.
+/// Reports references to services, clusters and workspaces that do not exist.
 pub(super) fn check_references(state: &State, resource: &Resource, problems: &mut Vec<Problem>) {
     for (field, what) in state.field_warnings(resource) {
         let problem = Problem::new(Code::Dangling, what).with_subject(resource.key());

@@ -1,9 +1,9 @@
-//! Route entries: the rules of all routes of one parent, one match each, in order of precedence.
+//! Compiles all routes of a parent service into rules with one match each, in order of precedence.
 //!
 //! The order is Gateway API's (HTTPRouteRule, "matches"): an exact path, then the longest prefix, a
-//! method, the most headers, the most query parameters; then the older route, the name, and the
-//! order inside the route. So the first rule that fits is the right one. Regular expressions of
-//! paths, whose place is left open there, come behind all prefixes but `/`, which fits everything.
+//! method, the most headers, the most query parameters; then the older route, the route's name, and
+//! the order within the route. The first rule that matches therefore wins. Gateway API leaves the
+//! precedence of path regular expressions open; here they follow every prefix except `/`.
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
@@ -30,8 +30,8 @@ use crate::state::merge::Definition;
 
 type Services = Map<ServiceName, Arc<CompiledService>>;
 
-/// The rules of all routes that have the service as parent, if there are any. Those of HTTPRoutes
-/// stand first, and those of TLSRoutes before TCPRoutes, which take what is left.
+/// Compiles all routes that have the service as parent; `None` if there are none. HTTP rules come
+/// first, then TLSRoutes, then TCPRoutes, which match the remaining connections.
 pub(super) fn compile(
     state: &State,
     service: &ServiceName,
@@ -74,7 +74,7 @@ pub(super) fn compile(
     for rule in rules.iter_mut().filter(|rule| rule.session.is_some()) {
         rule.session_secret = session_secret(state);
     }
-    // Stable: among equals the older route stays first.
+    // The sort is stable, so the older route wins a tie.
     rules.sort_by_key(precedence);
     check_shadowed(service, &rules, problems);
     let mut tls_rules = Vec::new();
@@ -91,14 +91,14 @@ pub(super) fn compile(
     has_route.then(|| RouteEntry { service: service.clone(), rules })
 }
 
-/// `None` until the upgrade is finished, because earlier gateways would replace the tokens that it
-/// seals.
+/// `None` until the upgrade is finished, because older gateways would replace the session tokens
+/// that this secret seals.
 pub(super) fn session_secret(state: &State) -> Option<SessionSecret> {
     let federation = state.federation().filter(|_| state.agreed_format() >= Format::EIGHTH)?;
     Some(federation.session_secret())
 }
 
-/// Rules that refuse what fits them, because no backend has a weight.
+/// Reports rules that reject all matching traffic because no backend has a weight.
 pub(super) fn check_weights(resource: &Resource, problems: &mut Vec<Problem>) {
     let http = if let Spec::HttpRoute(spec) = &resource.spec { &spec.rules[..] } else { &[] };
     let is_redirect = |rule: usize| http.get(rule).is_some_and(HttpRule::redirects);
@@ -114,7 +114,7 @@ pub(super) fn check_weights(resource: &Resource, problems: &mut Vec<Problem>) {
     }
 }
 
-/// The references of a route to one parent, each with its field.
+/// A route's references to one parent, each with its field path.
 fn parents<'a>(
     refs: &'a [ParentRef],
     namespace: &Namespace,
@@ -128,7 +128,7 @@ fn definition<'a>(services: &'a Services, service: &ServiceName) -> Option<&'a D
     services.get(service).map(|service| &service.definition)
 }
 
-/// The rules that look at requests; `None` for other objects.
+/// The spec of an HTTPRoute, or of a GRPCRoute converted to one. `None` for other kinds.
 fn as_http(spec: &Spec) -> Option<Cow<'_, HttpRouteSpec>> {
     match spec {
         Spec::HttpRoute(spec) => Some(Cow::Borrowed(spec)),
@@ -146,8 +146,7 @@ fn as_http(spec: &Spec) -> Option<Cow<'_, HttpRouteSpec>> {
     }
 }
 
-/// The ports for which rules are made; `None` stands for all. A GRPCRoute leaves those alone that
-/// speak HTTP/1.1.
+/// The ports to compile rules for; `None` means all ports. A GRPCRoute skips HTTP/1.1 ports.
 fn ports_of(
     key: &Key,
     parent: &ParentRef,
@@ -170,7 +169,7 @@ fn http_rules(
 ) -> Vec<RouteRule> {
     let mut rules = Vec::new();
     for (at, rule) in spec.rules.iter().enumerate() {
-        // No time at all means no limit (Gateway API, HTTPRouteTimeouts).
+        // A zero duration disables the timeout (Gateway API, HTTPRouteTimeouts).
         let timeout_of = |of: fn(&HttpTimeouts) -> Option<Duration>| {
             rule.timeouts.as_ref().and_then(of).filter(|time| !time.is_zero())
         };
@@ -201,7 +200,7 @@ fn http_rules(
     rules
 }
 
-/// Adds the rules of a route that looks at no request; says whether it has the service as parent.
+/// Adds the rules of a TCP, TLS or UDP route. Returns whether the service is one of its parents.
 fn add_l4_rules(
     resource: &Resource,
     service: &ServiceName,
@@ -259,14 +258,14 @@ fn add_l4_rules(
     is_parent
 }
 
-/// The server names of a TLSRoute one by one, so that precedence is a plain order; once none for
-/// other routes.
+/// One single-name list for each hostname of a TLSRoute, so that rules can be sorted by precedence.
+/// One empty list for other routes.
 fn server_name_matches(spec: &Spec) -> Vec<Vec<String>> {
     let Spec::TlsRoute(spec) = spec else { return vec![Vec::new()] };
     spec.hostnames.iter().map(|name| vec![name.to_ascii_lowercase()]).collect()
 }
 
-/// A whole name goes before those below another, and of these the longest.
+/// Exact names sort before wildcards, and longer wildcards before shorter ones.
 fn hostname_precedence(name: &str) -> (bool, Reverse<usize>) {
     (name.starts_with('*'), Reverse(name.len()))
 }
@@ -289,10 +288,10 @@ fn mirror(namespace: &Namespace, filter: &HttpFilter) -> Option<MirrorEntry> {
     Some(MirrorEntry { service, port, numerator, denominator })
 }
 
-/// By kind of path, its length, a method, and the numbers of headers and parameters.
+/// Path match type, path length, method, number of headers, number of query parameters.
 type Precedence = (u8, Reverse<usize>, bool, Reverse<usize>, Reverse<usize>);
 
-/// Smaller goes first. A match without a path has the prefix `/`.
+/// The sort key of a rule; the smallest wins. A match without a path has the prefix `/`.
 fn precedence(rule: &RouteRule) -> Precedence {
     let none = HttpMatch::default();
     let condition = rule.condition.as_ref().unwrap_or(&none);
@@ -302,7 +301,7 @@ fn precedence(rule: &RouteRule) -> Precedence {
     let (place, length) = match kind {
         PathMatchKind::Exact => (0, length),
         PathMatchKind::PathPrefix if length > 1 => (1, length),
-        // How long one is says nothing of how much it fits.
+        // The length of a regular expression does not show how specific it is.
         PathMatchKind::RegularExpression => (2, 0),
         PathMatchKind::PathPrefix => (3, length),
     };
@@ -315,7 +314,7 @@ fn precedence(rule: &RouteRule) -> Precedence {
     )
 }
 
-/// Rules that no request reaches, because an older one takes exactly the same ones.
+/// Reports unreachable rules, whose match is identical to that of an older rule.
 fn check_shadowed(service: &ServiceName, rules: &[RouteRule], problems: &mut Vec<Problem>) {
     let mut seen: BTreeMap<String, Vec<&RouteRule>> = BTreeMap::new();
     for rule in rules {
@@ -339,7 +338,7 @@ fn check_parent(
     kind: Kind,
     problems: &mut Vec<Problem>,
 ) {
-    // A parent that nobody exports is told by the check of references.
+    // `check_references` reports a parent that is not exported.
     let Some(definition) = definition else { return };
     let mut add = |code: Code, detail: String, hint: &str| {
         let problem = Problem::new(code, detail).with_subject(key);
@@ -370,7 +369,7 @@ fn check_parent(
     add(Code::Dangling, detail, hint);
 }
 
-/// Whether a port's traffic goes by routes of this kind.
+/// Whether routes of this kind apply to the port.
 fn applies_to(kind: Kind, port: &ServicePort) -> bool {
     match port.app_protocol {
         AppProtocol::Tcp => matches!(kind, Kind::TcpRoute | Kind::TlsRoute),
@@ -380,7 +379,7 @@ fn applies_to(kind: Kind, port: &ServicePort) -> bool {
     }
 }
 
-/// The ports of the parent that a route of a kind takes.
+/// The parent's ports to which a route of this kind applies.
 fn attached_ports(
     definition: Option<&Definition>,
     parent: &ParentRef,
@@ -393,8 +392,8 @@ fn attached_ports(
     taken.map(|port| port.port).collect()
 }
 
-/// Backends that nobody exports, of a service that somebody does: callers feel it at once. A route
-/// may be there before its backends are, so that this is told and not refused.
+/// Reports unexported backends of an exported service, which make calls fail immediately. This is
+/// not a validation error, because a route may be applied before its backends exist.
 fn check_backends_exported<'a>(
     key: &Key,
     parent: &ServiceName,
@@ -431,8 +430,7 @@ fn check_backends_exported<'a>(
     }
 }
 
-/// Backends without the port that the traffic goes to. One that nobody exports is told by the check
-/// of references.
+/// Reports backends that lack the target port. `check_references` reports unexported backends.
 fn check_ports<'a>(
     key: &Key,
     namespace: &Namespace,

@@ -1,14 +1,14 @@
-//! The snapshots of all clusters at once: what they have in common is worked out once, and what did
-//! not change since the compilation before is not made again.
+//! Incremental compilation of all clusters' snapshots. Shared entries are compiled once, and
+//! entries that have not changed since the previous compilation are reused.
 //!
 //! ```text
-//!  State ─── since ──▶ names ──▶ Common, one a revision ─── since ──▶ sources of what differs in one
-//!  State before ┘                 ▲ everything else            ┘       cluster, to be encoded
-//!                           Common before
+//!  State ────────── diff ──▶ changed names ──▶ Compilation ── since ──▶ sources of one cluster's
+//!  previous State ──┘                          ▲ the rest      ▲        changed entries
+//!                                     previous Compilation ────┘
 //! ```
 //!
-//! Both steps compare, and guess nothing from what a command touched. From scratch is the same code
-//! with nothing before it.
+//! Both steps compare values and do not rely on what a command touched. A full compilation runs the
+//! same code against an empty previous one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -25,7 +25,7 @@ use super::{access, check_objects, cluster_entry, definition, failover, routes, 
 use crate::state::merge::Definition;
 use crate::state::{State, service};
 
-/// What the snapshots of all clusters are made of, at one revision.
+/// The compiled data that all clusters' snapshots are built from, at one revision.
 #[derive(Debug, Clone, Default)]
 pub struct Compilation {
     state: State,
@@ -44,7 +44,7 @@ struct NamedEntry {
     entry: Arc<SnapshotEntry>,
 }
 
-/// What the entries of one service have in common.
+/// The part of a service's entries that is the same in all clusters.
 #[derive(Debug, PartialEq)]
 pub struct CompiledService {
     entry_name: Arc<str>,
@@ -53,7 +53,7 @@ pub struct CompiledService {
     failover: FailoverEntry,
 }
 
-/// What an entry is made of.
+/// The data from which a snapshot entry is built.
 #[derive(Debug)]
 pub enum EntrySource {
     /// The same in all clusters.
@@ -63,7 +63,7 @@ pub enum EntrySource {
     Import(Arc<CompiledService>),
 }
 
-/// Where workloads of one cluster reach a service.
+/// The addresses at which one cluster's workloads reach a service.
 #[derive(Debug, PartialEq)]
 pub struct ServiceAddresses {
     virtual_ips: Vec<IpAddr>,
@@ -71,12 +71,12 @@ pub struct ServiceAddresses {
 }
 
 impl Compilation {
-    /// Takes over from `before`, of any other revision, what did not change since.
+    /// Compiles `state`, reusing the unchanged entries of `before`, which may be of any revision.
     pub fn new(state: &State, before: &Self) -> Self {
         Self::with_problems(state, before, &mut Vec::new())
     }
 
-    /// Adds the problems of what is made anew: all, if there is nothing before.
+    /// Like `new`, and collects the problems of the entries that it recompiles.
     pub(super) fn with_problems(state: &State, before: &Self, problems: &mut Vec<Problem>) -> Self {
         let differences = state.diff(&before.state);
         let mut compiled = Self { state: state.clone(), ..before.clone() };
@@ -115,7 +115,7 @@ impl Compilation {
         compiled
     }
 
-    /// With these services alone: enough for what is compiled of them.
+    /// A partial compilation that defines only these services, which is enough for their routes.
     pub(super) fn for_services(state: &State, names: &[ServiceName]) -> Self {
         let mut compiled = Self { state: state.clone(), ..Self::default() };
         names.iter().for_each(|name| compiled.define(name.clone(), &mut Vec::new()));
@@ -152,7 +152,7 @@ impl Compilation {
         &self.state
     }
 
-    /// The entries of one cluster that one service needs, clusters included.
+    /// The entries of a cluster's snapshot that one service needs, including the cluster entries.
     pub fn entries_for(&self, cluster: &ClusterName, service: &ServiceName) -> Vec<SnapshotEntry> {
         let Some(own) = self.state.cluster(cluster) else { return Vec::new() };
         let mut entries: Vec<SnapshotEntry> =
@@ -166,7 +166,7 @@ impl Compilation {
         entries
     }
 
-    /// All sources of a cluster's snapshot by the entries' names, in the order of their kinds.
+    /// The sources of all entries of a cluster's snapshot, each with its name, ordered by kind.
     pub fn sources(&self, cluster: &ClusterName) -> Vec<(Arc<str>, EntrySource)> {
         let Some(own) = self.state.cluster(cluster) else { return Vec::new() };
         let entry =
@@ -183,8 +183,8 @@ impl Compilation {
         sources
     }
 
-    /// What a cluster's snapshot has otherwise than at `before`, by the entries' names; `None` as a
-    /// source is an entry that is not there any more. Nothing at all if everything may differ.
+    /// The entries of a cluster's snapshot that may have changed since `before`, by name. A `None`
+    /// source marks a removed entry. Returns `None` if the whole snapshot must be rebuilt.
     pub fn since(
         &self,
         before: &Self,
@@ -212,7 +212,7 @@ impl Compilation {
         Some(clusters.chain(of_services).chain(owners).collect())
     }
 
-    /// Every entry that may be there of a service that the cluster sees.
+    /// The five entries that a service visible to the cluster can have; `None` for absent ones.
     fn service_sources(
         &self,
         cluster: &ClusterName,
@@ -228,7 +228,7 @@ impl Compilation {
             let source = named.map(|named| EntrySource::Entry(named.entry.clone()));
             (named.map_or_else(|| format!("{kind}/{name}").into(), |it| it.name.clone()), source)
         };
-        // Only of clusters whose agents write them.
+        // Only clusters whose agents write ServiceImports get import entries.
         let writes_imports = self.state.has_own_virtual_ips(cluster);
         let import =
             current.filter(|_| writes_imports).map(|service| EntrySource::Import(service.clone()));
@@ -247,7 +247,7 @@ impl Compilation {
         ]
     }
 
-    /// What cannot take effect, each thing once; `found` while everything was made.
+    /// All problems of a cluster, deduplicated. `found` holds those found during compilation.
     pub(super) fn problems(&self, cluster: &ClusterName, found: Vec<Problem>) -> Vec<Problem> {
         let state = &self.state;
         let Some(own) = state.cluster(cluster) else { return Vec::new() };
@@ -265,13 +265,13 @@ impl Compilation {
         problems.retain(|problem| {
             seen.insert((problem.subject.clone(), problem.field.clone(), problem.detail.clone()))
         });
-        // Those of a kind together, whatever service they were found at.
+        // Group by code, whichever service a problem was found at.
         problems.sort_by_cached_key(|problem| (problem.code, problem.subject.clone()));
         problems
     }
 }
 
-/// An equal entry stays as it is, so that it is shared.
+/// Inserts or removes an entry. An equal entry is left in place so that it stays shared.
 fn set<K: Ord>(entries: &mut Map<K, NamedEntry>, key: K, entry: Option<SnapshotEntry>) {
     let Some(entry) = entry else {
         entries.remove(&key);
@@ -310,7 +310,7 @@ impl EntrySource {
         }
     }
 
-    /// The order of kinds in a list of entries.
+    /// The sort order of entry kinds.
     fn rank(&self) -> u8 {
         match self {
             Self::Service(..) => 2,

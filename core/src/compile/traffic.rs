@@ -1,5 +1,5 @@
-//! Traffic entries: how the calls of each service are treated. Each part is said by the oldest
-//! policy that states it.
+//! Compiles each service's TrafficPolicies into one entry. Each section comes from the oldest
+//! policy that sets it.
 
 use std::collections::BTreeMap;
 
@@ -99,7 +99,7 @@ fn fallback(fallback: &Fallback, namespace: &Namespace) -> Option<FallbackEntry>
     service.or_else(|| fallback.answer.clone().map(FallbackEntry::Answer))
 }
 
-/// The workspace of each namespace that has one.
+/// Maps each namespace to the workspace that owns it.
 pub(super) fn owners(state: &State) -> BTreeMap<Namespace, ResourceName> {
     let owned = state.resources(Kind::Workspace).flat_map(|resource| {
         let Spec::Workspace(spec) = &resource.spec else { return Vec::new() };
@@ -109,7 +109,7 @@ pub(super) fn owners(state: &State) -> BTreeMap<Namespace, ResourceName> {
     owned.collect()
 }
 
-/// One policy's word on one service.
+/// Merges the sections of one policy into one service's entry.
 struct SectionMerger<'a> {
     resource: &'a Resource,
     service: &'a ServiceName,
@@ -146,7 +146,7 @@ impl SectionMerger<'_> {
 const HTTP_HINT: &str = "set the port's `appProtocol` to `http`, or take this out";
 const UDP_HINT: &str = "take this out; a limit of `bytes` bounds datagrams";
 
-/// Parts that no port of a target has a use for.
+/// Reports policy sections that apply to none of a target's ports.
 pub(super) fn check_applicable(state: &State, resource: &Resource, problems: &mut Vec<Problem>) {
     let (Spec::TrafficPolicy(spec), Some(namespace)) =
         (&resource.spec, &resource.metadata.namespace)
@@ -196,8 +196,8 @@ pub(super) fn check_applicable(state: &State, resource: &Resource, problems: &mu
     }
 }
 
-/// The services that a policy treats, each with its ports; without those that nobody exports, of
-/// which people are told already.
+/// The services that a policy targets, each with its ports. Skips unexported services, which are
+/// reported elsewhere.
 fn targets(
     state: &State,
     spec: &TrafficPolicySpec,

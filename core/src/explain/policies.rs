@@ -1,4 +1,4 @@
-//! What becomes of a call besides being served: faults on demand, and what stands in.
+//! Explains fault injection and fallbacks.
 
 use rialto_types::api::ExplainStep;
 use rialto_types::duration;
@@ -11,7 +11,8 @@ use crate::authorize::{CallerInfo, Operation};
 use crate::choose::{CallError, DecisionTrace as _, SEE_EXPLAIN, Stage};
 use crate::{fallback, fault};
 
-/// Tells of every fault that such a call may meet. The refusal is of one that ends them all.
+/// Adds a step for each injected fault that may apply. Returns an error if one of them fails every
+/// call.
 pub(super) fn faults(
     snapshot: &Snapshot,
     operation: &Operation<'_>,
@@ -31,7 +32,7 @@ pub(super) fn faults(
             describe_fault(fault, operation.http.is_some())
         );
         steps.step(Stage::Fault, format_args!("{text}"));
-        // It is the first that counts.
+        // Only the first fault that hits applies, so later ones are never reached.
         if fault.percent >= 100 {
             let ends = fault.loss || fault.reset || fault.abort.is_some();
             return ends.then(|| CallError::new(Code::FaultOnDemand, text));
@@ -52,7 +53,7 @@ fn describe_fault(fault: &FaultEntry, is_http: bool) -> String {
     delay.into_iter().chain(end).collect::<Vec<_>>().join(" and ")
 }
 
-/// What a caller gets instead of a refusal, where there is something.
+/// Explains the fallback that replaces `refusal`, if there is one.
 pub(super) fn explain_fallback(
     snapshot: &Snapshot,
     operation: &Operation<'_>,

@@ -1,4 +1,4 @@
-//! What happens if an attempt at the call fails, as the retry state machine decides it.
+//! Explains what happens when an attempt fails, by running the retry state machine.
 
 use std::time::Instant;
 
@@ -44,7 +44,7 @@ fn is_idempotent(method: &str) -> bool {
     matches!(method, "GET" | "HEAD" | "OPTIONS" | "TRACE" | "PUT" | "DELETE")
 }
 
-/// A made-up call that fails in the same way again and again.
+/// A simulated call that fails in the same way on every attempt.
 struct RetrySimulation<'a> {
     http: Option<HttpRequest<'a>>,
     route: Option<&'a HttpRetry>,
@@ -54,7 +54,7 @@ struct RetrySimulation<'a> {
 
 impl RetrySimulation<'_> {
     fn after(&self, failure: AttemptFailure) -> String {
-        // A budget of its own, so that asking spends nothing.
+        // Use a separate budget, so that explaining does not consume the real one.
         let budget = if self.has_budget {
             budget::DefaultRetryBudget::per_worker(1)
         } else {

@@ -1,7 +1,7 @@
-//! The agent's active check of one endpoint: when to probe, and what the results say.
+//! The state machine of the agent's active health check for one endpoint.
 //!
-//! The owner probes on [`Event::Probe`] and reports with `handle_passed` or `handle_failed`; a
-//! probe that is not reported within the timeout has failed.
+//! The owner sends a probe on [`HealthCheckEvent::Probe`] and reports the result with
+//! `handle_passed` or `handle_failed`. A probe without a result within the timeout has failed.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -12,20 +12,20 @@ use rialto_types::local::EndpointHealth;
 pub struct Config {
     /// From the start of one probe to the start of the next.
     pub interval: Duration,
-    /// At most `interval`; a longer one counts as that.
+    /// Capped at `interval`.
     pub timeout: Duration,
-    /// Passes in a row that make an unhealthy endpoint healthy.
+    /// Consecutive successes that make an unhealthy endpoint healthy.
     pub rise: u32,
-    /// Failures in a row that make a healthy endpoint unhealthy.
+    /// Consecutive failures that make a healthy endpoint unhealthy.
     pub fall: u32,
 }
 
-/// What the owner of a check has to do.
+/// An action or notification for the owner of a health check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HealthCheckEvent {
     /// Start a probe; drop one that is still running.
     Probe,
-    /// The endpoint's health is another.
+    /// The endpoint's health changed.
     Changed(EndpointHealth),
 }
 
@@ -34,7 +34,7 @@ pub struct ActiveHealthCheck {
     config: Config,
     health: EndpointHealth,
     state: ProbeState,
-    /// Results in a row that contradict `health`.
+    /// Consecutive results that contradict `health`.
     streak: u32,
     events: VecDeque<HealthCheckEvent>,
 }
@@ -46,8 +46,8 @@ enum ProbeState {
 }
 
 impl ActiveHealthCheck {
-    /// A check whose first probe is due at `first`: the owner spreads many checks over the
-    /// interval.
+    /// Creates a health check whose first probe is due at `first`, so that the owner can stagger
+    /// many checks.
     pub fn new(config: Config, first: Instant) -> Self {
         Self {
             config,
@@ -101,7 +101,7 @@ impl ActiveHealthCheck {
     }
 
     fn record_result(&mut self, result: EndpointHealth, now: Instant) {
-        // A result that comes after its timeout was counted already.
+        // A late result was already counted as a timeout.
         let ProbeState::Probing { since } = self.state else { return };
         self.state = ProbeState::Waiting { until: (since + self.config.interval).max(now) };
         if result == self.health {
@@ -109,7 +109,7 @@ impl ActiveHealthCheck {
             return;
         }
         self.streak += 1;
-        // From Unknown the first result decides: waiting would only prolong not knowing.
+        // From Unknown, the first result decides.
         let needed = match self.health {
             EndpointHealth::Unknown => 1,
             EndpointHealth::Unhealthy => self.config.rise,

@@ -1,4 +1,4 @@
-//! One endpoint that failed lately: in a row, ejected, returning, forgiven.
+//! The outlier detection state of one endpoint: consecutive failures, ejection and recovery.
 
 use std::time::{Duration, Instant};
 
@@ -9,11 +9,11 @@ use super::{EndpointOutcome, ramp_percent};
 
 #[derive(Debug, Clone)]
 pub(super) struct Outlier {
-    /// Failures in a row, by status and by connection.
+    /// Consecutive 5xx responses and consecutive connection failures.
     errors: u32,
     connection_failures: u32,
     failed_at: Instant,
-    /// Ejections since the record was last wiped.
+    /// Ejections since this state was last reset.
     ejections: u32,
     last: Option<EjectionRecord>,
 }
@@ -22,7 +22,7 @@ pub(super) struct Outlier {
 struct EjectionRecord {
     until: Instant,
     sequence: u64,
-    /// Whether the end was noticed.
+    /// Whether `end_ejection` has reported the end.
     is_over: bool,
 }
 
@@ -31,7 +31,7 @@ impl Outlier {
         Self { errors: 0, connection_failures: 0, failed_at: now, ejections: 0, last: None }
     }
 
-    /// Counts a failure; returns for how long the endpoint is ejected by it.
+    /// Counts a failure. Returns the ejection time if it ejects the endpoint.
     pub(super) fn fail(
         &mut self,
         outcome: EndpointOutcome,
@@ -39,7 +39,7 @@ impl Outlier {
         rules: &policy::OutlierDetection,
         now: Instant,
     ) -> Option<Duration> {
-        // What was sent before the ejection still fails after it and says nothing new.
+        // Failures of calls sent before the ejection carry no new information.
         if self.ejected_until(now).is_some() {
             return None;
         }
@@ -59,7 +59,8 @@ impl Outlier {
         self.eject_with_backoff(rules, sequence, now)
     }
 
-    /// For as long as the rules say of one that was ejected so often, unless they eject none.
+    /// Ejects for the base time, doubled for each earlier ejection. Returns `None` if ejection is
+    /// disabled.
     pub(super) fn eject_with_backoff(
         &mut self,
         rules: &policy::OutlierDetection,
@@ -82,7 +83,7 @@ impl Outlier {
         self.last = Some(EjectionRecord { until: now + duration, sequence, is_over: false });
     }
 
-    /// Ends a row of failures; whether nothing is left to remember.
+    /// Resets the failure counts. Returns whether this state can be dropped.
     pub(super) fn succeed(&mut self) -> bool {
         self.errors = 0;
         self.connection_failures = 0;
@@ -106,7 +107,7 @@ impl Outlier {
         ramp_percent(now.duration_since(until), limits::EJECTION_RETURN_RAMP)
     }
 
-    /// Whether an ejection ended that had not been noticed to end.
+    /// Returns `true` once when an ejection has ended.
     pub(super) fn end_ejection(&mut self, now: Instant) -> bool {
         match &mut self.last {
             Some(ejection) if !ejection.is_over && ejection.until <= now => {

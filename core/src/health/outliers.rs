@@ -1,5 +1,5 @@
-//! The endpoints that failed lately, of one transport: who refuses datagrams may still take
-//! connections on the same port.
+//! Outlier detection for the endpoints of one transport. TCP and UDP are tracked separately,
+//! because one may fail on a port where the other works.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -17,9 +17,9 @@ pub struct Outliers {
     ejections: u64,
 }
 
-/// What a failure led to.
+/// The effect of a failure.
 pub(super) struct FailureEffect {
-    /// When time has to pass for the endpoint.
+    /// The endpoint's next timer deadline.
     pub(super) next: Instant,
     pub(super) ejected_for: Option<Duration>,
 }
@@ -30,12 +30,12 @@ impl Outliers {
         self.by_address.get(&address)?.ejected_until(now)
     }
 
-    /// Whether none failed lately: the common answer spares all look-ups.
+    /// Whether no endpoint failed recently. This common case skips all lookups.
     pub(crate) fn is_empty(&self) -> bool {
         self.by_address.is_empty()
     }
 
-    /// The place of an endpoint's ejection in the order of all ejections; `None` if it is not out.
+    /// The sequence number of an endpoint's ejection; `None` if it is not ejected.
     pub(crate) fn ejection(&self, address: SocketAddr, now: Instant) -> Option<u64> {
         self.by_address.get(&address)?.ejection(now)
     }
@@ -45,7 +45,7 @@ impl Outliers {
         self.by_address.get(&address).map_or(100, |outlier| outlier.share_percent(now))
     }
 
-    /// `None` if there is nothing to do about it.
+    /// Records an outcome. Returns `None` for a success, or if the endpoint cannot be tracked.
     pub(super) fn observe(
         &mut self,
         address: SocketAddr,
@@ -64,7 +64,7 @@ impl Outliers {
         self.update(address, now, |outlier, sequence| outlier.fail(outcome, sequence, rules, now))
     }
 
-    /// A sample of its calls was bad.
+    /// Ejects an endpoint whose success rate or latency is out of bounds.
     pub(super) fn eject(
         &mut self,
         address: SocketAddr,
@@ -90,7 +90,7 @@ impl Outliers {
         Some(FailureEffect { next, ejected_for })
     }
 
-    /// Another worker has ejected it; says when time has to pass for it.
+    /// Applies another worker's ejection. Returns the endpoint's next timer deadline.
     pub(super) fn apply_ejection(
         &mut self,
         address: SocketAddr,
@@ -108,7 +108,7 @@ impl Outliers {
         Some(next)
     }
 
-    /// Tells of those that may serve again, and forgets whose failure is long ago.
+    /// Calls `returned` for each ejection that has ended, and drops expired state.
     pub(super) fn handle_timeout(&mut self, now: Instant, mut returned: impl FnMut(SocketAddr)) {
         self.by_address.retain(|address, outlier| {
             if outlier.end_ejection(now) {
@@ -118,12 +118,12 @@ impl Outliers {
         });
     }
 
-    /// When time has to pass next.
+    /// The earliest timer deadline.
     pub(super) fn next_deadline(&self) -> Option<Instant> {
         self.by_address.values().map(Outlier::next_deadline).min()
     }
 
-    /// `None` if too many have failed already.
+    /// Returns `None` if too many endpoints are tracked already.
     fn outlier_mut(&mut self, address: SocketAddr, now: Instant) -> Option<&mut Outlier> {
         let is_known = self.by_address.contains_key(&address);
         if !is_known && self.by_address.len() >= limits::OUTLIERS_MAX {

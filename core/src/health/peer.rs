@@ -1,4 +1,4 @@
-//! One peer cluster: its gateways as heard, and what they said of their endpoints.
+//! The health of one peer cluster: the liveness of its gateways, and its endpoint summaries.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -28,9 +28,9 @@ pub(super) struct PeerCluster {
     summaries_count: usize,
     dead: BTreeSet<DeadPort>,
     dead_at: Option<Instant>,
-    /// Gateways were heard, and then none.
+    /// Whether all gateways went down.
     is_lost: bool,
-    /// When one was heard again.
+    /// When a gateway came back up after that.
     recovered_at: Option<Instant>,
 }
 
@@ -39,7 +39,7 @@ struct PortSummary {
     port: u16,
     counts: HealthCounts,
     at: Instant,
-    /// When it had an endpoint again that can serve.
+    /// When the port regained a usable endpoint.
     recovered_at: Option<Instant>,
 }
 
@@ -49,9 +49,9 @@ pub enum GatewayState {
     Up {
         rtt: Duration,
     },
-    /// Silent, or its connections broke; nothing is offered to it.
+    /// Unresponsive or disconnected; it gets no calls.
     Down,
-    /// It said that it takes nothing new; nothing is offered to it.
+    /// It announced that it accepts no new calls.
     Draining,
     /// Never connected: used when no gateway of the cluster is up.
     Unknown,
@@ -82,27 +82,27 @@ impl PeerGatewayHealth {
         }
     }
 
-    /// Whether the gateway was not heard before.
+    /// Records a sign of life. Returns whether the gateway was unknown or lost before.
     pub(super) fn mark_seen(&mut self, path: PathStats, now: Instant) -> bool {
         let before = match self.contact {
             Some(GatewayLiveness::Seen { at, .. }) => Some(at),
             Some(GatewayLiveness::Lost) | None => None,
         };
-        // Connections are looked at one by one, each with the time at which it was last heard.
+        // Connections report one by one, each with its own last-seen time, so keep the latest.
         let at = before.map_or(now, |before| before.max(now));
         self.contact = Some(GatewayLiveness::Seen { at, path });
         before.is_none()
     }
 
-    /// Nobody was heard for `stood`, because nobody listened.
+    /// Moves the last-seen time forward by the time for which this process was paused.
     pub(super) fn discount_pause(&mut self, paused: Duration, now: Instant) {
         if let Some(GatewayLiveness::Seen { at, .. }) = &mut self.contact {
-            // Whoever was heard since is no longer silent than that.
+            // The last-seen time must not move into the future.
             *at = (*at + paused).min(now);
         }
     }
 
-    /// Whether the gateway was not known to be lost before.
+    /// Marks the gateway as lost. Returns whether that is a change.
     pub(super) fn mark_lost(&mut self) -> bool {
         let changed = !matches!(self.contact, Some(GatewayLiveness::Lost));
         self.contact = Some(GatewayLiveness::Lost);
@@ -127,7 +127,7 @@ fn liveness_timeout(path: PathStats) -> Duration {
 }
 
 impl PeerCluster {
-    /// Whether a port can serve again that could not.
+    /// Stores the summaries. Returns whether any port recovered.
     pub(super) fn update_summaries(&mut self, summaries: &[HealthSummary], now: Instant) -> bool {
         let mut any_recovered = false;
         for summary in summaries {
@@ -155,14 +155,14 @@ impl PeerCluster {
         any_recovered
     }
 
-    /// A gateway was lost, perhaps the last one.
+    /// Marks the cluster as lost if no gateway is up any more.
     pub(super) fn note_lost(&mut self, now: Instant) {
         let is_up =
             |gateway: &PeerGatewayHealth| matches!(gateway.state(now), GatewayState::Up { .. });
         self.is_lost |= !self.gateways.values().any(is_up);
     }
 
-    /// A gateway is heard that was not; whether the cluster is back by that.
+    /// Records that a gateway came up. Returns whether the cluster recovered by that.
     pub(super) fn note_up(&mut self, now: Instant) -> bool {
         let recovered = std::mem::take(&mut self.is_lost);
         if recovered {
@@ -171,7 +171,7 @@ impl PeerCluster {
         recovered
     }
 
-    /// How long ago the cluster could not serve a port.
+    /// The time since the cluster or this port last recovered.
     pub(super) fn since_recovery(
         &self,
         service: &ServiceName,
@@ -206,7 +206,7 @@ impl PeerCluster {
         (age < limits::SUMMARY_AGE_MAX).then_some((found.counts, age))
     }
 
-    /// Gateways whose silence has just become too long.
+    /// Marks the gateways whose liveness timeout has expired as lost, and returns them.
     pub(super) fn expire_gateways(&mut self, now: Instant) -> Vec<InstanceId> {
         let mut expired = Vec::new();
         for (id, gateway) in &mut self.gateways {

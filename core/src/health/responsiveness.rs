@@ -1,7 +1,8 @@
-//! Tells a frozen endpoint from an impatient caller.
+//! Distinguishes a frozen endpoint from an impatient caller.
 //!
-//! A request whose caller gave up counts against its endpoint only if the endpoint responded to
-//! nobody meanwhile, and the caller waited much longer than the endpoint's recent responses took.
+//! A request whose caller gave up counts against its endpoint only if the endpoint sent no response
+//! to anyone meanwhile, and the caller waited much longer than the endpoint's recent responses
+//! took.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -15,7 +16,7 @@ pub(super) struct Responsiveness(BTreeMap<SocketAddr, RecentResponses>);
 #[derive(Debug, Clone, Copy)]
 struct RecentResponses {
     latest: Instant,
-    /// The longest recent latency. It fades with each faster response.
+    /// The highest recent latency. It decays with each faster response.
     slowest: Duration,
 }
 
@@ -28,13 +29,14 @@ impl Responsiveness {
             return;
         }
         if self.0.len() >= limits::RESPONSIVE_ENDPOINTS_MAX {
-            // Endpoints come and go; those that still serve are back with their next response.
+            // Drop stale entries by clearing; live endpoints are added again with their next
+            // response.
             self.0.clear();
         }
         self.0.insert(address, RecentResponses { latest: at, slowest: took });
     }
 
-    /// Whether a request that went unanswered for so long shows that the endpoint stands still.
+    /// Whether a request without a response after `waited` shows that the endpoint is frozen.
     pub(super) fn is_frozen(&self, address: SocketAddr, waited: Duration, now: Instant) -> bool {
         let Some(responses) = self.0.get(&address) else {
             return waited >= limits::FROZEN_WAIT_UNKNOWN_MIN;

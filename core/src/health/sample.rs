@@ -1,5 +1,5 @@
-//! An endpoint whose policy says when to eject it, with its latest calls: one that fails now and
-//! then, or is only slow, never fails often enough in a row.
+//! Success rate and latency outlier detection. It catches endpoints that fail intermittently or are
+//! slow, which consecutive failure counts miss.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ impl OutlierSampler {
         Self { rules, failed: SampleCounts::default(), slow: SampleCounts::default() }
     }
 
-    /// Counts a call; whether too few succeed.
+    /// Counts a call. Returns whether the success rate is too low.
     pub(super) fn fails_often(&mut self, outcome: EndpointOutcome) -> bool {
         let Some(min) = self.rules.success_percent else { return false };
         self.failed.exceeds(
@@ -30,7 +30,7 @@ impl OutlierSampler {
         )
     }
 
-    /// Counts an answer; whether most take too long.
+    /// Counts a response. Returns whether most responses are too slow.
     pub(super) fn is_slow(&mut self, took: Duration) -> bool {
         self.rules.latency.is_some_and(|max| self.slow.exceeds(took > max, 50, &self.rules))
     }
@@ -43,7 +43,8 @@ struct SampleCounts {
 }
 
 impl SampleCounts {
-    /// Says so as soon as the rest of the sample cannot make up for it; then the next one begins.
+    /// Returns `true` as soon as the rest of the sample cannot bring the bad share down to
+    /// `percent`, and then starts a new sample.
     fn exceeds(&mut self, is_bad: bool, percent: u32, rules: &OutlierDetection) -> bool {
         let size = rules.sample.unwrap_or(EJECTION_SAMPLE_DEFAULT);
         self.calls += 1;

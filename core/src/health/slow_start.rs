@@ -1,5 +1,5 @@
-//! Endpoints of the own cluster that can serve since a short while, and services that none of them
-//! could serve before.
+//! Tracks when local endpoints became available and when services recovered, for slow start and
+//! failback.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -14,13 +14,13 @@ use crate::limits;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct SlowStartTracker {
-    /// Only while a policy states a slow start.
+    /// Recorded only while some policy enables slow start.
     endpoints: BTreeMap<ServiceName, BTreeMap<SocketAddr, Instant>>,
     services: BTreeMap<ServiceName, Instant>,
 }
 
 impl SlowStartTracker {
-    /// Compares two tables that follow each other; whether a service came back.
+    /// Compares two consecutive tables. Returns whether a service recovered.
     pub(super) fn update(
         &mut self,
         snapshot: &Snapshot,
@@ -28,7 +28,7 @@ impl SlowStartTracker {
         now: Instant,
     ) -> bool {
         self.forget(now);
-        // That of a service holds for the backends of its routes, too.
+        // A service's slow start also applies to its routes' backends, so track all services.
         let mut balancing = snapshot.traffic.iter().filter_map(|(_, it)| it.balancing.as_ref());
         let has_slow_start = balancing.any(|stated| !stated.says.slow_start.is_zero());
         let mut recovered = false;
@@ -55,12 +55,12 @@ impl SlowStartTracker {
         recovered
     }
 
-    /// How long ago none of a service's endpoints could serve.
+    /// The time since a service regained its first usable endpoint.
     pub(super) fn service(&self, service: &ServiceName, now: Instant) -> Option<Duration> {
         self.services.get(service).map(|since| now.saturating_duration_since(*since))
     }
 
-    /// How long an endpoint has served that did not from the beginning.
+    /// The time since an endpoint became available; `None` if it is not new.
     pub(super) fn endpoint(
         &self,
         service: &ServiceName,
@@ -81,7 +81,7 @@ impl SlowStartTracker {
     }
 }
 
-/// Where those listen that can serve.
+/// The addresses of the endpoints that are not unhealthy.
 fn usable_addresses(endpoints: &[LocalEndpoint]) -> impl Iterator<Item = SocketAddr> {
     let usable = endpoints.iter().filter(|endpoint| endpoint.health != EndpointHealth::Unhealthy);
     usable.flat_map(|endpoint| {

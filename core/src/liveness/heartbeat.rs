@@ -1,4 +1,4 @@
-//! What components say about themselves with each heartbeat.
+//! The status that components report about themselves in each heartbeat.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{LivenessReport, LivenessTracker, SubscriberKey, milliseconds};
 
-/// Of an agent, a gateway or a DNS proxy.
+/// The latest heartbeat of an agent, a gateway or a DNS proxy.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct HeartbeatStatus {
@@ -17,25 +17,25 @@ pub struct HeartbeatStatus {
     pub part: SubscriberKey,
     /// A digest of the CAs that it uses; empty from an earlier release.
     pub trust: String,
-    /// It has no connection to its agent.
+    /// Whether it has lost the connection to its agent.
     pub agent_lost: bool,
     pub age_ms: u64,
 }
 
-/// Of a control plane node. Empty from an earlier release.
+/// What a control plane node reports about itself. Empty from an earlier release.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct NodeDiagnostics {
     /// A digest of the CAs that it uses.
     pub trust: String,
-    /// Its clock when it answered.
+    /// Its wall clock when it responded.
     pub clock: Option<Timestamp>,
     pub findings: Vec<Finding>,
 }
 
 impl LivenessTracker {
     pub fn heartbeat(&mut self, part: SubscriberKey, trust: &str, agent_lost: bool, now: Instant) {
-        // A digest has 64 digits.
+        // A digest has 64 hex digits.
         let trust = trust.chars().take(64).collect();
         self.heartbeats
             .insert(part.clone(), (now, HeartbeatStatus { part, trust, agent_lost, age_ms: 0 }));
@@ -65,7 +65,7 @@ impl LivenessReport {
     }
 }
 
-/// The newest of each component.
+/// Keeps the newest heartbeat of each component.
 pub(super) fn merge(reports: &[LivenessReport]) -> Vec<HeartbeatStatus> {
     let mut newest: BTreeMap<&SubscriberKey, &HeartbeatStatus> = BTreeMap::new();
     for heartbeat in reports.iter().flat_map(|report| &report.standings) {

@@ -1,4 +1,4 @@
-//! The receive window of one stream: it starts small and follows what the reader takes.
+//! The receive window of one stream. It starts small and adapts to the reader's throughput.
 
 use std::time::{Duration, Instant};
 
@@ -21,7 +21,7 @@ impl PathRtt {
     }
 
     /// The spare credit of a connection, from which new streams borrow without a round trip.
-    /// `held` is what it has now.
+    /// `current` is its present spare credit.
     pub fn spare_credit(self, current: usize, usage: MemoryUsage) -> usize {
         let others = MemoryUsage { used: usage.used.saturating_sub(current), ..usage };
         (self.window_max() / 2).min(others.share(Priority::Low))
@@ -99,7 +99,7 @@ impl ReceiveWindow {
         (self.size / 4).max(limits::WINDOW_BYTES_MIN).min(self.size / 2)
     }
 
-    /// Fits the window to the reader, the path and the budget. Returns the credit to grant.
+    /// Resizes the window for the reader, the path and the budget. Returns the credit to grant.
     pub fn update(&mut self, path: PathRtt, usage: MemoryUsage, now: Instant) -> usize {
         let wanted = self.wanted(path, now).min(path.window_after(self.streak));
         let earned = usage.share(Priority::High).min(self.streak / limits::WINDOW_STREAK_DIVISOR);

@@ -1,4 +1,4 @@
-//! How the leader divides the federation's limits.
+//! The leader's side of distributed rate limiting: allocates shares to gateways by demand.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Instant;
@@ -10,19 +10,19 @@ use rialto_types::quota::{Demand, Demands, Quota, QuotaRound, QuotaShare, QuotaS
 use super::equal_share;
 use super::pool::Pools;
 
-/// What a gateway said, and when.
+/// A gateway's reported demand, and when it was received.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DemandReport {
     pub received_at: Instant,
     pub demands: Demands,
 }
 
-/// One leader's divisions.
+/// Allocates rate limit shares during one leader's term.
 #[derive(Debug)]
 pub struct QuotaAllocator {
     began: Instant,
     round: QuotaRound,
-    /// How many gateways there are: none can make the others believe in more.
+    /// The number of known gateways. It caps the count that any gateway can claim.
     sharers_max: u32,
     gateways: BTreeMap<GatewayKey, GatewayLease>,
     pools: Pools,
@@ -31,12 +31,12 @@ pub struct QuotaAllocator {
 #[derive(Debug)]
 struct GatewayLease {
     report: DemandReport,
-    /// What it was given and may not have yet.
+    /// Shares that were sent but not yet acknowledged.
     unacked: VecDeque<QuotaShares>,
 }
 
 impl QuotaAllocator {
-    /// Of the leader of this term, which knows nothing yet.
+    /// Creates an empty allocator for the leader of `term`.
     pub fn new(term: u64, now: Instant) -> Self {
         let round = QuotaRound { term, number: 0 };
         Self {
@@ -52,12 +52,12 @@ impl QuotaAllocator {
         self.round.term
     }
 
-    /// So many gateways are known.
+    /// Sets the number of known gateways.
     pub fn set_gateway_count(&mut self, gateways: u32) {
         self.sharers_max = gateways;
     }
 
-    /// Takes what a gateway said; the newest counts.
+    /// Records a gateway's report, unless a newer one is stored.
     pub fn handle_report(&mut self, gateway: GatewayKey, mut report: DemandReport) {
         report.demands.demands.truncate(limits::QUOTAS_MAX);
         report.demands.pooled.truncate(limits::QUOTAS_MAX);
@@ -72,7 +72,7 @@ impl QuotaAllocator {
         }
     }
 
-    /// What each gateway that is heard gets from now on.
+    /// Runs an allocation round. Returns the new shares of each gateway that is reporting.
     pub fn allocate(&mut self, now: Instant) -> BTreeMap<GatewayKey, QuotaShares> {
         self.round.number += 1;
         let is_leased = |lease: &GatewayLease| {
@@ -129,7 +129,7 @@ impl QuotaAllocator {
         let reserved = reserved + u64::from(equal) * u64::try_from(missing).unwrap_or(u64::MAX);
         let free = u64::from(WHOLE).saturating_sub(reserved);
 
-        // Who is not heard may have from another leader whatever that had to give.
+        // A gateway that is not reporting may hold any share from a previous leader.
         let is_all = missing == 0 && stale.is_empty();
         let wait =
             limits::QUOTA_REPORT_TIMEOUT + if is_all { Default::default() } else { limits::LEASE };
@@ -152,7 +152,7 @@ impl GatewayLease {
         Some(&demands[at])
     }
 
-    /// The most that the gateway may let through at this moment.
+    /// The largest share that the gateway may be using now.
     fn max_held(&self, demand: &Demand) -> u32 {
         let shares = self.unacked.iter().flat_map(|shares| &shares.shares);
         let given = shares.filter(|share| share.quota == demand.quota).map(|share| share.part);
@@ -167,7 +167,7 @@ struct QuotaClaim {
     max_held: u32,
 }
 
-/// Who is to have less gets that at once; the others get what is free already.
+/// Shrinks shares at once, but grows them only by what is already free.
 fn allot(free: u64, claims: &[QuotaClaim], may_grow: bool) -> Vec<u32> {
     let target = by_demand(free, claims);
     let taken: u64 = claims.iter().map(|claim| u64::from(claim.max_held)).sum();
@@ -182,8 +182,8 @@ fn allot(free: u64, claims: &[QuotaClaim], may_grow: bool) -> Vec<u32> {
     parts.collect()
 }
 
-/// Everybody gets what is asked of it and a quarter more; if that is more than there is, all get
-/// the same share of it. A little is kept for each, so that a first caller is served.
+/// Gives each gateway its demand plus 25 %. If demand exceeds the limit, shares are proportional to
+/// demand. Each gateway keeps a small minimum, so that its first caller is served.
 fn by_demand(free: u64, claims: &[QuotaClaim]) -> Vec<u64> {
     let count = u64::try_from(claims.len()).unwrap_or(u64::MAX).max(1);
     let min = free / count / u64::from(limits::QUOTA_RESERVE);
@@ -198,8 +198,8 @@ fn by_demand(free: u64, claims: &[QuotaClaim]) -> Vec<u64> {
     claims.iter().map(|claim| min + rest * u64::from(claim.demand) / asked.max(1)).collect()
 }
 
-/// Gives what is left of `free` to those with least. So calls that fit an equal share can move to
-/// any gateway at any moment, as they do when another one restarts.
+/// Distributes the rest of `free` to the smallest shares. Traffic that fits in an equal share can
+/// then move to any gateway at any time, as it does when another gateway restarts.
 fn raise_lowest(parts: Vec<u64>, free: u64) -> Vec<u64> {
     let mut descending = parts.clone();
     descending.sort_unstable_by(|one, other| other.cmp(one));

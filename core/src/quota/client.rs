@@ -1,4 +1,5 @@
-//! What one gateway lets through of the limits that it shares with others.
+//! The gateway's side of distributed rate limiting: reports demand and applies the shares that it
+//! receives.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use super::pool::PooledLimit;
 use super::{enforcing_clusters, equal_share, is_leased};
 use crate::runtime::{RateLimiter, Runtime};
 
-/// The shares of one gateway.
+/// One gateway's shares of all distributed rate limits.
 #[derive(Debug)]
 pub struct QuotaClient {
     last_tick: Instant,
@@ -25,11 +26,11 @@ pub struct QuotaClient {
 #[derive(Debug)]
 struct LeasedLimit {
     limit: LimitEntry,
-    /// The one by which calls are admitted.
+    /// The limiter that admits calls.
     limiter: Arc<RateLimiter>,
     sharers: u32,
     share: u32,
-    /// When it was last said what the part is.
+    /// When the lease was last renewed.
     renewed_at: Instant,
     demand: u32,
 }
@@ -49,13 +50,13 @@ impl QuotaClient {
         self.leased.is_empty() && self.pooled.is_empty()
     }
 
-    /// What this gateway may let through of each limit; of a pooled one, for a new caller.
+    /// This gateway's share of each limit. For a pooled limit, it is the share for a new caller.
     pub fn shares(&self) -> impl Iterator<Item = (&Quota, u32)> {
         let pooled = self.pooled.iter().map(|(quota, pooled)| (quota, pooled.default_share()));
         self.leased.iter().map(|(quota, lease)| (quota, lease.share)).chain(pooled)
     }
 
-    /// Takes up the limits of a snapshot, before any flow is judged by it.
+    /// Adopts the limits of a snapshot. Call this before any flow is admitted under that snapshot.
     pub fn handle_snapshot(
         &mut self,
         snapshot: &Snapshot,
@@ -100,8 +101,9 @@ impl QuotaClient {
                 self.pooled.insert(quota, PooledLimit::new(limit, limiter, sharers, before, now));
                 continue;
             }
-            // A new limit is divided equally. A gateway that has just started does the same, though
-            // others may have its part for a moment: refusing calls far below the limit is worse.
+            // A new limit is divided equally. A gateway that has just started does the same,
+            // although others may briefly hold its share: rejecting calls far below the limit would
+            // be worse.
             let previous =
                 before.remove(&quota).map(|lease| (lease.share, lease.renewed_at, lease.demand));
             let (part, renewed_at, demand) = previous.unwrap_or((equal_share(sharers), now, 0));
@@ -121,13 +123,14 @@ impl QuotaClient {
         }
     }
 
-    /// Takes the shares that the bridge gives, unless newer ones are held.
+    /// Applies shares from the control plane, unless newer ones are in effect.
     pub fn handle_shares(&mut self, shares: &QuotaShares, now: Instant) {
         let is_valid =
             |lease: &LeasedLimit| now.saturating_duration_since(lease.renewed_at) < limits::LEASE;
         let has_valid =
             self.leased.values().any(is_valid) || self.pooled.values().any(|it| it.is_valid(now));
-        // A control plane that began anew counts from the beginning.
+        // A restored control plane restarts its round numbers, so accept any round once all leases
+        // have expired.
         if shares.round <= self.last_round && has_valid {
             return;
         }
@@ -143,7 +146,7 @@ impl QuotaClient {
         }
     }
 
-    /// Time has passed. What to tell the bridge.
+    /// Measures demand and expires leases. Returns the report for the control plane.
     pub fn tick(&mut self, now: Instant) -> Demands {
         let elapsed = now.saturating_duration_since(self.last_tick);
         self.last_tick = now;
@@ -175,14 +178,14 @@ impl LeasedLimit {
         }
     }
 
-    /// Smooths what is asked over a second or two: less would be noise, more would be late.
+    /// Smooths demand over a second or two; less would be noisy and more would lag.
     fn measure(&mut self, elapsed: Duration) {
         let demand = self.limit.share_of(self.limiter.take_demand(), elapsed);
         let smooth = (u64::from(self.demand) * 3 + u64::from(demand)) / 4;
         self.demand = u32::try_from(smooth).unwrap_or(u32::MAX);
     }
 
-    /// Without a word for a lease it comes to its equal part, downwards first.
+    /// Falls back to an equal share after the lease expires: shrinks first, and grows later.
     fn expire_lease(&mut self, now: Instant) {
         let age = now.saturating_duration_since(self.renewed_at);
         let equal = equal_share(self.sharers);

@@ -1,9 +1,9 @@
-//! Limits with a bucket for each cluster or caller, which several gateways use.
+//! Pooled rate limits: limits with a bucket per cluster or caller that several gateways share.
 //!
-//! Each gateway reports the demand on its busiest buckets. The leader answers with what it may use
-//! of each: all that the other gateways leave, and at least an equal share (max-min fairness). A
-//! caller that begins to flood several gateways at once gets more than its limit until the next
-//! division, for about a second.
+//! Each gateway reports the demand on its busiest buckets. The leader responds with the gateway's
+//! share of each: all that the other gateways leave, and at least an equal share (max-min
+//! fairness). A caller that starts to flood several gateways at once exceeds its limit until the
+//! next allocation, for about a second.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -29,13 +29,13 @@ pub(super) struct PooledLimit {
     demand: BTreeMap<u64, f64>,
     default: u32,
     keys: BTreeMap<u64, u32>,
-    /// From then on the gateway has an equal share, unless the leader answers before.
+    /// When the gateway falls back to an equal share, unless the leader responds first.
     expires: Instant,
 }
 
 impl PooledLimit {
-    /// Goes on from `before`, the same limit in the previous snapshot. A new limit is the gateway's
-    /// alone for the few seconds that the leader needs to answer.
+    /// Continues from `before`, the same limit in the previous snapshot. The gateway may use all of
+    /// a new limit for the few seconds until the leader responds.
     pub(super) fn new(
         limit: &LimitEntry,
         limiter: &Arc<RateLimiter>,
@@ -170,8 +170,8 @@ impl Pools {
             let demands: Vec<&PoolDemand> = members.iter().map(|(_, demand)| *demand).collect();
             let sharers = demands.iter().map(|demand| demand.sharers).max().unwrap_or(1);
             let sharers = sharers.min(sharers_max);
-            // A gateway that does not report keeps an equal share: it is cut off, or of an earlier
-            // release. In a new pool it has probably just not reported yet.
+            // A gateway that does not report keeps an equal share: it is unreachable, or runs an
+            // earlier release. In a new pool it has probably just not reported yet.
             let is_new = now.saturating_duration_since(since) < limits::QUOTA_REPORT_TIMEOUT;
             let reporting = u32::try_from(demands.len()).unwrap_or(u32::MAX);
             let missing = if is_new { 0 } else { sharers.saturating_sub(reporting) };
@@ -186,7 +186,7 @@ impl Pools {
     }
 }
 
-/// The share for each of the demands, of which `free` is there to divide.
+/// Divides `free` between the gateways, returning one share per demand.
 fn divide_pool(demands: &[&PoolDemand], free: u32, equal: u32) -> Vec<PoolShare> {
     let mut buckets: BTreeMap<u64, Vec<(u32, usize)>> = BTreeMap::new();
     for (gateway, demand) in demands.iter().enumerate() {
@@ -216,7 +216,8 @@ fn divide_pool(demands: &[&PoolDemand], free: u32, equal: u32) -> Vec<PoolShare>
     demands.iter().enumerate().map(share_of).collect()
 }
 
-/// What a gateway gets that asks for everything, beside others with these demands in rising order.
+/// The max-min fair share of a gateway with unlimited demand. `others` holds the other demands in
+/// ascending order.
 fn fair_share(free: u32, others: &[u32]) -> u32 {
     let mut left = free;
     let mut count = u32::try_from(others.len() + 1).unwrap_or(u32::MAX);

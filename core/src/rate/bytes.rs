@@ -1,7 +1,7 @@
-//! Limits of bytes: streams take turns, and datagrams that find no room are dropped.
+//! Bandwidth limits: streams are throttled, and datagrams over the limit are dropped.
 //!
-//! A stream books one short turn at a time. So all get an equal part, one that ends wastes little,
-//! and a changed policy counts for streams that are open.
+//! A stream reserves one short time slice at a time. Streams therefore get equal shares, a stream
+//! that ends wastes little, and policy changes apply to open streams.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
@@ -13,19 +13,19 @@ use crate::authorize::Call;
 use crate::limits;
 use crate::runtime::GatewayView;
 
-/// So many bytes may pass after so long.
+/// Permission to send `bytes` after `wait`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ByteGrant {
     pub bytes: usize,
     pub wait: Duration,
 }
 
-/// Whether any limit is about the bytes of a call.
+/// Whether any bandwidth limit matches a call.
 pub fn are_limited(view: GatewayView<'_>, call: &Call<'_>) -> bool {
     !view.snapshot.traffic.is_empty() && matching_limits(view, call, Unit::Bytes).next().is_some()
 }
 
-/// Books the next turn of a stream that has so many bytes ready.
+/// Reserves the next time slice for a stream that has `ready` bytes to send.
 pub fn reserve(view: GatewayView<'_>, call: &Call<'_>, ready: usize, now: Instant) -> ByteGrant {
     let rates = || rates(view, call, Unit::Bytes, now);
     let max_bytes = |rate: EffectiveRate<'_>| {
@@ -36,7 +36,7 @@ pub fn reserve(view: GatewayView<'_>, call: &Call<'_>, ready: usize, now: Instan
     let mut wait = Duration::ZERO;
     for rate in rates() {
         let delay = rate.wait(bytes);
-        // Who is held back cannot show how much more it would send.
+        // A throttled stream cannot show its full demand, so report double.
         rate.record_demand(if delay.is_zero() { bytes } else { 2 * bytes });
         rate.spend(bytes);
         wait = wait.max(delay);
@@ -44,23 +44,24 @@ pub fn reserve(view: GatewayView<'_>, call: &Call<'_>, ready: usize, now: Instan
     ByteGrant { bytes: usize::try_from(bytes).unwrap_or(ready), wait }
 }
 
-/// Where a datagram goes.
+/// The direction of a datagram.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Towards {
     Service,
     Caller,
 }
 
-/// A flow of datagrams under limits of bytes.
+/// The bandwidth limit state of one UDP flow.
 #[derive(Debug, Default)]
 pub struct DatagramLimiter {
-    /// One for each question that has passed: else questions would take all the room.
+    /// One for each admitted request; otherwise requests would use up the limit and starve
+    /// responses.
     responses_owed: Cell<u16>,
 }
 
 impl DatagramLimiter {
-    /// Whether a datagram passes, which then counts. It may overdraw a limit, so that one larger
-    /// than the burst has its chance.
+    /// Admits and charges a datagram, or returns `false`. A datagram may overdraw a limit, so that
+    /// one larger than the burst can still pass.
     pub fn admit(
         &self,
         view: GatewayView<'_>,
@@ -87,7 +88,7 @@ impl DatagramLimiter {
     }
 }
 
-/// New calls are refused while those under way wait long for their turns.
+/// Rejects new calls while existing streams already wait long for bandwidth.
 pub(super) fn check_backlog(
     view: GatewayView<'_>,
     call: &Call<'_>,

@@ -1,7 +1,7 @@
-//! Whether the new backend of a rollout passes its guards.
+//! Evaluates a rollout's guards against the metrics of the new backend (the canary).
 //!
-//! Errors always count. Refusals, 4xx responses and requests that wait for a long time are part of
-//! many healthy services, so they count as far as the new backend has more of them than the others.
+//! Errors always count. Many healthy services have refusals, 4xx responses and long-running
+//! requests, so those count only to the extent that the canary has more than the other backends.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use rialto_types::traffic::TrafficCounts;
 use super::CanaryMetrics;
 use crate::limits;
 
-/// The reason to roll back, if a guard is broken.
+/// The reason to roll back, if a guard is violated.
 pub(super) fn violation(plan: &RolloutPlan, metrics: &CanaryMetrics) -> Option<String> {
     metrics.rates.as_ref()?;
     let recent = Some(&metrics.recent).filter(|recent| recent.requests >= plan.requests);
@@ -29,7 +29,7 @@ pub(super) fn violation(plan: &RolloutPlan, metrics: &CanaryMetrics) -> Option<S
     })
 }
 
-/// Why the guards cannot say yet that the backend is healthy.
+/// The reason why the guards cannot pass the canary yet, if there is one.
 pub(super) fn undecided(plan: &RolloutPlan, metrics: &CanaryMetrics) -> Option<String> {
     let sample = CanarySample {
         canary: &metrics.canary,
@@ -58,11 +58,11 @@ pub(super) fn undecided(plan: &RolloutPlan, metrics: &CanaryMetrics) -> Option<S
     })
 }
 
-/// Requests of the new backend, and those of the others to compare with.
+/// The canary's request counts, and those of the other backends as a baseline.
 struct CanarySample<'a> {
     canary: &'a TrafficCounts,
     baseline: &'a TrafficCounts,
-    /// The requests that a step needs.
+    /// The number of requests that a step needs.
     min_requests: u64,
 }
 
@@ -86,14 +86,14 @@ impl CanarySample<'_> {
         Some(format!("{failed} of {requests} requests failed{causes}"))
     }
 
-    /// Failures count before there are enough requests if all that are missing could succeed and
-    /// the guard would still be broken.
+    /// Whether the failures reach the threshold. With too few requests, they do only if the guard
+    /// would be violated even if all missing requests succeeded.
     fn reaches_threshold(&self, failed: u64, requests: u64, below_ppm: u32) -> bool {
         let limit = u128::from(below_ppm) * u128::from(requests.max(self.min_requests));
         failed > 0 && u128::from(failed) * 1_000_000 >= limit
     }
 
-    /// A request that still waits will take at least as long as it has waited.
+    /// A pending request counts with the time that it has waited so far.
     fn too_slow(&self, quantile: Quantile, below: Duration) -> Option<String> {
         let mut latency = self.canary.latency.clone();
         latency.merge(&self.canary.unanswered);
@@ -128,7 +128,7 @@ impl CanarySample<'_> {
         share(self.canary).excess_over(Proportion { count, total: of })
     }
 
-    /// Requests that have waited at least so long, beyond those that the other backends let wait.
+    /// Requests pending for at least `waited`, in excess of the baseline's rate of such requests.
     fn pending(&self, waited: Duration) -> u64 {
         let waiting = self.canary.unanswered.count_from(waited);
         let share = |counts: &TrafficCounts| Proportion {
@@ -142,7 +142,7 @@ impl CanarySample<'_> {
     }
 }
 
-/// So many of so many requests.
+/// `count` out of `total` requests.
 #[derive(Debug, Clone, Copy)]
 struct Proportion {
     count: u64,
@@ -150,8 +150,8 @@ struct Proportion {
 }
 
 impl Proportion {
-    /// How many more there are than the baseline's share explains; 0 if chance may explain them
-    /// (a z-test of two proportions).
+    /// The count in excess of the baseline's proportion, or 0 if the excess is not significant by a
+    /// two-proportion z-test.
     fn excess_over(self, baseline: Self) -> u64 {
         if self.total == 0 || baseline.total == 0 {
             return 0;

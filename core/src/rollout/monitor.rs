@@ -1,4 +1,4 @@
-//! Sums up what gateways report of a rollout's traffic, beyond the five minutes that a window has.
+//! Accumulates a rollout's traffic metrics for longer than the five-minute traffic window.
 
 use std::time::{Duration, Instant};
 
@@ -13,24 +13,24 @@ use crate::traffic::{FlowSelector, MetricsWindow, WindowCursor};
 /// restarts counts from what the other nodes' windows still have.
 #[derive(Debug, Default)]
 pub struct RolloutMonitor {
-    /// The revision that began the rollout, and the step that `canary` is of.
+    /// The revision that began the rollout, and the step that `canary` covers.
     step: (Revision, u32),
     cursor: WindowCursor,
     canary: TrafficCounts,
     baseline: TrafficCounts,
-    /// A step, and what its clock said at an instant.
+    /// A step, and a reading of its clock with the instant of that reading.
     clock: Option<((Revision, u32), Timestamp, Instant)>,
 }
 
-/// What is known of a rollout's traffic at one moment.
+/// A rollout's traffic metrics at one moment.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct CanaryMetrics {
-    /// The new backend's requests since the step began; `None` if only gateways that do not report
-    /// carried them.
+    /// The canary's rates since the step began. `None` if only gateways that do not report metrics
+    /// carried its requests.
     pub rates: Option<Rates>,
-    /// A gateway that does not report its traffic.
+    /// Describes a gateway that is not reporting metrics, if there is one.
     pub missing: Option<String>,
-    /// The new backend's requests since the step began, and those that wait now.
+    /// The canary's requests since the step began, including pending ones.
     pub(super) canary: TrafficCounts,
     /// The last five minutes of `canary`: a long step must not dilute a new failure.
     pub(super) recent: TrafficCounts,
@@ -39,8 +39,8 @@ pub struct CanaryMetrics {
 }
 
 impl RolloutMonitor {
-    /// The time by which a rollout is judged. It follows the monotonic clock from the start of the
-    /// step, so that a wall clock that jumps ends no step. A node that restarts counts from zero.
+    /// The time to evaluate a rollout at. It follows the monotonic clock from the start of the
+    /// step, so a wall clock jump cannot end a step. A node that restarts counts from zero.
     pub fn clock(&mut self, rollout: &RolloutRecord, wall: Timestamp, now: Instant) -> Timestamp {
         let step = (rollout.began, rollout.step);
         self.clock.take_if(|(watched, ..)| *watched != step);
@@ -51,7 +51,7 @@ impl RolloutMonitor {
         then.plus(now.saturating_duration_since(at))
     }
 
-    /// Adds what is new in the window.
+    /// Adds the window's new samples and returns the current metrics.
     pub fn observe(
         &mut self,
         service: &ServiceName,
@@ -71,7 +71,7 @@ impl RolloutMonitor {
             Some(cluster) => flow.to == Some(cluster),
             None => flow.backend == Some(&backend),
         };
-        // What was refused before a backend was chosen says nothing about any of them.
+        // Calls refused before a backend was chosen count for no backend.
         let has_backend = |flow: &FlowSelector<'_>| match &rollout.to.cluster {
             Some(_) => flow.to.is_some(),
             None => flow.backend.is_some(),
@@ -96,7 +96,7 @@ impl RolloutMonitor {
                 recent.merge(&counts);
             }
         });
-        // Requests that are older than the rollout went to an earlier version of the backend.
+        // Requests older than the rollout went to an earlier version of the backend.
         recent.unanswered = window.pending(of_canary).up_to(rollout.began_at.age(now));
         let canary = TrafficCounts { unanswered: recent.unanswered.clone(), ..self.canary.clone() };
         let unanswered = window.pending(|flow| of_service(flow) && !is_canary(flow));
@@ -105,19 +105,19 @@ impl RolloutMonitor {
         let rates =
             over.and_then(|over| window.rates(over.min(limits::TRAFFIC_WINDOW_MAX), of_canary));
         let rates = rates.map(|rates| with_totals(&rates, &canary));
-        // A member that is silent is no gap by itself: its gateways tell others, or are silent.
+        // An unreachable node alone is no gap: its gateways report to another node or are gaps too.
         let is_gateway = |gap: &&ReportingGap| gap.gateway.is_some();
         let missing = window.gaps().iter().find(is_gateway).map(|gap| gap.text.clone());
         CanaryMetrics { rates, missing, canary, recent, baseline }
     }
 }
 
-/// How far back metrics are of the present step; `None` while gateways still learn of it.
+/// How far back metrics belong to the current step; `None` while the step is still propagating.
 pub(super) fn observed_for(rollout: &RolloutRecord, now: Timestamp) -> Option<Duration> {
     rollout.since.age(now).checked_sub(limits::ROLLOUT_SETTLE_TIME).filter(|over| !over.is_zero())
 }
 
-/// The present rates, with the counts of the whole step.
+/// The current rates, with the totals of the whole step.
 fn with_totals(rates: &Rates, step: &TrafficCounts) -> Rates {
     let TrafficCounts { requests, errors, refused, .. } = *step;
     let error_share = errors as f64 / requests.max(1) as f64;

@@ -13,14 +13,14 @@ pub(crate) struct AdaptiveLimit(Arc<AdaptiveState>);
 struct AdaptiveState {
     /// Requests whose response has not begun.
     waiting: AtomicU32,
-    /// How many of them are allowed; zero until something was measured.
+    /// The limit on `waiting`; zero until the first measurement.
     max: AtomicU32,
     refused: AtomicU32,
     #[expect(clippy::disallowed_types, reason = "workers share it, and only ever try the lock")]
     window: std::sync::Mutex<SampleWindow>,
 }
 
-/// What was measured since the limit was last adjusted, and what is known from before.
+/// The samples since the limit was last adjusted, and the state that carries over between windows.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct SampleWindow {
     pub(crate) began: Option<Instant>,
@@ -36,9 +36,9 @@ pub(crate) struct SampleWindow {
     /// During a probe with a lower limit: the latency before the probe.
     pub(crate) pre_probe_latency: Option<Duration>,
     pub(crate) probed_at: Option<Instant>,
-    /// The windows in a row in which requests were refused.
+    /// Consecutive windows in which requests were rejected.
     pub(crate) rejecting_windows: u32,
-    /// The latency of the fastest tenth of the responses while no request queues.
+    /// The 10th percentile latency while no request queues.
     pub(crate) baseline_p10: Duration,
     /// Set while the average latency is high although the fastest responses are as fast as usual.
     pub(crate) slowdown: Option<Slowdown>,
@@ -61,7 +61,7 @@ pub(crate) struct OutstandingRequest {
 }
 
 impl AdaptiveLimit {
-    /// Counts a request in, unless `max` are waiting.
+    /// Admits a request, unless `max` are outstanding.
     pub(crate) fn acquire(&self, max: u32, now: Instant) -> Option<OutstandingRequest> {
         let take = |count: u32| (count < max).then(|| count + 1);
         let taken = self.0.waiting.fetch_update(Relaxed, Relaxed, take);

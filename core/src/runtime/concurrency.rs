@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
 use std::sync::{Arc, PoisonError};
 use std::task::Waker;
 
-/// Counts calls in flight. The maximum is the policy's, and comes with each call.
+/// Counts calls in flight. The maximum comes from the policy and is passed with each call.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ConcurrencyLimit(Arc<AtomicU32>);
 

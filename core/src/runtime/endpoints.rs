@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use crate::limits;
 
-/// The endpoints to which a service's calls went lately. Takes no memory until one is counted.
+/// The load of a service's recently used endpoints. Allocates on the first call.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct EndpointStats(Arc<OnceLock<LoadTable>>);
 
@@ -16,8 +16,8 @@ struct LoadTable {
     loads: Box<[EndpointLoad]>,
 }
 
-/// What is counted of one endpoint, or of anything else with a key of its own. Two workers that
-/// write at the same moment may lose a latency, but never a call.
+/// The counters for one key, usually an endpoint. Concurrent writes by two workers may lose a
+/// latency sample, but never a call.
 #[derive(Debug, Default)]
 pub(crate) struct EndpointLoad {
     key: AtomicU64,
@@ -40,7 +40,7 @@ pub(crate) struct CountedCall {
 }
 
 impl EndpointStats {
-    /// What is counted under a key; `None` if nothing is.
+    /// The counters for a key, if there are any.
     pub(crate) fn load(&self, key: u64) -> Option<&EndpointLoad> {
         self.0.get()?.probe(key).map(|(_, load)| load).find(|load| load.has(key))
     }

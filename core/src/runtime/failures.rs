@@ -1,8 +1,8 @@
-//! The endpoints at which requests failed a moment ago, so that their retries go elsewhere.
+//! Remembers the endpoints at which requests recently failed, so that their retries go elsewhere.
 //!
-//! The source gateway decides on a retry, but the destination gateway picks the endpoint. It knows
-//! a retry by its flow id. This is a cache: a newer failure may replace an older one, and a retry
-//! then picks among all endpoints.
+//! The source gateway decides on a retry, but the destination gateway picks the endpoint. It
+//! recognizes a retry by its flow id. This is a cache: a newer failure may replace an older one,
+//! and a retry then picks among all endpoints.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;

@@ -16,7 +16,7 @@ pub(crate) struct RateLimiter {
     buckets: OnceLock<Buckets>,
     /// This gateway's share of the limit, out of `quota::WHOLE`; zero stands for an equal share.
     share: AtomicU32,
-    /// What callers asked of a federated limit, granted or not.
+    /// The demand on a federation-wide limit, including rejected calls.
     demand: AtomicU64,
     began: OnceLock<Instant>,
     /// When the endpoints were last found busy, in milliseconds since `began`; zero is never.
@@ -26,7 +26,7 @@ pub(crate) struct RateLimiter {
 #[derive(Debug)]
 struct Buckets {
     began: Instant,
-    /// A full bucket says nothing, so another key may take its place.
+    /// A full bucket holds no state, so another key may reuse its cell.
     cells: Box<[BucketCell]>,
 }
 
@@ -37,7 +37,7 @@ struct BucketCell {
     full_at: AtomicU64,
     /// This gateway's share of this bucket; zero stands for the limiter's.
     share: AtomicU32,
-    /// What was asked of it, granted or not, in nanoseconds of the whole limit.
+    /// The demand on this bucket, including rejected calls, in nanoseconds of the whole limit.
     demand_ns: AtomicU64,
 }
 
@@ -53,7 +53,7 @@ impl RateLimiter {
         NonZeroU32::new(self.share.load(Relaxed))
     }
 
-    /// Whether the endpoints are busy, or were found so within that time.
+    /// Whether the endpoints are busy now or were within the last `within`.
     pub(crate) fn were_busy(&self, are_busy: bool, within: Duration, now: Instant) -> bool {
         let elapsed = now.saturating_duration_since(*self.began.get_or_init(|| now));
         let now_ms = u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX).saturating_add(1);
@@ -204,7 +204,7 @@ impl TokenBucket<'_> {
     }
 }
 
-/// A single bucket whose rate comes with each call.
+/// A single token bucket whose rate is passed with each call.
 #[derive(Debug, Default)]
 pub(crate) struct RateGate {
     began: OnceLock<Instant>,

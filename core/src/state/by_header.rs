@@ -1,4 +1,4 @@
-//! A shift for callers who send a header: a rule of its own before the one for everybody.
+//! Header-based shifts: adds a rule for requests with a given header, ahead of the catch-all rule.
 
 use std::collections::BTreeMap;
 
@@ -14,8 +14,8 @@ use super::shift::{ShiftProposal, check_weights, shift_error, with_weights};
 use super::{Action, ApplyError, State};
 
 impl State {
-    /// The route that divides the calls with this header. It replaces another one for a header, and
-    /// everybody else is served as before.
+    /// Proposes a route that splits the requests with this header between backends. It replaces any
+    /// earlier header-based shift and leaves other requests unchanged.
     pub fn propose_shift_by_header(
         &self,
         parent: &ServiceName,
@@ -52,7 +52,7 @@ impl State {
                 &catch_all.backend_refs,
                 self.resolve_backends(parent, weights),
             ),
-            // Whatever else becomes of everybody's calls becomes of these.
+            // Inherit filters, timeouts and retries from the catch-all rule.
             ..catch_all
         };
         spec.rules.insert(0, rule);

@@ -1,4 +1,4 @@
-//! Clusters: what is kept of each, and when one may change or go.
+//! Per-cluster state, and the rules for changing, draining and deleting a cluster.
 
 use std::net::IpAddr;
 
@@ -15,18 +15,18 @@ use super::rotation::{CaRotation, DomainCas};
 use super::trust::SealedCa;
 use super::{ApplyContext, ApplyError, Effect, State, Success, cluster_key, service_key};
 
-/// What is kept of a cluster besides its object: its issuer and what its agent reported last.
+/// A cluster's state besides its Cluster object: its CA and its agent's latest report.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct ClusterRecord {
     pub(super) issuer: SealedCa,
     /// The agent's epoch and revision; `None` until it first reported.
     pub(super) position: Option<Revision>,
-    /// Sorted, each once; `None` means that every namespace exists there.
+    /// Sorted and deduplicated. `None` means that every namespace exists in the cluster.
     pub(super) namespaces: Option<Vec<Namespace>>,
     pub(super) gateways: Vec<GatewayAddress>,
     pub(super) services: Map<ServiceName, ServiceRecord>,
-    /// `None` where the bridge gives the addresses.
+    /// `None` if the control plane allocates the virtual IPs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) virtual_ips: Option<Map<ServiceName, Vec<IpAddr>>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -36,17 +36,17 @@ pub(super) struct ClusterRecord {
     pub(super) joined_by: Option<ResourceName>,
 }
 
-/// A service as one cluster has it.
+/// A service as one cluster reported it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct ServiceRecord {
     pub(super) service: ReportedService,
-    /// Since when the cluster's own registry exports it.
+    /// When the cluster's own registry began to export it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) exported_since: Option<Timestamp>,
 }
 
-/// A cluster as readers see it.
+/// A read-only view of a cluster.
 #[derive(Debug, Clone, Copy)]
 pub struct ClusterView<'a> {
     pub name: &'a ClusterName,
@@ -55,7 +55,7 @@ pub struct ClusterView<'a> {
     pub rotation: Option<&'a CaRotation>,
     /// The join token of the agent that joined last, if that agent remembers it.
     pub joined_by: Option<&'a ResourceName>,
-    /// Sorted, each once; `None` means that every namespace exists there.
+    /// Sorted and deduplicated. `None` means that every namespace exists in the cluster.
     pub namespaces: Option<&'a [Namespace]>,
     pub gateways: &'a [GatewayAddress],
     /// The agent's epoch and revision of the last report; `None` until it first reported.
@@ -74,7 +74,7 @@ impl<'a> ClusterView<'a> {
 }
 
 impl State {
-    /// The least format that reads all that is in use.
+    /// The oldest format that can represent this state.
     pub fn format(&self) -> Format {
         let members = match () {
             () if !self.rollouts.is_empty() => Format::FIFTH,
@@ -117,8 +117,8 @@ impl State {
         Some(spec)
     }
 
-    /// What draining the cluster moves: first the services that other clusters serve too, then
-    /// those that live only there and stay served from there.
+    /// The effect of draining a cluster: the services that move to other clusters, and those that
+    /// it keeps serving because no other cluster can.
     pub fn drain_effect(&self, cluster: &ClusterName) -> (Vec<ServiceName>, Vec<ServiceName>) {
         let Some(record) = self.clusters.get(cluster) else { return Default::default() };
         let exported = record.services.keys().filter_map(|service| {
@@ -166,14 +166,14 @@ impl State {
         Ok(Effect::new(Success::Accepted, String::new()))
     }
 
-    /// A backup does not know the agents that joined after it.
+    /// Clears `joined_by`, because a backup does not know the agents that joined after it.
     pub(super) fn forget_agents(&mut self) {
         for name in self.clusters.keys().cloned().collect::<Vec<_>>() {
             self.clusters.get_mut(&name).expect("just listed").joined_by = None;
         }
     }
 
-    /// Addresses are for the life of a service, so a range with addresses in use stays.
+    /// Rejects a change to a virtual IP range that is in use: a service keeps its address for life.
     pub(super) fn check_cluster(&self, key: &Key, spec: &ClusterSpec) -> Result<(), ApplyError> {
         let name = super::cluster_name(&key.name);
         let Some(current) = self.cluster_spec(&name) else { return Ok(()) };
@@ -236,7 +236,7 @@ impl State {
             let hint = "take the cluster's name out of these objects first";
             return Err(ApplyError::InUse { key: key.clone(), by, hint });
         }
-        // A cluster that is gone for good cannot take its exports back; draining says so instead.
+        // A dead cluster cannot withdraw its exports, so draining it is accepted instead.
         let drained = self.cluster_spec(name).is_some_and(|spec| spec.drained);
         let Some(record) = self.clusters.get(name) else { return Ok(()) };
         let exported = record.services.keys().filter(|service| self.is_exported_by(service, name));

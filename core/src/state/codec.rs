@@ -1,12 +1,13 @@
-//! The bytes of the whole state, for Raft snapshots: the least format that reads them, then JSON.
+//! Encodes the state for Raft snapshots: one byte for the oldest format that can read it, then
+//! JSON.
 //!
-//! The bytes carry no checksum, their file does.
+//! The encoding has no checksum; the snapshot file has one.
 
 use rialto_types::format::Format;
 
 use super::State;
 
-/// Why bytes are not a state.
+/// Why a state could not be decoded.
 #[derive(Debug, thiserror::Error)]
 pub enum StateDecodeError {
     #[error("a state of no bytes")]

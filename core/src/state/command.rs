@@ -1,5 +1,5 @@
-//! Everything that can be proposed. Times, names and secrets are filled in before proposing, so
-//! that every member applies the same.
+//! The commands of the Raft log. The proposer fills in times, names and secrets, so that every node
+//! applies a command identically.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,13 +20,13 @@ use super::rollout::RolloutTransition;
 use super::rotation;
 use super::trust::{Member, SealedCa};
 
-/// One change, as it stands in the replicated log.
+/// One entry of the replicated log.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Command {
-    /// The proposer's clock. The state's own clock never goes back, whatever this says.
+    /// The proposer's clock. The state's own clock never decreases, whatever this value is.
     pub now: Timestamp,
-    /// Who: `token:NAME`, `agent:CLUSTER`, `member:ID`.
+    /// Who made the change: `token:NAME`, `agent:CLUSTER` or `member:ID`.
     pub actor: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
@@ -36,7 +36,7 @@ pub struct Command {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub enum Action {
-    /// The first command of a federation, once.
+    /// Initializes a federation. It is the first command and is accepted only once.
     Bootstrap(Bootstrap),
     Put(Box<Put>),
     Delete {
@@ -48,27 +48,28 @@ pub enum Action {
         spec: JoinTokenSpec,
     },
     RedeemToken(RedeemToken),
-    /// What a cluster's agent says: all of it, or what changed since its number `base`.
+    /// An agent's report: either complete, or a delta against its revision `base`.
     ApplyReport(Box<ReportChange>),
-    /// Adds a member of the control plane, or says its new address.
+    /// Adds a control plane node, or updates its address.
     PutMember(Member),
-    /// Divides a service's traffic between clusters.
+    /// Splits a service's traffic between clusters.
     ShiftClusters {
         parent: ServiceName,
         weights: BTreeMap<ResourceName, u32>,
     },
-    /// Puts another administrator's token in place of the present one.
+    /// Replaces the administrator's token.
     ReplaceToken {
         /// SHA-256 of the new one, in hex.
         admin_token_hash: String,
     },
-    /// Takes a member out for good; its name is free again.
+    /// Removes a control plane node permanently and frees its name.
     RemoveMember {
         name: InstanceId,
     },
-    /// The control plane begins anew from this state. Never proposed: who begins it has no others.
+    /// Restarts the control plane from this state after a restore or recovery. The only node
+    /// applies it directly; it is never proposed.
     Refound(Restore),
-    /// From here on the members store up to this format, and releases before it do not start.
+    /// Lets the nodes store data up to this format. Older releases can no longer start.
     FinishUpgrade {
         format: Format,
     },
@@ -76,12 +77,12 @@ pub enum Action {
     Revert {
         to: Revision,
     },
-    /// Rewrites the weights of the one route of `parent`, or makes that route.
+    /// Rewrites the weights of the only route of `parent`, or creates that route.
     Shift {
         parent: ServiceName,
         weights: BTreeMap<ResourceName, u32>,
     },
-    /// Divides the traffic of every port and rule of `parent` between backends.
+    /// Splits the traffic of every port and rule of `parent` between backends.
     ShiftService {
         parent: ServiceName,
         backends: Vec<BackendRef>,
@@ -95,13 +96,13 @@ pub enum Action {
         #[serde(with = "duration")]
         deadline: Duration,
     },
-    /// Begins a rollout of the one route of `parent`, and makes its first step.
+    /// Begins a rollout of the only route of `parent`, and makes its first step.
     BeginRollout {
         parent: ServiceName,
         to: BackendRef,
         plan: RolloutPlan,
     },
-    /// What becomes of the rollout that began at a revision.
+    /// Advances, pauses or ends the rollout that began at revision `began`.
     SteerRollout {
         parent: ServiceName,
         began: Revision,
@@ -111,9 +112,9 @@ pub enum Action {
         cluster: ClusterName,
         drained: bool,
     },
-    /// A browser signed out: no member takes its cookie again.
+    /// Signs a browser out: no node accepts its session cookie again.
     EndSession {
-        /// SHA-256 of what the session's holder knows, in hex.
+        /// SHA-256 of the session's secret, in hex.
         id: String,
         expires: Timestamp,
     },
@@ -123,7 +124,7 @@ pub enum Action {
         cluster: ClusterName,
         token: Option<ResourceName>,
     },
-    /// Gives services the addresses that the cluster's callers had before a restore.
+    /// Gives services back the addresses that the cluster's callers used before a restore.
     AdoptAddresses {
         cluster: ClusterName,
         addresses: AssignedAddresses,
@@ -139,9 +140,9 @@ pub enum Action {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Restore {
-    /// Later than every one that was used, so that nobody goes on with what came after the state.
+    /// Higher than every earlier epoch, so that components discard revisions newer than the backup.
     pub epoch: u64,
-    /// The only member.
+    /// The only node of the restored control plane.
     pub member: Member,
 }
 
@@ -149,12 +150,12 @@ pub struct Restore {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Bootstrap {
     pub epoch: u64,
-    /// Tells this federation from every other.
+    /// The federation's unique id.
     pub federation: String,
     pub issuer: SealedCa,
     /// SHA-256 of the administrator's token, in hex.
     pub admin_token_hash: String,
-    /// The founder's: there is no release before it to go back to.
+    /// The first node's format. A new federation has no older release to stay compatible with.
     #[serde(default, skip_serializing_if = "super::is_first")]
     pub format: Format,
 }
@@ -171,7 +172,7 @@ pub struct Put {
     pub resource: Resource,
     #[serde(default)]
     pub precondition: Precondition,
-    /// Needed when a cluster is created: its trust anchor and the sealed key. Unused otherwise.
+    /// The CA certificate and sealed key of a new cluster. Ignored for other writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fresh_issuer: Option<SealedCa>,
 }
@@ -180,9 +181,9 @@ pub struct Put {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RedeemToken {
     pub name: ResourceName,
-    /// SHA-256 of the secret that was shown, in hex.
+    /// SHA-256 of the presented secret, in hex.
     pub secret_hash: String,
-    /// Who redeems it, for the audit.
+    /// The instance that redeems the token, for the audit log.
     pub instance: InstanceId,
 }
 
@@ -192,7 +193,7 @@ impl std::fmt::Debug for RedeemToken {
     }
 }
 
-/// Why bytes are not a command.
+/// Why a command could not be decoded.
 #[derive(Debug, thiserror::Error)]
 pub enum CommandDecodeError {
     #[error("a command of no bytes")]
@@ -208,7 +209,7 @@ pub enum CommandDecodeError {
 }
 
 impl Command {
-    /// The bytes of the command in the log: the least format that reads them, then JSON.
+    /// Encodes the command for the log: one byte for the oldest format that can read it, then JSON.
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = vec![self.action.format().number()];
         serde_json::to_writer(&mut bytes, self).expect("a command has text keys only");
@@ -223,7 +224,7 @@ impl Command {
 }
 
 impl Action {
-    /// The least format that reads it.
+    /// The oldest format that can represent this action.
     pub fn format(&self) -> Format {
         match self {
             Action::ApplyReport(report) => report.format(),
@@ -251,14 +252,14 @@ impl Action {
         }
     }
 
-    /// As it may be proposed while the members store no more than that.
+    /// Downgrades an agent's report to the format `reader`. Other actions are unchanged.
     #[must_use]
     pub fn for_reader(self, reader: Format) -> Self {
         let Action::ApplyReport(report) = self else { return self };
         Action::ApplyReport(Box::new(report.for_reader(reader)))
     }
 
-    /// What is attempted, in one line, for the audit of a refusal.
+    /// One line that describes the attempt, stored in the audit entry if it is rejected.
     pub fn summary(&self) -> String {
         match self {
             Action::Bootstrap(bootstrap) => {

@@ -1,14 +1,14 @@
-//! Parts of the state that copies of it share, until one of them writes.
+//! A copy-on-write pointer for parts of the state.
 //!
-//! A copy of the state is what long work reads: compiling, views, previews. It costs little more
-//! than counting its parts up, and whoever writes meanwhile copies only the parts that it touches.
+//! Long-running work (compilation, views, dry runs) reads a clone of the state. Cloning only
+//! increments reference counts, and a concurrent writer copies only the parts that it modifies.
 
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// Reads like `T`; the first write through one of several owners copies it for that owner.
+/// Dereferences to `T`. The first write through a shared pointer clones the value.
 #[derive(Debug, Default)]
 pub(super) struct CowArc<T>(Arc<T>);
 

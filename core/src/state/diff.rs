@@ -1,7 +1,7 @@
-//! What two states say differently, by what depends on it.
+//! Diffs two states to find the snapshot entries that must be recompiled.
 //!
-//! Copies of a state share what did not change, so this costs what did. It is found by comparing,
-//! never noted down by the commands: what is made of it is the same as from scratch.
+//! Clones of a state share unchanged data, so the cost is proportional to the change. Commands do
+//! not record the diff; comparing guarantees the same result as a full compilation.
 
 use std::collections::BTreeSet;
 
@@ -15,19 +15,18 @@ use super::objects::Reference;
 use super::policy::service_refs;
 use super::{State, cluster_name};
 
-/// Names of what may differ, gone ones included.
+/// The names of what may have changed, including what was deleted.
 #[derive(Debug, Default)]
 pub(crate) struct StateDiff {
     pub(crate) clusters: BTreeSet<ClusterName>,
-    /// Whose definitions may differ.
+    /// Services whose definitions may have changed.
     pub(crate) services: BTreeSet<ServiceName>,
-    /// Whose routes, failover or access may.
+    /// Services whose routes may have changed; the next three fields do the same for policies.
     pub(crate) routes: BTreeSet<ServiceName>,
     pub(crate) failover: BTreeSet<ServiceName>,
     pub(crate) access: BTreeSet<ServiceName>,
-    /// Whose calls may be treated differently.
     pub(crate) traffic: BTreeSet<ServiceName>,
-    /// Whether workspaces may own other namespaces.
+    /// Whether the namespaces of any workspace may have changed.
     pub(crate) owners: bool,
 }
 
@@ -74,7 +73,7 @@ impl State {
         diff
     }
 
-    /// The services whose addresses in a cluster may differ; `None` if all may.
+    /// The services whose addresses in a cluster may have changed; `None` if all may have.
     pub(crate) fn addresses_since(
         &self,
         before: &Self,
@@ -103,20 +102,20 @@ impl State {
         Some(changed)
     }
 
-    /// Objects of a kind as they were and as they are.
+    /// The old and new versions of the changed objects of a kind.
     fn changed<'a>(&'a self, before: &'a Self, kind: Kind) -> impl Iterator<Item = &'a Resource> {
         let changes = self.objects.since(&before.objects, kind);
         changes.flat_map(|(before, after)| before.into_iter().chain(after))
     }
 }
 
-/// Whether it limits each workspace, so that it depends on what all of them own.
+/// Whether the policy has a per-workspace rate limit, which depends on all workspaces' namespaces.
 fn limits_per_workspace(resource: &Resource) -> bool {
     let Spec::TrafficPolicy(spec) = &resource.spec else { return false };
     spec.limits.iter().any(|limit| limit.each == Some(LimitBy::Workspace))
 }
 
-/// The services that a route has as parents, or a policy as targets; backends too.
+/// The services that an object refers to as parents, targets or backends.
 fn targets(resource: &Resource) -> Vec<ServiceName> {
     let Some(namespace) = &resource.metadata.namespace else { return Vec::new() };
     service_refs(&resource.spec, namespace).into_iter().map(|(_, service)| service).collect()

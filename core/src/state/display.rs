@@ -1,4 +1,4 @@
-//! What a command did, as lines for maintainers and transcripts.
+//! Formats command results as text, for debugging and for test transcripts.
 
 use std::fmt;
 
@@ -30,7 +30,7 @@ impl fmt::Display for ApplyResult {
     }
 }
 
-/// A problem with its code and what to do.
+/// Displays a problem with its code, field and hint.
 pub(crate) struct DisplayProblem<'a>(pub(crate) &'a Problem);
 
 impl fmt::Display for DisplayProblem<'_> {

@@ -1,4 +1,4 @@
-//! Why a command was refused: a value, with what to do about it.
+//! The reasons for which the state machine rejects a command, with error codes and hints.
 
 use crate::limits;
 use rialto_types::error::{Code, Problem};
@@ -6,7 +6,9 @@ use rialto_types::id::{ClusterName, InstanceId, Namespace, ResourceName, Revisio
 use rialto_types::object::{Key, Kind};
 use rialto_types::owner::Owner;
 
-/// A refused command changed nothing.
+/// Why a command was rejected. A rejected command changes nothing but the audit log.
+///
+/// The audit log stores these messages, so their wording must not change. Hints are not stored.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ApplyError {
     #[error("the federation was bootstrapped before")]
@@ -78,7 +80,7 @@ fn or_none(revision: &Option<Revision>) -> String {
     revision.map_or_else(|| "no object".into(), |revision| revision.to_string())
 }
 
-/// The first names of a list, and how many more there are.
+/// Joins the first few names and counts the rest.
 pub(super) fn abbreviate<T: ToString>(names: &[T]) -> String {
     let shown: Vec<String> =
         names.iter().take(limits::NAMES_SHOWN_MAX).map(ToString::to_string).collect();
@@ -123,7 +125,7 @@ impl ApplyError {
         }
     }
 
-    /// Whether the agent must send everything again.
+    /// Whether the agent must send a full report.
     pub fn needs_full(&self) -> bool {
         matches!(self, ApplyError::NeedsFull { .. })
     }
@@ -169,7 +171,7 @@ impl ApplyError {
         {
             return Some(field);
         }
-        // By this an agent knows that it has to raise its epoch.
+        // This field tells the agent to raise its epoch.
         matches!(self, ApplyError::ReportStale { .. }).then_some("epoch")
     }
 

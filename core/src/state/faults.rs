@@ -1,4 +1,4 @@
-//! Starting and stopping faults on demand, as writes of TrafficPolicies.
+//! Starts and stops fault injection by writing TrafficPolicies.
 
 use rialto_types::duration;
 use rialto_types::error::{Code, Problem};
@@ -12,8 +12,8 @@ use super::{Action, Precondition, State};
 use crate::limits;
 
 impl State {
-    /// The writes after which this is the service's one fault. It has a policy of its own, so that
-    /// it can go without a trace.
+    /// The writes that make this the service's only injected fault. The fault gets its own policy,
+    /// so that stopping it leaves nothing behind.
     pub fn start_fault(
         &self,
         service: &ServiceName,
@@ -39,13 +39,13 @@ impl State {
                 let hint = format!("`rialto fault {service} --stop` ends them");
                 return Err(Problem::new(Code::InUse, text).with_hint(hint));
             }
-            // The oldest policy's faults count, even when they are over.
+            // The oldest policy's faults take precedence even after they expire, so remove them.
             actions.insert(0, remove_faults(service, other, spec)?);
         }
         Ok(actions)
     }
 
-    /// The writes after which the service has no faults.
+    /// The writes that stop all fault injection for the service.
     pub fn stop_faults(&self, service: &ServiceName) -> Result<Vec<Action>, Problem> {
         self.fault_policies(service)
             .map(|(policy, spec)| remove_faults(service, policy, spec))
@@ -88,7 +88,7 @@ fn fault(request: &FaultRequest, now: Timestamp) -> Result<FaultInjection, Probl
     Ok(FaultInjection { until: now.plus(time), percent, from, delay, abort, reset, loss })
 }
 
-/// The policy goes, or stays without its faults if it does more.
+/// Removes a policy's faults, and deletes the policy if nothing else is left in it.
 fn remove_faults(
     service: &ServiceName,
     policy: &Resource,
@@ -108,7 +108,7 @@ fn remove_faults(
 
 fn put(metadata: Metadata, spec: TrafficPolicySpec) -> Result<Action, Problem> {
     let precondition = if_unchanged(&metadata);
-    // By way of a document, which is checked like one that people wrote.
+    // Round-trip through a document, so that it is validated like a user's policy.
     let spec = Spec::TrafficPolicy(Box::new(spec));
     let document = Resource { metadata, spec }.to_document(None);
     let resource = document.into_resource()?;

@@ -1,4 +1,4 @@
-//! Who changed what, and when: bounded rings, kept by every member.
+//! The change history and the audit log: replicated ring buffers of who changed what, and when.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,17 +13,17 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct HistoryLog {
-    /// Changes of objects: what `revert` undoes.
+    /// Changes to objects, which `revert` can undo.
     #[serde(with = "listed")]
     changes: Map<Revision, HistoryEntry>,
     changes_bytes: usize,
-    /// Refusals, reports, join tokens, members: what is only told. A ring of its own, so that a
-    /// chatty agent or a failing script cannot push out what `revert` needs.
+    /// Entries that cannot be reverted: rejections, reports, join tokens and membership. A separate
+    /// ring keeps a noisy agent or a failing script from evicting what `revert` needs.
     #[serde(with = "listed")]
     audit: Map<Revision, HistoryEntry>,
     /// Everything after this revision is in `changes`.
     floor: Revision,
-    /// The names of what changed, for watches that resume.
+    /// The keys that each revision changed, so that watches can resume.
     #[serde(with = "paired")]
     journal: Map<Revision, Vec<Key>>,
     journal_floor: Revision,
@@ -84,8 +84,8 @@ impl HistoryLog {
         })
     }
 
-    /// The names of all that changed after `revision`, each once, in the order of their last
-    /// changes; `None` if that is no longer kept.
+    /// The keys changed after `revision`, deduplicated and ordered by last change. `None` if the
+    /// journal no longer reaches back that far.
     pub(super) fn changed_since(&self, revision: Revision) -> Option<Vec<Key>> {
         if revision < self.journal_floor {
             return None;
@@ -98,12 +98,12 @@ impl HistoryLog {
         Some(keys.into_iter().cloned().collect())
     }
 
-    /// What one revision changed; nothing, if it changed no object.
+    /// The object changes of one revision; empty if it made none.
     pub(super) fn changes_at(&self, revision: Revision) -> &[ObjectChange] {
         self.changes.get(&revision).map_or(&[], |entry| &entry.changes)
     }
 
-    /// Every object that changed after `revision`, as it was then.
+    /// For each object changed after `revision`, its first such change, which has its value then.
     pub(super) fn undo_to(&self, revision: Revision) -> BTreeMap<Key, &ObjectChange> {
         let later = self.changes.values().rev().take_while(|entry| entry.revision > revision);
         let changes = later.flat_map(|entry| entry.changes.iter());
@@ -116,7 +116,7 @@ fn pop_first<T>(ring: &mut Map<Revision, T>) -> Option<Arc<(Revision, T)>> {
     ring.remove(&first)
 }
 
-/// Stored as the list of its entries, which state their revisions.
+/// Serializes a ring as a list of entries, each of which contains its revision.
 mod listed {
     use super::*;
 
@@ -135,7 +135,7 @@ mod listed {
     }
 }
 
-/// Stored as a list of pairs.
+/// Serializes the journal as a list of pairs.
 mod paired {
     use super::*;
 

@@ -1,9 +1,11 @@
-//! One definition of a service out of what several clusters say (KEP-1645, "constraints and
+//! Merges the exports of several clusters into one service definition (KEP-1645, "constraints and
 //! conflict resolution").
 //!
-//! The oldest export wins: its type and traits are the service's, and a port that contradicts an
-//! older one is not served by the cluster that states it. Ports that do not contradict are united.
-//! Exports of one age rank by cluster name, so that the order of arguments never matters.
+//! The oldest export decides the service's type and traits. Compatible ports are united; a port
+//! that conflicts with an older one is not served by the cluster that declares it. Exports of equal
+//! age are ordered by cluster name, so the result does not depend on argument order.
+//!
+//! Conflict messages are part of hashed snapshots, so their wording must not change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
@@ -18,7 +20,7 @@ use rialto_types::snapshot::{HeadlessEndpoint, UdpServicePort};
 
 mod traits;
 
-/// One cluster exports a service.
+/// One cluster's export of a service.
 #[derive(Debug, Clone)]
 pub(crate) struct ClusterExport<'a> {
     pub(crate) cluster: &'a ClusterName,
@@ -27,34 +29,34 @@ pub(crate) struct ClusterExport<'a> {
     pub(crate) service: &'a ReportedService,
 }
 
-/// What all exporting clusters together say.
+/// A service's definition, merged from all exporting clusters.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Definition {
-    /// Those of TCP that gateways carry, by port number.
+    /// The TCP ports that gateways proxy, sorted by number.
     pub(crate) ports: Vec<ServicePort>,
-    /// The same of UDP, each with the clusters that serve it.
+    /// The UDP ports that gateways proxy, each with the clusters that serve it.
     udp_clusters: BTreeMap<NonZeroU16, Vec<ClusterName>>,
     pub(crate) headless: bool,
     /// The clusters that serve it, each with the ports that it serves.
     pub(crate) clusters: BTreeMap<ClusterName, Vec<u16>>,
     pub(crate) endpoints: Vec<HeadlessEndpoint>,
-    /// All ports, in the order of the exports, and what else an import has.
+    /// All ports in export order, and the other properties of the ServiceImport.
     pub(crate) traits: ImportProperties,
     /// The clusters that export it, each with all ports that it serves.
     pub(crate) exporters: BTreeMap<ClusterName, Vec<ImportPort>>,
     pub(crate) conflicts: Vec<Conflict>,
-    /// Ports that not all clusters have: no trouble, but the API calls it a conflict.
+    /// Ports that only some clusters have. This is harmless, but the MCS API calls it a conflict.
     pub(crate) partial_ports: Vec<Conflict>,
 }
 
 impl Definition {
-    /// Whether a caller stays with one endpoint. A headless service's name stands for its
-    /// endpoints: the API ignores affinity there.
+    /// Whether each caller is pinned to one endpoint. The MCS API ignores affinity for a headless
+    /// service, whose name resolves directly to its endpoints.
     pub(crate) fn client_affinity(&self) -> bool {
         !self.headless && self.traits.client_affinity_s.is_some()
     }
 
-    /// Ports that lead nowhere; a headless service's pods are dialled without gateways.
+    /// Ports that gateways cannot proxy. Empty for a headless service, which bypasses gateways.
     pub(crate) fn not_carried(&self) -> Vec<UnsupportedPort> {
         let why = |port: &ImportPort| {
             let is_unreported = || {
@@ -67,8 +69,8 @@ impl Definition {
         ports.filter_map(|port| Some(UnsupportedPort::new(port, why(port)?))).collect()
     }
 
-    /// The UDP ports, each with the clusters that serve it. Those of a headless service are dialled
-    /// without gateways.
+    /// The UDP ports, each with the clusters that serve it. Callers reach those of a headless
+    /// service directly, without gateways.
     pub(crate) fn udp_ports(&self) -> Vec<UdpServicePort> {
         let udp_port = |port: &ImportPort| {
             let clusters = match self.headless {
@@ -88,14 +90,14 @@ impl Definition {
         serving.map(|(cluster, _)| cluster.clone()).collect()
     }
 
-    /// All that gateways carry, those of TCP first.
+    /// All ports that gateways proxy, TCP ports first.
     pub(crate) fn all_ports(&self) -> Vec<ServicePort> {
         let udp = self.udp_ports();
         let udp = udp.iter().filter(|_| !self.headless).map(ServicePort::from);
         self.ports.iter().cloned().chain(udp).collect()
     }
 
-    /// Their numbers.
+    /// The numbers of all proxied ports.
     pub(crate) fn port_numbers(&self) -> BTreeSet<u16> {
         let tcp = self.ports.iter().map(|port| port.port);
         tcp.chain(self.udp_clusters.keys().copied()).map(NonZeroU16::get).collect()
@@ -181,12 +183,12 @@ fn partial_ports(merged: &Definition) -> Vec<Conflict> {
     merged.exporters.iter().filter_map(conflict).collect()
 }
 
-/// Of one number and protocol; names were compared before.
+/// Compares number and protocol. The caller has already compared names.
 fn is_same(one: &ImportPort, other: &ImportPort) -> bool {
     (one.port, one.protocol) == (other.port, other.protocol)
 }
 
-/// All ports that an export states.
+/// All ports that an export declares.
 fn ports(service: &ReportedService) -> Vec<ImportPort> {
     match &service.export {
         Some(export) => export.traits.ports.clone(),
@@ -194,7 +196,7 @@ fn ports(service: &ReportedService) -> Vec<ImportPort> {
     }
 }
 
-/// Of what gateways carry of a service, that which is served.
+/// The service's proxied ports that are in `served`.
 fn proxied_ports<'a>(service: &'a ReportedService, served: &[ImportPort]) -> Vec<&'a ServicePort> {
     let is_served = |proxied: &&ServicePort| {
         let protocol = PortProtocol::from(proxied.app_protocol.transport());
@@ -233,7 +235,7 @@ fn match_port(accepted: &[(ImportPort, &ClusterName)], port: &ImportPort) -> Por
         }
         return PortMatch::New;
     };
-    // A single port may go without a name, so an unnamed one fits by its number.
+    // A service's only port may be unnamed, so an unnamed port matches by number.
     let names_differ = existing.name.is_some() && port.name.is_some() && existing.name != port.name;
     if names_differ || !is_same_app_protocol(existing, port) {
         let existing = describe(existing);
@@ -242,7 +244,7 @@ fn match_port(accepted: &[(ImportPort, &ClusterName)], port: &ImportPort) -> Por
     PortMatch::Same
 }
 
-/// Names of one protocol that gateways know are one name.
+/// Treats different `appProtocol` names for the same known HTTP protocol as equal.
 fn is_same_app_protocol(one: &ImportPort, other: &ImportPort) -> bool {
     let parsed = |port: &ImportPort| port.app_protocol.as_deref().map(AppProtocol::from_kubernetes);
     one.app_protocol == other.app_protocol

@@ -1,4 +1,4 @@
-//! Rules for every object: preconditions, owners, quotas, generations.
+//! Writes and deletes of objects of any kind: preconditions, ownership, quotas and generations.
 
 use crate::limits;
 use rialto_types::api::{self, ObjectChange};
@@ -92,8 +92,8 @@ impl State {
         if self.objects.count(kind) < max { Ok(()) } else { Err(ApplyError::Quota { kind, max }) }
     }
 
-    /// What a write to this object may not break. Names of things that do not exist are no reason:
-    /// they are warnings, so that documents may come in any order.
+    /// Validates a write against the current state. Dangling references are only warnings, so that
+    /// documents can be applied in any order.
     pub(super) fn check_rules(&self, resource: &Resource) -> Result<(), ApplyError> {
         let key = resource.key();
         match &resource.spec {
@@ -112,9 +112,9 @@ impl State {
         }
     }
 
-    /// Writes the object, sets what only the server sets, and tells what changed. A write that says
-    /// what is there already is the caller's to see. A stated age counts: a revert gives an object
-    /// back as old as it was, because the older one wins in conflicts.
+    /// Stores the object, sets its server-managed metadata, and returns the effect. The caller must
+    /// detect no-op writes. An existing `created_at` is kept: a revert restores an object's age
+    /// because the older object wins conflicts.
     pub(super) fn write(&mut self, mut resource: Resource, at: ApplyContext) -> Effect {
         let key = resource.key();
         let current = self.objects.get(&key);
@@ -169,7 +169,7 @@ fn written(
     Success::Written(Box::new(ObjectWrite { outcome, before, after }))
 }
 
-/// Whether two documents state the same, whatever the server added.
+/// Whether two objects are equal apart from server-managed metadata.
 pub(super) fn is_same_config(current: &Resource, put: &Resource) -> bool {
     current.spec == put.spec
         && current.metadata.labels == put.metadata.labels

@@ -1,4 +1,4 @@
-//! The objects by kind, namespace and name, and by what they name.
+//! The object store, indexed by kind, namespace and name, and by what each object refers to.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,22 +12,22 @@ use super::policy::{cluster_refs, service_refs, workspace_refs};
 
 type Name = (Option<Namespace>, ResourceName);
 
-/// Every resource that somebody wrote; what the clusters report is not here.
+/// All resources written through the API. Agents' reports are stored elsewhere.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(from = "Vec<Resource>")]
 pub(super) struct Objects {
-    /// Every kind is here.
+    /// Has an entry for every kind.
     by_kind: BTreeMap<Kind, Map<Name, Resource>>,
-    /// Derived, so that no command goes through all objects.
+    /// A derived index, so that no command has to scan all objects.
     by_term: Map<Reference, Map<Key, ()>>,
 }
 
-/// What objects are found by.
+/// A key of the secondary index: something that an object refers to.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Reference {
     /// When a join token expires.
     Expiry(Timestamp),
-    /// Owned by a workspace.
+    /// A namespace that a workspace owns.
     Namespace(Namespace),
     Cluster(ClusterName),
     Workspace(ResourceName),
@@ -40,12 +40,12 @@ impl Objects {
         self.by_kind[&key.kind].get(&(key.namespace.clone(), key.name.clone()))
     }
 
-    /// In the order of namespace and name.
+    /// The objects of a kind, ordered by namespace and name.
     pub(super) fn of_kind(&self, kind: Kind) -> impl Iterator<Item = &Resource> {
         self.by_kind[&kind].values()
     }
 
-    /// In the order of their keys.
+    /// The objects that contain this reference, ordered by key.
     pub(super) fn referrers<'a>(
         &'a self,
         reference: &Reference,
@@ -54,7 +54,7 @@ impl Objects {
         keys.filter_map(|key| self.get(key))
     }
 
-    /// The join tokens that expire first, each with the time.
+    /// The join tokens with their expiry times, earliest first.
     pub(super) fn expiring(&self) -> impl Iterator<Item = (Timestamp, &Key)> {
         let references = self.by_term.iter().map_while(|(reference, keys)| match reference {
             Reference::Expiry(at) => Some((*at, keys)),
@@ -70,7 +70,7 @@ impl Objects {
         self.by_kind[&kind].len()
     }
 
-    /// The objects of a kind that `before` has otherwise, as they were and as they are.
+    /// The objects of a kind that changed since `before`, as pairs of old and new version.
     pub(crate) fn since<'a>(
         &'a self,
         before: &'a Self,

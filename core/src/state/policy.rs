@@ -1,4 +1,4 @@
-//! Workspaces, routes, failover and access: what is refused, and what is only odd.
+//! Validates workspaces, routes and policies: errors that reject a write, and warnings.
 
 use std::collections::BTreeSet;
 
@@ -38,7 +38,8 @@ impl State {
         Ok(())
     }
 
-    /// Refuses to delete what other objects name, where its absence would silently change them.
+    /// Rejects deleting an object that others refer to, if that would silently change their
+    /// meaning.
     pub(super) fn check_unused(&self, key: &Key) -> Result<(), ApplyError> {
         match key.kind {
             Kind::Cluster => self.check_cluster_unused(key, &cluster_name(&key.name)),
@@ -65,20 +66,20 @@ impl State {
         }
     }
 
-    /// The objects that name a cluster. Join tokens go with their cluster and do not count.
+    /// The objects that refer to a cluster, except join tokens, which are deleted with it.
     pub(super) fn cluster_referrers(&self, name: &ClusterName) -> Vec<String> {
         let keys = self.objects.referrers(&Reference::Cluster(name.clone())).map(Resource::key);
         keys.filter(|key| key.kind != Kind::JoinToken).map(|key| key.to_string()).collect()
     }
 
-    /// `oddities` as text.
+    /// Formats `field_warnings` as text.
     pub(super) fn warnings(&self, resource: &Resource) -> Vec<String> {
         let warnings = self.field_warnings(resource).into_iter();
         warnings.map(|(field, what)| format!("`{field}`: {what}")).collect()
     }
 
-    /// What is odd but allowed about an object, each with its field: it names what does not exist
-    /// (yet), or says what somebody else says too.
+    /// Warnings about a valid object, each with its field path: dangling references, and exports
+    /// that duplicate a cluster's own.
     pub(crate) fn field_warnings(&self, resource: &Resource) -> Vec<(String, String)> {
         let Some(namespace) = &resource.metadata.namespace else { return Vec::new() };
         let mut warnings = Vec::new();
@@ -114,7 +115,7 @@ impl State {
         warnings
     }
 
-    /// What is odd about the objects that stay when this one is gone.
+    /// Warnings about the objects that still refer to a deleted one.
     pub(super) fn warnings_of_removal(&self, key: &Key) -> Vec<String> {
         let (Kind::ServiceExport, Some(namespace)) = (key.kind, &key.namespace) else {
             return Vec::new();
@@ -130,7 +131,7 @@ impl State {
     }
 }
 
-/// Faults on demand end soon after they are written.
+/// Rejects injected faults that would last longer than `FAULT_TIME_MAX`.
 pub(super) fn check_fault_expiry(resource: &Resource, now: Timestamp) -> Result<(), ApplyError> {
     let Spec::TrafficPolicy(spec) = &resource.spec else { return Ok(()) };
     let latest = now.plus(limits::FAULT_TIME_MAX);
@@ -188,7 +189,7 @@ fn cross_namespace_error(key: &Key, field: String) -> ApplyError {
     ApplyError::Field { key: key.clone(), field, reason }
 }
 
-/// The services that an object names, each with the field that does.
+/// The services that an object refers to, each with its field path.
 pub(crate) fn service_refs(spec: &Spec, namespace: &Namespace) -> Vec<(String, ServiceName)> {
     let parent = |(at, parent): (usize, &ParentRef)| {
         (format!("spec.parentRefs[{at}]"), parent.service(namespace))
@@ -228,7 +229,7 @@ pub(crate) fn service_refs(spec: &Spec, namespace: &Namespace) -> Vec<(String, S
     }
 }
 
-/// The clusters that an object names, each with the field that does.
+/// The clusters that an object refers to, each with its field path.
 pub(super) fn cluster_refs(spec: &Spec) -> Vec<(String, &ClusterName)> {
     let listed = |field: &'static str, clusters| with_paths(format!("spec.{field}"), clusters);
     match spec {
@@ -247,7 +248,7 @@ pub(super) fn cluster_refs(spec: &Spec) -> Vec<(String, &ClusterName)> {
     }
 }
 
-/// The clusters that routes give a share.
+/// The clusters that a route's backends name.
 fn backend_clusters(rules: Vec<&[BackendRef]>) -> Vec<(String, &ClusterName)> {
     let backends = rules.into_iter().enumerate().flat_map(|(rule, backends)| {
         let backends = backends.iter().enumerate();
@@ -264,7 +265,7 @@ pub(super) fn workspace_refs(spec: &Spec) -> Vec<(String, &ResourceName)> {
     sources.flat_map(|(at, s)| with_paths(format!("{at}.workspaces"), &s.workspaces)).collect()
 }
 
-/// The callers whom a policy names, each with the field that does.
+/// A policy's `from` entries, each with its field path.
 fn sources(spec: &Spec) -> Vec<(String, &AccessSource)> {
     match spec {
         Spec::AccessPolicy(spec) => {

@@ -1,4 +1,4 @@
-//! What clusters report: accepted whole or refused whole, never in part.
+//! Validates and applies agents' reports. A report is accepted or rejected as a whole.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -14,14 +14,14 @@ use super::cluster::{ClusterRecord, ServiceRecord};
 use super::error::abbreviate;
 use super::{ApplyContext, ApplyError, Effect, State, Success, cluster_key, service_key};
 
-/// A report with its base resolved: what is new or differs, and what goes.
+/// A report resolved against its base: the upserts and removals to apply.
 struct ResolvedReport {
-    /// Sorted, each once.
+    /// Sorted and deduplicated.
     namespaces: Option<Vec<Namespace>>,
     gateways: Vec<GatewayAddress>,
     upserts: BTreeMap<ServiceName, ReportedService>,
     removals: BTreeSet<ServiceName>,
-    /// All of them.
+    /// The complete map, not a delta.
     virtual_ips: Option<Map<ServiceName, Vec<IpAddr>>>,
 }
 
@@ -80,7 +80,7 @@ impl State {
             if current.is_some_and(|current| current.service == reported) {
                 continue;
             }
-            // Endpoints of headless services come and go all the time; that is not worth history.
+            // Headless endpoints change constantly, so such changes are not audited.
             effect.audited |=
                 current.is_none_or(|current| !is_same_definition(&current.service, &reported));
             let since = current.and_then(|current| current.exported_since);
@@ -186,7 +186,7 @@ fn check(
         check_virtual_ips(cluster, virtual_ips)?;
     }
     if let Some(namespaces) = &resolved.namespaces {
-        // What stays fits the namespaces that were reported before.
+        // Unchanged services were already checked against the previous namespaces.
         let recheck_all = record.namespaces.as_ref() != Some(namespaces);
         let stays = |name: &&ServiceName| {
             !resolved.removals.contains(*name) && !resolved.upserts.contains_key(*name)
@@ -204,8 +204,8 @@ fn check(
     resolved.upserts.iter().try_for_each(|(name, service)| check_reported(cluster, name, service))
 }
 
-/// Whether a report may hold this service. An agent leaves out one that may not, because it would
-/// cost the whole report.
+/// Validates one reported service. Agents omit invalid services, because one of them would get the
+/// whole report rejected.
 pub fn check_reported(
     cluster: &ClusterName,
     name: &ServiceName,

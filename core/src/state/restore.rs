@@ -1,7 +1,7 @@
-//! What a restored or recovered state does about the changes that it has lost.
+//! Keeps service addresses stable after a restore or recovery has lost recent changes.
 //!
-//! Callers still hold the addresses of services that were created after the backup. The state
-//! gives new services addresses far from those, and takes back the ones that gateways tell it of.
+//! Callers still use the addresses of services that were created after the backup. The state
+//! allocates new addresses far from those, and adopts the old ones when gateways report them.
 
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, Revision, Timestamp};
@@ -13,7 +13,7 @@ use super::{ApplyContext, ApplyError, Effect, State, Success, service_key};
 use crate::limits;
 
 impl State {
-    /// To be called after `Action::Refound`; `kept` is the last revision before it.
+    /// Call after `Action::Refound`. `kept` is the last revision before it.
     pub fn reserve_lost_addresses(&mut self, kept: Revision) {
         let seed = self.revision.epoch;
         for cluster in self.vips.keys().cloned().collect::<Vec<_>>() {
@@ -32,7 +32,7 @@ impl State {
             && self.restored_from.is_some_and(|kept| kept < revision)
     }
 
-    /// To be called after the `Action::Refound` of a recovery, with the nodes that it removed.
+    /// Call after the `Action::Refound` of a recovery, with the nodes that it removed.
     pub fn dismiss(&mut self, lost: Vec<Member>, now: Timestamp) {
         if self.agreed >= Format::EIGHTH {
             self.dismissed.retain(|(_, since)| since.age(now) < limits::DISMISSAL_TIME_MAX);
@@ -40,7 +40,7 @@ impl State {
         }
     }
 
-    /// The nodes that must be told to stop if they come back: together they may be a quorum.
+    /// Removed nodes that must be stopped if they return, because they could form their own quorum.
     pub fn dismissed(&self, now: Timestamp) -> impl Iterator<Item = &Member> {
         let is_reused = |lost: &Member| self.members().any(|it| it.address == lost.address);
         let recent = self.dismissed.iter().filter(move |(lost, since)| {

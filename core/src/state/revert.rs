@@ -1,5 +1,5 @@
-//! Revert: a new revision in which every object is as it was at an earlier one. Undo: one change
-//! alone is taken back.
+//! Revert creates a revision in which every object is as it was at an earlier one. Undo reverts a
+//! single change.
 
 use rialto_types::api::ObjectChange;
 use rialto_types::error::{Code, Problem};
@@ -10,8 +10,8 @@ use super::command::Put;
 use super::{Action, ApplyContext, ApplyError, Effect, Precondition, State, Success, object};
 
 impl State {
-    /// Clusters are changed back but neither made nor unmade (an issuer's key is in no history),
-    /// and join tokens stay as they are: a used one must not become fresh again.
+    /// Clusters are reverted but never created or deleted, because the history has no CA keys. Join
+    /// tokens are skipped, so that a used token cannot become valid again.
     pub(super) fn revert(&mut self, to: Revision, at: ApplyContext) -> Result<Effect, ApplyError> {
         let oldest = self.history.floor();
         if to < oldest {
@@ -87,8 +87,8 @@ impl State {
 }
 
 impl State {
-    /// The write that takes back what `revision` changed, and nothing else: its object must be as
-    /// that change left it. Every member knows such writes, whatever its release.
+    /// The write that undoes only the change made at `revision`. The object must not have changed
+    /// since. The result is a plain put or delete, which nodes of every release can apply.
     pub fn undo(&self, revision: Revision) -> Result<Action, Problem> {
         let change = self.single_change(revision)?;
         let current = self.objects.get(&change.key);
@@ -117,7 +117,7 @@ impl State {
         }
     }
 
-    /// The one object that a revision changed, if that can be taken back.
+    /// The only object change of a revision, if it can be undone.
     fn single_change(&self, revision: Revision) -> Result<&ObjectChange, Problem> {
         let oldest = self.history.floor();
         if revision > self.revision {
@@ -144,8 +144,8 @@ impl State {
         Ok(change)
     }
 
-    /// Objects fitted each other at that revision, so they do again; what clusters report and which
-    /// addresses are in use is not set back.
+    /// Validates a reverted object against what a revert leaves alone: agents' reports and the
+    /// addresses in use. The objects were consistent with each other at that revision.
     fn check_against_clusters(&self, key: &Key, spec: &Spec) -> Result<(), ApplyError> {
         match spec {
             Spec::ServiceExport(spec) => self.check_agent_exports(key, &spec.clusters),
@@ -164,7 +164,7 @@ impl State {
     }
 }
 
-/// A used join token must not become fresh again.
+/// Join tokens are not revertible, so that a used token cannot become valid again.
 pub(super) fn is_revertible(key: &Key) -> bool {
     key.kind != Kind::JoinToken
 }

@@ -1,5 +1,5 @@
-//! Rollouts: each step is an ordinary shift, and the record of where it stands changes with it, in
-//! one command. So no leader can find the weights of one step beside the record of another.
+//! Rollout state. One command applies a step's weights and updates the rollout's record, so a new
+//! leader always finds the two consistent.
 
 mod service;
 
@@ -17,28 +17,28 @@ use self::service::RolloutScope;
 use super::shift::has_parent;
 use super::{Action, ApplyContext, ApplyError, Effect, State, Success};
 
-/// Before the service's name: who does what a rollout does by itself.
+/// Prefix of the actor of a rollout's automatic changes; the service's name follows.
 pub const ACTOR: &str = "rollout:";
 
-/// What is kept of a service's last rollout.
+/// The stored record of a service's latest rollout.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RolloutRecord {
-    /// Who is to get the traffic.
+    /// The backend that traffic moves to.
     pub to: BackendRef,
     pub plan: RolloutPlan,
     pub began: Revision,
     pub began_at: Timestamp,
-    /// The backends and weights from before.
+    /// The backends and weights before the rollout.
     pub before: Vec<BackendRef>,
     /// The route that is rewritten.
     route: Key,
-    /// The version in which the last step left a route that this rollout made.
+    /// If this rollout created the route, the route's version after the last step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     made: Option<Revision>,
-    /// The present step, the first being 1.
+    /// The current step, counted from 1.
     pub step: u32,
-    /// When the present step began; if it has ended, when it did.
+    /// When the current step began, or when the rollout ended.
     pub since: Timestamp,
     pub phase: RolloutPhase,
     /// Why it ended.
@@ -49,24 +49,24 @@ pub struct RolloutRecord {
     scope: Option<RolloutScope>,
 }
 
-/// What becomes of a rollout next.
+/// A state transition of a rollout.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub enum RolloutTransition {
-    /// The leader: this step begins.
+    /// From the leader: begin this step.
     Step(u32),
-    /// The leader: the last step held.
+    /// From the leader: the last step passed.
     Finish,
-    /// The leader: a guard broke.
+    /// From the leader: roll back, because a guard was violated or the deadline passed.
     GoBack { why: String },
-    /// The leader: somebody changed the weights by hand.
+    /// From the leader: abandon the rollout, because the weights were changed manually.
     GiveUp { why: String },
-    /// A person.
+    /// From a user: pause, resume or stop.
     Steer(RolloutControl),
 }
 
 impl RolloutRecord {
-    /// The share of `to` at the present step.
+    /// The percentage of traffic that `to` gets at the current step.
     pub fn percent(&self) -> u8 {
         let step = usize::try_from(self.step).unwrap_or(usize::MAX);
         self.plan.steps.get(step.saturating_sub(1)).copied().unwrap_or_default()
@@ -85,13 +85,13 @@ impl RolloutRecord {
         self.scope.as_ref().map(|scope| scope.deadline)
     }
 
-    /// When the deadline of the present step began to run: with the step, or after a pause.
+    /// When the current step's deadline began to run: at its start, or after the last pause.
     pub fn running_since(&self) -> Timestamp {
         let resumed = self.scope.as_ref().and_then(|scope| scope.resumed);
         resumed.map_or(self.since, |resumed| resumed.max(self.since))
     }
 
-    /// The weights of a rule at the present step: the others divide the rest as they did before.
+    /// A rule's weights at the current step. The other backends share the rest in their old ratio.
     fn step_weights(&self, before: &[BackendRef]) -> Vec<BackendRef> {
         let percent = u64::from(self.percent());
         let others = before.iter().filter(|backend| !is_same(backend, &self.to));
@@ -107,7 +107,7 @@ impl RolloutRecord {
     }
 }
 
-/// The same shares in small numbers, of a hundred where that is possible.
+/// Reduces weights to small numbers in the same ratio, summing to 100 where possible.
 fn normalize_weights(mut weights: Vec<u64>) -> Vec<u32> {
     let divisor = weights.iter().fold(0, |one, other| greatest_common_divisor(one, *other)).max(1);
     let total = weights.iter().sum::<u64>() / divisor;
@@ -140,12 +140,12 @@ impl State {
         self.rollouts.get(service)
     }
 
-    /// Those that have ended and are remembered included.
+    /// All rollouts, including recently finished ones.
     pub fn rollouts(&self) -> impl Iterator<Item = (&ServiceName, &RolloutRecord)> {
         self.rollouts.iter()
     }
 
-    /// Who changed the weights since the last step, if somebody did.
+    /// Describes who changed the weights manually since the last step, if anyone did.
     pub fn manual_change(&self, service: &ServiceName) -> Option<String> {
         let rollout = self.rollouts.get(service)?;
         if self.has_expected_weights(service, rollout) {
@@ -169,7 +169,7 @@ impl State {
         })
     }
 
-    /// What a person's word about a service's rollout is as a command.
+    /// Builds the command for a user's request to pause, resume or stop a service's rollout.
     pub fn steer(
         &self,
         service: &ServiceName,
@@ -230,7 +230,7 @@ impl State {
         Ok(effect)
     }
 
-    /// In the words of a shift, which is refused for the same.
+    /// The rejection that a plain shift of this service would get.
     fn why_not_shiftable(&self, parent: &ServiceName, at: ApplyContext) -> ApplyError {
         let own = BackendRef::new(parent.name.clone(), 1);
         let shifted = self.clone().split_traffic(
@@ -244,7 +244,7 @@ impl State {
         shifted.err().unwrap_or_else(fallback)
     }
 
-    /// An ordinary shift to the weights of the present step.
+    /// Shifts traffic to the weights of the current step.
     fn apply_step(
         &mut self,
         parent: &ServiceName,
@@ -258,7 +258,7 @@ impl State {
         Ok(self.split_traffic(parent, &weights_by_name(&backends), backends, at)?.audited())
     }
 
-    /// Forgets the one that ended first, if there are too many.
+    /// At `ROLLOUTS_MAX`, evicts the rollout that finished first.
     fn make_room_for_rollout(&mut self, parent: &ServiceName) -> Result<(), ApplyError> {
         if self.rollouts.len() < limits::ROLLOUTS_MAX || self.rollouts.contains_key(parent) {
             return Ok(());
@@ -295,7 +295,7 @@ impl State {
                     return Err(stale_transition(parent));
                 }
                 (rollout.step, rollout.since) = (step, at.proposed_at);
-                // A route that people changed is theirs, and stays when the rollout goes back.
+                // A rollback keeps a route that a user has edited.
                 let is_ours = self.is_untouched(&rollout);
                 let effect = self.apply_step(parent, &rollout, at)?;
                 rollout.made = is_ours.then_some(at.revision);
@@ -346,7 +346,7 @@ impl State {
         Ok(effect)
     }
 
-    /// A rollout that has ended takes no other order.
+    /// Deletes a finished rollout's record on a stop request, and rejects any other transition.
     fn remove_finished(
         &mut self,
         parent: &ServiceName,
@@ -360,14 +360,14 @@ impl State {
         Ok(Effect::new(Success::Accepted, history_summary(parent, ended, "is forgotten")).audited())
     }
 
-    /// Whether the rollout made its route, and nobody changed it since.
+    /// Whether the rollout created its route and nobody has edited it since.
     fn is_untouched(&self, rollout: &RolloutRecord) -> bool {
         let current = self.objects.get(&rollout.route);
         let version = current.and_then(|current| current.metadata.resource_version);
         rollout.made.is_some() && version == rollout.made
     }
 
-    /// A route that the rollout made, and nobody changed since, goes.
+    /// Restores the old weights, or deletes the route if the rollout created it and it is unedited.
     fn roll_back(
         &mut self,
         parent: &ServiceName,
@@ -386,7 +386,7 @@ impl State {
 }
 
 impl RolloutRecord {
-    /// At its first step.
+    /// Creates a rollout at its first step.
     fn new(
         parent: &ServiceName,
         to: BackendRef,
@@ -417,7 +417,7 @@ impl RolloutRecord {
         self.phase = RolloutPhase::Running;
     }
 
-    /// Gives what the history says of it.
+    /// Ends the rollout and returns the text for the history.
     fn end(&mut self, phase: RolloutPhase, what: &str, why: String, at: ApplyContext) -> String {
         let summary = format!("{what}: {why}");
         (self.phase, self.since, self.why) = (phase, at.proposed_at, Some(why));
@@ -425,7 +425,7 @@ impl RolloutRecord {
     }
 }
 
-/// The backends that get traffic, in an order of their own.
+/// The backends with a non-zero weight, sorted for comparison.
 fn serving(backends: &[BackendRef]) -> Vec<(&ResourceName, Option<&ClusterName>, u32)> {
     let serving = backends.iter().filter(|backend| backend.weight > 0);
     let mut serving: Vec<_> =

@@ -1,4 +1,4 @@
-//! Replacing a CA or the sealing key. `crate::rotation` decides when a CA may move on.
+//! Rotates a CA or the sealing key. `crate::rotation` decides when a CA rotation may advance.
 //!
 //! ```text
 //! (request) ──▶ Requested ──import──▶ Distributing ──switch──▶ Renewing ──finish──▶ done
@@ -15,27 +15,27 @@ use serde::{Deserialize, Serialize};
 use super::trust::SealedCa;
 use super::{ApplyContext, ApplyError, Effect, State, Success, cluster_key};
 
-/// A rotation that is under way.
+/// A CA rotation in progress.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct CaRotation {
     pub phase: RotationPhase,
     /// The revision that began this phase.
     pub since: Revision,
-    /// The CA that does not sign. While it is only requested, its certificate is empty.
+    /// The CA that is not signing. Its certificate is empty in the `Requested` phase.
     pub other: SealedCa,
 }
 
 /// The CAs of one trust domain.
 #[derive(Debug, Clone, Copy)]
 pub struct DomainCas<'a> {
-    /// The one that signs.
+    /// The signing CA.
     pub issuer: &'a SealedCa,
     pub rotation: Option<&'a CaRotation>,
 }
 
 impl<'a> DomainCas<'a> {
-    /// The signing CA first.
+    /// The CAs that components trust, signing CA first.
     pub fn trusted(self) -> impl Iterator<Item = &'a SealedCa> {
         let rotation = self.rotation.filter(|it| it.phase != RotationPhase::Requested);
         [self.issuer].into_iter().chain(rotation.map(|it| &it.other))
@@ -50,7 +50,7 @@ impl<'a> DomainCas<'a> {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub enum RotationAction {
-    /// Keeps a key until its certificate is signed.
+    /// Stores a new CA's key until its certificate has been signed externally.
     Request(SealedCa),
     /// Begins to trust a new CA.
     Distribute(SealedCa),
@@ -63,11 +63,11 @@ pub enum RotationAction {
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Reseal {
-    /// Names the new sealing key.
+    /// The id of the new sealing key.
     pub seal: String,
     /// The Raft ids of the nodes that have stored it.
     pub members: Vec<u64>,
-    /// Each key as it is sealed now, and as it is sealed with the new key.
+    /// Maps each key as it is sealed now to the same key sealed with the new sealing key.
     pub keys: BTreeMap<String, String>,
 }
 
@@ -94,13 +94,13 @@ impl State {
         }
     }
 
-    /// Those of the control plane, then those of each cluster.
+    /// The CAs of the control plane, then those of each cluster.
     pub fn authorities(&self) -> impl Iterator<Item = (Option<&ClusterName>, DomainCas<'_>)> {
         let own = self.authority(None).map(|authority| (None, authority));
         own.into_iter().chain(self.clusters().map(|view| (Some(view.name), view.authority())))
     }
 
-    /// Names the sealing key in use; `None` for the federation's first one.
+    /// The id of the current sealing key; `None` for the federation's first one.
     pub fn seal(&self) -> Option<&str> {
         self.federation()?.issuer.seal.as_deref()
     }
@@ -178,7 +178,7 @@ impl State {
     }
 }
 
-/// The CAs of a trust domain after an order.
+/// The CAs of a trust domain after a rotation action.
 struct RotationResult {
     summary: String,
     issuer: SealedCa,

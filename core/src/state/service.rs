@@ -1,4 +1,5 @@
-//! Services: who has them, who exports them, what all clusters together say, virtual IPs.
+//! Services across clusters: where they exist, who exports them, their merged definitions and their
+//! virtual IPs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -14,7 +15,7 @@ use super::merge::{ClusterExport, Definition, merge};
 use super::{ApplyError, Effect, State, service_key, vip};
 
 impl State {
-    /// Everything that all clusters together say of a service, but for its health.
+    /// A service's status, merged from all clusters, without endpoint health.
     pub fn service_status(&self, service: &ServiceName) -> Option<ServiceStatus> {
         if !self.holders.contains_key(service) {
             return None;
@@ -49,7 +50,7 @@ impl State {
         })
     }
 
-    /// The virtual IPs by which workloads of a cluster reach a service, first IPv4.
+    /// The virtual IPs at which a cluster's workloads reach a service, IPv4 first.
     pub fn virtual_ips(&self, service: &ServiceName, cluster: &ClusterName) -> Vec<IpAddr> {
         if let Some(reported) = self.reported_vips(cluster) {
             return reported.get(service).cloned().unwrap_or_default();
@@ -60,8 +61,8 @@ impl State {
         }
     }
 
-    /// By port, where the gateways of a cluster listen for a service; empty where they listen on
-    /// its virtual IPs.
+    /// Maps each service port to the port on which a cluster's gateways listen for it. Empty if
+    /// they listen on the service's virtual IPs.
     pub fn gateway_ports(
         &self,
         service: &ServiceName,
@@ -71,12 +72,13 @@ impl State {
         table.map(|table| table.gateway_ports(service)).unwrap_or_default()
     }
 
-    /// Whether a cluster's platform gives the virtual IPs: its agent writes imports into it.
+    /// Whether the cluster's platform allocates the virtual IPs, in which case its agent writes
+    /// imports.
     pub(crate) fn has_own_virtual_ips(&self, cluster: &ClusterName) -> bool {
         self.reported_vips(cluster).is_some()
     }
 
-    /// The virtual IPs that a cluster's platform gave, if it does.
+    /// The virtual IPs that the cluster's platform allocated, if it allocates them.
     pub(super) fn reported_vips(
         &self,
         cluster: &ClusterName,
@@ -110,13 +112,13 @@ impl State {
         })
     }
 
-    /// The services that some cluster has.
+    /// All services that exist in any cluster.
     pub(crate) fn services(&self) -> impl Iterator<Item = &ServiceName> {
         self.holders.keys()
     }
 
-    /// The clusters that have a service, each with who exports it there, and what their exports,
-    /// or the holdings where nobody exports it, make of it together.
+    /// The clusters that have a service, each with the owner of its export there, and the merged
+    /// definition. If no cluster exports the service, its unexported definitions are merged.
     pub(crate) fn clusters_and_definition(
         &self,
         service: &ServiceName,
@@ -168,7 +170,8 @@ impl State {
         holders.iter().filter_map(export).collect()
     }
 
-    /// What the export of a service that nobody exports would be made of.
+    /// Treats every cluster's copy of an unexported service as an export, so that they can be
+    /// merged.
     fn implied_exports(&self, service: &ServiceName) -> Vec<ClusterExport<'_>> {
         let holders = self.holders.get(service).into_iter().flatten();
         let holding = |cluster: &ClusterName| {
@@ -180,8 +183,8 @@ impl State {
         holders.filter_map(holding).collect()
     }
 
-    /// Refuses a write to what a cluster's own registry states: an export of `key`'s service for
-    /// one of `clusters`, or for any if that is empty.
+    /// Rejects a ServiceExport for a cluster whose own registry already exports the service. An
+    /// empty `clusters` means all clusters.
     pub(super) fn check_agent_exports(
         &self,
         key: &Key,
@@ -197,7 +200,7 @@ impl State {
         Err(ApplyError::NotOwner { key: key.clone(), owner })
     }
 
-    /// The clusters for which an object exports what their own registry exports.
+    /// The clusters in `spec` whose own registry also exports the service.
     pub(super) fn exported_twice(
         &self,
         service: &ServiceName,
@@ -211,7 +214,7 @@ impl State {
         })
     }
 
-    /// A written ServiceExport changes the service of its name.
+    /// If `key` is a ServiceExport, marks the service of the same name as changed.
     pub(super) fn touch_exported(&self, key: &Key, effect: &mut Effect) {
         let (Kind::ServiceExport, Some(namespace)) = (key.kind, &key.namespace) else { return };
         let service = ServiceName::new(namespace.clone(), key.name.clone());
@@ -229,9 +232,9 @@ impl State {
         }
     }
 
-    /// Binds and releases virtual IPs after a change of `services`; gives those whose addresses
-    /// changed. An address is given at the first export anywhere, and kept while any cluster has
-    /// the service.
+    /// Allocates and releases virtual IPs after `services` changed, and returns the services whose
+    /// addresses changed. A service gets an address when it is first exported anywhere, and keeps
+    /// it while any cluster has the service.
     pub(super) fn reconcile_vips(
         &mut self,
         services: &BTreeSet<ServiceName>,

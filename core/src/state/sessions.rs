@@ -1,4 +1,4 @@
-//! Sessions of browsers that were ended before their time, so that no member takes their cookies.
+//! Revoked browser sessions, replicated so that no node accepts their cookies.
 
 use std::collections::BTreeMap;
 
@@ -8,14 +8,15 @@ use serde::{Deserialize, Serialize};
 
 use super::{Effect, State, Success};
 
-/// Which cookies are no longer good, though they have not expired.
+/// Sessions that were signed out before they expired.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct RevokedSessions {
-    /// When each would have expired, by what tells it from every other. Kept until it must give
-    /// way: members' clocks differ, so time alone makes none of them forgettable.
+    /// Expiry times by session id. Entries are evicted only at the size limit, never by time,
+    /// because the nodes' clocks differ.
     sessions: BTreeMap<String, Timestamp>,
-    /// What expires no later than this has ended, too: how the bound is kept.
+    /// Sessions that expire at or before this time also count as revoked. This limits the map's
+    /// size.
     until: Timestamp,
 }
 
@@ -28,8 +29,8 @@ impl RevokedSessions {
         expires <= self.until || self.sessions.contains_key(id)
     }
 
-    /// Beyond the bound those that expire first are forgotten, and all that expire no later with
-    /// them ended: whoever signed in that long ago signs in again.
+    /// Over the size limit, evicts the entries that expire first and revokes every session that
+    /// expires no later. Those users must sign in again.
     fn insert(&mut self, id: String, expires: Timestamp) {
         self.sessions.insert(id, expires);
         if self.sessions.len() > limits::SESSIONS_ENDED_MAX {
@@ -41,7 +42,7 @@ impl RevokedSessions {
 }
 
 impl State {
-    /// Whether a session that has not expired was ended by signing out.
+    /// Whether an unexpired session was signed out.
     pub fn is_session_ended(&self, id: &str, expires: Timestamp) -> bool {
         self.ended.contains(id, expires)
     }

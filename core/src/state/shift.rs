@@ -1,4 +1,4 @@
-//! Shifts: a service's traffic is divided between backends by rewriting its routes in one command.
+//! Traffic shifts: one command rewrites a service's routes to split its traffic between backends.
 
 mod end;
 pub(super) mod rules;
@@ -18,7 +18,7 @@ pub use end::{Unshift, UnshiftScope, unshift};
 pub use service::ShiftProposal;
 
 impl State {
-    /// Whether a shift names clusters that export the service, and no service of such names.
+    /// Whether the names in `weights` are clusters that export the service, rather than services.
     pub fn names_clusters(
         &self,
         parent: &ServiceName,
@@ -28,7 +28,7 @@ impl State {
         let is_cluster = |(name, weight): (&ResourceName, &u32)| {
             let service = ServiceName::new(parent.namespace.clone(), name.clone());
             let is_it = |cluster: &ClusterName| cluster.as_str() == name.as_str();
-            // Who is to get nothing may have stopped to export it.
+            // A cluster with weight 0 may have stopped exporting the service.
             let is_known =
                 exporters.keys().any(is_it) || (*weight == 0 && self.clusters.keys().any(is_it));
             is_known && !self.is_exported(&service)
@@ -36,7 +36,7 @@ impl State {
         !weights.is_empty() && weights.iter().all(is_cluster)
     }
 
-    /// The backends that the names stand for: services, or this service in clusters.
+    /// Resolves names to backends: either services, or this service in the named clusters.
     pub(super) fn resolve_backends(
         &self,
         parent: &ServiceName,
@@ -50,8 +50,8 @@ impl State {
         weights.iter().map(share).collect()
     }
 
-    /// Whether each backend that is to serve is exported somewhere: one wrong word would take its
-    /// share of the service down. Asked before a shift is proposed, not when it is applied.
+    /// Checks that every weighted backend is exported, because a typo would fail its share of the
+    /// traffic. Runs before a shift is proposed, not when it is applied.
     pub fn check_shift(
         &self,
         parent: &ServiceName,
@@ -99,7 +99,8 @@ pub(super) fn has_parent(route: &Resource, parent: &ServiceName) -> bool {
     route.parents().iter().any(|reference| reference.service(namespace) == *parent)
 }
 
-/// The fresh shares; those of backends that are held keep what else is said of them.
+/// Returns the `new` backends. Those already in `current` keep their other fields, such as the
+/// port.
 pub(super) fn with_weights(current: &[BackendRef], new: Vec<BackendRef>) -> Vec<BackendRef> {
     let new = new.into_iter().map(|new| {
         let is_same =

@@ -1,7 +1,7 @@
-//! Who is trusted: the federation's root, issuers, members, join tokens.
+//! Trust state: the federation's identity, its CAs, control plane membership and join tokens.
 //!
-//! Issuer keys are here only sealed; `core` neither opens nor shows them, and no history, document
-//! or log holds one.
+//! CA keys are stored only in sealed (encrypted) form. `core` never opens them, and they appear in
+//! no history entry, document or log message.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,13 +19,13 @@ use super::command::{Bootstrap, RedeemToken};
 use super::rotation::CaRotation;
 use super::{ApplyContext, ApplyError, Effect, State, Success};
 
-/// The issuer of a trust domain.
+/// The CA of a trust domain.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct SealedCa {
-    /// The private key, sealed by the members' key file; base64.
+    /// The private key, encrypted with the nodes' sealing key, in base64.
     pub sealed_key: String,
-    /// The certificate, the anchor of the trust domain; DER in base64.
+    /// The CA certificate, which is the domain's trust anchor; DER in base64.
     pub certificate: String,
     /// Which sealing key opens `sealed_key`; `None` for the federation's first one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -38,12 +38,12 @@ impl fmt::Debug for SealedCa {
     }
 }
 
-/// What the first command of a federation fixes.
+/// The federation's identity, set by the bootstrap command.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct FederationRecord {
     pub id: String,
-    /// The issuer of the control plane's own trust domain.
+    /// The CA of the control plane's own trust domain.
     pub issuer: SealedCa,
     /// SHA-256 of the administrator's token, in hex.
     pub admin_token_hash: String,
@@ -72,7 +72,7 @@ impl fmt::Debug for FederationRecord {
     }
 }
 
-/// A member of the control plane.
+/// A Raft member: one control plane node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Member {
@@ -95,19 +95,19 @@ impl State {
         self.members.get(&raft_id)
     }
 
-    /// The highest Raft id that a member has or had.
+    /// The highest Raft id ever assigned.
     pub fn last_raft_id(&self) -> u64 {
         let current = self.members.last_key_value().map_or(0, |(id, _)| *id);
         current.max(self.last_gone)
     }
 
-    /// Whether the Raft id was a member's, and is nobody's any more.
+    /// Whether the Raft id is retired and can no longer be assigned.
     pub fn is_retired(&self, raft_id: u64) -> bool {
         raft_id <= self.last_gone && !self.members.contains_key(&raft_id)
     }
 
-    /// A join token as redeeming it would find it at `now`, without redeeming it: what fails here
-    /// need not be proposed.
+    /// Validates a join token at `now` without redeeming it, so that an invalid one is rejected
+    /// before a command is proposed.
     pub fn check_token(
         &self,
         name: &ResourceName,
@@ -151,17 +151,17 @@ impl State {
         Ok(Effect::new(Success::Accepted, summary).audited())
     }
 
-    /// Sessions of the page end with the token: their keys are made of it.
+    /// This also ends all web UI sessions, whose keys are derived from the token.
     pub(super) fn replace_token(&mut self, admin_token_hash: String) -> Effect {
-        // Nobody has a token before there is a federation.
+        // No token exists before bootstrap.
         if let Some(federation) = &mut self.federation {
             federation.admin_token_hash = admin_token_hash;
         }
         Effect::new(Success::Accepted, "replaced the administrator's token".into()).audited()
     }
 
-    /// Whether a member may be entered so, or changed to that: asked before a token is used up for
-    /// it, and when it is written.
+    /// Checks that a member may be added or updated. Runs before its join token is consumed, and
+    /// again when the command is applied.
     pub fn check_member(&self, member: &Member) -> Result<(), ApplyError> {
         let Member { raft_id, name, .. } = member;
         if let Some(current) = self.members.values().find(|current| current.name == *name)
@@ -171,7 +171,7 @@ impl State {
             return Err(ApplyError::MemberTaken { name, stated, held: current });
         }
         match self.members.get(raft_id) {
-            // Two that join in one moment want the same id; the second one must not take it over.
+            // Two nodes that join concurrently pick the same id. The second must not take it over.
             Some(current) if current.name != *name => {
                 let (name, current) = (name.clone(), current.name.clone());
                 Err(ApplyError::RaftIdTaken { name, raft_id: *raft_id, held: current })
@@ -209,8 +209,8 @@ impl State {
     }
 
     pub(super) fn restore(&mut self, member: Member) -> Effect {
-        // Older releases do not know who is gone. No log has this command, so that no other
-        // release applies it with a format of its own.
+        // Older releases cannot read retired ids. This command is never in a log, so no other
+        // release applies it with a different `Format::OWN`.
         if self.stored_format() < Format::THIRD {
             self.agreed = Format::CURRENT;
         }
@@ -285,7 +285,7 @@ impl State {
         Ok(effect)
     }
 
-    /// Drops tokens that ended long ago. Until then they are kept, so that a late client learns
+    /// Deletes tokens that expired long ago. They are kept until then so that a late client learns
     /// whether its token was used or has expired.
     fn prune_tokens(&mut self, now: Timestamp) -> Vec<Key> {
         let tokens = self.objects.expiring();

@@ -1,16 +1,17 @@
-//! Up to which format the members may store.
+//! Tracks the newest format that the control plane may store.
 
 use rialto_types::format::Format;
 
 use super::{Effect, State, Success};
 
 impl State {
-    /// The format from which there is no way back, whether or not anything uses it.
+    /// The format below which a downgrade is impossible, whether or not anything uses it.
     pub fn agreed_format(&self) -> Format {
         self.agreed
     }
 
-    /// The format of the state's bytes. Releases that agreed on none show theirs by what is in use.
+    /// The format of the encoded state. For releases that recorded none, it follows from the
+    /// features in use.
     pub fn stored_format(&self) -> Format {
         if self.agreed == Format::CURRENT { self.agreed } else { self.agreed.max(self.format()) }
     }

@@ -1,9 +1,9 @@
-//! Virtual IPs of one cluster: one per service and family, stable, rested before reuse. Gateway
-//! ports are numbers of the same kind of table, one per service port.
+//! Allocates a cluster's virtual IPs: one per service and IP family, stable, and quarantined before
+//! reuse. The same table type allocates gateway ports, one per service port.
 //!
-//! A binding is a number; the addresses are that number counted from the start of the cluster's
-//! ranges, so that both families go together. Number 0 and the last one (network and broadcast) are
-//! never given. Numbers are given in a circle, so that a freed one comes round as late as possible.
+//! A binding is an offset into the cluster's IPv4 and IPv6 ranges, so both addresses are allocated
+//! together. Offset 0 and the last one (network and broadcast) are never used. Allocation is
+//! round-robin, so a released offset is reused as late as possible.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -26,15 +26,15 @@ pub fn capacity(spec: &ClusterSpec) -> u64 {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[serde(bound(serialize = "K: Ord + Serialize", deserialize = "K: Ord + Deserialize<'de>"))]
 pub(super) struct Allocator<K> {
-    /// The number given last; the search for a free one starts after it.
+    /// The last number allocated. The search for a free one starts after it.
     last: u64,
     bindings: Map<K, Binding>,
-    /// Those that found no free number.
+    /// Keys that are waiting because no number was free.
     starved: BTreeSet<K>,
     /// Derived: the numbers of all bindings.
     #[serde(skip)]
     used: Map<u64, ()>,
-    /// Derived: the bindings that rest, in the order in which their rest began.
+    /// Derived: the quarantined bindings, in order of release.
     #[serde(skip)]
     resting: Map<(Timestamp, K), ()>,
 }
@@ -55,13 +55,13 @@ impl<K> Default for Allocator<K> {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct Binding {
     number: u64,
-    /// When the last cluster gave the service up; the address rests from then on.
+    /// When the last cluster removed the service. The address is quarantined from then on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     released_at: Option<Timestamp>,
 }
 
 impl Allocator<ServiceName> {
-    /// The addresses of a service, first IPv4.
+    /// The addresses of a service, IPv4 first.
     pub(super) fn addresses(&self, service: &ServiceName, spec: &ClusterSpec) -> Vec<IpAddr> {
         let Some(number) = self.number(service) else { return Vec::new() };
         let low = u32::try_from(number).expect("a number is below the IPv4 range's size");
@@ -72,7 +72,7 @@ impl Allocator<ServiceName> {
 }
 
 impl Allocator<PortKey> {
-    /// Where gateways listen for the ports of a service, by port.
+    /// Maps each port of a service to the port on which gateways listen for it.
     pub(super) fn gateway_ports(&self, service: &ServiceName) -> BTreeMap<u16, u16> {
         let bound = self.ports(service).filter(|(_, it)| it.released_at.is_none());
         let port = |binding: &Binding| {
@@ -82,7 +82,8 @@ impl Allocator<PortKey> {
         bound.map(|(key, binding)| (key.port, port(binding))).collect()
     }
 
-    /// Binds `wanted` and lets every other port of the service rest; says whether anything changed.
+    /// Binds the `wanted` ports and releases the service's others. Returns whether anything
+    /// changed.
     pub(super) fn set(
         &mut self,
         service: &ServiceName,
@@ -148,7 +149,7 @@ impl<K: Ord + Clone> Allocator<K> {
         binding.released_at.is_none().then_some(binding.number)
     }
 
-    /// Those of which `before` says something else.
+    /// The keys whose bindings changed since `before`.
     pub(super) fn since<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = &'a K> {
         self.bindings.since(&before.bindings).into_iter().map(|binding| binding.key)
     }
@@ -165,7 +166,7 @@ impl<K: Ord + Clone> Allocator<K> {
         self.starved.iter()
     }
 
-    /// Gives the service a number if it has none; says whether anything changed.
+    /// Allocates a number if the key has none. Returns whether anything changed.
     pub(super) fn bind(&mut self, key: &K, capacity: u64, now: Timestamp) -> bool {
         if let Some(binding) = self.bindings.get_mut(key) {
             let Some(since) = binding.released_at.take() else { return false };
@@ -183,7 +184,7 @@ impl<K: Ord + Clone> Allocator<K> {
         true
     }
 
-    /// Lets the service's number rest: no cluster has the service any more.
+    /// Releases the key's number into quarantine. Returns whether anything changed.
     pub(super) fn release(&mut self, key: &K, now: Timestamp) -> bool {
         let was_waiting = self.starved.remove(key);
         let Some(binding) = self.bindings.get_mut(key) else { return was_waiting };
@@ -195,15 +196,16 @@ impl<K: Ord + Clone> Allocator<K> {
         true
     }
 
-    /// Continues to give numbers far from where it left off: the next ones may have been given to
-    /// services that a restored state does not know. `draw` makes two restores differ.
+    /// Moves the allocation cursor far ahead, because the next numbers may belong to services that
+    /// a restored state does not know. `seed` makes two restores differ.
     pub(super) fn skip_ahead(&mut self, capacity: u64, seed: u64) {
         let spread = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) % (capacity / 4).max(1);
         self.last = (self.last + capacity / 2 + spread) % capacity.max(1);
     }
 
-    /// Gives `key` a number that it had before a restore, if that is free. For a service that no
-    /// cluster has reported again yet, the number rests. Returns whether anything changed.
+    /// Gives `key` the number that it had before a restore, if that is free. The number is
+    /// quarantined if no cluster has reported the service again yet. Returns whether anything
+    /// changed.
     pub(super) fn adopt(&mut self, key: &K, number: u64, capacity: u64, now: Timestamp) -> bool {
         if !(1..=capacity).contains(&number) || self.used.contains_key(&number) {
             return false;
@@ -221,7 +223,7 @@ impl<K: Ord + Clone> Allocator<K> {
         true
     }
 
-    /// The service needs no address, but keeps the one that it may have.
+    /// Stops waiting for a number. An existing binding is kept.
     pub(super) fn stop_waiting(&mut self, key: &K) -> bool {
         self.starved.remove(key)
     }

@@ -20,7 +20,7 @@ const CLUSTERS: [&str; 3] = ["east", "west", "vms"];
 const NAMES: [&str; 3] = ["a", "b", "c"];
 const PORTS: [&str; 4] = ["web:http:80", "web:http:81", "web:tcp:80", "db:tcp:81"];
 
-/// One step: how long before it, and what happens.
+/// One step of a history: a delay, then an operation.
 #[derive(Debug, Clone)]
 pub(crate) struct RandomStep {
     pub(crate) wait_s: u64,
@@ -30,9 +30,9 @@ pub(crate) struct RandomStep {
 #[derive(Debug, Clone)]
 pub(crate) enum RandomOp {
     Act(Box<Action>),
-    /// A full report; the session numbers it.
+    /// A full report, numbered when it is applied.
     Report(usize, BTreeMap<ServiceName, ReportedService>),
-    /// Back by so many revisions.
+    /// Reverts this many revisions.
     Revert(u64),
 }
 
@@ -177,7 +177,7 @@ fn service(name: &str) -> ServiceName {
     service_name(name)
 }
 
-/// Runs one step; the agents' numbering follows the log's.
+/// Runs one step. Reports use the log's applied index as their revision.
 pub(crate) fn run(session: &mut StateFixture, step: &RandomStep) -> ApplyResult {
     session.now = session.now.plus(std::time::Duration::from_secs(step.wait_s));
     let action = match &step.op {

@@ -1,4 +1,4 @@
-//! The language of the transcripts about the state: one command, one answer.
+//! The transcript commands that change and query the replicated state.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,7 +24,8 @@ use crate::state::shift::ShiftProposal;
 use crate::state::trust::{Member, SealedCa};
 use crate::state::{Action, ApplyResult, Command, Precondition, State, codec};
 
-/// A state and the hand that writes to it. Time stands at 1970-01-01 until `wait` moves it.
+/// A state machine and a client that writes to it. The clock starts at 1970-01-01 and advances only
+/// with `wait`.
 pub(crate) struct StateFixture {
     pub(crate) state: State,
     pub(crate) now: Timestamp,
@@ -380,7 +381,7 @@ fn put(rest: &str) -> Action {
     Action::Put(Box::new(Put { resource, precondition: precondition(&flags), fresh_issuer }))
 }
 
-/// Writes out `@NAME`, `@NAME:PORT` and `@NAME*WEIGHT`: references to a ServiceImport.
+/// Expands `@NAME`, `@NAME:PORT` and `@NAME*WEIGHT` into references to a ServiceImport.
 fn expand(text: &str) -> String {
     let mut parts = text.split('@');
     let mut out: String = parts.next().unwrap_or_default().into();
@@ -489,9 +490,9 @@ fn reported(cluster: &ClusterName, words: &[&str]) -> ReportedService {
     }
 }
 
-/// The export's object: `since=SECONDS`, `port=[NAME:]PROTOCOL:NUMBER[:APP]` of what gateways do
-/// not carry, `affinity=SECONDS`, `family=IPv4`, `label=KEY:VALUE`, `annotation=KEY:VALUE`,
-/// `policy=TEXT`, `distribution=TEXT`.
+/// Parses the export's object: `since=SECONDS`, `port=[NAME:]PROTOCOL:NUMBER[:APP]` for ports that
+/// gateways do not proxy, `affinity=SECONDS`, `family=IPv4`, `label=KEY:VALUE`,
+/// `annotation=KEY:VALUE`, `policy=TEXT`, `distribution=TEXT`.
 fn object_of(ports: &[ServicePort], words: &[&str]) -> ReportedExport {
     let mut since = Timestamp::default();
     let mut traits = ImportProperties {
@@ -532,7 +533,7 @@ fn stated_port(text: &str) -> ImportPort {
     }
 }
 
-/// A word of the vocabulary, such as `UDP`.
+/// Parses an enum value, such as `UDP`.
 fn parse_enum<T: serde::de::DeserializeOwned>(text: &str) -> T {
     serde_json::from_value(text.into()).expect("a word of the vocabulary")
 }
@@ -615,7 +616,7 @@ fn service(status: &ServiceStatus) -> String {
     text
 }
 
-/// A value as a person writes it, keys sorted whatever the map's order, nulls left out.
+/// Formats a value in YAML flow style, with sorted keys and without nulls.
 fn flow(value: &Value) -> String {
     match value {
         Value::Object(map) => {

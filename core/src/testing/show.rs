@@ -1,4 +1,4 @@
-//! Views in a few lines each, for transcripts.
+//! The transcript commands that render the web UI's views as text.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ use crate::view::{
     self, Catalog, ClusterPageQuery, FederationView, LevelHistory, ViewLiveness, ViewMetrics,
 };
 
-/// A federation and what one member hears of it.
+/// A federation's state, with one control plane node's liveness data and metrics.
 #[derive(Default)]
 pub(crate) struct ViewFixture {
     session: StateFixture,
@@ -31,7 +31,7 @@ pub(crate) struct ViewFixture {
 }
 
 impl ViewFixture {
-    /// Does or asks what the line says; what is not about views is the state's own language.
+    /// Runs one command. Commands that are not about views go to the state fixture.
     pub(crate) fn run(&mut self, line: &str) -> String {
         let words: Vec<&str> = line.split_whitespace().collect();
         match words[..] {

@@ -1,16 +1,16 @@
-//! Runs the transcripts of `testdata/`: commands above a line, what they answer below it.
+//! Runs the transcripts in `testdata/`: commands above a separator line, their output below it.
 //!
-//! A file is a story for people and a test. Lines that start with `#` are comment; a line that
-//! starts with a space continues the command above it. Below the line stands each command again,
-//! after `>`, with its answer. `UPDATE_EXPECT=1 cargo test` rewrites what stands below; the diff is
-//! for review.
+//! Each file is both documentation and a test. Lines that start with `#` are comments; a line that
+//! starts with a space continues the previous command. Below the separator, each command is
+//! repeated after `>`, followed by its output. `UPDATE_EXPECT=1 cargo test` rewrites that part;
+//! review the diff.
 
 use std::path::{Path, PathBuf};
 
 const SEPARATOR: &str = "----------------------------------------------------------------";
 
-/// Runs every transcript in `testdata/FOLDER`. `start` begins a file: it gives the function that
-/// answers one command.
+/// Runs every transcript in `testdata/DIR`. `start` is called once per file and returns the
+/// function that runs one command.
 #[expect(clippy::disallowed_methods, reason = "tests read their data and may rewrite it")]
 pub(crate) fn check<F: FnMut(&str) -> String>(dir: &str, start: impl Fn() -> F) {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata").join(dir);
@@ -43,7 +43,7 @@ pub(crate) fn check<F: FnMut(&str) -> String>(dir: &str, start: impl Fn() -> F) 
     );
 }
 
-/// A command as it is written, and joined to one line.
+/// A command's original lines, and the same joined into one line.
 struct TranscriptCommand {
     lines: Vec<String>,
     joined: String,

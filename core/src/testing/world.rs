@@ -1,5 +1,5 @@
-//! A made-up federation as one gateway sees it, for transcripts: a few words per line build it, the
-//! other words ask it.
+//! A simulated federation as one gateway sees it, for transcripts. Some commands build it and the
+//! others query it.
 
 mod balance;
 mod query;
@@ -60,7 +60,7 @@ impl World {
         Self { snapshot, table, health, runtime, check: None, balance, start, now: start }
     }
 
-    /// A world that the lines build.
+    /// Builds a world by running `lines`.
     pub(crate) fn of(lines: &str) -> Self {
         let mut world = Self::new();
         for line in lines.lines().filter(|line| !line.trim().is_empty()) {
@@ -69,7 +69,7 @@ impl World {
         world
     }
 
-    /// Does what the line says; what it answers.
+    /// Runs one command and returns its output.
     pub(crate) fn run(&mut self, line: &str) -> String {
         let mut words = Words::new(line);
         match words.next() {
@@ -98,7 +98,7 @@ impl World {
         String::new()
     }
 
-    /// Changes the snapshot, as a gateway takes it in.
+    /// Adds an entry to the snapshot and updates the runtime state, as a gateway does.
     pub(crate) fn insert(&mut self, entry: SnapshotEntry) {
         self.snapshot.insert(entry);
         self.sync_runtime();
@@ -322,7 +322,7 @@ impl World {
         self.health.observe(event, self.now);
     }
 
-    /// `dead CLUSTER [NS/NAME PORT]`: the port that it says is not worth a try, or none.
+    /// `dead CLUSTER [NS/NAME PORT]`: sets the port that the cluster reports as dead, or none.
     fn dead(&mut self, words: &mut Words<'_>) {
         let cluster: ClusterName = parse(words.next());
         let port = words

@@ -1,4 +1,4 @@
-//! What a Prometheus is asked about earlier times, and how its answers become one series.
+//! Builds the Prometheus queries for historical traffic, and merges their results into one series.
 
 use std::time::Duration;
 
@@ -6,10 +6,10 @@ use rialto_types::traffic::{Series, TrafficHistory, TrafficHistoryQuery};
 
 use crate::limits;
 
-/// A value and its time, in seconds since 1970.
+/// A Prometheus sample: Unix time in seconds, and the value.
 pub type Point = (f64, f64);
 
-/// Three questions about the same times.
+/// Three PromQL range queries over the same time range.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RangeQueries {
     pub requests: String,
@@ -41,7 +41,7 @@ impl RangeQueries {
         let requests = rate("requests_total", &[]);
         let errors = rate("requests_total", &["result=\"error\""]);
         let buckets = rate("request_duration_seconds_bucket", &[]);
-        // The same moments for everybody who asks meanwhile, whose Prometheus may keep the answer.
+        // Align to a grid, so that concurrent clients send identical queries, which can be cached.
         let grid = step.min(limits::TRAFFIC_PAST_GRID.as_secs());
         let end = now_ms / 1000 / grid * grid;
         Self {
@@ -54,8 +54,8 @@ impl RangeQueries {
         }
     }
 
-    /// Values of other times than those that were asked for are left out, and so is what is none:
-    /// a Prometheus says `NaN` where nothing was counted.
+    /// Places samples into steps. Drops those outside the range and non-finite ones: Prometheus
+    /// returns `NaN` where nothing was counted.
     fn values(&self, points: &[Point]) -> Vec<Option<f64>> {
         let count = (self.end + self.step).saturating_sub(self.start) / self.step;
         let mut values = vec![None; usize::try_from(count).unwrap_or(0)];
@@ -70,7 +70,7 @@ impl RangeQueries {
         values
     }
 
-    /// The answers to `requests`, `errors` and `p95_ms`.
+    /// Builds the series from the results of `requests`, `errors` and `p95_ms`.
     pub fn to_series(&self, results: [&[Point]; 3], now_ms: u64) -> TrafficHistory {
         let [requests, errors, p95] = results.map(|points| self.values(points));
         let series = Series {

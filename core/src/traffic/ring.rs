@@ -1,4 +1,4 @@
-//! What gateways reported in the last minutes, in bounded memory.
+//! Size-limited ring buffers of the gateways' recent traffic reports.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -12,11 +12,11 @@ use rialto_types::traffic::{
 
 use super::GatewayKey;
 
-/// What is kept of one gateway is looked at this far back.
+/// How long reports are kept.
 pub(super) const RETENTION: Duration =
     Duration::from_millis(limits::TRAFFIC_STEP.as_millis() as u64 * limits::TRAFFIC_STEPS as u64);
 
-/// The figures of all gateways that report to one member.
+/// The metrics of all gateways that report to one control plane node.
 #[derive(Debug, Clone)]
 pub struct MetricsStore {
     pub(super) origin: Instant,
@@ -33,27 +33,27 @@ pub(super) struct IntervalRing {
     entries: usize,
 }
 
-/// Where the zero of a gateway's clock lies on ours, by epoch.
+/// For each epoch of a gateway, the local instant at which its clock read zero.
 #[derive(Debug, Default)]
 pub(super) struct ClockOrigins(BTreeMap<u64, Instant>);
 
-/// One report in the form in which it is kept.
+/// One report in its stored form.
 #[derive(Debug)]
 pub(super) struct Interval {
     position: u64,
     pub(super) epoch: u64,
     pub(super) end: Duration,
-    /// Where the zero of the gateway's clock lies on ours if this report came without delay.
+    /// The local instant at which the gateway's clock read zero, assuming this report had no delay.
     clock_origin: Instant,
     pub(super) span: Duration,
     pub(super) entries: Box<[SparseCounts]>,
     pub(super) links: Box<[LinkReport]>,
 }
 
-/// Counts without the empty buckets, which most are.
+/// Counts with sparse histograms, because most buckets are empty.
 #[derive(Debug)]
 pub(super) struct SparseCounts {
-    /// `None` for the rest that the gateway summed up.
+    /// `None` for the gateway's unlabelled overflow bucket.
     pub(super) key: Option<Arc<TrafficKey>>,
     pub(super) requests: u64,
     pub(super) errors: u64,
@@ -66,7 +66,7 @@ pub(super) struct SparseCounts {
     unanswered: Box<[(u8, u64)]>,
 }
 
-/// A report as one member tells another: with an age, because clocks differ.
+/// A report as one node forwards it to another. It carries an age because their clocks differ.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ForwardedReport {
     pub gateway: GatewayKey,
@@ -75,17 +75,17 @@ pub struct ForwardedReport {
     pub report: TrafficReport,
 }
 
-/// Some of what came after a position.
+/// One page of the reports after a position.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReportPage {
     pub reports: Vec<ForwardedReport>,
-    /// Where to go on.
+    /// The position at which the next page starts.
     pub position: u64,
-    /// Whether there is more.
+    /// Whether more pages follow.
     pub more: bool,
 }
 
-/// Why a report was not kept.
+/// Why a report was not stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ReportRejected {
     #[error("the report does not follow the gateway's last one")]
@@ -99,7 +99,7 @@ impl MetricsStore {
         Self { origin: now, rings: BTreeMap::new(), keys: BTreeSet::new(), position: 0, swept: now }
     }
 
-    /// Takes a report that came at `now`.
+    /// Stores a report that arrived from a gateway at `now`.
     pub fn push(
         &mut self,
         gateway: GatewayKey,
@@ -109,7 +109,7 @@ impl MetricsStore {
         self.insert(gateway, report, now, now)
     }
 
-    /// Takes what another member told.
+    /// Stores a report that another node forwarded.
     pub fn push_forwarded(
         &mut self,
         forwarded: ForwardedReport,
@@ -119,7 +119,7 @@ impl MetricsStore {
         self.insert(forwarded.gateway, forwarded.report, ended, now)
     }
 
-    /// What came after `position`, in the order in which it came, up to about so many bytes.
+    /// The reports after `position`, in order of arrival, up to about `bytes_max` bytes.
     pub fn since(&self, position: u64, bytes_max: usize, now: Instant) -> ReportPage {
         let newer = self.rings.iter().flat_map(|(gateway, ring)| {
             let origins = ring.clock_origins();
@@ -148,7 +148,7 @@ impl MetricsStore {
         page
     }
 
-    /// `ended`: a moment at which the interval was over.
+    /// `ended` is an instant at or after the end of the report's interval.
     fn insert(
         &mut self,
         gateway: GatewayKey,
@@ -173,7 +173,7 @@ impl MetricsStore {
         Ok(())
     }
 
-    /// Forgets what is older than any query looks at.
+    /// Drops intervals older than the retention time.
     fn sweep(&mut self, now: Instant) {
         self.swept = now;
         for ring in self.rings.values_mut() {
@@ -203,8 +203,8 @@ impl MetricsStore {
 }
 
 impl IntervalRing {
-    /// Checks that an interval that ends at `end` of the gateway's clock follows what is held, and
-    /// says where that clock's zero is if the interval was over only at `ended`.
+    /// Checks that an interval ending at `end` on the gateway's clock follows the stored ones.
+    /// Returns that clock's origin, assuming that the interval ended exactly at `ended`.
     fn admit(&self, epoch: u64, end: Duration, ended: Instant) -> Result<Instant, ReportRejected> {
         let follows = match self.intervals.back() {
             Some(last) if last.epoch == epoch => last.end < end,
@@ -222,15 +222,15 @@ impl IntervalRing {
         self.intervals.push_back(Arc::new(interval));
     }
 
-    /// Drops the oldest interval; returns how many entries that gives back.
+    /// Drops the oldest interval and returns the number of entries freed.
     fn pop(&mut self) -> usize {
         let Some(oldest) = self.intervals.pop_front() else { return 0 };
         self.entries -= oldest.entries.len();
         oldest.entries.len()
     }
 
-    /// Of each numbering the least delayed report shows its clock best. Only those that are held
-    /// are asked: over days two clocks drift apart.
+    /// Estimates each epoch's clock origin from its least delayed report. Uses only the stored
+    /// reports, because two clocks drift apart over days.
     pub(super) fn clock_origins(&self) -> ClockOrigins {
         let mut origins = ClockOrigins::default();
         for interval in &self.intervals {
@@ -301,7 +301,7 @@ impl Interval {
         report
     }
 
-    /// About the size of its JSON.
+    /// The approximate size of its JSON.
     fn bytes(&self) -> usize {
         100 + 300 * self.entries.len() + 130 * self.links.len()
     }

@@ -1,4 +1,4 @@
-//! Sums on the way from counts to rates.
+//! Accumulators that turn counts into rates.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use rialto_types::traffic::{BUCKETS, Rates, quantile_ms};
 
 use super::ring::SparseCounts;
 
-/// What was counted, of one gateway or step. Weighted: an interval may lie in two steps.
+/// The counts of one gateway, over one interval or several.
 #[derive(Debug, Clone)]
 pub(super) struct CountTotals {
     requests: f64,
@@ -48,7 +48,7 @@ impl CountTotals {
     }
 }
 
-/// Rates of several gateways, each of which counted for a time of its own.
+/// The summed rates of several gateways, each of which may cover a different time span.
 #[derive(Debug, Clone, Default)]
 pub(super) struct RateSum {
     counted: CountTotals,
@@ -59,7 +59,7 @@ pub(super) struct RateSum {
 }
 
 impl RateSum {
-    /// Adds what one gateway counted in the time that its reports cover.
+    /// Adds one gateway's counts over the time that its reports cover.
     pub(super) fn add(&mut self, totals: &CountTotals, covered: Duration) {
         let seconds = covered.as_secs_f64();
         if seconds <= 0.0 {
@@ -102,17 +102,17 @@ impl RateSum {
     }
 }
 
-/// Further digits say nothing, and would be half of every answer.
+/// Rounds to three decimals. More digits carry no information and would double the response size.
 pub(super) fn to_thousandths(value: f64) -> f64 {
     (value * 1e3).round() / 1e3
 }
 
-/// To a thousandth of a percent.
+/// Rounds a ratio to a thousandth of a percent.
 pub(super) fn round_ratio(value: f64) -> f64 {
     (value * 1e5).round() / 1e5
 }
 
-/// Counts are whole below 2^53, above which nobody counts requests.
+/// Converts back to an integer. This is exact below 2^53, which no request count reaches.
 fn to_count(sum: f64) -> u64 {
     sum.round() as u64
 }

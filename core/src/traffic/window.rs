@@ -1,4 +1,4 @@
-//! The last five minutes of all gateways, as one member can tell them, and what is asked of them.
+//! A merged view of all gateways' metrics over the last five minutes, and the queries on it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,35 +16,35 @@ use super::ring::{Interval, MetricsStore, RETENTION, SparseCounts};
 use super::tally::{CountTotals, RateSum, round_ratio, to_thousandths};
 use super::{FlowSelector, GatewayKey};
 
-/// From what a window is made.
+/// The inputs of a window.
 #[derive(Debug)]
 pub struct WindowSources<'a> {
-    /// The asked member's own, and what the others told it.
+    /// This node's store, and its mirrors of the other nodes' stores.
     pub rings: &'a [&'a MetricsStore],
-    /// Gateways of the federation, as the clusters report them: each of them should report.
+    /// The gateways that the agents report. Each is expected to send metrics.
     pub expected: BTreeSet<GatewayKey>,
-    /// Members that do not answer.
+    /// Control plane nodes that do not respond.
     pub unreachable: Vec<UnreachableNode>,
 }
 
-/// A member that does not answer, and for how long if it ever did.
+/// A node that does not respond, and the time since its last response, if it ever sent one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnreachableNode {
     pub member: InstanceId,
     pub since: Option<Duration>,
 }
 
-/// The last five minutes, at one moment.
+/// An immutable view of the last five minutes of metrics.
 #[derive(Debug, Clone)]
 pub struct MetricsWindow {
     gateways: Vec<GatewayWindow>,
     gaps: Vec<ReportingGap>,
-    /// How long ago the last step ended: by then every gateway that reports at all has.
+    /// How long ago the last step ended. Every active gateway has reported up to that time.
     end: Duration,
 }
 
-/// Where a reader of successive windows has got to: the end of the last interval that it read, by
-/// gateway and run of that gateway.
+/// A reader's position across successive windows: the end of the last interval that it read, for
+/// each gateway and epoch.
 #[derive(Debug, Clone, Default)]
 pub struct WindowCursor(BTreeMap<(GatewayKey, u64), Duration>);
 
@@ -65,7 +65,7 @@ struct AgedInterval {
 }
 
 impl MetricsWindow {
-    /// What all members together know at `now`.
+    /// Merges the stores of all nodes as of `now`.
     pub fn merge(sources: &WindowSources<'_>, now: Instant) -> Self {
         let mut merged: BTreeMap<&GatewayKey, Vec<AgedInterval>> = BTreeMap::new();
         for rings in sources.rings {
@@ -81,7 +81,7 @@ impl MetricsWindow {
         let mut gateways = Vec::with_capacity(merged.len());
         for (gateway, mut intervals) in merged {
             intervals.sort_by_key(|aged| std::cmp::Reverse(aged.age));
-            // A gateway that went from one member to another may have told both the same.
+            // A gateway that moved between nodes may have sent the same report to both.
             let mut seen = BTreeSet::new();
             intervals.retain(|aged| seen.insert((aged.interval.epoch, aged.interval.end)));
             let is_expected = sources.expected.contains(gateway);
@@ -97,13 +97,14 @@ impl MetricsWindow {
         Self { gateways, gaps, end }
     }
 
-    /// Who did not tell what it knows.
+    /// The gateways and nodes whose metrics are missing.
     pub fn gaps(&self) -> &[ReportingGap] {
         &self.gaps
     }
 
-    /// Rates of the flows chosen, of gateways that report at present. `None` if there are none, or
-    /// if only gateways that are silent carried such flows; zero is a true zero.
+    /// The rates of the selected flows, from gateways that are currently reporting. `None` if no
+    /// gateway is, or if only silent gateways carried such flows. Zero means that there was no
+    /// traffic.
     pub fn rates(
         &self,
         over: Duration,
@@ -116,8 +117,8 @@ impl MetricsWindow {
         }
     }
 
-    /// The same for many at once, by any key. A key without rates was carried only by gateways that
-    /// are silent; a key that is absent was not seen.
+    /// Like `rates`, grouped by a key. A `None` value means that only silent gateways carried the
+    /// key's flows; an absent key had no traffic.
     pub fn rates_by<K: Ord>(
         &self,
         over: Duration,
@@ -151,8 +152,8 @@ impl MetricsWindow {
         all
     }
 
-    /// What was refused and why, by any key and code, of gateways that report at present: how much,
-    /// and how much a second.
+    /// Refusals by key and error code, as a count and a rate per second, from gateways that are
+    /// currently reporting.
     pub fn refusals_by<K: Ord>(
         &self,
         over: Duration,
@@ -182,8 +183,8 @@ impl MetricsWindow {
         all
     }
 
-    /// Visits what was counted in the intervals after the cursor, each with how long ago its
-    /// interval ended, and moves the cursor to the end of the window.
+    /// Visits the counts of all intervals after the cursor, each with its age, and advances the
+    /// cursor to the end of the window.
     pub fn read_new(
         &self,
         cursor: &mut WindowCursor,
@@ -205,7 +206,7 @@ impl MetricsWindow {
         }
     }
 
-    /// The requests of the flows chosen that wait for a response now, by how long they have waited.
+    /// A histogram of how long the selected flows' pending requests have waited for a response.
     pub fn pending(&self, filter: impl Fn(&FlowSelector<'_>) -> bool) -> Histogram {
         let mut all = Histogram::default();
         for window in self.gateways.iter().filter(|window| window.is_current()) {
@@ -215,7 +216,7 @@ impl MetricsWindow {
         all
     }
 
-    /// The last five minutes of the flows chosen, in equal steps.
+    /// The last five minutes of the selected flows, in equal steps.
     pub fn series(&self, filter: impl Fn(&FlowSelector<'_>) -> bool) -> Series {
         let mut steps = vec![SeriesStep::default(); limits::TRAFFIC_STEPS];
         for window in &self.gateways {
@@ -237,14 +238,13 @@ impl MetricsWindow {
         series
     }
 
-    /// The ways between gateways, as those at their near ends that report at present measure them.
+    /// Gateway-to-gateway links, as measured by the source gateways that are currently reporting.
     pub fn links(&self, over: Duration) -> Vec<LinkRates> {
         let current = self.gateways.iter().filter(|window| window.is_current());
         current.flat_map(|window| window.links(over)).collect()
     }
 
-    /// What the API answers, with rates of the time that the query was found to ask for: the
-    /// busiest flows first.
+    /// Builds the API's response to a query, with rates over `over` and the busiest flows first.
     pub fn query(&self, query: &TrafficQuery, over: Duration) -> TrafficSummary {
         let matches = |wanted: Option<&ClusterName>, actual: Option<&ClusterName>| {
             wanted.is_none_or(|wanted| Some(wanted) == actual)
@@ -261,7 +261,7 @@ impl MetricsWindow {
             .into_iter()
             .map(|((from, service, to), rates)| FlowRates { from, service, to, rates })
             .collect();
-        // What is not known comes first: it may be what matters.
+        // Flows with unknown rates come first, because they may matter most.
         let rank = |flow: &FlowRates| flow.rates.as_ref().map_or(u64::MAX, |rates| rates.requests);
         flows.sort_by_key(|flow| std::cmp::Reverse(rank(flow)));
         let omitted = flows.len().saturating_sub(limits::TRAFFIC_FLOWS_MAX);
@@ -281,7 +281,7 @@ impl MetricsWindow {
         }
     }
 
-    /// Whether any gateway reports at present.
+    /// Whether any gateway is currently reporting.
     fn has_reports(&self) -> bool {
         self.gateways.iter().any(GatewayWindow::is_current)
     }
@@ -297,7 +297,7 @@ impl GatewayWindow {
         self.age() <= limits::TRAFFIC_SILENCE
     }
 
-    /// Whether it should report and does not.
+    /// Whether it is expected to report and does not.
     fn is_missing(&self) -> bool {
         self.is_expected && !self.is_current()
     }
@@ -332,7 +332,7 @@ impl GatewayWindow {
         }
     }
 
-    /// Adds this gateway's part to each step, the newest first in `steps`.
+    /// Adds this gateway's counts to each step. `steps` is ordered newest first.
     fn fill(
         &self,
         steps: &mut [SeriesStep],
@@ -354,7 +354,7 @@ impl GatewayWindow {
         for (number, step) in steps.iter_mut().enumerate() {
             let is_covered = covered[number] >= half;
             let newest = end + limits::TRAFFIC_STEP.mul_f64(number as f64);
-            // One that is gone on purpose carries nothing any more.
+            // A gateway that was removed on purpose has no traffic after its last report.
             let is_over = !self.is_expected && newest < self.age();
             step.is_covered |= is_covered;
             step.reporters += u32::from(has_flows && is_covered);
@@ -418,10 +418,10 @@ impl GatewayWindow {
 }
 
 impl AgedInterval {
-    /// The steps in which the interval lies, the newest being 0, and for how many seconds.
+    /// The steps that the interval overlaps (0 is the newest), each with the overlap in seconds.
     fn overlaps(&self, end: Duration, count: usize) -> impl Iterator<Item = (usize, f64)> {
         let step = limits::TRAFFIC_STEP.as_secs_f64();
-        // Ages relative to the end of the last step; what is newer lies below zero.
+        // Ages relative to the end of the last step; anything newer is negative.
         let newest = self.age.as_secs_f64() - end.as_secs_f64();
         let oldest = newest + self.interval.span.as_secs_f64();
         let first = (newest.max(0.0) / step) as usize;
@@ -434,7 +434,7 @@ impl AgedInterval {
     }
 }
 
-/// One step of a series, of all gateways.
+/// One step of a series, summed over all gateways.
 #[derive(Debug, Clone)]
 struct SeriesStep {
     requests_per_second: f64,
@@ -442,9 +442,9 @@ struct SeriesStep {
     latency: [f64; BUCKETS],
     /// Whether any gateway reported.
     is_covered: bool,
-    /// Gateways that carry the flows asked for and reported.
+    /// The number of gateways that carry the selected flows and reported.
     reporters: u32,
-    /// Whether one that carries them did not.
+    /// Whether a gateway that carries them did not report.
     missing: bool,
 }
 
@@ -473,7 +473,7 @@ impl SeriesStep {
     }
 }
 
-/// Steps lie on a fixed grid, so that a point that was shown does not move.
+/// Aligns steps to a fixed grid, so that points already shown do not move.
 fn end_of_last_step(since_origin: Duration, lag: Duration) -> Duration {
     let step = millis(limits::TRAFFIC_STEP);
     let at = millis(since_origin.saturating_sub(lag));

@@ -1,4 +1,4 @@
-//! Who may call a service, in words.
+//! Describes a service's access policies in words.
 
 use rialto_types::id::ServiceName;
 use rialto_types::object::Kind;

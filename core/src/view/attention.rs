@@ -1,4 +1,4 @@
-//! What to look at on the front page: what is wrong, what is behind it, and what to do.
+//! The overview's list of items that need attention: what is wrong, why, and how to fix it.
 
 use rialto_types::api::{MemberRole, MemberStatus};
 use rialto_types::cluster::{ContactState, GatewayAddress};
@@ -16,7 +16,7 @@ use super::services::{descending, name};
 use super::{FederationView, LevelHistory};
 
 impl FederationView {
-    /// The urgent first, of equals what touches more services and more traffic.
+    /// All items, ordered by urgency, then by the number of affected services, then by traffic.
     pub(super) fn attention(&self, since: &LevelHistory) -> Vec<Attention> {
         let mut items: Vec<Attention> = self.member_items();
         for (cluster, card) in &self.cards {
@@ -44,7 +44,7 @@ impl FederationView {
         items
     }
 
-    /// What agents found out about a service's endpoints, by cluster.
+    /// The agents' findings about a service's endpoints, one for each cluster.
     pub(super) fn reasons_of(&self, subject: &Ref) -> Vec<String> {
         let is_service = subject.kind == Kind::Service.as_str();
         let namespace = subject.namespace.clone().filter(|_| is_service);
@@ -173,13 +173,13 @@ fn item(level: Level, subject: Ref, title: String, detail: String) -> Attention 
     }
 }
 
-/// Gateways and DNS proxies that are silent or refuse what they are sent.
+/// Items for gateways and DNS proxies that are unreachable or reject their snapshot.
 fn component_items(cluster: &ClusterName, card: &ClusterCard) -> Vec<Attention> {
     let lines = card.gateways.iter().map(|line| ("Gateway", "gateway", line));
     let lines = lines.chain(card.dns.iter().map(|line| ("DnsProxy", "DNS proxy", line)));
     let part = |(kind, word, line): (&str, &str, &ComponentLine)| {
         let is_silent = line.contact.state == ContactState::Silent;
-        // One of several gateways is a loss of reserve: the cluster's own item says more.
+        // Losing one gateway only reduces redundancy. The cluster's own item covers the rest.
         let level = if is_silent { Level::Degraded } else { line.level };
         let (role, id) = (line.role, &line.id);
         let fix = match is_silent {
@@ -199,7 +199,7 @@ fn component_items(cluster: &ClusterName, card: &ClusterCard) -> Vec<Attention> 
     unhealthy.map(part).collect()
 }
 
-/// What a part knows to be wrong about itself, while it still serves.
+/// An item for a problem that a running agent reports about its own cluster.
 fn finding_item(cluster: &ClusterName, fault: Finding) -> Attention {
     let subject = Ref::component("Agent", &fault.about, Some(cluster));
     let title = format!("{} of {cluster}", fault.about);

@@ -1,4 +1,4 @@
-//! The traffic of one service: now, lately, who calls it, from where to where.
+//! The traffic of one service: current rates, recent history, callers, and flows between clusters.
 
 use std::time::Duration;
 
@@ -69,7 +69,7 @@ impl FederationView {
 }
 
 impl FederationView {
-    /// What callers were refused, and why.
+    /// Refused calls, by caller and reason.
     pub(super) fn refusals(
         &self,
         service: &ServiceName,
@@ -95,7 +95,7 @@ impl FederationView {
     }
 }
 
-/// The time that rates are of.
+/// The time span over which rates are computed.
 fn over(query: &ServicePageQuery) -> Duration {
     query.over.unwrap_or(limits::TRAFFIC_WINDOW_DEFAULT)
 }

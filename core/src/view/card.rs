@@ -1,4 +1,4 @@
-//! A cluster at a glance: its agent, its gateways, what it serves.
+//! A cluster's summary card: its agent, its gateways and its services.
 
 use rialto_types::cluster::{ComponentContact, ContactState, SubscriberStatus};
 use rialto_types::id::{ClusterName, Revision, Role};
@@ -10,7 +10,7 @@ use super::catalog;
 use super::level::{CallCounts, contact_text, group_level, is_connected};
 use super::text;
 
-/// What a card is made of.
+/// The data that a card is built from.
 pub(super) struct CardInput<'a> {
     pub(super) name: &'a ClusterName,
     pub(super) cluster: &'a catalog::CatalogCluster,
@@ -19,14 +19,14 @@ pub(super) struct CardInput<'a> {
     pub(super) services: LevelCounts,
     pub(super) rates: Option<Rates>,
     pub(super) revision: Revision,
-    /// What its agent found to be broken.
+    /// The subjects of the agent's failed diagnostics.
     pub(super) failures: Vec<String>,
 }
 
-/// A level, and why in a few words.
+/// A health level with a short reason.
 pub(super) type Assessment = (Level, String);
 
-/// The card, and how the cluster is whatever its services do.
+/// Returns the card, and the health of the cluster's agent and gateways alone.
 pub(super) fn card(input: CardInput<'_>) -> (ClusterCard, Assessment) {
     let unknown = ComponentContact { state: ContactState::Unknown, age_ms: None };
     let agent = input.agent.cloned().unwrap_or(unknown);
@@ -49,7 +49,7 @@ pub(super) fn card(input: CardInput<'_>) -> (ClusterCard, Assessment) {
     (card, own)
 }
 
-/// No cluster is healthy in which services fail, or which knows of a fault.
+/// Downgrades a healthy cluster that has failing services, failing calls or failed diagnostics.
 fn with_services(own: Assessment, input: &CardInput<'_>) -> Assessment {
     let services = &input.services;
     let failing = group_level(services).map(|level| {
@@ -67,7 +67,7 @@ fn with_services(own: Assessment, input: &CardInput<'_>) -> Assessment {
     failing.or_else(calls).or_else(faults).unwrap_or(own)
 }
 
-/// The parts of a role: those that subscribe, and gateways that the agent reports and nobody hears.
+/// One line per component of a role: its subscribers, plus reported gateways that were never seen.
 fn lines(input: &CardInput<'_>, role: Role) -> Vec<ComponentLine> {
     let subscribed = input.subscribers.iter().filter(|subscriber| subscriber.role == role);
     let mut lines: Vec<ComponentLine> =

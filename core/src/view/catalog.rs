@@ -1,4 +1,4 @@
-//! What the intent and the clusters' reports say of all services: made once per revision.
+//! An index of all services and clusters, built from the replicated state once per revision.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +17,7 @@ pub struct Catalog {
     pub(super) revision: Revision,
     pub(super) services: Map<ServiceName, CatalogService>,
     pub(super) clusters: BTreeMap<ClusterName, CatalogCluster>,
-    /// For questions about one service.
+    /// Used to compile the entries of a single service.
     pub(super) compiled: Compilation,
 }
 
@@ -34,7 +34,7 @@ pub(super) struct CatalogService {
 pub(super) struct ServicePresence {
     /// `None` if the cluster does not export it.
     pub(super) exported_by: Option<Owner>,
-    /// The ports that it serves, as all clusters agree.
+    /// The ports of the merged definition that this cluster serves.
     pub(super) ports: Vec<u16>,
 }
 
@@ -49,7 +49,8 @@ pub(super) struct CatalogCluster {
 }
 
 impl Catalog {
-    /// Takes over from `before`, of any other revision, what did not change since.
+    /// Builds the catalog, reusing the unchanged services of `before`, which may be of any
+    /// revision.
     pub fn new(state: &State, before: &Self) -> Self {
         let diff = state.diff(before.compiled.state());
         let mut services = before.services.clone();

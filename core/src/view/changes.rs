@@ -1,4 +1,4 @@
-//! The history in lines, with what each change touches and how to take it back.
+//! The change history for display, with each change's subjects and the command that reverts it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use serde_json::Value;
 
 use crate::state::State;
 
-/// A part of the history. `diff` makes the text of one object's change.
+/// One page of the history. `diff` renders the change of one object.
 pub fn changes(
     state: &State,
     query: &ChangesQuery,
@@ -48,7 +48,7 @@ pub fn changes(
     Ok(ChangesView { items, more, oldest, revision })
 }
 
-/// The newest lines that `wanted` takes, without diffs.
+/// The newest entries that `wanted` accepts, without diffs.
 pub(super) fn newest(
     state: &State,
     count: usize,
@@ -60,7 +60,7 @@ pub(super) fn newest(
     wanted.map(|entry| line(state, entry, now)).collect()
 }
 
-/// The newest line that touches each subject, if one does: each entry is looked at once.
+/// The newest entry that affects each subject, found in a single pass over the history.
 pub(super) fn newest_of(
     state: &State,
     mut wanted: BTreeSet<&Ref>,
@@ -101,7 +101,7 @@ pub(super) fn line(state: &State, entry: &HistoryEntry, now: Timestamp) -> Chang
     }
 }
 
-/// To the revision before; absent where nothing changed that a revert sets back, or too long ago.
+/// A revert to the previous revision. `None` if the entry is not revertible or is too old.
 fn undo(state: &State, entry: &HistoryEntry) -> Option<Undo> {
     let is_revertible = entry.changes.iter().any(|change| State::is_revertible(&change.key));
     let to = Revision::new(entry.revision.epoch, entry.revision.index.checked_sub(1)?);
@@ -109,7 +109,7 @@ fn undo(state: &State, entry: &HistoryEntry) -> Option<Undo> {
     can_undo.then(|| Undo { to, command: command::revert(to, None) })
 }
 
-/// The objects that an entry is about, and the services that these name, in both their states.
+/// The objects that an entry changed, and the services that they referred to before or after.
 pub(super) fn subjects(entry: &HistoryEntry) -> BTreeSet<Ref> {
     let mut subjects = BTreeSet::new();
     for change in &entry.changes {
@@ -162,7 +162,7 @@ fn not_a_subject(text: &str) -> Problem {
         .with_expected("`KIND/NAME` or `KIND/NAMESPACE/NAME`")
 }
 
-/// A diff that is too long for a page ends with a line that says so.
+/// Truncates a diff that is too long to display, and ends it with a note.
 fn truncate_diff(mut diff: String) -> String {
     if diff.len() <= limits::VIEW_DIFF_BYTES_MAX {
         return diff;

@@ -1,4 +1,4 @@
-//! One cluster, with all that concerns it.
+//! The detail page of one cluster.
 
 use std::time::Duration;
 
@@ -13,13 +13,13 @@ use rialto_types::view::clusters::ClusterPage;
 use super::{FederationView, changes};
 use crate::state::State;
 
-/// What is asked of one cluster.
+/// The parameters of a cluster page.
 #[derive(Debug, Clone, Copy)]
 pub struct ClusterPageQuery<'a> {
     pub name: &'a ClusterName,
-    /// The fingerprint of its anchor, which only the authority can tell.
+    /// The fingerprint of its CA certificate, which `core` cannot compute.
     pub anchor_fingerprint: Option<&'a str>,
-    /// The time that rates are asked of.
+    /// The time span over which rates are computed.
     pub over: Option<Duration>,
 }
 

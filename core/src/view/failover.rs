@@ -1,4 +1,5 @@
-//! In which order clusters serve a service, by choose's own ranking and what agents report.
+//! A service's failover order, computed by the gateways' own ranking from the agents' health
+//! reports.
 
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::service::Transport;
@@ -11,7 +12,7 @@ use crate::choose::{RankedCluster, order};
 use crate::health::HealthCounts;
 
 impl FederationView {
-    /// As workloads of `from` are served, by the first port of the service.
+    /// The failover order for callers in `from`, based on the service's first port.
     pub(super) fn failover(
         &self,
         snapshot: &Snapshot,

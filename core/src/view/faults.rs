@@ -1,4 +1,4 @@
-//! A service's faults on demand, in words.
+//! Describes a service's injected faults in words.
 
 use rialto_types::duration;
 use rialto_types::id::{ServiceName, Timestamp};

@@ -1,4 +1,4 @@
-//! The whole federation at one moment: every service and cluster with its level.
+//! The whole federation at one moment: every service and cluster with its health level.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -21,7 +21,7 @@ use super::stats::ServedCalls;
 use super::{ViewLiveness, ViewMetrics, text};
 use crate::liveness::AgentReport;
 
-/// Everything that views choose from.
+/// The data from which all views are derived.
 #[derive(Debug, Clone)]
 pub struct FederationView {
     pub(super) catalog: Arc<Catalog>,
@@ -29,12 +29,12 @@ pub struct FederationView {
     pub(super) stats: ViewMetrics,
     pub(super) rows: BTreeMap<ServiceName, ServiceRow>,
     pub(super) cards: BTreeMap<ClusterName, ClusterCard>,
-    /// How each cluster's agent and gateways are, whatever its services do.
+    /// The health of each cluster's agent and gateways, regardless of its services.
     pub(super) component_health: BTreeMap<ClusterName, Assessment>,
     pub(super) now: Timestamp,
 }
 
-/// What an agent says, by service.
+/// An agent's report, with its health summaries indexed by service.
 struct AgentHealth<'a> {
     agent: &'a AgentReport,
     health: BTreeMap<&'a ServiceName, Vec<&'a HealthSummary>>,
@@ -83,8 +83,8 @@ impl FederationView {
         Self { catalog, liveness, stats, rows, cards, component_health, now }
     }
 
-    /// The same moment with rates of another time. Levels stay as they are: they are judged by the
-    /// last half minute.
+    /// The same view with rates over a different time span. Levels do not change, because they are
+    /// always based on the last 30 seconds.
     pub(super) fn over(&self, over: Option<Duration>) -> Result<Cow<'_, Self>, Problem> {
         let over = over.map(check_window).transpose()?.filter(|over| *over != self.stats.over);
         let (Some(over), Some(window)) = (over, self.stats.window.clone()) else {
@@ -120,7 +120,7 @@ impl FederationView {
         Ok(Clusters { items, over_ms, revision, gaps: self.gaps() })
     }
 
-    /// Who did not tell what it knows.
+    /// The gateways and nodes whose data is missing.
     pub(super) fn gaps(&self) -> Vec<ReportingGap> {
         let mut gaps = self.stats.gaps.clone();
         let listed = |gap: &ReportingGap| gaps.iter().any(|listed| listed.member == gap.member);
@@ -135,7 +135,8 @@ impl FederationView {
         LevelCounts::of(self.rows.values().map(|row| row.level))
     }
 
-    /// Endpoints of a port as a cluster's agent told, with the age of that.
+    /// A port's healthy and total endpoints as the cluster's agent reported them, and the report's
+    /// age.
     pub(super) fn endpoints(
         &self,
         service: &ServiceName,
@@ -166,7 +167,7 @@ impl<'a> AgentHealth<'a> {
         Self { agent, health }
     }
 
-    /// Of the service's ports the one that serves worst.
+    /// The healthy and total endpoints of the service's least healthy port.
     fn endpoints(
         &self,
         service: &ServiceName,
@@ -180,7 +181,7 @@ impl<'a> AgentHealth<'a> {
     }
 }
 
-/// The service as each cluster has it.
+/// One cell for each cluster that has the service.
 fn cells<'a>(
     name: &ServiceName,
     service: &'a catalog::CatalogService,
@@ -238,7 +239,7 @@ fn is_exported(presence: &catalog::ServicePresence) -> bool {
     presence.exported_by.is_some()
 }
 
-/// The level that most have; of equals the more urgent.
+/// The most common level. The more urgent one wins a tie.
 pub(super) fn most_common_level(proportions: &LevelCounts) -> Level {
     let LevelCounts { healthy, degraded, failing, idle, unknown, draining } = *proportions;
     let counts = [

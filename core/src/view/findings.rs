@@ -1,4 +1,4 @@
-//! What clusters' parts found to be wrong about themselves, as `rialto check` tells it.
+//! The agents' diagnostics for the views. `rialto check` shows the same findings.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use rialto_types::id::{ClusterName, ServiceName};
 use super::{FederationView, text};
 use crate::liveness::AgentReport;
 
-/// What an agent found to be broken, and not only worth a look.
+/// The subjects of an agent's failed findings, other than those about services.
 pub(super) fn failed_subjects(agent: &AgentReport) -> Vec<String> {
     let findings = diagnosis(agent).map(|examined| examined.findings).unwrap_or_default();
     let is_failed = |finding: &Finding| finding.level == FindingLevel::Failed;
@@ -17,7 +17,7 @@ pub(super) fn failed_subjects(agent: &AgentReport) -> Vec<String> {
     failed.map(|finding| finding.about).collect()
 }
 
-/// All that was looked at, with the clock, the worst first.
+/// All of an agent's findings, including clock skew, worst first.
 fn diagnosis(agent: &AgentReport) -> Option<AgentDiagnostics> {
     let mut diagnosis = agent.examined.clone()?;
     diagnosis.findings.extend(clock_skew(diagnosis.clock_ahead_ms));
@@ -35,7 +35,7 @@ impl FederationView {
         diagnosis(self.agent(cluster)?)
     }
 
-    /// What a person has to put right.
+    /// The warnings and failures that an operator must fix, other than those about services.
     pub(super) fn problems(&self, cluster: &ClusterName) -> Vec<Finding> {
         let findings = self.diagnosis(cluster).map(|diagnosis| diagnosis.findings);
         let mut findings = findings.unwrap_or_default();
@@ -44,7 +44,7 @@ impl FederationView {
         findings
     }
 
-    /// What the checks of a service's endpoints got, with their addresses.
+    /// The results of a service's failing health checks, with the endpoints' addresses.
     pub(super) fn unhealthy_reason(
         &self,
         service: &ServiceName,
@@ -57,15 +57,15 @@ impl FederationView {
     }
 }
 
-/// How agents begin a finding about a service's endpoints.
+/// The prefix of the subject of an agent's finding about a service's endpoints.
 const SERVICE_PREFIX: &str = "service ";
 
-/// Endpoints that fail belong to their service.
+/// Such findings are shown with their service rather than with the cluster.
 fn is_about_service(finding: &Finding) -> bool {
     finding.about.starts_with(SERVICE_PREFIX)
 }
 
-/// How far an agent's clock is off, if that matters.
+/// A finding about an agent's clock skew, if that is large enough to matter.
 pub fn clock_skew(ahead_ms: i64) -> Option<Finding> {
     let skew = Duration::from_millis(ahead_ms.unsigned_abs());
     let level = match skew {

@@ -1,4 +1,4 @@
-//! How a service is: from what its clusters' agents say, and from what its callers get.
+//! Computes a service's health level from the agents' health reports and its callers' error rates.
 
 use crate::limits;
 use rialto_types::cluster::{ComponentContact, ContactState};
@@ -8,22 +8,22 @@ use rialto_types::view::{Level, LevelCounts};
 
 use super::text;
 
-/// A service as one cluster has it, for judging.
+/// The health inputs of a service in one cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct ClusterCell<'a> {
     pub(super) cluster: &'a ClusterName,
     pub(super) is_exported: bool,
     pub(super) is_drained: bool,
-    /// Whether the agent is heard.
+    /// Whether the cluster's agent is connected.
     pub(super) is_agent_connected: bool,
-    /// Healthy and all endpoints, as the agent last said.
+    /// Healthy and total endpoints, as the agent last reported them.
     pub(super) endpoints: Option<(u32, u32)>,
-    /// What was served there lately.
+    /// The calls that the cluster served recently.
     pub(super) calls: CallCounts,
 }
 
 impl ClusterCell<'_> {
-    /// What is shown of the cell.
+    /// The level to display.
     pub(super) fn level(&self) -> Level {
         match (self.is_exported, self.is_drained) {
             (false, _) => Level::Idle,
@@ -32,13 +32,13 @@ impl ClusterCell<'_> {
         }
     }
 
-    /// How it would serve, drained or not.
+    /// The health level, ignoring whether the cluster is drained.
     fn health(&self) -> Level {
         let (endpoints, calls) = (self.endpoints_level(), self.calls.problem());
         calls.map_or(endpoints, |(calls, _)| worse(endpoints, calls))
     }
 
-    /// What is wrong there, in a few words.
+    /// A short description of what is wrong, if anything is.
     pub(super) fn problem(&self) -> Option<String> {
         let endpoints = if self.is_agent_connected { shortfall(self.endpoints) } else { None };
         let calls = self.calls.problem().map(|(_, text)| text);
@@ -46,7 +46,7 @@ impl ClusterCell<'_> {
         (self.is_exported && !problems.is_empty()).then(|| problems.join("; "))
     }
 
-    /// What its endpoints' checks say.
+    /// The level according to the endpoints' health checks.
     fn endpoints_level(&self) -> Level {
         match self.endpoints {
             Some(_) if !self.is_agent_connected => Level::Unknown,
@@ -58,7 +58,7 @@ impl ClusterCell<'_> {
     }
 }
 
-/// Requests of a service, a cluster or a way between two, and how many of them failed.
+/// Request and error counts of a service, a cluster or a link.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct CallCounts {
     pub(super) requests: u64,
@@ -76,9 +76,9 @@ impl CallCounts {
         self.errors = self.errors.saturating_add(more.errors);
     }
 
-    /// The one rule for all that is called; `None` while callers get what they ask for. Of few
-    /// requests some may fail by chance, but not most of them, and a single one shows no more than
-    /// that something is wrong.
+    /// The error rate rule that all views share; `None` if the calls are healthy. With few
+    /// requests, errors count only if most requests fail, and a single failed request is only
+    /// `Degraded`.
     pub(super) fn problem(self) -> Option<(Level, String)> {
         let Self { requests, errors } = self;
         let share = if requests == 0 { 0.0 } else { errors as f64 / requests as f64 };
@@ -100,7 +100,7 @@ impl CallCounts {
     }
 }
 
-/// Of things that belong together, if some of them fail.
+/// The level of a group of services; `None` if none of them is failing.
 pub(super) fn group_level(services: &LevelCounts) -> Option<Level> {
     let active = services.total() - services.idle;
     match services.failing {
@@ -110,7 +110,7 @@ pub(super) fn group_level(services: &LevelCounts) -> Option<Level> {
     }
 }
 
-/// A service's level, and why in a few words.
+/// A service's health level with a short reason.
 pub(super) fn service(
     cells: &[ClusterCell<'_>],
     conflicts: &[String],
@@ -122,7 +122,7 @@ pub(super) fn service(
     }
     if let Some((calls, errors)) = CallCounts::of(rates).problem().or_else(|| in_one_cluster(cells))
     {
-        // What its endpoints lack may be why.
+        // Unhealthy endpoints may be the cause, so mention them too.
         let text = if level == Level::Healthy { errors } else { format!("{errors}; {text}") };
         return (calls, text);
     }
@@ -132,7 +132,7 @@ pub(super) fn service(
     (level, text)
 }
 
-/// How many of a service's requests fail, and in which clusters; `None` if few enough do.
+/// Describes how many of a service's requests fail, and where. `None` if below the threshold.
 pub(super) fn failing_requests(cells: &[ClusterCell<'_>], rates: Option<&Rates>) -> Option<String> {
     let in_cluster =
         |cell: &ClusterCell<'_>| Some(format!("{}: {}", cell.cluster, cell.calls.problem()?.1));
@@ -144,7 +144,7 @@ pub(super) fn failing_requests(cells: &[ClusterCell<'_>], rates: Option<&Rates>)
     Some(if says_more { format!("{overall} ({})", clusters.join("; ")) } else { overall })
 }
 
-/// Few of many requests, but most of those that one cluster serves.
+/// Finds a cluster whose error rate is high although the service's overall rate is not.
 fn in_one_cluster(cells: &[ClusterCell<'_>]) -> Option<(Level, String)> {
     cells.iter().filter(|cell| cell.is_exported).find_map(|cell| {
         let (_, errors) = cell.calls.problem()?;
@@ -152,7 +152,8 @@ fn in_one_cluster(cells: &[ClusterCell<'_>]) -> Option<(Level, String)> {
     })
 }
 
-/// Clusters that are drained count only where no other exports the service: so choose has it.
+/// The level from endpoint health alone. As in load balancing, drained clusters count only if no
+/// other cluster exports the service.
 fn by_endpoints(cells: &[ClusterCell<'_>]) -> (Level, String) {
     let exporters: Vec<&ClusterCell<'_>> = cells.iter().filter(|cell| cell.is_exported).collect();
     if exporters.is_empty() {
@@ -188,7 +189,7 @@ fn by_endpoints(cells: &[ClusterCell<'_>]) -> (Level, String) {
     (Level::Healthy, format!("{endpoints} in {clusters}"))
 }
 
-/// `1 of 2 endpoints`, where some are missing.
+/// `1 of 2 endpoints` if some are unhealthy.
 fn shortfall(endpoints: Option<(u32, u32)>) -> Option<String> {
     match endpoints? {
         (_, 0) => Some("no endpoint".into()),
@@ -197,7 +198,7 @@ fn shortfall(endpoints: Option<(u32, u32)>) -> Option<String> {
     }
 }
 
-/// How much a level wants to be looked at: more is worse.
+/// Ranks levels by urgency; higher is worse.
 pub(super) fn urgency(level: Level) -> u8 {
     match level {
         Level::Failing => 5,
@@ -217,7 +218,7 @@ pub(super) fn is_connected(contact: &ComponentContact) -> bool {
     contact.state == ContactState::Connected
 }
 
-/// `silent for 12 s`, `never heard`.
+/// `unreachable for 12 s`, `not seen yet`.
 pub(super) fn contact_text(contact: &ComponentContact) -> String {
     match (contact.state, contact.age_ms) {
         (ContactState::Unknown, _) | (ContactState::Silent, None) => "not heard yet".into(),

@@ -1,4 +1,4 @@
-//! Since when something is as it is: what one member saw, from its start on.
+//! Tracks when each health level last changed, as observed by this node since it started.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use rialto_types::view::Level;
 
 use super::FederationView;
 
-/// Levels with the moment of their last change. What was so from the first look on has none.
+/// Health levels with the time of their last change, which is unknown for those first observed.
 #[derive(Debug, Clone, Default)]
 pub struct LevelHistory {
     overall: Option<TimedLevel>,
@@ -29,13 +29,13 @@ struct ServiceLevels {
 }
 
 impl LevelHistory {
-    /// Takes in what a picture shows.
+    /// Records the levels of a view.
     pub fn observe(&mut self, view: &FederationView) {
         let (now, has_observed) = (view.now, self.has_observed);
         let update = |timed: Option<TimedLevel>, level: Level| match timed {
             Some(timed) if timed.level == level => timed,
             Some(_) => TimedLevel { level, since: Some(now) },
-            // Something new is new since now, but not at the first look.
+            // A new item's level dates from now, except on the first observation.
             None => TimedLevel { level, since: has_observed.then_some(now) },
         };
         self.overall = Some(update(self.overall, view.overall_level()));
@@ -74,7 +74,7 @@ impl LevelHistory {
         self.services.get(service)?.clusters.get(cluster)?.since
     }
 
-    /// Of its agent and gateways.
+    /// When the level of the cluster's agent and gateways last changed.
     pub(super) fn cluster(&self, cluster: &ClusterName) -> Option<Timestamp> {
         self.clusters.get(cluster).and_then(|timed| timed.since)
     }

@@ -1,4 +1,4 @@
-//! The ways between clusters: whether they are connected, how well, and what goes over them.
+//! The links between clusters: connectivity, round-trip time, packet loss and traffic.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,10 +13,10 @@ use super::level::{CallCounts, is_connected};
 use super::stats::add_rates;
 use super::{FederationView, text};
 
-/// From one cluster to another.
+/// A source and a destination cluster.
 type ClusterPair<'a> = (&'a ClusterName, &'a ClusterName);
 
-/// What workloads of one cluster call in another.
+/// The calls from one cluster to another.
 #[derive(Debug, Default)]
 struct LinkTraffic<'a> {
     rates: Option<Rates>,
@@ -24,8 +24,8 @@ struct LinkTraffic<'a> {
 }
 
 impl FederationView {
-    /// From each cluster to each other, as the gateways of both measure it. They keep connections
-    /// to all that they know of: a way that those who report do not name has none.
+    /// One link for each ordered pair of clusters, as the source's gateways measure it. Gateways
+    /// connect to all known peers, so a link that reporting gateways do not mention is down.
     pub(super) fn links(&self) -> Vec<ClusterLink> {
         let reporting = self.reporting();
         let with_gateways = self.catalog.clusters.iter().filter(|(_, of)| !of.gateways.is_empty());
@@ -53,7 +53,8 @@ impl FederationView {
         links.collect()
     }
 
-    /// Pairs of clusters whose gateways are heard, and do not hear each other.
+    /// Pairs of clusters whose gateways report to the control plane but are not connected to each
+    /// other.
     pub(super) fn disconnected_pairs(&self) -> Vec<ClusterPair<'_>> {
         let links = self.stats.links.iter().filter(|link| link.connections > 0);
         let connected: BTreeSet<ClusterPair<'_>> =
@@ -66,7 +67,7 @@ impl FederationView {
         pairs.filter(|pair| !connected.contains(pair)).collect()
     }
 
-    /// Clusters with a gateway that is heard and tells what it carries.
+    /// Clusters that have a connected gateway which reports metrics.
     fn reporting(&self) -> BTreeSet<&ClusterName> {
         let is_reporting = |part: &&SubscriberStatus| {
             let cluster = self.catalog.clusters.get(&part.cluster);
@@ -135,7 +136,7 @@ fn link(
 }
 
 impl LinkTraffic<'_> {
-    /// Packets may pass while the calls that they carry fail.
+    /// Reports failing calls, which can occur even if the link loses no packets.
     fn problem(&self) -> Option<(Level, String)> {
         let failing = self.services.iter().filter_map(|(service, calls)| {
             let (level, _) = calls.problem()?;

@@ -1,4 +1,4 @@
-//! The front page: one sentence, what to look at and why, clusters, traffic, last changes.
+//! The overview page: a headline, items that need attention, clusters, traffic and recent changes.
 
 use crate::limits;
 use rialto_types::api::HistoryEntry;
@@ -56,7 +56,7 @@ impl FederationView {
         })
     }
 
-    /// Of the time asked for; by default what every picture holds.
+    /// Federation-wide traffic over the requested time span, or the precomputed default one.
     fn total_traffic(&self, query: &OverviewQuery) -> Result<OverviewTraffic, Problem> {
         let stats = &self.stats;
         let over = check_window(query.over.unwrap_or(limits::TRAFFIC_WINDOW_DEFAULT))?;
@@ -81,8 +81,8 @@ impl FederationView {
         })
     }
 
-    /// The level of the headline: the most urgent thing that there is. How much of the federation
-    /// that is, the sentence and the proportions say.
+    /// The level of the headline, which is the most urgent level of anything. The headline's text
+    /// and the proportions show how much of the federation is affected.
     pub(super) fn overall_level(&self) -> Level {
         if self.cards.is_empty() {
             return Level::Idle;
@@ -92,7 +92,7 @@ impl FederationView {
         }
         let services = self.rows.values().map(|row| row.level);
         let clusters = self.cards.values().map(|card| card.level);
-        // What is drained or not exported is so on purpose.
+        // Drained and unexported states are intentional.
         let levels = services
             .chain(clusters)
             .filter(|level| !matches!(level, Level::Idle | Level::Draining));
@@ -111,7 +111,7 @@ impl FederationView {
             return "No cluster has joined yet".into();
         }
         let services = self.services_proportions();
-        // What nobody exports is nobody's trouble.
+        // Unexported services do not count.
         let exported = self.rows.len() - services.idle as usize;
         let all = text::count(exported, "service", "services");
         let mut parts = Vec::new();

@@ -1,4 +1,4 @@
-//! One service: where it lives, where its traffic goes, who may call it.
+//! The detail page of one service: endpoints, routes, failover, access and traffic.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -78,7 +78,7 @@ impl FederationView {
         })
     }
 
-    /// The clusters in which it is not well, and what their agents found.
+    /// The clusters in which the service is unhealthy, with their agents' findings.
     fn reasons(&self, since: &LevelHistory, service: &ServiceName) -> Vec<HealthReason> {
         let cells = self.rows.get(service).into_iter().flat_map(|row| &row.clusters);
         let reason = |cell: &ServiceInClusterCell| {
@@ -94,7 +94,7 @@ impl FederationView {
         cells.filter_map(reason).collect()
     }
 
-    /// The clusters that export it with their weights, if a shift may name them.
+    /// The exporting clusters with their weights, if a shift can split the service between them.
     fn cluster_weights(
         &self,
         state: &State,
@@ -116,14 +116,15 @@ impl FederationView {
         if can_split { weights } else { BTreeMap::new() }
     }
 
-    /// What a cluster's gateways have of one service, as the state is now.
+    /// Compiles the entries that a cluster's gateways would get for one service from the current
+    /// state.
     fn snapshot(&self, state: &State, viewer: &ClusterName, service: &ServiceName) -> Snapshot {
         let entries = Compilation::new(state, &self.catalog.compiled).entries_for(viewer, service);
         Snapshot::from_entries(state.revision(), entries)
     }
 
     fn endpoint_lines(&self, service: &ServiceName, status: &ServiceStatus) -> Vec<EndpointsLine> {
-        // Health is told by number, for TCP and UDP together.
+        // Health is reported by port number, for TCP and UDP together.
         let ports: BTreeSet<u16> = status.ports.iter().map(|port| port.port.get()).collect();
         let mut lines = Vec::new();
         for (cluster, in_cluster) in &status.clusters {
@@ -153,7 +154,7 @@ impl FederationView {
         lines
     }
 
-    /// The rules in the order in which they are tried; the service itself where it has none.
+    /// The route rules in order of precedence, or the service itself if it has none.
     fn routes(
         &self,
         snapshot: &Snapshot,
@@ -217,7 +218,7 @@ impl FederationView {
     }
 }
 
-/// The clusters whose workloads can call the service, or the one that is asked for.
+/// The clusters whose workloads can call the service, limited to the query's cluster if it has one.
 fn caller_clusters(
     state: &State,
     service: &ServiceName,
@@ -262,7 +263,7 @@ fn share(weight: u32, total: u64) -> f64 {
     if total == 0 { 0.0 } else { f64::from(weight) / total as f64 }
 }
 
-/// All that a request must show, each in a few words.
+/// Describes each condition of a match in a few words.
 fn matches(condition: &HttpMatch) -> Vec<String> {
     let mut words = Vec::new();
     words.extend(condition.method.clone());

@@ -1,4 +1,4 @@
-//! The list of services: search, filters, order, pages.
+//! The service list: search, filters, sorting and pagination.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -51,7 +51,7 @@ impl FederationView {
     }
 }
 
-/// A search is compared with every service.
+/// Limits the length of a search, because it is compared with every service.
 pub(super) fn check_search(search: &str) -> Result<(), Problem> {
     if search.len() <= limits::VIEW_SEARCH_BYTES_MAX {
         return Ok(());
@@ -87,7 +87,7 @@ fn matches_level(row: &ServiceRow, query: &ServicesQuery) -> bool {
     query.health.is_none_or(|level| row.level == level)
 }
 
-/// Each facet leaves its own filter out, so that it says what choosing another would bring.
+/// Each facet ignores its own filter, so that it shows the counts for the other choices.
 fn facets(found: &[&ServiceRow], query: &ServicesQuery) -> Facets {
     let (mut clusters, mut workspaces) = (BTreeMap::new(), BTreeMap::new());
     let mut levels = LevelCounts::default();
@@ -115,7 +115,7 @@ fn facets(found: &[&ServiceRow], query: &ServicesQuery) -> Facets {
     Facets { clusters: listed(clusters), workspaces: listed(workspaces), levels }
 }
 
-/// Rows come in the order of names, which stays among equals.
+/// Rows arrive sorted by name, and the stable sort keeps that order for ties.
 fn sort(rows: &mut [&ServiceRow], by: Sort) {
     match by {
         Sort::Name => {}
@@ -133,7 +133,7 @@ fn requests(row: &ServiceRow) -> Option<f64> {
     row.rates.as_ref().map(|rates| rates.requests_per_second)
 }
 
-/// The most first, the unknown last.
+/// Orders descending, with unknown values last.
 pub(super) fn descending(a: Option<f64>, b: Option<f64>) -> Ordering {
     match (a, b) {
         (Some(a), Some(b)) => b.total_cmp(&a),

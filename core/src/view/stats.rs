@@ -1,4 +1,4 @@
-//! What gateways counted lately, summed up for one picture.
+//! Aggregates the gateways' recent metrics for the views.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -13,43 +13,44 @@ use super::Catalog;
 use super::level::CallCounts;
 use crate::traffic::{self, MetricsWindow};
 
-/// Rates of one time, by what views ask for. What is absent was not seen; `None` is unknown.
+/// Rates over one time span, grouped as the views need them. An absent key had no traffic; a `None`
+/// value is unknown.
 #[derive(Debug, Clone, Default)]
 pub struct ViewMetrics {
     pub(crate) over: Duration,
     pub(crate) total: Option<Rates>,
     pub(crate) series: Series,
-    /// By what was dialled.
+    /// By the service that was called.
     pub(crate) called: BTreeMap<ServiceName, Option<Rates>>,
-    /// By the backend that a route chose, where it is another service.
+    /// By the backend that a route chose, if that is a different service.
     pub(crate) routed: BTreeMap<ServiceName, Option<Rates>>,
-    /// Requests per second that leave their cluster, by what was dialled.
+    /// Requests per second that leave their cluster, by the service that was called.
     pub(crate) remote: BTreeMap<ServiceName, f64>,
     /// By the cluster that served.
     pub(crate) served: BTreeMap<ClusterName, Option<Rates>>,
     pub(crate) flows: Vec<FlowStats>,
     pub(crate) links: Vec<LinkRates>,
     pub(crate) gaps: Vec<ReportingGap>,
-    /// Whether every gateway reports, and has named all that it counted.
+    /// Whether every gateway reports, and none has unlabelled overflow counts.
     pub(crate) is_complete: bool,
-    /// For questions about one service.
+    /// Used for queries about a single service.
     pub(crate) window: Option<Arc<MetricsWindow>>,
 }
 
-/// Who called what where.
+/// The rates from one caller to one service in one cluster.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct FlowStats {
     pub(crate) from: ClusterName,
     pub(crate) caller: Option<SpiffeId>,
-    /// The service that served, or was dialled where no choice was possible.
+    /// The backend that served, or the called service if no backend was chosen.
     pub(crate) service: ServiceName,
-    /// `None` if nobody served it.
+    /// `None` if no cluster was tried.
     pub(crate) to: Option<ClusterName>,
     pub(crate) rates: Option<Rates>,
 }
 
 impl ViewMetrics {
-    /// What a window says of the services and clusters of a catalog, over the last half minute.
+    /// Aggregates a window for a catalog's services and clusters, over the last 30 seconds.
     pub fn new(window: Arc<MetricsWindow>, catalog: &Catalog) -> Self {
         Self::over(window, catalog, limits::TRAFFIC_WINDOW_DEFAULT)
     }
@@ -71,7 +72,7 @@ impl ViewMetrics {
             Some((from, service, names.cluster(flow.to), names.caller(flow.caller)))
         });
         let callers = names.callers();
-        // What a gateway summed up without names may be anybody's.
+        // A gateway's unlabelled overflow counts could belong to any service.
         let rest = window.rates_by(over, |flow| flow.service.is_none().then_some(()));
         let total = window.rates(over, |_| true);
         let flow = |((from, service, to, caller), rates): (FlowIds, Option<Rates>)| FlowStats {
@@ -105,7 +106,7 @@ impl ViewMetrics {
         u64::try_from(self.over.as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// The rates of a service as its clients see it or as its routes feed it, whichever is more.
+    /// A service's rates as a called service or as a route's backend, whichever has more requests.
     pub(super) fn of_service(&self, service: &ServiceName) -> Option<Rates> {
         let (called, routed) = (self.called.get(service), self.routed.get(service));
         if called.is_none() && routed.is_none() {
@@ -118,12 +119,13 @@ impl ViewMetrics {
         }
     }
 
-    /// The rates of what a cluster serves.
+    /// The rates of the calls that a cluster serves.
     pub(super) fn of_cluster(&self, cluster: &ClusterName) -> Option<Rates> {
         self.served.get(cluster).cloned().unwrap_or_else(|| self.idle_rates())
     }
 
-    /// What nobody counted: zero where all was counted, and unknown elsewhere.
+    /// The rates of something that had no traffic: zero if the metrics are complete, otherwise
+    /// unknown.
     pub(super) fn idle_rates(&self) -> Option<Rates> {
         self.is_complete.then(Rates::default)
     }
@@ -141,7 +143,7 @@ impl ViewMetrics {
     }
 }
 
-/// What was called, and where it was served.
+/// Call counts by service and serving cluster.
 #[derive(Debug, Default)]
 pub(super) struct ServedCalls<'a>(
     BTreeMap<&'a ServiceName, BTreeMap<Option<&'a ClusterName>, CallCounts>>,
@@ -160,7 +162,8 @@ impl<'a> ServedCalls<'a> {
         served
     }
 
-    /// What no cluster was tried for counts in each, unless one served others.
+    /// A service's calls in one cluster. Calls for which no cluster was tried count in every
+    /// cluster, but only if none of the service's calls reached one.
     pub(super) fn get(&self, service: &ServiceName, cluster: &ClusterName) -> CallCounts {
         let Some(of_service) = self.0.get(service) else { return CallCounts::default() };
         let is_tried = of_service.keys().any(Option::is_some);
@@ -168,7 +171,7 @@ impl<'a> ServedCalls<'a> {
     }
 }
 
-/// Quantiles cannot be added: of several flows there are none.
+/// Adds `more` to `sum`. Quantiles cannot be added, so a sum of several flows has none.
 pub(super) fn add_rates(sum: &mut Rates, more: &Rates) {
     let is_first = sum.requests == 0 && sum.bytes_per_second == 0.0;
     sum.requests = sum.requests.saturating_add(more.requests);
@@ -184,15 +187,15 @@ pub(super) fn add_rates(sum: &mut Rates, more: &Rates) {
         (only(more.p50_ms), only(more.p95_ms), only(more.p99_ms));
 }
 
-/// A part of a whole, 0 to 1; nothing if there is no whole.
+/// The ratio of `part` to `whole`, from 0 to 1. `None` if `whole` is zero.
 pub(super) fn share(part: f64, whole: f64) -> Option<f64> {
     (whole > 0.0).then(|| (part / whole).clamp(0.0, 1.0))
 }
 
-/// From, service, to and caller of a flow.
+/// The interned source cluster, service, destination cluster and caller of a flow.
 type FlowIds = (usize, usize, Option<usize>, Option<usize>);
 
-/// Numbers for names, because a window holds each of them thousands of times.
+/// Interns names as indices, because a window contains each name thousands of times.
 struct NameInterner<'a> {
     services: Vec<&'a ServiceName>,
     clusters: Vec<&'a ClusterName>,
@@ -238,7 +241,7 @@ fn named<N: Clone + Ord>(
     numbered.into_iter().map(|(number, rates)| (names[number].clone(), rates)).collect()
 }
 
-/// Whether a flow is about a service, dialled or chosen by a route.
+/// Whether the service is the flow's called service or its backend.
 pub(super) fn involves(flow: &traffic::FlowSelector<'_>, service: &ServiceName) -> bool {
     flow.service == Some(service) || flow.backend == Some(service)
 }

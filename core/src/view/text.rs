@@ -1,4 +1,4 @@
-//! Words and numbers for people.
+//! Formats numbers, ages and lists for display.
 
 use rialto_types::service::ServicePort;
 
@@ -45,7 +45,7 @@ pub(super) fn ports(ports: &[ServicePort]) -> String {
     ports.iter().map(port).collect::<Vec<_>>().join(", ")
 }
 
-/// The first few of many, and how many more there are.
+/// Joins the first `shown_max` items and counts the rest.
 pub(super) fn abbreviate(items: &[String], shown_max: usize) -> String {
     let shown = items.iter().take(shown_max).cloned().collect::<Vec<_>>().join(", ");
     match items.len().saturating_sub(shown_max) {
@@ -54,7 +54,7 @@ pub(super) fn abbreviate(items: &[String], shown_max: usize) -> String {
     }
 }
 
-/// Whether every word of `search` occurs in the text, in any case.
+/// Whether every word of `search` occurs in the text, ignoring case.
 pub(super) fn has_words(text: &str, search: &str) -> bool {
     let text = text.to_lowercase();
     search.split_whitespace().all(|word| text.contains(&word.to_lowercase()))

@@ -1,4 +1,4 @@
-//! The map: clusters, their services or workspaces, who calls whom, and the links between.
+//! The topology graph: clusters, their services or workspaces, the calls between those, and links.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,13 +18,13 @@ use super::services::{check_search, descending, matches_search, name};
 use super::stats::{FlowStats, add_rates};
 use super::{FederationView, text};
 
-/// The nodes at both ends of an edge.
+/// The ids of an edge's source and destination nodes.
 type EdgeKey = (String, String);
 
-/// Their clusters, and the rates of all flows between them.
+/// An edge's source and destination clusters, and the summed rates of its flows.
 type EdgeTotals = (ClusterName, ClusterName, Option<Rates>);
 
-/// How services become nodes.
+/// Whether a node stands for a service or for a workspace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Zoom {
     Services,
@@ -68,7 +68,7 @@ impl FederationView {
         })
     }
 
-    /// Every cluster, the empty ones too, with its part of the services.
+    /// Every cluster, including empty ones, with the nodes of its services.
     fn topology_clusters(
         &self,
         shown: &[&ServiceRow],
@@ -112,7 +112,7 @@ impl FederationView {
         cards.map(area).collect()
     }
 
-    /// What is served at each node. Quantiles of several flows cannot be summed and stay away.
+    /// The rates served at each node. A node with several flows has no quantiles.
     fn rates_by_node(&self, zoom: Zoom) -> BTreeMap<String, Option<Rates>> {
         let mut rates: BTreeMap<String, Option<Rates>> = BTreeMap::new();
         for flow in &self.stats.flows {
@@ -126,7 +126,7 @@ impl FederationView {
         rates
     }
 
-    /// Who calls whom among the nodes that are drawn, the most requests first.
+    /// The calls between the visible nodes, busiest first, and the number of omitted edges.
     fn edges(&self, clusters: &[TopologyCluster], zoom: Zoom) -> (Vec<TopologyEdge>, u32) {
         let areas: BTreeSet<&ClusterName> = clusters.iter().map(|area| &area.name).collect();
         let nodes = clusters.iter().flat_map(|area| &area.nodes);
@@ -163,7 +163,7 @@ impl FederationView {
         (edges, u32::try_from(omitted).unwrap_or(u32::MAX))
     }
 
-    /// The node that served; what nobody served fails at the first cluster that should have.
+    /// The node that served a flow. Unserved calls are drawn to the first exporting cluster.
     fn destination(&self, flow: &FlowStats, zoom: Zoom) -> Option<(ClusterName, String)> {
         let row = self.rows.get(&flow.service)?;
         let exporter = || row.clusters.iter().find(|cell| cell.exported).map(|cell| &cell.name);
@@ -171,7 +171,8 @@ impl FederationView {
         Some((to.clone(), node_id(to, row, zoom)))
     }
 
-    /// The node of the caller's own service: an account often has the name of its service.
+    /// The caller's node, guessed from its service account, which often has the service's name.
+    /// Falls back to the caller's cluster.
     fn origin(&self, flow: &FlowStats, zoom: Zoom, nodes: &BTreeSet<&str>) -> String {
         let workload = flow.caller.as_ref().and_then(|caller| caller.as_workload());
         let service = workload.and_then(|(namespace, account)| {
@@ -214,7 +215,7 @@ fn caption(groups: usize, shown: usize, matched: usize, all: usize, zoom: Zoom) 
     sentence
 }
 
-/// That of most services, but not healthy while one fails.
+/// The most common level of the services, but never healthy while one is failing.
 fn node_level(services: &LevelCounts) -> Level {
     let most = most_common_level(services);
     group_level(services).filter(|_| most == Level::Healthy).unwrap_or(most)

@@ -1,4 +1,4 @@
-//! How settings name a resolver: `IP:PORT`, or `IP:PORT#NAME` for one that is asked over TLS.
+//! The configuration syntax of an upstream resolver: `IP:PORT`, or `IP:PORT#NAME` for DNS over TLS.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 #[serde(try_from = "String", into = "String")]
 pub struct Upstream {
     pub(crate) address: SocketAddr,
-    /// What its certificate must be for.
+    /// The name that its TLS certificate must have; `None` for plain DNS.
     pub(crate) name: Option<ServerName<'static>>,
 }
 

@@ -1,8 +1,7 @@
-//! Answers of upstream resolvers, for as long as they say.
+//! Caches upstream responses for their TTL.
 //!
-//! Two halves: what is used moves to the young half; when that is full, the old half is forgotten
-//! and the young one becomes it. That keeps what is asked often, at a fixed cost and without a
-//! list.
+//! The cache has two generations. A hit moves an entry to the young one. When that is full, it
+//! replaces the old one. This approximates LRU at a fixed cost and without a list.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -28,7 +27,7 @@ struct CachedResponse {
 }
 
 impl Cache {
-    /// The answer with times to live as they are at `now`.
+    /// The cached response, with its TTLs reduced by its age.
     pub(crate) fn get(&mut self, key: &QueryKey, now: Instant) -> Option<ResponseBytes> {
         let entry = match self.young.get(key) {
             Some(entry) => entry.clone(),
@@ -56,7 +55,7 @@ impl Cache {
         Some(Arc::new(bytes))
     }
 
-    /// Keeps an answer, if it may be kept.
+    /// Stores a response if it is cacheable.
     pub(super) fn insert(&mut self, key: QueryKey, answer: &ResponseBytes, now: Instant) {
         if answer.len() > limits::DNS_CACHE_ENTRY_BYTES_MAX {
             return;
@@ -83,7 +82,7 @@ impl Cache {
     }
 }
 
-/// How long an answer may be kept; `None` for one that may not.
+/// How long a response may be cached; `None` if it is not cacheable.
 fn lifetime(answer: &[u8], layout: &Layout) -> Option<Duration> {
     let header = packet::header(answer)?;
     let is_positive = header.code == code::NO_ERROR && header.counts[1] > 0;
@@ -94,7 +93,7 @@ fn lifetime(answer: &[u8], layout: &Layout) -> Option<Duration> {
     } else if is_positive {
         Some(seconds(layout.ttl_min()?).min(limits::DNS_CACHE_TTL_MAX))
     } else if is_negative {
-        // Without a SOA nobody says for how long (RFC 2308, 5).
+        // A negative answer without an SOA record has no TTL (RFC 2308, 5).
         Some(seconds(layout.negative_ttl?).min(limits::DNS_CACHE_NEGATIVE_TTL_MAX))
     } else {
         None

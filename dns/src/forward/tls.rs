@@ -1,4 +1,4 @@
-//! Questions over TLS (RFC 7858): one connection to each resolver, kept until it breaks.
+//! DNS over TLS client (RFC 7858). Keeps one connection to each resolver until it breaks.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -26,11 +26,11 @@ use crate::packet;
 
 #[derive(Default)]
 pub(super) struct DotClient {
-    /// Made when the first resolver is asked.
+    /// Created on first use.
     config: OnceLock<ClientConfig>,
-    /// Who finds no connection makes one, and the others wait for it.
+    /// The lock is held while connecting, so that concurrent queries share one new connection.
     open: Mutex<HashMap<Upstream, DotConnection>>,
-    /// How many connections were begun.
+    /// Counts connection attempts, to number the connections.
     next_number: AtomicU64,
     /// Runs the connections, and ends them when it is dropped.
     runtime: TokioRuntimeProvider,
@@ -58,9 +58,9 @@ impl DotClient {
         let mut pending = pin!(existing.query(query));
         let timed_out = match timeout(limits::DNS_TLS_HEDGE_DELAY, &mut pending).await {
             Ok(Ok(answer)) => return check(answer, query),
-            // The resolver ends what was idle for long.
+            // The resolver may have closed an idle connection.
             Ok(Err(_)) => false,
-            // A firewall may have forgotten the connection, which nothing else would show.
+            // A firewall may have silently dropped the connection.
             Err(_) => true,
         };
         let again = async {
@@ -74,7 +74,8 @@ impl DotClient {
         check(answer, query)
     }
 
-    /// The connection to this resolver; a new one if it still is the one that broke.
+    /// Returns the connection to this resolver. Reconnects if there is none, or if it is connection
+    /// number `broke`.
     async fn connection(
         &self,
         upstream: &Upstream,
@@ -107,7 +108,7 @@ struct DotConnection {
 }
 
 impl DotConnection {
-    /// The answer's bytes, with an id of the connection's.
+    /// Returns the raw response, whose message id was chosen by the connection.
     async fn query(&self, query: &DnsQuery) -> Result<Vec<u8>, NetError> {
         let message = Message::from_vec(&upstream_query(0, query)).expect("a query of ours");
         let request = DnsRequest::new(message, DnsRequestOptions::default());
@@ -142,7 +143,7 @@ fn config(roots: RootCertStore) -> ClientConfig {
     config
 }
 
-/// Those of the machine, or of the file that `SSL_CERT_FILE` names.
+/// The host's root certificates, or those in the file that `SSL_CERT_FILE` names.
 fn system_roots() -> RootCertStore {
     let mut roots = RootCertStore::empty();
     let (added, _) =

@@ -1,5 +1,5 @@
-//! One question to one upstream resolver: by UDP from a port of its own, by TCP if need be; or over
-//! TLS.
+//! Sends one query to one upstream resolver: over UDP from a fresh port with fallback to TCP, or
+//! over TLS.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -35,7 +35,7 @@ impl Error {
     }
 }
 
-/// The upstream's answer, whole and to this question.
+/// Returns the upstream's complete response, verified to match the query.
 pub(crate) async fn exchange(
     upstream: &Upstream,
     tls: &DotClient,
@@ -55,7 +55,7 @@ pub(crate) async fn exchange(
     timeout_at(deadline, answer).await.map_err(|_| Error::Timeout)?
 }
 
-/// `None` says that TCP is needed.
+/// Returns `None` if the query must be retried over TCP.
 async fn exchange_udp(
     upstream: SocketAddr,
     query: &DnsQuery,
@@ -65,8 +65,8 @@ async fn exchange_udp(
         SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
         SocketAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
     };
-    // A fresh socket has a port that nobody can guess, beside the id (RFC 5452, 9.2); connected, it
-    // hears this upstream alone.
+    // A fresh socket adds an unpredictable port to the random id (RFC 5452, 9.2). Connecting it
+    // filters out packets from other addresses.
     let socket = UdpSocket::bind((any, 0)).await.map_err(Error::Connection)?;
     socket.connect(upstream).await.map_err(Error::Connection)?;
     let id = rand::random();
@@ -87,7 +87,7 @@ async fn exchange_udp(
         if packet::header(bytes).is_some_and(|header| header.is_truncated) {
             return Ok(None);
         }
-        // From the right place with the right id, and broken: asking again would not help.
+        // The address and id are right but the message is malformed, so a retry would not help.
         packet::layout(bytes).ok_or(Error::Malformed)?;
         return Ok(Some(bytes.to_vec()));
     }
@@ -107,7 +107,7 @@ async fn exchange_tcp(upstream: SocketAddr, query: &DnsQuery) -> Result<Vec<u8>,
     if is_complete && is_response_to(&bytes, id, query) { Ok(bytes) } else { Err(Error::Malformed) }
 }
 
-/// Whether a message answers this query, as far as can be told without its records.
+/// Whether a message's header and question match this query.
 pub(super) fn is_response_to(bytes: &[u8], id: u16, query: &DnsQuery) -> bool {
     let Some(header) = packet::header(bytes) else { return false };
     if header.id != id || !header.is_response || header.opcode != 0 || header.counts[0] != 1 {

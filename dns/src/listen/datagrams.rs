@@ -1,5 +1,5 @@
-//! One of several UDP sockets on the same address, read in batches by a thread that waits in the
-//! kernel: nothing is paid for events and tasks.
+//! One of several UDP sockets on the same address. A thread reads it in batches with blocking
+//! calls, which avoids the cost of an event loop and tasks.
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::net::{IpAddr, Shutdown, SocketAddr, SocketAddrV4, SocketAddrV6, UdpSocket};
@@ -17,23 +17,23 @@ use socket2::{Domain, Protocol, SockRef, Socket, Type};
 #[derive(Debug)]
 pub(crate) struct DnsUdpSocket {
     socket: UdpSocket,
-    /// Whether it has every address of the machine.
+    /// Whether it is bound to the unspecified address.
     is_wildcard: bool,
 }
 
-/// The way back to a client.
+/// The addresses for responding to a query.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ReturnPath {
     pub(crate) client: SocketAddr,
-    /// The address that was asked, where the socket has several: an answer from another one is
-    /// dropped (RFC 2181, 4.1).
+    /// The query's destination address, on a wildcard socket. Clients drop a response from any
+    /// other address (RFC 2181, 4.1).
     local: Option<IpAddr>,
 }
 
 impl DnsUdpSocket {
     pub(crate) fn bind(address: SocketAddr, count: usize) -> io::Result<Vec<Self>> {
-        // Without sharing first: another resolver that allows it would take a part of the queries
-        // unnoticed.
+        // Bind without `SO_REUSEPORT` first. Otherwise another resolver that also sets it would
+        // silently take some of the queries.
         let address = UdpSocket::bind(address)?.local_addr()?;
         (0..count).map(|_| Self::bind_shared(address)).collect()
     }
@@ -56,7 +56,7 @@ impl DnsUdpSocket {
         self.socket.local_addr()
     }
 
-    /// Warns if the kernel granted less room than was asked for.
+    /// Warns if the kernel granted a smaller receive buffer than requested.
     pub(crate) fn check_receive_buffer(&self) -> io::Result<()> {
         let wanted = limits::DNS_SOCKET_BYTES;
         // The kernel reports twice what was asked for, because it counts its own overhead.
@@ -102,15 +102,15 @@ impl DnsUdpSocket {
         Ok(sendmsg(self.socket.as_raw_fd(), &parts, &[from], flags, Some(&client))?)
     }
 
-    /// Ends a wait for queries, now and later; answers can still be sent.
+    /// Interrupts current and future blocking reads; responses can still be sent.
     pub(crate) fn wake(&self) {
-        // The kernel says that nothing is connected, and wakes who waits all the same.
+        // The kernel returns ENOTCONN, but still wakes the reader.
         let _ = SockRef::from(&self.socket).shutdown(Shutdown::Read);
     }
 }
 
-/// Room for the queries of one system call. It belongs to one socket: the kernel notes in it how
-/// long addresses are.
+/// The buffers for one `recvmmsg` call. Use it with only one socket, because the kernel stores
+/// address lengths in it.
 #[derive(Debug)]
 pub(crate) struct ReceiveBatch {
     headers: MultiHeaders<SockaddrStorage>,
@@ -128,7 +128,7 @@ impl ReceiveBatch {
         Self { headers, buffer: vec![0; count * limits::DNS_QUERY_BYTES_MAX] }
     }
 
-    /// Waits for a query, and hands it on with all that have come.
+    /// Blocks until a query arrives, then calls `each` for every query in the batch.
     pub(crate) fn receive(
         &mut self,
         udp: &DnsUdpSocket,

@@ -1,8 +1,8 @@
-//! Connections, plain or by TLS: many queries each, answered as they are ready (RFC 7766, 6.2.1.1
-//! and 7).
+//! DNS over TCP and TLS. Queries may be pipelined, and responses are sent as they become ready (RFC
+//! 7766, 6.2.1.1 and 7).
 //!
-//! `hickory-server` reads queries and writes answers. Its own listener has no bounds for one
-//! client, so that who may have how many connections is decided here.
+//! `hickory-server` frames the messages. Its own listener has no per-client limit, so connection
+//! limits are enforced here.
 
 use std::io;
 use std::net::SocketAddr;
@@ -27,7 +27,7 @@ use super::{DnsServer, DnsTransport, QueryAction, TCP_BYTES_MAX};
 use crate::sources::SourceLimiter;
 
 impl DnsServer {
-    /// Serves one TCP listener until `stop`, by TLS if there is something to accept it with.
+    /// Serves one TCP listener until `stop`, with TLS if `tls` is set.
     pub(crate) async fn serve_tcp(
         self: Arc<Self>,
         listener: TcpListener,
@@ -81,7 +81,7 @@ impl DnsServer {
         client: SocketAddr,
         tls: Option<TlsAcceptor>,
     ) -> io::Result<()> {
-        // Answers to pipelined queries must not wait for the acknowledgement of earlier ones.
+        // Responses to pipelined queries must not wait for earlier ones to be acknowledged.
         stream.set_nodelay(true)?;
         match tls {
             None => self.serve_stream(stream, client).await,
@@ -98,14 +98,14 @@ impl DnsServer {
         client: SocketAddr,
     ) -> io::Result<()> {
         let source = client.ip().to_canonical();
-        // One of ours beside those that wait.
+        // One slot per forwarded query, plus one for an immediate response.
         let capacity = limits::DNS_TCP_WAITING_MAX + 1;
         let stream = AsyncIoTokioAsStd(stream);
         let (stream, responses) = Messages::from_stream_with_buffer_size(stream, client, capacity);
         let mut responses = DnsResponseSender { handle: responses, client };
         let mut queries = TimeoutStream::new(stream, limits::DNS_TCP_IDLE);
         let mut waiting = JoinSet::new();
-        // A query comes when all answers that were ready have gone.
+        // Polling the stream flushes all ready responses before it yields the next query.
         while let Some(query) = queries.next().await {
             while waiting.try_join_next().is_some() {}
             match self.handle(query?.bytes(), source, DnsTransport::Tcp) {
@@ -118,13 +118,13 @@ impl DnsServer {
                     let (server, mut responses) = (self.clone(), responses.clone());
                     waiting.spawn(async move {
                         let answer = server.forward(&query, source, TCP_BYTES_MAX).await;
-                        // Nobody is left to hear it otherwise.
+                        // Sending fails only if the connection is gone.
                         let _ = responses.send(answer);
                     });
                 }
             }
         }
-        // Who asks no more may still read.
+        // A client that has closed its sending side may still read responses.
         if !waiting.is_empty() {
             while waiting.join_next().await.is_some() {}
             queries.next().await;
@@ -133,7 +133,7 @@ impl DnsServer {
     }
 }
 
-/// The way back to one client.
+/// Sends responses to one TCP client.
 #[derive(Clone)]
 struct DnsResponseSender {
     handle: BufDnsStreamHandle,

@@ -1,4 +1,4 @@
-//! One UDP socket and its thread.
+//! Serves one UDP socket on a dedicated thread.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use super::{DnsServer, DnsTransport, QueryAction};
 use crate::answers::AnswerCache;
 use crate::listen::{DnsUdpSocket, ReceiveBatch};
 
-/// Where queries wait for an upstream.
+/// The runtime and tracker for the tasks of forwarded queries.
 struct ForwardTasks {
     runtime: Handle,
     tasks: TaskTracker,
@@ -31,12 +31,12 @@ impl DnsServer {
         let (ending, mut ended) = oneshot::channel::<()>();
         let (reading, stopping) = (socket.clone(), stop.clone());
         std::thread::Builder::new().name("dns-udp".into()).spawn(move || {
-            // Dropped at the thread's end, also by a panic.
+            // Dropped when the thread ends, even by a panic.
             let _ending = ending;
             self.receive_loop(&reading, &forwards, &stopping);
         })?;
         tokio::select! {
-            // First: the thread ends by the same word.
+            // Check `stop` first, because it also ends the thread.
             biased;
             () = stop.cancelled() => {
                 socket.wake();
@@ -45,7 +45,7 @@ impl DnsServer {
             _ = &mut ended => return Err(std::io::Error::other("a thread for UDP panicked")),
         }
         tasks.close();
-        // What is still under way is left to the runtime's end.
+        // Tasks that outlast the grace period end with the runtime.
         if timeout(limits::SHUTDOWN_GRACE, tasks.wait()).await.is_err() {
             tracing::debug!("queries were still waiting for an upstream at the end");
         }
@@ -77,7 +77,7 @@ impl DnsServer {
                 }
             });
             if let Err(error) = received {
-                // An earlier answer's, whose client is gone.
+                // Usually an error from an earlier response whose client is gone.
                 tracing::trace!(%error, "no query was received");
             }
         }

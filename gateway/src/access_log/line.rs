@@ -1,4 +1,5 @@
-//! A record as a line of JSON. One is made for every request, so that nothing is allocated for it.
+//! Serializes an access log record as a JSON line. It runs for every request, so it avoids
+//! allocation.
 
 use std::fmt::Display;
 use std::io::Write;
@@ -8,7 +9,7 @@ use rialto_types::service::Transport;
 
 use super::{AccessRecord, HttpRecord, Side};
 
-/// The present second as text: most records of a busy gateway share it with the one before.
+/// Caches the formatted current second, which most consecutive records of a busy gateway share.
 #[derive(Debug, Default)]
 pub(super) struct TimestampCache {
     second: u64,
@@ -18,7 +19,7 @@ pub(super) struct TimestampCache {
 impl TimestampCache {
     const MS: u64 = 1_000;
 
-    /// Up to the full second, with its point.
+    /// Formats `time` up to and including the decimal point.
     fn format_second(&mut self, time: Timestamp) -> &str {
         let second = time.unix_ms / Self::MS;
         if self.text.is_empty() || self.second != second {
@@ -89,10 +90,10 @@ fn write_http(http: &HttpRecord<'_>, out: &mut Vec<u8>) {
     object.end();
 }
 
-/// An object that is being written.
+/// Writes one JSON object.
 struct ObjectWriter<'a> {
     out: &'a mut Vec<u8>,
-    /// What goes before the next key.
+    /// The byte to write before the next key.
     separator: u8,
 }
 
@@ -129,7 +130,7 @@ impl<'a> ObjectWriter<'a> {
         }
     }
 
-    /// Names have no character that JSON would escape.
+    /// Service names need no JSON escaping.
     fn service(&mut self, key: &str, value: Option<&ServiceName>) {
         let Some(value) = value else { return self.null(key) };
         let out = self.key(key);
@@ -140,7 +141,7 @@ impl<'a> ObjectWriter<'a> {
         out.push(b'"');
     }
 
-    /// For what has no character that JSON would escape.
+    /// Only for values that need no JSON escaping.
     fn display(&mut self, key: &str, value: Option<impl Display>) {
         let Some(value) = value else { return self.null(key) };
         write!(self.key(key), "\"{value}\"").expect("a Vec takes all");

@@ -1,5 +1,5 @@
-//! Lines of the log as records for a collector, with OpenTelemetry's names. Made on the writer's
-//! thread, so that a worker does not care where its lines go.
+//! Converts access log lines to OTLP log records with OpenTelemetry attribute names. This runs on
+//! the writer thread, so workers do the same work for every kind of output.
 
 use std::io::{self, Write};
 
@@ -9,7 +9,7 @@ use serde_json::Value as Json;
 
 use crate::grpc;
 
-/// An output of [`super::AccessLog`].
+/// An [`super::AccessLog`] output that exports to an OTLP collector.
 #[derive(Debug)]
 pub(crate) struct OtlpSink(OtlpSender);
 
@@ -20,7 +20,7 @@ impl OtlpSink {
 }
 
 impl Write for OtlpSink {
-    /// Takes whole lines, as the log writes them.
+    /// Expects whole lines, which is how the access log writes.
     fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
         let lines_of = lines.split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
         let logs: Vec<OtlpLog> = lines_of.filter_map(record).collect();
@@ -33,7 +33,7 @@ impl Write for OtlpSink {
     }
 }
 
-/// Keys of a line, and what spans call the same.
+/// Maps the JSON keys of a line to the attribute names that spans use.
 const NAMES: [(&str, &str); 21] = [
     ("/side", "rialto.side"),
     ("/flow", "rialto.flow"),
@@ -102,7 +102,7 @@ pub(crate) fn record(line: &[u8]) -> Option<OtlpLog> {
     })
 }
 
-/// Trace and span of `traceparent`.
+/// Parses the trace id and span id from a `traceparent` value.
 fn context(traceparent: &str) -> Option<(u128, u64)> {
     let mut parts = traceparent.split('-').skip(1);
     let trace = u128::from_str_radix(parts.next()?, 16).ok()?;

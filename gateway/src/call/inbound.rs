@@ -1,4 +1,4 @@
-//! The destination gateway's loop: a call that a peer sent is admitted, and taken to an endpoint.
+//! The destination gateway's loop: admits a call from a peer and forwards it to an endpoint.
 
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -28,7 +28,7 @@ impl Inbound<'_> {
         let Self { shared, flow, open, request } = self;
         let transport = open.mode.transport();
         let port = open.target().1;
-        // The source gateway keeps the deadline of a request that waits.
+        // The source gateway enforces the deadline of a queued request.
         let call = &as_call(flow, request);
         let admission = AdmissionRequest { shared, call, transport }.admit(
             protocol,
@@ -36,7 +36,8 @@ impl Inbound<'_> {
             None,
         );
         let CheckedPermit { permit, checked, .. } = admission.await?;
-        // The low bits of a UDP flow's id stand for its client, which so returns to its endpoint.
+        // The low bits of a UDP flow's id hash its client, so a client returns to the same
+        // endpoint.
         let draw = match transport {
             Transport::Tcp => rand::random(),
             Transport::Udp => u64::try_from(open.flow & u128::from(u64::MAX)).expect("64 bits"),
@@ -73,8 +74,8 @@ impl Inbound<'_> {
     }
 }
 
-/// A retry that the source gateway sends avoids the endpoints at which the request has failed,
-/// as long as there is another.
+/// Chooses an endpoint. A retry from the source gateway avoids the endpoints on which the request
+/// already failed, unless no other is left.
 fn choose(
     shared: &WorkerState,
     tables: &Tables,

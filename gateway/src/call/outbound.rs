@@ -1,5 +1,5 @@
-//! The source gateway's loop: a local workload's call goes to an endpoint here or to a peer
-//! gateway, and elsewhere if that fails.
+//! The source gateway's loop: forwards a local workload's call to a local endpoint or a peer
+//! gateway, and retries elsewhere on failure.
 
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -28,35 +28,35 @@ use crate::tunnel::header::{self, OpenHeader, OpenResponse};
 use crate::tunnel::pool::{OpenedStream, PeerId};
 use crate::tunnel::{RecvStream, TunnelConnection};
 
-/// What a protocol supplies to the outbound loop besides [`Protocol`].
+/// The additional step that the outbound loop needs from a [`CallProtocol`].
 pub(crate) trait PeerProtocol: CallProtocol {
-    /// Sends the call to a peer gateway and carries it to its end.
+    /// Sends the call to a peer gateway and proxies it until it ends.
     async fn to_peer(&mut self, attempt: &PeerAttempt<'_>) -> Result<Self::Done, AttemptError>;
 }
 
-/// A call of a local workload.
+/// A call from a local workload.
 pub(crate) struct Outbound<'a> {
     pub(crate) shared: &'a WorkerState,
     pub(crate) flow: &'a mut FlowInfo,
     pub(crate) query: TargetQuery<'a>,
     pub(crate) request: Option<RequestView<'a>>,
-    /// The tables whose route has already changed the request: its backend must come from the
-    /// same. Other calls go by the current ones at each attempt, and so does admission.
+    /// The tables whose route filters were applied to the request; the backend must come from the
+    /// same tables. With `None`, each attempt uses the current tables. Admission always does.
     pub(crate) routed_by: Option<&'a Rc<Tables>>,
-    /// The call's own limit, beside its route's timeout.
+    /// The call's own timeout, in addition to the route's.
     pub(crate) timeout: Option<Duration>,
     pub(crate) retries: Retries<'a>,
 }
 
-/// What an attempt has to know of those that may follow it.
+/// The retry state and deadline that an attempt needs.
 #[derive(Clone, Copy)]
 pub(crate) struct RetryContext<'a> {
     pub(crate) retries: &'a Retries<'a>,
-    /// When the call must have ended, if it is a request.
+    /// The overall deadline. Only HTTP requests have one.
     pub(crate) deadline: Option<Instant>,
 }
 
-/// An attempt at a peer gateway.
+/// An attempt through a peer gateway.
 pub(crate) struct PeerAttempt<'a> {
     pub(crate) shared: &'a WorkerState,
     pub(crate) peer: &'a PeerId,
@@ -67,13 +67,13 @@ pub(crate) struct PeerAttempt<'a> {
     query: &'a TargetQuery<'a>,
 }
 
-/// What lasts from one attempt to the next.
+/// State that is carried from one attempt to the next.
 struct OutboundState {
     deadline: Option<Instant>,
-    /// Kept while attempts stay in the own cluster.
+    /// Reused while attempts stay in the local cluster.
     admitted: Option<CheckedPermit>,
     tokens: RateLimitCharge,
-    /// What the caller gets if no other target is left.
+    /// The error for the caller if no other target is left.
     last_error: Option<Rejection>,
 }
 
@@ -104,7 +104,7 @@ impl Outbound<'_> {
                             self.try_endpoint(protocol, &tables, (*address, chosen.port), &state)
                                 .await?
                         }
-                        // Another cluster may have room.
+                        // Another cluster may have capacity.
                         Err(CallAbort::Rejected(rejection))
                             if rejection.refusal == RefusalCode::AtCapacity =>
                         {
@@ -161,7 +161,7 @@ impl Outbound<'_> {
         match self.shared.choose_or_wait(tables, &self.query, &mut self.retries).await {
             Ok(chosen) => {
                 if self.flow.backend.as_ref() != Some(&chosen.backend) {
-                    // A permit holds for one backend.
+                    // A permit is valid for one backend only.
                     state.admitted = None;
                     state.tokens = RateLimitCharge::Due;
                     self.flow.backend = Some(chosen.backend.clone());
@@ -173,7 +173,7 @@ impl Outbound<'_> {
                 self.flow.backend = WorkerState::intended_backend(tables, &self.query);
                 let has_tried = self.retries.tried().next().is_some();
                 let reason = if has_tried { "all_tried" } else { "no_choice" };
-                // How the last attempt failed says more than that nobody is left.
+                // The last attempt's error is more useful than "no target left".
                 let last = state.last_error.take();
                 let rejection = last.unwrap_or_else(|| Rejection::of(refusal, reason));
                 Err(CallAbort::Rejected(
@@ -183,7 +183,8 @@ impl Outbound<'_> {
         }
     }
 
-    /// A caller without access is told so, whether or not the service has a healthy endpoint.
+    /// An unauthorized caller gets an access error, whether or not the service has a healthy
+    /// endpoint.
     fn access_denial(&self, tables: &Tables, rejection: &Rejection) -> Option<Rejection> {
         let call = as_call(self.flow, self.request);
         let is_unavailable = rejection.code == Code::NoHealthyEndpoint;
@@ -210,7 +211,7 @@ impl Outbound<'_> {
                     HoldReason::Delay
                 };
                 match Box::pin(hold(protocol, reason, state.deadline, sleep(delay))).await {
-                    // That is the fault's doing, and counts as a failure.
+                    // The injected fault made the caller disconnect, so this counts as a failure.
                     Err(CallAbort::CallerClosed) => return Err(CallAbort::FaultReset),
                     result => result?,
                 }
@@ -222,14 +223,14 @@ impl Outbound<'_> {
                     return Err(CallAbort::FaultResponse { status, text });
                 }
             }
-            // A connection's time to open begins after the delay.
+            // A connection's connect timeout starts after the delay.
             deadline = state.deadline.or(deadline.map(|deadline| deadline + delay));
         }
         self.retries.handle_deadline(deadline.map(Instant::into_std));
         Ok(())
     }
 
-    /// Datagrams meet their faults one by one instead.
+    /// Skips UDP, where faults are injected per datagram.
     fn sample_fault(&self, tables: &Tables, chosen: &SelectedTarget) -> Option<InjectedFault> {
         let snapshot = &tables.snapshot;
         if snapshot.traffic.is_empty() || self.query.flow.transport() == Transport::Udp {
@@ -240,8 +241,8 @@ impl Outbound<'_> {
         fault::sample(snapshot, self.query.service, &chosen.backend, caller, now, rand::random())
     }
 
-    /// Gets a permit unless the call has one. Returns whether that took so long that the choice
-    /// has to be made again.
+    /// Acquires a permit unless the call has one. Returns `true` if the call was queued, in which
+    /// case the target must be chosen again.
     async fn admit(
         &self,
         protocol: &mut impl CallProtocol,
@@ -293,7 +294,7 @@ impl Outbound<'_> {
         });
     }
 
-    /// Returns when the next attempt is due, or says why there is none.
+    /// Sleeps until the next attempt is due, or returns the final error.
     async fn back_off(
         &mut self,
         failed: AttemptError,
@@ -326,7 +327,7 @@ impl Outbound<'_> {
         }
     }
 
-    /// No attempt has reached anybody who could say more.
+    /// The error for a call whose attempts all failed without a more specific one.
     fn unreachable(&self, obstacle: GiveUpReason) -> Rejection {
         let text = format!(
             "no endpoint or gateway of `{}` could be connected, and {obstacle}; `rialto explain` \
@@ -349,10 +350,10 @@ impl PeerAttempt<'_> {
         })
     }
 
-    /// The peer has not answered in its time. Returns whether the call should go elsewhere; if
-    /// nobody else can serve it, the peer may only be slow.
+    /// Handles a peer that missed its accept timeout. Returns whether to fail over. If no other
+    /// target can serve the call, it keeps waiting, because the peer may only be slow.
     pub(crate) fn on_accept_timeout(&self) -> bool {
-        // Other calls need not wait as this one did.
+        // Other calls then avoid this peer.
         self.shared.suspect(self.peer);
         let retries = self.retry.retries;
         let peer = TriedTarget::Gateway(self.peer.clone());
@@ -360,7 +361,7 @@ impl PeerAttempt<'_> {
         retries.may_abandon_gateway() && self.shared.choose(self.tables, self.query, &tried).is_ok()
     }
 
-    /// Waits until the peer accepts a connection or a flow of datagrams.
+    /// Waits until the peer accepts a TCP connection or a UDP flow.
     pub(crate) async fn accepted(
         &self,
         recv: &mut RecvStream,
@@ -395,7 +396,7 @@ impl PeerAttempt<'_> {
     }
 }
 
-/// A peer gateway neither accepted nor refused in time.
+/// The error for a peer gateway that neither accepted nor refused in time.
 pub(crate) fn peer_timed_out() -> AttemptError {
     let text = "a gateway of the service's cluster was silent, and the request may have been \
                 processed; is that cluster in reach?";

@@ -1,5 +1,5 @@
-//! What a stream of a peer gateway must pass before it is served: room, time, and a caller that the
-//! peer may speak for.
+//! Admission of a stream from a peer gateway. The gateway must have capacity and not be draining,
+//! and the peer must be allowed to vouch for the caller.
 
 use rialto_core::authorize::{self, CallerInfo};
 use rialto_core::choose;
@@ -12,7 +12,7 @@ use crate::tunnel::header::{OpenHeader, OpenResponse, RefusalCode, StreamRefusal
 use crate::tunnel::pool::PeerId;
 use crate::tunnel::{RecvStream, ResetCode, SendStream};
 
-/// A stream whose header was read and whose caller is believed.
+/// A stream whose header was read and whose caller is verified.
 pub(crate) struct AdmittedStream {
     pub(crate) guard: FlowGuard,
     pub(crate) open: OpenHeader,
@@ -35,7 +35,7 @@ pub(crate) fn admit(
     Ok(AdmittedStream { guard, open, caller })
 }
 
-/// Counts a peer's flow in, if there is room and time for it.
+/// Registers an inbound flow, unless the gateway is draining or at its flow limit.
 pub(crate) fn acquire_flow(shared: &WorkerState) -> Result<FlowGuard, StreamRefusal> {
     if shared.is_draining() {
         return Err(StreamRefusal::new(RefusalCode::Draining, "the gateway is stopping"));
@@ -44,7 +44,7 @@ pub(crate) fn acquire_flow(shared: &WorkerState) -> Result<FlowGuard, StreamRefu
     shared.track_flow(Side::Far).ok_or_else(too_many)
 }
 
-/// The caller, if the peer may speak for it.
+/// Returns the caller if the peer may vouch for it.
 pub(crate) fn verify_caller(
     tables: &Tables,
     peer: &PeerId,
@@ -52,18 +52,19 @@ pub(crate) fn verify_caller(
 ) -> Result<CallerInfo, StreamRefusal> {
     let claimed = open.caller.clone();
     authorize::check_caller(&tables.snapshot, &peer.cluster, claimed).map_err(|refusal| {
-        // A gateway with a good certificate lies: somebody has to look at that cluster.
+        // An authenticated gateway claims a false identity; an operator should investigate that
+        // cluster.
         tracing::warn!(%peer, reason = %refusal, "caller stated by a peer is not believed");
         convert(&refusal)
     })
 }
 
-/// A decision of `core`, as it is told to the peer.
+/// Converts a refusal from `core` to its tunnel form.
 fn convert(refusal: &choose::CallError) -> StreamRefusal {
     StreamRefusal::new(RefusalCode::of(refusal.code), refusal.text.clone())
 }
 
-/// Counts and answers what is refused before it is a flow.
+/// Refuses a stream that has no flow yet, and counts the refusal.
 pub(crate) async fn refuse_stream(
     shared: &WorkerState,
     peer: &PeerId,
@@ -77,7 +78,7 @@ pub(crate) async fn refuse_stream(
     refuse(send, recv, refusal).await;
 }
 
-/// The same for a connection or a flow of datagrams, which counts it.
+/// Refuses a TCP or UDP flow. The flow counts the refusal when it ends.
 pub(crate) async fn refuse_flow(
     flow: &mut FlowInfo,
     send: &mut SendStream,
@@ -88,11 +89,11 @@ pub(crate) async fn refuse_flow(
     refuse(send, recv, rejection.into()).await;
 }
 
-/// Answers that nothing was delivered.
+/// Tells the peer that nothing was delivered.
 async fn refuse(send: &mut SendStream, recv: &mut RecvStream, refusal: StreamRefusal) {
     recv.stop(ResetCode::Cancelled);
     let reply = OpenResponse::Refused(refusal).encode();
-    // Who no longer listens needs no answer.
+    // A write error means that the peer no longer waits for the reply.
     if send.write_chunk(reply).await.is_ok() {
         let _ = send.finish();
     }

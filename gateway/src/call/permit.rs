@@ -1,4 +1,4 @@
-//! Getting a permit from `core::admission`, and keeping a call running only while it holds.
+//! Acquires a permit from `core::admission`, and aborts the call when the permit is revoked.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -19,11 +19,11 @@ use crate::shared::WorkerState;
 pub(super) struct CheckedPermit {
     pub(super) permit: Permit,
     pub(super) checked: u64,
-    /// Whether it waited in a queue, during which endpoints may have changed.
+    /// Whether the call was queued. Endpoints may have changed in the meantime.
     pub(super) has_waited: bool,
 }
 
-/// What is asked for admission.
+/// A call that asks for admission.
 #[derive(Clone, Copy)]
 pub(super) struct AdmissionRequest<'a> {
     pub(super) shared: &'a WorkerState,
@@ -32,7 +32,8 @@ pub(super) struct AdmissionRequest<'a> {
 }
 
 impl AdmissionRequest<'_> {
-    /// Asks by the current snapshot, and waits in a queue if it says so.
+    /// Checks the call against the current snapshot, and queues it if the circuit breaker requires
+    /// that.
     pub(super) async fn admit(
         self,
         protocol: &mut impl CallProtocol,
@@ -43,13 +44,13 @@ impl AdmissionRequest<'_> {
         let now = Instant::now();
         let admission =
             shared.with_tables(|it| admission::admit(it.view(), call, transport, tokens, now));
-        // Not the current count: an export that is removed during the wait must be noticed.
+        // Read before any wait, so that an export removed during the wait is noticed.
         let checked = shared.snapshots().count();
         match admission {
             Admission::Permit(permit) => Ok(CheckedPermit { permit, checked, has_waited: false }),
             Admission::Refused(rejection) => Err(CallAbort::Rejected(rejection)),
             Admission::Wait(wait) => {
-                // On the heap, so that calls that never wait have no room for timers.
+                // Boxed, so that the futures of calls that never wait do not contain timers.
                 let queued = hold(protocol, HoldReason::Queue, deadline, self.wait(wait));
                 let permit = Box::pin(queued).await?.map_err(CallAbort::Rejected)?;
                 Ok(CheckedPermit { permit, checked, has_waited: true })
@@ -57,7 +58,7 @@ impl AdmissionRequest<'_> {
         }
     }
 
-    /// Runs an attempt at an endpoint until it ends or its permit is revoked.
+    /// Runs an endpoint attempt until it ends or its permit is revoked.
     pub(super) fn while_permitted<F: Future>(
         self,
         checked: u64,
@@ -74,7 +75,7 @@ impl AdmissionRequest<'_> {
         let snapshots = self.shared.snapshots();
         let mut watch = snapshots.watch(snapshots.count());
         let acquire = poll_fn(|context| {
-            // A new snapshot may have room for the request, or deny it.
+            // A new snapshot may raise the limit, or deny the request.
             while watch.poll_changed(context).is_ready() {}
             let waker = context.waker();
             self.shared.with_tables(|it| wait.poll(it.view(), self.call, waker, Instant::now()))
@@ -87,8 +88,8 @@ impl AdmissionRequest<'_> {
     }
 }
 
-/// Runs `work` until it ends, or until a snapshot after the one with the count `checked` fails the
-/// check. `work` is large, so it stays where its caller has pinned it.
+/// Runs `work` until it ends, or until a snapshot newer than `checked` fails `check`. The caller
+/// pins `work` because the future is large.
 pub(crate) fn until_revoked<F: Future>(
     shared: &WorkerState,
     checked: u64,
@@ -108,7 +109,7 @@ pub(crate) fn until_revoked<F: Future>(
     })
 }
 
-/// Holds a call back until `until` resolves, its caller leaves, or its deadline passes.
+/// Delays a call until `until` resolves, the caller disconnects, or the deadline passes.
 pub(super) async fn hold<T>(
     protocol: &mut impl CallProtocol,
     why: HoldReason,

@@ -12,7 +12,7 @@ use crate::limits;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct HttpConfig {
-    /// From the first byte of a request to the end of its headers.
+    /// Time allowed from the first byte of a request to the end of its headers.
     #[serde(with = "duration")]
     pub header_time_max: Duration,
     /// A client connection without requests is closed after this time.
@@ -21,7 +21,7 @@ pub struct HttpConfig {
     /// An endpoint that does not accept a connection within this time is skipped.
     #[serde(with = "duration")]
     pub connect_time_max: Duration,
-    /// Interim (1xx) responses before the final response.
+    /// Maximum number of interim (1xx) responses before the final response.
     pub interim_responses_max: u32,
     pub http1: Http1Config,
     pub http2: Http2Config,
@@ -37,7 +37,7 @@ pub struct Http1Config {
     /// How long a client may pause its request body before the response begins.
     #[serde(with = "duration")]
     pub body_idle_time_max: Duration,
-    /// How long a response may be silent after its client has sent a FIN in the middle of it.
+    /// Idle timeout of a response after the client has half-closed the connection (FIN) during it.
     #[serde(with = "duration")]
     pub half_close_time_max: Duration,
     /// How long the rest of a request is read and dropped after an early response.
@@ -64,7 +64,7 @@ pub struct Http2Config {
     /// Time between pings on a connection that has open streams.
     #[serde(with = "duration")]
     pub ping_interval: Duration,
-    /// After a ping, a connection that shows no sign of life for this long is closed.
+    /// The connection is closed if nothing is received for this long after a ping.
     #[serde(with = "duration")]
     pub ping_time_max: Duration,
 }

@@ -1,4 +1,4 @@
-//! What a gateway tells of its flows and requests, and to whom: the access log, and traces.
+//! Starts and shuts down the gateway's telemetry outputs: the access log and the trace exporter.
 
 use std::io::Write;
 use std::thread::JoinHandle;
@@ -16,14 +16,14 @@ use crate::limits;
 use crate::metrics::Metrics;
 use crate::trace::Tracer;
 
-/// Who writes and sends, to be awaited after the last worker.
+/// The access log thread and the OTLP exporter. Call `finish` after the last worker has stopped.
 #[derive(Debug)]
 pub(super) struct Telemetry {
     log: Option<JoinHandle<()>>,
     exporter: Option<Exporter>,
 }
 
-/// For the first worker; the others have theirs from it.
+/// Starts the outputs. Each worker derives its own log and tracer from the returned ones.
 pub(super) fn start(
     config: &Config,
     (id, cluster): (&InstanceId, &ClusterName),
@@ -74,7 +74,7 @@ fn output(
 impl Telemetry {
     pub(super) async fn finish(self) {
         if let Some(thread) = self.log {
-            // It ends with the last record, unless its disk is full or hangs.
+            // The thread exits after the last record, unless the disk is full or hangs.
             let ended = async {
                 while !thread.is_finished() {
                     sleep(limits::ACCESS_LOG_DELAY_MAX / 20).await;

@@ -1,7 +1,8 @@
-//! One timer for everything that a connection waits for, one thing after another.
+//! One reusable timer for all the consecutive timeouts of a connection.
 //!
-//! To set a timer for each request and take it back would cost more than most of what is done for
-//! one: this one is only set anew when it expires, or when a wait ends sooner than it.
+//! Registering and cancelling a timer for each request would cost more than most other per-request
+//! work. This timer is only reset when it fires, or when a new deadline is earlier than the current
+//! one.
 
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
@@ -15,12 +16,12 @@ use tokio::time::{Instant, Sleep};
 #[derive(Debug)]
 pub(crate) struct LazyAlarm<'a> {
     timer: Pin<&'a mut Sleep>,
-    /// The task that the timer will wake, so that it need not be polled until it expires.
+    /// The waker that the timer already has, which avoids polling it before it fires.
     registered: Option<Waker>,
 }
 
 impl<'a> LazyAlarm<'a> {
-    /// To be pinned by whoever waits.
+    /// Creates the timer that the caller pins and passes to [`Self::new`].
     pub(crate) fn timer() -> Sleep {
         tokio::time::sleep(limits::HTTP_CLIENT_IDLE)
     }
@@ -39,7 +40,8 @@ impl<'a> LazyAlarm<'a> {
         }
         loop {
             self.registered = None;
-            // With its cooperative budget used up, a timer is pending without keeping the waker.
+            // When Tokio's cooperative budget is exhausted, a timer returns `Pending` without
+            // storing the waker.
             if pin!(unconstrained(self.timer.as_mut())).poll(context).is_pending() {
                 self.registered = Some(context.waker().clone());
                 return Poll::Pending;
@@ -51,7 +53,8 @@ impl<'a> LazyAlarm<'a> {
         }
     }
 
-    /// `None` if `work` takes longer than `time_max`. Work that is ready at once costs no timer.
+    /// Returns `None` if `work` takes longer than `time_max`. Work that is ready immediately does
+    /// not touch the timer.
     pub(crate) fn timeout<F: Future>(
         &mut self,
         time_max: Duration,

@@ -1,9 +1,9 @@
-//! The content of a message on its way through: where it ends, found without joining or copying.
+//! Decodes body framing to find where a message ends, without buffering or copying the body.
 //!
 //! ```text
-//!   chunks from one side --> Body::take --> the same bytes, cut, for the other side
-//!                                 |
-//!                                 +--> complete? anything behind it belongs to the next message
+//!   chunks from the sender --> BodyDecoder::decode --> slices of the same bytes for the receiver
+//!                                   |
+//!                                   +--> once complete, remaining bytes belong to the next message
 //! ```
 
 use std::fmt::Write;
@@ -20,10 +20,10 @@ use crate::grpc::parse_status;
 
 mod trailers;
 
-/// What the other side gets of a body that is in chunks or in frames.
+/// The form in which a chunked or framed body is forwarded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BodyOutput {
-    /// The chunks or frames as they came, verified.
+    /// The chunks or frames unchanged, after validation.
     AsReceived,
     /// The data without framing and trailers.
     DataOnly,
@@ -31,7 +31,7 @@ pub(crate) enum BodyOutput {
     Chunked,
 }
 
-/// Follows one content to its end.
+/// An incremental decoder for one message body.
 #[derive(Debug)]
 pub(crate) struct BodyDecoder {
     state: BodyState,
@@ -73,7 +73,7 @@ enum BodyState {
 const NEXT_CHUNK: BodyState = BodyState::ChunkSize { size: 0, digits: 0 };
 
 impl BodyDecoder {
-    /// The body of a request, within the default limits.
+    /// A decoder for a request body, with the default limits.
     pub(crate) fn new(framing: Framing, output: BodyOutput) -> Self {
         let state = match framing {
             Framing::None | Framing::Length(0) => BodyState::Complete,
@@ -98,7 +98,8 @@ impl BodyDecoder {
         body
     }
 
-    /// The body of a response. It may end with a reset, and no policy depends on its trailers.
+    /// A decoder for a response body. A response may end with a reset, and no policy depends on its
+    /// trailers.
     pub(crate) fn for_response(
         framing: Framing,
         output: BodyOutput,
@@ -109,7 +110,7 @@ impl BodyDecoder {
         body
     }
 
-    /// A body of either direction that has been verified before.
+    /// A decoder for a request or response body that was already validated.
     pub(crate) fn verified(framing: Framing, output: BodyOutput) -> Self {
         Self::for_response(framing, output, &HeaderLimits::NONE)
     }
@@ -119,7 +120,8 @@ impl BodyDecoder {
         self.trailer_bytes_max = if is_neutral { limits.http2.bytes } else { limits.http1.bytes };
     }
 
-    /// For an HTTP/1.1 client, which takes a response for complete when it has the stated length.
+    /// For an HTTP/1.1 client, which considers a response complete once it has `content-length`
+    /// bytes.
     pub(crate) fn end_at_length(&mut self) {
         self.ends_at_length = true;
         if matches!(self.state, BodyState::Frames(reader) if reader.is_at_length()) {
@@ -131,12 +133,12 @@ impl BodyDecoder {
         self.state == BodyState::Complete
     }
 
-    /// The trailers, once the content is complete, where only data was passed on.
+    /// The trailers of a complete body, if the output is [`BodyOutput::DataOnly`].
     pub(crate) fn trailers(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
         trailers::entries(&self.trailers)
     }
 
-    /// What the trailers say of a call of gRPC.
+    /// The `grpc-status` trailer.
     pub(crate) fn grpc_status(&self) -> Option<u16> {
         self.grpc_status
     }
@@ -146,16 +148,16 @@ impl BodyDecoder {
         self.reset_code
     }
 
-    /// Bytes passed on so far. The framing of the neutral form does not count.
+    /// Bytes forwarded so far, excluding the framing of the neutral form.
     pub(crate) fn body_bytes(&self) -> u64 {
         self.body_bytes
     }
 
-    /// Takes content from the front of `input`, until that is empty or the content is complete, and
-    /// appends what the other side gets of it to `out`.
+    /// Consumes `input` until it is empty or the body is complete, and appends the bytes to forward
+    /// to `out`.
     ///
-    /// Trailers for an HTTP/1.1 reader are held back until all of them are verified, so that it
-    /// never sees a part of a section that is refused.
+    /// Trailers for an HTTP/1.1 receiver are buffered until all are validated, so it never sees
+    /// part of a rejected trailer section.
     pub(crate) fn decode(&mut self, input: &mut Bytes, out: &mut Chunks) -> Result<(), CodecError> {
         while !input.is_empty() {
             let piece = match self.state {
@@ -185,7 +187,7 @@ impl BodyDecoder {
         Ok(())
     }
 
-    /// The sender has closed its side. Only content that ends so is whole then.
+    /// Handles EOF from the sender. It is an error unless the body is complete or close-delimited.
     pub(crate) fn on_eof(&mut self) -> Result<(), CodecError> {
         match self.state {
             BodyState::Complete => Ok(()),
@@ -284,7 +286,7 @@ impl BodyDecoder {
                 position += 1;
             }
         }
-        // Nearly every content ends without trailers: its last bytes stay in one piece.
+        // Almost no body has trailers, so the final CR LF is kept in the same slice.
         if self.state == BodyState::Trailers && input[position..].starts_with(b"\r\n") {
             position += 2;
             self.state = BodyState::Complete;
@@ -308,8 +310,8 @@ impl BodyDecoder {
         Ok(Bytes::new())
     }
 
-    /// One byte of the lines between the data. Sizes are plain hexadecimal digits, directly
-    /// followed by CR LF or an extension; extensions are passed on unread, within limits.
+    /// Consumes one byte of chunk framing. A size is plain hexadecimal digits, directly followed by
+    /// CR LF or an extension. Extensions are forwarded unparsed, up to a size limit.
     fn step(&mut self, byte: u8) -> Result<(), CodecError> {
         self.state = match (self.state, byte) {
             (BodyState::ChunkSize { size, digits: 1.. }, b'\r') => BodyState::ChunkSizeLf { size },

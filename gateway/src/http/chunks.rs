@@ -1,21 +1,21 @@
-//! Chunks on their way, written together without joining.
+//! A queue of byte chunks for vectored writes without copying.
 
 use std::collections::VecDeque;
 use std::io::IoSlice;
 
 use bytes::{Buf, Bytes};
 
-/// Most messages are a head and one or two pieces of content. A queue on the heap for each
-/// direction of each request would be a large part of what the allocator has to do.
+/// Most messages are a head and one or two body chunks. Storing them inline saves a heap allocation
+/// per direction, which would be a large share of a request's allocations.
 pub(super) const INLINE_CHUNKS: usize = 4;
 
 #[derive(Debug, Default)]
 pub(crate) struct Chunks {
-    /// The first chunks, from `start` on.
+    /// The first chunks, beginning at index `start`.
     inline: [Bytes; INLINE_CHUNKS],
     start: usize,
     inline_len: usize,
-    /// What comes behind them.
+    /// The chunks after the inline ones.
     overflow: VecDeque<Bytes>,
     bytes: usize,
 }
@@ -66,7 +66,6 @@ impl Chunks {
         Some(chunk)
     }
 
-    /// The last chunk.
     pub(crate) fn pop_back(&mut self) -> Option<Bytes> {
         let chunk = match self.overflow.pop_back() {
             Some(chunk) => chunk,
@@ -86,7 +85,7 @@ impl Chunks {
         self.bytes == 0
     }
 
-    /// All chunks in two pieces, to be taken out; call `clear` then.
+    /// Returns all chunks as two slices. Call `clear` after taking them.
     pub(crate) fn as_mut_slices(&mut self) -> (&mut [Bytes], &mut [Bytes]) {
         let inline = &mut self.inline[self.start..self.start + self.inline_len];
         (inline, self.overflow.make_contiguous())

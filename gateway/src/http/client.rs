@@ -1,9 +1,10 @@
-//! The requests of a client, whatever version it speaks: each goes to where `core` says.
+//! Routes and proxies a local client's requests, for any HTTP version. `core` chooses the
+//! destination.
 //!
 //! ```text
 //!   headers ─> routed: filters ─> call::outbound ─> attempt ─> response ─> mirror
 //!                 ^                     │
-//!                 └───── fallback <─────┘ nobody can serve it
+//!                 └───── fallback <─────┘ service unavailable
 //! ```
 
 use std::net::IpAddr;
@@ -39,47 +40,47 @@ mod routed;
 use attempt::{RequestAbort, RequestIo};
 use routed::RoutedRequest;
 
-/// How a client's connection ends.
+/// How to close a client's connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum CloseMode {
-    /// Between two requests, or behind the last.
+    /// Between two requests, or after the last.
     Clean,
-    /// With an answer, whole or visibly not, that must not be lost although the client may still
-    /// be sending.
+    /// After a response, complete or detectably truncated, that must arrive even though the client
+    /// may still be sending.
     Linger,
-    /// Inside an answer that the client would take for whole.
+    /// During a response that the client would otherwise mistake for complete.
     Reset,
 }
 
 impl CloseMode {
-    /// Behind a whole answer to `head`.
+    /// The mode after a complete response to `head`.
     fn after_response(head: &RequestHead, is_consumed: bool) -> Self {
-        // Who asked for the end sends no more.
+        // A client that asked to close the connection sends nothing more.
         if is_consumed && !head.is_persistent() { Self::Clean } else { Self::Linger }
     }
 }
 
-/// A local workload that dialled a service's port.
+/// A local client, and the service port that it connected to.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ClientInfo<'a> {
     pub(super) address: IpAddr,
     pub(super) service: &'a ServiceName,
     pub(super) port: u16,
-    /// Whether it speaks HTTP/2, on a port that does not promise to translate that.
+    /// Whether the client speaks HTTP/2 on a port that is not declared to translate it to HTTP/1.1.
     pub(super) is_http2: bool,
 }
 
-/// The same, with where its requests come from and their answers go.
+/// Serves one client: reads its requests from `source` and writes the responses to `sink`.
 pub(super) struct ClientHandler<'a, R, W> {
     http: &'a Rc<HttpContext>,
-    /// As they were at the last request.
+    /// The tables at the time of the last request.
     tables: Rc<Tables>,
-    /// Who they say that this is.
+    /// The client's identity according to `tables`.
     caller: CallerInfo,
     downstream: ClientInfo<'a>,
     pub(super) source: R,
     pub(super) sink: W,
-    /// The last that a request took to a peer gateway.
+    /// The stream pool that the last request to a peer gateway used.
     pool: Option<Rc<StreamPool>>,
     pub(super) limits: RequestLimits,
 }
@@ -101,7 +102,8 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
         &self.http.shared
     }
 
-    /// A head that cannot be read ends the connection: nobody knows where the next one begins.
+    /// Rejects a request with unparseable headers. The connection must close, because the start of
+    /// the next request is unknown.
     pub(super) async fn reject_head(&mut self, reply: &LocalResponse) -> CloseMode {
         let (_, mut flow) = self.start_flow(None);
         flow.fail(reply.code, reply.reason);
@@ -111,7 +113,7 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
         if is_sent { CloseMode::Linger } else { CloseMode::Reset }
     }
 
-    /// `None` if another request may follow.
+    /// Serves one request. Returns `None` if the connection can be reused.
     pub(super) async fn serve_request(
         &mut self,
         head: &RequestHead,
@@ -121,7 +123,7 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
         let http = self.http;
         let keep_alive = head.is_persistent() && !http.shared.is_draining();
         let (result, is_consumed) = match RoutedRequest::new(http, &tables, self.downstream, head) {
-            // A body that nobody reads would be taken for the next request.
+            // An unread body would be parsed as the next request.
             Err(error) => (Err(error), head.framing() == Framing::None),
             Ok((routed, bytes)) => {
                 let mut request =
@@ -144,7 +146,8 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
         close
     }
 
-    /// Tells the client how it ended, unless that has reached it; what becomes of its connection.
+    /// Sends the client the local response, if there is one, and decides whether to close its
+    /// connection.
     async fn finish_request(
         &mut self,
         result: Result<Response, RequestAbort>,
@@ -204,7 +207,7 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
         }
     }
 
-    /// The next request, and by what it is decided.
+    /// Starts the flow for the next request, and returns it with the tables that apply to it.
     fn start_flow(&mut self, head: Option<&RequestHead>) -> (Rc<Tables>, FlowInfo) {
         let tables = self.http.shared.tables();
         if !tables.is_same(&self.tables) {
@@ -219,7 +222,7 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
         (tables, flow)
     }
 
-    /// Whether the client took it.
+    /// Returns whether the write succeeded in time.
     async fn write(&mut self, response: Bytes) -> bool {
         let mut out = Chunks::default();
         out.push(response);
@@ -239,7 +242,7 @@ pub(super) fn http_record(head: &RequestHead, status: ResponseStatus) -> HttpRec
     }
 }
 
-/// A request of HTTP/1.0 may lack Host; the service's name is what the client must have meant.
+/// An HTTP/1.0 request may lack Host. The service's DNS name is the default.
 fn default_host(head: &RequestHead, service: &ServiceName) -> String {
     match head.host() {
         Some(_) => String::new(),

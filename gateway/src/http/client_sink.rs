@@ -1,9 +1,9 @@
-//! The writing half of an HTTP/1.1 client's connection, which notices when the client leaves.
+//! The write half of an HTTP/1.1 client's connection, with disconnect detection.
 //!
 //! A client that closes its connection and one that only half-closes it both send a FIN. The
-//! difference shows when the gateway writes: a closed socket answers with a reset. Every response
-//! begins with `HTTP/1.1`, so after a FIN the gateway sends the `H` early. A client that has left
-//! resets the connection at once; one that half-closed gets its response as usual.
+//! difference shows when the gateway writes: a closed socket replies with a reset. Every response
+//! begins with `HTTP/1.1`, so after a FIN the gateway sends the `H` early. A client that has
+//! disconnected resets the connection immediately; one that half-closed gets its response as usual.
 
 use std::io;
 use std::time::Duration;
@@ -43,7 +43,7 @@ enum WritePosition {
 enum Fin {
     NotSeen,
     Seen,
-    /// Something was written after the FIN: a client that has left answers it with a reset.
+    /// Something was written after the FIN. A client that has disconnected replies with a reset.
     Probed,
 }
 
@@ -87,7 +87,7 @@ impl ChunkSink for ClientSink<'_> {
         send_all(self.half.as_ref(), chunks).await
     }
 
-    /// The head has said that the connection closes.
+    /// The response headers already announced that the connection closes.
     fn finish(&mut self) {}
 
     async fn shutdown(&mut self) -> io::Result<()> {
@@ -104,7 +104,7 @@ impl ChunkSink for ClientSink<'_> {
 
     async fn closed(&mut self) {
         if self.fin == Fin::NotSeen {
-            // An error shows again below.
+            // The calls below report any error again.
             let _ = self.half.ready(READ_CLOSED).await;
             self.fin = Fin::Seen;
         }
@@ -119,7 +119,7 @@ impl ChunkSink for ClientSink<'_> {
     }
 }
 
-/// Waits for the client's reset, or for `time_max` where nothing could be sent to provoke one.
+/// Waits for the client's reset, or for `time_max` if no probe could be sent to provoke one.
 async fn wait_for_reset(stream: &TcpStream, time_max: Option<Duration>) {
     let reset = stream.ready(Interest::ERROR).map(drop);
     let Some(time_max) = time_max else { return reset.await };
@@ -131,7 +131,7 @@ async fn wait_for_reset(stream: &TcpStream, time_max: Option<Duration>) {
     }
 }
 
-/// Whether another head follows this chunk.
+/// Whether this chunk is a 1xx head, so that another head follows.
 fn is_interim_head(chunk: &[u8]) -> bool {
     chunk.starts_with(b"HTTP/1.1 1")
         && !chunk.starts_with(b"HTTP/1.1 101")

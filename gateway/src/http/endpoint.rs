@@ -1,5 +1,5 @@
-//! An attempt at a request at an endpoint of the own cluster, for the source and the destination
-//! gateway alike, and what it shows of that endpoint.
+//! One attempt of a request on a local endpoint, at the source or the destination gateway. It also
+//! reports the outcome to load balancing and outlier detection.
 
 use std::time::{Duration, Instant};
 
@@ -19,7 +19,7 @@ use crate::limits;
 use crate::observe::Observer;
 use crate::throttle::Throttle;
 
-/// A request with the endpoint that it is to reach.
+/// A request and the endpoint that it is sent to.
 pub(super) struct EndpointCall<'a> {
     http: &'a HttpContext,
     attempt: &'a EndpointAttempt<'a>,
@@ -28,7 +28,7 @@ pub(super) struct EndpointCall<'a> {
 }
 
 impl<'a> EndpointCall<'a> {
-    /// `is_http2` says whether the client sent it so, on a port that does not translate.
+    /// `is_http2` is set if the client used HTTP/2 on a port that does not translate it.
     pub(super) fn new(
         http: &'a HttpContext,
         attempt: &'a EndpointAttempt<'a>,
@@ -90,7 +90,7 @@ impl<'a> EndpointCall<'a> {
         result
     }
 
-    /// Tells load balancing, the adaptive limit and outlier detection how the attempt went.
+    /// Reports the attempt's outcome to load balancing, the adaptive limit and outlier detection.
     fn report_outcome(
         &self,
         observer: &Observer<'_>,
@@ -121,7 +121,7 @@ impl<'a> EndpointCall<'a> {
         }
     }
 
-    /// `None` if the attempt shows nothing of the endpoint.
+    /// `None` if the attempt says nothing about the endpoint's health.
     fn outcome(
         &self,
         result: &Result<Response, ExchangeError>,

@@ -1,11 +1,10 @@
-//! What is wrong with an HTTP message: each finding with its status, its metric label and the
-//! sentence that the sender gets.
+//! HTTP protocol errors, each with its status code, metric label and message for the sender.
 
 use rialto_types::error::Code;
 
-/// A message that two readers could understand differently, or that we do not serve.
+/// A message that is malformed, ambiguous or unsupported.
 ///
-/// Nothing in this list is ever repaired: a repaired message is what request smuggling lives on.
+/// The gateway never repairs such a message, because repairs enable request smuggling.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, thiserror::Error)]
 pub(crate) enum CodecError {
     #[error("a line ends with a line feed alone; end every line with CR LF")]
@@ -111,7 +110,7 @@ pub(crate) enum CodecError {
 }
 
 impl CodecError {
-    /// The status for a request with this defect (RFC 9110 section 15).
+    /// The response status for a request with this error (RFC 9110 section 15).
     pub(crate) fn status(self) -> u16 {
         match self {
             Self::HeadTooLarge
@@ -159,7 +158,7 @@ impl CodecError {
         }
     }
 
-    /// The stable code that goes with the status.
+    /// The Rialto error code for the status.
     pub(crate) fn code(self) -> Code {
         match self.status() {
             431 => Code::RequestTooLarge,
@@ -168,7 +167,7 @@ impl CodecError {
         }
     }
 
-    /// The value of the label `reason` of the refusal counter and of the access log.
+    /// The `reason` in the refusal metric and the access log.
     pub(crate) fn label(self) -> &'static str {
         match self {
             Self::BareLineFeed => "bare_line_feed",

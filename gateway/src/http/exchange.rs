@@ -1,13 +1,13 @@
-//! One attempt at a request: it goes up to whoever serves it while the response comes down.
+//! One attempt of a request: uploads the request while it downloads the response.
 //!
 //! ```text
-//!   client --> Request (head, content, replay) --upload--> upstream
-//!   client <------------------------download-------------- upstream
-//!                          watch: silence, no response, standstill
+//!   client --> ProxyRequest (head, body, replay) --upload--> upstream
+//!   client <-------------------------download--------------- upstream
+//!                  timeouts: acceptance, deadline, idle body
 //! ```
 //!
-//! Both directions run at once in one task, because a service may answer before it has read the
-//! whole request, and a client may wait for `100 Continue`.
+//! Both directions run concurrently in one task, because a service may respond before it has read
+//! the whole request, and a client may wait for `100 Continue`.
 
 use std::future::poll_fn;
 use std::io;
@@ -53,48 +53,48 @@ use response_body::{BodyRelay, read_upstream};
 use throttled::Throttled;
 use timeouts::wait_for_timeout;
 
-/// What the attempt must keep to.
+/// The options, limits and callbacks of one attempt.
 #[derive(Clone, Copy)]
 pub(crate) struct ExchangeOptions<'a> {
     pub(crate) is_head_request: bool,
     pub(crate) client_version: HttpVersion,
-    /// Whether the service may answer with a switch to WebSocket.
+    /// Whether the service may respond with a protocol upgrade, such as WebSocket.
     pub(crate) may_upgrade: bool,
-    /// Whether its content may stop for as long as its sender likes: the sides of a call of gRPC
-    /// speak in turns.
+    /// Whether the request body has no idle timeout. In a gRPC stream, the two sides take turns.
     pub(crate) may_pause: bool,
-    /// Who knows when WebSockets have to go.
+    /// Signals draining, which closes WebSockets.
     pub(crate) shared: Option<&'a WorkerState>,
-    /// They go as well when nothing has passed for so long.
+    /// The idle timeout of a WebSocket.
     pub(crate) idle_max: Option<Duration>,
     /// Whether the client's connection may stay open.
     pub(crate) keep_alive: bool,
-    /// `None` if the upstream accepts by being connected.
+    /// `None` for an endpoint, which accepts a request by accepting the connection.
     pub(crate) accept_timeout: Option<AcceptTimeout<'a>>,
-    /// What a route makes of the response.
+    /// The route's response header changes.
     pub(crate) changes: Option<&'a HeaderModifier>,
     pub(crate) session: Option<&'a SessionHeaders<'a>>,
-    /// Asked when a response has come that could still be left for another attempt: whether it is.
+    /// Decides from the status whether to discard a response and retry. It is only called while the
+    /// request can be replayed.
     pub(crate) should_retry: Option<&'a dyn Fn(u16) -> bool>,
-    /// Told when the response begins.
+    /// Notified of the attempt's progress, such as the start of the response.
     pub(crate) observer: Option<&'a Observer<'a>>,
-    /// Only next to the endpoint.
+    /// The bandwidth limit. Only set at the endpoint's gateway.
     pub(crate) throttle: Option<&'a Throttle<'a>>,
-    /// When the response must be whole.
+    /// The deadline for the complete response.
     pub(crate) deadline: Option<Instant>,
-    /// Whether the client is still to be told that the request was taken on.
+    /// Whether the acceptance has not been sent to the source gateway yet.
     pub(crate) is_accept_deferred: bool,
     pub(crate) limits: RequestLimits,
 }
 
-/// How long the peer may take to accept or refuse: as [`crate::tunnel::Connection::unanswered`] has
-/// it.
+/// How long a peer may take to accept or refuse a request. The rule is the same as for TCP and UDP
+/// flows on a tunnel connection.
 #[derive(Clone, Copy)]
 pub(crate) struct AcceptTimeout<'a> {
     pub(crate) time_max: Duration,
-    /// Bytes that came from the peer so far.
+    /// Returns the number of bytes received from the peer so far.
     pub(crate) bytes_received: &'a dyn Fn() -> u64,
-    /// Told of each silence; whether to look elsewhere. If not, the peer may still answer.
+    /// Called on each timeout. Returns whether to fail over; otherwise the attempt keeps waiting.
     pub(crate) on_timeout: &'a dyn Fn() -> bool,
 }
 
@@ -154,22 +154,21 @@ impl Default for RequestLimits {
     }
 }
 
-/// A response that has reached the client whole.
+/// The summary of a response that the client received completely.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Response {
     pub(crate) status: u16,
-    /// How a call of gRPC ended.
     pub(crate) grpc_status: Option<u16>,
     pub(crate) body_bytes: u64,
-    /// Whether the client was told that its connection stays open.
+    /// Whether the response keeps the client's connection open.
     pub(crate) keep_alive: bool,
-    /// Whether request and response were consumed exactly, so that the upstream connection holds
-    /// nothing that another client could get.
+    /// Whether request and response were consumed exactly, so that the upstream connection has no
+    /// leftover bytes that could reach another client.
     pub(crate) is_reusable: bool,
 }
 
 impl Response {
-    /// Both connections have ended with what followed the head.
+    /// The summary of an upgraded connection, after both sides have closed.
     fn upgraded(head: &ResponseHead, body_bytes: u64) -> Self {
         Self {
             status: head.status(),
@@ -181,42 +180,43 @@ impl Response {
     }
 }
 
-/// Why the client got no whole response.
+/// Why the client did not get a complete response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum ExchangeError {
-    /// Nothing was delivered.
+    /// The peer refused the request; nothing was delivered.
     Refused(StreamRefusal),
-    /// Nobody was connected to send it to.
+    /// The request was not sent or not processed, for example because connecting failed.
     NotSent,
-    /// Neither accepted nor refused in time. It may have been delivered: the word of it may be late
-    /// or lost.
+    /// The peer neither accepted nor refused in time. The request may have been delivered, because
+    /// the acceptance may be late or lost.
     AcceptTimedOut,
-    /// The carrier broke before the peer's word came. It may have been delivered.
+    /// The transport failed before the peer accepted. The request may have been delivered.
     NotAccepted,
-    /// It may have been delivered; no byte of a response came.
+    /// No byte of a response arrived. The request may have been delivered.
     NoResponse,
-    /// A response with this status came, and the route has the request sent again instead.
+    /// The response had this status, which the route's retry policy retries.
     RetriableStatus(u16),
-    /// The response was not whole when the route's time was up.
+    /// The deadline passed before the response was complete.
     TimedOut,
-    /// The response is not one; nothing of it has reached the client.
+    /// The response is invalid, and no part of it has reached the client.
     BadResponse(CodecError),
-    /// The content of the request is not valid, and the response has not begun.
+    /// The request body is invalid, and the response has not started.
     BadRequest(CodecError),
-    /// The content of the request stopped coming; the response has not begun.
+    /// The request body hit its idle timeout, and the response has not started.
     SlowRequest,
-    /// The client left, or broke the rules amid its answer.
+    /// The client disconnected, or violated the protocol after the response started.
     ClientGone,
     /// The response has begun to reach the client and cannot be completed.
     Interrupted { status: u16, truncation: Truncation },
 }
 
-/// Whether who reads an interrupted response sees that something is missing.
+/// Whether the client can detect that an interrupted response is incomplete.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Truncation {
-    /// By its length or chunks: the connection may end in order, so that what was sent arrives.
+    /// The length or chunked framing shows it. The connection can close cleanly, so that the bytes
+    /// already sent arrive.
     Detectable,
-    /// The content ends with the connection: only a reset tells.
+    /// The body is close-delimited, so only a reset signals the error.
     NeedsReset,
 }
 
@@ -230,7 +230,7 @@ pub(crate) async fn run<C: ChunkSource, U: ChunkSource>(
 ) -> Result<Response, ExchangeError> {
     let progress = ExchangeProgress::default();
     progress.can_replay.set(request.can_replay());
-    // Only the gateway next to an HTTP/1.1 client limits its pauses.
+    // Only the gateway of an HTTP/1.1 client enforces the body idle timeout.
     progress.may_pause.set(options.may_pause || request.source.sends_neutral());
     request.body.limit_trailers(&options.limits.headers);
     let (source, sink) = upstream;
@@ -245,7 +245,7 @@ pub(crate) async fn run<C: ChunkSource, U: ChunkSource>(
             tokio::select! {
                 biased;
                 sent = &mut upload, if is_uploading => match sent {
-                    // An upstream that takes no more may still have an answer.
+                    // An upstream that stops reading may still send a response.
                     Ok(()) | Err(UploadError::Upstream) => is_uploading = false,
                     Err(UploadError::Client) => break Err(ExchangeError::ClientGone),
                     Err(UploadError::Invalid(error)) => break Err(progress.bad_request(error)),
@@ -261,7 +261,7 @@ pub(crate) async fn run<C: ChunkSource, U: ChunkSource>(
     result
 }
 
-/// The same for an upstream that has the head already.
+/// Like [`run`], for an upstream that has already received the head.
 pub(crate) async fn run_without_head<C: ChunkSource, U: ChunkSource>(
     request: &mut ProxyRequest<'_, C>,
     upstream: (&mut U, &mut impl ChunkSink),
@@ -323,7 +323,7 @@ async fn upload<C: ChunkSource>(
             progress.record_activity();
         }
         if defers_accept && request.body_bytes() > limits::HTTP_ACCEPT_DELAY_BYTES_MAX {
-            // The peer stops sending soon unless it hears that the request was accepted.
+            // The source gateway soon stops sending unless it receives the acceptance.
             defers_accept = false;
             progress.check_client.set(true);
         }
@@ -341,7 +341,7 @@ async fn upload<C: ChunkSource>(
                 request.source.aborted().await;
                 return Err(UploadError::Client);
             }
-            // What comes behind the head is the next request, unless the service switches.
+            // Bytes after the head belong to the next request, unless the service upgrades.
             progress.upgrade.notified().await;
             request.is_upgraded = true;
             return upload_upgraded(request, sink, progress).await;
@@ -352,8 +352,8 @@ async fn upload<C: ChunkSource>(
     }
 }
 
-/// While the upstream takes nothing, the upload reads nothing and so cannot notice that a peer
-/// gateway gave up. The download checks for that instead.
+/// Writes to the upstream. While the write is blocked, the upload does not read and cannot notice
+/// that a peer gateway cancelled, so the download checks for that.
 async fn write_upstream(
     sink: &mut impl ChunkSink,
     out: &mut Chunks,
@@ -372,7 +372,7 @@ async fn write_upstream(
     }
 }
 
-/// What a WebSocket's client says, to its end; the service may go on.
+/// Relays the client's half of an upgraded connection until EOF. The service's half may continue.
 async fn upload_upgraded<C: ChunkSource>(
     request: &mut ProxyRequest<'_, C>,
     sink: &mut impl ChunkSink,
@@ -387,8 +387,8 @@ async fn upload_upgraded<C: ChunkSource>(
     sink.shutdown().await.map_err(|_| UploadError::Upstream)
 }
 
-/// Reads what has come by now, so that it leaves in one write with what is ready; `None` if nothing
-/// has, or enough is ready.
+/// Reads without waiting, so that more data can join the next write. Returns `None` if nothing has
+/// arrived or `ready` is large enough.
 fn read_more(
     source: &mut impl ChunkSource,
     inbox: &mut Chunks,
@@ -418,7 +418,7 @@ async fn download(
     if head.is_upgrade() {
         progress.upgrade();
     }
-    // A call of gRPC that fails before its first message has its status in the headers.
+    // A gRPC call that fails before its first message has its status in the headers.
     let status = head.grpc_status().map_or(head.status(), http_status_of_grpc);
     if progress.can_replay.get()
         && options.should_retry.is_some_and(|should_retry| should_retry(status))
@@ -473,7 +473,7 @@ async fn download(
     })
 }
 
-/// Passes interim responses on and returns the final one; content stays in `inbox`.
+/// Forwards interim responses and returns the final head. Body bytes stay in `inbox`.
 async fn read_head(
     source: &mut impl ChunkSource,
     inbox: &mut Chunks,
@@ -521,8 +521,8 @@ async fn read_head(
     Err(ExchangeError::BadResponse(CodecError::TooManyInterim))
 }
 
-/// Takes in the end of the upstream's message if it is there already: a reader that is dropped
-/// before the end would have to tell the sender to stop.
+/// Reads the stream's EOF if it has already arrived. A reader that is dropped before EOF would have
+/// to tell the sender to stop.
 pub(crate) fn consume_eof(source: &mut impl ChunkSource) {
     if source.ends_with_message() {
         let _ = source.read(&mut Chunks::default()).now_or_never();

@@ -21,20 +21,20 @@ const END: u8 = 1;
 const RESET: u8 = 2;
 const HEADER_BYTES: usize = 5;
 
-/// What a [`Reader`] found at the front of its input.
+/// What a [`FrameDecoder`] found at the front of its input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FramePart {
-    /// Bytes that only frame others.
+    /// A frame header or a reset code.
     Framing,
     Data,
     Trailers,
 }
 
-/// Finds the parts of a body, however its bytes are split into chunks.
+/// Decodes a framed body, however its bytes are split into chunks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct FrameDecoder {
     state: FrameState,
-    /// What the `content-length` still promises.
+    /// Remaining bytes according to `content-length`.
     length_left: Option<u64>,
 }
 
@@ -130,10 +130,10 @@ fn trailers_or_end(left: usize) -> FrameState {
     if left == 0 { FrameState::Ended } else { FrameState::Trailers { left } }
 }
 
-/// A queue of chunks that is written as frames.
+/// Encodes a body as frames into a queue of chunks.
 ///
-/// Small pieces of data are copied together into one frame. Kept as they are, each would hold on to
-/// the whole buffer that it was read into.
+/// Small pieces of data are copied into one frame. Otherwise each would keep its whole read buffer
+/// alive.
 #[derive(Debug, Default)]
 pub(crate) struct FrameEncoder {
     chunks: Chunks,

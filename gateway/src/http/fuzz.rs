@@ -1,4 +1,5 @@
-//! Any bytes as an HTTP/1.1 or neutral message, for fuzzing and for what fuzzing found.
+//! Fuzzing entry point: parses arbitrary bytes as an HTTP/1.1 or neutral message. Regression tests
+//! use it too.
 
 use bytes::Bytes;
 
@@ -8,7 +9,7 @@ use super::error::CodecError;
 use super::head::{RequestHead, ResponseHead};
 use super::head_reader::HeadReader;
 
-/// The first byte says where the rest is cut: what is read must not depend on it.
+/// The first byte picks where the rest is split. The result must not depend on the split.
 pub fn messages(bytes: &[u8]) {
     let Some((&split, message)) = bytes.split_first() else { return };
     let (first, second) = message.split_at(usize::from(split).min(message.len()));
@@ -28,7 +29,7 @@ fn response(pieces: &[&[u8]]) -> Result<Vec<u8>, CodecError> {
     })
 }
 
-/// What is passed on of the content.
+/// Returns the forwarded body bytes.
 fn read(
     pieces: &[&[u8]],
     mut reader: HeadReader,

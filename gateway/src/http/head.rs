@@ -1,5 +1,6 @@
-//! Heads of requests and responses: parsed from HTTP/1.1 or the neutral form, checked, and kept as
-//! bytes plus positions, so that forwarding copies each field once and allocates nothing per field.
+//! Request and response heads, parsed from HTTP/1.1 or the neutral form and validated. A head is
+//! stored as bytes plus offsets, so forwarding copies each header once and allocates nothing per
+//! header.
 
 use std::mem::MaybeUninit;
 
@@ -17,7 +18,7 @@ pub(crate) use headers::{HeaderKind, HeaderList, WEBSOCKET, classify, is_token};
 pub(crate) use request::RequestHead;
 pub(crate) use response::ResponseHead;
 
-/// Positions in the bytes of a head; its size is bounded far below `u32::MAX`.
+/// A range within the bytes of a head, whose size limit is far below `u32::MAX`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct ByteRange {
     start: u32,
@@ -55,8 +56,8 @@ impl HttpVersion {
     }
 }
 
-/// A message of a later minor version is read as one of HTTP/1.1 (RFC 9110 section 2.5). `end` is
-/// the position behind the version.
+/// Rewrites a later minor version to HTTP/1.1 (RFC 9110 section 2.5). `end` is the offset after the
+/// version.
 fn as_http11(head: Bytes, end: usize) -> Bytes {
     const LATER: std::ops::RangeInclusive<u8> = b'2'..=b'9';
     let is_later = match head[..end] {
@@ -71,13 +72,13 @@ fn as_http11(head: Bytes, end: usize) -> Bytes {
     head.freeze()
 }
 
-/// How the end of a message's content is found (RFC 9112 section 6.3).
+/// How the end of a message body is determined (RFC 9112 section 6.3).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Framing {
     None,
     Length(u64),
     Chunked,
-    /// Responses only: the content ends when the connection does.
+    /// Responses only: the body ends when the connection closes.
     UntilClose,
     /// The neutral form, with the `content-length` if there is one.
     Frames(Option<u64>),
@@ -95,7 +96,7 @@ impl Framing {
     }
 }
 
-/// How large headers and trailers may be, by the version of the end that sent them.
+/// Size limits for headers and trailers, by the sender's HTTP version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct HeaderLimits {
     pub(crate) http1: HeaderLimit,
@@ -109,7 +110,7 @@ pub(crate) struct HeaderLimit {
 }
 
 impl HeaderLimits {
-    /// For a message that has passed the limits already.
+    /// No limits, for a message that was already checked.
     pub(crate) const NONE: Self = {
         let none = HeaderLimit { bytes: usize::MAX, count: usize::MAX };
         Self { http1: none, http2: none }
@@ -146,7 +147,7 @@ impl Default for HeaderLimits {
 
 type HeaderSlot<'a> = MaybeUninit<httparse::Header<'a>>;
 
-/// Calls `parse` with room for the headers of `head`: on the stack, unless there are too many.
+/// Calls `parse` with storage for the headers of `head`: on the stack, unless there are too many.
 fn with_header_slots<'a, T>(
     head: &'a [u8],
     parse: impl Fn(&mut [HeaderSlot<'a>]) -> Result<T, CodecError>,

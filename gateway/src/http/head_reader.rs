@@ -1,4 +1,5 @@
-//! Finds the end of a head in the chunks of a connection, strictly, without joining body bytes.
+//! Finds the end of a message head in incoming chunks, with strict line validation and without
+//! copying body bytes.
 
 use bytes::{Buf, Bytes, BytesMut};
 
@@ -6,11 +7,11 @@ use super::error::CodecError;
 use super::head::neutral::Flags;
 use super::head::{HeaderLimit, HeaderLimits};
 
-/// Gathers one head. A head that lies in one chunk is returned as a slice of it; only a head that
-/// spans chunks is copied together.
+/// Reads one head. A head within a single chunk is returned as a slice; only a head that spans
+/// chunks is copied.
 ///
-/// Everything that makes line ends ambiguous is found here, at the first offending byte, so that a
-/// hostile or foreign sender is refused before it has filled the buffer.
+/// Ambiguous line endings are rejected at the first offending byte, so a malicious or non-HTTP
+/// sender is refused before it fills the buffer.
 #[derive(Debug)]
 pub(crate) struct HeadReader {
     buffer: BytesMut,
@@ -33,7 +34,7 @@ enum HeadState {
     Line,
     /// After a carriage return that ends a line.
     LineCr,
-    /// Before the first byte of a field line.
+    /// Before the first byte of a header line.
     HeaderStart,
     /// After the carriage return of the empty line that ends the head.
     LastCr,
@@ -46,7 +47,8 @@ enum ScanStep {
 }
 
 impl HeadReader {
-    /// For requests: one empty line before the request line is passed over (RFC 9112 section 2.2).
+    /// A reader for requests, which skips one empty line before the request line (RFC 9112 section
+    /// 2.2).
     pub(crate) fn for_request() -> Self {
         Self::new(true)
     }
@@ -68,7 +70,7 @@ impl HeadReader {
         }
     }
 
-    /// With these limits instead of the defaults.
+    /// Replaces the default limits.
     pub(crate) fn with_limits(self, limits: HeaderLimits) -> Self {
         Self { limits, ..self }
     }
@@ -78,12 +80,13 @@ impl HeadReader {
         Self { neutral_allowed: true, ..self }
     }
 
-    /// Whether no byte of a message has arrived: a connection that ends here ends in order.
+    /// Whether no byte of a message has arrived, so that EOF is a clean close.
     pub(crate) fn is_idle(&self) -> bool {
         self.state == HeadState::Start
     }
 
-    /// Takes bytes of the head from the front of `chunk`; what follows the head stays in it.
+    /// Consumes head bytes from `chunk` and returns the head once it is complete. Bytes after the
+    /// head stay in `chunk`.
     pub(crate) fn push(&mut self, chunk: &mut Bytes) -> Result<Option<Bytes>, CodecError> {
         let mut position = 0;
         while let Some(&byte) = chunk.get(position) {

@@ -1,14 +1,15 @@
-//! Heads on their way to the next hop: end-to-end fields as they came, hop-by-hop fields left out.
+//! Encodes heads for the next hop. End-to-end headers are forwarded unchanged and hop-by-hop
+//! headers are removed.
 //!
-//! What is deliberately not added:
+//! These headers are deliberately not added:
 //!
-//! - `Via`. RFC 9110 section 7.6.3 asks a gateway for it, but nginx, in its default configuration,
-//!   stops compressing for requests that carry it, and a bridge that nobody configured must not
-//!   change what a service answers. It would guard against loops, which cannot arise: a gateway
-//!   that got a request from another one hands it to an endpoint of its own cluster only.
-//! - `X-Forwarded-For` and its kin. They pass as they came, because an ingress in front of the
-//!   caller may have set them. A caller's address means nothing in another cluster, and who the
-//!   caller is gets decided from its certificate, never from a field that it wrote itself.
+//! - `Via`. RFC 9110 section 7.6.3 requires it of a gateway, but by default nginx stops compressing
+//!   responses to requests that carry it, and an unconfigured gateway must not change a service's
+//!   responses. Loop detection is not needed: a gateway forwards a peer's request to local
+//!   endpoints only.
+//! - `X-Forwarded-For` and related headers. They are forwarded unchanged, because an ingress in
+//!   front of the caller may have set them. A caller's address is meaningless in another cluster,
+//!   and its identity comes from its certificate, never from a header that it wrote.
 
 use bytes::{BufMut, BytesMut};
 use rialto_types::route::HeaderModifier;
@@ -18,7 +19,7 @@ use super::head::{
     Framing, HeaderKind, HeaderList, HttpVersion, RequestHead, ResponseHead, classify,
 };
 
-/// What a route makes of a request.
+/// The changes that a route's filters make to a request.
 #[derive(Debug, Default)]
 pub(crate) struct RequestChanges<'a> {
     pub(crate) path: Option<String>,
@@ -26,8 +27,8 @@ pub(crate) struct RequestChanges<'a> {
     pub(crate) headers: Option<&'a HeaderModifier>,
 }
 
-/// Writes the request in the form that it came in, with its target in origin form. `default_host`
-/// is for requests without Host.
+/// Encodes the request in the form in which it arrived, with an origin-form target. `default_host`
+/// is used if Host is missing.
 pub(crate) fn write_request(
     request: &RequestHead,
     default_host: &[u8],
@@ -86,7 +87,7 @@ pub(crate) fn write_request_as_http1(request: &RequestHead, framing: Framing, ou
     });
 }
 
-/// How HTTP/1.1 frames a body that is framed as `framing`. Trailers need chunks there.
+/// The HTTP/1.1 equivalent of `framing`. Trailers require chunked encoding.
 pub(crate) fn http1_framing(framing: Framing, headers: &HeaderList) -> Framing {
     match framing {
         Framing::Frames(Some(length)) if !headers.expects_trailers() => Framing::Length(length),
@@ -105,13 +106,13 @@ fn write_method_and_target(request: &RequestHead, path: &str, out: &mut BytesMut
     }
 }
 
-/// The offer and its acceptance alike.
+/// Writes the upgrade headers, which are the same in a request and a response.
 fn write_upgrade(protocol: &[u8], out: &mut BytesMut) {
     write_header(b"connection", b"upgrade", out);
     write_header(b"upgrade", protocol, out);
 }
 
-/// What the client's connection does behind this response.
+/// Whether the client's connection stays open after this response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ClientConnection {
     KeepAlive,
@@ -119,7 +120,7 @@ pub(crate) enum ClientConnection {
 }
 
 impl ClientConnection {
-    /// The line of the head that says so.
+    /// The `connection` header line, or an empty string.
     pub(crate) fn header(self) -> &'static str {
         match self {
             Self::KeepAlive => "",
@@ -128,7 +129,7 @@ impl ClientConnection {
     }
 }
 
-/// Writes a response in the neutral form for a client that reads it.
+/// Encodes a response in the neutral form.
 pub(crate) fn write_neutral_response(
     response: &ResponseHead,
     flags: Flags,
@@ -145,7 +146,7 @@ pub(crate) fn write_neutral_response(
     write_headers(response.headers(), changes, out, |_, _| true);
 }
 
-/// Writes the response in HTTP/1.1 for a client that gets content framed as `framing`.
+/// Encodes a response as HTTP/1.1, with its body framed as `framing`.
 pub(crate) fn write_response(
     response: &ResponseHead,
     framing: Framing,

@@ -1,11 +1,11 @@
-//! HTTP/2 at the two ends of a request's path: clients that speak it, and endpoints that do.
+//! HTTP/2 termination, towards clients and towards endpoints.
 //!
-//! What arrives on a stream enters the gateway in the neutral form (`head::neutral`, `frames`).
-//! What leaves on a stream may be in that form or in HTTP/1.1, as its sender spoke.
+//! A received message enters the gateway in the neutral form (`head::neutral`, `frames`). A message
+//! to send is in that form or in HTTP/1.1, depending on its original sender.
 //!
 //! ```text
-//!   client's stream --> message::Incoming --> exchange --> message::Outgoing --> endpoint's stream
-//!   client's stream <-- message::Outgoing <-- exchange <-- message::Incoming <-- endpoint's stream
+//!   client's stream --> message::RecvBody --> exchange --> message::SendBody --> endpoint's stream
+//!   client's stream <-- message::SendBody <-- exchange <-- message::RecvBody <-- endpoint's stream
 //! ```
 
 use std::io;

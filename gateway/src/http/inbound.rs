@@ -1,7 +1,7 @@
-//! Near the endpoint: the requests on a stream that a peer gateway opened, one after another.
+//! HTTP at the destination gateway: serves the requests on a peer gateway's stream, one at a time.
 //!
-//! Nothing that the peer says of the request is believed: the head is parsed again, and this parse
-//! is what is judged.
+//! The gateway does not trust the peer's view of a request. It parses the head again and applies
+//! policies to that result.
 
 use std::pin::pin;
 use std::rc::Rc;
@@ -41,7 +41,7 @@ use crate::tunnel::header::{
 use crate::tunnel::pool::PeerId;
 use crate::tunnel::{RecvStream, ResetCode, SendStream};
 
-/// Serves the requests of a stream, the first of which was admitted.
+/// Serves the requests on a stream. The first one is already admitted.
 pub(crate) async fn serve(
     http: &HttpContext,
     peer: &PeerId,
@@ -74,7 +74,7 @@ pub(crate) async fn serve(
         let next = tokio::select! {
             biased;
             next = header::read_next(stream.source.stream()) => next,
-            // What the peer sends from here on, it is told, was not delivered.
+            // Refuse whatever the peer sends next, so that it knows that nothing was delivered.
             () = &mut draining => Ok(Some(NextRequestHeader { flow: 0, deadline_ms: None })),
         };
         match next {
@@ -95,19 +95,19 @@ pub(crate) async fn serve(
     drop(guard);
 }
 
-/// What becomes of a stream behind a request.
+/// What happens to a stream after a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum StreamAction {
     Reuse,
     Close,
 }
 
-/// A stream of a peer gateway, and what holds for all requests on it.
+/// A peer gateway's stream, with the state shared by its requests.
 struct InboundHttpStream<'a> {
     http: &'a HttpContext,
-    /// By which the caller was believed.
+    /// The tables against which the caller was verified.
     tables: Rc<Tables>,
-    /// The header, with what the present request changed in it.
+    /// The stream header, updated with the current request's flow id and deadline.
     open: OpenHeader,
     caller: CallerInfo,
     source: TunnelSource,
@@ -204,7 +204,7 @@ impl InboundHttpStream<'_> {
         if keep_alive { StreamAction::Reuse } else { StreamAction::Close }
     }
 
-    /// Tells the peer why the request ends here. One that was accepted can no longer be refused.
+    /// Tells the peer why the request is aborted. An accepted request can no longer be refused.
     async fn abort(
         &mut self,
         mut flow: FlowInfo,
@@ -238,7 +238,7 @@ impl InboundHttpStream<'_> {
     }
 }
 
-/// HTTP's part in the inbound loop.
+/// HTTP's implementation of the inbound loop.
 struct InboundRequest<'a, 't> {
     http: &'a HttpContext,
     head: &'a RequestHead,
@@ -252,7 +252,7 @@ struct InboundRequest<'a, 't> {
 }
 
 impl InboundRequest<'_, '_> {
-    /// Has the next write tell the peer that the request was accepted, unless it knows.
+    /// Queues the acceptance for the next write, unless that was done before.
     fn accept(&mut self) {
         if !std::mem::replace(&mut self.is_accepted, true) {
             let is_reusable = self.mode.is_reusable();
@@ -285,7 +285,7 @@ impl CallProtocol for InboundRequest<'_, '_> {
             call.connect(self.options.limits.connect).await.ok_or_else(not_connected)?;
         self.accept();
         let is_accept_deferred = is_small(self.head) && connection.is_reused();
-        // A peer that has given up must not be served: it may have asked someone else.
+        // Do not forward a cancelled request: the peer may have retried it elsewhere.
         let is_cancelled = if is_accept_deferred {
             self.request.source().is_reset()
         } else {
@@ -300,14 +300,14 @@ impl CallProtocol for InboundRequest<'_, '_> {
         let options =
             ExchangeOptions { is_accept_deferred, session: session.as_ref(), ..self.options };
         match call.exchange(connection, &mut self.request, self.sink, &options, self.alarm).await {
-            // Another endpoint may do what this one, about to stop, did not begin.
+            // This endpoint did not process the request, so another one can.
             Err(ExchangeError::NotSent) if self.request.can_replay() => Err(not_connected()),
             result => Ok(result),
         }
     }
 
     async fn hold(&mut self, _: HoldReason) -> CallAbort {
-        // The peer would take the wait for the silence of a dead gateway.
+        // Accept now, or the peer would mistake the wait for a dead gateway.
         self.accept();
         if self.sink.flush_deferred().await.is_err() {
             return CallAbort::CallerClosed;
@@ -320,8 +320,8 @@ impl CallProtocol for InboundRequest<'_, '_> {
     }
 }
 
-/// Keeps the content of a request that waits in line, and resolves if it cannot: what stays unread
-/// fills the window that all streams of the peer's connection share.
+/// Buffers the body of a queued request, and resolves if it cannot. Unread data would fill the flow
+/// control window that all streams of the peer's connection share.
 async fn buffer_queued_body(
     http: &HttpContext,
     head: &RequestHead,
@@ -346,11 +346,12 @@ async fn buffer_queued_body(
     }
 }
 
-/// The near gateway sends more than it can repeat only when the request was taken on.
+/// Whether the acceptance can be deferred. The source gateway only sends more than it can replay
+/// after the request is accepted.
 fn is_small(head: &RequestHead) -> bool {
     match head.framing() {
         Framing::None => true,
-        // The exchange stops holding the acceptance if the body turns out to be large.
+        // The exchange sends the acceptance early if the body turns out to be large.
         Framing::Frames(None) => true,
         Framing::Length(length) | Framing::Frames(Some(length)) => {
             length <= limits::HTTP_ACCEPT_DELAY_BYTES_MAX
@@ -367,7 +368,7 @@ fn default_host(head: &RequestHead, open: &OpenHeader) -> Vec<u8> {
     }
 }
 
-/// Tells the peer how it ended; the status that it got.
+/// Reports the result to the peer, and returns the status that it got.
 async fn finish_request(
     flow: &mut FlowInfo,
     result: Result<Response, ExchangeError>,
@@ -392,7 +393,7 @@ async fn finish_request(
             let text = format!("the service's answer is not valid: {error}");
             LocalResponse::new(Code::UpstreamFailed, error.label(), text)
         }
-        // The near gateway knows best whether the request may be repeated.
+        // The source gateway decides whether to retry.
         ExchangeError::NoResponse
         | ExchangeError::NotSent
         | ExchangeError::NotAccepted
@@ -406,7 +407,7 @@ async fn finish_request(
         ExchangeError::Interrupted { status, truncation } => {
             flow.fail(Code::UpstreamFailed, "interrupted");
             match truncation {
-                // A reset would overtake what is on its way.
+                // A reset would discard data that is still in flight.
                 Truncation::Detectable => sink.finish(),
                 Truncation::NeedsReset => sink.reset(ResetCode::Reset),
             }
@@ -426,7 +427,7 @@ async fn finish_request(
     send_local_response(flow, head, sink, &reply).await
 }
 
-/// Answers in the service's place.
+/// Sends a local response.
 async fn send_local_response(
     flow: &mut FlowInfo,
     head: &RequestHead,
@@ -456,7 +457,7 @@ async fn refuse(
     source.stop(ResetCode::Cancelled);
     let mut out = Chunks::default();
     out.push(header::OpenResponse::Refused(refusal).encode());
-    // Who no longer listens needs no answer.
+    // A write error means that the peer no longer waits for the reply.
     if sink.write(&mut out).await.is_ok() {
         sink.finish();
     }

@@ -1,4 +1,5 @@
-//! Answers of the gateway itself: short text with a code and what to do.
+//! Responses that the gateway generates itself: an error code and a short text that says what to
+//! do.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use rialto_core::refusal::Rejection;
@@ -11,19 +12,19 @@ use super::head::RequestHead;
 use super::hop::ClientConnection;
 use crate::{grpc, limits};
 
-/// Why the gateway answers in the service's place.
+/// A response that the gateway sends instead of the service's (a "local reply" in Envoy).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct LocalResponse {
     pub(crate) status: u16,
     pub(crate) code: Code,
-    /// The counter's label.
+    /// The `reason` metric label.
     pub(crate) reason: &'static str,
     pub(crate) text: String,
-    /// When to ask again, in seconds.
+    /// The value of `Retry-After`.
     pub(crate) retry_after_s: Option<u32>,
-    /// What stands in for the service, instead of code and text.
+    /// A fallback's static response, which replaces the code and text.
     pub(crate) fallback: Option<FixedResponse>,
-    /// What a route adds.
+    /// Headers that the route adds.
     pub(crate) headers: Vec<HeaderField>,
 }
 
@@ -41,13 +42,13 @@ impl LocalResponse {
         }
     }
 
-    /// For a request that is not valid.
+    /// The response to an invalid request.
     pub(crate) fn from_error(error: CodecError) -> Self {
         let response = Self::new(error.code(), error.label(), error.to_string());
         Self { status: error.status(), ..response }
     }
 
-    /// With this to say in its place.
+    /// Replaces the error with a fallback's static response.
     pub(crate) fn with_fallback(self, configured: &FixedResponse) -> Self {
         let (status, fallback) = (configured.status, Some(configured.clone()));
         Self { status, reason: "fallback", retry_after_s: None, fallback, ..self }
@@ -59,7 +60,7 @@ impl LocalResponse {
         Self { status: 408, ..Self::new(Code::RequestMalformed, "slow_request", text) }
     }
 
-    /// `request` is what it answers, if that could be read.
+    /// Encodes the response as HTTP/1.1. `request` is `None` if it could not be parsed.
     pub(crate) fn encode(
         &self,
         connection: ClientConnection,
@@ -91,11 +92,11 @@ impl LocalResponse {
         bytes.freeze()
     }
 
-    /// An answer of gRPC that is no more than a status.
+    /// Encodes a trailers-only gRPC response.
     fn encode_for_grpc(&self, closing: &str, call: &RequestHead) -> Bytes {
         let text = grpc::encode_message(&format!("{} {}", self.code, self.text));
         let status = grpc::status_of(self.status);
-        // gRPC-Web clients reject a response of another content type than their own.
+        // gRPC-Web clients reject a response whose content type differs from their request's.
         let mut headers = call.headers().end_to_end();
         let kind = headers.find(|(name, _)| name.eq_ignore_ascii_case("content-type"));
         let kind = kind.and_then(|(_, value)| std::str::from_utf8(value).ok());
@@ -127,7 +128,7 @@ impl From<Rejection> for LocalResponse {
     }
 }
 
-/// The fields as they stand in a head.
+/// Formats headers as HTTP/1.1 header lines.
 pub(super) fn format_headers<'a>(headers: impl IntoIterator<Item = &'a HeaderField>) -> String {
     headers.into_iter().map(|field| format!("{}: {}\r\n", field.name, field.value)).collect()
 }

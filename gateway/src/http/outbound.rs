@@ -1,4 +1,4 @@
-//! Near the client: the requests of one connection, one after another.
+//! HTTP at the source gateway: serves a local client's HTTP/1.1 connection, one request at a time.
 
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
@@ -28,7 +28,8 @@ use crate::ingress::Downstream;
 use crate::shared::WorkerState;
 use crate::socket::reset;
 
-/// Serves a local workload's connection to its end.
+/// Serves a local workload's connection until it closes, and hands it over if it turns out to be
+/// HTTP/2.
 pub(crate) async fn serve(http: Rc<HttpContext>, mut incoming: Downstream) {
     let action = {
         let (reader, writer) = incoming.stream.split();
@@ -46,24 +47,24 @@ pub(crate) async fn serve(http: Rc<HttpContext>, mut incoming: Downstream) {
     }
 }
 
-/// What becomes of a connection.
+/// What to do with a connection after its HTTP/1.1 requests.
 enum ConnectionAction {
     Close(CloseMode),
-    /// With what was read of it.
+    /// Holds the bytes already read.
     ServeHttp2(Bytes),
 }
 
 /// What a client sends next.
 enum ClientInput {
     Request(RequestHead),
-    /// The first bytes of a connection of HTTP/2.
+    /// The first bytes of an HTTP/2 connection.
     Http2(Bytes),
     Closed,
 }
 
 type TcpClient<'a> = ClientHandler<'a, TcpSource<'a>, ClientSink<'a>>;
 
-/// What may end the wait for a client's next request.
+/// Ends the wait for a client's next request, on idle timeout or drain.
 struct IdleTimer<'a, D> {
     alarm: LazyAlarm<'a>,
     shared: &'a WorkerState,
@@ -73,13 +74,14 @@ struct IdleTimer<'a, D> {
 
 impl<D: FusedFuture<Output = ()>> IdleTimer<'_, D> {
     fn poll_expired(&mut self, deadline: &mut Instant, context: &mut Context<'_>) -> Poll<()> {
-        // Polling takes a lock, and once is enough to be woken.
+        // Polling takes a lock, and one poll is enough to register the waker.
         let is_due = !std::mem::replace(&mut self.is_watching, true) || self.shared.is_draining();
         if is_due
             && !self.draining.is_terminated()
             && self.draining.as_mut().poll(context).is_ready()
         {
-            // A client that is about to send gets its answer, and with it the end.
+            // A grace period: a client that is about to send gets its response, with `connection:
+            // close`.
             *deadline = Instant::now() + limits::HTTP_DRAIN_IDLE;
         }
         self.alarm.poll_until(*deadline, context)
@@ -104,7 +106,7 @@ async fn serve_requests(mut client: TcpClient<'_>) -> ConnectionAction {
     }
 }
 
-/// Waits for a request, or for the end.
+/// Waits for the next request, or until the connection closes or times out.
 async fn next_request(
     client: &mut TcpClient<'_>,
     idle: &mut IdleTimer<'_, impl FusedFuture<Output = ()>>,
@@ -137,8 +139,8 @@ async fn next_request(
     }
 }
 
-/// Reads on until the client has ended too: closing at once would reset the connection, and a reset
-/// can destroy the answer on its way.
+/// Lingering close: reads until the client closes too. Closing immediately would reset the
+/// connection, which can discard the response in flight.
 async fn linger(mut stream: TcpStream, http: &HttpContext) {
     if stream.shutdown().await.is_err() {
         return;

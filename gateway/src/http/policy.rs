@@ -1,4 +1,4 @@
-//! A request's headers as routes and policies see them.
+//! Presents a request's head to routes and policies.
 
 use rialto_core::authorize::Headers;
 use rialto_core::choose::HttpRequest;
@@ -6,7 +6,7 @@ use rialto_core::choose::HttpRequest;
 use super::head::RequestHead;
 use crate::call::RequestView;
 
-/// The request as admission judges it.
+/// The request as admission evaluates it.
 pub(super) fn view(head: &RequestHead) -> RequestView<'_> {
     RequestView { http: http_request(head, &[]), headers: head }
 }

@@ -1,5 +1,5 @@
-//! Requests as parts of traces: each hop is told whose child it is. Does nothing unless the gateway
-//! traces.
+//! Trace context propagation: gives each hop its parent span. It does nothing unless tracing is
+//! enabled.
 
 use super::exchange::{ExchangeError, ProxyRequest, Response};
 use super::head::RequestHead;
@@ -7,21 +7,21 @@ use crate::observe::FlowInfo;
 use crate::shared::WorkerState;
 use crate::trace::RequestTrace;
 
-/// Begins the request's span; a head that could not be read tells nothing of a trace.
+/// Starts the request's span. Without a parsed head there is no incoming trace context.
 pub(super) fn begin(shared: &WorkerState, flow: &mut FlowInfo, head: Option<&RequestHead>) {
     let Some(tracer) = shared.tracer() else { return };
     let headers = head.into_iter().flat_map(|head| head.headers().iter());
     let mut trace =
         RequestTrace::begin(tracer, headers.map(|(_, name, value)| (name, value)), flow.id());
     if let Some(head) = head {
-        // A call of gRPC has its method for a path.
+        // The path of a gRPC call is its method name.
         let call = head.is_grpc().then(|| head.path().trim_start_matches('/'));
         trace.describe(head.host(), call);
     }
     flow.begin_trace(trace);
 }
 
-/// Has whoever gets the request next know that it is a part of this flow.
+/// Injects the trace context into the request's headers.
 pub(super) fn inject<C>(flow: &FlowInfo, request: &mut ProxyRequest<'_, C>) {
     flow.with_trace(|trace| {
         trace.set_head(&request.head());
@@ -29,12 +29,12 @@ pub(super) fn inject<C>(flow: &FlowInfo, request: &mut ProxyRequest<'_, C>) {
     });
 }
 
-/// Has it know the attempt that has just begun as its parent.
+/// Injects the span of the current attempt as the parent.
 pub(super) fn inject_attempt<C>(flow: &FlowInfo, request: &mut ProxyRequest<'_, C>) {
     flow.with_trace(|trace| request.replace_head(trace.head()));
 }
 
-/// What became of the last attempt.
+/// Records the result of the current attempt.
 pub(super) fn end_attempt(flow: &FlowInfo, result: &Result<Response, ExchangeError>) {
     let (status, failure) = match result {
         Ok(response) => (Some(response.status), None),
@@ -43,7 +43,7 @@ pub(super) fn end_attempt(flow: &FlowInfo, result: &Result<Response, ExchangeErr
     flow.with_trace(|trace| trace.end_attempt(status, failure));
 }
 
-/// Its status and reason, as the counters of retries have it.
+/// Returns the status and the `reason` label, as in the retry metric.
 fn status_and_reason(failure: &ExchangeError) -> (Option<u16>, Option<&'static str>) {
     let label = match failure {
         ExchangeError::RetriableStatus(status) => return (Some(*status), Some("status")),

@@ -1,4 +1,4 @@
-//! What of a request was read from the client, kept for as long as it may have to be sent again.
+//! The replay buffer, which stores a request body for retries.
 
 use crate::limits;
 use bytes::Bytes;
@@ -6,18 +6,19 @@ use bytes::Bytes;
 use super::head::RequestHead;
 use crate::memory::{MemoryBudget, Reservation};
 
-/// The content of a request so far, bounded.
+/// The request body read so far, up to a size limit.
 #[derive(Debug, Default)]
 pub(crate) struct ReplayBuffer {
     chunks: Vec<Bytes>,
     bytes: usize,
     discarded: bool,
-    /// For what is kept beyond the usual limit, where that is allowed.
+    /// The memory reservation for a body above the normal limit, if that is allowed.
     excess: Option<Reservation>,
 }
 
 impl ReplayBuffer {
-    /// Remembers a chunk, or gives up on sending again if it does not fit.
+    /// Buffers a chunk. If it exceeds the limit, the buffer is discarded and the request cannot be
+    /// replayed.
     pub(crate) fn record(&mut self, chunk: &Bytes) {
         if self.discarded {
             return;
@@ -36,12 +37,12 @@ impl ReplayBuffer {
         }
     }
 
-    /// Keeps more than usual from here on, as far as the budget has room.
+    /// Allows exceeding the normal limit while the memory budget has room.
     pub(crate) fn allow_excess(&mut self, budget: &MemoryBudget) {
         self.excess.get_or_insert_with(|| budget.reserve(0));
     }
 
-    /// Goes back to the usual limit.
+    /// Restores the normal limit.
     pub(crate) fn drop_excess(&mut self) {
         self.excess = None;
         if self.bytes > limits::REPLAY_BYTES_MAX {
@@ -49,23 +50,23 @@ impl ReplayBuffer {
         }
     }
 
-    /// Whether another read could overrun the bound: until the peer has accepted, wait.
+    /// Whether another read could exceed the limit. The upload then pauses until the peer accepts.
     pub(crate) fn is_full(&self) -> bool {
         self.bytes + limits::HTTP_READ_BYTES_MAX > limits::REPLAY_BYTES_MAX
     }
 
-    /// Everything so far, for another attempt; `None` if it was too much to keep.
+    /// The buffered body, or `None` if it was discarded.
     pub(crate) fn chunks(&self) -> Option<&[Bytes]> {
         (!self.discarded).then_some(&self.chunks)
     }
 
-    /// Whether everything is kept, and within the usual limit.
+    /// Whether everything is buffered within the normal limit.
     pub(crate) fn can_replay(&self) -> bool {
         !self.discarded && self.bytes <= limits::REPLAY_BYTES_MAX
     }
 }
 
-/// Whether a request may be sent again if its connection closes at the same moment.
+/// Whether a request can be replayed if a pooled connection closes just as it is reused.
 pub(super) fn is_replayable(request: &RequestHead) -> bool {
     let length = request.framing().length();
     let is_small = length.is_some_and(|bytes| bytes <= limits::REPLAY_BYTES_MAX as u64);

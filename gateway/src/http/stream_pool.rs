@@ -1,7 +1,7 @@
-//! Streams to peer gateways that have carried a request and wait for the next.
+//! Pools of idle tunnel streams to peer gateways, for reuse by later requests.
 //!
-//! To open a stream and to have its header believed costs both gateways more than a small request,
-//! so that a stream carries one after another: those that go the same way for the same caller.
+//! Opening a stream and verifying its header costs both gateways more than a small request does. A
+//! stream therefore carries consecutive requests that have the same caller and destination.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use crate::tunnel::pool::{OpenedStream, PeerId};
 
-/// What a stream's header says of every request on it.
+/// The stream header fields that all requests on a stream share.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct PoolKey {
     pub(super) peer: PeerId,
@@ -26,7 +26,7 @@ pub(super) struct PoolKey {
     pub(super) is_http2: bool,
 }
 
-/// The streams of one worker that go the same way.
+/// One worker's idle streams with the same key.
 #[derive(Debug)]
 pub(super) struct StreamPool {
     key: PoolKey,
@@ -36,11 +36,10 @@ pub(super) struct StreamPool {
 #[derive(Debug)]
 struct IdleStream {
     opened: OpenedStream,
-    /// When it was opened.
     opened_at: Instant,
 }
 
-/// The streams of one worker that wait.
+/// All stream pools of one worker.
 #[derive(Debug, Default)]
 pub(crate) struct StreamPools {
     pools: RefCell<HashMap<PoolKey, Rc<StreamPool>>>,
@@ -65,8 +64,8 @@ impl StreamPools {
         pool
     }
 
-    /// The stream that waits for the shortest time, on a connection that nothing holds up, and when
-    /// it was opened.
+    /// Returns the most recently used stream whose connection has no blocked or bulk streams, and
+    /// the time it was opened.
     pub(super) fn checkout(&self, pool: &StreamPool) -> Option<(OpenedStream, Instant)> {
         loop {
             let IdleStream { opened, opened_at } = pool.idle.borrow_mut().pop()?;
@@ -79,9 +78,9 @@ impl StreamPools {
         }
     }
 
-    /// `opened` stands behind a whole response.
+    /// Returns a stream to the pool. Its last response must have been read completely.
     pub(super) fn put(&self, pool: &StreamPool, opened: OpenedStream, opened_at: Instant) {
-        // What has moved may lie beside bulk.
+        // A migrated stream may share its connection with bulk traffic.
         let is_expired = self.is_closed.get()
             || opened.send.has_migrated()
             || opened.recv.has_migrated()
@@ -99,7 +98,7 @@ impl StreamPools {
         });
     }
 
-    /// Ends all, now and from here on.
+    /// Closes all idle streams, and any that are returned later.
     pub(super) fn close_all(&self) {
         self.is_closed.set(true);
         self.close_if(|_| true);
@@ -126,8 +125,9 @@ fn is_usable(opened: &OpenedStream) -> bool {
     !opened.connection.is_closed() && !opened.connection.load().is_retired()
 }
 
-/// In order: a stream that is dropped unfinished is a request that broke off.
+/// Finishes the stream cleanly. The peer treats a stream that is dropped unfinished as an aborted
+/// request.
 fn close(mut opened: OpenedStream) {
-    // Whoever has lost the connection needs no end.
+    // This only fails if the stream or its connection is already closed.
     let _ = opened.send.finish();
 }

@@ -1,6 +1,6 @@
-//! Request targets (RFC 9112 section 3.2) and Host.
+//! Parses request targets (RFC 9112 section 3.2) and validates Host.
 //!
-//! Whether a path can be compared with a rule is `rialto_core::authorize`'s question.
+//! `rialto_core::authorize` decides whether a path is safe to match against rules.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -17,7 +17,7 @@ pub(crate) struct RequestTarget<'a> {
     pub(crate) query: Option<&'a [u8]>,
 }
 
-/// Takes origin-form, absolute-form with `http`, and `*` for OPTIONS.
+/// Accepts origin-form, absolute-form with `http`, and `*` for OPTIONS.
 pub(crate) fn parse<'a>(method: &[u8], target: &'a [u8]) -> Result<RequestTarget<'a>, CodecError> {
     if target == b"*" {
         if method != b"OPTIONS" {
@@ -87,7 +87,7 @@ pub(crate) fn check_host(host: &[u8]) -> Result<(), CodecError> {
 }
 
 /// Percent-encodes the bytes of a request line that are not UTF-8, such as a query in Latin-1.
-/// `end` is the position behind the line.
+/// `end` is the offset after the line.
 pub(crate) fn escape_invalid_utf8(head: Bytes, end: usize) -> Bytes {
     let Some(space) = head[..end].iter().position(|&byte| byte == b' ') else { return head };
     if std::str::from_utf8(&head[space..end]).is_ok() {
@@ -107,7 +107,7 @@ pub(crate) fn percent_encoded(byte: u8) -> [u8; 3] {
     [b'%', digit(byte >> 4), digit(byte & 0xf)]
 }
 
-/// A backslash is refused because some servers take it for a slash.
+/// A backslash is rejected because some servers treat it as a slash.
 fn is_path_byte(byte: u8) -> bool {
     is_query_byte(byte) && byte != b'\\'
 }

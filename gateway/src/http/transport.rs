@@ -1,4 +1,5 @@
-//! One side of an exchange, as chunks in and chunks out: a TCP connection, or a tunnel stream.
+//! The `ChunkSource` and `ChunkSink` traits that an exchange reads from and writes to, implemented
+//! for TCP connections and tunnel streams.
 
 use std::future::poll_fn;
 use std::io;
@@ -16,34 +17,33 @@ use crate::socket::{TcpStats, poll_send};
 use crate::tunnel::header::{self, HeaderReadError, OpenResponse, StreamRefusal};
 use crate::tunnel::{CHUNKS_PER_READ, RecvStream, ResetCode, SendStream, StreamError};
 
-/// Where bytes come from.
+/// The read half of one side of an exchange.
 pub(crate) trait ChunkSource {
-    /// Waits for bytes and appends them to `chunks`; `false` if the sender has ended in order.
-    /// Nothing is lost if this is cancelled.
+    /// Waits for bytes and appends them to `chunks`. Returns `false` on a clean EOF. Cancel safe.
     async fn read(&mut self, chunks: &mut Chunks) -> io::Result<bool>;
 
-    /// The same without waiting, while what was read before has not been passed on yet.
+    /// Reads without waiting, while earlier data has not been forwarded yet.
     fn try_read(&mut self, chunks: &mut Chunks) -> Option<io::Result<bool>> {
         self.read(chunks).now_or_never()
     }
 
-    /// Whether messages may come in the neutral form: from an HTTP/2 end, or from a peer gateway.
+    /// Whether messages may be in the neutral form: from an HTTP/2 stream or a peer gateway.
     fn sends_neutral(&self) -> bool {
         false
     }
 
-    /// Puts back what was read too far.
+    /// Puts back bytes that were read too far.
     fn unread(&mut self, chunk: Bytes);
 
-    /// Whether a read returns at once, with what was put back.
+    /// Whether bytes were put back, so that a read returns immediately.
     fn has_unread(&self) -> bool;
 
-    /// Whether the sender ends with each message, as on a stream of its own.
+    /// Whether EOF follows the message, as on a single-use stream.
     fn ends_with_message(&self) -> bool {
         false
     }
 
-    /// Resolves when who sent the request wants no answer any more, as far as its carrier tells.
+    /// Resolves when the sender cancels the request, if the transport signals that.
     async fn aborted(&mut self) {
         std::future::pending().await
     }
@@ -53,7 +53,7 @@ pub(crate) trait ChunkSource {
         false
     }
 
-    /// Waits until the other side has taken on the request, or has refused it undelivered.
+    /// Waits until the other side accepts the request, or refuses it without delivering it.
     async fn accepted(&mut self) -> Result<(), AcceptError> {
         Ok(())
     }
@@ -62,31 +62,31 @@ pub(crate) trait ChunkSource {
 #[derive(Debug)]
 pub(crate) enum AcceptError {
     Refused(StreamRefusal),
-    /// The carrier broke first.
+    /// The transport failed first.
     Broken,
-    /// The peer broke off. It refuses what it does not take on, so it must have accepted: the reset
-    /// has overtaken that, and with it the request may have been delivered.
+    /// The peer reset the stream. A peer refuses explicitly, so it must have accepted and the reset
+    /// overtook the acceptance. The request may have been delivered.
     Reset,
 }
 
-/// Where bytes go.
+/// The write half of one side of an exchange.
 pub(crate) trait ChunkSink {
     /// Writes all of `chunks` and leaves it empty.
     async fn write(&mut self, chunks: &mut Chunks) -> io::Result<()>;
 
-    /// States that no other message follows, where the carrier is not closed for that.
+    /// Signals that no further message follows, on transports that do not signal it by closing.
     fn finish(&mut self);
 
-    /// Ends this direction, in whatever way the carrier does.
+    /// Shuts down this direction.
     async fn shutdown(&mut self) -> io::Result<()> {
         self.finish();
         Ok(())
     }
 
-    /// Whether the reader has left.
+    /// Whether the receiver has disconnected.
     fn is_closed(&mut self) -> bool;
 
-    /// Resolves when the reader has left, if its transport reports that as an event.
+    /// Resolves when the receiver disconnects, if the transport reports that as an event.
     async fn closed(&mut self) {
         std::future::pending().await
     }
@@ -96,13 +96,13 @@ pub(crate) trait ChunkSink {
         false
     }
 
-    /// Sends what was held back for the next write; `false` if nothing was.
+    /// Sends the bytes that were deferred to the next write. Returns `false` if there were none.
     async fn flush_deferred(&mut self) -> io::Result<bool> {
         Ok(false)
     }
 }
 
-/// Resolves when who sent a request that is held back wants no answer any more.
+/// Resolves when the client cancels a delayed request.
 pub(crate) async fn wait_cancelled(source: &mut impl ChunkSource, sink: &mut impl ChunkSink) {
     tokio::select! {
         () = source.aborted() => {}
@@ -110,7 +110,7 @@ pub(crate) async fn wait_cancelled(source: &mut impl ChunkSource, sink: &mut imp
     }
 }
 
-/// Resolves when the reader has left.
+/// Resolves when the receiver disconnects.
 pub(crate) async fn wait_closed(sink: &mut impl ChunkSink) {
     loop {
         let closed = tokio::time::timeout(limits::HTTP_DELAYED_CHECK_INTERVAL, sink.closed()).await;
@@ -120,7 +120,7 @@ pub(crate) async fn wait_closed(sink: &mut impl ChunkSink) {
     }
 }
 
-/// Writes all of `chunks`; what was written is taken out, also if this is cancelled.
+/// Writes all of `chunks`. Written bytes are removed from it, even if the future is cancelled.
 pub(crate) fn send_all(
     stream: &TcpStream,
     chunks: &mut Chunks,
@@ -134,7 +134,7 @@ pub(crate) fn send_all(
     })
 }
 
-/// The reading half of a TCP connection.
+/// The read half of a TCP connection.
 #[derive(Debug)]
 pub(crate) struct TcpSource<'a> {
     half: ReadHalf<'a>,
@@ -148,14 +148,15 @@ impl<'a> TcpSource<'a> {
         Self { half, scratch, unread: Chunks::default(), may_be_stale: false }
     }
 
-    /// States whether the connection is given up early if its peer's host stays silent.
+    /// Sets whether to abandon the connection early if the peer's host does not acknowledge the
+    /// request.
     pub(crate) fn may_be_stale(self, may_be_stale: bool) -> Self {
         Self { may_be_stale, ..self }
     }
 }
 
 impl TcpSource<'_> {
-    /// All that was read of a connection whose first head was the preface of HTTP/2.
+    /// Returns all bytes read so far from a connection that began with the HTTP/2 preface.
     pub(crate) fn take_http2_prefix(&mut self) -> Bytes {
         let mut prefix = BytesMut::from(&b"PRI * HTTP/2.0\r\n\r\n"[..]);
         while let Some(chunk) = self.unread.pop() {
@@ -193,12 +194,12 @@ impl ChunkSource for TcpSource<'_> {
     }
 }
 
-/// The reading half of a tunnel stream.
+/// The read half of a tunnel stream.
 #[derive(Debug)]
 pub(crate) struct TunnelSource {
     stream: RecvStream,
     unread: Chunks,
-    /// Room for the chunks of one read, once they come in bulk.
+    /// The buffer for one read. It is only allocated for bulk transfers.
     batch: Vec<Bytes>,
     /// Whether another message may follow.
     is_reusable: bool,
@@ -221,12 +222,12 @@ impl TunnelSource {
         self.is_revoked
     }
 
-    /// Whether the peer takes another request behind this one.
+    /// Whether the peer accepts another request on this stream.
     pub(crate) fn is_reusable(&self) -> bool {
         self.is_reusable
     }
 
-    /// The stream, with what was read too far.
+    /// Returns the stream, after putting unread bytes back into it.
     pub(crate) fn stream(&mut self) -> &mut RecvStream {
         let mut unread = std::mem::take(&mut self.unread);
         while let Some(chunk) = unread.pop_back() {
@@ -239,7 +240,7 @@ impl TunnelSource {
         self.stream
     }
 
-    /// Whether the peer has broken off what it began. Takes in what has arrived.
+    /// Whether the peer has reset the stream. Buffers any data that has arrived.
     pub(crate) fn is_reset(&mut self) -> bool {
         let mut inline = [const { Bytes::new() }; INLINE_CHUNKS];
         match self.stream.read_chunks(&mut inline).now_or_never() {
@@ -252,8 +253,8 @@ impl TunnelSource {
         }
     }
 
-    /// Takes in what arrives, for later reads, until it is more than `bytes`; `false` if the peer
-    /// ends before.
+    /// Buffers incoming data for later reads until it exceeds `bytes`. Returns `false` on an
+    /// earlier EOF.
     pub(crate) async fn read_ahead(&mut self, bytes: usize) -> io::Result<bool> {
         let mut buffered = self.unread.remaining();
         while buffered <= bytes {
@@ -262,7 +263,7 @@ impl TunnelSource {
                 return Ok(false);
             }
             buffered += one[0].len();
-            // A copy: a slice would keep the carrier's whole buffer.
+            // Copy, because a slice would keep the transport's whole buffer alive.
             self.unread.push(Bytes::copy_from_slice(&one[0]));
         }
         Ok(true)
@@ -343,11 +344,11 @@ impl ChunkSource for TunnelSource {
     }
 }
 
-/// The writing half of a tunnel stream.
+/// The write half of a tunnel stream.
 #[derive(Debug)]
 pub(crate) struct TunnelSink {
     stream: SendStream,
-    /// Goes before what is written next.
+    /// Bytes that are prepended to the next write.
     deferred: Bytes,
     accepts_neutral: bool,
 }
@@ -357,12 +358,12 @@ impl TunnelSink {
         Self { stream, deferred: Bytes::new(), accepts_neutral: false }
     }
 
-    /// States whether the peer reads the neutral form. A gateway of an earlier release does not.
+    /// Sets whether the peer supports the neutral form. A gateway of an earlier release does not.
     pub(crate) fn allow_neutral(&mut self, is_supported: bool) {
         self.accepts_neutral = is_supported;
     }
 
-    /// Has `chunk` leave with what is written next.
+    /// Defers `chunk` until the next write.
     pub(crate) fn defer(&mut self, chunk: Bytes) {
         self.deferred = chunk;
     }
@@ -391,12 +392,12 @@ impl ChunkSink for TunnelSink {
     }
 
     fn finish(&mut self) {
-        // A stream that is already broken has told its reader more than this could.
+        // This only fails on a broken stream, whose receiver already sees an error.
         let _ = self.stream.finish();
     }
 
     fn is_closed(&mut self) -> bool {
-        // Who has stopped reading refuses even nothing.
+        // Even an empty write fails once the receiver has stopped the stream.
         let written = self.stream.write_chunks(&mut [Bytes::new()]).now_or_never();
         matches!(written, Some(Err(_)))
     }

@@ -1,7 +1,8 @@
-//! Connections to endpoints of the own cluster: pooled while idle, used for one request at a time.
+//! The connection pool for local endpoints. An HTTP/1.1 connection carries one request at a time.
 //!
-//! A connection goes back to the pool only if request and response were consumed exactly, and comes
-//! out only if nothing arrived on it meanwhile. So nothing of one client's answer reaches another.
+//! A connection returns to the pool only if request and response were consumed exactly. It is
+//! reused only if nothing arrived while it was idle. One client's response therefore never reaches
+//! another client.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -31,7 +32,7 @@ mod sink;
 
 use sink::EndpointSink;
 
-/// The idle connections of one worker.
+/// One worker's connections to endpoints.
 #[derive(Debug)]
 pub(crate) struct UpstreamPool {
     idle_max: Duration,
@@ -76,7 +77,7 @@ impl UpstreamPool {
         }
     }
 
-    /// The freshest idle connection that is still good for the request, or a new one.
+    /// Returns the most recently used idle connection that suits the request, or a new one.
     pub(crate) async fn connect(
         &self,
         endpoint: SocketAddr,
@@ -147,7 +148,8 @@ impl UpstreamPool {
     fn checkout(&self, endpoint: SocketAddr, idle_max: Duration) -> Option<TcpStream> {
         let mut idle = self.idle.borrow_mut();
         let connections = idle.get_mut(&endpoint)?;
-        // The last is the freshest; what is too old for this request may do for the next.
+        // The last is the most recent. One that is too old for this request may still suit the
+        // next.
         while connections.last().is_some_and(|idle| idle.since.elapsed() < idle_max) {
             let IdleConnection { stream, .. } = connections.pop()?;
             self.count.set(self.count.get() - 1);
@@ -187,13 +189,13 @@ impl UpstreamPool {
     }
 }
 
-/// Whether nothing has arrived: neither the end nor bytes that nobody asked for.
+/// Whether nothing has arrived: neither EOF nor unsolicited bytes.
 fn is_quiet(stream: &TcpStream) -> bool {
     let mut byte = [0];
     matches!(stream.try_read(&mut byte), Err(error) if error.kind() == io::ErrorKind::WouldBlock)
 }
 
-/// How the client sent it.
+/// Classifies how the client sent the request.
 pub(crate) fn client_protocol(head: &RequestHead, is_http2: bool) -> DownstreamProtocol {
     match (head.upgrade(), is_http2) {
         (Some(_), _) => DownstreamProtocol::Upgrade,
@@ -202,10 +204,10 @@ pub(crate) fn client_protocol(head: &RequestHead, is_http2: bool) -> DownstreamP
     }
 }
 
-/// Makes the request on `connection` and relays the response.
+/// Sends the request on `connection` and relays the response.
 ///
-/// An idle connection that its server closed at the same moment gives no response. Then the request
-/// is made on a new connection, if that is safe.
+/// A server may close an idle connection just as it is reused. The request is then sent again on a
+/// new connection, if that is safe.
 pub(crate) async fn serve<C: ChunkSource>(
     pool: &UpstreamPool,
     mut connection: UpstreamConnection,

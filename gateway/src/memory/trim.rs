@@ -5,7 +5,7 @@
 
 use crate::limits;
 
-/// Runs for ever. Trims while the process is noticeably larger than it has been.
+/// Runs forever. Trims the heap whenever resident memory is well above its lowest value.
 pub(crate) async fn trim_periodically() {
     configure();
     let mut lowest = usize::MAX;

@@ -1,5 +1,5 @@
-//! What a worker counts for every flow. It is added to the gateway's counter at each tick: cores
-//! that changed one number for each request would wait for each other.
+//! A per-worker counter that is flushed to the shared one on each tick. Updating the shared counter
+//! for every request would make cores contend for it.
 
 use std::cell::Cell;
 

@@ -1,4 +1,4 @@
-//! What the workers have at the moment, shown as one gateway's.
+//! Per-worker gauges, aggregated into the gateway's metrics at scrape time.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,7 +13,7 @@ use prometheus_client::registry::Unit;
 
 use super::PeerLabel;
 
-/// One worker's part; it says so itself, every second.
+/// One worker's gauges, which it updates every second.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct WorkerStats {
     pub listeners: usize,
@@ -25,12 +25,12 @@ pub struct WorkerStats {
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct PeerStats {
     pub connections: u64,
-    /// The smoothed one of the fastest connection.
+    /// Smoothed RTT of the fastest connection.
     pub round_trip: Duration,
     pub packets_lost: u64,
 }
 
-/// By the worker's number.
+/// The gauges of all workers, by worker index.
 #[derive(Debug, Default)]
 pub struct WorkerStatsMap(Mutex<BTreeMap<usize, WorkerStats>>);
 
@@ -48,7 +48,7 @@ impl WorkerStatsMap {
         change(workers.entry(worker).or_default());
     }
 
-    /// An address is listened on when every worker does.
+    /// Aggregates the workers' gauges. A listener counts only if every worker has opened it.
     fn total(&self) -> WorkerStats {
         let workers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let mut total = WorkerStats {

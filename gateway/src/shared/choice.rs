@@ -1,4 +1,5 @@
-//! What flows ask `core` for, and what it chose, in forms that outlive the tables.
+//! Selects the target of an outbound call with `core::choose`, and converts the result to owned
+//! types that outlive the tables.
 
 use std::fmt::{self, Write as _};
 use std::net::{IpAddr, SocketAddr};
@@ -14,7 +15,7 @@ use super::{Tables, WorkerState};
 use crate::limits;
 use crate::tunnel::pool::PeerId;
 
-/// `core`'s choice, in a form that outlives the tables.
+/// An owned copy of `core`'s selection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SelectedTarget {
     pub(crate) backend: ServiceName,
@@ -32,7 +33,7 @@ pub(crate) enum CallTarget {
 }
 
 impl CallTarget {
-    /// The exclusion that makes a retry go elsewhere.
+    /// The entry that excludes this target from a retry.
     pub(crate) fn as_tried(&self) -> TriedTarget {
         match self {
             Self::Local(address) => TriedTarget::Endpoint(*address),
@@ -60,7 +61,7 @@ impl From<Choice<'_>> for SelectedTarget {
     }
 }
 
-/// What a near flow asks for, as in [`choose::Request`].
+/// The input for selecting an outbound flow's target; see [`choose::Request`].
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct TargetQuery<'a> {
     pub(crate) service: &'a ServiceName,
@@ -68,11 +69,11 @@ pub(crate) struct TargetQuery<'a> {
     pub(crate) flow: choose::FlowKind<'a>,
     /// The caller's address.
     pub(crate) caller: IpAddr,
-    /// The same for all attempts of one flow or request.
+    /// A random number that stays the same for all attempts of one flow or request.
     pub(crate) draw: u64,
 }
 
-/// Why it is this cluster; the span has the gateway or endpoint itself.
+/// Collects the reasons for choosing a cluster. The span already records the gateway or endpoint.
 #[derive(Default)]
 struct ReasonCollector(String);
 
@@ -89,8 +90,8 @@ impl choose::DecisionTrace for ReasonCollector {
 }
 
 impl WorkerState {
-    /// Where a flow or request of a local workload goes. Peers that met silence, or are dialled
-    /// anew, are left out while there is another.
+    /// Selects the target of an outbound flow or request. Peers that timed out or are reconnecting
+    /// are used only if there is no alternative.
     pub(crate) fn choose(
         &self,
         tables: &Tables,
@@ -133,7 +134,7 @@ impl WorkerState {
         choose::choose_traced(snapshot, local, &health, &request, now, draw, trace)
     }
 
-    /// Why a flow or request goes to the cluster where it goes, as `rialto explain` says it.
+    /// The reasons for the selected cluster, as `rialto explain` prints them.
     pub(crate) fn reasons(
         &self,
         tables: &Tables,
@@ -144,12 +145,12 @@ impl WorkerState {
         let excluded: Vec<Excluded<'_>> =
             tried.iter().chain(&suspects).map(TriedTarget::as_excluded).collect();
         let mut reasons = ReasonCollector::default();
-        // The choice is made; this only says it.
+        // The target is already selected; this run only collects the reasons.
         let _ = self.choose_among(tables, query, &excluded, &mut reasons);
         reasons.0
     }
 
-    /// Who was to serve what nobody could.
+    /// The backend that the route selected, for a call that found no target.
     pub(crate) fn intended_backend(
         tables: &Tables,
         query: &TargetQuery<'_>,
@@ -160,16 +161,16 @@ impl WorkerState {
         choose::routed_backend(&tables.snapshot, &request, draw).cloned()
     }
 
-    /// The time, as far as this worker ran: the first flow after a standstill must not take for
-    /// silence what nobody listened to.
+    /// The current time, capped shortly after the last tick. After the process was suspended, the
+    /// first flow must not mistake the pause for unresponsive peers.
     fn active_now(&self) -> Instant {
         let latest = self.inner.last_tick.get() + 2 * limits::WORKER_TICK;
         latest.min(Instant::now())
     }
 
-    /// As [`Self::choose`], with patience where it helps. Who was silent or broke off is asked
-    /// again when nobody else can serve. While the gateways that could are being dialled, waits for
-    /// the first that comes up: just after the start, or a network's trouble, nobody is connected.
+    /// Like [`Self::choose`], but retries targets that timed out or broke if no other is left. If
+    /// all suitable gateways are being dialled, as after startup or a network outage, it waits for
+    /// the first to connect.
     pub(crate) async fn choose_or_wait(
         &self,
         tables: &Tables,
@@ -196,7 +197,7 @@ impl WorkerState {
                     until
                 }
             };
-            // Past that moment the choice stands as it is.
+            // After the deadline, the next selection is final.
             let _ = timeout_at(deadline, changed).await;
         }
     }

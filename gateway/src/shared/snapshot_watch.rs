@@ -1,5 +1,5 @@
-//! Wakes open calls when the snapshot changes. Every call watches for that on each of its polls,
-//! so this takes no lock.
+//! Wakes open calls when the snapshot changes. Every call checks on each poll, so this takes no
+//! lock.
 
 use std::cell::{Cell, RefCell};
 use std::task::{Context, Poll, Waker};
@@ -13,7 +13,7 @@ pub(crate) struct SnapshotCounter {
     watchers: RefCell<Slab<Waker>>,
 }
 
-/// One task's interest in new snapshots.
+/// One task's subscription to snapshot changes.
 #[derive(Debug)]
 pub(crate) struct SnapshotWatch<'a> {
     counter: &'a SnapshotCounter,

@@ -1,5 +1,5 @@
-//! Source addresses that the agent's table did not name although a flow waited for it: clients on
-//! a node's own network, above all. They are not waited for at every connection.
+//! A negative cache of source addresses that did not appear in the local table in time, mostly
+//! host-network clients. New flows from them skip the wait.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -9,12 +9,12 @@ use crate::limits;
 
 #[derive(Debug, Default)]
 pub(super) struct UnknownSources {
-    /// Until when they are not waited for.
+    /// When each entry expires.
     expiry: BTreeMap<IpAddr, Instant>,
 }
 
 impl UnknownSources {
-    /// A flow waited for this address in vain.
+    /// Records that the wait for this address timed out.
     pub(super) fn insert(&mut self, address: IpAddr, now: Instant) {
         self.expiry.retain(|_, until| now < *until);
         if self.expiry.len() < limits::UNKNOWN_SOURCES_MAX {

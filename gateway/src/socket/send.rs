@@ -1,5 +1,5 @@
-//! Writes to TCP sockets by `send` and `sendmsg`. Tokio's vectored write uses `writev`, whose way
-//! through the kernel's file layer adds about 3 % to the cost of a small request.
+//! Writes to TCP sockets with `send` and `sendmsg`. Tokio's vectored write uses `writev`, whose
+//! path through the kernel's file layer adds about 3 % to the cost of a small request.
 
 use std::io::{self, IoSlice};
 use std::task::{Context, Poll, ready};
@@ -35,7 +35,7 @@ fn poll_gathered<'a, const SLICES: usize>(
     poll_send_slices(stream, context, &slices[..count])
 }
 
-/// The same for slices.
+/// Like [`poll_send`], for `IoSlice`s.
 pub(crate) fn poll_send_slices(
     stream: &TcpStream,
     context: &mut Context<'_>,

@@ -1,4 +1,4 @@
-//! What the kernel knows of a TCP connection.
+//! Reads the kernel's statistics of a TCP connection (`TCP_INFO`).
 
 use std::os::fd::AsFd;
 use std::time::Duration;
@@ -7,8 +7,8 @@ use nix::libc;
 use nix::sys::socket::getsockopt;
 use tokio::time::Instant;
 
-/// `struct tcp_info` as far as every Linux since 4.9 fills it, in words: the kernel writes no more
-/// than there is room for, and later ones only append.
+/// Size of `struct tcp_info` in 32-bit words, as of Linux 4.9. Later kernels only append fields,
+/// and write no more than the buffer holds.
 const WORDS: usize = 40;
 const COUNTS: usize = 0;
 const FLAGS: usize = 1;
@@ -35,27 +35,28 @@ nix::getsockopt_impl!(
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct TcpStats {
     pub(crate) round_trip: Duration,
-    /// The shortest of the last five minutes.
+    /// The minimum over the last five minutes.
     pub(crate) round_trip_min: Duration,
-    /// When a segment without an answer is repeated for the first time.
+    /// The retransmission timeout, without backoff.
     pub(crate) timeout: Duration,
     pub(crate) segments_sent: u64,
     pub(crate) segments_retransmitted: u64,
     pub(crate) mtu: u16,
-    /// Whether the peer's host owes an answer to something.
+    /// Whether data or a zero-window probe is unacknowledged.
     pub(crate) awaits_ack: bool,
     pub(crate) since_last_ack: Duration,
 }
 
-/// A host that owes an answer. An idle connection has heard nothing for long either, so that only
-/// what is seen from here on counts.
+/// Measures how long an acknowledgement has been outstanding. The kernel's time since the last ACK
+/// is also long on an idle connection, so only observed time counts.
 #[derive(Debug, Default)]
 pub(crate) struct AckTimer {
     began: Option<Instant>,
 }
 
 impl AckTimer {
-    /// For how long it has been silent, as far as it was looked at.
+    /// Returns how long the acknowledgement has been outstanding, counted from its first
+    /// observation.
     pub(crate) fn observe(&mut self, stats: &TcpStats, now: Instant) -> Duration {
         let lasted = self.began.map(|began| now.saturating_duration_since(began));
         match lasted.filter(|lasted| stats.awaits_ack && *lasted <= stats.since_last_ack) {
@@ -69,14 +70,13 @@ impl AckTimer {
 }
 
 impl TcpStats {
-    /// `None` where the kernel does not tell.
+    /// `None` if the kernel does not provide them.
     pub(crate) fn of(socket: &impl AsFd) -> Option<Self> {
         let words = getsockopt(socket, TcpInfo).ok()?;
         // The first byte of the second word counts how often the timeout was doubled.
         let doubled = u32::from(words[FLAGS].to_ne_bytes()[0]).min(31);
-        // Of a peer that takes nothing, the kernel asks from time to time whether that has changed;
-        // the last byte of the first word counts such questions without an answer. The last one may
-        // just have been asked.
+        // The kernel probes a peer whose receive window is zero. The last byte of the first word
+        // counts unacknowledged probes; the latest may have just been sent.
         let probes = words[COUNTS].to_ne_bytes()[3];
         Some(Self {
             round_trip: Duration::from_micros(words[ROUND_TRIP_US].into()),

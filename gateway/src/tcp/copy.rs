@@ -1,6 +1,7 @@
-//! Bytes both ways until both ends have ended, or one broke off.
+//! Copies bytes in both directions until both have ended or one side fails.
 //!
-//! An end of one direction is passed on and leaves the other open; a break is passed on as a reset.
+//! A half-close is forwarded and leaves the other direction open. A failure is forwarded as a
+//! reset.
 
 use std::cell::Cell;
 use std::future::poll_fn;
@@ -23,14 +24,14 @@ mod resets;
 
 use resets::{RelaySocket, WrapError, socket_error, stream_reset, unless_sender_reset};
 
-/// Payload bytes, as seen from the socket that is named first.
+/// The byte counters and limits of a relay. `read` and `written` refer to its first socket.
 #[derive(Debug, Default)]
 pub(crate) struct RelayMeter<'a> {
     pub(crate) read: ByteCounter<'a>,
     pub(crate) written: ByteCounter<'a>,
-    /// After how long without a byte the flow ends.
+    /// The idle timeout.
     pub(crate) idle_max: Option<Duration>,
-    /// Only next to the endpoint.
+    /// The bandwidth limit. Only set at the endpoint's gateway.
     pub(crate) throttle: Option<Throttle<'a>>,
 }
 
@@ -39,7 +40,7 @@ impl RelayMeter<'_> {
         self.throttle.as_ref().filter(|throttle| throttle.is_limited())
     }
 
-    /// Takes of `chunk` what may pass next, and counts it for a direction.
+    /// Splits off as much of `chunk` as the bandwidth limit allows, and counts it for `direction`.
     async fn next_piece(&self, chunk: &mut Bytes, direction: &ByteCounter<'_>) -> Bytes {
         let piece = match self.throttle() {
             Some(throttle) => chunk.split_to(throttle.wait(throttle.reserve(chunk.len())).await),
@@ -49,7 +50,7 @@ impl RelayMeter<'_> {
         piece
     }
 
-    /// Resolves once nothing has passed for so long, or for up to twice as long.
+    /// Resolves after an idle time between `idle_max` and twice that.
     async fn idle_timeout(&self) -> TcpRelayError {
         let Some(idle_max) = self.idle_max else { return std::future::pending().await };
         let total = || self.read.total() + self.written.total();
@@ -63,11 +64,11 @@ impl RelayMeter<'_> {
     }
 }
 
-/// Bytes of one direction, counted as they pass: a flow may live for days.
+/// Counts the bytes of one direction as they are relayed, because a flow may last for days.
 #[derive(Debug, Default)]
 pub(crate) struct ByteCounter<'a> {
     total: Cell<u64>,
-    /// Whoever else counts them.
+    /// An external counter that is incremented too.
     external: Option<&'a Cell<u64>>,
 }
 
@@ -89,7 +90,7 @@ impl<'a> ByteCounter<'a> {
     }
 }
 
-/// Why a flow ended before both directions had.
+/// Why a flow ended before both directions were closed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum TcpRelayError {
     #[error("the client's connection broke")]
@@ -103,7 +104,7 @@ pub(crate) enum TcpRelayError {
 }
 
 impl TcpRelayError {
-    /// The counter's label.
+    /// The `reason` metric label.
     pub(crate) fn label(&self) -> &'static str {
         match self {
             Self::Client(_) | Self::Endpoint(_) => "socket_broke",
@@ -122,7 +123,7 @@ impl TcpRelayError {
     }
 }
 
-/// Between a socket and a tunnel stream.
+/// Relays between a socket and a tunnel stream.
 pub(crate) async fn relay_tunnel(
     scratch: &ScratchBuffer,
     (socket, owner): (&mut TcpStream, WrapError),
@@ -153,7 +154,7 @@ pub(crate) async fn relay_tunnel(
         idle = meter.idle_timeout(), if meter.idle_max.is_some() => Err(idle),
     };
     let Err(error) = outcome else { return Ok(()) };
-    // What ended in order was handed over whole and must still arrive.
+    // A direction that ended cleanly was handed over completely, and its data must still arrive.
     if !socket_ended.get() {
         send.reset(error.code());
     }
@@ -164,7 +165,7 @@ pub(crate) async fn relay_tunnel(
     Err(error)
 }
 
-/// Between two sockets.
+/// Relays between two sockets.
 pub(crate) async fn relay_sockets(
     scratch: &ScratchBuffer,
     client: &mut TcpStream,
@@ -230,7 +231,7 @@ async fn to_socket(
     (socket, end): (&mut WriteHalf<'_>, &RelaySocket),
     meter: &RelayMeter<'_>,
 ) -> Result<(), TcpRelayError> {
-    // Most flows wait most of the time, with little; there is more room where they come in bulk.
+    // Start small, because most flows are mostly idle. The batch grows for bulk transfers.
     let mut batch = vec![Bytes::new(); 4];
     while let Some(count) = recv.read_chunks(&mut batch).await.map_err(TcpRelayError::Tunnel)? {
         let chunks = &mut batch[..count];
@@ -256,7 +257,7 @@ async fn to_socket(
     end.check_write(socket.shutdown().await).await
 }
 
-/// One call for all chunks: each by itself would cost a system call per packet.
+/// Uses vectored writes; writing each chunk separately would cost a system call per packet.
 async fn write_all(socket: &TcpStream, mut chunks: &mut [Bytes]) -> io::Result<()> {
     while !chunks.is_empty() {
         let mut written = poll_fn(|context| poll_send(socket, context, chunks.iter())).await?;
@@ -264,7 +265,7 @@ async fn write_all(socket: &TcpStream, mut chunks: &mut [Bytes]) -> io::Result<(
             && written >= first.len()
         {
             written -= first.len();
-            // Given back at once: the carrier's credit and memory hang on it.
+            // Free it immediately, because it holds the transport's flow control credit and memory.
             *first = Bytes::new();
             chunks = &mut chunks[1..];
         }

@@ -1,8 +1,8 @@
 //! Protocol detection on a port whose requests a route or policy needs to see.
 //!
-//! A silent client may be waiting for its server to speak, as MySQL's do, or it may be a pooled
-//! HTTP connection. The gateway connects to the server and relays nothing until one of them has
-//! spoken, so no delay lets a request pass as TCP.
+//! A client that sends nothing may be waiting for the server to speak first, as in MySQL, or it may
+//! be a pooled HTTP connection. The gateway connects to the server and relays nothing until one
+//! side sends data, so a delayed request never passes as TCP.
 
 use std::cell::Cell;
 
@@ -88,8 +88,8 @@ pub(crate) async fn client_sends_http(client: &TcpStream) -> Option<bool> {
 }
 
 impl ServerStream<'_> {
-    /// HTTP servers may speak first, too: a 408 response, or the settings frame of HTTP/2. `None`
-    /// if the server closes without a word.
+    /// HTTP servers may also speak first, with a 408 response or an HTTP/2 SETTINGS frame. Returns
+    /// `None` if the server closes without sending anything.
     async fn sends_http(self) -> Option<bool> {
         let classify = |first: &[u8]| {
             let is_settings = matches!(first, [0, 0, _, 4, 0, 0, 0, 0, 0, ..]);

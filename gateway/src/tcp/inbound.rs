@@ -1,4 +1,4 @@
-//! A TCP connection at its destination gateway.
+//! Serves a TCP connection at the destination gateway.
 
 use tokio::net::TcpStream;
 
@@ -14,7 +14,7 @@ use crate::throttle::Throttle;
 use crate::tunnel::header::OpenResponse;
 use crate::tunnel::{RecvStream, ResetCode, SendStream, StreamError};
 
-/// Serves a peer's stream to its end.
+/// Serves a peer's stream until it ends.
 pub(crate) async fn serve(
     shared: &WorkerState,
     admitted: AdmittedStream,
@@ -48,7 +48,7 @@ pub(crate) async fn serve(
     flow.end(shared);
 }
 
-/// Bytes from and to the endpoint. They outlive a relay that is interrupted.
+/// Bytes read from and written to the endpoint. The counts outlive an interrupted relay.
 #[derive(Default)]
 struct EndpointBytes {
     read: std::cell::Cell<u64>,
@@ -59,7 +59,7 @@ struct InboundTcp<'a> {
     shared: &'a WorkerState,
     send: SendStream,
     recv: RecvStream,
-    /// Once the connection was accepted.
+    /// Set once the endpoint has accepted the connection.
     endpoint: Option<TcpStream>,
     bytes: &'a EndpointBytes,
 }

@@ -1,4 +1,4 @@
-//! A TCP connection at its source gateway.
+//! Serves a TCP connection at the source gateway.
 
 use std::cell::Cell;
 
@@ -23,8 +23,8 @@ use crate::traffic::TrafficCounter;
 use crate::tunnel::header::StreamMode;
 use crate::tunnel::pool::OpenedStream;
 
-/// Serves a local workload's connection to its end. With `detection`, the client has been silent
-/// so far, and the connection is returned untouched if it may still carry HTTP.
+/// Serves a local workload's connection until it ends. With `detection`, the client has sent
+/// nothing so far, and the connection is returned unread if it may still carry HTTP.
 pub(crate) async fn serve(
     shared: WorkerState,
     incoming: Downstream,
@@ -93,12 +93,12 @@ struct OutboundTcp<'a> {
     stream: TcpStream,
     hello: &'a TlsPreread,
     detection: Option<&'a Detection>,
-    /// Once a local endpoint has accepted the connection.
+    /// Set once a local endpoint has accepted the connection.
     endpoint: Option<TcpStream>,
     bytes: &'a Cell<ByteCounts>,
 }
 
-/// Hands over the bytes of a relay when it ends or is interrupted.
+/// Stores a relay's byte counts on drop, so that they survive an interruption.
 struct MeterGuard<'a> {
     meter: RelayMeter<'a>,
     total: &'a Cell<ByteCounts>,
@@ -156,7 +156,8 @@ impl CallProtocol for OutboundTcp<'_> {
         ))
     }
 
-    /// Only a lost connection is read: the bytes of a delayed one wait in the kernel.
+    /// Reads and discards only for an injected loss. The bytes of a delayed connection wait in the
+    /// kernel.
     async fn hold(&mut self, reason: HoldReason) -> CallAbort {
         if reason != HoldReason::Loss {
             return std::future::pending().await;

@@ -1,5 +1,5 @@
-//! The name that a client asks for at the start of TLS. What it sends stays in its socket, and TLS
-//! ends at the workload.
+//! Peeks at the server name (SNI) in a TLS ClientHello, like Envoy's TLS inspector. The ClientHello
+//! stays in the socket, and the workload terminates TLS.
 
 use std::io;
 
@@ -13,18 +13,18 @@ use crate::limits;
 use crate::socket::peek_until;
 use crate::tunnel::{RecvStream, SendStream};
 
-/// What a client of PostgreSQL sends before TLS, and what a server that agrees answers (Frontend
-/// and Backend Protocol, SSLRequest).
+/// PostgreSQL's SSLRequest message, which precedes TLS, and the reply of a server that agrees
+/// (Frontend/Backend Protocol).
 const POSTGRES_REQUEST: [u8; 8] = [0, 0, 0, 8, 4, 210, 22, 47];
 const POSTGRES_AGREED: u8 = b'S';
 
-/// How a client began.
+/// What a client sent at the start of its connection.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct TlsPreread {
-    /// `None` for a client that names nobody, speaks no TLS, or says nothing for too long: a server
-    /// may have to speak first.
+    /// `None` if the client sends no SNI, does not use TLS, or sends nothing in time because it
+    /// expects the server to speak first.
     pub(super) name: Option<String>,
-    /// It was told that TLS may begin, and its server has to be asked for that.
+    /// The gateway accepted a PostgreSQL SSLRequest, and has to replay it to the server.
     is_postgres: bool,
 }
 
@@ -44,12 +44,12 @@ impl TlsPreread {
                 .flatten();
             io::Result::Ok(())
         };
-        // What breaks here breaks the flow soon.
+        // The relay will hit the same error and report it.
         let _ = timeout(limits::SERVER_NAME_TIME_MAX, read).await;
         hello
     }
 
-    /// Has the endpoint begin as its client did.
+    /// Replays the client's SSLRequest to the endpoint, if there was one.
     pub(super) async fn replay(&self, endpoint: &mut TcpStream) -> io::Result<()> {
         if !self.is_postgres {
             return Ok(());
@@ -58,7 +58,7 @@ impl TlsPreread {
         check_postgres_reply(endpoint.read_u8().await?)
     }
 
-    /// The same through a peer gateway.
+    /// Like [`Self::replay`], through a peer gateway.
     pub(super) async fn replay_to_peer(
         &self,
         send: &mut SendStream,
@@ -81,10 +81,10 @@ fn check_postgres_reply(reply: u8) -> io::Result<()> {
     if reply == POSTGRES_AGREED { Ok(()) } else { Err(refused()) }
 }
 
-/// `None` as long as the greeting is not whole; then the name in it, if there is one.
+/// Returns `None` while the ClientHello is incomplete, and then its server name, if it has one.
 fn parse_server_name(mut first: &[u8]) -> Option<Option<String>> {
     let mut acceptor = Acceptor::default();
-    // A greeting may have several records, of which each call reads some.
+    // A ClientHello may span several records, and each call reads only some of them.
     while !first.is_empty() {
         if acceptor.read_tls(&mut first).is_err() {
             return Some(None);
@@ -94,7 +94,7 @@ fn parse_server_name(mut first: &[u8]) -> Option<Option<String>> {
                 return Some(accepted.client_hello().server_name().map(str::to_owned));
             }
             Ok(None) => {}
-            // It speaks something else.
+            // Not TLS.
             Err(_) => return Some(None),
         }
     }

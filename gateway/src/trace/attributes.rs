@@ -1,5 +1,5 @@
-//! What spans say: OpenTelemetry's names where it has some (HTTP, and gRPC as its conventions have
-//! it from 1.38 on), `rialto.*` for the rest. The access log has the same by OTLP.
+//! Span attributes. They follow OpenTelemetry's semantic conventions where those exist (HTTP, and
+//! gRPC as of 1.38) and use `rialto.*` otherwise. The OTLP access log uses the same names.
 
 use std::net::SocketAddr;
 
@@ -12,7 +12,7 @@ use crate::grpc;
 use crate::metrics::Side;
 use crate::tunnel::pool::PeerId;
 
-/// Methods that OpenTelemetry knows; others could have any name.
+/// The methods that OpenTelemetry knows. Any other is reported as `_OTHER`.
 const METHODS: [&str; 10] =
     ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "TRACE", "CONNECT", "QUERY"];
 
@@ -31,7 +31,7 @@ pub(crate) fn of_endpoint(cluster: &ClusterName, endpoint: SocketAddr) -> Attrib
     ]
 }
 
-/// Of few values: paths are not among them.
+/// A low-cardinality span name, without the HTTP path.
 pub(super) fn name(record: &AccessRecord<'_>, rpc: Option<&str>) -> String {
     let method = || record.http.as_ref().and_then(|http| known(http.method));
     match rpc {
@@ -44,8 +44,7 @@ fn known(method: &str) -> Option<&str> {
     METHODS.contains(&method).then_some(method)
 }
 
-/// Why the request failed as its service or the gateway has it. What the client did wrong is no
-/// failure of a service.
+/// The error of a server span. Client errors do not count as failures of the service.
 pub(super) fn failure(record: &AccessRecord<'_>) -> Option<String> {
     if let Some(code) = record.code {
         let text = || format!("{code} {}", record.reason.unwrap_or_default());
@@ -77,7 +76,7 @@ pub(super) fn of_request(
     out
 }
 
-/// Without its port.
+/// Strips the port.
 fn host_name(host: &str) -> &str {
     match host.rsplit_once(':') {
         Some((name, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => name,
@@ -85,7 +84,7 @@ fn host_name(host: &str) -> &str {
     }
 }
 
-/// What a line of the access log says, but for time and HTTP.
+/// The attributes of an access log record, except for times and HTTP.
 fn of_flow(record: &AccessRecord<'_>) -> Attributes {
     let side = match record.side {
         Side::Near => "near",
@@ -141,7 +140,7 @@ fn of_http(http: &HttpRecord<'_>, rpc: Option<&str>, out: &mut Attributes) {
     out.extend(status.map(|status| ("rpc.response.status_code", status)));
 }
 
-/// What an attempt has of its request.
+/// The request attributes of an attempt's span.
 pub(super) fn of_attempt(
     record: &AccessRecord<'_>,
     (host, rpc): (Option<&str>, Option<&str>),
@@ -149,7 +148,7 @@ pub(super) fn of_attempt(
 ) -> Attributes {
     let mut out: Attributes = Vec::new();
     if let Some(http) = &record.http {
-        // The answer of this attempt, not that of the last.
+        // Use this attempt's status, not the final one.
         of_http(&HttpRecord { status, grpc_status: None, ..*http }, rpc, &mut out);
     }
     if let Some(host) = host {

@@ -1,4 +1,4 @@
-//! One report of what several workers counted in the same interval.
+//! Merges the workers' traffic reports for one interval.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry as Place;
@@ -6,7 +6,8 @@ use std::collections::btree_map::Entry as Place;
 use crate::limits;
 use rialto_types::traffic::{LinkReport, TrafficCounts, TrafficKey, TrafficRecord, TrafficReport};
 
-/// The interval is the first report's, which follows on that worker's last one without a gap.
+/// The result has the first report's interval, which continues that worker's previous one without a
+/// gap.
 pub(crate) fn merge(reports: Vec<TrafficReport>) -> TrafficReport {
     let mut reports = reports.into_iter();
     let mut merged = reports.next().unwrap_or_default();
@@ -30,7 +31,7 @@ pub(crate) fn merge(reports: Vec<TrafficReport>) -> TrafficReport {
     merged.entries =
         entries.into_iter().map(|(key, counts)| TrafficRecord { key, counts }).collect();
     if merged.entries.len() > limits::TRAFFIC_ENTRIES_MAX {
-        // Those with most requests keep their names.
+        // Keep the entries with the most requests and sum the rest as "other".
         merged.entries.sort_by_key(|entry| std::cmp::Reverse(entry.counts.requests));
         for entry in merged.entries.drain(limits::TRAFFIC_ENTRIES_MAX..) {
             merged.other.merge(&entry.counts);

@@ -1,4 +1,4 @@
-//! Reports that wait for the bridge: a few, so that a short loss of the stream loses nothing.
+//! A small queue of traffic reports for the control plane, so that a short disconnect loses none.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
@@ -7,7 +7,7 @@ use crate::limits;
 use rialto_types::traffic::TrafficReport;
 use tokio::sync::Notify;
 
-/// Bounded; the oldest report gives way, and is a gap.
+/// A bounded queue. When it is full, the oldest report is dropped, which leaves a gap.
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
     reports: Mutex<VecDeque<TrafficReport>>,
@@ -24,7 +24,7 @@ impl Outbox {
         self.filled.notify_one();
     }
 
-    /// The oldest report, once there is one. A future that is dropped takes none.
+    /// Waits for the oldest report. Cancel safe.
     pub(crate) async fn take(&self) -> TrafficReport {
         loop {
             let filled = self.filled.notified();

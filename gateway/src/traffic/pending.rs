@@ -1,5 +1,5 @@
-//! Counts requests that still wait for their response. A request that hangs never ends, so no
-//! other counter would show it.
+//! Counts requests that are still waiting for a response. A hung request never ends, so no other
+//! counter would show it.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -10,17 +10,17 @@ use rialto_types::traffic::{BUCKETS, Histogram};
 
 use super::TrafficCounter;
 
-/// Waiting requests, grouped by the report interval in which they began.
+/// Pending requests, grouped by the report interval in which they started.
 #[derive(Debug, Default)]
 pub(super) struct PendingGauge {
     interval: Cell<u64>,
-    /// Those of the present interval. Most requests touch nothing else.
+    /// Pending requests from the current interval. Most requests touch nothing else.
     current: Cell<u64>,
-    /// By earlier interval: when it ended, and how many of its requests still wait.
+    /// For each earlier interval: when it ended, and how many of its requests are still pending.
     older: RefCell<BTreeMap<u64, (Instant, u64)>>,
 }
 
-/// A request that counts as waiting until this is dropped.
+/// Counts a request as pending until it is dropped.
 #[derive(Debug)]
 pub(crate) struct PendingRequestGuard {
     counter: Rc<TrafficCounter>,
@@ -28,7 +28,8 @@ pub(crate) struct PendingRequestGuard {
 }
 
 impl PendingGauge {
-    /// Ends the interval. Gives the least ages of the requests that began before it.
+    /// Ends the current interval. Returns the minimum ages of the pending requests that started
+    /// before it.
     pub(super) fn ages(&self, now: Instant) -> Histogram {
         let mut older = self.older.borrow_mut();
         let mut ages = [0; BUCKETS];

@@ -1,4 +1,4 @@
-//! The same figures since the start, for `/metrics`.
+//! Cumulative traffic metrics for `/metrics`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,8 +19,8 @@ use rialto_types::traffic::{Histogram, LinkReport, TrafficCounts, TrafficKey};
 
 use super::{CallResult, CounterDelta, TraceExemplar};
 
-/// By service, backend, destination and the caller's workspace. The caller itself is left out:
-/// callers come and go, and each would be a series for ever.
+/// Totals by service, backend, destination and the caller's workspace. The caller is not a label,
+/// because callers come and go and each would add a permanent series.
 #[derive(Debug, Default)]
 pub struct Totals {
     callers: Mutex<CallerWorkspaces>,
@@ -28,14 +28,14 @@ pub struct Totals {
     transports: Mutex<Vec<PeerTransportLabels>>,
 }
 
-/// The own cluster, and whose its workloads are.
+/// The local cluster, and the workspace that owns each namespace.
 #[derive(Debug, Default)]
 struct CallerWorkspaces {
     cluster: String,
     owners: BTreeMap<Namespace, ResourceName>,
 }
 
-/// By what new flows to a peer gateway are carried, and why.
+/// Which transport new flows to a peer gateway use, and why.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct PeerTransportLabels {
     cluster: String,
@@ -53,7 +53,7 @@ struct TrafficLabels {
     caller_workspace: String,
 }
 
-/// By which a trace is found.
+/// The label of an exemplar.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct ExemplarLabels {
     trace_id: String,
@@ -84,8 +84,8 @@ struct TrafficDirectionLabels {
 struct Total {
     counts: TrafficCounts,
     latency_sum: Duration,
-    /// An example of each result, with the seconds that it took. It is no counter: the library
-    /// makes exemplars of nothing else.
+    /// One exemplar for each result, with its latency in seconds. It is stored as a counter only
+    /// because the library has no other way to build an exemplar.
     exemplars: [ExemplarSlot; CallResult::COUNT],
 }
 
@@ -105,7 +105,7 @@ impl TrafficLabels {
         }
     }
 
-    /// What found no place.
+    /// The labels for traffic beyond the series limit.
     fn other(callers: &CallerWorkspaces) -> Self {
         Self {
             service: "other".into(),
@@ -118,7 +118,7 @@ impl TrafficLabels {
 }
 
 impl Totals {
-    /// Whose callers are counted from here on.
+    /// Updates the cluster and workspaces that label callers from now on.
     pub(crate) fn set_callers(&self, cluster: &ClusterName, snapshot: &Snapshot) {
         let owners = snapshot.owners.as_ref().map(|entry| entry.workspaces.clone());
         let callers =
@@ -178,7 +178,8 @@ impl Totals {
     }
 }
 
-/// A latency histogram for Prometheus: every second bound, from 0.1 ms by factors of two.
+/// Converts a latency histogram to Prometheus buckets. It keeps every second boundary, so they
+/// double from 0.1 ms.
 fn buckets(latency: &Histogram) -> Vec<(f64, u64)> {
     let mut buckets = Vec::with_capacity(Histogram::BOUNDS_US.len() / 2 + 1);
     let mut sum = 0;

@@ -1,4 +1,5 @@
-//! Whether one direction of a flow is bulk. Pure: bytes go in, and the time where it matters.
+//! Detects whether one direction of a flow is a bulk transfer. Does no I/O; the caller supplies
+//! byte counts and the clock.
 
 use std::time::Instant;
 
@@ -6,7 +7,7 @@ use crate::limits;
 
 #[derive(Debug)]
 pub(super) struct BulkDetector {
-    /// Since the last look at the clock.
+    /// Bytes transferred since the last evaluation.
     bytes: u32,
     since: Instant,
     is_bulk: bool,
@@ -17,7 +18,7 @@ impl BulkDetector {
         Self { bytes: 0, since: now, is_bulk: false }
     }
 
-    /// At least so many have passed.
+    /// Bytes transferred since the last evaluation.
     pub(super) fn bytes(&self) -> u32 {
         self.bytes
     }
@@ -26,8 +27,8 @@ impl BulkDetector {
         self.is_bulk
     }
 
-    /// Counts what passed; returns whether it was judged anew. `has_waited` says that there was
-    /// more than the path took.
+    /// Counts transferred bytes and returns whether the flow was re-evaluated. `was_blocked` means
+    /// that the sender had more data than the path accepted.
     pub(super) fn add(
         &mut self,
         bytes: usize,
@@ -35,7 +36,7 @@ impl BulkDetector {
         now: impl FnOnce() -> Instant,
     ) -> bool {
         self.bytes = self.bytes.saturating_add(u32::try_from(bytes).unwrap_or(u32::MAX));
-        // Small flows pay for no clock.
+        // Small flows never read the clock.
         if !self.is_bulk && self.bytes < limits::BULK_BYTES {
             return false;
         }
@@ -44,7 +45,7 @@ impl BulkDetector {
         if self.is_bulk && elapsed < limits::BULK_TIME {
             return false;
         }
-        // Half the rate is enough to stay bulk, so that none changes to and fro.
+        // Hysteresis: half the rate is enough to remain bulk.
         let threshold = if self.is_bulk { limits::BULK_BYTES / 2 } else { limits::BULK_BYTES };
         let is_fast = limits::BULK_TIME * self.bytes >= elapsed * threshold;
         self.is_bulk = is_fast || (self.is_bulk && was_blocked);

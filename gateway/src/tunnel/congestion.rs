@@ -1,18 +1,19 @@
-//! How much may be in flight to a peer gateway: a congestion controller for long and lossy paths.
+//! A BBR-like congestion controller for long and lossy paths between gateways.
 //!
 //! ```text
-//!  on_sent, on_acked, on_acks_end ──> rate:   how much the path delivers ──────┐
-//!                                 ──> trips:  how long it takes, queue apart ──┼──> window
-//!  on_lost ─────────────────────────> losses: noise, or a full queue ──────────┘
+//!  on_sent, on_acked, on_acks_end ──> rate:   delivery rate ────────────────────┐
+//!                                 ──> rtt:    minimum RTT and queueing delay ───┼──> window
+//!  on_lost ─────────────────────────> losses: random loss, or queue overflow ───┘
 //! ```
 //!
-//! The window is what the path itself holds, and a little more: the queue before its narrowest
-//! link stays short, and a lost packet changes nothing. Two things do: losses that come with a full
-//! queue put a ceiling on the window, which grows back as Cubic's does; and a queue that stays full
-//! while this side holds back is kept by somebody else, from whom a window of this kind would get
-//! nothing, so that it then counts most of the queue as path.
+//! The window is the bandwidth-delay product (BDP) plus a small margin. The bottleneck queue stays
+//! short, and random loss has no effect. There are two exceptions. Losses at a full queue put a
+//! ceiling on the window, which grows back as in Cubic. A queue that stays full while this sender
+//! backs off belongs to competing traffic, which would starve such a window; the controller then
+//! counts most of the queue as part of the path.
 //!
-//! Pure: times come in, and chance as a seed. The carrier paces what the window lets through.
+//! The controller does no I/O: the caller passes in the time and a random seed. The transport does
+//! the pacing.
 
 mod losses;
 mod rate;
@@ -25,29 +26,29 @@ use losses::{LossTracker, WindowCeiling};
 use rate::DeliveryRate;
 use rtt::RttTracker;
 
-/// The most that is added for late timers: some 5 ms at bursts of 2 ms.
+/// Maximum factor that compensates for late timers: about 5 ms with bursts of 2 ms.
 const SLACK: f64 = 4.0;
-/// Packets beyond what the path holds, so that acknowledgements that come together leave no pause.
+/// Packets added to the BDP, so aggregated acknowledgements do not leave the link idle.
 const SPARE_PACKETS: f64 = 8.0;
-/// The part of others' queue that counts as path. Below 1, or a window alone on its path would keep
-/// a queue that it takes for somebody else's.
+/// Fraction of the competing traffic's queue that counts as path. Below 1, or a lone sender would
+/// maintain a queue and mistake it for another's.
 const CONTESTED_QUEUE: f64 = 0.9;
-/// Growth of the rate after a push that asks for the next one at once: the link is not shared.
+/// Rate growth after a bandwidth probe that triggers another one: the link has spare capacity.
 const PROBE_GROWTH: f64 = 1.15;
-/// What is left of a round trip after half a window less, if nobody else is there.
+/// Halving the window cuts the RTT to at most this fraction if there is no competing traffic.
 const OWN_QUEUE: f64 = 0.6;
-/// Loss in one round that is no noise, whatever the queue.
+/// Loss rate in one round that counts as congestion, regardless of the queue.
 const HEAVY_LOSS: f64 = 0.05;
 
 #[derive(Debug, Clone)]
 pub(crate) struct CongestionController {
     packet_bytes: f64,
-    /// What should be in flight.
+    /// Target bytes in flight.
     window: f64,
-    /// How much more the carrier is told: its pacing falls behind when its timers are late, and
-    /// then keeps less in flight than it may.
+    /// Factor applied to the window given to the transport. With late timers, its pacer falls
+    /// behind and keeps less in flight than allowed.
     slack: f64,
-    /// The window with which a path is explored: large at first, small after an outage.
+    /// The window at the beginning of `Startup`: large initially, small after an outage.
     initial_window: f64,
     phase: CongestionPhase,
     round: RoundStats,
@@ -55,55 +56,55 @@ pub(crate) struct CongestionController {
     rtt: RttTracker,
     losses: LossTracker,
     ceiling: Option<WindowCeiling>,
-    /// The last look found a queue of others.
+    /// The last RTT probe found a queue of competing traffic.
     is_suspected: bool,
     is_contested: bool,
     next_probe: Instant,
     random: u64,
 }
 
-/// One after the other, each for a round trip at least.
+/// The controller's phases, in order. Each lasts at least one round trip.
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum CongestionPhase {
-    /// Doubles what is in flight until the path delivers no more.
+    /// Doubles the bytes in flight until the delivery rate stops growing.
     Startup {
         best: f64,
         stalls: u8,
     },
-    /// More than the path is known to carry: does it deliver more?
+    /// Sends above the estimated rate to probe for more bandwidth.
     ProbeBandwidth {
         best: f64,
     },
-    /// Less, to empty the queue that pushing made.
+    /// Sends below the estimated rate to drain the queue that probing built.
     Drain {
         best: f64,
     },
     Cruise {
         rounds: u64,
     },
-    /// Half of what took `trip`, to see the path without a queue.
+    /// Halves the window to measure the path without this sender's queue. `rtt` is the RTT before.
     ProbeRtt {
         rtt: Duration,
     },
-    /// What was sent while yielding comes back: who keeps the queue?
+    /// Evaluates the packets sent in `ProbeRtt`, to find out who causes the queue.
     CheckRtt {
         rtt: Duration,
     },
 }
 
-/// From one packet's departure to its acknowledgement.
+/// Statistics of one round trip, from sending a packet to its acknowledgement.
 #[derive(Debug, Clone)]
 struct RoundStats {
     started: Instant,
-    /// What was in flight when it began.
+    /// The window at the start of the round.
     window: f64,
     acked: f64,
-    /// The part of it that was acknowledged while there was nothing to send.
+    /// Bytes acknowledged while the sender was application-limited.
     app_limited: f64,
     lost: f64,
     /// Acknowledged since `on_acks_end`.
     batch: f64,
-    /// The most that was in flight, as a part of the window.
+    /// Peak bytes in flight, as a fraction of the window.
     fill: f64,
     min_rtt: Duration,
 }
@@ -122,14 +123,14 @@ impl RoundStats {
         }
     }
 
-    /// Such a round says nothing of what the path could carry.
+    /// An application-limited round says nothing about the path's capacity.
     fn is_app_limited(&self) -> bool {
         self.app_limited > self.acked / 2.0
     }
 }
 
 impl CongestionController {
-    /// `seed` is any number; it keeps controllers that share a link from pushing in step.
+    /// `seed` is any number. It keeps controllers that share a link from probing in lockstep.
     pub(crate) fn new(packet_bytes: u16, seed: u64, now: Instant) -> Self {
         let packet = f64::from(packet_bytes);
         let initial_window = packet * f64::from(limits::CONGESTION_INITIAL_WINDOW_PACKETS);
@@ -164,7 +165,7 @@ impl CongestionController {
         self.rate.on_sent(now);
     }
 
-    /// `is_idle`: there was nothing more to send.
+    /// `app_limited` means that the sender had nothing more to send.
     pub(crate) fn on_acked(&mut self, bytes: u64, app_limited: bool, sent: Instant) {
         let bytes = bytes as f64;
         self.round.acked += bytes;
@@ -175,7 +176,7 @@ impl CongestionController {
         self.rate.on_acked(bytes, sent);
     }
 
-    /// All packets that one acknowledgement names have been told of.
+    /// Called after `on_acked` was called for every packet of an acknowledgement.
     pub(crate) fn on_acks_end(&mut self, in_flight: u64, now: Instant) {
         let outstanding = in_flight as f64 + self.round.batch;
         self.round.batch = 0.0;
@@ -210,12 +211,12 @@ impl CongestionController {
         }
     }
 
-    /// A router marked packets instead of dropping them.
+    /// Handles an ECN congestion mark.
     pub(crate) fn on_marked(&mut self, sent: Instant, now: Instant) {
         self.reduce_window(0.0, sent, now);
     }
 
-    /// Nothing came through for several timeouts: what was known of the path may be void.
+    /// Handles persistent congestion, after which the path estimates may be wrong.
     pub(crate) fn on_outage(&mut self, now: Instant) {
         self.rate.reset();
         self.initial_window = SPARE_PACKETS * self.packet_bytes;
@@ -228,13 +229,13 @@ impl CongestionController {
         if self.ceiling.as_ref().is_some_and(|ceiling| !ceiling.may_cut(sent, share)) {
             return;
         }
-        // The start may have gone far beyond what the path was then seen to carry.
+        // Startup may have overshot the measured capacity by far.
         let known = (1.25 * self.bdp()).clamp(self.window / 2.0, self.window);
         let top = if self.is_contested { self.window } else { known };
         self.ceiling = Some(WindowCeiling::below(top, now));
         if self.is_contested && now >= self.next_probe {
-            // All that share the queue see it overflow at once: if all are like this one, they
-            // yield together now, and find it empty.
+            // All senders see the queue overflow together. If they all use this controller, they
+            // now probe together and find it empty.
             self.phase = CongestionPhase::ProbeRtt { rtt: self.rtt.last() };
         }
         if let CongestionPhase::Startup { .. } = self.phase {
@@ -266,7 +267,7 @@ impl CongestionController {
 
     fn next_phase(&mut self, now: Instant) -> CongestionPhase {
         if self.round.is_app_limited() {
-            // A lone packet's acknowledgement may be held up by the peer, and looks like a queue.
+            // The peer may delay the acknowledgement of a single packet, which looks like a queue.
             return match self.phase {
                 CongestionPhase::Startup { .. } => self.phase,
                 CongestionPhase::ProbeBandwidth { .. }
@@ -291,7 +292,7 @@ impl CongestionController {
             }
             CongestionPhase::ProbeBandwidth { best } => CongestionPhase::Drain { best },
             CongestionPhase::Drain { best: before } => {
-                // What was pushed comes back in the round after.
+                // The probe's effect shows one round later.
                 let best = self.rate.best();
                 if best > before * PROBE_GROWTH && !self.rtt.shows_queue(self.round.min_rtt) {
                     CongestionPhase::ProbeBandwidth { best }
@@ -316,12 +317,13 @@ impl CongestionController {
         }
     }
 
-    /// A contested queue is looked at after it has overflowed, or else after this time.
+    /// A contested queue is probed after an overflow, or else after this extra delay.
     fn probe_delay(&self) -> Duration {
         if self.is_contested { limits::CONGESTION_CONTESTED_PROBE_INTERVAL } else { Duration::ZERO }
     }
 
-    /// A queue that half a window less makes shorter by nearly half is of this side's making.
+    /// Evaluates an RTT probe. If halving the window nearly halved the RTT, the queue is this
+    /// sender's.
     fn evaluate_probe(&mut self, before: Duration, now: Instant) {
         let was_contested = self.is_contested;
         let min_rtt = self.round.min_rtt;
@@ -329,7 +331,7 @@ impl CongestionController {
         let is_first = queue_persists && !self.is_suspected;
         self.is_suspected = queue_persists;
         if is_first && !was_contested {
-            // It may be the start of another flow: one more look, soon.
+            // It may only be another flow's startup, so probe again soon.
             self.next_probe = now + limits::CONGESTION_REPROBE_DELAY;
             return;
         }
@@ -366,7 +368,8 @@ impl CongestionController {
             (Some(ceiling), phase) if self.is_contested => {
                 let queue = self.rtt.last().saturating_sub(min_rtt).mul_f64(CONTESTED_QUEUE);
                 let in_flight = best * (min_rtt + queue).as_secs_f64();
-                // No pushing: controllers like this one would each take the others for strangers.
+                // No bandwidth probing: controllers like this one would mistake each other for
+                // competing traffic.
                 let is_probing = matches!(phase, CongestionPhase::ProbeRtt { .. });
                 if is_probing {
                     in_flight.min(ceiling.bytes()) / 2.0
@@ -383,12 +386,12 @@ impl CongestionController {
         self.window = window.max(4.0 * self.packet_bytes);
     }
 
-    /// What the path holds, and a short queue.
+    /// The bandwidth-delay product, including the target queue.
     fn bdp(&self) -> f64 {
         self.rate.best() * (self.rtt.min_rtt() + limits::CONGESTION_QUEUE_TARGET).as_secs_f64()
     }
 
-    /// Xorshift: good enough to fall out of step.
+    /// Xorshift, which is random enough to desynchronize controllers.
     fn next_random(&mut self) -> u64 {
         self.random ^= self.random << 13;
         self.random ^= self.random >> 7;

@@ -29,7 +29,7 @@ pub enum TunnelVersion {
     V2,
 }
 
-/// The ALPN names of one transport, the preferred version first.
+/// The ALPN names of one transport, preferred version first.
 pub(super) struct AlpnProtocols(pub(super) [(TunnelVersion, &'static [u8]); 2]);
 
 impl AlpnProtocols {
@@ -43,7 +43,7 @@ impl AlpnProtocols {
     }
 }
 
-/// A change of credit. The updates of spare credit name no stream.
+/// A flow control update. `stream` is unused in updates of spare credit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct CreditUpdate {
     pub(super) kind: CreditKind,
@@ -51,7 +51,7 @@ pub(super) struct CreditUpdate {
     pub(super) bytes: u32,
 }
 
-/// The numbers are the wire form on both transports.
+/// The discriminants are the wire encoding on both transports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum CreditKind {
     Grant = 4,
@@ -79,7 +79,7 @@ pub(super) struct FlowControl {
     /// The windows of all streams, and `spare_granted`.
     reservation: Reservation,
     path: PathRtt,
-    /// What our streams may borrow, and what the peer's may.
+    /// Spare credit that local streams may borrow, and that the peer's streams may borrow.
     spare: usize,
     spare_granted: usize,
     updates: Vec<CreditUpdate>,
@@ -94,7 +94,7 @@ pub(super) struct StreamCredit {
     pub(super) window: ReceiveWindow,
     /// This stream's part of the connection's reservation.
     reserved: usize,
-    /// What the reader took last. It holds these bytes until it comes back for more.
+    /// Bytes of the last read. They count as buffered until the reader reads again.
     taken: usize,
     is_closed: bool,
 }
@@ -146,7 +146,7 @@ impl FlowControl {
         !self.updates.is_empty()
     }
 
-    /// What is to be sent to the peer.
+    /// Takes the updates to send to the peer.
     pub(super) fn take_updates(&mut self) -> impl Iterator<Item = CreditUpdate> {
         self.updates.drain(..)
     }
@@ -164,7 +164,8 @@ impl FlowControl {
         self.push(CreditKind::Borrow, id, loan);
     }
 
-    /// The reader is back for more, so it has passed on what it took before.
+    /// Called on each read: the reader has forwarded the previous one, so its credit can be
+    /// granted.
     pub(super) fn handle_reader(&mut self, id: u64, stream: &mut StreamCredit) {
         if stream.window.consume(std::mem::take(&mut stream.taken)) && !stream.is_closed {
             let grant = stream.window.update(self.path, self.usage(), Instant::now());
@@ -179,12 +180,12 @@ impl FlowControl {
         self.charge(stream);
     }
 
-    /// The connection is lost. Its streams keep their part until their readers leave.
+    /// The connection is lost. Its streams keep their reservations until their readers are dropped.
     pub(super) fn handle_lost(&mut self) {
         self.set_spare_granted(0);
     }
 
-    /// Takes an update from the peer; `stream` is absent if it has ended here.
+    /// Applies an update from the peer. `stream` is `None` if it has already ended locally.
     pub(super) fn handle(
         &mut self,
         update: CreditUpdate,
@@ -212,8 +213,8 @@ impl FlowControl {
         Ok(())
     }
 
-    /// Gives back unused credit, if it is time. `has_flows` is false if only the streams of the
-    /// connection itself are open.
+    /// Returns unused credit if a sweep is due. `has_flows` is false if only control streams are
+    /// open.
     pub(super) fn sweep<'a>(
         &mut self,
         streams: impl Iterator<Item = (u64, &'a mut StreamCredit)>,
@@ -258,7 +259,7 @@ impl FlowControl {
 
     fn push(&mut self, kind: CreditKind, stream: u64, bytes: usize) {
         if bytes > 0 {
-            // Only a peer that grants absurd amounts can have more returned to it than this.
+            // Overflows only if the peer granted an absurd amount.
             let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
             self.updates.push(CreditUpdate { kind, stream, bytes });
         }

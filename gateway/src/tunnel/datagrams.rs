@@ -1,6 +1,7 @@
-//! The datagrams of one flow between two gateways. One that fits into a packet of the connection
-//! goes beside the flow's stream (RFC 9221) and is lost or late as on any network. Longer ones, and
-//! all over TCP, go on the stream: `length u16 | payload`.
+//! Carries the datagrams of one UDP flow between two gateways.
+//!
+//! A datagram that fits in a packet is sent as an unreliable QUIC datagram (RFC 9221). Larger ones,
+//! and all over TCP, are sent on the flow's stream as `length u16 | payload`.
 
 use std::task::{Context, Poll};
 
@@ -13,7 +14,7 @@ const LENGTH_BYTES: usize = 2;
 #[derive(Debug)]
 pub(crate) struct DatagramSender {
     stream: SendStream,
-    /// What the stream has taken in part.
+    /// The rest of a partially written frame.
     partial: Bytes,
 }
 
@@ -22,8 +23,8 @@ impl DatagramSender {
         Self { stream, partial: Bytes::new() }
     }
 
-    /// Hands the datagrams over. Those that the stream has no room for are dropped, as a network
-    /// would: what waits would be of no use when it came.
+    /// Sends the datagrams. Those that the stream has no room for are dropped, as a network would
+    /// do, because they would arrive too late.
     pub(crate) fn send(
         &mut self,
         context: &mut Context<'_>,
@@ -40,13 +41,13 @@ impl DatagramSender {
         self.poll_flush(context).map(|_| ())
     }
 
-    /// Those that go before it is known whether the peer takes the flow: all on the stream, where
-    /// none overtakes the header.
+    /// Sends the datagrams that precede the peer's acceptance. They all use the stream, so none
+    /// overtakes the header.
     pub(crate) async fn send_first(&mut self, datagrams: &[Bytes]) -> Result<(), StreamError> {
         self.stream.write_chunk(framed(datagrams)).await
     }
 
-    /// Goes on with what was taken in part.
+    /// Writes the rest of a partially written frame.
     pub(crate) fn poll_flush(
         &mut self,
         context: &mut Context<'_>,
@@ -68,9 +69,9 @@ impl DatagramSender {
         Ok(Poll::Ready(()))
     }
 
-    /// States that no more come.
+    /// Signals that no more datagrams follow.
     pub(crate) fn finish(&mut self) {
-        // Who no longer listens needs no word.
+        // Fails only if the peer has already stopped reading.
         let _ = self.stream.finish();
     }
 }
@@ -78,7 +79,7 @@ impl DatagramSender {
 #[derive(Debug)]
 pub(crate) struct DatagramReceiver {
     stream: RecvStream,
-    /// What came on the stream and is not whole.
+    /// An incomplete frame read from the stream.
     partial: BytesMut,
 }
 
@@ -87,7 +88,8 @@ impl DatagramReceiver {
         Self { stream, partial: BytesMut::new() }
     }
 
-    /// Takes what has come; `false` once the peer has stated the end.
+    /// Appends the received datagrams to `into`. Returns `false` once the peer has finished the
+    /// stream.
     pub(crate) fn poll_receive(
         &mut self,
         context: &mut Context<'_>,
@@ -111,7 +113,7 @@ impl DatagramReceiver {
                 Poll::Pending => break,
             }
         }
-        // After the look at the stream, so that what comes from now on wakes the task.
+        // Do this after polling the stream, so later datagrams wake the task.
         self.stream.take_datagrams(into);
         if into.len() > len_before { Poll::Ready(Ok(true)) } else { Poll::Pending }
     }
@@ -127,7 +129,7 @@ fn framed(datagrams: &[Bytes]) -> Bytes {
     frames.freeze()
 }
 
-/// Takes a whole datagram off the front.
+/// Splits one complete datagram off the front.
 fn split_frame(bytes: &mut BytesMut) -> Option<Bytes> {
     let length = usize::from(u16::from_be_bytes(*bytes.first_chunk::<LENGTH_BYTES>()?));
     if bytes.len() < LENGTH_BYTES + length {

@@ -1,4 +1,4 @@
-//! Both carriers' endpoints as one: it dials by either, and accepts by both.
+//! Combines the QUIC and TCP endpoints: dials with either transport and accepts on both.
 
 use std::io;
 use std::net::SocketAddr;
@@ -7,18 +7,18 @@ use super::quic::{BindError, DialError, TunnelTls};
 use super::{ConnectionLost, TransportKind, TunnelConnection, quic, tls};
 use crate::limits;
 
-/// Which carriers a gateway has.
+/// The tunnel transports that a gateway enables.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum TransportMode {
-    /// Both, each where it serves better.
+    /// Both; the better one is chosen for each peer.
     #[default]
     Auto,
     Quic,
     Tcp,
 }
 
-/// What may be set about the tunnel.
+/// Options of the tunnel endpoint.
 #[derive(Debug, Clone)]
 pub struct TunnelOptions {
     pub transports: TransportMode,
@@ -30,7 +30,7 @@ impl TunnelOptions {
         Self { transports: TransportMode::default(), quic: quic::QuicOptions::new(listen) }
     }
 
-    /// The same for one of several workers.
+    /// Returns the options for the worker that owns `socket`.
     pub fn for_worker(&self, socket: quic::WorkerSocket) -> Self {
         let quic = quic::QuicOptions { socket: Some(socket), ..self.quic.clone() };
         Self { quic, ..self.clone() }
@@ -45,8 +45,8 @@ pub struct TunnelEndpoint {
 }
 
 impl TunnelEndpoint {
-    /// Must be called on the runtime that will drive the endpoint. Without the TCP port the gateway
-    /// goes on by QUIC alone, as it did before there was another carrier.
+    /// Must be called on the runtime that will drive the endpoint. In `Auto` mode, the gateway uses
+    /// only QUIC if the TCP port cannot be bound.
     pub fn bind(options: &TunnelOptions, tls: &TunnelTls) -> Result<Self, BindError> {
         let failed = |source| BindError::Socket { address: options.quic.listen, source };
         let socket = match &options.quic.socket {
@@ -110,7 +110,7 @@ impl TunnelEndpoint {
         }
     }
 
-    /// The next peer that dials; `None` once the endpoint is closed.
+    /// Waits for the next incoming connection. Returns `None` once the endpoint is closed.
     pub async fn accept(&self) -> Option<TunnelIncoming> {
         let by_quic = async {
             match &self.quic {
@@ -132,13 +132,13 @@ impl TunnelEndpoint {
         }
     }
 
-    /// Accepts nobody from here on. Standing connections are untouched.
+    /// Stops accepting connections. Existing ones are unaffected.
     pub fn stop_accepting(&self) {
         self.quic.iter().for_each(quic::QuicEndpoint::stop_accepting);
         self.tls.iter().for_each(tls::TlsEndpoint::stop_accepting);
     }
 
-    /// Cuts what is left and waits until the peers have been told.
+    /// Closes all connections and waits until the peers have been notified.
     pub async fn close(&self, reason: &str) {
         let by_quic = async {
             if let Some(quic) = &self.quic {
@@ -154,8 +154,8 @@ impl TunnelEndpoint {
     }
 }
 
-/// A place for each worker at the tunnel's address. A port that the system chooses is one that is
-/// free for TCP, too.
+/// Binds one UDP socket per worker to the tunnel address. With port 0, it picks a port that is also
+/// free for TCP.
 pub fn bind_worker_sockets(
     options: &TunnelOptions,
     workers: usize,
@@ -171,7 +171,7 @@ pub fn bind_worker_sockets(
     }
 }
 
-/// A peer that knocks and has proved nothing yet.
+/// An incoming connection before its handshake.
 #[derive(Debug)]
 pub enum TunnelIncoming {
     Quic(Box<quic::QuicIncoming>),
@@ -186,16 +186,16 @@ impl TunnelIncoming {
         }
     }
 
-    /// Whether the peer has shown that it receives at the address it claims.
+    /// Whether the peer has proved that it can receive at its source address.
     pub fn is_validated(&self) -> bool {
         match self {
             Self::Quic(incoming) => incoming.is_validated(),
-            // TCP's own handshake has shown it.
+            // The TCP handshake has proved it.
             Self::Tls(_) => true,
         }
     }
 
-    /// Asks the peer to come again with proof of its address; costs us no state.
+    /// Asks the peer to validate its address (QUIC Retry). Keeps no state.
     pub fn request_validation(self) {
         match self {
             Self::Quic(incoming) => incoming.request_validation(),

@@ -1,27 +1,27 @@
-//! Why a stream, or a connection to a peer, ended other than in order.
+//! Errors of tunnel streams and connections, and stream reset codes.
 
 use std::fmt;
 use std::io;
 use std::time::Duration;
 
-/// Why one half of a stream, or both, was broken off. The numbers are the wire form.
+/// Why a stream was reset or stopped. [`Self::number`] is the wire encoding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ResetCode {
-    /// The sender gave the flow up without a fault, or dropped it.
+    /// The sender cancelled or dropped the flow without an error.
     Cancelled,
     /// The TCP connection behind the sender was reset, or broke.
     Reset,
-    /// The peer did not keep to the stream protocol.
+    /// The peer violated the stream protocol.
     Protocol,
-    /// A bound on time ran out.
+    /// A timeout expired.
     TimedOut,
-    /// The gateway is stopping and the flow outlived its grace.
+    /// The gateway is stopping and the flow outlasted the drain time.
     ShuttingDown,
-    /// A bound on memory or number was met.
+    /// A memory or concurrency limit was reached.
     Overloaded,
     /// A configuration change has forbidden the call.
     Revoked,
-    /// A code of a newer peer.
+    /// An unknown code, from a newer peer.
     Other(u32),
 }
 
@@ -87,7 +87,7 @@ impl StreamError {
         matches!(self, Self::Reset(ResetCode::Revoked) | Self::Stopped(ResetCode::Revoked))
     }
 
-    /// The code with which the failure is handed on to the other side of a relay.
+    /// The code with which a relay forwards this failure to its other side.
     pub fn reset_code(&self) -> ResetCode {
         match self {
             Self::Reset(code) | Self::Stopped(code) => *code,

@@ -1,4 +1,4 @@
-//! Any bytes as what gateways say to each other, for fuzzing and for what fuzzing found.
+//! Feeds arbitrary bytes to the tunnel's parsers, for fuzzing and its regression tests.
 
 use bytes::BytesMut;
 

@@ -1,13 +1,13 @@
-//! What is said at the start of a stream, before any payload: the open header, and its answer.
+//! The headers that start a tunnel stream: the open header and the response to it.
 //!
 //! ```text
-//! open, answer:  kind u8 | length u16 | fields
-//! field:         type u8 (top bit: must be understood) | length u16 | value
+//! open, response:  kind u8 | length u16 | fields
+//! field:           type u8 (top bit: critical) | length u16 | value
 //! ```
 //!
-//! Numbers are big-endian. A field that is not known is skipped, or refused if its top bit is set.
-//! Every field appears at most once. In HTTP mode the request's head follows the open header as
-//! ordinary stream bytes.
+//! Numbers are big-endian. An unknown field is skipped, unless it is critical, in which case the
+//! stream is refused. Each field appears at most once. In HTTP mode, the request headers follow the
+//! open header as ordinary stream data.
 
 use std::str::FromStr;
 
@@ -37,7 +37,8 @@ const KIND_MIGRATION: u8 = 5;
 const PREFIX_BYTES: usize = 3;
 const FIELD_PREFIX_BYTES: usize = 3;
 
-/// The top bit of a field's type: whoever does not know the field must refuse.
+/// The top bit of a field's type. A receiver that does not know such a field must refuse the
+/// stream.
 const CRITICAL: u8 = 0x80;
 
 const FIELD_MODE: u8 = 1 | CRITICAL;
@@ -59,19 +60,20 @@ const FIELD_REASON: u8 = 2;
 const FIELD_REUSABLE: u8 = 3;
 const FIELD_RETRY_AFTER: u8 = 4;
 
-/// What flows on the stream.
+/// The payload of a stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StreamMode {
-    /// Bytes, both ways, until both ends have ended.
+    /// Bytes in both directions, until both have ended.
     Tcp,
     /// One HTTP/1.1 request and its response.
     Http,
-    /// The same, and another one behind it, if the far gateway says with its answer that it can.
+    /// Like `Http`, but further requests may follow if the destination gateway's response allows
+    /// it.
     HttpReusable,
-    /// The same of a client that speaks HTTP/2.
+    /// Like `HttpReusable`, for a client that speaks HTTP/2.
     Http2Reusable,
-    /// Datagrams, both ways, until one end has ended: `length u16 | payload` each, but for those
-    /// that the connection carries beside the stream.
+    /// Datagrams in both directions, until one side finishes. Each is framed as `length u16 |
+    /// payload`, unless it is sent as a QUIC datagram.
     Udp,
 }
 
@@ -107,30 +109,30 @@ pub struct Backend {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OpenHeader {
     pub mode: StreamMode,
-    /// What the caller dialled.
+    /// The service that the caller dialled.
     pub service: ServiceName,
     pub port: u16,
-    /// Where the near gateway's routes sent it; absent when that is what was dialled.
+    /// The backend that the source gateway's routes chose. `None` if it is the dialled service.
     pub backend: Option<Backend>,
-    /// Who calls, as the near gateway knows it; absent when it does not.
+    /// The caller's identity, if the source gateway knows it.
     pub caller: Option<SpiffeId>,
-    /// Gateways passed so far; a loop ends at the bound.
+    /// Gateways passed so far. `TUNNEL_HOPS_MAX` ends forwarding loops.
     pub hops: u8,
-    /// One number per flow, the same on every gateway, for logs.
+    /// The flow ID for logs, the same on every gateway.
     pub flow: u128,
-    /// Bytes of the flow that went over an earlier stream.
+    /// Bytes of the flow that were sent on an earlier stream.
     pub offset: u64,
     /// `traceparent` of W3C Trace Context.
     pub trace: Option<String>,
-    /// Milliseconds that are left to answer.
+    /// Milliseconds left until the request's deadline.
     pub deadline_ms: Option<u32>,
-    /// Stands for the caller, where it is to stay with one endpoint. A gateway that does not know
-    /// the field picks as without affinity.
+    /// The session affinity key. A gateway that does not know the field picks an endpoint without
+    /// affinity.
     pub affinity: Option<u64>,
 }
 
 impl OpenHeader {
-    /// Where the flow goes: the backend, or what was dialled.
+    /// The destination: the backend if there is one, otherwise the dialled service.
     pub fn target(&self) -> (&ServiceName, u16) {
         match &self.backend {
             Some(backend) => (&backend.service, backend.port),
@@ -174,7 +176,7 @@ impl OpenHeader {
         writer.finish()
     }
 
-    /// Reads the fields of an open header; `decode_prefix` has said where they are.
+    /// Decodes the fields of an open header, without the prefix.
     fn decode(mut fields: &[u8]) -> Result<Self, Error> {
         let mut seen = 0u128;
         let (mut mode, mut service, mut port) = (None, None, None);
@@ -229,12 +231,12 @@ impl OpenHeader {
     }
 }
 
-/// What the far gateway answers before any payload.
+/// The destination gateway's response to an open header, sent before any payload.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum OpenResponse {
-    /// The endpoint is connected; payload flows from here on.
+    /// The endpoint is connected and payload follows.
     Accepted,
-    /// The same, and once the response is whole the stream takes the next request.
+    /// Accepted, and the stream can carry another request after the HTTP response is complete.
     Reusable,
     Refused(StreamRefusal),
 }
@@ -324,7 +326,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// What the peer is told.
+    /// The refusal to send to the peer.
     pub fn refusal(&self) -> StreamRefusal {
         let code = match self {
             Self::NotUnderstood(_) | Self::Mode(_) => RefusalCode::NotUnderstood,
@@ -354,14 +356,14 @@ pub enum HeaderReadError {
     Header(#[source] Error),
 }
 
-/// What a peer opens a stream for.
+/// The first header of a stream: a new flow, or the migration of an existing one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FirstHeader {
     Flow(OpenHeader),
     Migration(MigrationHeader),
 }
 
-/// Reads the first header; what follows it stays in the stream.
+/// Reads the first header and leaves the following bytes in the stream.
 pub async fn read_first(stream: &mut RecvStream) -> Result<FirstHeader, HeaderReadError> {
     let (kind, fields) = read_frame(stream).await?;
     let start = match kind {
@@ -372,7 +374,7 @@ pub async fn read_first(stream: &mut RecvStream) -> Result<FirstHeader, HeaderRe
     start.map_err(HeaderReadError::Header)
 }
 
-/// Reads the answer; what follows it stays in the stream.
+/// Reads the response to an open header and leaves the following bytes in the stream.
 pub async fn read_response(stream: &mut RecvStream) -> Result<OpenResponse, HeaderReadError> {
     let (kind, fields) = read_frame(stream).await?;
     if kind != KIND_ACCEPTED && kind != KIND_REFUSED {
@@ -381,8 +383,7 @@ pub async fn read_response(stream: &mut RecvStream) -> Result<OpenResponse, Head
     OpenResponse::decode(kind, &fields).map_err(HeaderReadError::Header)
 }
 
-/// What was read of an unfinished header stays in the stream: the caller may give up waiting and
-/// come back.
+/// Cancel-safe: the bytes of an incomplete header stay in the stream.
 async fn read_frame(stream: &mut RecvStream) -> Result<(u8, Bytes), HeaderReadError> {
     loop {
         let buffered = &mut stream.unread;
@@ -400,7 +401,7 @@ async fn read_frame(stream: &mut RecvStream) -> Result<(u8, Bytes), HeaderReadEr
     }
 }
 
-/// Any bytes as a header: what is understood means the same when it is written again.
+/// Fuzz target: any header that decodes must survive a round trip through `encode`.
 pub(super) fn fuzz_decode(bytes: &[u8]) {
     let Ok(Some((kind, length))) = decode_prefix(bytes) else { return };
     let fields = &bytes[PREFIX_BYTES..];
@@ -413,7 +414,7 @@ pub(super) fn fuzz_decode(bytes: &[u8]) {
     }
 }
 
-/// The kind and the length of the fields, once three bytes are there.
+/// Returns the kind and the length of the fields, or `None` until three bytes have arrived.
 fn decode_prefix(bytes: &[u8]) -> Result<Option<(u8, usize)>, Error> {
     let &[kind, high, low, ..] = bytes else {
         return Ok(None);
@@ -425,7 +426,7 @@ fn decode_prefix(bytes: &[u8]) -> Result<Option<(u8, usize)>, Error> {
     Ok(Some((kind, length)))
 }
 
-/// Takes the next field off the front and notes its number as seen.
+/// Splits the next field off the front and records its number in `seen`.
 fn next_field<'a>(bytes: &mut &'a [u8], seen: &mut u128) -> Result<Option<(u8, &'a [u8])>, Error> {
     if bytes.is_empty() {
         return Ok(None);

@@ -1,45 +1,45 @@
-//! What a connection carries at the moment.
+//! Tracks the load on a tunnel connection.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use super::migration::Migrations;
 
-/// What a connection carries at the moment: the pool's measure for where a new flow goes.
+/// Stream counts of a connection, which the pool uses to place new flows.
 #[derive(Debug, Default)]
 pub struct ConnectionLoad {
     halves: AtomicUsize,
     halves_peak: AtomicUsize,
     blocked: AtomicUsize,
     bulk: AtomicUsize,
-    /// How its flows go on over other connections.
+    /// State for migrating this connection's flows to other connections.
     pub(super) migrations: Migrations,
     retired: AtomicBool,
     changed: tokio::sync::Notify,
 }
 
 impl ConnectionLoad {
-    /// Stream halves that are open, ours and the peer's.
+    /// Open stream halves, sending and receiving.
     pub fn halves(&self) -> usize {
         self.halves.load(Ordering::Relaxed)
     }
 
-    /// The most that were ever open at once.
+    /// The peak number of open halves.
     pub fn halves_peak(&self) -> usize {
         self.halves_peak.load(Ordering::Relaxed)
     }
 
-    /// Streams whose last write had to wait for room: each has a queue in front of a new flow.
+    /// Streams whose last write blocked. Each has data queued ahead of a new flow.
     pub fn blocked(&self) -> usize {
         self.blocked.load(Ordering::Relaxed)
     }
 
-    /// Halves that are bulk, of either side's: small flows better stay away.
+    /// Halves with a bulk transfer in either direction. Small flows should avoid them.
     pub fn bulk(&self) -> usize {
         self.bulk.load(Ordering::Relaxed)
     }
 
-    /// From here on the connection takes no new flow and ends with those it has.
+    /// Stops new flows from using the connection. It closes when its open flows have ended.
     pub fn retire(&self) {
         self.retired.store(true, Ordering::Release);
         self.changed.notify_waiters();
@@ -93,7 +93,7 @@ impl HalfGuard {
         &self.load
     }
 
-    /// Returns what it was.
+    /// Returns the previous value.
     pub(super) fn set_blocked(&mut self, blocked: bool) -> bool {
         set(&mut self.blocked, blocked, &self.load.blocked)
     }

@@ -1,5 +1,5 @@
-//! Messages between two gateways about themselves, one uni-directional stream per connection and
-//! direction: `length u32 | JSON`.
+//! Control messages between two gateways. Each direction of a connection has one control stream,
+//! framed as `length u32 | JSON`.
 
 use crate::limits;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -10,39 +10,39 @@ use serde::{Deserialize, Serialize};
 
 use super::{ConnectionId, RecvStream, SendStream, StreamError};
 
-/// What one gateway tells the other. Unknown fields are skipped, so that a newer peer may say more.
+/// A control message. Unknown fields are ignored, so newer peers can add some.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "camelCase")]
 pub enum PeerMessage {
-    /// The first message: the identity was checked and streams may be opened.
+    /// The first message. The sender has verified the peer's identity, and streams may be opened.
     Hello {
         gateway: InstanceId,
-        /// What the sender reads.
+        /// The newest format that the sender can read.
         #[serde(default)]
         format: Format,
-        /// Absent from a sender that cannot follow a flow from one connection to another.
+        /// `None` if the sender does not support flow migration.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         place: Option<ConnectionOwner>,
     },
-    /// How many endpoints of each service port are fit in the sender's cluster. The whole list
-    /// each time, so that a lost connection leaves nothing half-known.
+    /// Healthy endpoint counts for each service port in the sender's cluster. Always the full list,
+    /// so a lost connection cannot leave partial state.
     Summary { services: Vec<HealthSummary> },
-    /// Ports that are not worth a try, all of them each time. Of the other endpoints that are not
-    /// fit, some may be tried if nobody else can serve.
+    /// The full list of ports that must not be tried. Other unhealthy endpoints may be tried as a
+    /// last resort.
     Dead { ports: Vec<DeadPort> },
-    /// Open no new streams on this connection; those that are open go on.
+    /// Open no new streams on this connection. Open streams continue.
     Retiring,
     /// Open no new streams to this gateway on any connection.
     Draining,
-    /// A message of a newer peer.
+    /// An unknown message from a newer peer.
     #[serde(other)]
     Unknown,
 }
 
-/// What the sender of a greeting has at this end of the connection.
+/// Identifies the worker and the connection on the side that sends `Hello`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConnectionOwner {
-    /// Flows move between connections of one worker.
+    /// Flows migrate only between connections of the same worker.
     pub worker: u64,
     pub connection: ConnectionId,
 }
@@ -78,7 +78,7 @@ fn encode(message: &PeerMessage) -> Result<Bytes, Error> {
     Ok(bytes.freeze())
 }
 
-/// Takes messages off a control stream.
+/// Reads messages from a control stream.
 #[derive(Debug)]
 pub struct ControlReader {
     stream: RecvStream,

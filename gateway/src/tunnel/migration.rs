@@ -1,14 +1,14 @@
-//! How one direction of a flow goes on over another connection, without a byte lost or doubled.
+//! Migrates one direction of a flow to another connection without losing or duplicating bytes.
 //!
 //! ```text
-//!  sender                                             receiver
-//!  is bulk on A, beside others ── Continue, on B ──>  keeps B's stream for the end of A's
-//!  writes on to A              <── Accepted, on B ──
-//!  ends A's stream, writes to B's                     reads A's to its end, then B's
+//!  sender                                                  receiver
+//!  is bulk on A, next to others ── MigrationHeader on B ─> holds B's stream until A's ends
+//!  keeps writing to A           <─ Accepted on B ────────
+//!  finishes A's stream, writes to B's                      reads A's to its end, then B's
 //! ```
 //!
-//! Refused, or lost before the answer, it stays where it is. A flow that ends meanwhile ends both
-//! streams.
+//! If the migration is refused or B is lost before the response, the flow stays on A. A flow that
+//! ends during a migration ends both streams.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -17,37 +17,37 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::{ConnectionId, ConnectionLoad, RecvStream, SendStream};
 
-/// A sending half asks whether it should go on elsewhere. Without an answer it stays.
+/// A sending half's request for a better connection. Without a reply, the flow stays where it is.
 #[derive(Debug)]
 pub(super) struct MigrationRequest {
     pub(super) connection: ConnectionId,
-    /// The stream's number on that connection, the same on both sides.
+    /// The stream's ID on that connection, the same on both sides.
     pub(super) stream: u64,
     pub(super) is_bulk: bool,
     pub(super) reply: oneshot::Sender<SendStream>,
 }
 
-/// The moves of one connection's flows.
+/// The migration state of one connection.
 #[derive(Debug, Default)]
 pub(super) struct Migrations {
-    /// Unset where the peer cannot follow.
+    /// Unset if the peer does not support migration.
     requests: OnceLock<(ConnectionId, mpsc::Sender<MigrationRequest>)>,
-    /// Receiving halves that may be continued, by the stream's number.
+    /// Receiving halves that can be migrated, by stream ID.
     receivers: Mutex<BTreeMap<u64, oneshot::Sender<RecvStream>>>,
 }
 
 impl Migrations {
-    /// From here on its flows may move.
+    /// Enables migration for this connection's flows.
     pub(super) fn enable(
         &self,
         connection: ConnectionId,
         requests: mpsc::Sender<MigrationRequest>,
     ) {
-        // Set once, with the peer's greeting.
+        // Set once, when the peer's `Hello` arrives.
         let _ = self.requests.set((connection, requests));
     }
 
-    /// What will go on instead of the stream, if anything.
+    /// Requests a migration. The returned channel yields the replacement stream, if there is one.
     pub(super) fn request(
         &self,
         stream: u64,
@@ -61,7 +61,7 @@ impl Migrations {
         Some(next)
     }
 
-    /// Gives the stream that goes on to the half that waits for it, or back if none does.
+    /// Passes the replacement stream to the registered receiving half. Returns it if there is none.
     pub(super) fn hand_over(&self, stream: u64, next: RecvStream) -> Result<(), Box<RecvStream>> {
         let receiver = self.receivers().remove(&stream);
         match receiver {
@@ -75,7 +75,7 @@ impl Migrations {
     }
 }
 
-/// A receiving half's place among those that may be continued.
+/// Registers a receiving half for migration until it is dropped.
 #[derive(Debug)]
 pub(super) struct MigrationSlot {
     load: Arc<ConnectionLoad>,
@@ -84,7 +84,7 @@ pub(super) struct MigrationSlot {
 }
 
 impl MigrationSlot {
-    /// `None` where the peer does not move flows.
+    /// `None` if the peer does not support migration.
     pub(super) fn register(load: &Arc<ConnectionLoad>, stream: u64) -> Option<Self> {
         load.migrations.requests.get()?;
         let (half, next) = oneshot::channel();
@@ -92,7 +92,7 @@ impl MigrationSlot {
         Some(Self { load: Arc::clone(load), stream, next })
     }
 
-    /// What came to go on; asked when the stream has ended.
+    /// Takes the replacement stream, if one has arrived. Call it when the current stream has ended.
     pub(super) fn take(&mut self) -> Option<RecvStream> {
         self.next.try_recv().ok()
     }

@@ -1,14 +1,14 @@
-//! The connections to peer gateways: dialled, accepted, watched, renewed, retired.
+//! The pool of connections to peer gateways. It dials, accepts, monitors, renews and retires them.
 //!
 //! ```text
-//!  set_peers ──> slots (one task each: dial, keep, dial again) ──┐
-//!                  preference: by QUIC or by TCP ────────────────┼──> members ──> pick ──> open
-//!  sockets ──> accept ──> handshake ──> identity ──> hello ──────┘      │
-//!                                                       Event::{Up, Down, Stream, ...} ──> owner
+//!  set_peers ──> slots (one task each: dial, redial) ────────────┐
+//!                  preference: QUIC or TCP ──────────────────────┼──> connections ──> open
+//!  sockets ──> accept ──> handshake ──> identity ──> hello ──────┘         │
+//!                                                 PoolEvent::{Up, Down, Stream, ...} ──> worker
 //! ```
 //!
-//! Lives on one worker's thread. A flow goes to the connection with the least bulk, then the fewest
-//! waiting streams, then the fewest streams, and stays there unless it turns out to be bulk.
+//! Each worker has its own pool. A new flow uses the connection with the fewest bulk transfers,
+//! then the fewest blocked streams, then the fewest streams. It stays there unless it becomes bulk.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -48,10 +48,11 @@ use slot::DialSlot;
 
 pub use rialto_core::choose::PeerId;
 
-/// Names the peer that proved these certificates, or says why it may not connect.
+/// Identifies the peer from its certificate chain, or returns why it is rejected.
 pub type Authenticate = dyn Fn(&[CertificateDer<'static>]) -> Result<PeerId, String>;
 
-/// What happens on the connections. Handed to the owner at once, so the owner must not block.
+/// An event on the pool's connections. It is delivered synchronously, so the handler must not
+/// block.
 #[derive(Debug)]
 #[expect(clippy::large_enum_variant, reason = "handed on at once, for which a box costs more")]
 pub enum PoolEvent {
@@ -59,7 +60,7 @@ pub enum PoolEvent {
         peer: PeerId,
         connection: ConnectionId,
         dialled: bool,
-        /// What the peer reads.
+        /// The newest format that the peer can read.
         format: Format,
     },
     Down {
@@ -71,7 +72,7 @@ pub enum PoolEvent {
         peer: PeerId,
         reason: Error,
     },
-    /// Somebody connected and was sent away.
+    /// An incoming connection was rejected.
     Refused {
         address: SocketAddr,
         reason: Error,
@@ -95,7 +96,7 @@ pub enum PoolEvent {
     },
 }
 
-/// Why a connection did not come to be, or was cut by us.
+/// Why a connection could not be established, or was rejected.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("cannot dial")]
@@ -154,13 +155,13 @@ pub struct OpenedStream {
     pub connection: TunnelConnection,
 }
 
-/// A connection as metrics and the debug page show it.
+/// A connection's state, for metrics and the debug endpoint.
 #[derive(Debug, Clone)]
 pub struct ConnectionReport {
     pub peer: PeerId,
     pub connection: ConnectionId,
     pub transport: TransportKind,
-    /// By what new flows to this peer are carried, and why.
+    /// The transport that new flows to this peer use, and why.
     pub preferred: TransportChoice,
     pub address: SocketAddr,
     pub dialled: bool,
@@ -172,7 +173,7 @@ pub struct ConnectionReport {
 
 const TRANSPORTS: [TransportKind; 2] = [TransportKind::Quic, TransportKind::Tcp];
 
-/// Handle on the pool; clones are handles on the same one.
+/// A handle to the pool. Clones refer to the same pool.
 #[derive(Clone)]
 pub struct TunnelPool {
     inner: Rc<TunnelPoolInner>,
@@ -188,26 +189,26 @@ struct TunnelPoolInner {
     summary: RefCell<Vec<HealthSummary>>,
     dead_ports: RefCell<Vec<DeadPort>>,
     draining: Cell<bool>,
-    /// Whether any member may be a suspect, so that flows need not look.
+    /// Set if any peer may be suspect. While it is clear, flows skip the check.
     has_suspects: Cell<bool>,
-    /// A connection came up or could not be dialled, or a peer told of its endpoints.
+    /// Notified when a connection opens, closes or fails to dial, or a health summary arrives.
     changed: Notify,
     handshakes: Semaphore,
-    /// A number of its own, by which peers know which connections come together here.
+    /// A random ID by which peers tell which connections end at this worker.
     worker_id: u64,
     migrations: mpsc::Sender<MigrationRequest>,
     tasks: RefCell<JoinSet<()>>,
 }
 
 struct PeerState {
-    /// Where it is dialled; absent for a peer that only dials us.
+    /// The address to dial. `None` for a peer that only connects to this gateway.
     address: Option<SocketAddr>,
     slots: Vec<DialSlot>,
     connections: Vec<PeerConnection>,
     draining: bool,
-    /// Until when flows wait for it to be dialled; absent once that has ended.
+    /// Until when flows wait for a connection. `None` once a dial has finished.
     dial_deadline: Option<Instant>,
-    /// Whether it was lost, and is not only new.
+    /// Whether the peer was connected before, as opposed to newly added.
     is_lost: bool,
     preference: TransportPreference,
 }
@@ -227,13 +228,13 @@ impl PeerState {
 }
 
 impl PeerState {
-    /// Until when it is worth to wait for it.
+    /// Until when a flow should wait for a connection to this peer.
     fn wait_deadline(&self, now: Instant) -> Option<Instant> {
         if self.address.is_none() || self.connections.iter().any(PeerConnection::is_usable) {
             return None;
         }
         if self.connections.iter().any(|entry| entry.connection.is_closed()) {
-            // Its task has not yet come to say so.
+            // The connection's task has not yet handled the close.
             return Some(now + limits::DIAL_WAIT_MAX);
         }
         self.dial_deadline.filter(|until| now < *until)
@@ -243,14 +244,15 @@ impl PeerState {
 struct PeerConnection {
     connection: TunnelConnection,
     dialled: bool,
-    /// What the peer reads.
+    /// The newest format that the peer can read.
     format: Format,
-    /// What the peer calls it, if flows may move.
+    /// The peer's IDs for this connection, if it supports migration.
     remote: Option<ConnectionOwner>,
     outbox: mpsc::Sender<PeerMessage>,
-    /// Bytes received when a flow met silence here; more than that clears the suspicion.
+    /// Bytes received when a flow timed out on this connection. Receiving more clears the
+    /// suspicion.
     suspected_at: Option<u64>,
-    /// Packets sent and lost until the last look at its path.
+    /// Packets sent and lost as of the last path sample.
     packets: (u64, u64),
 }
 
@@ -270,7 +272,8 @@ impl PeerConnection {
 
     fn send(&self, message: PeerMessage) {
         if self.outbox.try_send(message).is_err() {
-            // The peer does not read its messages; the watch will find out whether it lives.
+            // The peer is not reading its messages. The liveness check will detect whether it is
+            // dead.
             tracing::debug!(connection = %self.connection.id(), "peer message dropped");
         }
     }
@@ -283,21 +286,21 @@ impl fmt::Debug for TunnelPool {
 }
 
 impl TunnelPool {
-    /// Whether all peers that are connected read that.
+    /// Whether all connected peers support this format.
     pub fn all_support(&self, format: Format) -> bool {
         let peers = self.inner.peers.borrow();
         let mut entries = peers.values().flat_map(|peer| &peer.connections);
         format == Format::FIRST || entries.all(|entry| entry.format >= format)
     }
 
-    /// Whether a peer that is connected reads that.
+    /// Whether this peer supports the format. True if it is not connected.
     pub fn supports(&self, peer: &PeerId, format: Format) -> bool {
         let peers = self.inner.peers.borrow();
         let mut entries = peers.get(peer).into_iter().flat_map(|peer| &peer.connections);
         entries.all(|entry| entry.format >= format)
     }
 
-    /// Starts to accept. Must be called inside the worker's `LocalSet`; ends with `close`.
+    /// Starts accepting connections until `close`. Must be called inside the worker's `LocalSet`.
     pub fn start(
         endpoint: TunnelEndpoint,
         gateway: InstanceId,
@@ -340,7 +343,7 @@ impl TunnelPool {
         PeerState::new(if has_quic { TransportKind::Quic } else { TransportKind::Tcp })
     }
 
-    /// Dials those that are new, leaves alone those that are as before, retires the others.
+    /// Dials new peers, and retires the dialled connections of peers that were removed or moved.
     pub fn set_peers(&self, wanted: &BTreeMap<PeerId, SocketAddr>) {
         let mut peers = self.inner.peers.borrow_mut();
         for (id, peer) in peers.iter_mut() {
@@ -363,8 +366,8 @@ impl TunnelPool {
         peers.retain(|_, peer| peer.address.is_some() || !peer.connections.is_empty());
     }
 
-    /// Peers of which every connection met silence and was not heard since, or that were lost and
-    /// are dialled anew.
+    /// Peers whose connections all timed out and have received nothing since, or that were lost and
+    /// are being redialled.
     pub fn suspects(&self) -> Vec<PeerId> {
         if !self.inner.has_suspects.get() {
             return Vec::new();
@@ -384,18 +387,18 @@ impl TunnelPool {
         suspects
     }
 
-    /// Until when a flow for this peer should wait because it is dialled.
+    /// Until when a flow should wait for this peer while it is being dialled.
     pub fn wait_deadline(&self, peer: &PeerId) -> Option<Instant> {
         self.inner.peers.borrow().get(peer)?.wait_deadline(Instant::now())
     }
 
-    /// The same for any peer that was lost.
+    /// The latest such deadline among lost peers.
     pub fn reconnect_deadline(&self) -> Option<Instant> {
         let (now, peers) = (Instant::now(), self.inner.peers.borrow());
         peers.values().filter(|peer| peer.is_lost).filter_map(|peer| peer.wait_deadline(now)).max()
     }
 
-    /// Resolves when something is heard of any peer that may change a choice, from the call on.
+    /// Resolves at the next peer event that may change a target selection.
     pub fn changed(&self) -> Notified<'_> {
         self.inner.changed.notified()
     }
@@ -412,7 +415,7 @@ impl TunnelPool {
         self.inner.peers.borrow().get(peer).and_then(best).is_some()
     }
 
-    /// Opens a stream to one gateway. Write its header at once.
+    /// Opens a stream to a gateway. Write its header immediately.
     pub async fn open(&self, peer: &PeerId) -> Result<OpenedStream, OpenError> {
         let connection = {
             let peers = self.inner.peers.borrow();
@@ -426,7 +429,7 @@ impl TunnelPool {
         }
     }
 
-    /// A flow met silence: prefer others until something is received from the peer.
+    /// Marks a peer after a flow timed out. Other peers are preferred until it sends something.
     pub fn suspect(&self, peer: &PeerId) {
         if let Some(peer) = self.inner.peers.borrow_mut().get_mut(peer) {
             self.inner.has_suspects.set(true);
@@ -437,7 +440,7 @@ impl TunnelPool {
         }
     }
 
-    /// Tells every peer how this cluster's services are, now and as connections come up.
+    /// Sends this cluster's service health to every peer, now and on each new connection.
     pub fn publish_summary(&self, services: Vec<HealthSummary>, dead: Vec<DeadPort>) {
         self.inner.summary.replace(services);
         let still_none_dead = dead.is_empty() && self.inner.dead_ports.borrow().is_empty();
@@ -451,7 +454,8 @@ impl TunnelPool {
         }
     }
 
-    /// New certificates: dial anew, and have the peers dial anew, before the old connections end.
+    /// Replaces all connections after a certificate renewal. Both sides redial, and the old
+    /// connections close when their flows have ended.
     pub fn renew(&self) {
         let peers = self.inner.peers.borrow();
         for peer in peers.values() {
@@ -460,7 +464,7 @@ impl TunnelPool {
         }
     }
 
-    /// Cuts the connections for whose peer certificates `is_over` holds.
+    /// Closes the connections whose peer certificates match `is_revoked`.
     pub fn close_if(&self, reason: &str, is_revoked: impl Fn(&[CertificateDer<'static>]) -> bool) {
         for entry in self.inner.peers.borrow().values().flat_map(|peer| &peer.connections) {
             if is_revoked(entry.connection.peer_certificates()) {
@@ -469,8 +473,8 @@ impl TunnelPool {
         }
     }
 
-    /// Cuts all connections of each peer that has none with a valid certificate. Old connections of
-    /// a peer that has renewed keep their flows.
+    /// Closes all connections of each peer that has none with a valid certificate. Old connections
+    /// of a peer that has renewed keep their flows.
     pub fn close_expired(&self, has_expired: impl Fn(&[CertificateDer<'static>]) -> bool) {
         for peer in self.inner.peers.borrow().values() {
             let connections = peer.connections.iter().map(|entry| &entry.connection);
@@ -503,7 +507,7 @@ impl TunnelPool {
             .collect()
     }
 
-    /// Adds to an explanation by what the gateways that it names are reached, and why.
+    /// Appends the transport, and the reason for it, to each explanation step that names a gateway.
     pub fn explain_transports(&self, steps: &mut [ExplainStep]) {
         let transports: BTreeMap<String, TransportChoice> = self
             .connections()
@@ -518,7 +522,7 @@ impl TunnelPool {
         }
     }
 
-    /// Tells every peer, now and as connections come up, to open no more streams to this gateway.
+    /// Tells every peer, now and on each new connection, to open no more streams to this gateway.
     pub fn announce_draining(&self) {
         self.inner.draining.set(true);
         for entry in self.inner.peers.borrow().values().flat_map(|peer| &peer.connections) {
@@ -526,7 +530,7 @@ impl TunnelPool {
         }
     }
 
-    /// Takes no new connection, opens no new stream, and waits until every flow has ended.
+    /// Stops accepting connections and opening streams, and waits until every flow has ended.
     pub async fn drain(&self) {
         self.announce_draining();
         self.inner.endpoint.stop_accepting();
@@ -542,7 +546,7 @@ impl TunnelPool {
         futures::future::join_all(connections.iter().map(TunnelConnection::drained)).await;
     }
 
-    /// Ends everything at once. Call `drain` first, with a bound on its time.
+    /// Closes all connections immediately. Call `drain` with a timeout first.
     pub async fn close(&self, reason: &str) {
         let mut tasks = self.inner.tasks.take();
         tasks.shutdown().await;
@@ -575,20 +579,20 @@ impl TunnelPool {
     }
 }
 
-/// The connection of a peer that a new flow should take.
+/// The peer's best connection for a new flow.
 fn best(peer: &PeerState) -> Option<&PeerConnection> {
     let usable = peer.connections.iter().filter(|entry| entry.is_usable());
     usable.min_by_key(|entry| rank(entry, peer.preference.transport()))
 }
 
-/// Most new flows are small, so they stay away from bulk.
+/// Lower is better. Most new flows are small, so they avoid bulk transfers.
 fn rank(
     entry: &PeerConnection,
     preferred: TransportKind,
 ) -> (bool, bool, bool, usize, usize, usize) {
     let load = entry.connection.load();
     let is_other = entry.connection.transport() != preferred;
-    // It may be at its limit of streams, where a new flow waits for the end of another.
+    // At the stream limit, a new flow would have to wait for another to end.
     let is_full = load.halves() >= limits::TUNNEL_STREAMS_MAX as usize;
     (entry.is_suspect(), is_full, is_other, load.bulk(), load.blocked(), load.halves())
 }

@@ -1,7 +1,8 @@
-//! The QUIC carrier: only this module knows `quinn-proto`, which has the protocol and no socket.
+//! The QUIC transport. Only this module uses `quinn-proto`, a sans-I/O implementation of the
+//! protocol.
 //!
-//! Each worker has an endpoint that dials and accepts. One task per socket, the `driver`, moves all
-//! datagrams; flows read and write the connections' state directly (`link`, `stream`).
+//! Each worker has an endpoint that dials and accepts. One `driver` task per socket does all
+//! datagram I/O. Flows read and write the connection state directly (`state`, `stream`).
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -103,7 +104,7 @@ impl QuicConnection {
         self: &Arc<Self>,
     ) -> Result<super::SendStream, ConnectionLost> {
         let id = self.shared.open(Dir::Uni).await?;
-        // Counted on a load of its own: it lives as long as the connection and is no flow.
+        // The control stream is not a flow and never ends, so it must not count as load.
         Ok(super::SendStream::quic(QuicSendStream::new(id, Arc::clone(self)), &Arc::default()))
     }
 
@@ -136,7 +137,7 @@ impl QuicConnection {
         self.shared.lock().liveness.idle_time()
     }
 
-    /// The part of `stats` that each flow asks for, without the cost of the rest.
+    /// The RTT alone, which is cheaper than `stats`. Every flow needs it.
     pub(super) fn round_trip(&self) -> Duration {
         self.shared.lock().connection.rtt()
     }
@@ -159,7 +160,7 @@ impl QuicConnection {
         loop {
             self.load.idle().await;
             self.shared.delivered().await;
-            // A stream that the peer opened before it was told may be on its way.
+            // A stream that the peer opened before it was notified may still be in flight.
             let grace = probe_timeout(self.round_trip());
             if tokio::time::timeout(grace, self.shared.closed()).await.is_ok()
                 || (self.load.halves() == 0 && self.shared.lock().is_delivered())
@@ -170,13 +171,13 @@ impl QuicConnection {
     }
 }
 
-/// The runtime's clock, which tests can stop.
+/// The runtime's clock, which tests can pause.
 fn now() -> std::time::Instant {
     tokio::time::Instant::now().into_std()
 }
 
-/// RFC 9002 6.2.1, with the variation taken as a quarter of the round trip, because `quinn` does
-/// not show it.
+/// RFC 9002 6.2.1, assuming an RTT variance of a quarter of the RTT, because `quinn-proto` does not
+/// expose it.
 fn probe_timeout(round_trip: Duration) -> Duration {
     2 * round_trip + ACK_DELAY_MAX
 }

@@ -1,4 +1,4 @@
-//! The two halves of a stream, whatever carries them.
+//! The transport-independent send and receive halves of a tunnel stream.
 
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -18,22 +18,22 @@ use crate::limits;
 /// Chunks taken from a stream in one call; one `writev` carries as many.
 pub const CHUNKS_PER_READ: usize = 128;
 
-/// How much one call of `write_chunks` took: so many whole chunks were taken from the front, and
-/// the chunk after them was shortened if it was taken in part.
+/// The result of `write_chunks`. `chunks` counts the whole chunks taken from the front. If the next
+/// one was taken in part, it was shortened in place.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ChunksWritten {
     pub bytes: usize,
     pub chunks: usize,
 }
 
-/// The writing half of a stream. Dropped without `finish`, it resets the stream: a flow cut short
-/// must never look like one that ended.
+/// The sending half of a stream. Dropping it without `finish` resets the stream, so a truncated
+/// flow never looks complete.
 #[derive(Debug)]
 pub struct SendStream {
     inner: SendInner,
     half: HalfGuard,
     bulk: BulkDetector,
-    /// Goes on instead of `inner`, once it is here.
+    /// Yields the stream that replaces `inner` in a pending migration.
     next: Option<oneshot::Receiver<SendStream>>,
     has_migrated: bool,
 }
@@ -74,7 +74,7 @@ impl SendStream {
         Self { inner, half: load.open_half(), bulk, next: None, has_migrated: false }
     }
 
-    /// Whether it went on over another connection than that on which it was opened.
+    /// Whether the stream has migrated to another connection.
     pub fn has_migrated(&self) -> bool {
         self.has_migrated
     }
@@ -86,7 +86,7 @@ impl SendStream {
         }
     }
 
-    /// Takes what there is room for, without copying. `chunks` must not be empty.
+    /// Writes as much as flow control allows, without copying. `chunks` must not be empty.
     pub fn poll_write_chunks(
         &mut self,
         context: &mut Context<'_>,
@@ -106,7 +106,7 @@ impl SendStream {
         poll
     }
 
-    /// Asks for a better place where this half is bulk, or is no longer.
+    /// Requests a migration if this half is bulk or has just stopped being bulk.
     fn request_migration(&mut self) {
         let is_bulk = self.bulk.is_bulk();
         let was_bulk = self.half.set_bulk(is_bulk);
@@ -128,7 +128,7 @@ impl SendStream {
     }
 
     fn migrate_to(&mut self, mut next: Self) {
-        // Otherwise the peer wants no more, and the next write says so.
+        // If this fails, the peer has stopped the stream, and the next write reports that.
         if self.inner.finish().is_ok() {
             next.half.set_bulk(self.bulk.is_bulk());
             (self.inner, self.half, self.has_migrated) = (next.inner, next.half, true);
@@ -154,8 +154,8 @@ impl SendStream {
         self.write_all_chunks(&mut [chunk]).await
     }
 
-    /// Sends a datagram beside the stream, and does not repeat it; `false` if that is not possible
-    /// on this way, or not at this length.
+    /// Sends an unreliable datagram for this stream's flow. Returns `false` if the transport has no
+    /// datagrams or this one is too large.
     pub(super) fn send_datagram(&mut self, datagram: &[u8]) -> bool {
         match &mut self.inner {
             SendInner::Quic(stream) => stream.send_datagram(datagram),
@@ -163,10 +163,10 @@ impl SendStream {
         }
     }
 
-    /// States the end of this direction; the other stays open.
+    /// Finishes this direction. The other stays open.
     pub fn finish(&mut self) -> Result<(), StreamError> {
         if let Some(mut next) = self.next.take() {
-            // What comes later is ended by who made it.
+            // A replacement that arrives after this is finished by the task that opened it.
             next.close();
             if let Ok(next) = next.try_recv() {
                 self.migrate_to(next);
@@ -175,7 +175,7 @@ impl SendStream {
         self.inner.finish()
     }
 
-    /// Breaks this direction off; what was written and not yet received may be lost.
+    /// Aborts this direction. Data that the peer has not received yet may be lost.
     pub fn reset(&mut self, code: ResetCode) {
         match &mut self.inner {
             SendInner::Quic(stream) => stream.reset(code),
@@ -184,13 +184,13 @@ impl SendStream {
     }
 }
 
-/// The reading half of a stream. Dropped before its end, it tells the peer to stop.
+/// The receiving half of a stream. Dropping it before the end tells the peer to stop sending.
 #[derive(Debug)]
 pub struct RecvStream {
-    /// Where what goes on after `inner` arrives; absent while little was received.
+    /// Receives the stream that continues `inner`. `None` until the flow may become bulk.
     migration: Option<MigrationSlot>,
     inner: RecvInner,
-    /// What comes before what the carrier has.
+    /// Buffered bytes that are read before the transport's.
     pub(super) unread: Bytes,
     half: HalfGuard,
     bulk: BulkDetector,
@@ -241,13 +241,13 @@ impl RecvStream {
         }
     }
 
-    /// Whether it went on over another connection than that on which it was opened.
+    /// Whether the stream has migrated to another connection.
     pub fn has_migrated(&self) -> bool {
         self.has_migrated
     }
 
-    /// Moves what has arrived into `chunks`, without copying, and says how many there are.
-    /// `None` is the end of this direction. `chunks` must not be empty.
+    /// Moves received data into `chunks` without copying, and returns the number of chunks. `None`
+    /// means end of stream. `chunks` must not be empty.
     pub fn poll_read_chunks(
         &mut self,
         context: &mut Context<'_>,
@@ -293,7 +293,7 @@ impl RecvStream {
         if was_evaluated {
             self.half.set_bulk(self.bulk.is_bulk());
         }
-        // In time before the peer may find that it is bulk.
+        // Register early, before the peer can classify the flow as bulk and migrate it.
         if self.migration.is_none()
             && (was_evaluated || self.bulk.bytes() >= limits::BULK_BYTES / 4)
         {
@@ -301,7 +301,7 @@ impl RecvStream {
         }
     }
 
-    /// Returns what was read of `next` already.
+    /// Switches to `next` and returns the bytes already buffered from it.
     fn migrate_to(&mut self, mut next: Self) -> Bytes {
         next.half.set_bulk(self.bulk.is_bulk());
         if let Some(previous) = self.inner.with_window(|window| window.clone()) {
@@ -337,7 +337,8 @@ impl RecvStream {
         StreamError::Reset(code.await)
     }
 
-    /// To be called before the peer can send any: what nobody expects is dropped.
+    /// Starts queueing datagrams. Call it before the peer can send any; until then they are
+    /// dropped.
     pub(crate) fn expect_datagrams(&mut self) {
         self.expects_datagrams = true;
         match &mut self.inner {
@@ -346,7 +347,7 @@ impl RecvStream {
         }
     }
 
-    /// Takes what came beside the stream. Whoever waits for the stream is woken for it, too.
+    /// Takes the received datagrams. Their arrival wakes the stream's reader.
     pub(super) fn take_datagrams(&mut self, into: &mut Vec<Bytes>) {
         match &mut self.inner {
             RecvInner::Quic(stream) => stream.take_datagrams(into),
@@ -354,12 +355,12 @@ impl RecvStream {
         }
     }
 
-    /// Puts back, in front of everything else, what was read too far.
+    /// Pushes bytes back, so the next read returns them first.
     pub fn unread(&mut self, chunk: Bytes) {
         self.unread = join(chunk, std::mem::take(&mut self.unread));
     }
 
-    /// Waits for one more chunk and keeps it unread; `false` at the end of this direction.
+    /// Reads one more chunk into the buffer. Returns `false` at the end of the stream.
     pub(super) async fn fill_buffer(&mut self) -> Result<bool, StreamError> {
         let mut chunk = [Bytes::new()];
         let count = std::future::poll_fn(|context| self.poll_transport(context, &mut chunk));
@@ -382,7 +383,7 @@ impl RecvStream {
     }
 }
 
-/// Headers are small, and seldom come in more than one piece.
+/// Concatenates two chunks. Copying is cheap, because headers are small and rarely split.
 fn join(first: Bytes, second: Bytes) -> Bytes {
     if second.is_empty() {
         return first;

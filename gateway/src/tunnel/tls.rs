@@ -1,9 +1,9 @@
-//! The TCP carrier: frames of many flows in one TLS 1.3 connection. On a short clean path it costs
-//! half of what QUIC does, and it passes where UDP does not.
+//! The TCP transport: multiplexes the frames of many streams over one TLS 1.3 connection. On a
+//! short path without loss it costs half as much as QUIC, and it works where UDP is blocked.
 //!
 //! ```text
-//!  SendStream / RecvStream ──> flows (queues, credit) <── driver ──> session (TLS) ──> socket
-//!                                                            └── frame, record
+//!  SendStream / RecvStream ──> mux (queues, credit) <── driver ──> session (TLS) ──> socket
+//!                                                          └── frame, record
 //! ```
 
 use std::net::SocketAddr;
@@ -36,7 +36,7 @@ use driver::TlsDriver;
 use mux::Mux;
 use session::TlsSession;
 
-/// One TLS connection. The last handle dropped closes it.
+/// A TLS tunnel connection. Dropping the last handle closes it.
 #[derive(Debug)]
 pub struct TlsConnection {
     id: ConnectionId,
@@ -46,13 +46,13 @@ pub struct TlsConnection {
     shared: Arc<TlsShared>,
 }
 
-/// What handles and driver have in common.
+/// State shared by the connection's handles and its driver.
 #[derive(Debug)]
 struct TlsShared {
     mux: Mutex<Mux>,
-    /// Notified when the connection is lost, and when the peer has everything.
+    /// Notified when the connection is lost, and when the peer has received all queued data.
     changed: Notify,
-    /// What the peer is told at the end.
+    /// The reason sent to the peer in the `Close` frame.
     close_reason: Mutex<String>,
     received: AtomicU64,
     sent: AtomicU64,
@@ -125,7 +125,7 @@ impl TlsConnection {
     }
 
     pub(super) fn open_control(self: &Arc<Self>) -> super::SendStream {
-        // Counted on a load of its own: it lives as long as the connection and is no flow.
+        // The control stream is not a flow and never ends, so it must not count as load.
         let stream = TlsSendStream::new(frame::CONTROL, Arc::clone(self));
         super::SendStream::tls(stream, &Arc::default())
     }
@@ -171,7 +171,8 @@ impl TlsConnection {
         self.shared.tcp_stats().round_trip
     }
 
-    /// The kernel acknowledges for a process that may hang; only an answer shows that it lives.
+    /// Sends a ping. The kernel acknowledges TCP segments even if the process hangs, so only a pong
+    /// proves that the peer is alive.
     pub(super) fn ping(&self) {
         self.mux().ping();
     }
@@ -194,8 +195,8 @@ impl TlsConnection {
         loop {
             self.load.idle().await;
             let peer_opens = self.mux().peer_opens();
-            // The peer answers the first ping before it has acted on the messages in front of it,
-            // and ahead of the streams that it opened until then.
+            // Two round trips: the peer sends the first pong before it has acted on earlier
+            // messages, and ahead of the streams that it opened until then.
             self.delivered().await;
             self.delivered().await;
             let mux = self.mux();
@@ -205,7 +206,7 @@ impl TlsConnection {
         }
     }
 
-    /// Resolves when the peer has received everything that is queued now, or is gone.
+    /// Resolves when the peer has received everything queued so far, or the connection is lost.
     async fn delivered(&self) {
         self.mux().drain();
         loop {
@@ -253,7 +254,7 @@ impl TlsShared {
         self.changed.notify_waiters();
     }
 
-    /// Keeps what the kernel told, and returns after what time a peer should have answered.
+    /// Stores the kernel's statistics and the idle time. Returns the retransmission timeout.
     fn update_stats(&self, latest: Option<TcpStats>, idle_time: Duration) -> Duration {
         let idle_us = u64::try_from(idle_time.as_micros()).unwrap_or(u64::MAX);
         self.idle_us.store(idle_us, Ordering::Relaxed);

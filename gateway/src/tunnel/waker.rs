@@ -1,8 +1,8 @@
-//! Remembers the task that waits for a stream.
+//! A helper for storing wakers.
 
 use std::task::Waker;
 
-/// Keeps the waker without a copy where it is there already.
+/// Stores the waker, without cloning it if the slot already wakes the same task.
 pub(super) fn store_waker(slot: &mut Option<Waker>, waker: &Waker) {
     match slot {
         Some(known) => known.clone_from(waker),

@@ -1,4 +1,4 @@
-//! The socket of a service's port, and the clients that send to it.
+//! The UDP listener for a service port, and the client end of its flows.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -21,7 +21,7 @@ use crate::metrics::{Side, SideReason};
 use crate::shared::{FlowGuard, WorkerState};
 use crate::udp_flows::FlowSlot;
 
-/// Reads the datagrams for a service's port, and knows whose they are.
+/// Receives the datagrams for a service port and dispatches them to flows by sender.
 pub(crate) struct UdpDispatcher {
     shared: WorkerState,
     socket: Rc<UdpSocket>,
@@ -37,10 +37,10 @@ impl fmt::Debug for UdpDispatcher {
     }
 }
 
-/// The clients of a port.
+/// The receive queues of a listener's clients.
 type Inboxes = RefCell<HashMap<UdpPeer, Rc<ClientInbox>>>;
 
-/// What a client has sent and its flow has not taken yet.
+/// Datagrams from a client that its flow has not read yet.
 #[derive(Default)]
 struct ClientInbox {
     queue: RefCell<Vec<Bytes>>,
@@ -48,7 +48,7 @@ struct ClientInbox {
     is_closed: Cell<bool>,
 }
 
-/// The end of a flow at its client.
+/// The client end of a flow.
 pub(crate) struct UdpClient {
     shared: WorkerState,
     socket: Rc<UdpSocket>,
@@ -57,7 +57,7 @@ pub(crate) struct UdpClient {
     inboxes: Rc<Inboxes>,
     slot: FlowSlot,
     _guard: FlowGuard,
-    /// By which its workload is known as a caller.
+    /// The address that identifies the calling workload.
     pub(super) source: IpAddr,
     pub(super) service: ServiceName,
     pub(super) port: u16,
@@ -69,7 +69,7 @@ impl UdpDispatcher {
         Self { shared, socket: Rc::new(socket), service, port, callers, inboxes: Rc::default() }
     }
 
-    /// Hands each new client to `start`; all end with this.
+    /// Calls `start` for each new client. Dropping this future closes all its clients.
     pub(crate) async fn run(self, start: impl Fn(UdpClient)) {
         loop {
             let read = poll_fn(|context| {
@@ -80,13 +80,13 @@ impl UdpDispatcher {
                 })
             });
             if let Err(error) = read.await {
-                // What came of earlier answers: their clients are gone.
+                // An ICMP error for an earlier response, whose client is gone.
                 tracing::debug!(%error, service = %self.service, "a client took no datagram");
             }
         }
     }
 
-    /// Puts the datagram to those that wait, and says if it is the first of its client.
+    /// Queues the datagram for its client. Returns the client if it is new.
     fn dispatch(&self, peer: UdpPeer, datagram: Bytes) -> Option<UdpClient> {
         if let Some(inbox) = self.inboxes.borrow().get(&peer) {
             inbox.put(datagram);
@@ -160,7 +160,7 @@ impl UdpClient {
         self.peer.address
     }
 
-    /// Resolves when its port closes.
+    /// Resolves when the listener closes.
     pub(super) async fn closed(&self) {
         poll_fn(|context| {
             if self.inbox.is_closed.get() {
@@ -172,7 +172,7 @@ impl UdpClient {
         .await;
     }
 
-    /// Drops what it sends; resolves when its port closes.
+    /// Discards the client's datagrams until the listener closes.
     pub(super) async fn discard(&mut self) {
         let mut dropped = Vec::new();
         poll_fn(|context| {
@@ -211,7 +211,7 @@ impl DatagramIo for UdpClient {
     }
 
     fn send(&mut self, _: &mut Context<'_>, datagrams: &[Bytes]) -> Result<(), UdpRelayError> {
-        // The socket is that of all clients: an error may be about another one.
+        // All clients share the socket, so an error may concern another client.
         if let Err(error) = self.shared.batches().send(&self.socket, self.peer, datagrams) {
             tracing::debug!(%error, client = %self.peer.address, "an answer was not taken");
         }

@@ -1,5 +1,5 @@
-//! The end of a flow at an endpoint: a socket of its own, so that the endpoint tells flows apart
-//! and its host's refusals come back here.
+//! The endpoint end of a flow. Each flow has its own socket, so that the endpoint can tell flows
+//! apart and ICMP errors reach the right flow.
 
 use std::io;
 use std::net::SocketAddr;
@@ -25,7 +25,7 @@ pub(super) struct UdpEndpoint {
 }
 
 impl UdpEndpoint {
-    /// `first` is sent at once.
+    /// Connects and immediately sends `first`.
     pub(super) fn connect(
         shared: &WorkerState,
         address: SocketAddr,
@@ -46,10 +46,10 @@ impl UdpEndpoint {
         Ok(Self { shared: shared.clone(), socket, peer, has_responded: false })
     }
 
-    /// The runtime tells of a refusal as if the socket could not be written to any more. Once the
-    /// endpoint has answered, the next datagram is soon enough to learn of one.
+    /// Checks for an ICMP error, which Tokio reports as write readiness. After the endpoint's first
+    /// response, it is enough to detect an error with the next datagram.
     fn check_icmp_error(&self, context: &mut Context<'_>) -> io::Result<()> {
-        // The second look waits for news, unless the socket is done with.
+        // The second poll registers the waker, unless the socket is closed.
         for _ in 0..2 {
             if self.socket.poll_send_ready(context).is_pending() {
                 break;

@@ -1,4 +1,4 @@
-//! Which datagrams of a flow its service's policies drop.
+//! Drops datagrams according to the service's policies: fault injection and rate limits.
 
 use bytes::Bytes;
 use rialto_core::fault;
@@ -15,8 +15,8 @@ pub(super) struct DatagramFilter<'a> {
     position: RelayPosition,
 }
 
-/// What a gateway passes datagrams between: faults are made next to the client, limits are kept
-/// next to the endpoint.
+/// Which two ends a gateway relays between. The client's gateway injects faults, and the endpoint's
+/// gateway enforces limits.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum RelayPosition {
     ClientAndEndpoint,
@@ -33,7 +33,7 @@ impl<'a> DatagramFilter<'a> {
         Self { throttle: Throttle { shared, call: flow.as_call() }, position }
     }
 
-    /// Of those that go to the service.
+    /// Filters datagrams on their way to the service.
     pub(super) fn filter_requests(&self, limiter: &DatagramLimiter, datagrams: &mut Vec<Bytes>) {
         if self.position != RelayPosition::PeerAndEndpoint {
             self.inject_loss(datagrams);

@@ -1,4 +1,4 @@
-//! A flow of datagrams at its destination gateway.
+//! Serves a UDP flow at the destination gateway.
 
 use tokio::time::sleep;
 
@@ -17,7 +17,7 @@ use crate::tunnel::datagrams::DatagramSender;
 use crate::tunnel::header::OpenResponse;
 use crate::tunnel::{RecvStream, SendStream};
 
-/// Serves a peer's stream to its end.
+/// Serves a peer's stream until it ends.
 pub(crate) async fn serve(
     shared: &WorkerState,
     admitted: AdmittedStream,
@@ -36,7 +36,7 @@ pub(crate) async fn serve(
     let inbound = Inbound { shared, flow: &mut flow, open: &open, request: None };
     match inbound.run(&mut peer).await {
         Ok(()) => peer.stream.into_iter().for_each(UdpTunnelStream::finish),
-        // A stream that was accepted is reset by its drop, and the source gateway chooses again.
+        // Dropping an accepted stream resets it, and the source gateway chooses again.
         Err(abort) => {
             let rejection = abort.into_rejection();
             match &mut peer.unaccepted {
@@ -79,7 +79,8 @@ impl CallProtocol for InboundUdp<'_> {
     }
 }
 
-/// Resolves when what comes from now on is for another gateway.
+/// Resolves once the gateway has drained long enough that further datagrams should go to another
+/// gateway.
 async fn drained(shared: &WorkerState) {
     shared.draining().await;
     sleep(limits::UDP_DRAIN_TIME).await;

@@ -1,4 +1,4 @@
-//! A flow of datagrams at its source gateway.
+//! Serves a UDP flow at the source gateway.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;
@@ -24,13 +24,14 @@ use crate::tunnel::datagrams::DatagramSender;
 use crate::tunnel::header::{RefusalCode, StreamMode};
 use crate::tunnel::pool::OpenedStream;
 
-/// Serves a client's flow to its end.
+/// Serves a client's flow until it ends.
 pub(crate) async fn serve(shared: WorkerState, mut client: UdpClient) {
     let source = client.source;
     let caller = shared.with_tables(|it| authorize::local_caller(&it.snapshot, &it.local, source));
     let service = client.service.clone();
     let port = client.port;
-    // A flow that comes back after a silence, or to another gateway, finds its endpoint again.
+    // Hash the client, so that it gets the same endpoint after an idle timeout or through another
+    // gateway.
     let draw = hash_client(client.address());
     let id = u128::from(rand::random::<u64>()) << 64 | u128::from(draw);
     let mut flow = FlowInfo::outbound(caller, source, service.clone(), port, id).with_udp();
@@ -65,7 +66,7 @@ pub(crate) async fn serve(shared: WorkerState, mut client: UdpClient) {
     }
 }
 
-/// The same in every process.
+/// A hash that is the same in every process.
 fn hash_client(client: SocketAddr) -> u64 {
     let mut hasher = DefaultHasher::new();
     client.hash(&mut hasher);
@@ -79,7 +80,8 @@ struct OutboundUdp<'a> {
 }
 
 impl<'a> OutboundUdp<'a> {
-    /// The datagrams that began the flow meet the policies once, as later ones do in the relay.
+    /// Creates the attempt's filter. The first attempt also applies it to the flow's initial
+    /// datagrams; the relay filters later ones.
     fn filter<'s>(&mut self, flow: &'s FlowInfo, position: RelayPosition) -> DatagramFilter<'s>
     where
         'a: 's,
@@ -127,7 +129,7 @@ impl PeerProtocol for OutboundUdp<'_> {
     }
 }
 
-/// Opens the flow at the peer, with the datagrams that nobody has answered yet.
+/// Opens the flow at the peer and sends the datagrams that have no response yet.
 async fn open(
     attempt: &PeerAttempt<'_>,
     state: &UdpFlowState,

@@ -1,4 +1,4 @@
-//! Both directions of a flow, between any two ends.
+//! Relays a UDP flow in both directions between any two ends.
 
 use std::future::poll_fn;
 use std::io;
@@ -16,50 +16,50 @@ use crate::udp_flows::FlowSlot;
 
 /// One end of a flow.
 pub(super) trait DatagramIo {
-    /// Takes what has come from there; `false` if nothing more will.
+    /// Appends the received datagrams to `into`. Returns `false` when this end has closed.
     fn poll_receive(
         &mut self,
         context: &mut Context<'_>,
         into: &mut Vec<Bytes>,
     ) -> Poll<Result<bool, UdpRelayError>>;
 
-    /// Hands over what fits; the rest is dropped.
+    /// Sends as many datagrams as possible without blocking, and drops the rest.
     fn send(&mut self, context: &mut Context<'_>, datagrams: &[Bytes])
     -> Result<(), UdpRelayError>;
 
-    /// The flow's place among the worker's flows, at the end that faces the client.
+    /// The flow's slot in the worker's flow limits. Only the client-facing end has one.
     fn slot(&self) -> Option<&FlowSlot> {
         None
     }
 
-    /// Goes on with what was taken in part.
+    /// Continues a partial send.
     fn flush(&mut self, _context: &mut Context<'_>) -> Result<(), UdpRelayError> {
         Ok(())
     }
 }
 
-/// Why an end is of no more use.
+/// Why one end of a flow failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum UdpRelayError {
-    /// Nobody listens at the endpoint: its host has said so (ICMP).
+    /// The endpoint's host reported that it is unreachable (ICMP).
     #[error("the endpoint takes no datagrams")]
     Endpoint(#[source] io::Error),
     #[error("the stream to the other gateway broke")]
     Stream(#[source] StreamError),
 }
 
-/// Why a flow is at an end, or at one with its endpoint.
+/// Why a relay ended.
 #[derive(Debug)]
 pub(super) enum RelayEnd {
     Idle,
     /// The client's end is gone.
     Client,
-    /// The service's end is gone; another may go on.
+    /// The service's end is gone. The flow may fail over to another target.
     Service(Option<UdpRelayError>),
 }
 
-/// Passes datagrams until an end is gone, or both are silent. `is_current` says whether the
-/// service's end may get more: it is asked before each batch.
+/// Relays datagrams until one end is gone or the flow is idle. `is_current` is checked before each
+/// batch and says whether the service's end is still a valid target.
 pub(super) async fn relay(
     client: &mut impl DatagramIo,
     service: &mut impl DatagramIo,
@@ -99,14 +99,14 @@ pub(super) async fn relay(
         if client.flush(context).is_err() {
             return Poll::Ready(RelayEnd::Client);
         }
-        // An evicted flow ends only here, after it has passed on all that it had received.
+        // An evicted flow ends only here, after it has forwarded everything that it received.
         if let Some(slot) = client.slot() {
             if slot.is_evicted() {
                 return Poll::Ready(RelayEnd::Idle);
             }
             slot.update(state.last_active(), state.expires_at(), context.waker());
         }
-        // An answer may have made the silence that ends the flow shorter.
+        // A response may have shortened the idle timeout.
         if state.expires_at() < idle.deadline() {
             idle.as_mut().reset(state.expires_at());
         }
@@ -122,7 +122,7 @@ pub(super) async fn relay(
     .await
 }
 
-/// Passes what has come from either end; pending if nothing has.
+/// Forwards one batch in each direction. Returns `Pending` if neither end had data.
 fn relay_once(
     client: &mut impl DatagramIo,
     service: &mut impl DatagramIo,
@@ -154,7 +154,7 @@ fn relay_once(
     }
     match service.poll_receive(context, batch) {
         Poll::Ready(Ok(is_open)) => {
-            // The other gateway closed an idle flow in order: it has delivered everything.
+            // The other gateway cleanly closed an idle flow, so it has delivered everything.
             if !is_open && batch.is_empty() && state.is_idle() {
                 return Err(RelayEnd::Idle);
             }

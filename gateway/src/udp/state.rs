@@ -1,4 +1,4 @@
-//! How long a flow lives, and what it has passed.
+//! The state of a UDP flow: its idle timeout, byte counts and datagrams to replay.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -16,13 +16,14 @@ pub(super) struct UdpFlowState {
     requests: u64,
     responses: u64,
     last_active: Instant,
-    /// Where the present endpoint's datagrams are counted; absent far from the client.
+    /// The traffic counter for the current target. `None` at the destination gateway.
     pub(super) counter: Option<Rc<TrafficCounter>>,
     pub(super) bytes: observe::ByteCounts,
     pub(super) limiter: DatagramLimiter,
-    /// What was sent last and may not have been heard: another endpoint gets it again.
+    /// The last batch sent, until a response arrives. It is replayed to the next target on
+    /// failover.
     pub(super) replay: Vec<Bytes>,
-    /// Whether the present endpoint has answered.
+    /// Whether the current target has responded.
     pub(super) has_responded: bool,
 }
 
@@ -40,7 +41,7 @@ impl UdpFlowState {
         }
     }
 
-    /// Takes note of what the client sent, and keeps it.
+    /// Counts datagrams from the client and moves them into `replay`.
     pub(super) fn record_requests(&mut self, datagrams: &mut Vec<Bytes>) {
         let bytes = self.touch(datagrams);
         self.requests += datagrams.len() as u64;
@@ -76,7 +77,7 @@ impl UdpFlowState {
         self.last_active.elapsed() >= limits::UDP_ACTIVE_TIME
     }
 
-    /// When the flow is over if nothing passes until then.
+    /// When the flow expires unless there is more traffic.
     pub(super) fn expires_at(&self) -> Instant {
         self.last_active + idle_timeout(self.requests, self.responses)
     }

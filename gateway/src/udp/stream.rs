@@ -1,4 +1,4 @@
-//! The end of a flow at another gateway.
+//! The end of a UDP flow that faces another gateway.
 
 use std::task::{Context, Poll};
 
@@ -28,7 +28,7 @@ impl UdpTunnelStream {
         Self { slot: Some(slot), ..Self::new(sender, recv) }
     }
 
-    /// States that nothing more comes from here.
+    /// Closes the sending direction.
     pub(super) fn finish(mut self) {
         self.sender.finish();
     }

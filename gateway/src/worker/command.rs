@@ -1,4 +1,4 @@
-//! The worker's thread, and what the control side asks of it.
+//! Starts a worker's thread and defines the commands that it accepts.
 
 use std::io;
 use std::net::SocketAddr;
@@ -25,25 +25,25 @@ use crate::trace::Tracer;
 use crate::tunnel::TunnelOptions;
 use crate::tunnel::quic::BindError;
 
-/// What the control side asks of a worker.
+/// A command to a worker.
 #[derive(Debug)]
 pub enum WorkerCommand {
-    /// Serve this snapshot; answered when every new flow is decided by it.
+    /// Apply this snapshot. `done` fires once all new flows use it.
     Snapshot {
         snapshot: Arc<Snapshot>,
         runtime: Runtime,
         done: oneshot::Sender<()>,
     },
-    /// The same for the local table.
+    /// Apply this local table, with the same acknowledgement.
     Table {
         table: Arc<LocalTable>,
         done: oneshot::Sender<()>,
     },
     /// The gateway has a new certificate.
     Renew,
-    /// The anchors have changed.
+    /// The trust anchors have changed.
     Recheck {
-        /// CAs that were replaced; what they vouched for may stay connected.
+        /// CAs replaced by rotation. Connections that they authenticated may stay open.
         rotated: Arc<TrustBundle>,
     },
     Explain {
@@ -56,26 +56,26 @@ pub enum WorkerCommand {
         address: SocketAddr,
         duration: Duration,
     },
-    /// What was counted since the last report.
+    /// Report the traffic since the last report.
     Traffic {
         reply: oneshot::Sender<TrafficReport>,
     },
-    /// What the worker has, for people who debug.
+    /// Report the worker's state for the debug endpoint.
     Inspect {
         reply: std::sync::mpsc::SyncSender<WorkerDump>,
     },
-    /// Take nothing new, end what is open within the bound, then stop.
+    /// Stop accepting, drain open flows for at most `within`, then exit.
     Stop {
         within: Duration,
     },
 }
 
-/// A worker's thread, to be awaited.
+/// The join handle of a worker's thread.
 #[derive(Debug)]
 pub struct WorkerThread(thread::JoinHandle<()>);
 
 impl WorkerThread {
-    /// Waits for its end; the worker must have been told to stop.
+    /// Waits for the thread to exit. The worker must have been told to stop.
     pub async fn join(self) {
         let joined = tokio::task::spawn_blocking(move || self.0.join()).await;
         if !matches!(joined, Ok(Ok(()))) {
@@ -84,10 +84,10 @@ impl WorkerThread {
     }
 }
 
-/// A worker among those of its gateway.
+/// A worker's index, and the channels to the gateway's other workers.
 #[derive(Debug, Default)]
 pub struct WorkerGroup {
-    /// From 0.
+    /// Starts at 0.
     pub index: usize,
     /// Weak, so that the control side alone keeps the workers running.
     pub others: Vec<mpsc::WeakSender<WorkerCommand>>,
@@ -97,7 +97,7 @@ impl WorkerGroup {
     pub(super) fn broadcast(&self, make: impl Fn() -> WorkerCommand) {
         for other in self.others.iter().filter_map(mpsc::WeakSender::upgrade) {
             if other.try_send(make()).is_err() {
-                // It finds out by itself.
+                // That worker will detect the failure itself.
                 tracing::debug!("another worker is too busy for news");
             }
         }
@@ -115,7 +115,7 @@ pub enum WorkerStartError {
     Ended,
 }
 
-/// What the control side hands to a new worker.
+/// Everything that a new worker needs.
 #[derive(Debug)]
 pub struct WorkerOptions {
     pub group: WorkerGroup,
@@ -173,7 +173,7 @@ fn run_thread(options: WorkerOptions, commands: mpsc::Receiver<WorkerCommand>, r
         let worker = match Worker::new(parts) {
             Ok(worker) => worker,
             Err(error) => {
-                // The starter waits for this answer.
+                // `start` is waiting for this result.
                 let _ = ready.send(Err(WorkerStartError::Bind(error)));
                 return;
             }

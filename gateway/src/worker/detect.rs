@@ -19,15 +19,15 @@ use crate::tcp::detection::{Detection, NOT_HTTP, client_sends_http};
 
 const OLD_PEER: &str = "a connected gateway runs a release that cannot route its requests";
 
-/// What a connection carries.
+/// The result of protocol detection.
 pub(super) enum DetectedProtocol {
     Http,
     Tcp,
-    /// Unknown so far: the server may have to speak first.
+    /// The client has sent nothing yet. The server may have to speak first.
     Undecided(Rc<Detection>),
 }
 
-/// One worker's memory of the ports on which it detects protocols.
+/// Detects protocols, and caches per port what one worker has learned.
 #[derive(Debug, Default)]
 pub(super) struct ProtocolDetector {
     ports: RefCell<HashMap<(ServiceName, u16), KnownPort>>,
@@ -72,8 +72,9 @@ impl ProtocolDetector {
         }
     }
 
-    /// Carries as TCP only what no server would take for a request. A client that stays silent or
-    /// stops in its first line is left to the timeouts of HTTP.
+    /// Waits for the client's first bytes, and chooses TCP only if no server could read them as an
+    /// HTTP request. A client that sends nothing, or stalls in its first line, is left to the HTTP
+    /// timeouts.
     pub(super) async fn wait_for_client(
         &self,
         shared: &WorkerState,
@@ -143,7 +144,7 @@ async fn guess(shared: &WorkerState, client: &Downstream) -> DetectedProtocol {
     if is_http { DetectedProtocol::Http } else { DetectedProtocol::Tcp }
 }
 
-/// A gateway before the seventh format would send the requests to the endpoint as HTTP/1.1.
+/// A gateway before format 7 would send the requests to the endpoint as HTTP/1.1.
 fn is_http2_for_old_peer(shared: &WorkerState, client: &Downstream, first: &[u8]) -> bool {
     first.starts_with(b"PRI ")
         && protocol_of(shared, client) != AppProtocol::Http2

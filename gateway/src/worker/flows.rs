@@ -1,4 +1,4 @@
-//! Starts flows: each connection and stream goes to who speaks its protocol.
+//! Starts flows: dispatches each client connection and tunnel stream to its protocol's handler.
 
 use std::rc::Rc;
 
@@ -42,7 +42,8 @@ impl Worker {
         let detector = Rc::clone(&self.inner.detector);
         self.shared().spawn(async move {
             let _guard = guard;
-            // A fleet's file names the callers it knows; pods come and go all the time.
+            // Only in Kubernetes: pods come and go constantly, while a static file lists its
+            // callers in advance.
             if capture == CaptureMode::Ports {
                 shared.wait_for_caller(client.source.ip()).await;
             }
@@ -97,7 +98,7 @@ impl Worker {
                 return shared.pool().accept_migration(&peer, rest, send, recv).await;
             }
             Ok(Err(header::HeaderReadError::Header(error))) => Err(error.refusal()),
-            // The peer gave up before it had said what it wants.
+            // The peer gave up before it had sent the header.
             Ok(Err(header::HeaderReadError::Stream(_))) => return,
             Err(_) => Err(StreamRefusal::new(RefusalCode::BadHeader, "no header came in time")),
         };

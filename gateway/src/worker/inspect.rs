@@ -1,4 +1,4 @@
-//! What workers have, for people who debug.
+//! Worker state for the debug endpoint.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use super::{Tables, Worker};
 use crate::metrics::Side;
 use crate::tunnel::pool::ConnectionReport;
 
-/// What one worker has.
+/// One worker's state.
 #[derive(Debug)]
 pub struct WorkerDump {
     worker: usize,
@@ -40,7 +40,7 @@ impl Worker {
     }
 }
 
-/// All that answered, as one; null if none did.
+/// Merges the workers' states into one JSON object. Returns null if no worker responded.
 pub fn to_json(workers: &[WorkerDump]) -> Value {
     let Some(first) = workers.iter().min_by_key(|dump| dump.worker) else {
         return Value::Null;

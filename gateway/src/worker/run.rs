@@ -1,4 +1,4 @@
-//! The worker's loop: commands and time.
+//! The worker's main loop: commands, periodic work and shutdown.
 
 use std::rc::Rc;
 
@@ -21,7 +21,7 @@ enum WorkerEvent {
     Command(WorkerCommand),
     Tick,
     SummaryDue,
-    /// The control side is gone.
+    /// The command channel was closed.
     Disconnected,
 }
 
@@ -46,7 +46,7 @@ impl Worker {
                 WorkerEvent::Command(WorkerCommand::Snapshot { snapshot, runtime, done }) => {
                     let local = std::sync::Arc::clone(&self.shared().tables().local);
                     self.apply_tables(Tables { snapshot, local, runtime });
-                    // Who asked may have gone meanwhile, here and below.
+                    // The requester may be gone by now, so send errors are ignored here and below.
                     let _ = done.send(());
                 }
                 WorkerEvent::Command(WorkerCommand::Table { table, done }) => {
@@ -119,7 +119,7 @@ impl Worker {
         self.publish_summary();
     }
 
-    /// Opens and closes listeners, and tells what people have to put right.
+    /// Opens and closes listeners, and updates the findings.
     fn reconcile(&self) {
         self.inner.listeners.borrow_mut().reconcile(self.shared());
         if self.shared().is_first() {
@@ -196,7 +196,7 @@ impl Worker {
     fn recheck_identities(&self, rotated: &identity::TrustBundle) {
         let bundle = self.inner.identity.bundle();
         self.shared().pool().close_if("trust was withdrawn", |certificates| {
-            // An old connection outlives its certificate; only who vouched for it is asked.
+            // An old connection may outlive its certificate, so only the issuing CA is checked.
             let Ok(validity) = identity::peer::validity(certificates) else { return true };
             let now = validity.verified_at(identity::now(), Duration::MAX);
             let expected = ExpectedPeer::Role(GATEWAY);
@@ -206,8 +206,8 @@ impl Worker {
         });
     }
 
-    /// Past its certificate's end, and the grace after it, a connection lives only beside one of
-    /// the same peer whose certificate is valid.
+    /// After its certificate and the grace period have expired, a connection stays open only if the
+    /// same peer has another one with a valid certificate.
     fn close_expired(&self) {
         self.shared().pool().close_expired(|certificates| {
             let not_after = identity::peer::not_after(certificates);
@@ -226,7 +226,7 @@ impl Worker {
         Explanation { gateway: Some(self.inner.gateway.clone()), ..explanation }
     }
 
-    /// Takes nothing new; what was accepted ends by itself or at the bound.
+    /// Stops accepting, and lets open flows finish for at most `within`.
     async fn stop(&self, within: Duration) {
         let deadline = Instant::now() + within;
         let shared = self.shared();
@@ -234,10 +234,10 @@ impl Worker {
         self.inner.listeners.borrow_mut().close_tcp();
         shared.pool().announce_draining();
         let left = || deadline.saturating_duration_since(Instant::now());
-        // Those of datagrams have no end of their own.
+        // UDP flows do not end by themselves.
         let _ = timeout(left().min(limits::UDP_DRAIN_TIME), shared.no_flows(Side::Near)).await;
         self.inner.listeners.borrow_mut().close_all();
-        // Near flows first: they may still have to open streams.
+        // Outbound flows first, because they may still need to open streams.
         let timed_out = timeout(left(), shared.no_flows(Side::Near)).await.is_err()
             || timeout(left(), shared.pool().drain()).await.is_err()
             || timeout(left(), shared.no_flows(Side::Far)).await.is_err();
@@ -253,7 +253,7 @@ impl Worker {
     }
 }
 
-/// Of services whose limits wait for somebody to say how busy their endpoints are.
+/// The finding for services whose rate limits depend on endpoint load that is not reported.
 fn unmeasured<'a>(mut services: impl Iterator<Item = &'a ServiceName>) -> Option<Finding> {
     let first = services.next()?;
     let others = match services.count() {
@@ -269,7 +269,7 @@ fn unmeasured<'a>(mut services: impl Iterator<Item = &'a ServiceName>) -> Option
     Some(Finding::new("usage", FindingLevel::Warning, text).with_fix(fix))
 }
 
-/// When what is done seldom was last done.
+/// When each periodic task last ran.
 struct PeriodicTimers {
     summary: Instant,
     listen: Instant,

@@ -1,4 +1,4 @@
-//! What was looked at, judged. Pure.
+//! Turns the collected cluster facts into findings. Pure.
 
 use std::net::SocketAddr;
 
@@ -12,7 +12,7 @@ use super::names::ForwardingStatus;
 use crate::config::AgentMode;
 use crate::kubernetes::mcs::ImportHealth;
 
-/// All that was looked at; an error says why it could not be.
+/// The results of one diagnostics run. An `Err` says why a fact could not be collected.
 #[derive(Debug, Clone)]
 pub(super) struct ClusterFacts {
     pub(super) mode: AgentMode,
@@ -20,18 +20,18 @@ pub(super) struct ClusterFacts {
     pub(super) lease: String,
     pub(super) rules: Result<Vec<RbacRule>, String>,
     pub(super) exports: Result<Vec<String>, String>,
-    /// `None` where pods are not to reach other clusters by name.
+    /// `None` if pods are not meant to reach other clusters by name.
     pub(super) names: Option<Result<ForwardingStatus, String>>,
-    /// `None` where nothing of this cluster is captured.
+    /// `None` if this cluster's traffic is not captured.
     pub(super) sources: Option<Result<Vec<SourceAddresses>, String>>,
     pub(super) unaddressed: Vec<InstanceId>,
-    /// `None` where none are written.
+    /// `None` if the agent writes no imports.
     pub(super) imports: Option<ImportHealth>,
-    /// The clusters whose pods do not answer ours, each with the pod that was asked.
+    /// The clusters whose pods are unreachable, each with the pod that was probed.
     pub(super) unreached: Vec<(ClusterName, SocketAddr)>,
 }
 
-/// What RBAC allows.
+/// An RBAC rule.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct RbacRule {
@@ -45,7 +45,7 @@ pub(super) struct RbacRule {
     resource_names: Vec<String>,
 }
 
-/// What the chart's roles give an agent, and what of it is only for mode Control.
+/// The permissions that the chart grants the agent. Only mode `Control` needs `WRITE`.
 const READ: &[(&str, &str, &[&str])] = &[
     ("", "namespaces", &["list", "watch"]),
     ("", "services", &["list", "watch"]),
@@ -163,7 +163,7 @@ fn imports(status: &ImportHealth) -> Finding {
     Finding::new(ABOUT, FindingLevel::Warning, text).with_fix(fix)
 }
 
-/// Nothing where no other cluster has pods that are dialled themselves.
+/// Returns `None` if no other cluster has pods that are dialled directly.
 fn headless(status: &ImportHealth, unreached: &[(ClusterName, SocketAddr)]) -> Option<Finding> {
     const ABOUT: &str = "headless services";
     if status.pods.is_empty() {
@@ -183,7 +183,7 @@ fn headless(status: &ImportHealth, unreached: &[(ClusterName, SocketAddr)]) -> O
     ))
 }
 
-/// As many as a person reads.
+/// Joins the first few items and counts the rest.
 fn join_truncated(texts: &[String]) -> String {
     let shown = &texts[..texts.len().min(limits::FINDING_ITEMS_MAX)];
     match texts.len() - shown.len() {

@@ -1,10 +1,10 @@
-//! Findings as events of Kubernetes, for people who look there: told when they change.
+//! Publishes findings as Kubernetes Events when they change.
 
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::Timestamp;
 use serde_json::{Value, json};
 
-/// What is new and worth an event: something that is wrong, or is right again.
+/// Returns the findings that deserve an Event: new problems and resolved ones.
 pub(super) fn changed<'a>(before: &[Finding], after: &'a [Finding]) -> Vec<&'a Finding> {
     let previous = |about: &str| before.iter().find(|finding| finding.about == about);
     let is_news = |finding: &&Finding| match finding.level {
@@ -12,13 +12,13 @@ pub(super) fn changed<'a>(before: &[Finding], after: &'a [Finding]) -> Vec<&'a F
         FindingLevel::Good => {
             previous(&finding.about).is_some_and(|previous| is_problem(previous.level))
         }
-        // It may be as it was.
+        // It may be unchanged.
         FindingLevel::Unknown => false,
     };
     after.iter().filter(is_news).collect()
 }
 
-/// What the next look is compared with: a look that could not be had changes nothing.
+/// Returns the baseline for the next comparison. An `Unknown` finding keeps its previous value.
 pub(super) fn baseline(before: Vec<Finding>, after: &[Finding]) -> Vec<Finding> {
     let known = |finding: &Finding| match finding.level {
         FindingLevel::Unknown => {
@@ -33,7 +33,7 @@ fn is_problem(level: FindingLevel) -> bool {
     matches!(level, FindingLevel::Failed | FindingLevel::Warning)
 }
 
-/// An event on the Lease, the one object that is the agent's for as long as it is installed.
+/// Builds an Event on the Lease, the one object that the agent has for as long as it is installed.
 pub(super) fn manifest(finding: &Finding, namespace: &str, lease: &str, now: Timestamp) -> Value {
     let kind = if is_problem(finding.level) { "Warning" } else { "Normal" };
     let message = match &finding.fix {
@@ -62,7 +62,7 @@ pub(super) fn manifest(finding: &Finding, namespace: &str, lease: &str, now: Tim
     })
 }
 
-/// `source addresses` as Kubernetes writes reasons: `SourceAddresses`.
+/// Converts `source addresses` to a Kubernetes reason: `SourceAddresses`.
 fn reason(about: &str) -> String {
     let capital = |word: &str| {
         let mut letters = word.chars();

@@ -1,4 +1,4 @@
-//! Whether this machine's resolver knows the federated names: one question, as any pod asks it.
+//! Checks that the pod's resolver forwards federated names, with one query like any pod's.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
@@ -7,13 +7,13 @@ use crate::dns_query::{self, LookupType};
 use crate::limits;
 use tokio::time::timeout;
 
-/// Where Kubernetes tells a pod who resolves names.
+/// The pod's resolver configuration.
 pub const RESOLVER_FILE: &str = "/etc/resolv.conf";
 
-/// The name by which a resolver of the MCS specification says that it is there.
+/// The name that every MCS-compliant resolver answers.
 const VERSION_NAME: &str = "dns-version.clusterset.local";
 
-/// What the resolver says of the name.
+/// The result of the query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ForwardingStatus {
     Forwarded,
@@ -22,7 +22,7 @@ pub enum ForwardingStatus {
     Refused(u8),
 }
 
-/// Asks the first resolver that the file names, over UDP, from a new port.
+/// Queries the first name server in the file, over UDP from a new port.
 pub async fn query(resolver_file: &Path) -> Result<ForwardingStatus, String> {
     let text = tokio::fs::read_to_string(resolver_file).await;
     let text = text.map_err(|error| format!("`{}`: {error}", resolver_file.display()))?;
@@ -39,8 +39,7 @@ pub async fn query(resolver_file: &Path) -> Result<ForwardingStatus, String> {
     Err(failed)
 }
 
-/// An answer without records comes from a server that has the name for another purpose: whoever
-/// answered is not of our kind.
+/// An empty answer comes from a server that uses the name for something else, not from Rialto.
 async fn exchange(server: SocketAddr) -> std::io::Result<ForwardingStatus> {
     let answer = dns_query::query(server, VERSION_NAME, LookupType::Txt).await?;
     Ok(match answer.code {

@@ -1,5 +1,5 @@
-//! From where a gateway sees this pod's connections come: the platform must not translate the
-//! source addresses of pods, by which callers are known.
+//! Finds the source address that gateways see for this pod. Gateways identify callers by address,
+//! so the platform must not apply source NAT.
 
 use std::net::IpAddr;
 
@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 use super::SourceAddresses;
 
-/// Asks behind `probe`, the `HOST:PORT` of a Service, several times: it spreads over gateways.
+/// Queries the Service at `probe` (`HOST:PORT`) several times, to reach different gateways.
 pub(super) async fn probe(probe: &str) -> Result<Vec<SourceAddresses>, String> {
     let mut seen = Vec::new();
     for _ in 0..limits::DIAGNOSE_PROBES {
@@ -35,7 +35,7 @@ async fn query(probe: &str) -> Result<SourceAddresses, String> {
     Ok(SourceAddresses { own, observed: shown })
 }
 
-/// The address in the body of an HTTP answer.
+/// Parses the address in the body of an HTTP response.
 fn parse_response(response: &[u8]) -> Option<IpAddr> {
     let text = std::str::from_utf8(response).ok()?;
     let (head, body) = text.split_once("\r\n\r\n")?;

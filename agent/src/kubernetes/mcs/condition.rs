@@ -1,4 +1,4 @@
-//! Conditions: what is claimed of an object, and since when. Pure.
+//! Computes the status conditions of ServiceExports and ServiceImports. Pure.
 
 use crate::limits;
 use rialto_types::id::{ClusterName, Timestamp};
@@ -8,7 +8,7 @@ use rialto_types::snapshot::ImportEntry;
 use super::{ExportState, ExportValidity};
 use crate::kubernetes::object::Condition;
 
-/// A condition without its history.
+/// A condition without its transition time and generation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct ConditionSpec {
     pub(super) kind: &'static str,
@@ -24,7 +24,7 @@ impl ConditionSpec {
     }
 }
 
-/// The conditions as they shall be; one whose status stays keeps its time.
+/// Returns the desired conditions. A condition whose status is unchanged keeps its transition time.
 pub(super) fn merge_conditions(
     specs: &[ConditionSpec],
     current: &[Condition],
@@ -50,7 +50,7 @@ pub(super) fn merge_conditions(
     specs.iter().map(condition).collect()
 }
 
-/// Whether `held` says all of `wanted`; what others say besides is theirs.
+/// Whether `current` contains all of `wanted`. Other controllers' conditions are ignored.
 pub(super) fn has_all(current: &[Condition], wanted: &[Condition]) -> bool {
     wanted.iter().all(|condition| current.contains(condition))
 }
@@ -61,7 +61,8 @@ pub(super) fn seconds(time: Timestamp) -> String {
     format!("{}Z", text.split('.').next().unwrap_or_default())
 }
 
-/// What is said of a ServiceExport of `cluster`; `entry` is what the bridge made of all exports.
+/// Returns the conditions of a ServiceExport of `cluster`. `entry` is the control plane's merge of
+/// all exports.
 pub(super) fn for_export(
     state: &ExportState,
     entry: Option<&ImportEntry>,
@@ -101,7 +102,8 @@ fn ready(entry: &ImportEntry, served: &[ImportPort]) -> ConditionSpec {
     ConditionSpec::new("Ready", true, "Exported", unsupported_message(entry).unwrap_or_default())
 }
 
-/// The API recommends to tell every exporting cluster, and its conformance suite demands it.
+/// The API recommends reporting conflicts to every exporting cluster, and its conformance suite
+/// requires it.
 fn conflict(entry: &ImportEntry) -> ConditionSpec {
     if entry.conflicts.is_empty() {
         return ConditionSpec::new("Conflict", false, "NoConflicts", String::new());
@@ -114,7 +116,8 @@ fn conflict(entry: &ImportEntry) -> ConditionSpec {
     ConditionSpec::new("Conflict", true, &reasons.join(","), messages.join("; "))
 }
 
-/// The ports that gateways do not carry; a headless service's pods are dialled without them.
+/// Describes the ports that gateways do not support. Pods of a headless service are dialled
+/// directly, so it has none.
 pub(super) fn unsupported_message(entry: &ImportEntry) -> Option<String> {
     let why = entry.traits.ports.iter().find_map(ImportPort::unsupported_reason)?;
     let left = unsupported_ports(entry);

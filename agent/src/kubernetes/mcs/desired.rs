@@ -1,4 +1,4 @@
-//! What shall be in the cluster, from what the bridge says. Pure.
+//! Derives the desired MCS objects from the snapshot. Pure.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -15,7 +15,7 @@ use super::condition::{self, ConditionSpec};
 use super::slice::{self, Slice};
 use super::{Exports, MANAGER};
 
-/// Says what was written, so that a later change of it is noticed.
+/// The annotation with a hash of the applied manifest, used to detect changes.
 pub(super) const DIGEST: &str = "rialto.dev/digest";
 /// The label of what a tool made.
 pub(super) const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
@@ -23,7 +23,7 @@ pub(super) const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 const FIELDS_SINCE_0_4_0: [&str; 3] =
     ["ipFamilies", "internalTrafficPolicy", "trafficDistribution"];
 
-/// By the release of mcs-api that ended it.
+/// The schema version of the ServiceImport CRD, named after the mcs-api release that replaced it.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd)]
 pub(super) enum CrdVersion {
     #[default]
@@ -40,9 +40,9 @@ pub(super) struct Desired {
     /// By namespace and name.
     pub(super) slices: BTreeMap<(String, String), Slice>,
     pub(super) exports: BTreeMap<ServiceName, Vec<ConditionSpec>>,
-    /// Services with ports that lead nowhere, and which.
+    /// Services with unsupported ports, and those ports.
     pub(super) unsupported: Vec<String>,
-    /// Of each other cluster with pods that are dialled themselves, one of them.
+    /// One sample pod of each other cluster whose pods are dialled directly.
     pub(super) pods: BTreeMap<ClusterName, SocketAddr>,
 }
 
@@ -108,7 +108,7 @@ fn import(entry: &ImportEntry, service: &ServiceEntry, addresses: &[IpAddr]) -> 
     if let Some(distribution) = &traits.traffic_distribution {
         spec["trafficDistribution"] = json!(distribution);
     }
-    // Each address is of the family at its own place.
+    // `ipFamilies` and `ips` correspond by index.
     let families: Vec<IpFamily> = match entry.headless {
         true => traits.ip_families.clone(),
         false => addresses.iter().copied().map(IpFamily::of).collect(),
@@ -176,7 +176,7 @@ fn ready(entry: &ImportEntry, service: &ServiceEntry, addresses: &[IpAddr]) -> C
     ConditionSpec::new("Ready", false, "Pending", remarks.join("; "))
 }
 
-/// A ServiceImport as it is applied.
+/// Builds the ServiceImport manifest to apply.
 pub(super) fn manifest(
     version: &str,
     form: CrdVersion,
@@ -199,7 +199,7 @@ pub(super) fn manifest(
     with_digest(object, owner)
 }
 
-/// Leaves out of an import what the kind does not have in this form.
+/// Removes the fields that this CRD version lacks.
 pub(super) fn downgrade(import: &mut Value, form: CrdVersion) {
     if form >= CrdVersion::Before0_4_0
         && let Some(spec) = import["spec"].as_object_mut()
@@ -208,7 +208,7 @@ pub(super) fn downgrade(import: &mut Value, form: CrdVersion) {
     }
 }
 
-/// With its owner, and the digest of all that.
+/// Adds the owner reference and the digest annotation.
 pub(super) fn with_digest(mut object: Value, owner: Option<&OwnerRef>) -> Value {
     if let Some(owner) = owner {
         object["metadata"]["ownerReferences"] = owner.references();
@@ -218,8 +218,8 @@ pub(super) fn with_digest(mut object: Value, owner: Option<&OwnerRef>) -> Value 
     object
 }
 
-/// Other clusters' labels are not believed to be labels: one that is none would keep the import
-/// from being written at all.
+/// Validates a label from another cluster. An invalid one would make the API server reject the
+/// whole import.
 fn is_label(key: &str, value: &str) -> bool {
     is_label_key(key) && (value.is_empty() || is_label_text(value))
 }

@@ -1,4 +1,4 @@
-//! What is in the cluster, as far as it decides what to write. Pure.
+//! The live MCS objects, reduced to the fields that decide what to write. Pure.
 
 use std::collections::BTreeMap;
 
@@ -69,13 +69,13 @@ impl LiveMetadata {
         (self.namespace.clone(), self.name.clone())
     }
 
-    /// Whether we made it; somebody may have taken our label off.
+    /// Whether the agent created the object, even if its label was removed.
     pub(super) fn is_ours(&self) -> bool {
         self.labels.get(MANAGED_BY).is_some_and(|by| by == MANAGER)
             || self.managers().any(|field| field.manager == MANAGER)
     }
 
-    /// Who made it, if we did not.
+    /// The field manager that created the object.
     pub(super) fn manager(&self) -> String {
         let maker = self.managers().next().map(|field| field.manager.clone());
         maker.unwrap_or_else(|| "unknown".into())
@@ -92,7 +92,7 @@ impl LiveMetadata {
 }
 
 impl LiveImport {
-    /// Whether it was written as `manifest` says and is still so.
+    /// Whether the object was applied from `manifest` and is unchanged.
     pub(super) fn matches(&self, manifest: &Value) -> bool {
         self.metadata.has_digest_of(manifest) && self.spec == manifest["spec"]
     }

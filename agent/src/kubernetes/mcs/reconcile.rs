@@ -1,5 +1,5 @@
-//! One pass over the cluster: everything is read, and what differs is written. An object that
-//! cannot be written keeps no other from it.
+//! One reconciliation: lists all objects and writes those that differ. One failing object does not
+//! block the others.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -23,23 +23,23 @@ use super::{Exports, MANAGER};
 use crate::kubernetes::api::{BodyKind, Error, KubeClient, concurrently};
 use crate::kubernetes::object::{Condition, ListMetadata};
 
-/// Both versions have one shape.
+/// Both versions have the same schema.
 const VERSIONS: [&str; 2] = ["multicluster.x-k8s.io/v1beta1", "multicluster.x-k8s.io/v1alpha1"];
 
 /// We write slices for every import.
 const SLICES: &str = "Present";
 
-/// How a pass ended.
+/// How a reconciliation ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum ReconcileOutcome {
     Written,
-    /// Somebody else makes ServiceImports: nothing was written.
+    /// Another controller creates ServiceImports, so nothing was written.
     Foreign(ForeignImport),
-    /// The cluster does not have the kind.
+    /// The ServiceImport CRD is not installed.
     NoCrd,
 }
 
-/// A ServiceImport that is not ours, and who made it.
+/// A ServiceImport that another controller created.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct ForeignImport {
     pub(super) manager: String,
@@ -49,7 +49,7 @@ pub(super) struct ForeignImport {
     uid: String,
 }
 
-/// The newest form of the kind ServiceImport that the cluster was seen to take.
+/// The newest ServiceImport schema that the cluster is known to accept.
 #[derive(Debug, Default)]
 pub(super) struct DetectedCrd(Mutex<CrdVersion>);
 
@@ -73,7 +73,7 @@ pub(super) struct Reconciler<'a> {
     failed: Option<Error>,
 }
 
-/// What is left to do about what was asked.
+/// The result of writing one object.
 enum WriteResult<T> {
     Done(T),
     /// This object could not be written; others may be.
@@ -116,7 +116,7 @@ impl<'a> Reconciler<'a> {
         }
     }
 
-    /// A refusal is about one object; everything else ends the pass.
+    /// Records and skips an error about one object. Any other error ends the reconciliation.
     fn progress<T>(&mut self, what: &str, done: Result<T, Error>) -> Result<WriteResult<T>, Error> {
         match done {
             Ok(done) => Ok(WriteResult::Done(done)),
@@ -130,7 +130,7 @@ impl<'a> Reconciler<'a> {
         }
     }
 
-    /// Gives the imports as they are now.
+    /// Reconciles the imports and returns their current state.
     async fn imports(
         &mut self,
         version: &str,
@@ -213,7 +213,7 @@ impl<'a> Reconciler<'a> {
         Ok(())
     }
 
-    /// Gives the paths of what is gone.
+    /// Runs the deletions and returns the deleted paths.
     async fn deletions<F>(
         &mut self,
         steps: impl IntoIterator<Item = F>,
@@ -259,7 +259,7 @@ impl<'a> Reconciler<'a> {
     }
 }
 
-/// Tells the people of the cluster on the object itself.
+/// Emits a warning Event on the foreign ServiceImport.
 pub(super) async fn emit_event(
     api: &KubeClient,
     foreign: &ForeignImport,
@@ -290,7 +290,7 @@ pub(super) async fn emit_event(
     api.send::<Value>(Method::POST, &path, BodyKind::Object, &event).await.map(drop)
 }
 
-/// Of the version that the cluster has; `None` if it has neither.
+/// Lists the imports in the version that the cluster serves; `None` if it serves neither.
 async fn list_imports(api: &KubeClient) -> Result<Option<(&'static str, Vec<LiveImport>)>, Error> {
     for version in VERSIONS {
         match list(api, &format!("/apis/{version}/serviceimports")).await {
@@ -302,7 +302,7 @@ async fn list_imports(api: &KubeClient) -> Result<Option<(&'static str, Vec<Live
     Ok(None)
 }
 
-/// Everything, in pages.
+/// Lists all objects, page by page.
 async fn list<T: DeserializeOwned>(api: &KubeClient, path: &str) -> Result<Vec<T>, Error> {
     #[derive(Deserialize)]
     struct ListPage<T> {
@@ -331,7 +331,8 @@ fn import_path(version: &str, (namespace, name): &(String, String)) -> String {
     format!("/apis/{version}/namespaces/{namespace}/serviceimports/{name}")
 }
 
-/// What was not there is not forced: somebody else may have made it just now.
+/// Forces the apply only for an existing object: another controller may just have created a new
+/// one.
 async fn apply<T: DeserializeOwned>(
     api: &KubeClient,
     path: &str,
@@ -342,7 +343,7 @@ async fn apply<T: DeserializeOwned>(
     api.send(Method::PATCH, &path, BodyKind::Apply, manifest).await
 }
 
-/// That very object, not another one of its name.
+/// Deletes the object by uid, so that a replacement with the same name survives.
 async fn delete(api: &KubeClient, path: String, live: LiveMetadata) -> (String, Result<(), Error>) {
     let options = json!({"preconditions": {"uid": live.uid}});
     let done = match api.send::<Value>(Method::DELETE, &path, BodyKind::Object, &options).await {
@@ -352,7 +353,7 @@ async fn delete(api: &KubeClient, path: String, live: LiveMetadata) -> (String, 
     (path, done)
 }
 
-/// An import that is to be as desired, its status too.
+/// The writes that bring one import and its status up to date.
 struct ImportStep {
     path: String,
     name: ServiceName,
@@ -370,7 +371,7 @@ enum ImportChange {
     Apply { manifest: Value, is_ours: bool },
 }
 
-/// The object as it is now, and what became of its status.
+/// The live object, and the result of its status update.
 type AppliedImport = (LiveImport, Result<(), Error>);
 
 impl ImportStep {
@@ -430,7 +431,7 @@ impl ImportStatus {
         }
     }
 
-    /// `None` if it stands there.
+    /// Returns `None` if the status is up to date.
     fn patch(&self, version: &str, form: CrdVersion, live: &LiveImport) -> Option<Value> {
         let LiveImport { metadata, status: current, .. } = live;
         let claims = std::slice::from_ref(&self.ready);
@@ -480,7 +481,7 @@ async fn update_export_status(
         "metadata": {"name": name, "namespace": namespace},
         "status": {"conditions": conditions},
     });
-    // Without force: a condition that another controller keeps is its own.
+    // Do not force: conditions that another controller manages stay its own.
     let path = format!(
         "/apis/{version}/namespaces/{namespace}/serviceexports/{name}/status?fieldManager={MANAGER}"
     );

@@ -1,7 +1,8 @@
-//! EndpointSlices of imports, at least one per source cluster. Pure.
+//! Builds the EndpointSlices of imports, at least one per source cluster. Pure.
 //!
-//! Endpoints stay in their cluster: the slice of a service with a virtual IP has that address as
-//! its one endpoint, behind which the gateways choose. A headless service's has its pods' own.
+//! Endpoints stay in their cluster. The slice of a service with a virtual IP has that address as
+//! its only endpoint, and the gateways balance behind it. The slices of a headless service list its
+//! pods.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -17,7 +18,7 @@ use super::super::owner::OwnerRef;
 use super::MANAGER;
 use super::desired::{MANAGED_BY, with_digest};
 
-/// Who keeps a slice, in Kubernetes' words.
+/// The label that names a slice's controller.
 pub(super) const SLICE_MANAGED_BY: &str = "endpointslice.kubernetes.io/managed-by";
 const SERVICE: &str = "multicluster.kubernetes.io/service-name";
 const CLUSTER: &str = "multicluster.kubernetes.io/source-cluster";
@@ -31,7 +32,7 @@ pub(super) struct Slice {
     pub(super) ports: Value,
 }
 
-/// By namespace and name.
+/// Returns an import's slices by namespace and name.
 pub(super) fn build(
     entry: &ImportEntry,
     service: &ServiceEntry,
@@ -70,19 +71,19 @@ pub(super) fn build(
     slices
 }
 
-/// Where endpoints listen for the service's ports, if not at the same numbers.
+/// Target ports by service port, where the two differ.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct TargetPorts {
     tcp: BTreeMap<u16, u16>,
     udp: BTreeMap<u16, u16>,
 }
 
-/// Endpoints by where they listen: a slice has one set of ports.
+/// Endpoints grouped by target ports, because a slice has one set of ports.
 type EndpointGroups = BTreeMap<TargetPorts, Vec<Value>>;
 
 fn virtual_ip(addresses: &[IpAddr], family: IpFamily) -> EndpointGroups {
     let address = addresses.iter().find(|address| IpFamily::of(**address) == family);
-    // Whether somebody serves behind it is the gateways' to know.
+    // Only the gateways know whether the service has ready endpoints.
     let endpoint =
         |address| (TargetPorts::default(), vec![json!({"addresses": [address], "conditions": {}})]);
     address.map(endpoint).into_iter().collect()
@@ -114,7 +115,7 @@ fn port(port: &ImportPort, targets: &TargetPorts) -> Value {
     let target = match port.protocol {
         PortProtocol::Tcp => targets.tcp.get(&number),
         PortProtocol::Udp => targets.udp.get(&number),
-        // Nothing that we know of dials it.
+        // No known client dials SCTP ports.
         PortProtocol::Sctp => None,
     };
     let target = target.unwrap_or(&number);
@@ -125,7 +126,7 @@ fn port(port: &ImportPort, targets: &TargetPorts) -> Value {
     value
 }
 
-/// Readable, and unique where two names are alike in what fits.
+/// Returns a readable name. The hash keeps truncated names unique.
 fn name(slice: &Slice, at: usize) -> String {
     let Slice { service, cluster, family, .. } = slice;
     let key = format!("{service} {cluster} {} {at}", family.as_str());
@@ -133,8 +134,8 @@ fn name(slice: &Slice, at: usize) -> String {
     format!("{readable}-{cluster}-{}", &hex(&sha256(key.as_bytes()))[..8])
 }
 
-/// An EndpointSlice as it is applied; its import owns it. Without `kubernetes.io/service-name`, so
-/// that it belongs to no Service and no proxy of a node follows it.
+/// Builds the EndpointSlice manifest, owned by its import. It omits `kubernetes.io/service-name`,
+/// so that it belongs to no Service and kube-proxy ignores it.
 pub(super) fn manifest(name: &str, slice: &Slice, owner: &OwnerRef) -> Value {
     let object = json!({
         "apiVersion": "discovery.k8s.io/v1",

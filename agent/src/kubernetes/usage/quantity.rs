@@ -41,7 +41,7 @@ impl<'de> Deserialize<'de> for Quantity {
     }
 }
 
-/// `None` where nothing is allowed for.
+/// `None` if `allowed` is zero.
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it is in range")]
 pub(super) fn percent(used: f64, allowed: f64) -> Option<u32> {
     let percent = (used * 100.0 / allowed).round();

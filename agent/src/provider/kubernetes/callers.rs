@@ -1,4 +1,4 @@
-//! Which pod an address is. Pure.
+//! Maps pod addresses to caller identities. Pure.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
@@ -8,9 +8,9 @@ use rialto_types::local::LocalCaller;
 
 use crate::kubernetes::object::{ObjectKey, Pod};
 
-/// An address is one pod that is not on its node's network and has not ended; one that two pods
-/// claim is nobody's. Init containers call before their pod is said to run. A change costs as much
-/// as the pods that it is of.
+/// An index from address to caller, updated incrementally. It covers pods that have not finished
+/// and do not use the host network. Pending pods count, because init containers make calls. An
+/// address that two pods claim has no caller.
 #[derive(Debug, Default)]
 pub(super) struct CallerIndex {
     known: Arc<BTreeMap<IpAddr, LocalCaller>>,
@@ -33,7 +33,7 @@ impl CallerIndex {
         self.known = Arc::new(known.collect());
     }
 
-    /// One pod is another one now, or came, or went; `pods` has all as they are now.
+    /// Handles an added, changed or deleted pod. `pods` already reflects the change.
     pub(super) fn handle(
         &mut self,
         key: &ObjectKey,

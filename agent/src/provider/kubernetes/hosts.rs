@@ -1,5 +1,5 @@
-//! Load balancers that have a host name instead of an address: gateways are reported by address, so
-//! that nobody else has to resolve names, and the name is looked up again and again.
+//! Periodically resolves load balancers that have a host name instead of an address. Gateways are
+//! reported by address, so no other component has to resolve names.
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
@@ -11,10 +11,10 @@ use tokio::time::timeout;
 
 use super::store::CacheUpdate;
 
-/// The addresses of host names, as far as they are known.
+/// Resolved addresses by host name.
 pub(super) type Hosts = HashMap<Box<str>, IpAddr>;
 
-/// Looks up what is wanted, until the store is gone.
+/// Resolves the `wanted` names until the cache is dropped.
 pub(super) async fn resolve(
     mut wanted: watch::Receiver<BTreeSet<Box<str>>>,
     updates: mpsc::Sender<CacheUpdate>,
@@ -35,7 +35,7 @@ pub(super) async fn resolve(
                 return;
             }
         }
-        // Nobody waits for a name that no Service has.
+        // Without names to resolve, only wait for a change.
         let idle = wanted.borrow().is_empty();
         tokio::select! {
             () = tokio::time::sleep(limits::HOST_LOOKUP_INTERVAL), if !idle => {}
@@ -59,8 +59,8 @@ async fn lookup(host: &str) -> BTreeSet<IpAddr> {
     }
 }
 
-/// The same address for as long as the name has it, although answers come in any order; the last
-/// one while the name has none.
+/// Keeps the known address while the name still has it or resolves to nothing. DNS answers come in
+/// any order.
 fn pick(known: Option<IpAddr>, found: &BTreeSet<IpAddr>) -> Option<IpAddr> {
     match known {
         Some(known) if found.is_empty() || found.contains(&known) => Some(known),

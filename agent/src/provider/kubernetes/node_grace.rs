@@ -1,10 +1,10 @@
-//! Pods whose node Kubernetes holds for lost. Pure.
+//! Keeps pods in service when Kubernetes wrongly considers their node lost. Pure.
 //!
-//! A control plane that did not hear of a node for a while, because the node is gone or because it
-//! stood still itself, calls every pod there not ready, one after the other, although the kubelet's
-//! last word was that their containers are. Where it says so of a pod on our own node, it is wrong,
-//! and may be wrong of other nodes. They are heard one after the other, and slices follow pods, so
-//! that it is doubted for a while after it knows better of ours.
+//! When Kubernetes misses a node's heartbeats, because the node is gone or its own control plane
+//! stalled, it marks each pod there not ready, although the kubelet last reported ready containers.
+//! If this happens to a pod on the agent's own node, Kubernetes is wrong, and may be wrong about
+//! other nodes too. Nodes report back one by one and slices lag behind pods, so the grace period
+//! outlasts the recovery of the agent's node.
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
@@ -14,23 +14,23 @@ use tokio::time::Instant;
 
 use crate::kubernetes::object::{ObjectKey, Pod};
 
-/// How long what the control plane says of nodes is doubted.
+/// The period during which node status is distrusted.
 #[derive(Debug, Default)]
 pub(super) struct NodeGrace {
     until: Option<Instant>,
-    /// Pods are to be looked at for a reason to doubt.
+    /// Whether the pods must be scanned for a wrongly lost one.
     is_due: bool,
 }
 
 impl NodeGrace {
-    /// A pod changed, or all did.
+    /// Records that one pod changed, or with `None` that all did.
     pub(super) fn handle_pod(&mut self, pod: Option<&Pod>) {
         self.is_due |= pod.is_none_or(is_marked_lost);
     }
 
-    /// The addresses of the pods that may serve although they are called not ready: those whose
-    /// containers are ready, while there is doubt. A pod with gates of its own may be not ready
-    /// because of them; one on its node's network shares its address with others.
+    /// Returns the addresses of pods with ready containers, during the grace period only. Excludes
+    /// pods with readiness gates, which may be the reason that they are not ready, and host network
+    /// pods, which share their address.
     pub(super) fn presumed_ready(
         &mut self,
         pods: &HashMap<ObjectKey, Pod>,
@@ -38,7 +38,7 @@ impl NodeGrace {
         now: Instant,
         is_stale: bool,
     ) -> BTreeSet<IpAddr> {
-        // What is known stays as it is while nothing is heard.
+        // Extend the grace period while the watches are failing.
         if is_stale && self.until.is_some() {
             self.until = Some(now + limits::KUBERNETES_NODE_GRACE);
         }
@@ -51,7 +51,7 @@ impl NodeGrace {
                 false if is_over => self.until = None,
                 false => {}
             }
-            // Our own pod may come last.
+            // The agent's own pod may be listed last.
             self.is_due = node.is_none();
         }
         if self.until.is_none() {
@@ -61,7 +61,7 @@ impl NodeGrace {
         ready.flat_map(|pod| pod.status.addresses.iter().map(|address| address.ip)).collect()
     }
 
-    /// When it is to be looked at again, while there is doubt.
+    /// When the grace period ends, if one is running.
     pub(super) fn until(&self) -> Option<Instant> {
         self.until
     }

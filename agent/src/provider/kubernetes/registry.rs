@@ -1,4 +1,4 @@
-//! What Kubernetes' objects mean to a federation. Pure; `testdata/kubernetes` has the rules as
+//! Converts Kubernetes objects into the registry. Pure; `testdata/kubernetes` has the rules as
 //! transcripts.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -25,7 +25,7 @@ use crate::provider::{Registry, RegistryEndpoint, RegistryError, RegistryPort, R
 
 /// The label by which the chart marks the Service of one gateway; its value is the gateway's id.
 pub(super) const GATEWAY: &str = "rialto.dev/gateway";
-/// All objects that count.
+/// The inputs from which the registry is built.
 #[derive(Debug)]
 pub(super) struct RegistryInputs<'a> {
     pub(super) home: &'a AgentContext,
@@ -33,18 +33,18 @@ pub(super) struct RegistryInputs<'a> {
     pub(super) services: &'a HashMap<ObjectKey, Object>,
     pub(super) slices: &'a HashMap<ObjectKey, EndpointSlice>,
     pub(super) exports: &'a HashMap<ObjectKey, ServiceExport>,
-    /// The addresses of the host names that load balancers have.
+    /// The resolved host names of load balancers.
     pub(super) hosts: &'a Hosts,
-    /// The addresses of pods that may serve although they are called not ready.
+    /// The addresses of pods that may serve although they are marked not ready.
     pub(super) presumed_ready: &'a BTreeSet<IpAddr>,
 }
 
-/// Who we are in the cluster.
+/// Where and how the agent runs in the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AgentContext {
-    /// Where our own parts run.
+    /// The namespace of Rialto's components.
     pub namespace: String,
-    /// The pod that we are.
+    /// The agent's pod.
     pub pod: String,
     /// Whether the platform's addresses of imported services are used.
     pub mode: AgentMode,
@@ -56,7 +56,7 @@ impl AgentContext {
     }
 }
 
-/// What of the last registry may differ by now.
+/// Which services must be rebuilt.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Dirty {
     All,
@@ -78,7 +78,7 @@ impl Dirty {
     }
 }
 
-/// What Services became, kept so that a change costs as much as the Services that it is of.
+/// The converted services, cached so that a change rebuilds only the Services that it affects.
 #[derive(Debug, Default)]
 pub(super) struct ServiceCache(BTreeMap<ServiceName, Arc<RegistryService>>);
 
@@ -111,8 +111,8 @@ impl ServiceCache {
     }
 }
 
-/// The registry, or why there is none. What one object has that we cannot carry is left out, so
-/// that it never costs the cluster the rest.
+/// Builds the registry, or returns the exceeded limits. Unsupported parts of an object are skipped,
+/// so that they never affect the rest of the cluster.
 pub(super) fn build(
     sources: &RegistryInputs<'_>,
     services: &ServiceCache,
@@ -203,8 +203,8 @@ fn is_external(object: &Object) -> bool {
     &*object.spec.kind == "ExternalName"
 }
 
-/// `None` for what cannot be a service of a federation: an ExternalName, or no port of TCP or UDP
-/// unless it is exported, because imports list all ports.
+/// Converts a Service. Returns `None` for an ExternalName, and for an unexported Service without
+/// TCP or UDP ports. An exported one stays, because imports list all ports.
 fn service(
     object: &Object,
     slices: &[&EndpointSlice],
@@ -239,12 +239,12 @@ fn service(
         headless,
         client_affinity_s: client_affinity_s(object),
         endpoints,
-        // Kubernetes' readiness is the check.
+        // Kubernetes' readiness replaces the health check.
         check: None,
     })
 }
 
-/// What the export and its Service state for imports.
+/// Collects the properties of an export and its Service that imports need.
 fn reported_export(object: &Object, export: &ServiceExport) -> ReportedExport {
     let Object { spec, .. } = object;
     let ports = spec.ports.iter().filter_map(import_port).take(limits::PORTS_PER_SERVICE_MAX);
@@ -293,14 +293,14 @@ fn port(port: &ServicePort) -> Option<RegistryPort> {
     (port.port > 0).then_some(RegistryPort { name, number: port.port, target: port.port, protocol })
 }
 
-/// Kubernetes' default is not written everywhere.
+/// An empty protocol means TCP.
 fn protocol(stated: &str) -> &str {
     if stated.is_empty() { "TCP" } else { stated }
 }
 
-/// Ready endpoints; where none is ready, those that end and still serve (as kube-proxy); where
-/// there is none of these either, those that are vouched for. Where each is dialled by itself,
-/// those that are ready or vouched for.
+/// Returns the ready endpoints. Falls back to terminating endpoints that still serve (like
+/// kube-proxy), and then to those presumed ready. A headless service gets both the ready and the
+/// presumed ready ones.
 fn endpoints(
     ports: &[&ServicePort],
     slices: &[&EndpointSlice],
@@ -336,17 +336,17 @@ fn collect(
     headless: bool,
     is_usable: impl Fn(&SliceEndpoint) -> bool,
 ) -> Vec<RegistryEndpoint> {
-    // An endpoint may stand in several slices, each with some of its ports.
+    // An endpoint may appear in several slices, each with some of its ports.
     let mut found: BTreeMap<(IpAddr, Option<&str>), RegistryEndpoint> = BTreeMap::new();
     for slice in slices {
         let udp_targets = targets(ports, slice, "UDP");
         let targets = targets(ports, slice, "TCP");
         let endpoints = slice.endpoints.iter().flatten().filter(|endpoint| is_usable(endpoint));
         for endpoint in endpoints {
-            // Kubernetes: the addresses of one endpoint are alike, the first is to be used.
+            // Kubernetes defines an endpoint's addresses as interchangeable; use the first.
             let address = endpoint.addresses.first().and_then(|text| text.parse().ok());
             let usable = address.filter(|it| address::check(*it, Loopback::Refused).is_ok());
-            // Pods that are dialled themselves need no port that we carry.
+            // Pods of a headless service are dialled directly and need no supported port.
             let is_reached = headless || !targets.is_empty() || !udp_targets.is_empty();
             let (Some(address), true) = (usable, is_reached) else { continue };
             let hostname = endpoint.hostname.as_deref();
@@ -377,14 +377,14 @@ fn targets(ports: &[&ServicePort], slice: &EndpointSlice, of: &str) -> BTreeMap<
     targets
 }
 
-/// Whether the Service leads to our gateways, and is nobody's to export.
+/// Whether the Service points at Rialto's gateways and so must not be exported.
 fn is_ours(sources: &RegistryInputs<'_>, object: &Object) -> bool {
     let is_gateway = *object.metadata.namespace == *sources.home.namespace
         && object.metadata.labels.contains_key(GATEWAY);
     is_gateway || is_import(sources, object)
 }
 
-/// Whether we made the Service for an import.
+/// Whether the agent created the Service for an import.
 pub(super) fn is_import(sources: &RegistryInputs<'_>, object: &Object) -> bool {
     *object.metadata.namespace == *sources.home.namespace
         && object.metadata.labels.contains_key(IMPORT)
@@ -408,8 +408,7 @@ fn virtual_ips(sources: &RegistryInputs<'_>) -> VirtualIps {
     virtual_ips
 }
 
-/// Where other clusters reach one of our gateways: by what its Service says, or as the platform
-/// assigned it.
+/// Returns a gateway's external address, from its Service's annotation or load balancer.
 fn gateway(sources: &RegistryInputs<'_>, object: &Object) -> Option<(InstanceId, SocketAddr)> {
     if *object.metadata.namespace != *sources.home.namespace {
         return None;
@@ -423,7 +422,7 @@ fn gateway(sources: &RegistryInputs<'_>, object: &Object) -> Option<(InstanceId,
     Some((id, SocketAddr::new(ip, port)))
 }
 
-/// The host names among the places of our gateways, to be looked up.
+/// Returns the gateway host names to resolve.
 pub(super) fn hosts(namespace: &str, services: &HashMap<ObjectKey, Object>) -> BTreeSet<Box<str>> {
     let own = services.values().filter(|object| {
         let metadata = &object.metadata;

@@ -22,7 +22,7 @@ pub(super) fn for_terminating_gateways(
     let mut gateways = names.filter_map(|name| pods.get(&(namespace.into(), name.as_str().into())));
     let has_successor =
         gateways.any(|pod| pod.status.conditions.is_ready && !pod.metadata.is_terminating);
-    // Not found by their Services: a gateway that is scaled away has lost its Service already.
+    // Do not find them through their Services: a scaled-down gateway has already lost its Service.
     let stopping = pods.values().filter(|pod| pod.metadata.is_terminating);
     let stopping = stopping.filter(|pod| *pod.metadata.namespace == *namespace);
     let routing = stopping.filter_map(|pod| {

@@ -1,4 +1,4 @@
-//! What the API server said, of all kinds, and the registry that follows from it. Pure.
+//! Caches the watched objects of all kinds and derives the registry from them. Pure.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
@@ -15,7 +15,7 @@ use crate::kubernetes::mcs::Exports;
 use crate::kubernetes::object::{EndpointSlice, Namespace, ObjectKey, Pod, Service, ServiceExport};
 use crate::provider::{Registry, RegistryError};
 
-/// Something that was heard of the API server.
+/// An update from a watch or from the host name resolver.
 #[derive(Debug)]
 pub(super) enum CacheUpdate {
     Namespaces(Delta<Namespace>),
@@ -23,11 +23,11 @@ pub(super) enum CacheUpdate {
     Slices(Delta<EndpointSlice>),
     Pods(Delta<Pod>),
     Exports(Delta<ServiceExport>),
-    /// The addresses of all host names that load balancers have.
+    /// The resolved host names of all load balancers.
     Hosts(Hosts),
-    /// A kind is being watched: what was told of trouble with it is over.
+    /// A kind's watch is established, which clears its error.
     Watching(&'static str),
-    /// All objects of a kind that cannot be read.
+    /// All objects of a kind that cannot be parsed.
     Unreadable {
         kind: &'static str,
         objects: Vec<String>,
@@ -41,7 +41,7 @@ pub(super) enum CacheUpdate {
 /// The objects of one kind; `None` before they were listed once.
 pub(super) type Objects<T> = Option<HashMap<ObjectKey, T>>;
 
-/// All objects that are held.
+/// The cache of all watched objects.
 #[derive(Debug, Default)]
 pub(super) struct ObjectCache {
     namespaces: Objects<Namespace>,
@@ -51,15 +51,15 @@ pub(super) struct ObjectCache {
     exports: Objects<ServiceExport>,
     hosts: Hosts,
     converted: ServiceCache,
-    /// What in `made` may differ by now.
+    /// The entries of `converted` that must be rebuilt.
     dirty: Dirty,
     callers: CallerIndex,
     node_grace: NodeGrace,
-    /// The addresses that were vouched for when `made` was.
+    /// The addresses that were presumed ready when `converted` was built.
     presumed_ready: BTreeSet<IpAddr>,
-    /// What is told of exports, and the host names that are wanted, may differ by now.
+    /// Whether exports or host names may have changed since they were last returned.
     unpublished: Unpublished,
-    /// By kind, what keeps it from being read.
+    /// Watch errors by kind.
     watch_errors: BTreeMap<&'static str, String>,
     unreadable: BTreeMap<&'static str, Vec<String>>,
 }
@@ -70,7 +70,7 @@ struct Unpublished {
     hosts: bool,
 }
 
-/// What an update calls for.
+/// What to publish after an update.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum CacheEffect {
     Nothing,
@@ -82,7 +82,7 @@ impl ObjectCache {
     pub(super) fn handle(&mut self, update: CacheUpdate) -> CacheEffect {
         match update {
             CacheUpdate::Namespaces(delta) => {
-                // They come and go seldom, and whole.
+                // Namespaces change rarely, so rebuild everything.
                 self.dirty = Dirty::All;
                 apply(&mut self.namespaces, delta);
             }
@@ -103,7 +103,7 @@ impl ObjectCache {
                 drop(self.unreadable.insert(kind, objects))
             }
             CacheUpdate::Watching(kind) => {
-                // What was known stayed in service; telling it again ends the faults.
+                // The cached state stayed in use; publishing it again clears the errors.
                 let had_error = self.watch_errors.remove(kind).is_some();
                 return if had_error { CacheEffect::Registry } else { CacheEffect::Nothing };
             }
@@ -116,7 +116,7 @@ impl ObjectCache {
         CacheEffect::Registry
     }
 
-    /// The Services of these names may differ.
+    /// Marks the Services with these names as dirty.
     fn mark<T>(&mut self, delta: &Delta<T>) {
         match delta {
             Delta::All(_) => self.dirty = Dirty::All,
@@ -174,28 +174,28 @@ impl ObjectCache {
         self.watch_errors.iter().map(fault).collect()
     }
 
-    /// The cluster's exports, once what they depend on was listed, if they may differ from those
-    /// that were given last.
+    /// Returns the cluster's exports if they may have changed since the last call, once Services
+    /// and exports are listed.
     pub(super) fn exports(&mut self) -> Option<Exports> {
         let (services, exports) = (self.services.as_ref()?, self.exports.as_ref()?);
         let is_due = std::mem::take(&mut self.unpublished.exports);
         is_due.then(|| registry::exports(services, exports))
     }
 
-    /// The host names by which platforms say where gateways are, if they may differ from those that
-    /// were given last.
+    /// Returns the gateway host names if they may have changed since the last call.
     pub(super) fn hosts_to_resolve(&mut self, namespace: &str) -> Option<BTreeSet<Box<str>>> {
         let services = self.services.as_ref()?;
         let is_due = std::mem::take(&mut self.unpublished.hosts);
         is_due.then(|| registry::hosts(namespace, services))
     }
 
-    /// When the registry may be another one although nothing was heard.
+    /// When the registry may change without any update.
     pub(super) fn due(&self) -> Option<Instant> {
         self.node_grace.until()
     }
 
-    /// The registry, once every kind was listed: a part of it would withdraw the rest.
+    /// Returns the registry once every kind is listed. A partial one would withdraw the missing
+    /// services.
     pub(super) fn registry(
         &mut self,
         home: &AgentContext,
@@ -232,7 +232,7 @@ fn apply<T>(objects: &mut Objects<T>, delta: Delta<T>) {
         (Delta::Deleted(key), Some(objects)) => {
             objects.remove(&key);
         }
-        // A change before the list, which will have it.
+        // A change before the first list, which will include it.
         (Delta::Put(..) | Delta::Deleted(_), None) => {}
     }
 }

@@ -1,9 +1,10 @@
-//! One kind, listed and then watched, for ever: what it is now goes to the store.
+//! Lists and then watches one kind forever, like a client-go reflector, and sends changes to the
+//! cache.
 //!
 //! ```text
 //! list (pages) ──▶ All ──▶ watch ──▶ Put, Deleted …
-//!    ▲                       │ the server ends it: watch on from the last position
-//!    ├── 410: position gone ─┤ trouble: wait, jittered, longer each time; then watch on
+//!    ▲                       │ server ends it: resume from the last resource version
+//!    ├── 410: version gone ──┤ error: back off with jitter, then resume
 //!    └── 404: kind gone ─────┘
 //! ```
 
@@ -26,16 +27,16 @@ use super::store::CacheUpdate;
 use crate::kubernetes::api::{Error, KubeClient, ObjectEvent};
 use crate::kubernetes::object::{ObjectKey, ObjectList, PartialObject, Watched};
 
-/// How one kind differs from before.
+/// A change to the objects of one kind.
 #[derive(Debug)]
 pub(super) enum Delta<T> {
-    /// Everything; it replaces what was known.
+    /// The full list, which replaces the previous one.
     All(HashMap<ObjectKey, T>),
     Put(ObjectKey, T),
     Deleted(ObjectKey),
 }
 
-/// Follows one kind until the store is gone.
+/// Watches one kind until the cache is dropped.
 pub(super) async fn run<T: Watched>(
     api: KubeClient,
     updates: mpsc::Sender<CacheUpdate>,
@@ -54,7 +55,7 @@ pub(super) async fn run<T: Watched>(
             WatchEnd::CacheDropped => return,
             WatchEnd::Closed => {
                 backoff.reset();
-                // A server that ends each watch at once is not asked more often than this.
+                // Limits the request rate if the server ends each watch at once.
                 limits::KUBERNETES_WATCH_MIN.saturating_sub(began.elapsed())
             }
             WatchEnd::KindMissing => {
@@ -120,9 +121,9 @@ struct Reflector<T> {
     api: KubeClient,
     updates: mpsc::Sender<CacheUpdate>,
     wrap: fn(Delta<T>) -> CacheUpdate,
-    /// Up to where the store knows everything; `None` asks for a list.
+    /// The resource version up to which the cache is current; `None` forces a list.
     position: Option<String>,
-    /// Which of the kind's paths the server has.
+    /// The index of the path in `T::PATHS` that the server serves.
     served: usize,
     /// When the present watch was opened.
     watching_since: Option<Instant>,
@@ -147,7 +148,7 @@ impl<T: Watched> Reflector<T> {
                 position
             }
         };
-        // Spread, so that not all watches of all clusters begin anew together.
+        // Add jitter, so that the watches of all clusters do not restart together.
         let jitter = Duration::from_secs(rand::random_range(0..60));
         let time_max = limits::KUBERNETES_WATCH_MAX - jitter;
         let (path, filter, seconds) = (T::PATHS[self.served], T::FILTER, time_max.as_secs());
@@ -160,7 +161,7 @@ impl<T: Watched> Reflector<T> {
         let mut changes =
             pin!(changes.take_until(sleep(time_max + limits::KUBERNETES_WATCH_GRACE)));
         self.watching_since = Some(Instant::now());
-        // Clears what was told of trouble before: the watch stands.
+        // The watch is established, so clear any earlier error.
         self.send(CacheUpdate::Watching(T::NAME)).await?;
         while let Some(change) = changes.next().await {
             let (object, is_deleted) = match change? {
@@ -212,7 +213,7 @@ impl<T: Watched> Reflector<T> {
         self.updates.send(update).await.map_err(|_| WatchEnd::CacheDropped)
     }
 
-    /// Everything, in pages, and the position to watch from.
+    /// Lists all objects page by page, and returns the resource version to watch from.
     async fn list(&mut self) -> Result<(HashMap<ObjectKey, T>, String), WatchEnd> {
         let (mut objects, mut unreadable) = (HashMap::new(), BTreeMap::new());
         let (mut next, mut limit) = (String::new(), limits::KUBERNETES_PAGE_OBJECTS);

@@ -1,4 +1,4 @@
-//! The static registry file: its form, and all that is checked when it is read.
+//! Parses and validates the static registry file.
 //!
 //! ```yaml
 //! namespaces: [books]              # optional; without it every namespace exists here
@@ -20,12 +20,12 @@
 //! - {address: 10.0.0.7, namespace: books, account: productpage}
 //! ```
 //!
-//! Write a change aside and rename it into place: what is half-written may be a good file too.
+//! Write changes to a temporary file and rename it into place: a half-written file may be valid
+//! too.
 //!
-//! Addresses of endpoints are dialled by gateways on behalf of strangers, so that some are refused
-//! always (link-local, which holds the clouds' metadata services; multicast, unspecified and
-//! reserved ones, where virtual IPs are), and loopback unless `allowLoopback` says that the
-//! gateway's own machine is meant.
+//! Gateways dial endpoints on behalf of remote callers, so some addresses are always rejected:
+//! link-local (cloud metadata services), multicast, unspecified and reserved (virtual IPs).
+//! Loopback is rejected unless `allowLoopback` is set.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -48,7 +48,7 @@ use crate::provider::{
     RegistryService,
 };
 
-/// Reads the whole file, or says all that is wrong with it.
+/// Parses the file, or returns its errors.
 pub fn parse(place: &str, text: &str) -> Result<Registry, Vec<RegistryError>> {
     let document =
         deserialize(place, text).map_err(|error| match text::find_nbsp_indent(text) {
@@ -75,7 +75,7 @@ struct RegistryFile {
     namespaces: Option<BTreeSet<Namespace>>,
     #[serde(default)]
     allow_loopback: bool,
-    /// Required, so that a file that was cut to nothing does not withdraw every service.
+    /// Required, so that a truncated file does not withdraw every service.
     services: Vec<ServiceItem>,
     #[serde(default)]
     callers: Vec<CallerItem>,
@@ -101,7 +101,7 @@ struct ServiceItem {
     endpoints: Vec<EndpointItem>,
 }
 
-/// As a Service of Kubernetes says it.
+/// As in a Kubernetes Service.
 #[derive(Default, Deserialize)]
 enum SessionAffinity {
     #[default]
@@ -128,7 +128,7 @@ struct EndpointItem {
     address: Spanned<IpAddr>,
     #[serde(default)]
     hostname: Option<Spanned<ResourceName>>,
-    /// By service port, where this endpoint listens instead.
+    /// Target port overrides by service port.
     #[serde(default)]
     ports: Option<Spanned<BTreeMap<NonZeroU16, NonZeroU16>>>,
 }
@@ -156,7 +156,7 @@ struct CheckItem {
     healthy_after: u32,
 }
 
-/// A service without `check` gets a TCP check: what is not checked is never known to be dead.
+/// The default is TCP, because a dead endpoint without a health check would never be detected.
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum CheckKind {
@@ -189,12 +189,12 @@ fn healthy_after_default() -> u32 {
 }
 
 fn deserialize(place: &str, text: &str) -> Result<RegistryFile, RegistryError> {
-    // Anchors and aliases have no use here, so that the smallest bomb is already too large.
+    // YAML anchors and aliases are not needed here; forbidding them rules out expansion bombs.
     let options = serde_saphyr::options! {
         budget: serde_saphyr::budget! {
             max_depth: 16,
             max_documents: 1,
-            // As many as the file's bytes may make.
+            // The most that a file of this size can contain.
             max_nodes: text.len() + 1,
             max_events: 2 * text.len() + 8,
             max_aliases: 0,
@@ -219,7 +219,7 @@ fn deserialize(place: &str, text: &str) -> Result<RegistryFile, RegistryError> {
     })
 }
 
-/// What is known of a registry's values, and else what every file is told.
+/// Rewords parser errors about registry values, and falls back to the shared wording.
 fn reword(message: &str) -> String {
     let words = match message {
         "invalid u16" | "invalid value: integer `0`, expected a nonzero u16" => {
@@ -250,7 +250,7 @@ fn field_path(path: &serde_path_to_error::Path) -> String {
     text
 }
 
-/// Turns the document into a registry and collects what is wrong.
+/// Converts the parsed file into a registry and collects errors.
 struct RegistryValidator<'a> {
     place: &'a str,
     loopback: Loopback,
@@ -440,7 +440,7 @@ impl RegistryValidator<'_> {
     ) -> Option<HealthCheckSpec> {
         let mut checked = ports.iter().filter(|it| it.protocol.transport() == Transport::Tcp);
         let first = checked.clone().next().map(|port| port.number);
-        // Datagrams may stay without an answer: silence says nothing.
+        // UDP ports get no default health check, because a missing response proves nothing.
         let Some(item) = item else { return first.map(HealthCheckSpec::tcp) };
         let (place, item) = (item.referenced, item.value);
         let mut reject = |name: &str, message: String| {

@@ -56,7 +56,7 @@ impl Kind {
     pub const ROUTES: [Kind; 5] =
         [Kind::HttpRoute, Kind::GrpcRoute, Kind::TcpRoute, Kind::TlsRoute, Kind::UdpRoute];
 
-    /// The least format that knows it.
+    /// The oldest format that has this kind.
     pub fn format(self) -> Format {
         match self {
             Kind::GrpcRoute | Kind::TlsRoute | Kind::UdpRoute | Kind::TrafficPolicy => {
@@ -167,7 +167,7 @@ impl Kind {
         }
     }
 
-    /// Whether a person may write resources of the kind.
+    /// Whether users may write resources of this kind.
     pub fn is_writable(self) -> bool {
         !matches!(self, Kind::Service | Kind::JoinToken)
     }

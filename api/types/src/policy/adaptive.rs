@@ -1,4 +1,4 @@
-//! A bound on requests that follows what the endpoints can bear, and who gives way first.
+//! Adaptive concurrency limits, and request priorities for load shedding.
 
 use std::num::NonZeroU32;
 
@@ -11,15 +11,15 @@ use crate::format::Format;
 use crate::limits;
 use crate::route::{HeaderMatch, ValueMatchKind, check_count};
 
-/// How many requests may wait for an answer at once, in each gateway that connects to the
-/// endpoints: as many as they answer in about twice their usual time. `{}` turns it on.
+/// An adaptive limit on concurrent requests, in each gateway that connects to the endpoints. It
+/// admits as many as the endpoints can serve in about twice their usual latency. `{}` enables it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[schemars(rename = "Adaptive")]
 pub struct AdaptiveConcurrency {
-    /// It never goes below.
+    /// The lowest that the limit can go.
     pub min_requests: NonZeroU32,
-    /// Nor beyond.
+    /// The highest that the limit can go.
     pub max_requests: NonZeroU32,
 }
 
@@ -32,23 +32,23 @@ impl Default for AdaptiveConcurrency {
     }
 }
 
-/// Whose requests give way first where there is no room for all, and whose last.
+/// Assigns a priority to requests. Under overload, low-priority requests are shed first.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Importance {
     pub class: ImportanceClass,
-    /// The callers whom it is about; all by default. One that fits is enough.
+    /// The callers that it applies to; all by default. Any entry may match.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub from: Vec<AccessSource>,
-    /// The paths that it is about, as in an AccessPolicy; all by default.
+    /// The paths that it applies to, as in an AccessPolicy; all by default.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub paths: Vec<String>,
-    /// What their headers must be, all of them; any by default.
+    /// Headers that must all match; none by default.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub headers: Vec<HeaderMatch>,
 }
 
-/// What no rule fits is between the two.
+/// A request's priority. Requests that match no rule rank between the two.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Class")]
 pub enum ImportanceClass {
@@ -67,7 +67,7 @@ impl AdaptiveConcurrency {
 }
 
 impl Importance {
-    /// The least format that knows it.
+    /// The oldest format that can represent this rule.
     pub(super) fn format(&self) -> Format {
         if self.headers.is_empty() { Format::SIXTH } else { Format::SEVENTH }
     }

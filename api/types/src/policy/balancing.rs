@@ -1,4 +1,4 @@
-//! Which endpoint of a service gets the next call, and how much of all calls a cluster takes.
+//! Load balancing between endpoints, and per-cluster capacity.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,25 +14,24 @@ use crate::id::ClusterName;
 use crate::route::check_count;
 use crate::{duration, limits};
 
-/// How calls are spread over a service's endpoints of one cluster.
+/// How calls are balanced over a service's endpoints in one cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[schemars(rename = "Balancing")]
 pub struct LoadBalancing {
     pub algorithm: Algorithm,
-    /// With `algorithm: ConsistentHash`, the header by whose value a request is placed; by default
-    /// the caller's address does it.
+    /// With `algorithm: ConsistentHash`, the header to hash. By default the caller's address is
+    /// hashed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub header: Option<String>,
-    /// The same of a cookie.
+    /// With `algorithm: ConsistentHash`, the cookie to hash.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cookie: Option<String>,
-    /// The time in which the share of a new endpoint grows; it has its whole share at once by
-    /// default.
+    /// The time over which a new endpoint ramps up to its full share; no ramp by default.
     #[serde(with = "duration")]
     #[schemars(with = "duration::Text")]
     pub slow_start: Duration,
-    /// The same of a cluster that could not serve and comes back.
+    /// The time over which a recovered cluster ramps up to its full share.
     #[serde(with = "duration")]
     #[schemars(with = "duration::Text")]
     pub failback: Duration,
@@ -40,16 +39,16 @@ pub struct LoadBalancing {
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Algorithm {
-    /// Any endpoint, all with the same chance.
+    /// A uniformly random endpoint.
     #[default]
     Random,
-    /// One after another.
+    /// Each endpoint in turn.
     RoundRobin,
-    /// Of two by chance the one with fewer calls of this gateway under way.
+    /// Of two random endpoints, the one with fewer calls in flight from this gateway.
     LeastRequest,
-    /// Of two by chance the one that answers sooner, by its latency times the calls under way.
+    /// Of two random endpoints, the one with the lower product of latency and calls in flight.
     PeakEwma,
-    /// Always the same one for the same value.
+    /// The same endpoint for the same hash key.
     ConsistentHash,
 }
 
@@ -68,7 +67,7 @@ impl LoadBalancing {
         failback: limits::FAILBACK_DEFAULT,
     };
 
-    /// Whether it looks at requests, so that connections do not do.
+    /// Whether it balances per request, and so needs HTTP parsing.
     pub fn needs_http(&self) -> bool {
         match self.algorithm {
             Algorithm::Random => false,
@@ -107,13 +106,13 @@ fn check_ramp(field: &str, value: Duration) -> Result<(), SpecError> {
     Err((field.into(), format!("{value} is longer than {max}")))
 }
 
-/// What the endpoints of a service in one cluster take of all callers together.
+/// The load that a service's endpoints in one cluster accept, from all callers together.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Capacity {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub requests_per_second: Option<NonZeroU32>,
-    /// From the head to the end of the answer.
+    /// Counted from the request headers to the end of the response.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub requests_in_flight: Option<NonZeroU32>,
 }

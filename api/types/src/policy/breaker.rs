@@ -1,4 +1,4 @@
-//! What keeps a service that is slow or fails from getting ever more calls.
+//! Circuit breakers, outlier detection and retry budgets.
 
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -11,33 +11,34 @@ use super::traffic::{check_duration, check_number};
 use crate::format::Format;
 use crate::{duration, limits};
 
-/// How much of a service may be under way at once, in each gateway that connects to its endpoints.
+/// A circuit breaker: concurrency limits for a service, in each gateway that connects to its
+/// endpoints.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[schemars(rename = "Breaker")]
 pub struct CircuitBreakerSpec {
-    /// HTTP requests, from the head to the end of the answer; no bound by default.
+    /// Concurrent HTTP requests, counted until the response ends; unlimited by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_requests: Option<NonZeroU32>,
-    /// Requests beyond `maxRequests` that may wait for their turn; none by default.
+    /// Requests over `maxRequests` that may queue; none by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_pending: Option<NonZeroU32>,
-    /// How long each of them waits at most: a second by default, at most a minute.
+    /// How long a request may queue: a second by default, at most a minute.
     #[serde(skip_serializing_if = "Option::is_none", with = "duration::option")]
     #[schemars(with = "Option<duration::Text>")]
     pub pending_timeout: Option<Duration>,
-    /// Connections on ports that are carried as TCP; no bound by default.
+    /// Concurrent connections on ports that are proxied as TCP; unlimited by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_connections: Option<NonZeroU32>,
-    /// A connection carried as TCP, or a WebSocket, ends after so long in which nothing passed, or
-    /// up to twice as long; never by default.
+    /// Closes a TCP connection or WebSocket after it has been idle for this long, or up to twice as
+    /// long; no timeout by default.
     #[serde(skip_serializing_if = "Option::is_none", with = "duration::option")]
     #[schemars(with = "Option<duration::Text>")]
     pub idle_timeout: Option<Duration>,
 }
 
 impl CircuitBreakerSpec {
-    /// The least format that reads it.
+    /// The oldest format that can represent this circuit breaker.
     pub(crate) fn format(&self) -> Format {
         match (self.max_pending, self.idle_timeout) {
             (Some(_), _) => Format::SEVENTH,
@@ -66,26 +67,26 @@ impl CircuitBreakerSpec {
     }
 }
 
-/// When an endpoint that fails gets no calls for a while.
+/// Outlier detection: when a failing endpoint is temporarily ejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[schemars(rename = "Ejection")]
 pub struct OutlierDetection {
-    /// Answers of status 5xx in a row.
+    /// Consecutive 5xx responses.
     pub errors: u32,
-    /// Refused, broken or timed-out connections in a row.
+    /// Consecutive refused, reset or timed-out connections.
     pub breaks: u32,
-    /// The least share of its calls that has to succeed, 1 to 100; any by default.
+    /// The minimum success rate, 1 to 100; not checked by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub success_percent: Option<u32>,
-    /// The time in which at least half of its answers have to begin; any by default.
+    /// The maximum median time to the start of a response; not checked by default.
     #[serde(skip_serializing_if = "Option::is_none", with = "duration::option")]
     #[schemars(with = "Option<duration::Text>")]
     pub latency: Option<Duration>,
-    /// How many calls are judged together by `successPercent` and `latency`: 50 by default.
+    /// The sample size for `successPercent` and `latency`; 50 calls by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sample: Option<u32>,
-    /// The first time; each further one is twice as long, up to five minutes.
+    /// The length of the first ejection. Each further one doubles, up to five minutes.
     #[serde(with = "duration")]
     #[schemars(with = "duration::Text")]
     pub duration: Duration,
@@ -111,7 +112,7 @@ impl OutlierDetection {
         max_percent: limits::EJECTED_PERCENT_DEFAULT,
     };
 
-    /// Whether it judges by samples, and not only by failures in a row.
+    /// Whether it checks success rate or latency, not only consecutive failures.
     pub fn takes_samples(&self) -> bool {
         self.success_percent.is_some() || self.latency.is_some()
     }
@@ -135,14 +136,14 @@ impl OutlierDetection {
     }
 }
 
-/// How many requests a gateway near the callers may send again although the service may have got
-/// them. What was certainly not delivered is tried elsewhere without counting.
+/// Limits how many requests a source gateway retries that the service may have received. Retries of
+/// requests that were certainly not delivered do not count.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct RetryBudget {
     /// Retries for every hundred requests: 1 to 100.
     pub percent: u32,
-    /// How many may come at once after a time without any; `0` allows none at all.
+    /// Retries allowed at once after a quiet period; `0` allows none at all.
     pub burst: u32,
 }
 

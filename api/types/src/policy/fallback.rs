@@ -1,4 +1,4 @@
-//! What stands in for a service that nobody can serve.
+//! Fallbacks for a service that no cluster can serve.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -7,7 +7,7 @@ use super::traffic::check_number;
 use super::{SpecError, TargetRef};
 use crate::limits;
 
-/// What callers get while nobody can serve the service: one of the two.
+/// What callers get while no cluster can serve the service. Set exactly one field.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Fallback {
@@ -18,12 +18,12 @@ pub struct Fallback {
     pub answer: Option<FixedResponse>,
 }
 
-/// An answer that is always the same.
+/// A fixed response.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[schemars(rename = "StatedAnswer")]
 pub struct FixedResponse {
-    /// 200 to 599, but for those that have no content.
+    /// 200 to 599, except statuses that have no body.
     pub status: u16,
     /// At most 16 KiB.
     pub body: String,

@@ -1,4 +1,4 @@
-//! Faults on demand, to see how callers bear them.
+//! Fault injection, for testing how callers handle failures.
 
 use std::time::Duration;
 
@@ -11,31 +11,31 @@ use crate::id::Timestamp;
 use crate::route::check_count;
 use crate::{duration, limits};
 
-/// What is wrong with a share of the calls, until a time. The gateway near the caller does it.
+/// A fault that the source gateway injects into a percentage of calls until it expires.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[schemars(rename = "FaultOnDemand")]
 pub struct FaultInjection {
-    /// From then on all is well; at most an hour after the policy is written.
+    /// When the fault expires; at most an hour after the policy is written.
     pub until: Timestamp,
-    /// The share of the calls: 1 to 100, by default all.
+    /// The percentage of calls affected: 1 to 100, by default 100.
     #[serde(default = "all")]
     pub percent: u32,
-    /// Whose calls; all by default.
+    /// The callers affected; all by default.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub from: Vec<AccessSource>,
-    /// How long a call waits before it goes on or ends: at most a minute.
+    /// How long a call is delayed before it proceeds or fails; at most a minute.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "duration::option")]
     #[schemars(with = "Option<duration::Text>")]
     pub delay: Option<Duration>,
-    /// The status that a request is answered with: 400 to 599. A TCP connection is reset.
+    /// The HTTP status to respond with: 400 to 599. A TCP connection is reset.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub abort: Option<u16>,
     /// The caller's connection is reset.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub reset: bool,
-    /// The call gets no answer, as if the network had lost it. On a port of UDP this share of the
-    /// callers' datagrams is dropped.
+    /// The call gets no response, as if the network had lost it. On a UDP port, this percentage of
+    /// the callers' datagrams is dropped.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub loss: bool,
 }

@@ -1,4 +1,4 @@
-//! How many requests, connections or bytes a service takes in a time.
+//! Rate limits on requests, connections or bytes.
 
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -13,43 +13,43 @@ use crate::route::check_count;
 use crate::usage::EndpointUsage;
 use crate::{duration, limits};
 
-/// So many requests, connections or bytes in a time.
+/// A rate limit on requests, connections or bytes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RateLimit {
-    /// HTTP requests; those beyond are refused with the time to wait.
+    /// HTTP requests. Excess requests are rejected with the time to wait.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requests: Option<NonZeroU32>,
-    /// New connections on ports that are carried as TCP; those beyond are reset.
+    /// New connections on ports that are proxied as TCP. Excess connections are reset.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connections: Option<NonZeroU32>,
-    /// Bytes of both directions together; streams are slowed down, datagrams dropped.
+    /// Bytes in both directions together. Streams are throttled and datagrams dropped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes: Option<NonZeroU32>,
-    /// The time in which they may come, evenly: a second by default, at most an hour.
+    /// The period over which the amount refills evenly: a second by default, at most an hour.
     #[serde(default = "second", with = "duration")]
     #[schemars(with = "duration::Text")]
     pub per: Duration,
-    /// How many may come at once after a pause; by default as many as in `per`.
+    /// How many are allowed at once after a quiet period; by default the amount for one period.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub burst: Option<NonZeroU32>,
-    /// Where all that is served counts together: in each cluster by default.
-    #[serde(default, skip_serializing_if = "LimitScope::is_cluster")]
+    /// Whether the limit applies in each cluster (the default) or across the federation.
+    #[serde(default, skip_serializing_if = "Scope::is_cluster")]
     pub scope: LimitScope,
-    /// Who has the limit for itself; all callers share it by default.
+    /// Gives each value of this key its own limit; by default all callers share one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub each: Option<LimitBy>,
-    /// The header whose values are told apart, with `each: Header`.
+    /// With `each: Header`, the header whose values get their own limits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub header: Option<String>,
-    /// The callers whom it is about; all by default. One that fits is enough.
+    /// The callers that it applies to; all by default. Any entry may match.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub from: Vec<AccessSource>,
-    /// The paths that it is about, as in an AccessPolicy; all by default.
+    /// The paths that it applies to, as in an AccessPolicy; all by default.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub paths: Vec<String>,
-    /// It holds only while the endpoints of the cluster use more than this on average; always by
-    /// default.
+    /// Applies the limit only while the average utilization of the cluster's endpoints exceeds
+    /// this; by default it always applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub above: Option<EndpointUsage>,
 }
@@ -73,7 +73,7 @@ impl Unit {
         *self == Self::Requests
     }
 
-    /// The field of a limit that states it.
+    /// The name of the rate limit's field for this unit.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Requests => "requests",
@@ -83,13 +83,13 @@ impl Unit {
     }
 }
 
-/// Where all that is served counts together.
+/// Where a rate limit is counted.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Scope")]
 pub enum LimitScope {
     #[default]
     Cluster,
-    /// In all clusters: their gateways have shares of the limit, as they are asked for it.
+    /// Across all clusters. Gateways get shares of the limit according to their demand.
     Federation,
 }
 
@@ -99,7 +99,7 @@ impl LimitScope {
     }
 }
 
-/// By what callers are told apart.
+/// The key by which a rate limit is partitioned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Each")]
 pub enum LimitBy {
@@ -108,12 +108,12 @@ pub enum LimitBy {
     Workspace,
     Cluster,
     Header,
-    /// All callers together have the limit as many times as the cluster has endpoints.
+    /// All callers share the limit, multiplied by the number of endpoints in the cluster.
     Endpoint,
 }
 
 impl RateLimit {
-    /// How much of what; `None` unless it states exactly one.
+    /// The amount and its unit; `None` unless exactly one is set.
     pub fn amount(&self) -> Option<(NonZeroU32, Unit)> {
         match (self.requests, self.connections, self.bytes) {
             (Some(amount), None, None) => Some((amount, Unit::Requests)),
@@ -123,12 +123,12 @@ impl RateLimit {
         }
     }
 
-    /// Whether it is about nothing where bytes are not taken for HTTP.
+    /// Whether it applies only to traffic that is parsed as HTTP.
     pub fn needs_http(&self) -> bool {
         self.requests.is_some() || self.header.is_some() || !self.paths.is_empty()
     }
 
-    /// The least format that knows it.
+    /// The oldest format that can represent this rate limit.
     pub(super) fn format(&self) -> Format {
         if self.requests.is_none() || self.above.is_some() || self.each == Some(LimitBy::Endpoint) {
             return Format::SEVENTH;
@@ -169,7 +169,7 @@ impl RateLimit {
         }
     }
 
-    /// Endpoints are those of one cluster.
+    /// Validates `above` and `each: Endpoint`, which refer to the endpoints of one cluster.
     fn check_usage(&self, field: &str) -> Result<(), SpecError> {
         let has_endpoints = self.above.is_some() || self.each == Some(LimitBy::Endpoint);
         if has_endpoints && !self.scope.is_cluster() {

@@ -1,4 +1,4 @@
-//! How the calls of a service are treated.
+//! The TrafficPolicy resource.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,8 +16,8 @@ use crate::id::{ClusterName, ResourceName};
 use crate::route::{RefGroup, RefKind, check_count};
 use crate::{duration, limits};
 
-/// How the calls of a service are treated. What a policy does not state stays as it is; of several
-/// policies that state the same part for one service, the oldest counts.
+/// Resilience and load balancing for a service. Unset fields keep their defaults. If several
+/// policies set the same field for one service, the oldest wins.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct TrafficPolicySpec {
@@ -28,28 +28,28 @@ pub struct TrafficPolicySpec {
     pub ejection: Option<OutlierDetection>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_budget: Option<RetryBudget>,
-    /// A call must be within all of them.
+    /// Rate limits. A call must pass all of them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub limits: Vec<RateLimit>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub adaptive: Option<AdaptiveConcurrency>,
-    /// The first that fits a request counts.
+    /// Request priorities. The first matching rule wins.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub importance: Vec<Importance>,
-    /// Each call meets the first that it draws.
+    /// Injected faults. A call gets the first one that selects it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<FaultInjection>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fallback: Option<Fallback>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub balancing: Option<Box<LoadBalancing>>,
-    /// What clusters take; no bound for those that are not named.
+    /// Capacity by cluster; clusters that are not listed are unlimited.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub capacity: BTreeMap<ClusterName, Capacity>,
 }
 
 impl TrafficPolicySpec {
-    /// States nothing yet of one service.
+    /// An empty policy that targets one service.
     pub fn for_service(service: &ResourceName) -> Self {
         let (group, kind) = (RefGroup::Multicluster, RefKind::ServiceImport);
         let target = TargetRef { group, kind, name: service.clone() };
@@ -68,7 +68,7 @@ impl TrafficPolicySpec {
         }
     }
 
-    /// The least format that reads it.
+    /// The oldest format that can represent this policy.
     pub fn format(&self) -> Format {
         if self.retry_budget.is_some()
             || self.ejection.is_some_and(|ejection| ejection.takes_samples())
@@ -106,7 +106,7 @@ impl TrafficPolicySpec {
         self.fallback.as_ref().map_or(Ok(()), |fallback| fallback.check(&self.target_refs))
     }
 
-    /// Whom its parts are about, each with the field that says so.
+    /// All caller selectors in the policy, each with its field path.
     pub fn sources(&self) -> Vec<(String, &AccessSource)> {
         let limits = self.limits.iter().enumerate();
         let limits = limits.map(|(at, limit)| (format!("spec.limits[{at}].from"), &limit.from));

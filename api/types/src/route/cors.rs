@@ -1,4 +1,4 @@
-//! Which pages of other origins may read a service's answers (Gateway API, HTTPCORSFilter).
+//! The CORS filter (Gateway API, HTTPCORSFilter).
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -7,14 +7,14 @@ use super::filter::check_header_name;
 use super::{FieldError, check_count, check_method};
 use crate::limits;
 
-/// `*` stands for all: alone in a list, or in place of an origin's host or its first labels.
+/// A CORS policy. `*` is a wildcard: alone in a list, or as an origin's host or its first labels.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Cors {
     /// `https://shop.example.com`, `https://*.example.com`, `http://localhost:3000` or `*`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub allow_origins: Vec<String>,
-    /// Whether a page may send cookies and the like.
+    /// Whether browsers may send cookies and other credentials.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_credentials: bool,
     /// Besides GET, HEAD and POST, which need no permission.
@@ -24,7 +24,7 @@ pub struct Cors {
     pub allow_headers: Vec<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub expose_headers: Vec<String>,
-    /// Seconds for which a browser may keep the answer to its question.
+    /// Seconds for which a browser may cache the preflight response.
     #[serde(default = "max_age_default")]
     pub max_age: u32,
 }
@@ -71,7 +71,7 @@ fn check_origin(text: &str) -> Result<(), String> {
     Err(format!("`{text}` is no origin: expected one as `https://*.example.com` or `*`"))
 }
 
-/// The parts of an origin; its port is that of the scheme unless it is stated.
+/// A parsed origin. The port defaults to the scheme's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CorsOrigin<'a> {
     pub is_https: bool,
@@ -80,13 +80,13 @@ pub struct CorsOrigin<'a> {
 }
 
 impl<'a> CorsOrigin<'a> {
-    /// `None` for what has another scheme, or is `null`.
+    /// Returns `None` for other schemes and for `null`.
     pub fn parse(text: &'a str) -> Option<Self> {
         let (is_https, rest) = match text.strip_prefix("https://") {
             Some(rest) => (true, rest),
             None => (false, text.strip_prefix("http://")?),
         };
-        // An address of IPv6 has colons inside its brackets.
+        // An IPv6 address has colons inside its brackets.
         let end = rest.rfind(']').map_or(0, |end| end + 1);
         let (host, port) = match rest[end..].find(':') {
             Some(colon) => (&rest[..end + colon], rest[end + colon + 1..].parse().ok()?),

@@ -1,4 +1,4 @@
-//! What a rule of an HTTPRoute makes of a request and its answer (Gateway API, HTTPRouteFilter).
+//! Filters that modify requests and responses (Gateway API, HTTPRouteFilter).
 
 use std::fmt;
 use std::num::NonZeroU16;
@@ -12,7 +12,7 @@ use super::{
 use crate::format::Format;
 use crate::limits;
 
-/// One change; of its other fields it has the one that `type` names.
+/// One filter. Only the field that `type` names may be set.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct HttpFilter {
@@ -59,7 +59,7 @@ impl fmt::Display for HttpFilterKind {
     }
 }
 
-/// Header fields that are put in place of others, added, or taken out.
+/// Headers to set, add or remove.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct HeaderModifier {
@@ -78,7 +78,7 @@ pub struct HeaderField {
     pub value: String,
 }
 
-/// The client is told to ask elsewhere; what is not stated stays as it was.
+/// Redirects the client. Unset fields are taken from the request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Redirect {
@@ -107,7 +107,7 @@ pub enum Scheme {
     Https,
 }
 
-/// The service gets another host or path than the client asked for.
+/// Rewrites the host or path before the request is forwarded.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Rewrite {
@@ -117,7 +117,7 @@ pub struct Rewrite {
     pub path: Option<PathModifier>,
 }
 
-/// Another path, or another prefix in place of the one that the rule matched.
+/// Replaces the whole path, or the prefix that the rule matched.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "type", deny_unknown_fields)]
 pub enum PathModifier {
@@ -128,7 +128,7 @@ pub enum PathModifier {
 }
 
 impl HeaderModifier {
-    /// Has this do afterwards what `later` does.
+    /// Merges `later` into this modifier, as if it were applied afterwards.
     pub fn append(&mut self, later: &Self) {
         self.set.retain(|field| !later.replaces(field.name.as_bytes()));
         self.add.retain(|field| !later.replaces(field.name.as_bytes()));
@@ -137,7 +137,7 @@ impl HeaderModifier {
         self.remove.extend_from_slice(&later.remove);
     }
 
-    /// Whether a field that came is left out.
+    /// Whether an incoming header is dropped, because it is set or removed.
     pub fn replaces(&self, name: &[u8]) -> bool {
         let set = self.set.iter().map(|field| &field.name);
         set.chain(&self.remove).any(|known| known.as_bytes().eq_ignore_ascii_case(name))
@@ -168,7 +168,7 @@ impl HeaderModifier {
     }
 }
 
-/// Fields that say where a message ends or which way it goes are the gateways' own.
+/// Rejects framing and routing headers, which only gateways may change.
 pub(super) fn check_changed_name(name: &str) -> Result<(), String> {
     const RESERVED: [&str; 9] = [
         "connection",
@@ -276,7 +276,7 @@ impl HttpFilter {
         paths.any(|it| *it == PathModifier::ReplacePrefixMatch { replace_prefix_match: "".into() })
     }
 
-    /// The least format that reads it.
+    /// The oldest format that can represent this filter.
     pub(crate) fn format(&self) -> Format {
         match self.kind {
             HttpFilterKind::RequestHeaderModifier
@@ -288,12 +288,12 @@ impl HttpFilter {
     }
 }
 
-/// As the fourth format has them.
+/// Converts filters for a reader of format 4, which has neither CORS nor mirrors.
 pub(crate) fn for_format_4(filters: Vec<HttpFilter>) -> Vec<HttpFilter> {
     let has_cors = filters.iter().any(|filter| filter.cors.is_some());
     let mut filters: Vec<HttpFilter> =
         filters.into_iter().filter(|filter| filter.format() <= Format::FOURTH).collect();
-    // What a service permits by itself may be more than the route does.
+    // The service's own CORS headers may allow more than the route does, so strip them.
     if has_cors {
         let kind = HttpFilterKind::ResponseHeaderModifier;
         let at = filters.iter().position(|filter| filter.kind == kind).unwrap_or_else(|| {
@@ -309,11 +309,11 @@ pub(crate) fn for_format_4(filters: Vec<HttpFilter>) -> Vec<HttpFilter> {
     filters
 }
 
-/// Without it no page of another origin reads an answer.
+/// Without this header, browsers block cross-origin reads of the response.
 const ALLOW_ORIGIN: &str = "access-control-allow-origin";
 
 impl HttpFilter {
-    /// One that still lacks its field.
+    /// A filter whose configuration field is not set yet.
     fn new(kind: HttpFilterKind) -> Self {
         Self {
             kind,
@@ -327,7 +327,7 @@ impl HttpFilter {
     }
 }
 
-/// Each kind of change at most once, so that their order never matters; copies may go to several.
+/// Validates a rule's filters. Each kind except mirrors may appear once, so order never matters.
 pub(super) fn check(field: &str, rule: &HttpRule) -> Result<(), FieldError> {
     check_count(field, rule.filters.len(), 0, limits::ROUTE_FILTERS_MAX)?;
     for (at, filter) in rule.filters.iter().enumerate() {
@@ -335,7 +335,7 @@ pub(super) fn check(field: &str, rule: &HttpRule) -> Result<(), FieldError> {
         filter.check(&field, rule)?;
         let excludes = |other: &HttpFilter| {
             let pair = [filter.kind, other.kind];
-            // Of what is sent back nothing goes to a service.
+            // A redirected request never reaches a service.
             let is_sent_back = pair.contains(&HttpFilterKind::RequestRedirect)
                 && (pair.contains(&HttpFilterKind::UrlRewrite)
                     || pair.contains(&HttpFilterKind::RequestMirror));

@@ -1,5 +1,5 @@
-//! Routes of gRPC (Gateway API, GRPCRoute): a call of a method is a request for a path,
-//! `/SERVICE/METHOD`, so that each is an HTTPRoute in other words.
+//! GRPCRoute (Gateway API). A gRPC call is a request for `/SERVICE/METHOD`, so each GRPCRoute
+//! converts to an HTTPRoute.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -10,7 +10,7 @@ use super::{
 };
 use crate::id::ResourceName;
 
-/// Routes calls of gRPC to services, by weight and match.
+/// Routes gRPC calls to services, by weight and match.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct GrpcRouteSpec {
@@ -18,7 +18,7 @@ pub struct GrpcRouteSpec {
     pub rules: Vec<GrpcRule>,
 }
 
-/// A call that fits one of `matches` goes to one of `backendRefs`.
+/// A call that matches any of `matches` goes to one of `backendRefs`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct GrpcRule {
@@ -30,14 +30,14 @@ pub struct GrpcRule {
     /// RequestHeaderModifier, ResponseHeaderModifier and RequestMirror.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub filters: Vec<HttpFilter>,
-    /// Empty, or only weights of 0, answers UNAVAILABLE.
+    /// If empty, or if all weights are 0, calls fail with UNAVAILABLE.
     #[serde(default)]
     pub backend_refs: Vec<BackendRef>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session_persistence: Option<SessionPersistence>,
 }
 
-/// All that is stated must fit.
+/// Every field that is set must match.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct GrpcMatch {
@@ -47,7 +47,7 @@ pub struct GrpcMatch {
     pub headers: Vec<HeaderMatch>,
 }
 
-/// At least one of both; what is not stated fits all.
+/// Set `service`, `method` or both. An unset field matches everything.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct GrpcMethodMatch {
@@ -61,7 +61,7 @@ pub struct GrpcMethodMatch {
 }
 
 impl GrpcRouteSpec {
-    /// The same as an HTTPRoute.
+    /// Converts to the equivalent HTTPRoute.
     pub fn to_http(&self) -> HttpRouteSpec {
         let rules = self.rules.iter().map(GrpcRule::to_http).collect();
         HttpRouteSpec { parent_refs: self.parent_refs.clone(), rules }
@@ -96,7 +96,7 @@ fn is_grpc_filter(kind: HttpFilterKind) -> bool {
 }
 
 impl GrpcRule {
-    /// Whether it does no more than choose among its backends.
+    /// Whether the rule only picks a backend: no filters or session persistence.
     pub fn is_plain(&self) -> bool {
         self.filters.is_empty() && self.session_persistence.is_none()
     }
@@ -129,7 +129,7 @@ impl GrpcMethodMatch {
             (ValueMatchKind::Exact, Some(service), None) => {
                 (PathMatchKind::PathPrefix, format!("/{service}"))
             }
-            // Names have no character that means something in an expression, but for dots.
+            // Method names contain no regular expression metacharacters.
             (ValueMatchKind::Exact, None, method) => {
                 (PathMatchKind::RegularExpression, format!("/{ANY}/{}", method.unwrap_or(ANY)))
             }

@@ -1,4 +1,4 @@
-//! Copies of requests for another service (Gateway API, HTTPRequestMirrorFilter).
+//! Request mirroring (Gateway API, HTTPRequestMirrorFilter).
 
 use std::num::NonZeroU16;
 
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{FieldError, HttpFilter, RefGroup, RefKind};
 use crate::id::{Namespace, ResourceName, ServiceName};
 
-/// Another service gets a copy of all requests, or of a share of them. Its answers are thrown away.
+/// Mirrors all requests, or a share of them, to another service. Its responses are discarded.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RequestMirror {
@@ -48,7 +48,7 @@ fn denominator_default() -> u32 {
     100
 }
 
-/// The services that the filters of a route's rules name, each with the field that does.
+/// The mirror targets of a route's rules, each with its field path.
 pub(crate) fn mirrors<'a>(
     rules: impl Iterator<Item = &'a [HttpFilter]>,
 ) -> Vec<(String, &'a MirrorRef)> {
@@ -62,7 +62,7 @@ pub(crate) fn mirrors<'a>(
 }
 
 impl MirrorRef {
-    /// The service that a route in `namespace` means.
+    /// The referenced service, for a route in `namespace`.
     pub fn service(&self, namespace: &Namespace) -> ServiceName {
         let namespace = self.namespace.as_ref().unwrap_or(namespace);
         ServiceName::new(namespace.clone(), self.name.clone())

@@ -1,7 +1,7 @@
-//! Regular expressions of a match: of one dialect, bounded, and compiled once.
+//! Validates and compiles the regular expressions of route matches.
 //!
-//! They fit a whole value, as with Envoy, and take time in proportion to its length. `\d`, `\w` and
-//! the like mean ASCII: that is what paths and fields are made of.
+//! As in Envoy, an expression must match the whole value and runs in linear time. Classes such as
+//! `\d` and `\w` are ASCII-only, like paths and headers.
 
 use std::sync::Arc;
 
@@ -54,12 +54,12 @@ impl Patterns {
         self.0.as_ref().is_some_and(|compiled| is_match(compiled.path.as_ref(), path))
     }
 
-    /// Whether a value fits the header condition of that number.
+    /// Whether `value` matches the header condition at index `number`.
     pub fn matches_header(&self, number: usize, value: &[u8]) -> bool {
         self.0.as_ref().is_some_and(|compiled| is_match(compiled.headers[number].as_ref(), value))
     }
 
-    /// The same of a query parameter.
+    /// Whether `value` matches the query parameter condition at index `number`.
     pub fn matches_param(&self, number: usize, value: &[u8]) -> bool {
         self.0
             .as_ref()
@@ -67,7 +67,7 @@ impl Patterns {
     }
 }
 
-/// What could not be compiled, although it was checked, fits nothing.
+/// An expression that failed to compile despite validation matches nothing.
 fn is_match(pattern: Option<&Regex>, value: &[u8]) -> bool {
     pattern.is_some_and(|pattern| pattern.is_match(value))
 }
@@ -84,7 +84,7 @@ fn build(text: &str) -> Result<Regex, regex::Error> {
         .build()
 }
 
-/// Alone, too: `a)(b` is none, and would be one between the anchors.
+/// Validates an expression. It is also compiled unanchored: `a)(b` is valid only when wrapped.
 pub(super) fn check(field: &str, text: &str) -> Result<(), FieldError> {
     let Err(error) = build(text).and_then(|_| compile(text)) else { return Ok(()) };
     let reason = if matches!(error, regex::Error::CompiledTooBig(_)) {
@@ -94,7 +94,7 @@ pub(super) fn check(field: &str, text: &str) -> Result<(), FieldError> {
             limits::ROUTE_PATTERN_BYTES_MAX / 1024
         )
     } else {
-        // The last line names the fault; those before it point at it with spaces.
+        // The last line describes the error; the earlier ones point at its position.
         let message = error.to_string();
         let cause = message.lines().last().unwrap_or_default();
         let cause = cause.strip_prefix("error: ").unwrap_or(cause);
@@ -103,7 +103,7 @@ pub(super) fn check(field: &str, text: &str) -> Result<(), FieldError> {
     Err((field.into(), reason))
 }
 
-/// The expressions of a whole route are bounded, too.
+/// Limits the number of expressions in a whole route.
 pub(super) fn check_count(rules: &[HttpRule]) -> Result<(), FieldError> {
     let matches = rules.iter().flat_map(|rule| &rule.matches);
     let count: usize = matches.map(HttpMatch::pattern_count).sum();
@@ -139,7 +139,7 @@ impl HttpMatch {
         of_path + values.filter(|value| value.is_pattern()).count()
     }
 
-    /// The same without its regular expressions: it fits all that this one fits, and more.
+    /// This match without its regular expressions. The result matches a superset of requests.
     pub(crate) fn without_patterns(&self) -> Self {
         let exact = |conditions: &[HeaderMatch]| {
             conditions.iter().filter(|it| !it.is_pattern()).cloned().collect()

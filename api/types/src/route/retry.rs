@@ -1,5 +1,4 @@
-//! How long a service may take, and how often it is asked again (Gateway API, HTTPRouteTimeouts and
-//! HTTPRouteRetry).
+//! Route timeouts and retries (Gateway API, HTTPRouteTimeouts and HTTPRouteRetry).
 
 use std::time::Duration;
 
@@ -9,32 +8,31 @@ use serde::{Deserialize, Serialize};
 use super::{FieldError, check_count};
 use crate::{duration, limits};
 
-/// Time limits of a rule; `0s` is none.
+/// The timeouts of a rule; `0s` disables one.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct HttpTimeouts {
-    /// From the request's head to the end of the answer; no limit by default.
+    /// From the request headers to the end of the response; no timeout by default.
     #[serde(skip_serializing_if = "Option::is_none", with = "duration::option")]
     #[schemars(with = "Option<duration::Text>")]
     pub request: Option<Duration>,
-    /// The same of each attempt at a backend; at most `request`.
+    /// The timeout of each attempt; at most `request`.
     #[serde(skip_serializing_if = "Option::is_none", with = "duration::option")]
     #[schemars(with = "Option<duration::Text>")]
     pub backend_request: Option<Duration>,
 }
 
-/// When a request is sent again that a backend may have got.
+/// When to retry a request that a backend may have received.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct HttpRetry {
-    /// Statuses of answers after which it is, whatever its method: 400 to 599.
+    /// Response statuses that are retried, whatever the method: 400 to 599.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub codes: Vec<u16>,
-    /// How often at most; once by default.
+    /// The maximum number of retries; 1 by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub attempts: Option<u32>,
-    /// How long to wait before the first time, and twice as long before each that follows; 25 ms by
-    /// default.
+    /// The wait before the first retry, doubled for each further one; 25 ms by default.
     #[serde(skip_serializing_if = "Option::is_none", with = "duration::option")]
     #[schemars(with = "Option<duration::Text>")]
     pub backoff: Option<Duration>,

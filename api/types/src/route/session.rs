@@ -1,4 +1,4 @@
-//! Clients that stay with the endpoint that served them (Gateway API, SessionPersistence).
+//! Sticky sessions (Gateway API, SessionPersistence).
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use super::FieldError;
 use super::filter::{check_changed_name, check_header_name};
 use crate::{duration, limits};
 
-/// How a client says which session its request belongs to.
+/// Keeps a client on one endpoint, using a cookie or header.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct SessionPersistence {
@@ -34,7 +34,7 @@ pub struct SessionPersistence {
 pub enum SessionKind {
     #[default]
     Cookie,
-    /// A field of answers that the client sends back with its requests.
+    /// A response header that the client sends back with its requests.
     Header,
 }
 
@@ -58,7 +58,7 @@ impl SessionPersistence {
         self.session_name.as_deref().unwrap_or("rialto-session")
     }
 
-    /// Whether the client is to keep the cookie for a stated time.
+    /// Whether the cookie has an expiry time, unlike a session cookie.
     pub fn is_permanent(&self) -> bool {
         self.cookie_config.is_some_and(|it| it.lifetime_type == CookieLifetime::Permanent)
     }

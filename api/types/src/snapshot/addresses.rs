@@ -1,4 +1,5 @@
-//! The addresses that a cluster's callers may hold, as its gateways and DNS proxies know them.
+//! The service addresses that a cluster's callers may have cached, as its gateways and DNS proxies
+//! know them.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};

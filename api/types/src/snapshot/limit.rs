@@ -1,4 +1,4 @@
-//! A rate limit as gateways get it.
+//! Compiled rate limits.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
@@ -14,7 +14,7 @@ use crate::policy::{LimitScope, Unit};
 use crate::quota::WHOLE;
 use crate::usage::EndpointUsage;
 
-/// As `policy::RateLimit`, with workspaces replaced by what they own.
+/// A `policy::RateLimit` with workspaces expanded to namespaces.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct LimitEntry {
@@ -37,7 +37,7 @@ pub struct LimitEntry {
     pub above: Option<EndpointUsage>,
 }
 
-/// By what callers are told apart.
+/// The key by which a rate limit is partitioned.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub enum LimitKey {
@@ -47,12 +47,12 @@ pub enum LimitKey {
     Workspace(BTreeMap<Namespace, ResourceName>),
     /// The header's name.
     Header(String),
-    /// Nobody is told apart: the limit is as many times as large.
+    /// One bucket for all callers, multiplied by the number of endpoints.
     Endpoint,
 }
 
 impl LimitEntry {
-    /// The least format that reads it.
+    /// The oldest format that can represent this rate limit.
     pub(super) fn format(&self) -> Format {
         if !self.unit.is_requests() || self.above.is_some() || self.each == Some(LimitKey::Endpoint)
         {
@@ -61,7 +61,7 @@ impl LimitEntry {
         if self.scope.is_cluster() { Format::FIFTH } else { Format::SIXTH }
     }
 
-    /// Whether it is about nothing where bytes are not taken for HTTP.
+    /// Whether it applies only to traffic that is parsed as HTTP.
     pub fn needs_http(&self) -> bool {
         let has_header = matches!(self.each, Some(LimitKey::Header(_)));
         self.unit.is_requests() || has_header || !self.paths.is_empty()
@@ -79,7 +79,7 @@ impl LimitEntry {
         without_callers(self) == without_callers(other)
     }
 
-    /// The part of the limit that so much in a time is.
+    /// Expresses `amount` per `time` as a share of this limit, in millionths.
     pub fn share_of(&self, amount: u64, time: Duration) -> u32 {
         let demand = u128::from(amount) * self.per.as_nanos() * u128::from(WHOLE);
         let whole = u128::from(self.amount.get()) * time.as_nanos().max(1);

@@ -1,4 +1,4 @@
-//! How gateways treat the calls of one service.
+//! Compiled traffic policies.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::route::HeaderMatch;
 
 use super::{CompiledSource, LimitEntry};
 
-/// What the TrafficPolicies of a service say.
+/// The merged TrafficPolicies of one service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct TrafficEntry {
@@ -43,7 +43,7 @@ pub struct TrafficEntry {
     pub capacity: Option<FromPolicy<BTreeMap<ClusterName, Capacity>>>,
 }
 
-/// As `policy::Importance`, with workspaces replaced by what they own.
+/// A `policy::Importance` with workspaces expanded to namespaces.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ImportanceEntry {
@@ -56,7 +56,7 @@ pub struct ImportanceEntry {
     pub headers: Vec<HeaderMatch>,
 }
 
-/// As `policy::FaultOnDemand`, with workspaces replaced by what they own.
+/// A `policy::FaultInjection` with workspaces expanded to namespaces.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct FaultEntry {
@@ -74,7 +74,7 @@ pub struct FaultEntry {
     pub loss: bool,
 }
 
-/// What stands in for the service.
+/// The fallback for a service that no cluster can serve.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub enum FallbackEntry {
@@ -82,7 +82,7 @@ pub enum FallbackEntry {
     Answer(FixedResponse),
 }
 
-/// What a policy says, with its name for people.
+/// A setting, with the name of the policy that it comes from.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct FromPolicy<T> {
@@ -91,7 +91,7 @@ pub struct FromPolicy<T> {
 }
 
 impl ImportanceEntry {
-    /// The least format that reads it.
+    /// The oldest format that can represent this rule.
     fn format(&self) -> Format {
         if self.headers.is_empty() { Format::SIXTH } else { Format::SEVENTH }
     }
@@ -114,7 +114,7 @@ impl TrafficEntry {
         }
     }
 
-    /// The least format that reads it.
+    /// The oldest format that can represent this entry.
     pub(super) fn format(&self) -> Format {
         if self.retry_budget.is_some()
             || self.ejection.as_ref().is_some_and(|stated| stated.says.takes_samples())
@@ -134,7 +134,7 @@ impl TrafficEntry {
         of_parts.chain(self.breaker.iter().map(|it| it.says.format())).fold(least, Format::max)
     }
 
-    /// As an older gateway gets it, which does what it can; `None` if it knows nothing of it.
+    /// Drops what an older gateway does not support; `None` if nothing is left.
     pub(super) fn for_reader(&self, reader: Format) -> Option<Self> {
         let mut entry = self.clone().for_format_6();
         if reader < Format::SIXTH {

@@ -1,6 +1,6 @@
-//! What parsers say of a value, in words for who wrote it: they name the types of our code.
+//! Rewrites parser errors for users. The originals name Rust types.
 
-/// Says what a person should write, and what stands there.
+/// Rewrites a serde or YAML error to say what was expected and what was found.
 pub fn humanize_error(message: &str) -> String {
     let wrong = message.strip_prefix("invalid type: ").or(message.strip_prefix("invalid value: "));
     if let Some((found, wanted)) = wrong.and_then(|wrong| wrong.rsplit_once(", expected ")) {
@@ -52,7 +52,7 @@ fn expectation(wanted: &str) -> &str {
     }
 }
 
-/// The value itself: which type a parser took it for is seen.
+/// Strips the parser's type name from a value; the value itself shows its type.
 fn value(found: &str) -> &str {
     match found {
         "null" | "unit value" => "nothing",

@@ -61,19 +61,19 @@ impl Histogram {
         counts.fold(0, |sum, count| sum.saturating_add(*count))
     }
 
-    /// The same without the buckets after that of this latency.
+    /// Clears the buckets above the one that contains `latency`.
     #[must_use]
     pub fn up_to(mut self, latency: Duration) -> Self {
         self.counts[Self::bucket_of(latency) + 1..].fill(0);
         self
     }
 
-    /// The buckets that hold something, by index.
+    /// The non-empty buckets, with their indexes.
     pub fn filled(&self) -> impl Iterator<Item = (usize, u64)> {
         self.counts.iter().copied().enumerate().filter(|(_, count)| *count > 0)
     }
 
-    /// The latency that this share of all stays below; `None` if there is none.
+    /// The latency at quantile `share` (0 to 1); `None` if the histogram is empty.
     pub fn quantile_ms(&self, share: f64) -> Option<f64> {
         quantile_ms(&self.counts.map(|count| count as f64), share)
     }
@@ -85,8 +85,8 @@ impl Default for Histogram {
     }
 }
 
-/// The same for weighted buckets. Inside a bucket latencies count as evenly spread; of the last
-/// bucket only its lower bound is known.
+/// The quantile of weighted buckets, interpolated linearly within a bucket. The last bucket yields
+/// its lower bound.
 pub fn quantile_ms(weights: &[f64; BUCKETS], share: f64) -> Option<f64> {
     let total: f64 = weights.iter().sum();
     if total <= 0.0 {
@@ -109,7 +109,7 @@ pub fn quantile_ms(weights: &[f64; BUCKETS], share: f64) -> Option<f64> {
     Some(interpolate(last, 1.0))
 }
 
-/// Milliseconds at a part of a bucket.
+/// The latency in milliseconds at fraction `part` of a bucket.
 fn interpolate(bucket: usize, part: f64) -> f64 {
     let bound = |bucket: usize| Histogram::BOUNDS_US.get(bucket).map(|us| *us as f64 / 1_000.0);
     let lower = bucket.checked_sub(1).and_then(bound).unwrap_or(0.0);

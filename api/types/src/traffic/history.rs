@@ -1,4 +1,4 @@
-//! Figures of earlier times, which members do not keep: a Prometheus has them.
+//! Historical traffic metrics. The control plane does not retain them, so it queries Prometheus.
 
 use std::time::Duration;
 
@@ -11,17 +11,17 @@ use crate::error::{Code, Problem};
 use crate::id::{ClusterName, ServiceName};
 use crate::limits;
 
-/// Which traffic, and how far back; absent fields choose all.
+/// Selects traffic and a period. Absent fields match everything.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct TrafficHistoryQuery {
-    /// Only what was dialled by this name, `NAMESPACE/NAME`.
+    /// Only calls to this service, `NAMESPACE/NAME`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<ServiceName>,
-    /// Only what this cluster served.
+    /// Only calls served by this cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<ClusterName>,
-    /// The time until now that is asked for, 5m to 744h.
+    /// How far back to look, 5m to 744h.
     #[serde(with = "duration")]
     #[schemars(with = "duration::LongWindow")]
     pub over: Duration,
@@ -41,12 +41,12 @@ impl TrafficHistoryQuery {
     }
 }
 
-/// What a Prometheus that the operator names knows of the traffic.
+/// Historical traffic from the configured Prometheus.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "Past")]
 pub struct TrafficHistory {
     pub over_ms: u64,
-    /// Null where it has nothing.
+    /// Null where Prometheus has no data.
     pub series: Series,
 }

@@ -1,11 +1,11 @@
-//! By what flows between two gateways are carried, and why.
+//! Which transport a tunnel between two gateways uses, and why.
 
 use std::fmt;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What carries new flows to a gateway of another cluster.
+/// The transport of new flows to a gateway of another cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "Carried")]
@@ -22,7 +22,7 @@ pub enum TunnelTransport {
     Quic,
     /// Frames in TLS, over TCP.
     Tcp,
-    /// One that only a newer gateway knows.
+    /// A transport that only newer gateways know.
     #[serde(other)]
     Other,
 }
@@ -31,16 +31,16 @@ pub enum TunnelTransport {
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "CarrierReason")]
 pub enum TransportReason {
-    /// Nothing is measured yet, or the gateway has no other carrier.
+    /// Nothing has been measured yet, or the gateway has no other transport.
     Usual,
     LongPath,
     LossyPath,
     ShortPath,
-    /// QUIC found no answer where TCP did.
+    /// QUIC got no response, but TCP did.
     UdpBlocked,
-    /// TCP found none: an older gateway, or a firewall.
+    /// TCP got no response: an older gateway, or a firewall.
     TcpBlocked,
-    /// One that only a newer gateway knows.
+    /// A reason that only newer gateways know.
     #[serde(other)]
     Other,
 }

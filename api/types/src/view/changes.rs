@@ -1,4 +1,4 @@
-//! The history as the page shows it.
+//! The change history view of the web UI.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -6,29 +6,29 @@ use serde::{Deserialize, Serialize};
 use super::Ref;
 use crate::id::{Revision, Timestamp};
 
-/// Which part of the history.
+/// Filters the history.
 #[derive(
     Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct ChangesQuery {
-    /// Lines of the answer, 1 to 200; 50 by default.
+    /// The number of entries, 1 to 200; 50 by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 200))]
     pub limit: Option<usize>,
-    /// Only what is older than this revision.
+    /// Only changes older than this revision.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub before: Option<Revision>,
-    /// Only what is newer than this revision.
+    /// Only changes newer than this revision.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub after: Option<Revision>,
     pub by: ActorFilter,
-    /// Only what touches this: `KIND/NAME` or `KIND/NAMESPACE/NAME`.
+    /// Only changes that affect this object: `KIND/NAME` or `KIND/NAMESPACE/NAME`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,
 }
 
-/// Whose changes.
+/// Filters changes by actor.
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
@@ -37,7 +37,7 @@ pub struct ChangesQuery {
 pub enum ActorFilter {
     #[default]
     All,
-    /// Without what agents and members report by themselves.
+    /// Excludes automatic changes by agents and control plane nodes.
     People,
 }
 
@@ -47,7 +47,7 @@ pub enum ActorFilter {
 #[schemars(rename = "Changes")]
 pub struct ChangesView {
     pub items: Vec<ChangeLine>,
-    /// Whether older lines follow: ask again with `before` of the last one.
+    /// Whether there are older entries. To get them, pass the last revision as `before`.
     pub more: bool,
     /// The oldest revision that a revert can bring back.
     pub oldest: Revision,
@@ -63,26 +63,26 @@ pub struct ChangeLine {
     pub age_ms: u64,
     /// `token:NAME`, `agent:CLUSTER`, `member:ID`, `rollout:SERVICE`.
     pub actor: String,
-    /// Whether an agent or a member reported it by itself.
+    /// Whether an agent or control plane node made the change automatically.
     #[serde(default)]
     pub automatic: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     pub summary: String,
-    /// Why it was refused; nothing was changed then.
+    /// Why the write was rejected. A rejected write changes nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refused: Option<String>,
-    /// The objects that it changed, and the services that these name.
+    /// The objects that it changed, and the services that they refer to.
     pub subjects: Vec<Ref>,
-    /// What it changed, as a unified diff of YAML; in the view of changes only.
+    /// A unified diff of YAML; only in the changes view.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub diff: Option<String>,
-    /// How to get back to before it; absent where nothing can be undone.
+    /// How to revert it; absent if there is nothing to revert.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undo: Option<Undo>,
 }
 
-/// The way back to before a change, which takes later changes back, too.
+/// Reverts to the state before a change, which also reverts all later changes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Undo {

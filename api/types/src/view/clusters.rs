@@ -15,13 +15,13 @@ use crate::finding::AgentDiagnostics;
 use crate::id::{ClusterName, InstanceId, Revision, Role, TrustDomain};
 use crate::traffic::{Rates, ReportingGap};
 
-/// Of all clusters, and of one.
+/// The query of the cluster list and of a cluster's page.
 #[derive(
     Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct ClustersQuery {
-    /// The time that rates are of, 2s to 5m; 30s by default.
+    /// The window for rates, 2s to 5m; 30s by default.
     #[serde(skip_serializing_if = "Option::is_none", with = "duration::option")]
     #[schemars(with = "Option<duration::ShortWindow>")]
     pub over: Option<Duration>,
@@ -31,7 +31,7 @@ pub struct ClustersQuery {
 #[serde(rename_all = "camelCase")]
 pub struct Clusters {
     pub items: Vec<ClusterCard>,
-    /// The time that rates are of.
+    /// The window for rates.
     pub over_ms: u64,
     pub revision: Revision,
     pub gaps: Vec<ReportingGap>,
@@ -43,7 +43,7 @@ pub struct Clusters {
 pub struct ClusterCard {
     pub name: ClusterName,
     pub level: Level,
-    /// What is wrong, or what there is, in one line.
+    /// A one-line summary of its problems or contents.
     pub text: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub region: Option<String>,
@@ -51,9 +51,9 @@ pub struct ClusterCard {
     pub agent: ComponentContact,
     pub gateways: Vec<ComponentLine>,
     pub dns: Vec<ComponentLine>,
-    /// Of the services that it exports, as it has them.
+    /// Its exported services, counted by their health in this cluster.
     pub services: LevelCounts,
-    /// What is served there; absent when unknown.
+    /// The traffic that it serves; absent when unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rates: Option<Rates>,
 }
@@ -71,9 +71,9 @@ pub struct ComponentLine {
     pub contact: ComponentContact,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acked: Option<Revision>,
-    /// Whether it serves an older revision than there is.
+    /// Whether it serves an outdated revision.
     pub behind: bool,
-    /// Why it refused a newer one.
+    /// Why it rejected a newer revision.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refused: Option<String>,
     /// Where other clusters reach it.
@@ -81,29 +81,29 @@ pub struct ComponentLine {
     pub address: Option<String>,
 }
 
-/// One cluster, with all that concerns it.
+/// The details of one cluster.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterPage {
     pub card: ClusterCard,
     pub trust_domain: TrustDomain,
-    /// SHA-256 of the issuer certificate (the trust anchor), in hex.
+    /// SHA-256 of the cluster's CA certificate (its trust anchor), in hex.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub anchor_fingerprint: Option<String>,
-    /// What its parts found out about themselves, the worst first; absent until the agent told.
+    /// The diagnostics of its components, worst first; absent until the agent reports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub examined: Option<AgentDiagnostics>,
     pub subscribers: Vec<SubscriberStatus>,
     pub exports: u32,
-    /// The first ones, as all clusters together have them.
+    /// Its first few services, aggregated across all clusters.
     pub services: Vec<ServiceRow>,
     pub services_omitted: u32,
-    /// The time that rates are of.
+    /// The window for rates.
     pub over_ms: u64,
     pub links: Vec<ClusterLink>,
     pub changes: Vec<ChangeLine>,
     pub revision: Revision,
     pub gaps: Vec<ReportingGap>,
-    /// The command that drains it, or brings its traffic back.
+    /// The command that drains or undrains it.
     pub drain_command: String,
 }

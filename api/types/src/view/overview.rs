@@ -1,4 +1,4 @@
-//! Is everything well, what is not, since when, and what changed before it.
+//! The overview: federation health, current problems, and the changes that preceded them.
 
 use std::time::Duration;
 
@@ -20,8 +20,7 @@ use crate::traffic::{Rates, ReportingGap, Series};
 )]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct OverviewQuery {
-    /// The time that the traffic's rates and series are of, 2s to 5m; by default rates of 30s,
-    /// series of 5m.
+    /// The window for rates and series, 2s to 5m. By default 30s for rates and 5m for series.
     #[serde(skip_serializing_if = "Option::is_none", with = "duration::option")]
     #[schemars(with = "Option<duration::ShortWindow>")]
     pub over: Option<Duration>,
@@ -34,22 +33,22 @@ pub struct Overview {
     /// The federation in one line.
     pub sentence: String,
     pub level: Level,
-    /// When the level last changed, as far as this member saw.
+    /// When the level last changed, as observed by this control plane node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Timestamp>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since_ms: Option<u64>,
     pub services: LevelCounts,
     pub clusters: Vec<ClusterCard>,
-    /// What to look at, the widest effect first.
+    /// Problems that need attention, widest impact first.
     pub attention: Vec<Attention>,
-    /// Items beyond the bound of this list.
+    /// How many items were left out of the list.
     pub attention_omitted: u32,
     /// The failures and warnings of `rialto check`, a few seconds old.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub checks: Vec<CheckOutcome>,
     pub traffic: OverviewTraffic,
-    /// The last changes that people made, newest first.
+    /// The latest changes by users, newest first.
     pub changes: Vec<ChangeLine>,
     pub members: Vec<MemberStatus>,
     pub gaps: Vec<ReportingGap>,
@@ -61,7 +60,7 @@ pub struct OverviewTraffic {
     /// Absent when unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub now: Option<Rates>,
-    /// The time that rates are of.
+    /// The window for rates.
     pub over_ms: u64,
     pub series: Series,
     /// The share of requests that leave their cluster, 0 to 1.
@@ -69,7 +68,7 @@ pub struct OverviewTraffic {
     pub remote_share: Option<f64>,
 }
 
-/// One thing to look at.
+/// A problem that needs attention.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Attention {
@@ -78,25 +77,25 @@ pub struct Attention {
     pub title: String,
     /// What is wrong with it.
     pub detail: String,
-    /// Since when it is so, as far as this member saw.
+    /// When the problem started, as observed by this control plane node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Timestamp>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since_ms: Option<u64>,
-    /// Services that it touches.
+    /// The number of affected services.
     pub services: u32,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requests_per_second: Option<f64>,
-    /// What is behind it, one thing each.
+    /// The causes, one per entry.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub why: Vec<String>,
-    /// What a person should do.
+    /// How to fix it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fix: Option<String>,
     /// What to run next.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub command: Option<String>,
-    /// The newest change that touches it.
+    /// The latest related change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_change: Option<ChangeLine>,
 }

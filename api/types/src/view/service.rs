@@ -16,7 +16,7 @@ use crate::owner::Owner;
 use crate::policy::AccessAction;
 use crate::traffic::{Rates, ReportingGap, Series};
 
-/// From where the service is looked at.
+/// Selects the source cluster and time window.
 #[derive(
     Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
@@ -25,7 +25,7 @@ pub struct ServicePageQuery {
     /// Only calls from this cluster, and its failover order; all by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster: Option<ClusterName>,
-    /// The time that rates and series are of, 2s to 5m; by default rates of 30s, series of 5m.
+    /// The window for rates and series, 2s to 5m. By default 30s for rates and 5m for series.
     #[serde(skip_serializing_if = "Option::is_none", with = "duration::option")]
     #[schemars(with = "Option<duration::ShortWindow>")]
     pub over: Option<Duration>,
@@ -35,10 +35,10 @@ pub struct ServicePageQuery {
 #[serde(rename_all = "camelCase")]
 pub struct ServicePage {
     pub row: ServiceRow,
-    /// Since when it is at its level, as far as this member saw.
+    /// Milliseconds at its current level, as observed by this control plane node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since_ms: Option<u64>,
-    /// Where it is not well, and why.
+    /// The clusters where it is unhealthy, and why.
     #[serde(default)]
     pub reasons: Vec<HealthReason>,
     pub dns_name: String,
@@ -49,16 +49,16 @@ pub struct ServicePage {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shift: Option<ShiftView>,
     pub failover: FailoverView,
-    /// Faults on demand that have not ended, in the order in which calls meet them.
+    /// Active injected faults, in evaluation order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<FaultLine>,
-    /// The most requests first.
+    /// Sorted by requests, descending.
     pub callers: Vec<CallerLine>,
-    /// What was not let through, and why: the most of a kind first.
+    /// Rejected calls and their reasons, most frequent first.
     pub refusals: Vec<RefusalLine>,
     pub access: AccessView,
     pub traffic: ServiceTraffic,
-    /// Its ports that lead nowhere from other clusters, and why.
+    /// Its ports that other clusters cannot reach, and why.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_carried: Vec<String>,
     /// What is wrong with its definition, across clusters.
@@ -68,15 +68,15 @@ pub struct ServicePage {
     pub gaps: Vec<ReportingGap>,
 }
 
-/// A fault on demand.
+/// An injected fault.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FaultLine {
-    /// What happens to whose calls.
+    /// The fault and the callers that it affects.
     pub text: String,
     pub policy: Ref,
     pub until: Timestamp,
-    /// The time until then, by the bridge's clock.
+    /// The time remaining, by the control plane's clock.
     pub left_ms: u64,
 }
 
@@ -88,10 +88,10 @@ pub struct HealthReason {
     pub cluster: ClusterName,
     pub level: Level,
     pub text: String,
-    /// Since when it is at its level there, as far as this member saw.
+    /// Milliseconds at this level in that cluster, as observed by this control plane node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since_ms: Option<u64>,
-    /// What the checks of its endpoints got, with their addresses; absent if nobody told.
+    /// The health check results of its endpoints, with their addresses; absent if not reported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub why: Option<String>,
 }
@@ -130,7 +130,7 @@ pub struct RouteView {
     /// The rule, as `HTTPRoute books/reviews rule 0`; absent for a service without a route.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
-    /// What fits; empty fits all.
+    /// The rule's matches; empty matches everything.
     pub matches: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,
@@ -141,11 +141,11 @@ pub struct RouteView {
 #[serde(rename_all = "camelCase")]
 pub struct BackendView {
     pub service: ServiceName,
-    /// Who serves this share, where the route says so.
+    /// The cluster that serves this share, if the route names one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<ClusterName>,
     pub weight: u32,
-    /// Of the rule's traffic, 0 to 1.
+    /// Its share of the rule's traffic, 0 to 1.
     pub share: f64,
     pub level: Level,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -164,7 +164,7 @@ pub struct ShiftView {
     /// Whether the backends are these clusters.
     #[serde(default)]
     pub by_cluster: bool,
-    /// The command that sets the weights as they are.
+    /// The command that sets the current weights.
     pub command: String,
 }
 
@@ -180,7 +180,7 @@ pub struct ShiftBackend {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FailoverView {
-    /// The policy that says so; absent for the default order.
+    /// The policy in effect; absent for the default order.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policy: Option<Ref>,
     /// One per cluster whose workloads can call it.
@@ -200,22 +200,22 @@ pub struct FailoverFrom {
 pub struct FailoverStep {
     pub cluster: ClusterName,
     pub level: Level,
-    /// Why it has this place.
+    /// Why it has this rank.
     pub why: String,
-    /// Of the calls, 0 to 1, by what the bridge knows.
+    /// Its share of the calls, 0 to 1, as estimated by the control plane.
     pub share: f64,
 }
 
-/// Somebody who calls it.
+/// A caller of the service.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct CallerLine {
     /// Absent if the agent does not know the caller.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub identity: Option<SpiffeId>,
-    /// Where it runs.
+    /// The caller's cluster.
     pub cluster: ClusterName,
-    /// Where it was served; absent if nobody served it.
+    /// The cluster that served the calls; absent if none did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destination: Option<ClusterName>,
     /// Absent when unknown.
@@ -231,12 +231,12 @@ pub struct RefusalLine {
     /// Absent if the agent does not know the caller.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub identity: Option<SpiffeId>,
-    /// Where it runs.
+    /// The caller's cluster.
     pub cluster: ClusterName,
     pub code: Code,
-    /// The code in words.
+    /// A description of the code.
     pub reason: String,
-    /// In the time that rates are of.
+    /// The number of calls in the window.
     pub count: u64,
     pub per_second: f64,
     pub text: String,
@@ -246,10 +246,10 @@ pub struct RefusalLine {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AccessView {
-    /// Whether no ALLOW policy narrows who may call.
+    /// Whether no ALLOW policy restricts callers.
     pub open: bool,
     pub policies: Vec<PolicyView>,
-    /// All of it in one line.
+    /// A one-line summary.
     pub text: String,
 }
 
@@ -259,7 +259,7 @@ pub struct PolicyView {
     #[serde(rename = "ref")]
     pub subject: Ref,
     pub action: AccessAction,
-    /// Each rule in one line; one that fits is enough.
+    /// One line per rule. The policy matches if any rule matches.
     pub rules: Vec<String>,
 }
 
@@ -269,19 +269,19 @@ pub struct ServiceTraffic {
     /// Absent when unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub now: Option<Rates>,
-    /// The time that rates are of.
+    /// The window for rates.
     pub over_ms: u64,
     pub series: Series,
-    /// The most requests first.
+    /// Sorted by requests, descending.
     pub flows: Vec<ServiceFlow>,
 }
 
-/// What goes from one cluster to another.
+/// The service's traffic from one cluster to another.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ServiceFlow {
     pub from: ClusterName,
-    /// Absent if nobody served it.
+    /// Absent if no cluster served it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<ClusterName>,
     /// Absent when unknown.

@@ -1,4 +1,4 @@
-//! All services: search, filters, order, pages.
+//! The service list: search, filters, sorting and pagination.
 
 use std::time::Duration;
 
@@ -33,11 +33,11 @@ pub struct ServicesQuery {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 500))]
     pub limit: Option<usize>,
-    /// The time that rates are of, 2s to 5m; 30s by default.
+    /// The window for rates, 2s to 5m; 30s by default.
     #[serde(skip_serializing_if = "Option::is_none", with = "duration::option")]
     #[schemars(with = "Option<duration::ShortWindow>")]
     pub over: Option<Duration>,
-    /// What the page before handed out.
+    /// The `continue` value of the previous page.
     #[serde(rename = "continue", skip_serializing_if = "Option::is_none")]
     pub continue_token: Option<String>,
 }
@@ -62,15 +62,15 @@ pub enum Sort {
 #[schemars(rename = "Services")]
 pub struct ServicesView {
     pub items: Vec<ServiceRow>,
-    /// Of the whole federation.
+    /// The number of services in the federation.
     pub total: u32,
-    /// Of those that the query fits.
+    /// The number of services that match the query.
     pub matched: u32,
-    /// Hand this back as `continue` for the next page.
+    /// Pass this as `continue` to get the next page.
     #[serde(rename = "continue", default, skip_serializing_if = "Option::is_none")]
     pub continue_token: Option<String>,
     pub facets: Facets,
-    /// The time that rates are of.
+    /// The window for rates.
     pub over_ms: u64,
     pub revision: Revision,
     pub gaps: Vec<ReportingGap>,
@@ -111,7 +111,7 @@ pub struct ServiceRow {
     pub clusters: Vec<ServiceInClusterCell>,
     /// `9080/http`, several with commas.
     pub ports: String,
-    /// Of those who dial it, or of those who are routed to it, whichever are more; absent when
+    /// Its traffic as the dialled service or as a route backend, whichever is larger; absent when
     /// unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rates: Option<Rates>,
@@ -130,12 +130,12 @@ pub struct ServiceInClusterCell {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
     pub exported: bool,
-    /// Endpoints, as the cluster's agent last said.
+    /// Healthy endpoints, as last reported by the cluster's agent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub healthy: Option<u32>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub total: Option<u32>,
-    /// How long ago it said so.
+    /// The age of that report.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub age_ms: Option<u64>,
 }

@@ -1,4 +1,4 @@
-//! Clusters as areas, services or workspaces in them, who calls whom, and the links between.
+//! The topology map: clusters, their services or workspaces, calls, and links between clusters.
 
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ pub struct TopologyQuery {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub level: Option<Level>,
     pub group: Grouping,
-    /// The time that rates are of, 2s to 5m; 30s by default.
+    /// The window for rates, 2s to 5m; 30s by default.
     #[serde(skip_serializing_if = "Option::is_none", with = "duration::option")]
     #[schemars(with = "Option<duration::ShortWindow>")]
     pub over: Option<Duration>,
@@ -40,11 +40,11 @@ pub struct TopologyQuery {
 )]
 #[serde(rename_all = "lowercase")]
 pub enum Grouping {
-    /// By workspace where more services fit than can be looked at.
+    /// Groups by workspace if too many services match to show individually.
     #[default]
     Auto,
     Workspace,
-    /// Services one by one, up to a bound.
+    /// Individual services, up to a limit.
     None,
 }
 
@@ -56,10 +56,10 @@ pub struct Topology {
     pub sentence: String,
     pub clusters: Vec<TopologyCluster>,
     pub edges: Vec<TopologyEdge>,
-    /// Edges beyond the bound of this list.
+    /// How many edges were left out of the list.
     pub edges_omitted: u32,
     pub links: Vec<ClusterLink>,
-    /// The time that rates are of.
+    /// The window for rates.
     pub over_ms: u64,
     pub revision: Revision,
     pub gaps: Vec<ReportingGap>,
@@ -88,11 +88,11 @@ pub struct TopologyNode {
     pub name: Option<ResourceName>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workspace: Option<ResourceName>,
-    /// Of a group: the level that most of its services have.
+    /// For a group, the most common level of its services.
     pub level: Level,
-    /// As this cluster has them.
+    /// Its services, counted by their health in this cluster.
     pub services: LevelCounts,
-    /// What is served there; absent when unknown.
+    /// The traffic that it serves; absent when unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rates: Option<Rates>,
 }
@@ -119,7 +119,7 @@ pub struct TopologyEdge {
     pub text: String,
 }
 
-/// The way from one cluster to another, as its gateways measure it.
+/// The link from one cluster to another, as measured by its gateways.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "Link")]
@@ -133,7 +133,7 @@ pub struct ClusterLink {
     /// Packets lost of packets sent, 0 to 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub loss_share: Option<f64>,
-    /// What workloads of `from` call in `to`; absent when unknown.
+    /// Traffic from workloads in `from` to services in `to`; absent when unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rates: Option<Rates>,
     pub gateways: Vec<GatewayLink>,

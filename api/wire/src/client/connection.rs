@@ -1,4 +1,4 @@
-//! One connection per request: plain on loopback, TLS elsewhere.
+//! REST connections, one per request: plain HTTP on loopback, TLS elsewhere.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -17,7 +17,7 @@ use tokio_rustls::TlsConnector;
 use crate::identity::tls::pinned_client_config;
 use crate::identity::{ExpectedPeer, TrustBundle};
 
-/// Where the API is.
+/// The API server's address and TLS configuration.
 #[derive(Clone)]
 pub struct RestEndpoint {
     host: String,
@@ -25,7 +25,7 @@ pub struct RestEndpoint {
     tls: Option<Arc<rustls::ClientConfig>>,
 }
 
-/// Why no answer came.
+/// Why no response arrived.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("`{0}` is not a server: expected `http://HOST:PORT` (loopback) or `https://HOST:PORT`")]
@@ -43,7 +43,7 @@ pub enum Error {
 }
 
 impl RestEndpoint {
-    /// `http://` is for loopback only: the token travels in it.
+    /// Allows `http://` on loopback only, because requests carry the token.
     pub fn parse(text: &str, tls: Option<Arc<rustls::ClientConfig>>) -> Result<Self, Error> {
         let invalid = || Error::Address(text.to_string());
         let (scheme, rest) = text.trim_end_matches('/').split_once("://").ok_or_else(invalid)?;
@@ -62,7 +62,7 @@ impl RestEndpoint {
         }
     }
 
-    /// A server that is known by its host name stays so.
+    /// Updates the pinned CAs. A server that is verified by host name is not affected.
     pub(super) fn trust(&mut self, bundle: &TrustBundle) {
         let pinned = self.tls.as_mut().filter(|tls| !tls.enable_sni);
         if let (Some(tls), Some(newer)) = (pinned, tls_config(bundle)) {
@@ -104,7 +104,7 @@ fn is_loopback(host: &str) -> bool {
     host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 
-/// One request and its answer by HTTP/1.1.
+/// Sends one HTTP/1.1 request and returns its response.
 pub(crate) async fn exchange<S, B>(
     stream: S,
     request: Request<B>,

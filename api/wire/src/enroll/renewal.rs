@@ -35,7 +35,8 @@ pub async fn keep_renewed<I, F>(
         if !validity.is_due(now) && (trust.is_empty() || trust == identity.trust()) {
             backoff.reset();
             identity.set_rejected(None);
-            // In steps, so that a machine that slept or whose clock was set is not late for long.
+            // Wait in short steps, so that a suspend or a clock change does not delay renewal for
+            // long.
             let wait = now.age(validity.renew_at()).min(limits::RENEWAL_POLL);
             let _ = timeout(wait, expected.changed()).await;
             continue;
@@ -61,8 +62,8 @@ pub async fn keep_renewed<I, F>(
     }
 }
 
-/// Uses a new certificate for all handshakes from now on. The anchors of trust domains that did
-/// not come with it stay.
+/// Uses a new certificate for all handshakes from now on. Keeps the trust anchors of domains that
+/// it does not include.
 pub fn install(identity: &Identity, enrolled: Enrolled) {
     identity.set_bundle(identity.bundle().updated(enrolled.bundle));
     identity.rotate(enrolled.svid);

@@ -8,7 +8,7 @@ use super::{Entry, Revision, TablePosition};
 use crate::digest::sha256;
 use crate::transport;
 
-/// Why a received message is not what it should be.
+/// Why a received message is invalid.
 #[derive(Debug, thiserror::Error)]
 pub enum MessageError {
     #[error("entry `{0}` does not have the hash that was announced")]
@@ -51,7 +51,7 @@ impl Entry {
         }
     }
 
-    /// The entry itself; its name must be the one that was announced.
+    /// Decodes the entry and checks that it has the announced name.
     pub fn to_entry(&self) -> Result<SnapshotEntry, MessageError> {
         let entry: SnapshotEntry = serde_json::from_slice(&self.bytes)
             .map_err(|source| MessageError::Entry { name: self.name.clone(), source })?;
@@ -93,7 +93,7 @@ impl super::TableChange {
         }
     }
 
-    /// Checks the hash and that it changes this table, then makes the next one of it.
+    /// Checks the hash and that the delta is based on `current`, then applies it.
     pub fn apply(&self, current: &local::LocalTable) -> Result<local::LocalTable, MessageError> {
         if sha256(&self.bytes)[..] != self.hash[..] {
             return Err(MessageError::Hash("change of the local table".into()));
@@ -108,7 +108,7 @@ impl super::TableChange {
     }
 }
 
-/// Where a table stands.
+/// Returns a table's epoch and revision.
 pub fn position(table: &local::LocalTable) -> TablePosition {
     TablePosition { epoch: table.epoch, revision: table.revision }
 }
@@ -130,12 +130,12 @@ pub fn problem_status(problem: &Problem) -> tonic::Status {
     tonic::Status::with_details(code, problem.to_string(), details.into())
 }
 
-/// The problem in a gRPC status, or what comes nearest.
+/// Extracts the problem from a gRPC status, or builds the closest match.
 pub fn status_problem(status: &tonic::Status) -> Problem {
     if let Some(error) = transport::Error::find(status) {
         return Problem::new(Code::MemberUnreachable, Chain(error).to_string());
     }
-    // Only a status that was made here, for a connection that broke, has a source.
+    // Only a locally created status, for a broken connection, has a source.
     if let Some(source) = std::error::Error::source(status) {
         let text = Chain(source).to_string();
         if text.contains("received fatal alert") {

@@ -1,4 +1,4 @@
-//! The anchors of each trust domain.
+//! The trust bundle: the trust anchors (CA certificates) of each trust domain.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -12,7 +12,7 @@ use rustls::pki_types::pem::PemObject;
 
 use super::{Fingerprint, file, pem, x509};
 
-/// Why a certificate cannot be an anchor.
+/// Why a certificate cannot be a trust anchor.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("the issuer certificate is not valid X.509: {what}")]
@@ -32,13 +32,13 @@ pub enum Error {
 }
 
 impl Error {
-    /// Whether there is no file, which is normal before the part has joined.
+    /// Whether the file is missing, which is normal before the component has joined.
     pub fn is_not_found(&self) -> bool {
         matches!(self, Self::File(error) if error.is_not_found())
     }
 }
 
-/// An issuer certificate that speaks for the trust domain named in it, and for no other.
+/// A CA certificate, trusted only for the trust domain that it names.
 #[derive(Debug)]
 pub struct TrustAnchor {
     domain: TrustDomain,
@@ -48,7 +48,7 @@ pub struct TrustAnchor {
     root: RootCertStore,
 }
 
-/// Everything else is read from the certificate.
+/// All other fields are derived from the certificate.
 impl PartialEq for TrustAnchor {
     fn eq(&self, other: &Self) -> bool {
         self.der == other.der
@@ -107,8 +107,8 @@ impl TrustAnchor {
     }
 }
 
-/// Trust domain → its anchors. Domains are never pooled: a peer's certificate is checked against
-/// the anchors of the one domain that it names.
+/// Trust anchors by trust domain. Domains are never pooled: a peer's certificate is checked only
+/// against the anchors of the domain that it names.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct TrustBundle {
     anchors: BTreeMap<TrustDomain, Vec<Arc<TrustAnchor>>>,
@@ -159,8 +159,8 @@ impl TrustBundle {
         Self { anchors: self.anchors.clone().into_iter().chain(newer.anchors).collect() }
     }
 
-    /// Adds the CAs that a rotation in `current` has put behind the signing one. Drops those that
-    /// sign again, and domains that are gone.
+    /// Returns the non-signing CAs of each domain in `current`, plus those of `self` that `current`
+    /// no longer lists. Drops domains that are gone.
     pub fn with_rotated(&self, current: &Self) -> Self {
         let of_domain = |(domain, anchors): (&TrustDomain, &Vec<Arc<TrustAnchor>>)| {
             let earlier = self.anchors(domain).iter().filter(|it| !anchors.contains(it));

@@ -1,4 +1,4 @@
-//! The cryptography under all of Rialto's TLS.
+//! The cryptography provider for all of Rialto's TLS.
 
 use std::sync::{Arc, LazyLock};
 

@@ -1,4 +1,5 @@
-//! What a part has in service and could not write to its disk. It goes on from memory, and tells.
+//! Tracks state that a component uses but could not write to disk. The component continues from
+//! memory and reports a finding.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -7,12 +8,12 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use rialto_types::error::Chain;
 use rialto_types::finding::{Finding, FindingLevel};
 
-/// Why the last write of each thing failed.
+/// The last write error of each item.
 #[derive(Debug, Default)]
 pub struct DiskErrors(Mutex<BTreeMap<&'static str, String>>);
 
 impl DiskErrors {
-    /// Takes note of how a write ended.
+    /// Records the result of a write.
     pub(crate) fn record(&self, what: &'static str, stored: &Result<(), impl Error + 'static>) {
         let Err(error) = stored else {
             self.causes().remove(what);
@@ -28,7 +29,7 @@ impl DiskErrors {
         self.causes().contains_key(what)
     }
 
-    /// One for all: they share a disk.
+    /// Returns one finding for all errors, because they share a disk.
     pub fn finding(&self) -> Option<Finding> {
         let text = self.causes().first_key_value().map(|(what, cause)| {
             format!(

@@ -1,5 +1,5 @@
-//! Files that hold secrets: mode 0600, written aside and renamed, so that a crash leaves the old
-//! or the new content and never a mixture.
+//! Files that hold secrets. They have mode 0600 and are replaced by an atomic rename, so a crash
+//! leaves either the old or the new contents.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};

@@ -1,4 +1,4 @@
-//! Certificates that name a host, for clients that check one: browsers, resolvers, curl.
+//! Host name certificates, for clients that verify one: browsers, resolvers and curl.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{ClientAuth, Identity, crypto};
 
-/// A certificate with its chain, and its key: PEM files, read again for each client, so that a
-/// renewed one needs no restart.
+/// PEM files with a certificate chain and its key. They are read for each client, so a renewal
+/// needs no restart.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct CertificateFiles {
@@ -22,7 +22,7 @@ pub struct CertificateFiles {
     pub key_file: PathBuf,
 }
 
-/// Why files are no certificate.
+/// Why the certificate files cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("`{path}` cannot be read as PEM")]
@@ -51,8 +51,8 @@ impl CertificateFiles {
 }
 
 impl Identity {
-    /// As [`Identity::server_config`], with the files' certificate for clients that name a host.
-    /// Those of Rialto name none: they know a part by its SPIFFE ID.
+    /// Like [`Identity::server_config`], but presents the files' certificate to clients that send
+    /// SNI. Rialto's own clients send none and verify the SPIFFE ID.
     pub fn sni_server_config(
         &self,
         files: CertificateFiles,

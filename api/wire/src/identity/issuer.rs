@@ -1,7 +1,7 @@
-//! The issuer of a trust domain: its own certificate, and the certificates that it signs.
+//! The CA of a trust domain: creates its own certificate and signs leaf certificates.
 //!
-//! In a running federation only the bridge holds issuer keys. The code is here because every
-//! package's tests need certificates, and so that X.509 has one home.
+//! In a running federation only the control plane holds CA keys. The code is here because every
+//! package's tests need certificates, and to keep X.509 in one place.
 
 use std::time::Duration;
 
@@ -48,7 +48,7 @@ pub enum Error {
 /// 16 random bytes for a certificate's serial number (RFC 5280, 4.1.2.2: unique, positive).
 pub type Serial = [u8; 16];
 
-/// The issuer of one trust domain; its certificate is the domain's anchor.
+/// The CA of one trust domain. Its certificate is the domain's trust anchor.
 pub struct Issuer {
     anchor: TrustAnchor,
     not_before: Timestamp,
@@ -57,7 +57,7 @@ pub struct Issuer {
 }
 
 impl Issuer {
-    /// A new self-signed issuer for `domain`, with a new key.
+    /// Creates a self-signed CA for `domain` with a new key.
     pub fn create(domain: &TrustDomain, serial: Serial, now: Timestamp) -> Result<Self, Error> {
         let failed = |source| Error::Sign { subject: domain.to_string(), source };
         let key = KeyPair::generate().map_err(Error::Key)?;
@@ -97,12 +97,12 @@ impl Issuer {
         self.anchor.domain()
     }
 
-    /// The certificate (DER): the anchor of the trust domain.
+    /// The CA certificate (DER).
     pub fn certificate(&self) -> &[u8] {
         self.anchor.der()
     }
 
-    /// The key (PKCS #8, DER). A secret: it leaves memory only sealed.
+    /// The private key (PKCS #8, DER). It must be sealed before it leaves memory.
     pub fn key(&self) -> Vec<u8> {
         self.key.serialize_der()
     }
@@ -111,10 +111,11 @@ impl Issuer {
         self.not_after
     }
 
-    /// Certifies that the key of `csr` is `id`'s: leaf first, then this issuer.
+    /// Issues a certificate for `id` to the key in `csr`. Returns the leaf, then the CA
+    /// certificate.
     ///
-    /// Nothing of the request but its key is read; names, usages and validity are ours. The leaf
-    /// never outlives its issuer.
+    /// Only the key is read from the request; the CA sets names, usages and validity. The leaf
+    /// never outlives the CA.
     pub fn sign(
         &self,
         csr: &[u8],
@@ -170,11 +171,11 @@ fn as_ca(
     Ok(params)
 }
 
-/// Validity is always stated: rcgen's default is 1975 to 4096.
+/// Always sets the validity, because rcgen's default is 1975 to 4096.
 fn params(mut serial: Serial, now: Timestamp, not_after: Timestamp) -> CertificateParams {
     let time =
         |at: Timestamp| rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(at.unix_ms / 1000);
-    // Positive and never zero, whatever was drawn.
+    // Make the random serial positive and non-zero.
     serial[0] = serial[0] & 0x7f | 0x40;
     let skew_ms = u64::try_from(limits::CLOCK_SKEW_MAX.as_millis()).unwrap_or(u64::MAX);
     let mut params = CertificateParams::default();
@@ -189,7 +190,7 @@ fn uri(text: &str) -> Result<Vec<SanType>, rcgen::Error> {
     Ok(vec![SanType::URI(text.try_into()?)])
 }
 
-/// The key of a request whose signature proves that the sender holds it.
+/// Returns the request's key after verifying that it signed the request.
 fn request_key(csr: &[u8]) -> Result<rcgen::SubjectPublicKeyInfo, Error> {
     if csr.len() > limits::CSR_BYTES_MAX {
         return Err(Error::RequestTooLarge);

@@ -10,8 +10,8 @@ use super::svid::{self, Svid};
 #[error("cannot make a new key")]
 pub struct Error(#[source] rcgen::Error);
 
-/// A new ECDSA P-256 key and the request for a certificate to it. The key stays in here until the
-/// certificate has come.
+/// A new ECDSA P-256 key and its certificate signing request. Holds the key until the certificate
+/// arrives.
 pub struct KeyRequest {
     key: PrivatePkcs8KeyDer<'static>,
     csr: Vec<u8>,
@@ -21,7 +21,7 @@ impl KeyRequest {
     pub fn new() -> Result<Self, Error> {
         let key = KeyPair::generate().map_err(Error)?;
         let mut params = CertificateParams::default();
-        // The signer decides every name; a request with none cannot be misread as a wish.
+        // The signer sets every name, so the request contains none.
         params.distinguished_name = DistinguishedName::new();
         let csr = params.serialize_request(&key).map_err(Error)?;
         let key = PrivatePkcs8KeyDer::from(key.serialize_der());
@@ -33,7 +33,7 @@ impl KeyRequest {
         &self.csr
     }
 
-    /// Joins the key with the chain that the signer answered: leaf first, then its issuer.
+    /// Combines the key with the issued chain: the leaf, then its CA.
     pub fn into_svid(self, chain: Vec<Vec<u8>>) -> Result<Svid, svid::Error> {
         let chain = chain.into_iter().map(CertificateDer::from).collect();
         Svid::new(chain, self.key)

@@ -1,7 +1,7 @@
-//! Whether a peer's certificate is believed, and for which identity.
+//! Verifies a peer's certificate and extracts its identity.
 //!
-//! A leaf must be signed directly by an anchor of the trust domain that it names. There are no
-//! intermediates: issuers have path length 0, and certificates beside the leaf are not used.
+//! A leaf must be signed directly by a trust anchor of the domain that it names. There are no
+//! intermediates: CAs have path length 0, and other certificates in the chain are not used.
 
 use std::error::Error as StdError;
 use std::fmt;
@@ -59,7 +59,7 @@ pub enum Error {
     Unexpected { id: SpiffeId, expected: String },
 }
 
-/// rustls and quinn tell why a handshake failed by the cause in this form, which operators read.
+/// rustls and quinn print the cause of a failed handshake with `Debug`, and operators read it.
 impl fmt::Debug for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
@@ -119,7 +119,7 @@ impl Error {
     }
 }
 
-/// What a leaf certificate claims, after its form was checked.
+/// The claims of a well-formed leaf certificate.
 #[derive(Debug, Clone)]
 pub(super) struct Leaf {
     pub(super) id: SpiffeId,
@@ -167,7 +167,7 @@ impl Leaf {
     }
 }
 
-/// The identity that `chain` proves at `now`, if `bundle` vouches for it and it is `expected`.
+/// Returns the identity in `chain` if `bundle` trusts it at `now` and it matches `expected`.
 pub fn verify(
     chain: &[CertificateDer<'_>],
     bundle: &TrustBundle,
@@ -196,8 +196,8 @@ pub fn verify(
     Err(refused)
 }
 
-/// The identity that `chain` proves if a CA with one of the `fingerprints`, which must be in the
-/// chain itself, signed it. For a first contact, which knows no bundle yet.
+/// Like [`verify`], but trusts a CA in the chain itself that has one of the `fingerprints`. Used
+/// for the first contact, before there is a bundle.
 pub fn verify_pinned(
     chain: &[CertificateDer<'_>],
     fingerprints: &[Fingerprint],
@@ -215,7 +215,7 @@ pub fn verify_pinned(
     verify(chain, &bundle, expected, now)
 }
 
-/// The identity in a chain that a handshake of ours has verified already.
+/// Returns the identity in an already verified chain.
 pub fn peer_identity(chain: &[CertificateDer<'_>]) -> Result<SpiffeId, Error> {
     Leaf::from_chain(chain).map(|leaf| leaf.id)
 }
@@ -225,7 +225,7 @@ pub fn validity(chain: &[CertificateDer<'_>]) -> Result<Validity, Error> {
     Leaf::from_chain(chain).map(|leaf| leaf.validity())
 }
 
-/// When the certificate of a verified chain ends.
+/// When the certificate of a verified chain expires.
 pub fn not_after(chain: &[CertificateDer<'_>]) -> Result<Timestamp, Error> {
     Leaf::from_chain(chain).map(|leaf| leaf.not_after)
 }

@@ -10,7 +10,7 @@ pub(super) fn write(label: &str, der: &[u8], out: &mut String) {
     let text = STANDARD.encode(der);
     let _ = writeln!(out, "-----BEGIN {label}-----");
     for line in text.as_bytes().chunks(64) {
-        // Base64 is ASCII, so that any cut is a character border.
+        // Base64 is ASCII, so every split is on a character boundary.
         out.push_str(&String::from_utf8_lossy(line));
         out.push('\n');
     }

@@ -1,8 +1,9 @@
-//! The control plane's CA certificates, vouched for by the administrator's token.
+//! Serves and verifies the control plane's CA certificates, authenticated by the administrator's
+//! token.
 //!
-//! A client that has only that token fetches them from a node's admin port, in plain HTTP. It
-//! checks the proof, and can then use the REST API over TLS without showing the token to an
-//! impostor. New nodes of a group and backup jobs begin this way.
+//! A client that has only that token fetches them from a node's admin port over plain HTTP and
+//! verifies the MAC. It can then use the REST API over TLS without revealing the token to an
+//! impostor. New nodes of a group and backup jobs start this way.
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::hmac;
@@ -12,7 +13,7 @@ use super::TrustBundle;
 use crate::digest::{hex, sha256};
 use crate::web::{self, ExternalServer};
 
-/// Where a node's admin port serves a [`Proof`].
+/// The admin path that serves an [`AnchorProof`].
 pub const PATH: &str = "/anchors";
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,8 +34,8 @@ pub enum Error {
 }
 
 impl AnchorProof {
-    /// `token_hash` is the SHA-256 of the administrator's token, in hex: nodes store only that.
-    /// `nonce` keeps a proof from before a rotation from being shown again.
+    /// `token_hash` is the SHA-256 of the administrator's token in hex, which is all that nodes
+    /// store. `nonce` prevents the replay of a proof from before a rotation.
     pub fn new(anchors: String, token_hash: &str, nonce: &str) -> Self {
         let key = hmac::Key::new(hmac::HMAC_SHA256, token_hash.as_bytes());
         let mac =

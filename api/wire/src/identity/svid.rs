@@ -1,4 +1,4 @@
-//! A part's own certificate and key.
+//! A component's own certificate and key (X.509-SVID).
 
 use std::path::Path;
 use std::sync::Arc;
@@ -27,13 +27,14 @@ pub enum Error {
 }
 
 impl Error {
-    /// Whether there is no file, which is normal before the part has joined.
+    /// Whether the file is missing, which is normal before the component has joined.
     pub fn is_not_found(&self) -> bool {
         matches!(self, Self::File(error) if error.is_not_found())
     }
 }
 
-/// An X.509-SVID with its key: exactly one SPIFFE ID, fit to be client and server.
+/// An X.509-SVID with its key. It has exactly one SPIFFE ID and is valid for both clients and
+/// servers.
 pub struct Svid {
     leaf: peer::Leaf,
     key: PrivatePkcs8KeyDer<'static>,
@@ -41,8 +42,8 @@ pub struct Svid {
 }
 
 impl Svid {
-    /// Checks the leaf's form and that the key is the leaf's. Validity in time is the peer's
-    /// business: an expired SVID can still be loaded, and is then renewed or refused.
+    /// Checks that the leaf is well-formed and matches the key. Only peers check expiry: an expired
+    /// SVID still loads, and is then renewed or refused.
     pub fn new(
         chain: Vec<CertificateDer<'static>>,
         key: PrivatePkcs8KeyDer<'static>,
@@ -75,17 +76,17 @@ impl Svid {
         self.leaf.validity()
     }
 
-    /// When to ask for the next one.
+    /// When to renew the certificate.
     pub fn renew_at(&self) -> Timestamp {
         self.validity().renew_at()
     }
 
-    /// Whether nobody believes it any more, `grace` after its end.
+    /// Whether the certificate expired more than `grace` ago, so that no peer trusts it.
     pub fn is_past_grace(&self, now: Timestamp, grace: Duration) -> bool {
         now > self.leaf.not_after.plus(grace)
     }
 
-    /// Writes key and chain into one private file, so that the two always fit.
+    /// Writes the key and the chain into one private file, so that they always match.
     pub fn store(&self, path: &Path) -> Result<(), Error> {
         let mut text = String::new();
         pem::write("PRIVATE KEY", self.key.secret_pkcs8_der(), &mut text);

@@ -18,16 +18,16 @@ use rustls::{
 
 use super::{ExpectedPeer, Fingerprint, Identity, crypto, peer};
 
-/// The name that TLS asks a client to give. It is never sent and never checked: the peer's SPIFFE
-/// ID decides.
+/// The server name that the TLS API requires. It is never sent or checked; the peer's SPIFFE ID
+/// decides.
 pub const SERVER_NAME: &str = "rialto.invalid";
 
-/// Which clients a server lets in.
+/// A server's client authentication policy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ClientAuth {
-    /// Only who proves an identity that is expected.
+    /// Clients must present a matching certificate.
     Required(ExpectedPeer),
-    /// Also who presents no certificate, as nobody; what is presented must be as expected.
+    /// Clients may be anonymous, but a certificate that is presented must match.
     Optional(ExpectedPeer),
 }
 
@@ -47,7 +47,7 @@ impl Identity {
         finish_client(config, alpn)
     }
 
-    /// A server that presents our certificate and lets `clients` in.
+    /// A server that presents our certificate and authenticates clients as `clients` says.
     pub fn server_config(&self, clients: ClientAuth, alpn: &[&[u8]]) -> ServerConfig {
         let verifier = ClientVerifier { identity: self.clone(), clients };
         let mut config = ServerConfig::builder_with_provider(crypto::provider().clone())
@@ -56,15 +56,15 @@ impl Identity {
             .with_client_cert_verifier(Arc::new(verifier))
             .with_cert_resolver(Arc::new(self.clone()));
         config.alpn_protocols = alpn.iter().map(|name| name.to_vec()).collect();
-        // A resumed session calls no verifier: it would outlive a withdrawn trust.
+        // A resumed session skips the verifier, so it would outlive revoked trust.
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
         config
     }
 }
 
-/// A client without certificate that accepts the server whose CA has one of these fingerprints:
-/// the redemption of a join token, the first certificate of a gateway from its agent.
+/// An anonymous client that accepts a server whose CA has one of these fingerprints. Used to redeem
+/// a join token and to get a gateway's first certificate from its agent.
 pub fn pinned_client_config(
     fingerprints: Vec<Fingerprint>,
     expected: ExpectedPeer,

@@ -10,7 +10,7 @@ use super::Fingerprint;
 
 const PREFIX: &str = "rialto1.";
 
-/// Why a text is not a join token. The text itself is a secret and never repeated.
+/// Why a text is not a join token. The errors never quote the text, which is a secret.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("a join token has at most {} characters", limits::JOIN_TOKEN_CHARS_MAX)]
@@ -25,7 +25,7 @@ pub enum Error {
     Field { field: &'static str, expected: &'static str },
 }
 
-/// The text of `token`. A secret: shown once, to who asked for it.
+/// Encodes `token`. The text is a secret and is shown once, to the requester.
 pub fn encode(token: &JoinToken) -> String {
     let json = serde_json::to_vec(token).expect("a token has no map and no failing field");
     format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(json))

@@ -1,4 +1,4 @@
-//! What a leaf and an anchor are both read by.
+//! X.509 parsing shared by leaf certificates and trust anchors.
 
 use rialto_types::id::Timestamp;
 use x509_parser::certificate::X509Certificate;
@@ -6,7 +6,7 @@ use x509_parser::error::X509Error;
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::FromDer;
 
-/// One certificate and nothing behind it; else what is wrong with the bytes.
+/// Decodes exactly one certificate and rejects trailing bytes.
 pub(super) fn decode(der: &[u8]) -> Result<X509Certificate<'_>, &'static str> {
     match X509Certificate::from_der(der) {
         Ok(([], x509)) => Ok(x509),
@@ -18,7 +18,7 @@ pub(super) fn decode(der: &[u8]) -> Result<X509Certificate<'_>, &'static str> {
 pub(super) fn uri_names<'a>(x509: &'a X509Certificate<'_>) -> Result<Vec<&'a str>, X509Error> {
     let Some(names) = x509.subject_alternative_name()? else { return Ok(Vec::new()) };
     let names = &names.value.general_names;
-    // A URI that cannot be decoded counts as one to somebody else's parser.
+    // Another parser might count an undecodable name as a URI.
     if names.iter().any(|name| matches!(name, GeneralName::Invalid(..))) {
         return Err(X509Error::InvalidExtensions);
     }

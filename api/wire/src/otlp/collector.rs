@@ -1,4 +1,4 @@
-//! Which collector, as settings say it.
+//! The configuration of an OTLP collector.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -20,11 +20,11 @@ pub struct OtlpCollector {
     pub path_prefix: String,
     #[serde(default)]
     pub compression: Compression,
-    /// A file with what the collector asks to be sent, a token for example, as lines of
-    /// `NAME: VALUE`. Read anew for each batch.
+    /// A file with request headers, such as a token, as lines of `NAME: VALUE`. It is read for each
+    /// batch.
     #[serde(default)]
     pub headers_file: Option<PathBuf>,
-    /// Certificates, in PEM, of those who vouch for a collector by TLS; the machine's by default.
+    /// CA certificates in PEM for verifying the collector. Defaults to the system's.
     #[serde(default)]
     pub ca_file: Option<PathBuf>,
 }
@@ -81,7 +81,7 @@ pub enum CollectorAddress {
 pub struct InvalidCollectorAddress(String);
 
 impl CollectorAddress {
-    /// Of OTLP over gRPC.
+    /// The default port of OTLP over gRPC.
     const PORT: u16 = 4317;
 }
 

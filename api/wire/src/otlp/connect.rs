@@ -1,5 +1,4 @@
-//! The connection to a collector: plain, or by TLS as the public web has it. Collectors have no
-//! identity of ours.
+//! Connects to a collector, in plaintext or with ordinary TLS. Collectors have no Rialto identity.
 
 use hyper_util::rt::TokioIo;
 use socket2::SockRef;
@@ -16,7 +15,7 @@ trait CollectorIo: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> CollectorIo for T {}
 
-/// It connects at its first call and again after each loss.
+/// Returns a channel that connects lazily and reconnects after a failure.
 pub(super) fn channel(collector: &OtlpCollector) -> Result<Channel, web::Error> {
     let (host, port) = match &collector.endpoint {
         CollectorAddress::Unix(path) => return Ok(transport::connect_local(path.clone())),
@@ -34,7 +33,7 @@ pub(super) fn channel(collector: &OtlpCollector) -> Result<Channel, web::Error> 
         let (address, secure) = (address.clone(), secure.clone());
         async move {
             let stream = TcpStream::connect(address).await?;
-            // Servers of gRPC end connections that ping often; the kernel can tell as well.
+            // gRPC servers close connections that ping often, so let the kernel detect a dead peer.
             SockRef::from(&stream).set_tcp_user_timeout(Some(limits::OTLP_RETRY_TIME_MAX))?;
             let stream: Box<dyn CollectorIo> = match secure {
                 None => Box::new(stream),

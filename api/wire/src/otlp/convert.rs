@@ -1,4 +1,4 @@
-//! Records as the protocol has them.
+//! Converts records to OTLP messages.
 
 use super::generated::opentelemetry::proto;
 use super::record::{
@@ -24,7 +24,7 @@ pub(super) fn resource(source: &OtlpResource) -> Resource {
 }
 
 impl OtlpResource {
-    /// Gateways of two clusters may have one name.
+    /// Includes the cluster, because gateways of two clusters may have the same name.
     fn instance(&self) -> String {
         match &self.cluster {
             Some(cluster) => format!("{cluster}/{}", self.id),
@@ -52,7 +52,7 @@ pub(super) fn span(span: OtlpSpan) -> proto::trace::v1::Span {
     let remote = if is_remote { SpanFlags::ContextIsRemoteMask as u32 } else { 0 };
     proto::trace::v1::Span {
         flags: u32::from(span.flags) | SpanFlags::ContextHasIsRemoteMask as u32 | remote,
-        // A part of a list would be another state.
+        // Drop an oversized trace state, because truncating it would change its meaning.
         trace_state: if truncate(&span.state) == span.state { span.state } else { String::new() },
         trace_id: span.trace.to_be_bytes().into(),
         span_id: span.id.to_be_bytes().into(),

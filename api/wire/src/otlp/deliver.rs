@@ -1,4 +1,4 @@
-//! The task that gathers records and brings them to the collector.
+//! The task that batches records and sends them to the collector.
 
 use prost::Message;
 use tokio::sync::mpsc::Receiver;
@@ -24,11 +24,11 @@ pub(super) struct ExportTask {
     resource: Resource,
     scope: InstrumentationScope,
     exported: ExportMetrics,
-    /// Whether the last call was answered well: only changes are logged.
+    /// Whether the last export succeeded. Only changes are logged.
     is_healthy: bool,
 }
 
-/// Records on their way.
+/// Records to export together.
 #[derive(Default)]
 struct ExportBatch {
     spans: Vec<Span>,
@@ -47,7 +47,8 @@ impl ExportBatch {
         self.spans.len().max(self.logs.len()) >= limits::OTLP_BATCH_MAX
     }
 
-    /// Takes what comes within a moment; whether nothing else will come.
+    /// Fills the batch until it is full or its delay has passed. Returns `true` if the queue has
+    /// closed.
     async fn fill(&mut self, queue: &mut Receiver<Records>) -> bool {
         let Some(first) = queue.recv().await else { return true };
         self.add(first);
@@ -80,7 +81,7 @@ impl ExportTask {
         }
     }
 
-    /// Until nobody can send any more, or `end`; then what is queued is brought as well.
+    /// Runs until all senders are dropped or `end` is cancelled, then flushes the queue.
     pub(super) async fn run(mut self, mut queue: Receiver<Records>, end: CancellationToken) {
         let mut batch = ExportBatch::default();
         loop {
@@ -129,8 +130,7 @@ impl ExportTask {
         self.record_result(LOGS.name, count, refused);
     }
 
-    /// Sends until there is an answer or a refusal, for as long as is worth it. Nobody waits for a
-    /// collector that is away when the process ends.
+    /// Sends a message, retrying transient failures up to a time limit. Stops retrying at shutdown.
     async fn send_with_retry<M, R>(
         &self,
         signal: Signal,
@@ -163,7 +163,8 @@ impl ExportTask {
         }
     }
 
-    /// `refused` is how many the collector did not want of a batch that it took.
+    /// Counts and logs the result. `refused` is how many records of an accepted batch the collector
+    /// rejected.
     fn record_result(
         &mut self,
         signal: &'static str,

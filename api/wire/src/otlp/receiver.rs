@@ -1,4 +1,4 @@
-//! A collector inside of this process, for tests: it keeps what it is sent.
+//! An in-process collector for tests, which stores what it receives.
 
 use std::io;
 use std::net::SocketAddr;
@@ -21,7 +21,7 @@ use proto::collector::trace::v1::{ExportTraceServiceRequest, ExportTraceServiceR
 use proto::common::v1::{AnyValue, KeyValue, any_value};
 use proto::resource::v1::Resource;
 
-/// Ends with its handle.
+/// The collector stops when this is dropped.
 #[derive(Debug)]
 pub struct TestCollector {
     pub address: SocketAddr,
@@ -32,16 +32,16 @@ pub struct TestCollector {
 /// A span or a log record, as text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReceivedRecord {
-    /// Of a span its name, of a record its text.
+    /// A span's name or a log record's text.
     pub name: String,
-    /// In hexadecimal digits, as all ids; empty if there is none.
+    /// In hexadecimal, like all ids; empty if there is none.
     pub trace: String,
     pub span: String,
     pub parent: String,
     /// `SPAN_KIND_SERVER`, or a record's event.
     pub kind: String,
     pub failure: Option<String>,
-    /// Those of the sender first.
+    /// The resource's attributes come first.
     pub attributes: Vec<(String, String)>,
 }
 
@@ -55,7 +55,7 @@ impl ReceivedRecord {
 #[derive(Debug, Clone, Default)]
 struct Received {
     records: Arc<Mutex<Vec<ReceivedRecord>>>,
-    /// What senders state beside their messages.
+    /// The `authorization` headers received.
     headers: Arc<Mutex<Vec<String>>>,
     count: watch::Sender<usize>,
 }
@@ -76,7 +76,7 @@ impl TestCollector {
         Ok(Self { address, received, task })
     }
 
-    /// All that was told, once it is so much.
+    /// Waits until `count` records have arrived, and returns all of them.
     pub async fn records(&self, count: usize) -> Vec<ReceivedRecord> {
         let mut counted = self.received.count.subscribe();
         counted.wait_for(|len| *len >= count).await.expect("the sender is in `self`");

@@ -1,10 +1,10 @@
-//! What is sent, in our own terms.
+//! Rialto's own types for spans and log records.
 
 use rialto_types::id::{ClusterName, InstanceId};
 
 use crate::limits;
 
-/// Names as OpenTelemetry's conventions have them, `rialto.*` for what those do not know.
+/// Keys follow OpenTelemetry's semantic conventions, with `rialto.*` for the rest.
 pub type Attributes = Vec<(&'static str, Value)>;
 
 #[derive(Debug, Clone, PartialEq)]
@@ -38,22 +38,22 @@ impl From<u32> for Value {
     }
 }
 
-/// What is kept of a text: many records may have to wait for a collector.
+/// Truncates a text, because many records may be queued for the collector.
 pub fn truncate(text: &str) -> &str {
     &text[..text.floor_char_boundary(limits::OTLP_TEXT_BYTES_MAX)]
 }
 
-/// Who sends.
+/// The component that sends the records (the OpenTelemetry resource).
 #[derive(Debug, Clone)]
 pub struct OtlpResource {
     /// `rialto-gateway`, for example.
     pub component: &'static str,
     pub id: InstanceId,
-    /// None for members of the control plane.
+    /// `None` for control plane nodes.
     pub cluster: Option<ClusterName>,
 }
 
-/// Work with a beginning and an end.
+/// A finished span.
 #[derive(Debug, Clone, PartialEq)]
 pub struct OtlpSpan {
     pub trace: u128,
@@ -73,18 +73,18 @@ pub struct OtlpSpan {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OtlpSpanKind {
-    /// Serves who asked.
+    /// Handles an incoming request.
     Server,
-    /// Asks somebody else.
+    /// Makes an outgoing request.
     Client,
 }
 
-/// Something that happened.
+/// A log record.
 #[derive(Debug, Clone, PartialEq)]
 pub struct OtlpLog {
     pub unix_ns: u64,
     pub severity: Severity,
-    /// Which kind of event; records of one have the same attributes.
+    /// The event name. Records of one event have the same attributes.
     pub event: &'static str,
     pub text: String,
     pub attributes: Attributes,
@@ -98,7 +98,7 @@ pub enum Severity {
     Warn,
 }
 
-/// What is queued at once.
+/// Records that are queued together.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Records {
     Spans(Vec<OtlpSpan>),

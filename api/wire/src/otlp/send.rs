@@ -1,4 +1,4 @@
-//! One export request to a collector, over gRPC or HTTP, and whether to repeat it.
+//! Sends one export request over gRPC or HTTP, and decides whether a failure is retryable.
 
 use std::error::Error as _;
 use std::io::Write as _;
@@ -34,7 +34,7 @@ pub(super) const TRACES: Signal = Signal {
 pub(super) const LOGS: Signal =
     Signal { name: "logs", method: "/opentelemetry.proto.collector.logs.v1.LogsService/Export" };
 
-/// Why a request was not taken.
+/// Why an export request failed.
 #[derive(Debug)]
 pub(super) struct ExportFailure {
     pub(super) error: String,
@@ -153,7 +153,7 @@ pub(super) fn retry(status: &Status) -> ExportRetry {
         Code::DataLoss,
     ];
     let delay = retry_delay(status.details());
-    // Only a status that was made here, for a connection that broke, has a source.
+    // Only a locally created status, for a broken connection, has a source.
     let is_retryable = RETRYABLE.contains(&status.code())
         || status.source().is_some()
         || (status.code() == Code::ResourceExhausted && delay.is_some());

@@ -1,4 +1,5 @@
-//! Everything besides resources: tokens, drain, shift, history, status, explanations, traffic.
+//! Handlers for everything but resources: tokens, drain, shift, history, status, explain and
+//! traffic.
 
 use std::sync::Arc;
 
@@ -26,7 +27,7 @@ use super::response::{self, ApiError, Principal};
 pub(super) type HandlerResult = Result<Response, ApiError>;
 pub(super) type JsonBody<T> = Result<Json<T>, JsonRejection>;
 
-/// `NAME:VERB`, the last segment of an action's path.
+/// Splits the last path segment of an action, `NAME:VERB`.
 pub(super) fn action<'a>(segment: &'a str, verbs: &[&str]) -> Result<(&'a str, &'a str), ApiError> {
     let split = segment.rsplit_once(':').filter(|(_, verb)| verbs.contains(verb));
     split.ok_or_else(|| {

@@ -1,4 +1,4 @@
-//! Faults on demand: started and stopped.
+//! Handlers that start and stop fault injection.
 
 use std::sync::Arc;
 

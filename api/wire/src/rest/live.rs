@@ -1,4 +1,4 @@
-//! The live stream: several views on one connection, each sent at once and whenever it changed.
+//! The live stream: several views on one connection, each sent immediately and whenever it changes.
 
 use std::sync::Arc;
 
@@ -18,21 +18,21 @@ use super::ControlPlane;
 use super::response::{ApiError, Principal};
 use super::views::{RenderedView, parse};
 
-/// A view to follow, under the name by which it was asked for.
+/// A subscribed view, with the name by which the client requested it.
 #[derive(Debug, Clone)]
 pub struct Topic {
     pub name: Arc<str>,
     pub query: view::ViewQuery,
 }
 
-/// What one topic has to tell.
+/// An update of one topic.
 #[derive(Debug, Clone)]
 pub struct LiveEvent {
     pub name: Arc<str>,
     pub result: Result<Arc<RenderedView>, Box<Problem>>,
 }
 
-/// What the description says of the parameters; `view` comes several times.
+/// The stream's query parameters. `view` may be repeated.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[expect(dead_code, reason = "read as pairs, because one name comes several times")]
 pub(super) struct LiveQuery {

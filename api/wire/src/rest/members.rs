@@ -1,4 +1,4 @@
-//! Members of the control plane that go, their upgrade, and a copy of what they all hold.
+//! Handlers for node removal, upgrades, token replacement and backups.
 
 use std::sync::Arc;
 
@@ -43,7 +43,7 @@ pub(super) async fn finish_upgrade<C: ControlPlane>(
     Ok(Json(control_plane.finish_upgrade(query.context(caller)).await?).into_response())
 }
 
-/// A browser, which may run what others wrote, could lock everybody out.
+/// Requires a token: a browser may run untrusted scripts, which could lock everyone out.
 pub(super) async fn replace_token<C: ControlPlane>(
     State(control_plane): State<Arc<C>>,
     caller: Principal,
@@ -57,7 +57,7 @@ pub(super) async fn replace_token<C: ControlPlane>(
     Ok(Json(control_plane.replace_token(json(body)?, query.context(caller)).await?).into_response())
 }
 
-/// It holds every key: a browser, which may run what others wrote, gets none.
+/// Requires a token: a backup holds every key, and a browser may run untrusted scripts.
 pub(super) async fn backup<C: ControlPlane>(
     State(control_plane): State<Arc<C>>,
     caller: Principal,

@@ -21,7 +21,7 @@ use crate::limits;
 
 type ObjectResult = Result<Response, ApiError>;
 
-/// The key that a path names; a path segment that is no name cannot exist.
+/// Parses the key in a path. An invalid name is reported as not found.
 fn key(kind: Kind, namespace: Option<String>, name: &str) -> Result<Key, ApiError> {
     let not_found =
         |error: rialto_types::id::Error| ApiError(Problem::new(Code::NotFound, error.to_string()));
@@ -64,7 +64,7 @@ pub(super) async fn get<C: ControlPlane>(
     Ok(response::object(&document, &headers))
 }
 
-/// A write's parts besides its path.
+/// The inputs of a write besides its path and body.
 pub(super) struct WriteRequest {
     pub(super) caller: Principal,
     pub(super) query: WriteQuery,
@@ -127,8 +127,8 @@ async fn put_keeping_drain<C: ControlPlane>(
     }
 }
 
-/// What must hold of the object. `If-Match: *` asks that it exists: as it is now, because the log
-/// knows no other way to say so.
+/// Returns the write's precondition. `If-Match: *` becomes a match on the current version, because
+/// the Raft log has no precondition for mere existence.
 async fn precondition<C: ControlPlane>(
     key: &Key,
     control_plane: &C,

@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 use super::response::{ApiError, Principal};
 use super::{PageRequest, WriteContext};
 
-/// Query parameters that refuse what they do not know, as a problem.
+/// A query extractor that rejects invalid and unknown parameters with a problem.
 pub(super) struct StrictQuery<T>(pub(super) T);
 
 impl<T: DeserializeOwned, S: Sync> FromRequestParts<S> for StrictQuery<T> {
@@ -32,7 +32,7 @@ pub(super) struct ListQuery {
     /// Items of one page, 1 to 500; 100 by default.
     #[schemars(range(min = 1, max = limits::REST_PAGE_MAX))]
     pub(super) limit: Option<usize>,
-    /// What the page before handed out.
+    /// The `continue` token of the previous page.
     #[serde(rename = "continue")]
     pub(super) continue_token: Option<String>,
     /// Only this namespace.
@@ -64,9 +64,9 @@ impl ListQuery {
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub(super) struct WriteQuery {
-    /// `server`: say what would happen, and store nothing.
+    /// `server`: return the result without storing it.
     pub(super) dry_run: Option<DryRun>,
-    /// Why; kept in the history.
+    /// The reason for the change, recorded in the history.
     pub(super) reason: Option<String>,
 }
 

@@ -1,4 +1,4 @@
-//! The body of a request: taken whole, within its size and its time, before a handler looks at it.
+//! Buffers a request's body, within size and time limits, before the handler runs.
 
 use std::error::Error as _;
 
@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use super::response::ApiError;
 
-/// Lets a request through with its whole body, or says what is wrong with it.
+/// Middleware that buffers the body or returns a problem.
 pub(super) async fn buffer_body(request: Request, next: Next) -> Response {
     let version = request.version();
     let (parts, body) = request.into_parts();
@@ -35,7 +35,7 @@ pub(super) async fn buffer_body(request: Request, next: Next) -> Response {
         }
     };
     let mut response = ApiError(problem).into_response();
-    // What is left of the body is not waited for. HTTP/2 gives up the stream alone.
+    // Do not wait for the rest of the body. HTTP/2 resets only the stream.
     if version < Version::HTTP_2 {
         response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     }

@@ -1,4 +1,4 @@
-//! How answers and refusals look on the wire.
+//! Encodes responses and errors, and handles ETags and the authenticated principal.
 
 use axum::extract::FromRequestParts;
 use axum::extract::rejection::JsonRejection;
@@ -54,14 +54,14 @@ impl IntoResponse for ApiError {
     }
 }
 
-/// Who asks, as authentication found.
+/// The authenticated caller.
 #[derive(Debug, Clone)]
 pub(super) struct Principal {
     pub(super) actor: String,
     pub(super) auth: AuthMethod,
 }
 
-/// How a caller proved who it is.
+/// How a caller authenticated.
 #[derive(Debug, Clone)]
 pub(super) enum AuthMethod {
     Token,
@@ -69,8 +69,8 @@ pub(super) enum AuthMethod {
 }
 
 impl Principal {
-    /// Resolves when what was opened by this caller must end: a stream outlives no session. Whoever
-    /// follows it then asks again and learns that it must sign in.
+    /// Resolves when the caller's session expires or is signed out, so that no stream outlives it.
+    /// The client then reconnects and learns that it must sign in.
     pub(super) fn session_ended<C: ControlPlane>(
         self,
         control_plane: &C,
@@ -96,8 +96,8 @@ impl<S: Sync> FromRequestParts<S> for Principal {
     }
 }
 
-/// An object with its strong ETag, or only that it is as the caller has it. That cannot be said of
-/// one with a status: what is observed changes without a new revision.
+/// Returns an object with its strong ETag, or 304 if the caller has that version. An object with a
+/// status never gets 304, because its status changes without a new revision.
 pub(super) fn object(document: &Document, headers: &HeaderMap) -> Response {
     let Some(tag) = tag(document) else { return Json(document).into_response() };
     let is_cached = document.status.is_none()
@@ -110,7 +110,7 @@ pub(super) fn object(document: &Document, headers: &HeaderMap) -> Response {
     response
 }
 
-/// The revision of what people wrote.
+/// The ETag: the revision of the desired state.
 fn tag(document: &Document) -> Option<String> {
     document.metadata.resource_version.map(|version| version.to_string())
 }

@@ -1,4 +1,4 @@
-//! Rollouts: begun, steered and listed.
+//! Handlers that start, control and list rollouts.
 
 use std::sync::Arc;
 

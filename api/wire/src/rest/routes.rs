@@ -1,4 +1,4 @@
-//! Every route, stated once: the handler, and what OpenAPI says of it.
+//! Declares every route once, with its handler and its OpenAPI description.
 
 use std::sync::{Arc, LazyLock};
 
@@ -40,9 +40,9 @@ use crate::openapi::{ApiOperation, BodySchema, Method, OpenApiBuilder};
 
 /// Routes under `/api/v1`, with their description.
 pub(super) struct ApiRoutes<C> {
-    /// For those who show who they are.
+    /// Routes that require authentication.
     protected: Router<Arc<C>>,
-    /// For everybody.
+    /// Routes that do not.
     public: Router<Arc<C>>,
     document: OpenApiBuilder,
 }
@@ -54,7 +54,7 @@ impl<C: ControlPlane> ApiRoutes<C> {
         self
     }
 
-    /// For a method that an added handler has, too.
+    /// Describes another method of a handler that is already added.
     fn describe(mut self, description: ApiOperation) -> Self {
         self.document.add(description);
         self
@@ -522,7 +522,7 @@ fn view_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
         )
 }
 
-/// Stands in where only the description is wanted.
+/// The type parameter to use when only the description is needed.
 enum NoControlPlane {}
 
 mod stub;

@@ -1,4 +1,4 @@
-//! The listener of the REST API: plain on loopback, TLS elsewhere, bounded.
+//! The REST listener: plain HTTP on loopback, TLS elsewhere, with a connection limit.
 
 use std::collections::VecDeque;
 use std::future::Future;
@@ -24,7 +24,7 @@ use tokio_util::sync::CancellationToken;
 use super::session::RestPeer;
 use crate::listener::stop_accepting;
 
-/// Serves until `stop`; then answers those who came, within a bound, and nobody else.
+/// Serves until `stop`, then drains existing connections within a time limit.
 pub async fn serve(
     listener: TcpListener,
     router: Router,
@@ -156,7 +156,7 @@ impl RestConnection {
         let service = TowerToHyperService::new(service);
         let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
         let ended = tokio::select! {
-            // First, as what was sent before the stop must be seen before it counts.
+            // Poll the connection first, so that requests sent before the stop are seen.
             biased;
             ended = connection.as_mut() => ended,
             () = stop.cancelled() => {
@@ -172,7 +172,7 @@ impl RestConnection {
         }
     }
 
-    /// What a client does before its first request; a stop leaves it a moment for that.
+    /// Limits a step before the first request to `limit`, or to a short grace period after a stop.
     async fn with_deadline<T>(&self, limit: Duration, step: impl Future<Output = T>) -> Option<T> {
         let late = async {
             self.stop.cancelled().await;

@@ -1,7 +1,8 @@
-//! Sessions of browsers: the sealed cookie, what a write by it must show, signing in and out.
+//! Browser sessions: the sealed cookie, CSRF protection, and signing in and out.
 //!
-//! A cookie goes with every request, wherever that came from. So a write must also show what only
-//! the page knows (`X-Rialto-CSRF`), and must not come from a page of another origin.
+//! Browsers send the cookie with every request, whatever its origin. A write must therefore also
+//! carry a value that only the web UI knows (`X-Rialto-CSRF`), and must not come from another
+//! origin.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
@@ -24,7 +25,7 @@ use super::response::{ApiError, AuthMethod, Principal};
 const COOKIE_NAME: &str = "rialto_session";
 const CSRF_HEADER: &str = "x-rialto-csrf";
 
-/// Where a request comes from.
+/// The connection that a request arrived on.
 #[derive(Debug, Clone, Copy)]
 pub struct RestPeer {
     pub address: IpAddr,
@@ -55,7 +56,7 @@ pub(super) fn cookie(headers: &HeaderMap) -> Option<&str> {
     sealed.next().filter(|sealed| sealed.len() <= limits::SESSION_COOKIE_BYTES_MAX)
 }
 
-/// Refuses a write by cookie that the page itself did not make.
+/// Rejects a cookie-authenticated write that did not come from the web UI.
 pub(super) fn check_origin(
     session: &BrowserSession,
     headers: &HeaderMap,
@@ -121,8 +122,8 @@ pub(super) async fn get(
     }
 }
 
-/// The cookie goes from this browser even if the members cannot be told now; then the answer is
-/// the problem.
+/// Clears the cookie even if the sign-out cannot be replicated now. The response is then that
+/// error.
 pub(super) async fn sign_out<C: ControlPlane>(
     State(control_plane): State<Arc<C>>,
     caller: Principal,
@@ -156,7 +157,8 @@ pub(super) async fn create_code<C: ControlPlane>(
     Ok((StatusCode::CREATED, Json(code)).into_response())
 }
 
-/// Not `Secure` on a plain connection: browsers would not keep it, and it stays on the machine.
+/// Omits `DotClient` on a plain connection, which is on loopback, because browsers would drop the
+/// cookie.
 fn cookie_text(sealed: &str, seconds: u64, peer: RestPeer) -> String {
     let secure = if peer.is_encrypted { "; Secure" } else { "" };
     format!("{COOKIE_NAME}={sealed}; HttpOnly; SameSite=Strict; Path=/; Max-Age={seconds}{secure}")

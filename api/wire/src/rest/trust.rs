@@ -1,5 +1,5 @@
-//! Rotation of CAs and of the sealing key. A browser may run what others wrote, so these need a
-//! token.
+//! Handlers that rotate CAs and the sealing key. They require a token, because a browser may run
+//! untrusted scripts.
 
 use std::sync::Arc;
 

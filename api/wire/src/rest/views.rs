@@ -1,4 +1,5 @@
-//! The page's views: each has a path of its own, and all can be followed on one stream.
+//! Handlers for the web UI's views. Each has its own path, and all are available on the live
+//! stream.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::{Arc, OnceLock};
@@ -19,7 +20,7 @@ use super::ControlPlane;
 use super::query::StrictQuery;
 use super::response::ApiError;
 
-/// A view as JSON, made once for all who ask for it.
+/// A view encoded as JSON once and shared by all clients.
 #[derive(Debug)]
 pub struct RenderedView {
     json: Bytes,
@@ -36,7 +37,7 @@ impl RenderedView {
         &self.json
     }
 
-    /// Stands for the view without its ages: two that differ only in ages have the same.
+    /// A hash of the view that ignores its age fields.
     pub fn fingerprint(&self) -> u64 {
         *self.fingerprint.get_or_init(|| {
             let value: Value = serde_json::from_slice(&self.json).unwrap_or_default();
@@ -128,7 +129,7 @@ pub(super) async fn changes<C: ControlPlane>(
     respond(control_plane, view::ViewQuery::Changes(query)).await
 }
 
-/// The query that a view's path with its parameters says: what stands behind `/api/v1/views/`.
+/// Parses a view's path and query, relative to `/api/v1/views/`.
 pub(super) fn parse(text: &str) -> Result<view::ViewQuery, Problem> {
     let unknown = || {
         let shown: String = text.chars().take(limits::ERROR_TEXT_CHARS_MAX).collect();

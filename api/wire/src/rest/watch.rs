@@ -1,7 +1,7 @@
-//! Watches: server-sent events `put`, `delete`, `bookmark`, `reset`.
+//! Watches as server-sent events: `put`, `delete`, `bookmark` and `reset`.
 //!
-//! Only a bookmark has an id, its revision: everything up to it has come. A watch that resumed from
-//! the revision of a single object would miss what was to come before it.
+//! Only a bookmark has an id, its revision, and everything up to it has been sent. Resuming from a
+//! single object's revision could miss earlier events.
 
 use crate::limits;
 use axum::http::HeaderMap;
@@ -17,7 +17,7 @@ use super::ControlPlane;
 use super::query::ListQuery;
 use super::response::{ApiError, Principal};
 
-/// What the API's description says of the stream.
+/// The stream's OpenAPI description.
 pub(super) const EVENTS: &str = "\
 With `watch=true`. `put` has an object as it is, `delete` the key of one that is gone; several \
 changes of one object in quick succession come as one event with the last of them. `bookmark` has \

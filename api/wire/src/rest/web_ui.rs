@@ -1,8 +1,8 @@
-//! The web page: files that the binary carries, compressed where the build did so, with a content
-//! security policy and a nonce of its own in every answer.
+//! Serves the web UI's embedded files, precompressed where available, with a content security
+//! policy and a fresh nonce for each document.
 //!
-//! `index.html` answers every path that names no file, because the page keeps its state in the
-//! URL. What is under `assets/` has a hash in its name and is kept for good.
+//! Every path that names no file gets `index.html`, because the UI keeps its state in the URL.
+//! Files under `assets/` have a hash in their name and are cached forever.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ use rialto_types::error::{Code, Problem};
 
 use super::response::ApiError;
 
-/// Stands in `index.html` wherever the nonce belongs.
+/// The placeholder for the nonce in `index.html`.
 const NONCE_PLACEHOLDER: &str = "__RIALTO_NONCE__";
 
 const INDEX: &str = "index.html";
@@ -28,7 +28,7 @@ const INDEX: &str = "index.html";
 const NOT_BUILT: &str = "This binary has no page: run `make build`, which builds ui/ first, and \
                          start the bridge again. The API is under /api/v1.\n";
 
-/// The page's files.
+/// The web UI's files.
 #[derive(Debug, Clone, Default)]
 pub struct WebUi {
     files: BTreeMap<String, Bytes>,
@@ -75,7 +75,7 @@ impl WebUi {
         self.files.iter().map(|(path, bytes)| (path.as_str(), bytes.as_ref()))
     }
 
-    /// What a request that no route of the API takes gets.
+    /// Serves a request that matches no API route.
     pub(super) fn serve(&self, request: &Request) -> Response {
         let path = request.uri().path();
         let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
@@ -122,8 +122,7 @@ fn unknown(path: &str, hint: &str) -> Response {
     ApiError(Problem::new(Code::PathUnknown, detail).with_hint(hint)).into_response()
 }
 
-/// The page's document with a nonce that was never used before, so that a script that an attacker
-/// brings in does not run.
+/// Serves `index.html` with a fresh nonce, so that injected scripts do not run.
 fn document(index: &Bytes) -> Response {
     let mut random = [0; 16];
     if aws_lc_rs::rand::fill(&mut random).is_err() {

@@ -1,4 +1,4 @@
-//! Parts of deltas in, whole snapshots out. Pure.
+//! Assembles snapshots from chunked deltas. Pure.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use rialto_types::snapshot::{Access, Snapshot};
 
 use crate::grpc::{Delta, Entry, EntryName};
 
-/// Why a delta is not taken. The stream starts afresh; what is served stays.
+/// Why a delta is rejected. The stream restarts, and the current snapshot stays in use.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DeltaError {
     #[error("a delta came without a revision")]
@@ -21,18 +21,19 @@ pub enum DeltaError {
     Entry(String),
 }
 
-/// A whole snapshot, and what in it could not be read.
+/// A complete snapshot, and the entries that could not be decoded.
 #[derive(Debug)]
 pub struct AssembledSnapshot {
     pub snapshot: Snapshot,
-    /// What led to it from the one before, in one part.
+    /// The delta from the previous snapshot, as one chunk.
     pub delta: Delta,
     /// Access entries that could not be read: their services are denied. To be reported as a
     /// refusal although the rest is served.
     pub unreadable: Vec<String>,
 }
 
-/// The entries held, as received and as decoded; a delta costs what it holds.
+/// Holds the current entries, both encoded and decoded. Applying a delta costs time proportional to
+/// its size.
 #[derive(Debug, Default)]
 pub struct Assembler {
     current: AssemblerState,
@@ -55,7 +56,7 @@ struct PartialDelta {
 }
 
 impl Assembler {
-    /// Starts from what the disk kept.
+    /// Starts from the entries persisted on disk.
     pub fn restore(
         revision: Revision,
         entries: Vec<Entry>,
@@ -75,23 +76,24 @@ impl Assembler {
         &self.current.snapshot
     }
 
-    /// What to tell the bridge, so that it sends only the rest.
+    /// The names and hashes of the current entries, so that the control plane sends only the rest.
     pub fn entry_hashes(&self) -> Vec<EntryName> {
         let name = |entry: &Entry| EntryName { name: entry.name.clone(), hash: entry.hash.clone() };
         self.current.entries.values().map(name).collect()
     }
 
-    /// Everything that is held, as one delta for whoever has nothing.
+    /// Returns all current entries, which convert into a full delta.
     pub fn encoded(&self) -> EncodedSnapshot {
         EncodedSnapshot { revision: self.revision(), entries: self.current.entries.clone() }
     }
 
-    /// Forgets a delta whose stream broke before its last part.
+    /// Discards a delta whose stream broke before its last chunk.
     pub fn discard_pending(&mut self) {
         self.pending = None;
     }
 
-    /// Takes one part; the last one yields the snapshot. A refusal leaves what is held untouched.
+    /// Adds one chunk; the last one yields the snapshot. An error leaves the current snapshot
+    /// unchanged.
     pub fn receive(&mut self, chunk: Delta) -> Result<Option<AssembledSnapshot>, DeltaError> {
         let revision: Revision = chunk.revision.ok_or(DeltaError::NoRevision)?.into();
         if revision < self.revision() {
@@ -160,7 +162,7 @@ impl AssemblerState {
     }
 }
 
-/// A snapshot as it was received, at the price of a pointer.
+/// A snapshot's entries as received. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct EncodedSnapshot {
     revision: Revision,

@@ -1,11 +1,10 @@
-//! How long to wait before a stream is tried again.
+//! Exponential backoff for reconnecting streams.
 
 use std::time::Duration;
 
 use crate::limits::{RECONNECT_BACKOFF_MAX, RECONNECT_BACKOFF_MIN};
 
-/// Waits between attempts: doubling, bounded, with jitter so that a thousand parts do not return
-/// in the same instant.
+/// Capped exponential backoff, with jitter so that a thousand components do not reconnect at once.
 #[derive(Debug, Clone)]
 pub struct Backoff {
     next: Duration,
@@ -18,7 +17,7 @@ impl Default for Backoff {
 }
 
 impl Backoff {
-    /// The next wait; `draw` spreads it over half to all of the step.
+    /// Returns the next delay. The random `draw` places it between half and all of the step.
     pub fn next(&mut self, draw: u64) -> Duration {
         let step = self.next;
         self.next = (step * 2).min(RECONNECT_BACKOFF_MAX);
@@ -26,7 +25,7 @@ impl Backoff {
         Duration::from_millis(half_ms + draw % half_ms)
     }
 
-    /// After a success the next failure waits short again.
+    /// Returns to the minimum delay, after a success.
     pub fn reset(&mut self) {
         *self = Self::default();
     }

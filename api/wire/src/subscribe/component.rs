@@ -1,4 +1,5 @@
-//! What a gateway and a DNS proxy do alike from their first certificate on.
+//! The background tasks that gateways and DNS proxies share: subscriptions, certificate renewal and
+//! rejoining.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -21,22 +22,22 @@ use crate::enroll::{self, BootstrapSource, IdentityDir, PeerAddresses};
 use crate::identity::{ExpectedPeer, Identity};
 use crate::{limits, transport};
 
-/// A part that has joined.
+/// A gateway or DNS proxy that has its identity.
 pub struct JoinedComponent {
     pub identity: Identity,
     pub contacts: PeerAddresses,
-    /// Who issues another certificate if the agent no longer accepts this one.
+    /// Where to get a new certificate if the agent no longer accepts this one.
     pub bootstrap: BootstrapSource,
-    /// Where the identity is kept.
+    /// Where the identity is stored.
     pub identity_dir: IdentityDir,
-    /// Where the last good documents are kept.
+    /// Where the last good documents are persisted.
     pub data_dir: PathBuf,
-    /// The local table that is in service since the start.
+    /// The local table restored at startup.
     pub table: Option<Arc<LocalTable>>,
     /// Where other clusters reach a gateway's tunnel, and where over TCP if that is elsewhere.
     pub advertise: Option<SocketAddr>,
     pub advertise_tcp: Option<SocketAddr>,
-    /// How the subscriptions stand.
+    /// The status of the two subscriptions.
     pub snapshot: watch::Sender<SubscriptionStatus>,
     pub agent: watch::Sender<bool>,
 }
@@ -48,8 +49,8 @@ impl fmt::Debug for JoinedComponent {
 }
 
 impl JoinedComponent {
-    /// Follows the bridge and the agent, and renews the certificate. Each task runs for ever; of
-    /// one that ends, the name says which it was. What is returned says good-bye in the end.
+    /// Spawns the subscriptions and certificate renewal. Each task runs forever, and returns its
+    /// name if it exits. Use the result to notify the control plane at shutdown.
     pub fn start<R: ConfigHandler>(
         self,
         receiver: &Arc<R>,
@@ -61,7 +62,7 @@ impl JoinedComponent {
         let first = rand::random_range(0..limits::MEMBERS_MAX);
         let bridges =
             ControlPlaneNodes::new(identity.clone(), dir.clone(), contacts.clone(), first);
-        // The channel connects by itself, to the next address after each loss.
+        // The channel connects lazily and moves to the next address after each failure.
         let local = transport::connect(contacts.agent.iter().cloned().collect(), &identity, agent);
         let (renewing, channel) = (local.clone(), local);
         let dial: Dial = Arc::new(move || std::future::ready(Ok(channel.clone())).boxed());
@@ -96,8 +97,8 @@ impl JoinedComponent {
     }
 }
 
-/// While the control plane does not answer, looks for it where the agent does: it may have been
-/// restored at another address, or have replaced its CA while this component did not run.
+/// While the control plane is unreachable, adopts the addresses and CAs that the agent reports. The
+/// control plane may have been restored elsewhere, or rotated its CA while this component was down.
 async fn rediscover(
     link: AgentLink,
     snapshot: watch::Receiver<SubscriptionStatus>,
@@ -113,8 +114,8 @@ async fn rediscover(
     }
 }
 
-/// An agent that has joined again may have another CA, which neither side knows of the other. The
-/// way to a first certificate still works then.
+/// Bootstraps again while the agent is unreachable. An agent that rejoined may have a new CA, so
+/// that neither side trusts the other, but the first-certificate path still works.
 async fn rejoin(link: AgentLink, source: BootstrapSource, identity: Identity, dir: IdentityDir) {
     let Some((role, id)) = identity.id().as_component() else {
         return std::future::pending().await;

@@ -1,4 +1,4 @@
-//! The last good document of a subscription on disk: two generations, each with a checksum.
+//! Persists a subscription's last good document: two generations, each with a checksum.
 
 use std::fs;
 use std::io::Write;
@@ -6,14 +6,14 @@ use std::path::{Path, PathBuf};
 
 use crate::digest::sha256;
 
-/// Why nothing could be kept.
+/// Why a document could not be persisted.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("could not write `{path}`; is the disk full, or the folder not ours?")]
     Write { path: PathBuf, source: std::io::Error },
 }
 
-/// Keeps one document as `NAME.good`, and the one before as `NAME.before`.
+/// Stores one document as `NAME.good`, and the previous one as `NAME.before`.
 #[derive(Debug, Clone)]
 pub struct DiskCache {
     current: PathBuf,
@@ -27,7 +27,8 @@ impl DiskCache {
         Self { current: path("good"), previous: path("before"), temp: path("new") }
     }
 
-    /// Written aside, flushed, renamed: a crash leaves a whole document, old or new.
+    /// Writes a temporary file, syncs it and renames it, so that a crash leaves a complete old or
+    /// new document.
     pub fn store(&self, document: &[u8]) -> Result<(), Error> {
         let written = self.write_temp(document);
         written.map_err(|source| Error::Write { path: self.temp.clone(), source })?;
@@ -49,8 +50,7 @@ impl DiskCache {
         file.sync_data()
     }
 
-    /// The newest document whose checksum holds, then the one before; what does not hold is
-    /// reported and passed over.
+    /// Returns the generations with a valid checksum, newest first. Logs and skips damaged ones.
     pub fn load(&self) -> Vec<Vec<u8>> {
         let read = |path: &PathBuf| {
             let bytes = fs::read(path).ok()?;

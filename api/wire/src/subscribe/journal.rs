@@ -1,12 +1,12 @@
-//! The last good snapshot on disk: a whole one, and the deltas that came since.
+//! Persists the last good snapshot as a full base plus a journal of later deltas.
 //!
 //! ```text
-//! snapshot.good   as `disk` writes it: the whole one
-//! snapshot.more   | length 4 | hash of what stands before and of the delta 32 | delta | ...
+//! snapshot.good   the base, as `disk` writes it
+//! snapshot.more   | length 4 | hash of the previous hash and the delta 32 | delta | ...
 //! ```
 //!
-//! The first hash counts in the whole document: deltas that belong to another one fit nothing and
-//! are passed over, and so is whatever follows one that was cut short.
+//! The hash chain starts from the base. Deltas that belong to another base do not match and are
+//! skipped, as is everything after a truncated delta.
 
 use std::fs::File;
 use std::io::Write;
@@ -19,7 +19,7 @@ use crate::limits::SNAPSHOT_JOURNAL_BYTES_MIN;
 const LENGTH: usize = 4;
 const HASH: usize = 32;
 
-/// One delta costs its own bytes; a whole snapshot is written when as many came since the last.
+/// Appends deltas, and rewrites the base once they add up to its size.
 #[derive(Debug)]
 pub(super) struct Journal {
     disk: DiskCache,
@@ -36,7 +36,7 @@ struct JournalFile {
     bytes_max: usize,
 }
 
-/// A whole document and the deltas to take after it.
+/// A base document and the deltas to apply to it.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct JournalContents {
     pub(super) base: Vec<u8>,
@@ -49,7 +49,7 @@ impl Journal {
         Self { disk: DiskCache::new(dir, name), path, open: None }
     }
 
-    /// What can be served, the newest first.
+    /// Returns the usable generations, newest first.
     pub(super) fn load(&self) -> Vec<JournalContents> {
         let more = std::fs::read(&self.path).unwrap_or_default();
         let documents = self.disk.load().into_iter();
@@ -58,7 +58,7 @@ impl Journal {
         documents.map(contents).collect()
     }
 
-    /// Durable on return. `whole` is asked for when it is time to begin anew.
+    /// Stores a delta durably. Calls `base` instead when the journal must start over.
     pub(super) fn store(
         &mut self,
         delta: &[u8],
@@ -78,7 +78,7 @@ impl Journal {
         Ok(())
     }
 
-    /// An empty file that a loss of power leaves in its folder.
+    /// Creates an empty journal and syncs its directory, so that it survives a power loss.
     fn create(&self) -> std::io::Result<File> {
         let file = File::create(&self.path)?;
         if let Some(dir) = self.path.parent() {

@@ -1,4 +1,4 @@
-//! Follows the bridge's snapshot stream, for ever, with the last good snapshot on disk.
+//! Subscribes to the control plane's snapshot stream and persists the last good snapshot.
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -28,15 +28,15 @@ use crate::heartbeat::{HeartbeatTick, HeartbeatTimer};
 
 const SNAPSHOT: &str = "snapshot";
 
-/// Makes one connection to some bridge member, mutually authenticated.
+/// Opens a mutually authenticated channel.
 pub type Dial = Arc<dyn Fn() -> BoxFuture<'static, Result<Channel, Problem>> + Send + Sync>;
 
-/// What a subscription needs.
+/// The configuration of a snapshot subscription.
 #[derive(Clone)]
 pub struct Config {
-    /// The way to the members; it is told when there are others.
+    /// The control plane nodes, which heartbeats keep up to date.
     pub bridges: ControlPlaneNodes,
-    /// Where the last good snapshot is kept.
+    /// Where the last good snapshot is persisted.
     pub dir: PathBuf,
     pub agent: AgentLink,
 }
@@ -47,7 +47,7 @@ impl std::fmt::Debug for Config {
     }
 }
 
-/// How the subscription stands; for `/readyz`, metrics and logs.
+/// The subscription's status, for `/readyz`, metrics and logs.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct SubscriptionStatus {
     /// Whether a stream is open.
@@ -56,13 +56,13 @@ pub struct SubscriptionStatus {
     pub revision: Option<Revision>,
     /// Whether what is in service came from disk and was not confirmed since.
     pub from_disk: bool,
-    /// When the bridge was last heard.
+    /// When the last message from the control plane arrived.
     pub last_seen: Option<tokio::time::Instant>,
     /// Why the newest revision was not taken, or the last stream ended.
     pub problem: Option<String>,
 }
 
-/// Serves from disk at once, then follows the stream until the future is dropped.
+/// Applies the snapshot on disk, then subscribes until the future is dropped.
 pub async fn watch_snapshot<R: ConfigHandler>(
     config: Config,
     receiver: Arc<R>,
@@ -126,7 +126,7 @@ fn lock(journal: &Mutex<Journal>) -> MutexGuard<'_, Journal> {
     journal.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The whole snapshot with as many of its deltas as can be read.
+/// Rebuilds the snapshot from the base and as many deltas as can be read.
 fn replay(stored: &JournalContents) -> Option<(Assembler, AssembledSnapshot)> {
     let delta = Delta::decode(stored.base.as_slice()).ok()?;
     let (mut assembly, mut assembled) =
@@ -211,7 +211,7 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
                     self.handle_heartbeat(&heartbeat, assembly).await;
                     Ok(())
                 }
-                // A newer bridge says something that this release does not know.
+                // An unknown message from a newer control plane.
                 None => Ok(()),
             };
             if let Err(reason) = handled {
@@ -225,7 +225,8 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
         Heartbeat { trust, agent_lost, ..Heartbeat::default() }
     }
 
-    /// Without them the gateway goes on with what it has, and then with an equal part.
+    /// Without valid shares, the gateway keeps its current ones and later falls back to an equal
+    /// split.
     fn handle_shares(&self, shares: &[u8]) {
         match serde_json::from_slice(shares) {
             Ok(shares) => self.receiver.apply_shares(&shares),
@@ -294,12 +295,12 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
         self.bridges.identity().expect_trust(&heartbeat.trust);
         let is_served = self.state.borrow().revision == Some(assembly.revision());
         if is_served && self.bridges.identity().disk_errors().has(SNAPSHOT) {
-            // After a failure the journal takes the whole, and no delta.
+            // After a failure the journal rewrites the base and ignores the delta.
             self.persist(Vec::new(), assembly).await;
         }
     }
 
-    /// Answers in a task of its own, bounded by the stream's life: its sender then fails.
+    /// Responds from a separate task. Its send fails once the stream has ended.
     fn explain(
         &self,
         question: crate::grpc::ExplainQuestion,
@@ -327,7 +328,7 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
 
 type SnapshotStream = (mpsc::Sender<SubscriberMessage>, Streaming<BridgeMessage>);
 
-/// Opens the stream and says what is held already.
+/// Opens the stream and announces the current entries.
 async fn open(channel: Channel, assembly: &Assembler) -> Result<SnapshotStream, String> {
     let (sender, outgoing) = mpsc::channel(limits::SUBSCRIBER_QUEUE);
     let addresses = assembly.snapshot().assigned_addresses();

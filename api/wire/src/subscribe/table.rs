@@ -1,4 +1,4 @@
-//! Follows the agent's local table, for ever, with the last good table on disk.
+//! Subscribes to the agent's local table and persists the last good table.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -24,14 +24,14 @@ use crate::grpc::{Heartbeat, LocalHello, LocalMessage, Table, TablePosition};
 use crate::heartbeat::{HeartbeatTick, HeartbeatTimer};
 use crate::identity::{self, Identity};
 
-/// What a subscription to the local table needs.
+/// The configuration of a local table subscription.
 #[derive(Clone)]
 pub struct TableConfig {
     /// Makes one connection to the cluster's agent.
     pub dial: Dial,
-    /// Whose end is told before it comes.
+    /// The identity whose warnings, such as upcoming expiry, are reported to the agent.
     pub identity: Identity,
-    /// Where the last good table is kept.
+    /// Where the last good table is persisted.
     pub dir: PathBuf,
     /// A gateway's UDP address as other clusters see it; `None` for DNS proxies.
     pub advertise: Option<SocketAddr>,
@@ -40,12 +40,12 @@ pub struct TableConfig {
     pub link: AgentLink,
 }
 
-/// What the connection to the agent has shown; clones share it.
+/// The state of the connection to the agent, shared by clones.
 #[derive(Debug, Clone, Default)]
 pub struct AgentLink {
     /// Since when there is no connection.
     down_since: watch::Sender<Option<Instant>>,
-    /// The agent's last one, which says where it reaches the control plane and with which CAs.
+    /// The agent's last heartbeat, with its control plane addresses and CAs.
     heartbeat: watch::Sender<Heartbeat>,
 }
 
@@ -56,7 +56,7 @@ impl AgentLink {
     }
 
     pub(super) async fn reconnected(&self) {
-        // The sender is our own.
+        // Cannot fail, because `self` holds the sender.
         let _ = self.down_since.subscribe().wait_for(Option::is_none).await;
     }
 
@@ -64,7 +64,7 @@ impl AgentLink {
         self.heartbeat.subscribe()
     }
 
-    /// Whether it was up before.
+    /// Marks the connection as down, and returns whether it was up.
     fn set_down(&self) -> bool {
         self.down_since.send_if_modified(|since| {
             let was_up = since.is_none();
@@ -80,7 +80,7 @@ impl std::fmt::Debug for TableConfig {
     }
 }
 
-/// Follows the stream until the future is dropped. `held` is what is in service; the sender says
+/// Subscribes until the future is dropped. `current` is the table in use; `connected` publishes
 /// whether the agent is connected.
 pub async fn watch_table<R: ConfigHandler>(
     config: TableConfig,
@@ -133,8 +133,8 @@ fn position(current: &CurrentTable) -> (u64, u64) {
     current.as_ref().map_or((0, 0), |table| (table.epoch, table.revision))
 }
 
-/// Puts the table that `folder` keeps into service, if there is one. To be done before a snapshot
-/// that is kept is served: it says what to listen for, and the table where that leads.
+/// Applies the table persisted in `dir`, if any. Call this before serving a persisted snapshot: the
+/// snapshot opens listeners, and the table has their endpoints.
 pub async fn restore_table<R: ConfigHandler>(dir: &Path, receiver: &R) -> Option<Arc<LocalTable>> {
     let disk = DiskCache::new(dir, "local");
     let stored = tokio::task::spawn_blocking(move || disk.load()).await.unwrap_or_default();
@@ -149,7 +149,7 @@ pub async fn restore_table<R: ConfigHandler>(dir: &Path, receiver: &R) -> Option
     None
 }
 
-/// Keeps the newest table on disk, the first one at once; says if it cannot.
+/// Persists the latest table, the first one immediately, and records write errors.
 async fn persist(
     disk: DiskCache,
     mut tables: watch::Receiver<CurrentTable>,
@@ -170,7 +170,7 @@ async fn persist(
 
 struct TableSession<'a, R> {
     config: &'a TableConfig,
-    /// What is to be kept on disk.
+    /// Sends tables to the task that persists them.
     to_persist: &'a watch::Sender<CurrentTable>,
     receiver: &'a Arc<R>,
     connected: &'a watch::Sender<bool>,
@@ -281,7 +281,7 @@ impl<R: ConfigHandler> TableSession<'_, R> {
     }
 }
 
-/// The next findings; never, for a part that has none to tell.
+/// Waits for new findings. Never resolves for a component that has none.
 async fn next(findings: &mut Option<watch::Receiver<Vec<Finding>>>) -> Vec<Finding> {
     if let Some(findings) = findings
         && findings.changed().await.is_ok()
@@ -291,7 +291,7 @@ async fn next(findings: &mut Option<watch::Receiver<Vec<Finding>>>) -> Vec<Findi
     std::future::pending().await
 }
 
-/// What the agent is told for people.
+/// The findings last sent to the agent.
 #[derive(Debug, Default)]
 struct FindingReporter {
     findings: Vec<Finding>,
@@ -305,7 +305,7 @@ impl FindingReporter {
         send(sender, ToAgent::Findings(bytes.into())).await
     }
 
-    /// A sign of life, or the news.
+    /// Sends a heartbeat, or the findings if the warnings changed.
     async fn heartbeat(
         &mut self,
         sender: &mpsc::Sender<LocalMessage>,

@@ -1,4 +1,4 @@
-//! The dialling side.
+//! The gRPC client side: lazy channels over mutual TLS or Unix sockets.
 
 use std::io;
 use std::path::PathBuf;
@@ -25,7 +25,7 @@ use super::ALPN;
 use crate::identity::tls::{SERVER_NAME, pinned_client_config};
 use crate::identity::{ExpectedPeer, Fingerprint, Identity, peer};
 
-/// Why there is no connection.
+/// Why connecting failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("there is no address to connect to")]
@@ -43,7 +43,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// The failure to connect behind another error, if it is one: then nothing was sent.
+    /// Finds a connect error in another error's source chain. If there is one, nothing was sent.
     pub fn find<'a>(error: &'a (dyn std::error::Error + 'static)) -> Option<&'a Self> {
         let mut next = Some(error);
         while let Some(error) = next {
@@ -56,8 +56,8 @@ impl Error {
     }
 }
 
-/// A channel to whichever of `addresses` (`HOST:PORT`) answers first in turn and proves to be
-/// `expected`. It connects at its first call and again after each loss, then with the next address.
+/// Returns a channel to the first of `addresses` (`HOST:PORT`) that responds and matches
+/// `expected`. It connects lazily, and reconnects to the next address after a failure.
 pub fn connect(addresses: Vec<String>, identity: &Identity, expected: ExpectedPeer) -> Channel {
     channel(addresses, identity.client_config(expected, &[ALPN]))
 }
@@ -125,7 +125,7 @@ impl Dialer {
                 .unwrap_or_else(|_| Err(Error::Timeout { address: address.clone(), within }))
             {
                 Ok(stream) => {
-                    // Who is lost later is tried last: it is probably down.
+                    // If this connection is lost, try its address last: it is probably down.
                     self.next.store((at + 1) % count, Ordering::Relaxed);
                     return Ok(stream);
                 }

@@ -1,4 +1,4 @@
-//! The accepting side.
+//! The gRPC server side: accepts connections over mutual TLS or Unix sockets.
 
 use std::future::Future;
 use std::io;
@@ -27,11 +27,11 @@ use tracing::{debug, warn};
 use super::{ALPN, PeerIdentity, PeerUser};
 use crate::identity::{self, ClientAuth, ExpectedPeer, Identity, peer};
 
-/// Serves `routes` to `clients` until `shutdown`, then lets calls in flight end within
-/// `limits::SHUTDOWN_GRACE`. Every connection has ended when this returns.
+/// Serves `routes` to `clients` until `shutdown`, then gives calls in flight
+/// `limits::SHUTDOWN_GRACE` to finish. Every connection has ended when this returns.
 ///
-/// A connection is cut when its peer's certificate is believed no more, by its age or because its
-/// trust is withdrawn; a peer that renewed connects again.
+/// A connection is closed when its peer's certificate expires or is no longer trusted. A peer that
+/// has renewed reconnects.
 pub async fn serve(
     listener: TcpListener,
     identity: Identity,
@@ -71,7 +71,7 @@ pub async fn serve_local(listener: UnixListener, routes: Routes, shutdown: Cance
     run(accept, handle, shutdown.clone()).await;
 }
 
-/// Takes an address without listening yet: until then, connections to it are refused.
+/// Binds an address without listening, so connections to it are still refused.
 pub fn bind(address: SocketAddr) -> io::Result<TcpSocket> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
     socket.set_reuseaddr(true)?;
@@ -79,7 +79,7 @@ pub fn bind(address: SocketAddr) -> io::Result<TcpSocket> {
     Ok(socket)
 }
 
-/// Binds a Unix socket; removes the one that a dead process left, not that of a living one.
+/// Binds a Unix socket. Replaces a stale socket file, but fails if a process is listening on it.
 pub fn bind_local(path: &Path) -> io::Result<UnixListener> {
     match std::os::unix::net::UnixStream::connect(path) {
         Ok(_) => return Err(io::ErrorKind::AddrInUse.into()),
@@ -91,7 +91,7 @@ pub fn bind_local(path: &Path) -> io::Result<UnixListener> {
     UnixListener::bind(path)
 }
 
-/// Accepts within the bounds and owns every connection's task.
+/// Accepts connections within the limits and owns their tasks.
 async fn run<S, A, AF, H, HF>(accept: A, handle: H, shutdown: CancellationToken)
 where
     A: Fn() -> AF,
@@ -188,7 +188,7 @@ impl TlsServer {
         serve_http(stream, peer, self.routes, distrusted, self.shutdown).await;
     }
 
-    /// The verifiers have counted what they refused; the rest is counted here.
+    /// Counts the handshake failures that the verifiers did not count.
     fn count_failed_handshake(&self, error: &io::Error) {
         match peer::Error::find(error) {
             Some(peer::Error::NoCertificate) => self.identity.count_refusal("no_certificate"),
@@ -199,8 +199,8 @@ impl TlsServer {
     }
 }
 
-/// Ends when the peer that presented `chain` is no longer trusted, or has had its time
-/// without one.
+/// Resolves when `chain` is no longer trusted, or when an anonymous connection reaches its time
+/// limit.
 async fn trust_lost(
     identity: Identity,
     chain: Vec<CertificateDer<'static>>,
@@ -227,7 +227,7 @@ async fn trust_lost(
     }
 }
 
-/// Validity ends with the second that it names.
+/// A certificate is valid through the whole second of `not_after`.
 fn until(not_after: Timestamp, now: Timestamp) -> Duration {
     now.age(not_after) + Duration::from_secs(1)
 }

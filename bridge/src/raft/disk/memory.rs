@@ -1,4 +1,4 @@
-//! A disk in memory that can crash, fail and rot.
+//! An in-memory disk that simulates crashes, failed flushes and corruption.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -15,9 +15,9 @@ pub(in crate::raft) struct MemoryDisk {
 
 #[derive(Debug, Default)]
 struct MemoryFiles {
-    /// What the process sees.
+    /// The contents that the process reads.
     visible: BTreeMap<String, Vec<u8>>,
-    /// What a power cut leaves.
+    /// The contents that survive a power loss.
     durable: BTreeMap<String, Vec<u8>>,
     /// What was written since the last flush.
     dirty: Vec<(String, std::ops::Range<usize>)>,
@@ -40,7 +40,7 @@ impl MemoryDisk {
         }
     }
 
-    /// A power cut: of the sectors not flushed, those stay of which `keep` says so.
+    /// Simulates a power loss. `keep` decides which unflushed sectors survive.
     pub(in crate::raft) fn crash(&self, mut keep: impl FnMut(usize) -> bool) {
         let mut content = self.lock();
         let MemoryFiles { visible: seen, durable, .. } = &mut *content;
@@ -61,7 +61,7 @@ impl MemoryDisk {
         content.fails_next_sync = false;
     }
 
-    /// As Linux does it: what was written stays to be read, and is never tried again.
+    /// Fails the next flush as Linux does: the data stays readable but is never written again.
     pub(in crate::raft) fn fail_next_sync(&self) {
         self.lock().fails_next_sync = true;
     }
@@ -78,7 +78,7 @@ impl MemoryDisk {
         self.lock().visible[name].clone()
     }
 
-    /// Puts other bytes in place, as rot or an operator would.
+    /// Overwrites a file, as corruption or an operator would.
     pub(in crate::raft) fn replace(&self, name: &str, bytes: Vec<u8>) {
         let mut content = self.lock();
         content.visible.insert(name.to_owned(), bytes.clone());

@@ -1,24 +1,26 @@
-//! Frames: what one flush writes, laid out so that a torn write and a flipped bit look different.
+//! Log frames. One flush writes one frame, laid out so that a torn write can be told from
+//! corruption.
 //!
 //! ```text
 //! | magic 4 | flags 4 | length 4 | payload crc 4 | sequence 8 | header crc 4 | payload | end mark 4 | zeros |
 //! ^ multiple of SECTOR                                                                                ^ next
 //! ```
 //!
-//! A frame starts on a sector of its own, so no write touches a sector that holds acknowledged
-//! bytes. The file was full of zeros before, so a write that a crash cut short leaves a whole
-//! sector of zeros or a missing end mark, and a flipped bit leaves neither.
+//! Each frame starts on a new sector, so no write touches a sector with acknowledged bytes. The
+//! file is prefilled with zeros, so a torn write leaves a whole sector of zeros or a missing end
+//! mark. A flipped bit leaves neither.
 
-/// The unit in which a disk writes all or nothing.
+/// The unit of atomic disk writes.
 pub(super) const SECTOR: usize = 512;
 pub(super) const HEADER: usize = 28;
 
 const MAGIC: [u8; 4] = *b"RFRM";
 const END_MARK: [u8; 4] = *b"DONE";
-/// Set when the payload has a whole sector of zeros of its own: then only the end mark tells.
+/// Set if the payload itself contains a sector of zeros. Then only the end mark reveals a torn
+/// write.
 const FLAG_ZERO_SECTOR: u32 = 1;
 
-/// What stands at one position of a segment.
+/// The result of reading at one position of a segment.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum FrameRead<'a> {
     Frame {
@@ -48,7 +50,7 @@ pub(super) fn encode(sequence: u64, payload: &[u8]) -> Vec<u8> {
     frame[0..4].copy_from_slice(&MAGIC);
     let flags = if has_zero_sector(&frame[..end + END_MARK.len()]) { FLAG_ZERO_SECTOR } else { 0 };
     frame[4..8].copy_from_slice(&flags.to_le_bytes());
-    // Callers bound a frame by the segment, far below 4 GiB.
+    // The segment size limits a frame to far below 4 GiB.
     frame[8..12].copy_from_slice(&(payload.len() as u32).to_le_bytes());
     frame[12..16].copy_from_slice(&crc32fast::hash(payload).to_le_bytes());
     frame[16..24].copy_from_slice(&sequence.to_le_bytes());
@@ -57,7 +59,7 @@ pub(super) fn encode(sequence: u64, payload: &[u8]) -> Vec<u8> {
     frame
 }
 
-/// Judges `segment` at `position`, where the frame `sequence` is expected.
+/// Reads the frame at `position`, which must have the number `sequence`.
 pub(super) fn read(segment: &[u8], position: usize, sequence: u64) -> FrameRead<'_> {
     let rest = &segment[position..];
     if rest.len() < SECTOR {
@@ -93,7 +95,7 @@ pub(super) fn read(segment: &[u8], position: usize, sequence: u64) -> FrameRead<
     FrameRead::Damaged { offset: position, what: "the checksum of the last record is wrong" }
 }
 
-/// No header can be read: is this the end, a write cut short, or damage?
+/// Classifies an unreadable header as the end of the log, a torn write, or corruption.
 fn classify_bad_header(rest: &[u8], position: usize, sequence: u64) -> FrameRead<'_> {
     if is_zero(rest) {
         return FrameRead::End;
@@ -109,7 +111,7 @@ fn classify_bad_header(rest: &[u8], position: usize, sequence: u64) -> FrameRead
     FrameRead::Damaged { offset: position, what: "the header of the last record is damaged" }
 }
 
-/// Is there a good frame in `rest` that was written after the frame `sequence`?
+/// Whether `rest` has a valid frame that was written after the frame `sequence`.
 fn has_later_frame(rest: &[u8], sequence: u64) -> bool {
     rest.chunks(SECTOR).enumerate().any(|(index, sector)| {
         let Some(header) = FrameHeader::parse(sector) else { return false };
@@ -125,7 +127,7 @@ fn has_zero_sector(frame: &[u8]) -> bool {
     frame.chunks(SECTOR).any(is_zero)
 }
 
-/// By whole sectors, because most of a segment is zeros and all of it is looked at.
+/// Compares whole sectors for speed: most of a segment is zeros, and all of it is scanned.
 fn is_zero(bytes: &[u8]) -> bool {
     bytes.chunks(SECTOR).all(|sector| *sector == [0; SECTOR][..sector.len()])
 }

@@ -1,9 +1,9 @@
-//! Any bytes as what a disk holds, for fuzzing and for what fuzzing found.
+//! The fuzz target for the log's frame and record parsers, also used for regression tests.
 
 use super::frame::{self, FrameRead};
 use super::record::WalRecord;
 
-/// As a segment they are judged; as a payload they come back, and so do the records in it.
+/// Parses `bytes` as a segment, then checks that they round-trip as a payload and as records.
 pub fn records(bytes: &[u8]) {
     let _ = frame::read(bytes, 0, 1);
     let written = frame::encode(1, bytes);

@@ -3,7 +3,7 @@
 use protobuf::Message;
 use raft::eraftpb::{ConfState, Entry, HardState};
 
-/// A place in the log.
+/// The index and term of a log entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(in crate::raft) struct LogPosition {
     pub(in crate::raft) index: u64,
@@ -17,14 +17,14 @@ pub(in crate::raft) struct Membership {
     pub(in crate::raft) conf_state: ConfState,
 }
 
-/// A snapshot file is durable; entries up to `base` are not needed any more.
+/// Records that a snapshot file is durable, and that entries up to `base` can be deleted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(in crate::raft) struct SnapshotMark {
     pub(in crate::raft) snapshot: LogPosition,
     pub(in crate::raft) base: LogPosition,
 }
 
-/// Whose log this is, and how often it has been opened.
+/// The member that owns this log, and how many times it has opened it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(in crate::raft) struct LogOwner {
     pub(in crate::raft) member: u64,
@@ -67,7 +67,7 @@ impl WalRecord {
         payload.extend(body);
     }
 
-    /// All records of a payload whose checksum was right; `None` when a later version wrote it.
+    /// Decodes a payload with a valid checksum. Returns `None` if a newer version wrote it.
     pub(super) fn decode_all(mut payload: &[u8]) -> Option<Vec<WalRecord>> {
         let mut records = Vec::new();
         while !payload.is_empty() {

@@ -1,4 +1,4 @@
-//! Segment files: their names and headers, and the scan of all of them at a start.
+//! Segment files: their names and headers, and the scan at startup.
 
 use super::super::disk::Disk;
 use super::frame::{self, FrameRead, SECTOR};
@@ -21,7 +21,7 @@ impl Segment {
     }
 }
 
-/// All segments read; where and with which sequence the next frame goes.
+/// The result of reading all segments, with the position and sequence number of the next frame.
 #[derive(Debug)]
 pub(super) struct Scan {
     pub(super) recovered: Recovered,
@@ -39,7 +39,7 @@ pub(super) fn header(number: u64, first_sequence: u64, size: u64) -> Vec<u8> {
     header
 }
 
-/// `None` when there is no log, or only one whose making a crash interrupted.
+/// Returns `None` if there is no log, or if a crash interrupted its creation.
 pub(super) fn scan(disk: &mut dyn Disk) -> Result<Option<Scan>, Error> {
     let names = disk.list().map_err(|source| io_error(disk, "list", "", source))?;
     let mut numbers: Vec<u64> = names.iter().filter_map(|name| parse_name(name)).collect();
@@ -112,7 +112,7 @@ impl Scan {
                     self.zero_torn_write(disk, &name, position, &bytes)?;
                     break;
                 }
-                // The next segment was begun only after everything here was durable.
+                // A new segment is started only after the previous one is durable.
                 FrameRead::Torn => {
                     return Err(damaged(
                         position,
@@ -127,7 +127,7 @@ impl Scan {
         Ok(())
     }
 
-    /// Makes zeros of a write that never ended, or the next one could be taken for its rest.
+    /// Zeroes a torn write, so that its remains cannot be read as part of the next frame.
     fn zero_torn_write(
         &mut self,
         disk: &mut dyn Disk,

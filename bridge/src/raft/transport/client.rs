@@ -1,4 +1,4 @@
-//! Messages and snapshots to the peers over gRPC: one task and one bounded queue per peer.
+//! Sends messages and snapshots to peers over gRPC, with one task and one bounded queue per peer.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -24,10 +24,10 @@ use tonic::transport::Channel;
 use super::super::{MemberId, Raft};
 use super::{MEMBER_HEADER, Peers, Unreachable};
 
-/// A channel to a member, which connects at its first call; `None` while its address is not known.
+/// Returns a lazily connected channel to a member, or `None` if its address is unknown.
 pub type Dial = Arc<dyn Fn(MemberId) -> Option<Channel> + Send + Sync>;
 
-/// The peers of one member. Its tasks end with it.
+/// The gRPC transport to all peers. Dropping it aborts its tasks.
 pub struct GrpcPeers {
     raft: Raft,
     dial: Dial,
@@ -56,7 +56,7 @@ enum SendSnapshotError {
 }
 
 impl GrpcPeers {
-    /// To be called on the runtime that shall run the tasks.
+    /// Must be called on the runtime that will run the tasks.
     pub fn new(raft: Raft, dial: Dial) -> GrpcPeers {
         GrpcPeers { raft, dial, runtime: Handle::current(), tasks: Mutex::default() }
     }
@@ -105,7 +105,7 @@ impl fmt::Debug for GrpcPeers {
     }
 }
 
-/// The stream of messages to one peer, opened again whenever it breaks.
+/// The message stream to one peer. It reconnects after a failure.
 struct PeerStream {
     to: MemberId,
     raft: Raft,
@@ -134,7 +134,7 @@ impl PeerStream {
         }
     }
 
-    /// Ends without an error when there will be no more messages.
+    /// Returns `Ok` when the queue is closed.
     async fn stream(&mut self, channel: Channel, first: Bytes) -> Result<(), tonic::Status> {
         let (sender, messages) = mpsc::channel(RAFT_CONNECTION_QUEUE_MAX);
         let lost = |_| tonic::Status::unavailable("the stream is closed");
@@ -161,7 +161,7 @@ impl PeerStream {
         tracing::debug!(to = %self.to, reason, "a member cannot be reached");
         self.raft.report_unreachable(self.to);
         tokio::time::sleep(RAFT_RECONNECT_DELAY).await;
-        // What waited is out of date; raft says it again when it hears of the peer.
+        // The queued messages are stale. raft resends them when the peer responds.
         while self.queue.try_recv().is_ok() {}
     }
 }

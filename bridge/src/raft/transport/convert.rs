@@ -1,4 +1,4 @@
-//! What only the leader does, and its replies, as protobuf and back.
+//! Protobuf conversions for requests that are forwarded to the leader, and for their replies.
 
 use crate::limits::RAFT_COMMAND_BYTES_MAX;
 use rialto_wire::grpc::raft_refused::Reason;
@@ -33,12 +33,12 @@ pub(super) fn members_reply(result: Result<u64, MembershipError>) -> RaftReply {
     }
 }
 
-/// `size` is that of the command, for the one error that repeats it.
+/// `size` is the size of the command, needed for `Error::TooLarge`.
 pub(super) fn read_applied(reply: RaftReply, size: usize) -> Result<AppliedEntry, Error> {
     match read(reply, size) {
         Ok(RaftApplied { index, result }) => Ok(AppliedEntry { index, result }),
         Err(MembershipError::Request(error)) => Err(error),
-        // No leader answers so to a command: nothing is known of its outcome.
+        // These are not valid replies to a command, so its outcome is unknown.
         Err(
             MembershipError::ChangePending
             | MembershipError::AlreadyMember(_)

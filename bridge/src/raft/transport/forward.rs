@@ -1,4 +1,5 @@
-//! Changes from any member: tried here, else sent to the leader, until one of them knows the end.
+//! Proposes changes from any node: tries locally, then forwards to the leader, and retries while
+//! the leader changes.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,7 +16,7 @@ use super::super::{AppliedEntry, Error, MemberId, MembershipChange, MembershipEr
 use super::client::Dial;
 use super::convert;
 
-/// The write side of the control plane, the same on every member.
+/// The write path of the control plane. It works on every node.
 #[derive(Clone)]
 pub struct LeaderForwarder {
     raft: Raft,
@@ -27,10 +28,10 @@ impl LeaderForwarder {
         LeaderForwarder { raft, dial }
     }
 
-    /// As `Raft::propose`, from any member; on return the command is applied here too.
+    /// Like `Raft::propose`, but from any node. On return, this node has applied the command too.
     pub async fn propose(&self, command: Bytes) -> Result<AppliedEntry, Error> {
         let request = Request::Command(command.clone());
-        // Whether somebody has the command who may yet commit it.
+        // Whether a leader has the command and may still commit it.
         let in_flight = AtomicBool::new(false);
         let write = async {
             let mut may_commit = false;
@@ -43,12 +44,12 @@ impl LeaderForwarder {
                 let reply = self.call_leader(leader, &request).await?;
                 match reply.map(|reply| convert::read_applied(reply, command.len())) {
                     Some(Ok(applied)) => {
-                        // It is committed, also where this member ends before it has it.
+                        // The command is committed, even if this node stops before applying it.
                         let _ = self.raft.wait_applied(applied.index).await;
                         return Ok(applied);
                     }
                     ended @ (None | Some(Err(Error::NotLeader { .. } | Error::Shutdown))) => {
-                        // A leader that stops may have told the others already.
+                        // A stopping leader may already have replicated the command.
                         may_commit |= matches!(ended, Some(Err(Error::Shutdown)));
                         in_flight.store(may_commit, Ordering::Relaxed);
                         self.wait_leader().await;
@@ -63,8 +64,8 @@ impl LeaderForwarder {
         })
     }
 
-    /// For a member that the leader may not reach, so that it knows none: here, or by whoever leads
-    /// of the others. To be repeated until it succeeds.
+    /// Tries this node, then each of `others`. This is for a node that the leader may be unable to
+    /// reach, and that therefore knows no leader. The caller retries until it succeeds.
     pub async fn propose_via(
         &self,
         others: impl IntoIterator<Item = MemberId>,
@@ -87,7 +88,7 @@ impl LeaderForwarder {
         Err(last)
     }
 
-    /// As `Raft::change`, from any member.
+    /// Like `Raft::change`, but from any node.
     pub async fn change(&self, change: MembershipChange) -> Result<u64, MembershipError> {
         let request = convert::change_request(&change);
         let attempts = async {
@@ -109,7 +110,7 @@ impl LeaderForwarder {
         ended.unwrap_or(Err(Error::Timeout.into()))
     }
 
-    /// `None` when the leader surely did not get the request.
+    /// Returns `None` if the leader definitely did not receive the request.
     async fn call_leader(
         &self,
         leader: Option<MemberId>,
@@ -118,7 +119,7 @@ impl LeaderForwarder {
         let Some(channel) = leader.and_then(|leader| (self.dial)(leader)) else { return Ok(None) };
         let request = RaftRequest { request: Some(request.clone()) };
         let client = RaftClient::new(channel);
-        // What a revert changed may be large.
+        // The result of a revert can be large.
         let mut client = client.max_decoding_message_size(RAFT_MESSAGE_BYTES_MAX);
         match client.forward(request).await {
             Ok(reply) => Ok(Some(reply.into_inner())),
@@ -130,7 +131,7 @@ impl LeaderForwarder {
         }
     }
 
-    /// A little while, or until this member hears of another leader.
+    /// Waits until the leader changes, or for a short delay.
     async fn wait_leader(&self) {
         let mut status = self.raft.status();
         let before = status.borrow_and_update().leader;
@@ -150,7 +151,7 @@ async fn within<T>(limit: Duration, future: impl Future<Output = T>) -> Option<T
     tokio::time::timeout(limit, future).await.ok()
 }
 
-/// A failure to connect, as against a connection that broke with the request on its way.
+/// Whether the connection was never established, as opposed to failing with the request in flight.
 fn never_sent(status: &tonic::Status) -> bool {
     transport::Error::find(status).is_some()
 }

@@ -1,4 +1,4 @@
-//! The gRPC service through which the other members reach this one.
+//! The gRPC service that receives Raft traffic from the other nodes.
 
 use std::fmt;
 use std::pin::Pin;
@@ -18,10 +18,10 @@ use tonic::{Extensions, Request, Response, Status, Streaming};
 use super::super::{MemberId, MembershipChange, Raft, SnapshotError};
 use super::{MEMBER_HEADER, convert};
 
-/// Which member a request comes from, by what its connection proved; `None` for everybody else.
+/// Returns the authenticated member that sent a request, or `None` for any other client.
 pub type Identify = Arc<dyn Fn(&Extensions) -> Option<MemberId> + Send + Sync>;
 
-/// Whether a member is none any more, and never will be again.
+/// Returns whether a member was permanently removed.
 pub type IsRemoved = Arc<dyn Fn(MemberId) -> bool + Send + Sync>;
 
 pub struct RaftService {
@@ -71,7 +71,7 @@ impl RaftRpc for RaftService {
         let from = self.sender(&request)?;
         let incoming =
             InboundMessages { from, raft: self.raft.clone(), messages: request.into_inner() };
-        // The answer drives the reading: no task of our own to look after.
+        // Polling the response stream drives the reads, so no separate task is needed.
         let accepted = stream::once(async { Ok(RaftAccepted {}) });
         let reading = stream::once(incoming.read());
         let reading = futures::StreamExt::filter_map(reading, async |end| end.err().map(Err));
@@ -122,7 +122,8 @@ struct InboundMessages {
 }
 
 impl InboundMessages {
-    /// Until either side ends: a stream that outlives its member would hold up the shutdown.
+    /// Reads until the stream ends or Raft stops. A stream that outlived Raft would delay the
+    /// shutdown.
     async fn read(mut self) -> Result<(), Status> {
         loop {
             tokio::select! {

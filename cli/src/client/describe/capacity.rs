@@ -1,4 +1,4 @@
-//! What clusters take of a service at most, and what they serve of it.
+//! The capacity section of `describe service`: each cluster's capacity and current load.
 
 use std::collections::BTreeMap;
 
@@ -11,17 +11,17 @@ use serde::Serialize;
 
 use crate::print::{Style, TextTable};
 
-/// Of one cluster.
+/// One cluster's capacity and load.
 #[derive(Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct CapacityUsage {
     capacity: Capacity,
-    /// Requests that were answered well; absent if no gateway tells.
+    /// Successful requests; absent if no gateway reports.
     #[serde(skip_serializing_if = "Option::is_none")]
     served_per_second: Option<f64>,
 }
 
-/// As the oldest of the policies says that state it.
+/// The capacity from the oldest policy that sets one, with the current load.
 pub(super) async fn fetch(
     client: &RestClient,
     key: &Key,

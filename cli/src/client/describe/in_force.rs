@@ -1,5 +1,5 @@
-//! What holds for a service although nobody wrote it: how its ports are carried, and the defaults
-//! of what no TrafficPolicy states.
+//! The implicit configuration that `describe service` shows: how ports are proxied, and the
+//! defaults that no TrafficPolicy overrides.
 
 use rialto_types::duration;
 use rialto_types::object::{Document, Kind};

@@ -1,4 +1,4 @@
-//! What a service's callers got lately, which its health checks do not show.
+//! The requests section of `describe service`: recent failures, which health checks do not show.
 
 use rialto_types::object::{Key, Kind};
 use rialto_types::traffic::Rates;

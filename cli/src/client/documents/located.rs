@@ -1,4 +1,4 @@
-//! YAML (and so JSON) as a tree in which every value knows its place.
+//! Parses YAML (and so JSON) into a tree that records each value's source position.
 
 use std::fmt;
 
@@ -42,10 +42,10 @@ struct YamlField {
     value: Located,
 }
 
-/// All documents of a text, or where it cannot be read and why.
+/// Parses all documents in a text. The error has a position and a reason.
 pub(super) fn parse(text: &str) -> Result<Vec<Located>, (Option<LineColumn>, String)> {
-    // A text cannot have more documents and nodes than bytes, and its bytes are bounded; but an
-    // alias writes more than it reads.
+    // The text's size is limited, which limits documents and nodes too. Only aliases can expand
+    // beyond it.
     let options = serde_saphyr::options! {
         budget: serde_saphyr::budget! {
             max_depth: limits::YAML_DEPTH_MAX,
@@ -110,12 +110,13 @@ impl Located {
         }
     }
 
-    /// The place of the value at a path such as `spec.rules[0].name`, as deep as it exists.
+    /// The position of the value at a path such as `spec.rules[0].name`, or of its nearest
+    /// ancestor.
     pub(super) fn position_of(&self, path: &str) -> LineColumn {
         self.at(path).place
     }
 
-    /// The place of a key of the mapping at a path.
+    /// The position of a key in the mapping at a path.
     pub(super) fn position_of_key(&self, path: &str, name: &str) -> LineColumn {
         let inside = self.at(path);
         inside.field(name).map_or(inside.place, |field| field.place)

@@ -21,7 +21,7 @@ fn column(heading: &'static str, cell: Cell) -> Column {
     Column { heading, cell }
 }
 
-/// The columns of a kind; more of them if there is room.
+/// The columns of a kind, with extra ones for `-o wide`.
 pub(crate) fn for_kind(kind: Kind, wide: bool) -> Vec<Column> {
     let mut columns = Vec::new();
     if kind.is_namespaced() {
@@ -188,7 +188,7 @@ fn virtual_ips(status: &ServiceStatus) -> String {
     each.collect::<Vec<_>>().join(",")
 }
 
-/// `reviews-v1=90,reviews-v3=10`, as `shift` takes them; several rules are parted by a semicolon.
+/// `reviews-v1=90,reviews-v3=10`, as `shift` takes them; rules are separated by semicolons.
 fn backends(spec: &Value) -> String {
     let rules = list(&spec["rules"]).iter().map(|rule| {
         let backends = list(&rule["backendRefs"]).iter().map(|backend| {

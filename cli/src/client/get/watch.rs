@@ -1,4 +1,4 @@
-//! `get --watch`: the list, then each change; the connection may break.
+//! `get --watch`: prints the list and then each change, and reconnects if the stream breaks.
 
 use crate::limits;
 use rialto_types::api::WatchEvent;
@@ -15,9 +15,9 @@ struct WatchPrinter<'a> {
     /// Only this object.
     key: Option<Key>,
     printer: &'a Printer,
-    /// The last bookmark: everything up to it has come.
+    /// The last bookmark: everything up to it has been received.
     bookmark: Option<Revision>,
-    /// The first objects, until all that exist have come.
+    /// Buffers the initial list until it is complete.
     initial: Option<Vec<Document>>,
 }
 
@@ -41,7 +41,8 @@ pub(super) async fn run(
     }
 }
 
-/// Tries until the bridge is there; a refusal is final, but for a position that is gone.
+/// Retries until the control plane is reachable. Any rejection is final, except that an expired
+/// bookmark restarts the list.
 async fn reconnect(
     client: &RestClient,
     kind: Kind,
@@ -60,7 +61,7 @@ async fn reconnect(
 }
 
 impl WatchPrinter<'_> {
-    /// A list that did not end comes again from its beginning.
+    /// Discards an incomplete initial list, which the server sends again.
     fn on_disconnect(&mut self) {
         if let Some(first) = &mut self.initial {
             first.clear();
@@ -115,7 +116,7 @@ impl WatchPrinter<'_> {
         }
     }
 
-    /// One event a line, for programs.
+    /// Prints one event as a line of JSON or a YAML document.
     fn print_structured(&self, event: &WatchEvent) -> Result<(), CliError> {
         match self.printer.format {
             OutputFormat::Yaml => self.printer.data(&format!("---\n{}", print::yaml(event)?)),
@@ -126,7 +127,7 @@ impl WatchPrinter<'_> {
         }
     }
 
-    /// Everything that exists has come: the table can be drawn.
+    /// Prints the table once the initial list is complete.
     fn print_initial(&mut self) -> Result<(), CliError> {
         let Some(first) = self.initial.take() else { return Ok(()) };
         if matches!(self.printer.format, OutputFormat::Json | OutputFormat::Yaml) {

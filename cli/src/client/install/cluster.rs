@@ -1,5 +1,5 @@
-//! A Kubernetes cluster as the person who types reaches it: by kubeconfig, with its contexts,
-//! client certificates and plugins that log in. Releases are Helm's, whose program is run.
+//! Access to a Kubernetes cluster through the user's kubeconfig, including its contexts, client
+//! certificates and auth plugins. Releases are managed by running `helm`.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -19,11 +19,11 @@ use tokio::process::Command;
 
 use crate::failure::{CliError, Exit};
 
-/// Which cluster, and which release in it.
+/// Selects a Kubernetes cluster and a Helm release in it.
 #[derive(Debug, Clone, clap::Args)]
 #[command(next_help_heading = "Kubernetes cluster")]
 pub(crate) struct KubeOptions {
-    /// The kubeconfig of the cluster [default: as kubectl's]
+    /// The cluster's kubeconfig [default: the same as kubectl]
     #[arg(long, value_name = "FILE")]
     kubeconfig: Option<PathBuf>,
     /// The context of the kubeconfig [default: the current one]
@@ -37,11 +37,11 @@ pub(crate) struct KubeOptions {
     pub(crate) release: String,
 }
 
-/// A cluster that is open for requests.
+/// A connection to a Kubernetes cluster.
 #[derive(Clone)]
 pub(crate) struct KubeCluster {
     client: Client,
-    /// The API server's URL, to tell people where a command acts.
+    /// The API server's URL, for telling users where a command acts.
     pub(crate) server: String,
     pub(crate) place: KubeOptions,
 }
@@ -53,7 +53,7 @@ impl fmt::Debug for KubeCluster {
 }
 
 const MCS_GROUP: &str = "multicluster.x-k8s.io";
-/// Of that group, as clusters have them; the newest first.
+/// The versions of that group to try, newest first.
 const MCS_VERSIONS: [&str; 2] = ["v1beta1", "v1alpha1"];
 
 impl KubeOptions {
@@ -80,7 +80,7 @@ impl KubeOptions {
 }
 
 impl KubeCluster {
-    /// Objects of one namespace.
+    /// The API for objects in one namespace.
     pub(crate) fn namespaced<K>(&self, namespace: &str) -> Api<K>
     where
         K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
@@ -88,12 +88,12 @@ impl KubeCluster {
         Api::namespaced(self.client.clone(), namespace)
     }
 
-    /// Objects of the whole cluster.
+    /// The API for objects across the whole cluster.
     pub(crate) fn all<K: Resource<DynamicType = ()>>(&self) -> Api<K> {
         Api::all(self.client.clone())
     }
 
-    /// All objects of a kind of the MCS API, and the way to them; `None` if the cluster has no such
+    /// Lists all objects of an MCS kind, with its API resource; `None` if the cluster lacks the
     /// kind.
     pub(crate) async fn list_mcs(
         &self,
@@ -116,7 +116,7 @@ impl KubeCluster {
         Api::namespaced_with(self.client.clone(), namespace, kind)
     }
 
-    /// Runs a program in the agent's pod; an error has what it said.
+    /// Runs a program in the agent's pod. The error contains its stderr.
     pub(crate) async fn run_in_agent(&self, program: &[&str]) -> Result<(), CliError> {
         let KubeOptions { namespace, release, .. } = &self.place;
         let deployment: Deployment = self
@@ -156,7 +156,7 @@ impl KubeCluster {
         }
     }
 
-    /// What `helm` prints; an error has what it said.
+    /// Runs `helm` and returns its stdout. The error contains its stderr.
     pub(crate) async fn helm(&self, arguments: &[&str]) -> Result<String, CliError> {
         let mut command = Command::new("helm");
         if let Some(path) = &self.place.kubeconfig {

@@ -1,6 +1,6 @@
-//! CoreDNS' configuration, with and without our block in it. Pure.
+//! Adds Rialto's server block to a CoreDNS Corefile, or removes it. No I/O.
 //!
-//! The block comes first and is marked, so that taking it out leaves every other byte as it was.
+//! The block goes first, between markers, so that removing it leaves every other byte unchanged.
 
 use std::net::IpAddr;
 
@@ -8,7 +8,7 @@ const ZONE: &str = "clusterset.local";
 const BEGIN: &str = "# BEGIN rialto: `rialto uninstall dns` takes this block out";
 const END: &str = "# END rialto";
 
-/// Why the block cannot be put in.
+/// Why the block cannot be added or removed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Error {
     #[error(
@@ -20,22 +20,22 @@ pub(crate) enum Error {
     NoEnd,
 }
 
-/// The block alone: what is forwarded is not cached, because names change within seconds. `other`
-/// is the configuration that it goes into, or beside.
+/// The server block without markers. It has no cache, because names change within seconds. `other`
+/// is the Corefile that it goes into or next to.
 pub(crate) fn block(other: &str, proxies: IpAddr) -> String {
     let port = port(other);
-    // A cache on a node shares the machine with others.
+    // A node-local cache shares the host's addresses, so keep its `bind` line.
     let bind = other.lines().map(str::trim).find(|line| line.starts_with("bind "));
     let bind = bind.map(|line| format!("    {line}\n")).unwrap_or_default();
     format!("{ZONE}:{port} {{\n    errors\n{bind}    forward . {proxies}\n}}\n")
 }
 
-/// The block between its marks, by which it is found again.
+/// The block between the markers that identify it later.
 pub(crate) fn marked(other: &str, proxies: IpAddr) -> String {
     format!("{BEGIN}\n{}{END}\n", block(other, proxies))
 }
 
-/// The configuration with our block, which leads to `proxies`; the same if it was there.
+/// Adds the block that forwards to `proxies`. Idempotent.
 pub(crate) fn with_block(corefile: &str, proxies: IpAddr) -> Result<String, Error> {
     let rest = without_block(corefile)?;
     if let Some(block) = keys(&rest).find(|line| zones(line).any(|name| name == ZONE)) {
@@ -44,7 +44,7 @@ pub(crate) fn with_block(corefile: &str, proxies: IpAddr) -> Result<String, Erro
     Ok(marked(&rest, proxies) + &rest)
 }
 
-/// The configuration without our block; the same if it was not there.
+/// Removes the block. Idempotent.
 pub(crate) fn without_block(corefile: &str) -> Result<String, Error> {
     let mut lines = corefile.split_inclusive('\n');
     let mut rest = String::new();
@@ -60,20 +60,20 @@ pub(crate) fn without_block(corefile: &str) -> Result<String, Error> {
     Ok(rest)
 }
 
-/// Whether more blocks are imported from the files of `coredns-custom`, as platforms do that write
-/// the rest themselves. Snippets, and files of the cluster's own people, are no such thing.
+/// Whether the Corefile imports server blocks from `coredns-custom`, as on platforms that manage
+/// the rest of it. Imports of snippets or other files do not count.
 pub(crate) fn imports_custom_blocks(corefile: &str) -> bool {
     let between = lines(corefile).filter(|(depth, _)| *depth == 0);
     let mut imported = between.filter_map(|(_, line)| line.strip_prefix("import "));
     imported.any(|files| files.trim().ends_with("custom/*.server"))
 }
 
-/// Whether CoreDNS takes a change up by itself.
+/// Whether CoreDNS reloads its configuration automatically.
 pub(crate) fn reloads(corefile: &str) -> bool {
     corefile.lines().map(str::trim).any(|line| line == "reload" || line.starts_with("reload "))
 }
 
-/// The port on which the cluster is answered: that of the block for everything.
+/// The port that CoreDNS serves: that of the root zone's block.
 fn port(corefile: &str) -> u16 {
     let roots = keys(corefile).flat_map(|line| line.split([' ', ',', '\t']));
     let ports = roots.filter_map(|key| plain(key).strip_prefix(".:")?.parse().ok());
@@ -86,7 +86,7 @@ fn keys(corefile: &str) -> impl Iterator<Item = &str> {
     begins.map(|(_, line)| line.trim_end_matches('{').trim())
 }
 
-/// Lines without comments, each with the number of blocks that it stands in.
+/// Lines without comments, each with its nesting depth.
 fn lines(corefile: &str) -> impl Iterator<Item = (usize, &str)> {
     let mut depth = 0_usize;
     corefile.lines().map(move |line| {

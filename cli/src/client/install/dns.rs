@@ -1,5 +1,5 @@
-//! `install dns`, and its undoing: the block in CoreDNS' configuration by which pods ask Rialto for
-//! federated names.
+//! `install dns` and `uninstall dns`: manage the CoreDNS block that forwards federated names to
+//! Rialto.
 
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
@@ -17,16 +17,16 @@ use super::platform::{self, COREFILE, DnsSetup, ManualSteps};
 use crate::failure::{CliError, Exit};
 use crate::print::{self, OutputFormat, Printer};
 
-/// Let a Kubernetes cluster's DNS forward `clusterset.local` to Rialto
+/// Make a Kubernetes cluster's DNS forward `clusterset.local` to Rialto
 ///
-/// Puts one marked block in front of CoreDNS' configuration, and waits until a pod gets an answer.
-/// Where a platform manages the DNS, says what to do instead.
+/// Adds one marked block to the top of the Corefile, and waits until a pod can resolve a name. If
+/// the platform manages DNS, prints what to do instead.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
-    /// Show the change, and make none
+    /// Show the change without making it
     #[arg(long)]
     dry_run: bool,
-    /// Write although the platform seems to manage CoreDNS' configuration
+    /// Write the Corefile even if the platform seems to manage it
     #[arg(long)]
     force: bool,
     /// How long to wait for an answer; 0s does not wait
@@ -70,7 +70,7 @@ pub(crate) async fn install(arguments: &Arguments) -> Result<Exit, CliError> {
     until_answered(cluster, *wait, corefile::reloads(&after)).await
 }
 
-/// Takes our block out, and nothing else.
+/// Removes Rialto's block and nothing else.
 pub(crate) async fn uninstall(cluster: &KubeCluster, dry_run: bool) -> Result<(), CliError> {
     let map: Option<ConfigMap> = get(cluster.namespaced(SYSTEM), "coredns").await?;
     let before = map.as_ref().and_then(|map| Some((map, corefile_of(map)?)));
@@ -92,7 +92,7 @@ pub(crate) async fn uninstall(cluster: &KubeCluster, dry_run: bool) -> Result<()
     Ok(())
 }
 
-/// Fails if somebody else wrote it meanwhile.
+/// Fails if the ConfigMap was modified concurrently.
 async fn write(
     cluster: &KubeCluster,
     map: &ConfigMap,
@@ -112,7 +112,7 @@ fn corefile_of(map: &ConfigMap) -> Option<&String> {
     map.data.as_ref()?.get(COREFILE)
 }
 
-/// The address of the Service that leads to our DNS proxies.
+/// The ClusterIP of the DNS proxies' Service.
 async fn proxies(cluster: &KubeCluster) -> Result<IpAddr, CliError> {
     let KubeOptions { namespace, release, .. } = &cluster.place;
     let name = format!("{release}-dns");
@@ -139,7 +139,7 @@ async fn inspect(cluster: &KubeCluster) -> Result<DnsSetup, CliError> {
     Ok(found)
 }
 
-/// Asks through the cluster's DNS, in the agent's pod, until it answers.
+/// Queries the cluster's DNS from the agent's pod until it answers.
 async fn until_answered(
     cluster: &KubeCluster,
     within: Duration,

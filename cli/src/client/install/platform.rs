@@ -1,5 +1,5 @@
-//! Who looks after a cluster's DNS, and what has to be done where it is not for us to change it.
-//! Pure.
+//! Detects who manages a cluster's DNS, and gives manual steps where Rialto must not change it. No
+//! I/O.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::corefile;
 
-/// What was found of a cluster's DNS.
+/// The DNS setup found in a cluster.
 #[derive(Debug, Clone, Default)]
 pub(super) struct DnsSetup {
     /// Those of [`MAPS`] that kube-system has.
@@ -20,8 +20,8 @@ pub(super) struct DnsSetup {
     pub(super) openshift: bool,
 }
 
-/// CoreDNS' own, those of platforms, those of caches on nodes (as Kubernetes' add-on and Kubespray
-/// call them), and kube-dns'.
+/// The ConfigMaps to inspect: those of CoreDNS, of managed platforms, of node-local caches (as
+/// named by the Kubernetes add-on and Kubespray), and of kube-dns.
 pub(super) const MAPS: [&str; 6] =
     ["coredns", "coredns-base", "coredns-custom", "node-local-dns", "nodelocaldns", "kube-dns"];
 
@@ -30,7 +30,7 @@ impl DnsSetup {
         self.maps.get(map)?.data.as_ref()?.get(key).map(String::as_str)
     }
 
-    /// CoreDNS' configuration where it is ours to write, if it is anybody's.
+    /// The Corefile in the `coredns` ConfigMap, the only one that Rialto writes.
     pub(super) fn corefile(&self) -> Option<&str> {
         self.text("coredns", COREFILE)
     }
@@ -43,15 +43,15 @@ impl DnsSetup {
 
 pub(super) const COREFILE: &str = "Corefile";
 
-/// Why we do not write, and what does the same.
+/// Why Rialto does not write the Corefile, and the equivalent manual steps.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct ManualSteps {
     pub(super) why: &'static str,
     pub(super) what: String,
 }
 
-/// Adds to the servers that are there. A list can be added to only where there is one, and is begun
-/// only where there is none.
+/// The commands that add a server to OpenShift's DNS operator. A JSON patch can only append to an
+/// existing list, so a second one creates the list if there is none.
 fn openshift(proxies: IpAddr) -> String {
     let server = json!({
         "name": "rialto",
@@ -67,7 +67,7 @@ fn openshift(proxies: IpAddr) -> String {
     format!("{patch} '{add}' ||\n  {patch} '{begin}'\n")
 }
 
-/// Writes one entry of a ConfigMap, which may not be there yet, and leaves the others.
+/// The command that sets one key of a ConfigMap, creating the ConfigMap if needed.
 fn apply(map: &str, key: &str, text: &str) -> String {
     let text: String = text.lines().map(|line| format!("    {line}\n")).collect();
     format!(
@@ -79,7 +79,7 @@ fn apply(map: &str, key: &str, text: &str) -> String {
     )
 }
 
-/// Those that are there stay.
+/// The command that adds a kube-dns stub domain and keeps the existing ones.
 fn stub_domains(found: &DnsSetup, proxies: IpAddr) -> String {
     let current = found.text("kube-dns", "stubDomains");
     let mut domains: BTreeMap<String, Value> =
@@ -88,13 +88,13 @@ fn stub_domains(found: &DnsSetup, proxies: IpAddr) -> String {
     apply("kube-dns", "stubDomains", &json!(domains).to_string())
 }
 
-/// `None` where the Corefile is ours to write.
+/// The manual steps for this cluster; `None` if Rialto can write the Corefile itself.
 pub(super) fn manual_steps(found: &DnsSetup, proxies: IpAddr) -> Option<ManualSteps> {
     let manual = |why, what| Some(ManualSteps { why, what });
     if found.openshift {
         return manual("OpenShift's DNS operator writes the configuration", openshift(proxies));
     }
-    // Its caches on nodes take their stub domains from there, too.
+    // Its node-local caches read their stub domains from the same ConfigMap.
     if found.kube_dns && found.corefile().is_none() {
         let why = "the cluster's DNS is kube-dns, not CoreDNS";
         return manual(why, stub_domains(found, proxies));
@@ -112,7 +112,7 @@ pub(super) fn manual_steps(found: &DnsSetup, proxies: IpAddr) -> Option<ManualSt
     managed(found, proxies)
 }
 
-/// The same where pods ask CoreDNS itself.
+/// The manual steps for a cluster whose pods query CoreDNS directly.
 fn managed(found: &DnsSetup, proxies: IpAddr) -> Option<ManualSteps> {
     let manual = |why, what| Some(ManualSteps { why, what });
     let corefile = found.corefile().or_else(|| found.text("coredns-base", COREFILE));

@@ -1,4 +1,4 @@
-//! `join kubernetes`: installs the chart, or prints what somebody else needs to do so.
+//! `join kubernetes`: installs the chart, or prints a Helm command or Secret for doing so.
 
 use std::time::Instant;
 
@@ -24,10 +24,10 @@ use crate::failure::{CliError, Exit};
 use crate::generate::charts;
 use crate::{limits, print};
 
-/// Make a Kubernetes cluster join
+/// Add a Kubernetes cluster to the federation
 ///
-/// The cluster is added to the federation if it is not there. Without `--install` or `--secret`,
-/// prints a Helm command with a token that can be used once.
+/// Creates the Cluster if it does not exist. Without `--install` or `--secret`, prints a Helm
+/// command with a single-use token.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -43,10 +43,10 @@ pub(crate) struct Arguments {
     /// Print a Secret with the token, for manifests that are rendered with `joinTokenSecret`
     #[arg(long)]
     secret: bool,
-    /// A value of the chart, as Helm takes it; may be repeated
+    /// A chart value, as for `helm --set`; may be repeated
     #[arg(long, value_name = "KEY=VALUE", requires = "install")]
     set: Vec<String>,
-    /// A file with values of the chart; may be repeated
+    /// A file of chart values; may be repeated
     #[arg(short = 'f', long, value_name = "FILE", requires = "install")]
     values: Vec<String>,
     /// Show the plan, and change nothing
@@ -136,7 +136,7 @@ async fn install(client: &RestClient, arguments: &Arguments) -> Result<(), CliEr
     helm.extend(arguments.values.iter().flat_map(|file| ["--values", file]));
     helm.extend(arguments.set.iter().flat_map(|value| ["--set", value]));
     helm.extend(["--set-string", &cluster_value]);
-    // Wrong values are found before anything changes.
+    // Validate the values before changing anything.
     cluster.helm(&[&helm[..], &["--dry-run=server"]].concat()).await?;
     let plan = plan(arguments, &cluster, exists);
     if arguments.dry_run {

@@ -1,4 +1,4 @@
-//! The files of an archive, within their bounds.
+//! Collects the files of a support bundle within size limits, and packs them as tar.gz.
 
 use std::io::Write as _;
 
@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::secrets;
 use crate::limits;
 
-/// What was gathered. Nothing comes in but through `secrets`.
+/// The collected files. Everything is redacted by `secrets` on the way in.
 pub(super) struct Bundle {
     /// The caller's own token.
     token: String,
@@ -30,7 +30,7 @@ impl Bundle {
         self.add(name, &text);
     }
 
-    /// A text that is too long keeps its beginning.
+    /// Adds a file, truncating it at the size limit.
     pub(super) fn add(&mut self, name: &str, text: &str) {
         let room = limits::SUPPORT_BYTES_MAX.saturating_sub(self.bytes);
         let text = secrets::redact(text, &self.token);
@@ -54,7 +54,7 @@ impl Bundle {
         &self.missing
     }
 
-    /// How many files there are, and their archive: all in one folder.
+    /// Packs all files under one directory. Returns their count and the archive.
     pub(super) fn into_archive(mut self, dir: &str, at: Timestamp) -> (usize, Vec<u8>) {
         let missing =
             if self.missing.is_empty() { "nothing\n".into() } else { self.missing.join("\n") };
@@ -72,11 +72,10 @@ impl Bundle {
     }
 }
 
-/// Of a tape archive, in bytes.
+/// The tar block size in bytes.
 const BLOCK: usize = 512;
 
-/// A file's header as POSIX has it (ustar): numbers in octal, and a sum of all bytes, in which the
-/// sum's own field counts as spaces.
+/// A POSIX ustar file header. Numbers are octal, and the checksum counts its own field as spaces.
 fn header(name: &str, size: usize, at: Timestamp) -> [u8; BLOCK] {
     let mut header = [0; BLOCK];
     let mut put =

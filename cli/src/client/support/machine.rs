@@ -1,10 +1,10 @@
-//! The facts of this machine that faults come from: kernel, memory, limits, network, settings.
+//! Collects system information: kernel, memory, limits, network and configuration files.
 
 use std::fs;
 
 use super::bundle::Bundle;
 
-/// Without command lines and environments, which hold secrets of others.
+/// Excludes command lines and environments, which may hold other programs' secrets.
 const SYSTEM_FILES: [&str; 20] = [
     "/etc/os-release",
     "/etc/resolv.conf",
@@ -28,7 +28,7 @@ const SYSTEM_FILES: [&str; 20] = [
     "/sys/fs/cgroup/memory.current",
 ];
 
-/// Settings name files with secrets, and have none themselves.
+/// Configuration files refer to files with secrets, but contain none themselves.
 const CONFIG_FILES: [&str; 6] = ["bridge", "agent", "gateway", "dns", "node", "fleet"];
 
 pub(super) fn collect(bundle: &mut Bundle) {

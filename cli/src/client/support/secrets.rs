@@ -1,16 +1,16 @@
-//! What no archive may have: tokens, private keys, credentials in routes.
+//! Redacts tokens, private keys and credentials in routes from a support bundle.
 
 use serde_json::Value;
 
 const REDACTED: &str = "(left out)";
-/// How our own tokens begin; they end with the first character that none of them has.
+/// Token prefixes. A token ends at the first character that tokens cannot contain.
 const TOKENS: [&str; 3] = ["rialto-admin.", "rialto1.", "Bearer "];
 const KEY_BEGINS: &str = "-----BEGIN ";
 const KEY_ENDS: &str = "-----END ";
-/// Fields whose whole value goes.
+/// JSON fields whose whole value is redacted.
 const FIELDS: [&str; 4] = ["secretHash", "token", "sealKey", "adminTokenHash"];
 
-/// The text without secrets that can be known by their form, and without the caller's own token.
+/// Redacts recognisable secrets and the caller's own token from a text.
 pub(super) fn redact(text: &str, own: &str) -> String {
     let mut text = if own.is_empty() { text.to_string() } else { text.replace(own, REDACTED) };
     for begin in TOKENS {
@@ -34,7 +34,7 @@ fn redact_tokens(text: &str, begin: &str) -> String {
     out
 }
 
-/// Certificates stay: they are public.
+/// Redacts PEM private keys. Certificates are public and stay.
 fn redact_keys(text: &str) -> String {
     let (mut out, mut rest) = (String::with_capacity(text.len()), text);
     while let Some(at) = rest.find(KEY_BEGINS) {
@@ -47,18 +47,18 @@ fn redact_keys(text: &str) -> String {
             continue;
         }
         out.push_str(REDACTED);
-        // Of a key that was cut nothing may stay either.
+        // A truncated key must be redacted completely too.
         let end = block.find(KEY_ENDS).map_or("", |end| &block[end + KEY_ENDS.len()..]);
         rest = end.split_once("-----").map_or("", |(_, rest)| rest);
     }
     out + rest
 }
 
-/// The same by the names of fields.
+/// Redacts JSON values by field name.
 pub(super) fn redact_json(value: &mut Value) {
     match value {
         Value::Object(fields) => {
-            // Nobody can tell which headers and parameters prove somebody's identity.
+            // Any header or parameter value may be a credential.
             let is_pair = fields.contains_key("name");
             for (field, value) in fields {
                 let is_secret = FIELDS.contains(&field.as_str()) || (is_pair && field == "value");

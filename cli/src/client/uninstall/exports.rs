@@ -1,5 +1,5 @@
-//! What the agent said on people's own ServiceExports: its conditions go with it, and nothing else
-//! of those objects.
+//! Removes the agent's conditions from users' ServiceExports, and leaves the rest of those objects
+//! unchanged.
 
 use std::collections::BTreeSet;
 
@@ -14,8 +14,8 @@ const KIND: &str = "ServiceExport";
 /// The agent's name as a field manager.
 const MANAGER: &str = "rialto-agent";
 
-/// Takes the agent's conditions off all exports, and names those that had some: somebody may write
-/// meanwhile, so that only the next look says that they are off.
+/// Removes the agent's conditions from all exports, and returns the exports that had any. A
+/// concurrent write can defeat the patch, so only the next call confirms the removal.
 pub(super) async fn clear(cluster: &KubeCluster) -> Result<Vec<String>, CliError> {
     let Some((kind, exports)) = cluster.list_mcs(KIND).await? else {
         return Ok(Vec::new());
@@ -65,8 +65,8 @@ struct ManagedFieldsEntry {
 }
 
 impl ExportObject {
-    /// The merge patch that leaves what others said, if nobody wrote meanwhile; `None` if we said
-    /// nothing.
+    /// The merge patch that keeps only other managers' conditions, guarded by the resource version;
+    /// `None` if the agent set none.
     fn without_ours(&self) -> Option<Value> {
         let ours = self.ours();
         let current = self.status["conditions"].as_array()?;
@@ -86,7 +86,7 @@ impl ExportObject {
         Some(json!({"metadata": {"resourceVersion": version}, "status": status}))
     }
 
-    /// The types of the conditions that the API server knows to be the agent's.
+    /// The condition types that `managedFields` attributes to the agent.
     fn ours(&self) -> BTreeSet<String> {
         let managed = self.metadata.managed_fields.iter();
         let conditions = managed

@@ -1,4 +1,4 @@
-//! Whether the kubeconfig leads to the cluster that is to be taken out of the federation.
+//! Checks that the kubeconfig points to the cluster that a command is meant for.
 
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{Pod, Secret};
@@ -25,7 +25,7 @@ pub(crate) async fn cluster_status(
     }
 }
 
-/// Refuses if the cluster has a connected agent that does not run where the kubeconfig leads.
+/// Fails if the cluster's connected agent does not run where the kubeconfig points.
 pub(crate) async fn check_agent_is_here(
     client: &RestClient,
     cluster: &KubeCluster,

@@ -1,4 +1,4 @@
-//! Bytes that anybody can make again, and their checksum.
+//! Deterministic download content and its checksum.
 
 use bytes::Bytes;
 
@@ -46,7 +46,7 @@ impl Iterator for TestPayload {
     }
 }
 
-/// Depends on every byte, its place and the length; a check against accidents, not against malice.
+/// Covers every byte, its position and the length. It detects accidents, not tampering.
 #[derive(Debug, Default)]
 pub(crate) struct Checksum {
     sum: u64,

@@ -1,4 +1,4 @@
-//! How busy a server of the bookstore is, as it tells who checks it.
+//! The CPU load that a bookstore server reports to health checks.
 
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike as _;
 
-/// When the process was looked at last, and what it had used by then.
+/// The time of the last sample, and the CPU time used by then.
 static LAST: Mutex<Option<(Instant, Duration)>> = Mutex::new(None);
 
-/// The share of one processor that the process has used since it was asked last, as Open Request
-/// Cost Aggregation writes it; `None` the first time.
+/// Returns the fraction of one CPU used since the last call, in ORCA (Open Request Cost
+/// Aggregation) text format. Returns `None` on the first call.
 pub(super) fn orca_report() -> Option<String> {
     let usage = getrusage(UsageWho::RUSAGE_SELF).ok()?;
     let used_us = (usage.user_time() + usage.system_time()).num_microseconds();

@@ -1,4 +1,4 @@
-//! `rialto demo link`: ask the running switch for its state, or change it.
+//! `rialto demo link`: shows or changes the links of the running switch.
 
 use std::fmt::Write as _;
 use std::os::unix::net::UnixDatagram;
@@ -16,16 +16,16 @@ use crate::demo::plan::DemoSite;
 /// `rialto demo link [SITE SITE [--delay TIME] [--loss PERCENT] [--rate RATE] [--udp WHAT]]`
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct LinkArgs {
-    /// The two ends, for example `east west`; all links if absent
+    /// The two ends, for example `east west`; omit them to show all links
     #[arg(value_names = ["SITE", "SITE"], num_args = 2)]
     between: Vec<DemoSite>,
-    /// One way, for example `50ms`: half of what `ping` shows
+    /// The one-way delay, for example `50ms`: half of what `ping` shows
     #[arg(long, requires = "between", value_parser = parse_duration)]
     delay: Option<Duration>,
-    /// Of packets in each direction, for example `0.5%`; `100%` cuts the link
+    /// Packet loss in each direction, for example `0.5%`; `100%` cuts the link
     #[arg(long, requires = "between")]
     loss: Option<LossPpm>,
-    /// In each direction, for example `100mbit`, or `none`
+    /// The bandwidth in each direction, for example `100mbit`, or `none`
     #[arg(long, requires = "between")]
     rate: Option<LinkRate>,
     /// Whether UDP passes: many company networks drop it
@@ -34,7 +34,7 @@ pub(crate) struct LinkArgs {
 }
 
 impl LinkArgs {
-    /// Does what was asked and returns the table of links to print.
+    /// Runs the command and returns the table of links to print.
     pub(crate) fn run(&self, dir: &Path) -> anyhow::Result<String> {
         let directions = match self.between[..] {
             [one, other] => {
@@ -55,7 +55,7 @@ impl LinkArgs {
     }
 }
 
-/// What to alter; the rest stays.
+/// A change to a link. Unset fields keep their value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LinkChange {
     pub(crate) delay: Option<Duration>,

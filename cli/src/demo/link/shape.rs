@@ -1,10 +1,11 @@
-//! One direction of a link: delay, loss, rate and a bounded queue. No clock and no socket.
+//! Shapes one direction of a link: delay, loss, rate and a bounded queue. It uses no clock or
+//! socket.
 //!
 //! ```text
 //! handle_packet(packet, now) -> [loss] -> [rate, drop-tail queue] -> [delay line] -> poll_packet(now)
 //! ```
 //!
-//! Order is kept whatever changes while packets are under way, as on a real link.
+//! Like a real link, it keeps packets in order even if its shape changes while they are in flight.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -32,7 +33,7 @@ impl Default for Shape {
     }
 }
 
-/// What a link does to UDP, whatever it does to the rest.
+/// Whether a link drops all UDP packets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
 pub(crate) enum Udp {
     Passes,
@@ -52,7 +53,7 @@ impl Udp {
 pub(crate) struct Counters {
     pub(crate) packets: u64,
     pub(crate) bytes: u64,
-    /// Dropped because it was asked for: by chance, or as UDP.
+    /// Dropped on purpose: by random loss, or because UDP is blocked.
     pub(crate) lost: u64,
     /// Dropped because the queue in front of the rate limit was full.
     pub(crate) overflowed: u64,
@@ -97,10 +98,10 @@ impl<P: AsRef<[u8]>> Shaper<P> {
         self.counters
     }
 
-    /// Takes a packet at one end; gives it back if it goes no further.
+    /// Enqueues a packet, or returns it if it is dropped.
     pub(crate) fn handle_packet(&mut self, packet: P, now: Instant) -> Result<(), P> {
         let size = packet.as_ref().len();
-        // One draw per packet, lost or not, so that a seed loses the same packets every time.
+        // Use one random number per packet, so that a seed always drops the same packets.
         if self.random_ppm() < self.shape.loss_ppm {
             self.counters.lost += 1;
             return Err(packet);
@@ -126,7 +127,7 @@ impl<P: AsRef<[u8]>> Shaper<P> {
         Ok(())
     }
 
-    /// Counts a packet that goes no further because of what it is.
+    /// Counts a packet that the caller dropped because of its protocol.
     pub(crate) fn handle_dropped(&mut self) {
         self.counters.lost += 1;
     }

@@ -1,4 +1,4 @@
-//! What a load saw. No clock: times are given.
+//! The load generator's report. It reads no clock; callers pass the times.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::demo::limits;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Observation {
-    /// When it ended, after the start of the load.
+    /// When the request finished, relative to the start of the run.
     pub(crate) at: Duration,
     pub(crate) took: Duration,
     pub(crate) outcome: RequestOutcome,
@@ -20,7 +20,7 @@ pub(crate) struct Observation {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum RequestOutcome {
     Good(Responder),
-    /// A whole answer of 400 or more, with the beginning of its text.
+    /// A complete response with a status of 400 or more, and the start of its body.
     Refused {
         status: u16,
         reason: String,
@@ -28,7 +28,7 @@ pub(crate) enum RequestOutcome {
     Failed(RequestFailure),
 }
 
-/// Who answered, as the answer says.
+/// The backend that responded, according to the response body.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Responder {
     pub(crate) service: String,
@@ -50,21 +50,21 @@ impl Responder {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct LoadReport {
     pub(crate) good: u64,
-    /// By kind; an answer of 400 or more is `status-NNN`.
+    /// Failures by kind. A response of 400 or more is `status-NNN`.
     pub(crate) failed: BTreeMap<String, u64>,
-    /// What refusals said, the first few different ones.
+    /// Counts of the first few distinct error texts.
     pub(crate) reasons: BTreeMap<String, u64>,
     pub(crate) versions: BTreeMap<String, u64>,
     pub(crate) clusters: BTreeMap<String, u64>,
     pub(crate) instances: BTreeMap<String, u64>,
     pub(crate) bytes: u64,
     pub(crate) seconds: f64,
-    /// The longest time without a good answer, and when it began.
+    /// The longest time without a successful response, and when it began.
     pub(crate) longest_gap_ms: f64,
     pub(crate) longest_gap_began_ms: f64,
-    /// Of good answers.
+    /// The latency of successful responses.
     pub(crate) latency: Quantiles,
-    /// Of answers of 400 or more.
+    /// The latency of responses with a status of 400 or more.
     #[serde(default)]
     pub(crate) refusal_latency: Quantiles,
     #[serde(skip)]
@@ -149,7 +149,7 @@ fn milliseconds(duration: Duration) -> f64 {
     duration.as_micros() as f64 / 1_000.0
 }
 
-/// Microseconds in buckets that grow by a sixteenth: quantiles are right within 7 %.
+/// A histogram of microseconds with 16 buckets per doubling. Quantiles are accurate to within 7 %.
 #[derive(Clone, Debug, Default)]
 struct LoadHistogram {
     buckets: BTreeMap<u32, u64>,

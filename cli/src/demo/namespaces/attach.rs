@@ -1,4 +1,4 @@
-//! `rialto demo exec`: a program in a running demo, from another terminal.
+//! `rialto demo exec`: runs a program inside a running demo from another terminal.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -19,13 +19,13 @@ use crate::demo::wait_for_inner;
 /// Run a program as a workload of a cluster
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Arguments {
-    /// `east`, `west`, `vms`, or `control` where the bridges are
+    /// `east`, `west`, `vms`, or `control` for the control plane
     cluster: DemoSite,
-    /// The workload whose address the program has; each cluster has a free one, `console`, and
-    /// `node`, where its gateways are
+    /// The workload whose address the program uses; each cluster has an idle one, `console`, and
+    /// `node`, where its gateways run
     #[arg(long = "as", value_name = "WORKLOAD")]
     workload: Option<String>,
-    /// Keep the namespace's root, to look at interfaces and packets
+    /// Run as the namespace's root, to inspect interfaces and packets
     #[arg(long)]
     root: bool,
     /// The program and its arguments
@@ -80,7 +80,7 @@ fn place(arguments: &Arguments) -> anyhow::Result<NetworkLocation> {
     Ok(NetworkLocation::workload(site, name))
 }
 
-/// The machine behind which the workloads are, with the gateways, the agent and the DNS proxy.
+/// The machine that hosts a cluster's gateways, agent and DNS proxy, and routes for its workloads.
 const NODE: &str = "node";
 
 /// Joins the namespaces of the demo's inner process; children are in its PID namespace.
@@ -110,13 +110,13 @@ fn join(process: u32) -> anyhow::Result<()> {
             .with_context(|| format!("could not enter the demo's `{kind}` namespace"))?;
     }
     if let Ok(here) = here {
-        // What the host mounted since is not there; then the program starts in `/`.
+        // Directories that the host mounted later are missing; the program then starts in `/`.
         let _ = std::env::set_current_dir(here);
     }
     Ok(())
 }
 
-/// Whom programs run as that `demo exec` starts: nobody special, unless the demo is root's.
+/// The user that `demo exec` runs programs as. Returns `None` if root started the demo.
 pub(crate) fn unprivileged_user() -> Option<HostUser> {
     let user = nix::unistd::geteuid();
     (!user.is_root())

@@ -1,4 +1,4 @@
-//! `rialto demo enter`: the last step before a program of the demo starts, in its own process.
+//! `rialto demo enter`: enters a network of the demo, then execs a program.
 
 use std::fs;
 use std::os::unix::process::CommandExt as _;
@@ -24,7 +24,7 @@ pub(crate) struct Arguments {
     /// The site whose resolver the program uses
     #[arg(long, requires = "network")]
     resolver_of: Option<DemoSite>,
-    /// Whom the program runs as, `UID:GID`, if not as the namespace's root
+    /// Run the program as `UID:GID` instead of the namespace's root
     #[arg(long, requires = "network")]
     user: Option<HostUser>,
     /// The program and its arguments
@@ -56,7 +56,7 @@ impl std::fmt::Display for HostUser {
     }
 }
 
-/// Becomes the command; returns only if that fails.
+/// Execs the command. Returns only on failure.
 pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<std::convert::Infallible> {
     set_pdeathsig(Signal::SIGKILL).context("could not tie the program to its parent")?;
     crate::demo::unblock_signals()?;

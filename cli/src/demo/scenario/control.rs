@@ -1,4 +1,4 @@
-//! Steps about the control plane: members, tokens, and life without it.
+//! Scenario steps for the control plane: nodes, join tokens, and an outage.
 
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ pub(super) async fn joined(federation: &mut DemoFederation) -> anyhow::Result<St
         {
             break (leader, age);
         }
-        // The next sign of life may be due, or an election; neither is due forever.
+        // A heartbeat or an election may be pending, but not for long.
         let late = begun.elapsed() > limits::RESUME_TIME_MAX;
         ensure!(!late, "no leader, or an agent last heard {age} ms ago: {status}");
     };
@@ -40,7 +40,7 @@ pub(super) async fn joined(federation: &mut DemoFederation) -> anyhow::Result<St
     Ok(format!("{leader} leads; oldest news {age} ms; a used token is refused with {code}"))
 }
 
-/// An agent that comes with the token of another one, long used.
+/// Starts an agent with another agent's used token, and returns the error code.
 async fn reuse_token(federation: &mut DemoFederation) -> anyhow::Result<String> {
     const NAME: &str = "thief.agent";
     let used = federation.files.join_token(DemoSite::East.name());
@@ -50,7 +50,7 @@ async fn reuse_token(federation: &mut DemoFederation) -> anyhow::Result<String> 
     federation.supervisor.launch(spec)?;
     let begun = Instant::now();
     let code = loop {
-        // In this order: it may say why, and end, between the two.
+        // Check before reading the log: it may log the error and exit between the two.
         let ended = !federation.supervisor.is_running(NAME);
         let log = federation.supervisor.log_of(NAME)?;
         if let Some(code) = error_code(&log) {
@@ -111,7 +111,7 @@ pub(super) async fn members_killed(federation: &mut DemoFederation) -> anyhow::R
     ))
 }
 
-/// A write that changes what no step looks at.
+/// Retries a write that no step depends on until it succeeds.
 async fn write_until_done(federation: &DemoFederation) -> anyhow::Result<Duration> {
     let write = ["join", "token", "--cluster", "vms", "--ttl", "1m"];
     federation.cli.retry(&write, limits::RESUME_TIME_MAX).await
@@ -128,7 +128,7 @@ async fn start_bridges(federation: &mut DemoFederation) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What people have set, without versions and times.
+/// Returns the desired state, without versions and timestamps.
 async fn desired_state(federation: &DemoFederation) -> anyhow::Result<String> {
     let mut text = String::new();
     for kind in ["clusters", "httproutes", "services"] {

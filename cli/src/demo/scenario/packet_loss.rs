@@ -1,4 +1,4 @@
-//! The step about the road between clusters where it is long and loses packets.
+//! The scenario step for a slow, lossy link between clusters.
 
 use anyhow::ensure;
 

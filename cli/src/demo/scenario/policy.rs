@@ -1,4 +1,4 @@
-//! Steps about what people decide: shifts, access, drains, and taking back.
+//! Scenario steps for policy: traffic shifts, access control, drains and reverts.
 
 use anyhow::{Context as _, ensure};
 use serde_json::Value;
@@ -68,7 +68,7 @@ pub(super) async fn access(federation: &mut DemoFederation) -> anyhow::Result<St
     ))
 }
 
-/// A policy selects the service and no rule of it fits the caller.
+/// The error code for a caller that matches no rule of the service's policy.
 const REFUSED: &str = "RIA2002";
 
 pub(super) async fn drain(federation: &mut DemoFederation) -> anyhow::Result<String> {

@@ -1,4 +1,4 @@
-//! Steps about names, requests and failures of the data path.
+//! Scenario steps for DNS, requests and data path failures.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -110,7 +110,7 @@ pub(super) async fn gateway_killed(federation: &mut DemoFederation) -> anyhow::R
     ))
 }
 
-/// Each call goes its own way, also those of one connection.
+/// Each gRPC call is load-balanced separately, even on one connection.
 pub(super) async fn grpc_calls(federation: &mut DemoFederation) -> anyhow::Result<String> {
     let stock = url(GRPC_SERVICE, "/books.Stock/Count");
     let report =
@@ -121,7 +121,7 @@ pub(super) async fn grpc_calls(federation: &mut DemoFederation) -> anyhow::Resul
     Ok(shares.collect::<Vec<_>>().join(", "))
 }
 
-/// Each client stays with who answered it first.
+/// Each client stays with the endpoint that first responded to it.
 pub(super) async fn messages(federation: &mut DemoFederation) -> anyhow::Result<String> {
     let mut results = Vec::new();
     for (service, by) in [("ratings", "--websocket"), (DATAGRAM_SERVICE, "--udp")] {
@@ -134,10 +134,10 @@ pub(super) async fn messages(federation: &mut DemoFederation) -> anyhow::Result<
     Ok(results.join(", "))
 }
 
-/// 100 requests a second, at most four under way.
+/// 100 requests a second, with at most four in flight.
 pub(super) const STEADY: &[&str] = &["--rate", "100", "--parallel", "4"];
 
-/// Waits until a service is answered by the given cluster.
+/// Waits until the cluster `by` serves the URL.
 pub(super) async fn wait_for_cluster(
     federation: &DemoFederation,
     from: DemoSite,

@@ -1,4 +1,4 @@
-//! The step about networks that drop UDP, as many companies' do.
+//! The scenario step for networks that drop UDP, as many corporate networks do.
 
 use std::time::Duration;
 
@@ -39,7 +39,7 @@ fn udp(udp: Udp) -> LinkChange {
     LinkChange { udp: Some(udp), ..LinkChange::default() }
 }
 
-/// Waits until `status` says so of every gateway between east and west.
+/// Waits until `status` reports this transport and reason for every link between east and west.
 async fn wait_for_transport(
     federation: &DemoFederation,
     by: &str,

@@ -1,4 +1,4 @@
-//! State on disk for a DNS proxy that is measured without a control plane.
+//! Writes on-disk state for benchmarking a DNS proxy without a control plane.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -22,7 +22,7 @@ use super::UNUSED_ADDRESS;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
-    /// The data folder of the DNS proxy
+    /// The DNS proxy's data directory
     #[arg(long)]
     folder: PathBuf,
     /// Services with a virtual IP each, `svc-N.bench`

@@ -1,4 +1,4 @@
-//! What of a policy's balancing and capacity no port or cluster of a service has a use for.
+//! Reports load balancing and capacity settings that apply to no port or cluster of a service.
 
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::{Namespace, ServiceName};
@@ -8,10 +8,10 @@ use rialto_types::policy::{Algorithm, LoadBalancing, TrafficPolicySpec};
 use super::HTTP_HINT;
 use crate::state::State;
 
-/// What has no effect: its field, why, and what to do about it.
+/// A setting without effect: its field path, the reason, and a hint.
 type UnusedSetting = (String, String, &'static str);
 
-/// A service as far as it matters here.
+/// The properties of a service that decide which settings apply.
 #[derive(Clone, Copy)]
 struct ServiceFeatures {
     has_tcp: bool,

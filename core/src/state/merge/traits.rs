@@ -1,4 +1,4 @@
-//! What an import takes over besides ports: all of the oldest export that states it.
+//! Merges the ServiceImport properties other than ports. The oldest export wins.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use rialto_types::import::{Conflict, ConflictReason, ImportProperties, IpFamily}
 
 use super::ClusterExport;
 
-/// What an export states, and for which cluster.
+/// The traits that one cluster's export declares.
 #[derive(Clone, Copy)]
 struct ExportTraits<'a> {
     cluster: &'a ClusterName,
@@ -15,8 +15,8 @@ struct ExportTraits<'a> {
     headless: bool,
 }
 
-/// Everything but the ports. `exports` are sorted by age; those whose registry has no object for
-/// exports state affinity only, which counts where no export is an object.
+/// Merges everything but ports. `exports` must be sorted by age. An export without a ServiceExport
+/// object declares only affinity, which applies if no export has such an object.
 pub(super) fn merge(
     exports: &[ClusterExport<'_>],
     headless: bool,
@@ -57,7 +57,7 @@ pub(super) fn merge(
     }
     let mut merged = ImportProperties { ports: Vec::new(), ..oldest.traits.clone() };
     if headless {
-        // DNS answers the endpoints of all clusters, each by its own family.
+        // DNS returns the endpoints of all clusters, each in its own IP family.
         for other in younger.iter().filter(|other| other.headless) {
             for family in &other.traits.ip_families {
                 if !merged.ip_families.contains(family) {
@@ -102,8 +102,8 @@ fn differences(
             ConflictReason::TrafficDistributionConflict,
             "trafficDistribution",
         ),
-        // A gateway serves both families of a virtual IP whatever its endpoints have; pods that are
-        // dialled themselves are reached by theirs only.
+        // A gateway serves a virtual IP in both families, whatever its endpoints support. Headless
+        // pods are reached directly, so their families must agree.
         (
             oldest.headless && other.headless && families(ours) != families(theirs),
             ConflictReason::IpFamilyConflict,

@@ -16,7 +16,7 @@ use crate::state::shift::ShiftProposal;
 use crate::state::shift::rules::{self, RuleId};
 use crate::state::{Action, ApplyContext, ApplyError, Effect, State};
 
-/// What a rollout moves, and how long a step may take.
+/// The rules that a rollout moves, and its step deadline.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct RolloutScope {
@@ -24,7 +24,7 @@ pub(super) struct RolloutScope {
     /// Routes that the rollout created; a rollback deletes them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     created: Vec<Key>,
-    /// One sentence for each rule or port that stays.
+    /// One message for each rule or port that is not moved.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) unmoved: Vec<String>,
     #[serde(with = "duration")]
@@ -42,7 +42,7 @@ struct MovedRule {
 }
 
 impl RolloutScope {
-    /// The backends of each rule at the rollout's present step.
+    /// The backends of each rule at the rollout's current step.
     pub(super) fn step(&self, rollout: &RolloutRecord) -> Vec<(RuleId, Vec<BackendRef>)> {
         let step = |moved: &MovedRule| {
             let backends = rollout.step_weights(&moved.before);
@@ -127,7 +127,7 @@ impl State {
         })
     }
 
-    /// Gives each rule its backends from before, and deletes the routes that are no longer needed.
+    /// Restores each rule's backends, and deletes the created routes that are no longer needed.
     pub(super) fn restore_rules(
         &mut self,
         parent: &ServiceName,

@@ -1,4 +1,4 @@
-//! The end of a shift: the service serves itself again.
+//! Ends a shift, so that the service's traffic goes to the service itself again.
 
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::ServiceName;
@@ -8,20 +8,20 @@ use rialto_types::route::{BY_HEADER, BackendRef};
 use super::has_parent;
 use super::rules::{self, ShiftRule};
 
-/// Which shifts end.
+/// Which shifts to end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum UnshiftScope {
     All,
-    /// Only the shift for callers who send a header.
+    /// Only the header-based shift.
     ByHeader,
 }
 
 /// The writes that end a shift.
 #[derive(Debug, Default, PartialEq)]
 pub struct Unshift {
-    /// Each route that changes, with what remains of it; `None` deletes it.
+    /// Each route that changes, with its new value; `None` deletes it.
     pub routes: Vec<(Key, Option<Resource>)>,
-    /// The rules that keep other backends.
+    /// One warning for each rule that keeps other backends.
     pub warnings: Vec<String>,
 }
 

@@ -1,7 +1,7 @@
-//! Which rules of a service's routes a shift moves.
+//! Selects the route rules that a shift moves.
 //!
-//! The default rule says which backends serve the service at present. Rules that lead to those
-//! backends too move with it. Rules that somebody pointed elsewhere stay, and are named.
+//! The default rule defines the service's current backends. Rules with the same backends move with
+//! it. Rules that point elsewhere stay, and are reported in a warning.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(in crate::state) struct RuleId {
     pub(in crate::state) route: Key,
-    /// Empty for a rule that takes every request.
+    /// Empty for a catch-all rule.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     matches: Vec<HttpMatch>,
 }
@@ -33,13 +33,13 @@ pub(in crate::state) struct ShiftRule {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum MatchScope {
     Everything,
-    /// A part of the service: paths, methods or server names.
+    /// Matches on paths, methods or server names.
     Operations,
-    /// Some callers: headers or query parameters.
+    /// Matches on headers or query parameters.
     Callers,
 }
 
-/// The rules of a service, divided by what a shift does with them.
+/// A service's rules, partitioned by whether a shift moves them.
 #[derive(Debug, Default)]
 pub(super) struct Selection {
     /// The default rule is first.
@@ -47,7 +47,7 @@ pub(super) struct Selection {
     pub(super) unmoved: Vec<ShiftRule>,
 }
 
-/// `None` if there are rules, but it is unclear which of them are the service's default.
+/// Partitions the rules. Returns `None` if there are routes but no clear default rule.
 pub(super) fn select(service: &ServiceName, routes: &[&Resource]) -> Option<Selection> {
     let mut rules: Vec<ShiftRule> = routes.iter().flat_map(|route| from_route(route)).collect();
     if routes.is_empty() {
@@ -68,8 +68,8 @@ fn rank(kind: Kind) -> Option<usize> {
     order.iter().position(|it| *it == kind)
 }
 
-/// The rules of a route that send traffic to backends. Of rules with the same matches only the
-/// first gets any.
+/// The rules of a route that send traffic to backends. Skips a rule with the same matches as an
+/// earlier one, because it gets no traffic.
 pub(in crate::state) fn from_route(route: &Resource) -> Vec<ShiftRule> {
     let key = route.key();
     let Some(http) = http_rules(&route.spec) else {
@@ -137,9 +137,8 @@ pub(super) fn set_backends(route: &mut Resource, id: &RuleId, backends: Vec<Back
     }
 }
 
-/// Whether the route does nothing but choose backends, so that it can be deleted when the service
-/// is to serve itself again. It must stay beside a route with matches on the same port: requests
-/// that match nothing would be refused without it.
+/// Whether the route only chooses backends, so that ending the shift can delete it. It must stay if
+/// another route on the same port has matches, or unmatched requests would be refused.
 pub(super) fn is_removable(route: &Resource, routes: &[&Resource]) -> bool {
     let is_plain = |route: &Resource| match http_rules(&route.spec).as_deref() {
         Some([rule]) => rule.is_plain() && rule.matches_everything(),
@@ -220,7 +219,7 @@ impl ShiftRule {
         }
     }
 
-    /// Says where its traffic stays.
+    /// The warning for a rule that is not moved. Rollouts store it, so its wording must not change.
     pub(super) fn unmoved_warning(&self) -> String {
         let serving = self.backends.iter().filter(|backend| backend.weight > 0);
         let names: Vec<String> = serving.map(|backend| backend.share_name().to_string()).collect();

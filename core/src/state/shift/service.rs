@@ -1,4 +1,4 @@
-//! A shift of a whole service: its rules are rewritten, and ports without a route get one.
+//! Shifts a whole service: rewrites its route rules, and creates routes for ports that have none.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
@@ -17,27 +17,27 @@ use crate::limits;
 use crate::state::objects::Reference;
 use crate::state::{Action, ApplyContext, ApplyError, Effect, State, Success, object};
 
-/// A command for the log, and what it leaves where it is.
+/// A command to propose, with warnings about the traffic that it does not move.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ShiftProposal {
     pub action: Action,
     pub warnings: Vec<String>,
 }
 
-/// What a shift to some backends touches.
+/// The rules and routes that a shift changes.
 #[derive(Debug)]
 pub(in crate::state) struct ShiftPlan {
     /// Rules of existing routes, then those of `created`. Never empty.
     pub(in crate::state) moved: Vec<ShiftRule>,
     /// Routes for ports that have none, with the service itself as backend.
     pub(in crate::state) created: Vec<Resource>,
-    /// One sentence for each rule or port that stays.
+    /// One message for each rule or port that is not moved. Rollouts store these messages.
     pub(in crate::state) unmoved: Vec<String>,
 }
 
 impl State {
-    /// The command for a shift while the control plane stores format `stored`. The names are those
-    /// of clusters if [`State::names_clusters`] says so.
+    /// Builds the command for a shift, given the format that the control plane stores. The names in
+    /// `weights` are clusters if [`State::names_clusters`] is true, and services otherwise.
     pub fn propose_shift(
         &self,
         parent: &ServiceName,
@@ -56,7 +56,7 @@ impl State {
         ShiftProposal { action, warnings }
     }
 
-    /// Until an upgrade is finished, a shift uses the commands of the release before if they apply.
+    /// Until an upgrade is finished, a shift uses the previous release's commands where they apply.
     pub(in crate::state) fn shifts_single_rule(
         &self,
         parent: &ServiceName,
@@ -66,7 +66,7 @@ impl State {
         stored < Format::EIGHTH && (!has_route || self.single_rule(parent).is_some())
     }
 
-    /// What a shift to these backends does not move.
+    /// Warnings about the traffic that a shift to these backends does not move.
     pub(in crate::state) fn shift_warnings(
         &self,
         parent: &ServiceName,
@@ -142,8 +142,8 @@ impl State {
         let mut unrouted: Vec<&ServicePort> = ports.iter().filter(|it| !is_routed(it)).collect();
         let mut moved = selection.moved;
 
-        // Traffic stays where a backend lacks the port. If that leaves nothing, everything moves
-        // and the routes' own warnings say what fails.
+        // Traffic does not move to a backend that lacks its port. If nothing would move at all,
+        // move everything and let the routes' own warnings report what fails.
         let lacks_port = |port: &ServicePort| {
             self.backend_without_ports(parent, backends, std::slice::from_ref(port))
         };
@@ -176,7 +176,7 @@ impl State {
         Ok(ShiftPlan { moved, created, unmoved })
     }
 
-    /// The ports of the service whose traffic a route takes.
+    /// The service's ports that a route applies to.
     fn routed_ports(&self, parent: &ServiceName, route: &Resource) -> Vec<ServicePort> {
         let ports = self.definition(parent).all_ports().into_iter();
         let kind = route.key().kind;
@@ -188,7 +188,7 @@ impl State {
         ports.filter(applies).collect()
     }
 
-    /// A backend that is to get traffic and has none of the ports.
+    /// Finds a weighted backend that has none of the ports.
     fn backend_without_ports(
         &self,
         parent: &ServiceName,
@@ -203,7 +203,7 @@ impl State {
                         && it.app_protocol.transport() == port.app_protocol.transport()
                 })
             };
-            // Nothing is known of a backend that nobody exports yet.
+            // The ports of an unexported backend are unknown.
             !offered.is_empty() && !ports.is_empty() && !ports.iter().any(is_offered)
         };
         let mut serving = backends.iter().filter(|backend| backend.weight > 0);
@@ -224,8 +224,9 @@ impl State {
             if wanted.is_empty() {
                 continue;
             }
-            // A route without ports also takes ports that are added later. It names its ports
-            // where it would otherwise take one that is not to move, or has another route.
+            // A route without ports also applies to ports that are added later. List the ports only
+            // if the route would otherwise capture one that must not move or that has another
+            // route.
             let is_spared =
                 |port: &ServicePort| handles_all_traffic(kind, port) && !unrouted.contains(&port);
             let ports: Vec<Option<NonZeroU16>> = match all.iter().any(is_spared) {
@@ -261,8 +262,8 @@ impl State {
         })
     }
 
-    /// Gives rules new backends, adds the routes `created` and deletes the routes `removed`. The
-    /// effect shows the first route that changed.
+    /// Sets the backends of rules, adds the routes `created` and deletes the routes `removed`. The
+    /// effect returns the first route that changed.
     pub(in crate::state) fn rewrite_rules(
         &mut self,
         changes: Vec<(RuleId, Vec<BackendRef>)>,
@@ -303,7 +304,7 @@ impl State {
         total
     }
 
-    /// Whether a route that a shift created still does nothing else.
+    /// Whether a route that a shift created still only chooses backends.
     pub(in crate::state) fn is_removable(&self, parent: &ServiceName, key: &Key) -> bool {
         self.objects.get(key).is_some_and(|route| {
             route.metadata.labels.is_empty()
@@ -323,8 +324,8 @@ fn kind_for(port: &ServicePort) -> Kind {
     }
 }
 
-/// Whether a route of this kind can take all traffic of a port. An HTTPRoute takes only the
-/// requests of a `detect` port, and leaves its other connections.
+/// Whether a route of this kind can handle all traffic of a port. On a `detect` port, an HTTPRoute
+/// handles only HTTP requests and not other connections.
 fn handles_all_traffic(kind: Kind, port: &ServicePort) -> bool {
     match port.app_protocol {
         AppProtocol::Http => kind == Kind::HttpRoute,

@@ -1,6 +1,7 @@
-//! A shift as formats before the eighth store it: one rule of a service's one route.
+//! The shift of formats before the eighth, which rewrites one rule of a service's only route.
 //!
-//! Logs of those formats must give the state that they gave, so nothing here may change.
+//! Replaying a log of those formats must reproduce the same state, so this behaviour must not
+//! change.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +27,7 @@ impl State {
         self.split_traffic(parent, weights, backends.collect(), at)
     }
 
-    /// The same between clusters that have the service.
+    /// Like `shift`, but splits the traffic between clusters that have the service.
     pub(in crate::state) fn shift_clusters(
         &mut self,
         parent: &ServiceName,
@@ -66,8 +67,8 @@ impl State {
         Ok(effect)
     }
 
-    /// The backends whose weights a shift would rewrite: those of the service's one route, or the
-    /// service itself. `None` if a shift would be refused.
+    /// The backends that a shift would reweight: those of the service's only route, or the service
+    /// itself. `None` if a shift would be rejected.
     pub(in crate::state) fn single_rule(&self, parent: &ServiceName) -> Option<Vec<BackendRef>> {
         let Some(route) = self.only_route(parent).ok()? else {
             let fresh = BackendRef::new(parent.name.clone(), 1);
@@ -156,7 +157,7 @@ impl State {
     }
 }
 
-/// The route with new weights in the one rule that takes what no match of another rule takes.
+/// Returns the route with new weights in its catch-all rule.
 fn with_backends(
     parent: &ServiceName,
     route: &Resource,
@@ -189,7 +190,7 @@ fn with_backends(
     Ok(resource)
 }
 
-/// The one rule that takes what no match of another rule takes: of each it is said whether it does.
+/// Finds the index of the only catch-all rule, given one flag for each rule.
 fn catch_all_rule(
     parent: &ServiceName,
     key: &Key,

@@ -1,4 +1,5 @@
-//! The words about balancing and bounds: they state policies, and play who connects to endpoints.
+//! The transcript commands for load balancing and limits. They set policies and simulate calls to
+//! endpoints.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -22,7 +23,7 @@ use crate::rate::{self, RateLimited};
 pub(super) struct BalanceState {
     in_flight: Vec<(SocketAddr, LoadGuard)>,
     permits: Vec<CapacityPermit>,
-    /// The last table that the gateway took in.
+    /// The last table that the gateway received.
     table: Option<LocalTable>,
 }
 
@@ -65,7 +66,7 @@ impl World {
         self.snapshot.insert(SnapshotEntry::Traffic(Box::new(TrafficEntry { capacity, ..entry })));
     }
 
-    /// `treat NS/NAME JSON`: all that the policies of a service say, as a snapshot has it.
+    /// `treat NS/NAME JSON`: sets a service's whole traffic entry, in snapshot format.
     pub(super) fn treat(&mut self, words: &mut Words<'_>) {
         let service: ServiceName = parse(words.next());
         let mut says: Value = serde_json::from_str(words.next()).expect("JSON without spaces");
@@ -79,14 +80,14 @@ impl World {
         stored.unwrap_or_else(|| TrafficEntry::new(service.clone()))
     }
 
-    /// `table`: the gateway gets the endpoints as they are now.
+    /// `table`: delivers the current endpoints to the gateway.
     pub(super) fn apply_table(&mut self) {
         if let Some(before) = self.balance.table.replace(self.table.clone()) {
             self.health.handle_table(&self.snapshot, (&before, &self.table), self.now);
         }
     }
 
-    /// `serve NS/NAME PORT ADDRESS [times=N]`: calls that go on.
+    /// `serve NS/NAME PORT ADDRESS [times=N]`: starts calls that stay in flight.
     pub(super) fn serve(&mut self, words: &mut Words<'_>) -> String {
         let times: usize = words.option("times").map_or(1, parse);
         let (service, port): (ServiceName, u16) = (parse(words.next()), parse(words.next()));
@@ -100,7 +101,8 @@ impl World {
         String::new()
     }
 
-    /// `sent ADDRESS`: the endpoint has all calls whole; `begins ADDRESS`: its answers begin.
+    /// `sent ADDRESS`: all calls to the endpoint are fully sent. `begins ADDRESS`: their responses
+    /// start.
     pub(super) fn update_calls(
         &mut self,
         words: &mut Words<'_>,
@@ -113,7 +115,7 @@ impl World {
         String::new()
     }
 
-    /// `answered ADDRESS [5xx]`: all calls there end.
+    /// `answered ADDRESS [5xx]`: ends all calls to the endpoint.
     pub(super) fn answered(&mut self, words: &mut Words<'_>) -> String {
         let outcome =
             if words.flag("5xx") { EndpointOutcome::ServerError } else { EndpointOutcome::Success };
@@ -129,7 +131,7 @@ impl World {
         String::new()
     }
 
-    /// `stream NS/NAME COUNT T`: so many connections open and send all that they may for so long.
+    /// `stream NS/NAME COUNT T`: opens COUNT connections that send as fast as allowed for time T.
     pub(super) fn stream(&mut self, words: &mut Words<'_>) -> String {
         let (service, count): (ServiceName, usize) = (parse(words.next()), parse(words.next()));
         let end = self.now + duration(words.next());
@@ -165,8 +167,9 @@ impl World {
         format!("{opened}{}{refusal}", bytes.unwrap_or_default())
     }
 
-    /// `offer NS/NAME CLUSTER COUNT [over=T] [end]`: as many requests of a caller there, evenly over
-    /// the time; how many the own cluster takes. With `end`, all of before are over.
+    /// `offer NS/NAME CLUSTER COUNT [over=T] [end]`: sends COUNT requests from a caller in CLUSTER,
+    /// evenly over T, and prints how many the local cluster accepts. `end` first ends all earlier
+    /// requests.
     pub(super) fn offer(&mut self, words: &mut Words<'_>) -> String {
         let over = words.option("over").map_or(Duration::ZERO, duration);
         if words.flag("end") {

@@ -1,4 +1,4 @@
-//! The words that ask: each calls one decision and prints what it said.
+//! The transcript commands that query the world: each runs one decision and prints the result.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -25,7 +25,7 @@ use crate::explain::{LocalView, explain};
 use crate::health::check::{ActiveHealthCheck, Config, HealthCheckEvent};
 use crate::health::{HealthNotice, PeerRef};
 
-/// A request as a line states it.
+/// A request parsed from a command line.
 struct ParsedRequest<'a> {
     service: ServiceName,
     port: u16,
@@ -80,7 +80,8 @@ impl World {
         })
     }
 
-    /// As `choose`, over `draws=N` draws, or over `callers=N` callers: how often each answer came.
+    /// Like `choose`, over `draws=N` draws or `callers=N` callers; prints how often each result
+    /// occurred.
     fn spread(&self, words: &mut Words<'_>) -> String {
         let callers: Option<u32> = words.option("callers").map(parse);
         let draws: u64 = words.option("draws").map_or(1_000, parse);
@@ -182,7 +183,8 @@ impl World {
         }
     }
 
-    /// `believe CLUSTER ID`, what a peer's gateway states; `believe ADDRESS`, a local source.
+    /// `believe CLUSTER ID` validates an identity that a peer asserts; `believe ADDRESS` identifies
+    /// a local source.
     fn identify(&self, words: &mut Words<'_>) -> String {
         let first = words.next();
         let caller = match words.next_if_any() {
@@ -238,7 +240,7 @@ impl World {
         }
     }
 
-    /// `timeout`: lets time pass until now; what was noticed, and when the next is due.
+    /// `timeout`: runs due timers, then prints the health notices and the next deadline.
     fn timeout(&mut self) -> String {
         self.health.handle_timeout(self.now);
         let mut text = String::new();

@@ -1,4 +1,4 @@
-//! One line's words: plain ones in order, options by name.
+//! Parses a transcript command's positional arguments and named options.
 
 use rialto_types::service::{AppProtocol, ServicePort};
 use rialto_types::snapshot::UdpServicePort;
@@ -45,7 +45,7 @@ impl<'a> Words<'a> {
         text.split(',').filter(|item| !item.is_empty()).collect::<Vec<_>>().into_iter()
     }
 
-    /// Nobody may have misspelt a word that then does nothing.
+    /// Panics if arguments are left over, so that a typo cannot go unnoticed.
     pub(super) fn end(&self) {
         assert!(self.positional.is_empty() && self.named.is_empty(), "left over: {self:?}");
     }

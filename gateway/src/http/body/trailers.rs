@@ -3,8 +3,8 @@
 use crate::http::error::CodecError;
 use crate::http::head::{is_token, neutral};
 
-/// Whether a chunked body's `section`, which grew by one byte since the last call, ends with its
-/// empty line. Each line is checked when it is whole.
+/// Returns whether the trailer `section` of a chunked body ends with its empty line. Call it after
+/// each byte; it validates each line when the line is complete.
 pub(super) fn is_complete(
     section: &[u8],
     is_forbidden: impl Fn(&[u8]) -> bool,
@@ -34,7 +34,7 @@ pub(super) fn check_neutral(mut section: &[u8]) -> Result<(), CodecError> {
     Ok(())
 }
 
-/// The names and values of a section that was checked.
+/// Iterates over the names and values of a validated section.
 pub(super) fn entries(section: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
     section.split(|&byte| byte == b'\n').filter_map(|line| {
         let colon = line.iter().position(|&byte| byte == b':')?;
@@ -52,7 +52,7 @@ fn checked_name(line: &[u8]) -> Result<&[u8], CodecError> {
     Ok(name)
 }
 
-/// Names that would change how a reader frames the message or treats its connection.
+/// Names that would change how a receiver frames the message or handles its connection.
 pub(super) fn affects_framing(name: &[u8]) -> bool {
     const NAMES: [&[u8]; 8] = [
         b"connection",
@@ -67,8 +67,9 @@ pub(super) fn affects_framing(name: &[u8]) -> bool {
     NAMES.iter().any(|known| name.eq_ignore_ascii_case(known))
 }
 
-/// RFC 9110 section 6.5.1: framing, routing, request modifiers, authentication and content format
-/// are decided before the content; a reader that merges trailers would decide again.
+/// Names that are not allowed in trailers (RFC 9110 section 6.5.1). Framing, routing, request
+/// modifiers, authentication and content format are evaluated before the body. A receiver that
+/// merges trailers into the headers would evaluate them again.
 pub(super) fn is_header_only(name: &[u8]) -> bool {
     const NAMES: [&[u8]; 13] = [
         b"authorization",

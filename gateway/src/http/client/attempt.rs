@@ -1,4 +1,5 @@
-//! HTTP's part in the outbound loop: one attempt at a request, at an endpoint or through a peer.
+//! HTTP's implementation of the outbound loop: one attempt, on a local endpoint or through a peer
+//! gateway.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -31,17 +32,17 @@ use crate::observe::FlowInfo;
 use crate::tunnel::header::{NextRequestHeader, OpenHeader, StreamMode, StreamRefusal};
 use crate::tunnel::pool::OpenedStream;
 
-/// Why a request ends without a whole response of the service.
+/// Why a request ends without a complete response from the service.
 pub(super) enum RequestAbort {
     /// The gateway responds with an error.
     Local(LocalResponse),
-    /// The route has the gateway respond, with a redirect for example.
+    /// The route makes the gateway respond, for example with a redirect.
     Route(RouteResponse),
     Interrupted {
         status: u16,
         truncation: Truncation,
     },
-    /// A new snapshot has ended it in the middle of its response.
+    /// A new snapshot revoked the request in the middle of its response.
     Revoked(Rejection),
     ClientGone,
     /// An injected fault resets it.
@@ -70,24 +71,24 @@ impl RequestAbort {
     }
 }
 
-/// What all attempts at a request read from and write to, whichever service they go to.
+/// The client-side I/O that all attempts of a request share, including those on a fallback.
 pub(super) struct RequestIo<'a, 'r, 't, R, W> {
     pub(super) request: &'a mut ProxyRequest<'r, R>,
     pub(super) client: &'a mut W,
     pub(super) alarm: &'a mut LazyAlarm<'t>,
-    /// The pool of streams that the client's last request to a peer took.
+    /// The stream pool that the client's last request to a peer used.
     pub(super) pool: &'a mut Option<Rc<StreamPool>>,
 }
 
-/// A request on its way to one service.
+/// A request that is being sent to one service.
 pub(super) struct OutboundRequest<'s, 'a, 'r, 't, R, W> {
     pub(super) http: &'s HttpContext,
     pub(super) downstream: ClientInfo<'s>,
-    /// As the service gets it.
+    /// The request head after route filters.
     pub(super) head: &'s RequestHead,
     pub(super) options: ExchangeOptions<'s>,
     pub(super) session: Option<&'s StickySession<'s>>,
-    /// The route's limit for each attempt.
+    /// The route's per-try timeout.
     pub(super) per_try_timeout: Option<Duration>,
     pub(super) io: &'s mut RequestIo<'a, 'r, 't, R, W>,
 }
@@ -193,13 +194,14 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
         Ok(response)
     }
 
-    /// When this attempt must have ended.
+    /// The deadline of this attempt.
     fn deadline(&self, retry: RetryContext<'_>) -> Option<Instant> {
         let per_try = self.per_try_timeout.map(|time_max| Instant::now() + time_max);
         retry.deadline.into_iter().chain(per_try).min()
     }
 
-    /// A gateway of an earlier release would ask the endpoint in another version of HTTP.
+    /// Fails if the peer runs an earlier release that would use another HTTP version towards the
+    /// endpoint.
     fn check_peer_format(&self, attempt: &PeerAttempt<'_>) -> Result<(), ExchangeError> {
         let PeerAttempt { peer, chosen, tables, .. } = attempt;
         let pool = self.http.shared.pool();
@@ -213,13 +215,14 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
         Err(ExchangeError::Refused(StreamRefusal::new(RefusalCode::NotUnderstood, text)))
     }
 
-    /// Where streams wait that requests like this one have left.
+    /// Returns the pool of idle streams for this caller and destination.
     fn stream_pool(&mut self, attempt: &PeerAttempt<'_>) -> Rc<StreamPool> {
         let PeerAttempt { peer, chosen, flow, .. } = *attempt;
         let caller = &flow.caller().identity;
         let affinity = chosen.affinity.map(AffinityKey::number);
         let ClientInfo { service, port, is_http2, .. } = self.downstream;
-        // Compared in place: most requests of a client go where its last one went.
+        // Compare without cloning: most requests of a client go to the same destination as its last
+        // one.
         let is_same = |key: &PoolKey| {
             (&key.peer, &key.service, &key.backend, &key.caller)
                 == (peer, service, &chosen.backend, caller)
@@ -257,7 +260,7 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
         attempt.open(&header).await.map_err(|_| ExchangeError::NotSent)
     }
 
-    /// Separates what ends the request from what `core::retry` has to decide on.
+    /// Separates final results from failures that `core::retry` may retry.
     fn classify(
         &self,
         flow: &FlowInfo,
@@ -321,7 +324,7 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
     }
 }
 
-/// Rounded up: the destination gateway must not break off before the time is over here.
+/// Rounds up, so that the destination gateway never times out before the source gateway.
 fn milliseconds_until(deadline: Instant) -> u32 {
     let left = deadline.saturating_duration_since(Instant::now());
     u32::try_from(left.as_nanos().div_ceil(1_000_000)).unwrap_or(u32::MAX)

@@ -1,7 +1,7 @@
-//! A request that nobody can serve: another service or a static response stands in.
+//! Fallback for an unavailable service: another service or a static response takes its place.
 //!
-//! A request to a fallback service is a call of that service: its routes and all its policies
-//! apply. The access policies and rate limits of the service that was dialled apply, too.
+//! A request to a fallback service is a normal call to that service, so its routes and all its
+//! policies apply. The access policies and rate limits of the original service apply too.
 
 use std::pin::pin;
 use std::time::Instant;
@@ -26,7 +26,8 @@ use crate::http::transport::{ChunkSink, ChunkSource};
 use crate::observe::FlowInfo;
 
 impl RoutedRequest<'_> {
-    /// What the caller gets instead of the gateway's `answer`. A fallback has no fallback.
+    /// Replaces the gateway's error response with the fallback's, if there is one. Fallbacks do not
+    /// chain.
     pub(super) async fn fall_back<R: ChunkSource, W: ChunkSink>(
         &self,
         error: LocalResponse,
@@ -54,7 +55,7 @@ impl RoutedRequest<'_> {
                 };
                 match sent {
                     Err(abort) => Err(RequestAbort::from_abort(abort, flow)),
-                    // The caller asked for the first service, and wants to know why that is down.
+                    // The caller requested the original service, so it gets that service's error.
                     Ok(Err(RequestAbort::Local(second))) if is_unavailable(&second) => {
                         Err(RequestAbort::Local(error))
                     }
@@ -86,7 +87,7 @@ impl RoutedRequest<'_> {
     }
 }
 
-/// Whether a service could not be tried at all.
+/// Whether the error means that the service could not be tried at all.
 fn is_unavailable(error: &LocalResponse) -> bool {
     matches!(error.code, Code::NoHealthyEndpoint | Code::NotExported | Code::RouteWithoutBackend)
 }

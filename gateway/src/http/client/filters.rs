@@ -1,4 +1,4 @@
-//! What the route of a request changes about it.
+//! Route filters: request changes, redirects and CORS preflight responses.
 
 use bytes::Bytes;
 use rialto_core::choose::{self, HttpRequest, RouteFilters};
@@ -10,7 +10,7 @@ use crate::http::hop::{ClientConnection, RequestChanges};
 use crate::http::local_response::format_headers;
 use crate::shared::Tables;
 
-/// What a route changes; looked for only where there is one.
+/// Returns the filters of the matching rule. Services without a route skip the matching.
 pub(super) fn route_filters<'a>(
     tables: &'a Tables,
     downstream: ClientInfo<'_>,
@@ -32,7 +32,7 @@ pub(super) fn request_changes<'a>(
     }
 }
 
-/// An answer that the route has the gateway give.
+/// A response that a route generates: a redirect or a CORS preflight response.
 pub(super) struct RouteResponse {
     pub(super) status: u16,
     pub(super) headers: Vec<HeaderField>,

@@ -1,5 +1,5 @@
-//! Copies of requests for the mirrors that a route names: made of what is kept of a request whose
-//! client has been served, so that nobody waits for them.
+//! Request mirroring. A mirror gets a copy of the buffered request after the client has its
+//! response, so mirroring never delays the client.
 
 use std::io;
 use std::net::IpAddr;
@@ -28,7 +28,7 @@ use crate::metrics::ReasonLabel;
 use crate::observe::FlowInfo;
 use crate::shared::{Tables, TargetQuery};
 
-/// Sends each mirror a copy, in a task of its own.
+/// Sends a copy of the request to each mirror, each in its own task.
 pub(super) fn send<'a>(
     http: &Rc<HttpContext>,
     tables: &Tables,
@@ -68,7 +68,7 @@ fn count(http: &HttpContext, reason: &'static str) {
     http.shared.metrics().mirrored.get_or_create(&ReasonLabel { reason }).inc();
 }
 
-/// Counts a copy for as long as it lives.
+/// Counts a mirrored request as active until it is dropped.
 struct MirrorGuard(Rc<HttpContext>);
 
 impl MirrorGuard {
@@ -84,12 +84,12 @@ impl Drop for MirrorGuard {
     }
 }
 
-/// A request of a client that is served already.
+/// A copy of a request whose client already has its response.
 struct MirrorRequest {
     tables: Rc<Tables>,
     address: IpAddr,
     is_http2: bool,
-    /// The mirror: what it costs is not the service's.
+    /// The mirror service. The request is attributed to it, not to the original service.
     service: ServiceName,
     port: u16,
     head: Bytes,
@@ -97,7 +97,7 @@ struct MirrorRequest {
 }
 
 impl MirrorRequest {
-    /// Whether the mirror answered.
+    /// Returns whether the mirror responded.
     async fn send(mut self, http: &HttpContext) -> bool {
         let Ok(head) = RequestHead::parse(self.head.clone()) else { return false };
         let tables = &self.tables;
@@ -141,7 +141,7 @@ impl MirrorRequest {
     }
 }
 
-/// What was kept of a request's content.
+/// The buffered body of a request.
 struct BufferedBody(std::vec::IntoIter<Bytes>);
 
 impl ChunkSource for BufferedBody {
@@ -152,7 +152,7 @@ impl ChunkSource for BufferedBody {
         Ok(is_open)
     }
 
-    /// Nothing comes behind it.
+    /// No data follows the body.
     fn unread(&mut self, _: Bytes) {}
 
     fn has_unread(&self) -> bool {
@@ -160,7 +160,7 @@ impl ChunkSource for BufferedBody {
     }
 }
 
-/// Where the answers go.
+/// Discards the mirror's response.
 struct NullSink;
 
 impl ChunkSink for NullSink {

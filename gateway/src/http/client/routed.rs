@@ -1,5 +1,5 @@
-//! A request as one service's route makes it: filters, session, retries and mirrors. The service
-//! that the client dialled and the fallback that stands in for it both pass here.
+//! Applies one service's route to a request: filters, session persistence, retries and mirrors.
+//! Both the original service and its fallback use this path.
 
 use std::rc::Rc;
 
@@ -25,16 +25,16 @@ pub(super) struct RoutedRequest<'a> {
     pub(super) http: &'a Rc<HttpContext>,
     pub(super) tables: &'a Rc<Tables>,
     pub(super) downstream: ClientInfo<'a>,
-    /// As it came: the route is found by this.
+    /// The head as received, which routes match on.
     original: &'a RequestHead,
     headers: Vec<(&'a str, &'a [u8])>,
     changes: Option<RouteFilters<'a>>,
-    /// Parsed again after the filters, so that policies judge what the service gets.
+    /// The head after filters, parsed again so that policies evaluate what the service gets.
     filtered: Option<RequestHead>,
 }
 
 impl<'a> RoutedRequest<'a> {
-    /// Applies the route's filters, and gives the headers as they are sent on.
+    /// Applies the route's filters. Also returns the encoded head to forward.
     pub(super) fn new(
         http: &'a Rc<HttpContext>,
         tables: &'a Rc<Tables>,
@@ -63,13 +63,13 @@ impl<'a> RoutedRequest<'a> {
         Ok((Self { http, tables, downstream, original, headers, changes, filtered }, bytes))
     }
 
-    /// As the service gets it.
+    /// The request head after filters.
     pub(super) fn head(&self) -> &RequestHead {
         self.filtered.as_ref().unwrap_or(self.original)
     }
 
-    /// Sends the request through the outbound loop, and to the service's fallback if nobody can
-    /// serve it. `terms` are the client's, with the response filters of a route passed before.
+    /// Sends the request through the outbound loop, and to the fallback if the service is
+    /// unavailable. For a fallback, `options` include the response filters of the original route.
     pub(super) async fn send<R: ChunkSource, W: ChunkSink>(
         &self,
         flow: &mut FlowInfo,
@@ -136,7 +136,8 @@ impl<'a> RoutedRequest<'a> {
     }
 }
 
-/// Only routes and load balancing look at headers, and most services have neither.
+/// Collects the headers only if needed: just routes and load balancing read them, and most services
+/// have neither.
 pub(super) fn headers_for_routes<'a>(
     tables: &Tables,
     downstream: ClientInfo<'_>,

@@ -1,4 +1,4 @@
-//! What changes about a message on its way to a reader of another HTTP version.
+//! Converts messages for a receiver that uses another HTTP version.
 
 use bytes::BytesMut;
 
@@ -15,7 +15,7 @@ use crate::http::session::response_changes;
 /// gateway of an earlier release.
 #[derive(Debug, Default)]
 pub(super) struct Http1Request {
-    /// Once the head is converted.
+    /// Set once the head is converted.
     body: Option<BodyDecoder>,
 }
 
@@ -44,7 +44,7 @@ impl Http1Request {
     }
 }
 
-/// How the client gets the body of a response that came framed as `framing`.
+/// Chooses the framing towards the client for a response that was received with `framing`.
 pub(super) fn client_framing(
     head: &ResponseHead,
     framing: Framing,
@@ -53,7 +53,7 @@ pub(super) fn client_framing(
     if options.client_version == HttpVersion::Http2 {
         return framing;
     }
-    // HTTP/1.1 must say that there is no body, except where none can be.
+    // HTTP/1.1 must declare an empty body, unless the response cannot have one.
     let may_have_body = !options.is_head_request && !matches!(head.status(), ..200 | 204 | 304);
     match hop::http1_framing(framing, head.headers()) {
         Framing::Chunked if options.client_version == HttpVersion::Http10 => Framing::UntilClose,
@@ -66,7 +66,7 @@ pub(super) fn client_framing(
     }
 }
 
-/// Reads a response's body that is framed as `from` for a client that gets it framed as `to`.
+/// Creates a decoder that converts a response body from the framing `from` to `to`.
 pub(super) fn response_body(
     from: Framing,
     to: Framing,
@@ -84,7 +84,7 @@ pub(super) fn response_body(
     body
 }
 
-/// The head of a response as the client gets it, ready for the body to be appended.
+/// Encodes the response head for the client. The body can be appended to the result.
 pub(super) fn response_head(
     head: &ResponseHead,
     client_framing: Framing,

@@ -1,4 +1,4 @@
-//! What has happened of one attempt so far.
+//! The progress of one attempt.
 
 use std::cell::Cell;
 
@@ -7,27 +7,29 @@ use tokio::sync::Notify;
 use super::{ExchangeError, Truncation};
 use crate::http::error::CodecError;
 
-/// What the directions of an attempt must know of each other.
+/// State shared by an attempt's upload, download and timeouts.
 #[derive(Debug, Default)]
 pub(super) struct ExchangeProgress {
     pub(super) accepted: Cell<bool>,
     pub(super) acceptance: Notify,
     pub(super) uploaded: Cell<bool>,
-    /// Whether all that was read of the request is kept.
+    /// Whether everything read of the request is still in the replay buffer.
     pub(super) can_replay: Cell<bool>,
-    /// Both sides speak WebSocket now, for as long as they like.
+    /// The connection was upgraded, so request timeouts no longer apply.
     pub(super) upgraded: Cell<bool>,
     pub(super) upgrade: Notify,
     pub(super) responded: Cell<bool>,
-    /// The response that has begun to reach the client.
+    /// Set once the response has started to reach the client.
     pub(super) started: Cell<Option<(u16, Truncation)>>,
-    /// A read of the client's content waits.
+    /// The upload is waiting for the client's body.
     pub(super) awaits_body: Cell<bool>,
-    /// Whether the request's body may stop for as long as its sender likes.
+    /// Whether the request body has no idle timeout.
     pub(super) may_pause: Cell<bool>,
-    /// The service was silent for a while: who asked may wait for a word, or have left meanwhile.
+    /// Asks the download to flush a deferred acceptance and to check that the client is still
+    /// connected.
     pub(super) check_client: Cell<bool>,
-    /// Nothing has moved for seconds, so the service's host should have acknowledged the request.
+    /// Nothing was transferred for seconds, so the endpoint's host should have acknowledged the
+    /// request.
     pub(super) is_stalled: Cell<bool>,
     pub(super) activity: Cell<u64>,
 }
@@ -47,7 +49,7 @@ impl ExchangeProgress {
         self.upgrade.notify_one();
     }
 
-    /// A client that breaks the rules in the middle of its answer cannot be told so.
+    /// Once the response has started, the client can no longer get an error response.
     pub(super) fn bad_request(&self, error: CodecError) -> ExchangeError {
         if self.started.get().is_some() {
             ExchangeError::ClientGone
@@ -63,8 +65,8 @@ impl ExchangeProgress {
         }
     }
 
-    /// Whether everything waits for a client that owes more of its request. Other waits have no
-    /// limit: a client may read as slowly as it likes, and the route limits the service's time.
+    /// Whether the attempt is waiting for more of the client's request. Other waits have no idle
+    /// timeout: a client may read slowly, and the route's timeout limits the service.
     pub(super) fn is_client_late(&self) -> bool {
         !self.may_pause.get() && self.awaits_body.get() && self.started.get().is_none()
     }

@@ -1,4 +1,4 @@
-//! A request as it is read from its client, and kept to be sent again.
+//! Reads a request from the client and buffers it for retries.
 
 use bytes::Bytes;
 
@@ -11,23 +11,23 @@ use crate::http::replay::ReplayBuffer;
 use crate::http::transport::{ChunkSink, ChunkSource, wait_cancelled};
 use crate::memory::MemoryBudget;
 
-/// A request on its way; lives over all attempts at it.
+/// A request that is being proxied. It outlives its attempts.
 #[derive(Debug)]
 pub(crate) struct ProxyRequest<'a, C> {
     pub(super) source: &'a mut C,
-    /// As it is sent on.
+    /// The encoded head to forward.
     pub(super) head: Bytes,
     pub(super) is_traced: bool,
     pub(super) body: BodyDecoder,
     pub(super) replay: ReplayBuffer,
-    /// What its client sent after a switch of protocols.
+    /// Bytes that the client sent after a protocol upgrade.
     pub(super) upgraded_bytes: u64,
-    /// Whether its connection carries a WebSocket from here on.
+    /// Whether the connection was upgraded, for example to WebSocket.
     pub(super) is_upgraded: bool,
 }
 
 impl<'a, C: ChunkSource> ProxyRequest<'a, C> {
-    /// `source` stands behind the head.
+    /// `source` must be positioned after the head.
     pub(crate) fn new(source: &'a mut C, head: Bytes, framing: Framing) -> Self {
         let body = BodyDecoder::new(framing, BodyOutput::AsReceived);
         Self {
@@ -41,49 +41,49 @@ impl<'a, C: ChunkSource> ProxyRequest<'a, C> {
         }
     }
 
-    /// For watching the sender while the request is held back.
+    /// Gives access to the sender, to detect a disconnect while the request is delayed.
     pub(crate) fn source(&mut self) -> &mut C {
         self.source
     }
 
-    /// Whether all of it can be sent again.
+    /// Whether the request can be replayed.
     pub(crate) fn can_replay(&self) -> bool {
         self.replay.can_replay()
     }
 
-    /// Keeps a larger body than usual, for an endpoint that may refuse it unprocessed.
+    /// Raises the replay buffer limit, for an endpoint that may refuse the request unprocessed.
     pub(crate) fn extend_buffer(&mut self, budget: &MemoryBudget) {
         self.replay.allow_excess(budget);
     }
 
-    /// Whether all of it is kept, even if only because of [`Self::keep_more`].
+    /// Whether the request is fully buffered, including under the limit of [`Self::extend_buffer`].
     pub(crate) fn is_buffered(&self) -> bool {
         self.replay.chunks().is_some()
     }
 
-    /// Whether `source` stands at the next request.
+    /// Whether `source` is positioned at the next request.
     pub(crate) fn is_consumed(&self) -> bool {
         self.body.is_complete() && !self.is_upgraded
     }
 
-    /// Head and content, if all of it came and is kept.
+    /// Returns the head and body if the request is complete and buffered.
     pub(crate) fn copy(&self) -> Option<(Bytes, Vec<Bytes>)> {
         let body = self.replay.chunks().filter(|_| self.can_replay() && self.is_consumed())?;
         Some((self.head.clone(), body.to_vec()))
     }
 
-    /// Bytes of content read so far.
+    /// Body bytes read so far.
     pub(crate) fn body_bytes(&self) -> u64 {
         self.body.body_bytes() + self.upgraded_bytes
     }
 
-    /// Takes content that has been read already, so that an answer of our own to a small request
-    /// need not end the connection.
+    /// Consumes body bytes that have already arrived, so that a local response to a small request
+    /// does not have to close the connection.
     pub(crate) async fn consume_unread(&mut self) {
         let mut inbox = Chunks::default();
         let mut discarded = Chunks::default();
         while !self.body.is_complete() && self.source.has_unread() {
-            // Content that breaks the rules is not complete, and so ends the connection.
+            // An invalid body stays incomplete, which closes the connection.
             let is_valid = matches!(self.source.read(&mut inbox).await, Ok(true))
                 && self.decode(&mut inbox, &mut discarded).is_ok();
             if !is_valid {
@@ -92,7 +92,7 @@ impl<'a, C: ChunkSource> ProxyRequest<'a, C> {
         }
     }
 
-    /// Resolves when its client wants no answer any more.
+    /// Resolves when the client cancels the request.
     pub(crate) async fn cancelled(&mut self, client: &mut impl ChunkSink) {
         wait_cancelled(self.source, client).await;
     }
@@ -115,7 +115,8 @@ impl<'a, C: ChunkSource> ProxyRequest<'a, C> {
     }
 }
 
-/// Reads a request's head; content stays in `source`. `None` if the sender ended before it began.
+/// Reads a request head and leaves the body in `source`. Returns `None` on EOF before the first
+/// byte.
 pub(crate) async fn read_request_head(
     source: &mut impl ChunkSource,
     inbox: &mut Chunks,

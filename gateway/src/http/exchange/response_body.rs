@@ -1,4 +1,4 @@
-//! The answer's content, from whoever serves it to the client.
+//! Relays a response body from the upstream to the client.
 
 use std::future::poll_fn;
 use std::io;
@@ -12,18 +12,19 @@ use crate::http::error::CodecError;
 use crate::http::transport::{ChunkSink, ChunkSource};
 use crate::observe::Observer;
 
-/// The content of a response on its way to the client.
+/// The state of a response body that is being relayed.
 pub(super) struct BodyRelay<'a> {
     pub(super) body: BodyDecoder,
-    /// What the client sees with its first bytes.
+    /// The status and truncation mode that apply once the first bytes reach the client.
     pub(super) started: (u16, Truncation),
     pub(super) inbox: Chunks,
-    /// The head at first.
+    /// Bytes to write to the client; initially the response head.
     pub(super) out: Chunks,
-    /// Whether nothing came behind it.
+    /// Whether no extra bytes followed the body.
     pub(super) is_exact: bool,
     pub(super) observer: Option<&'a Observer<'a>>,
-    /// A body of a declared length is owed; a stream may be silent for as long as it likes.
+    /// A body with a declared length counts as stalled while it pauses. A streaming body may pause
+    /// indefinitely.
     pub(super) has_length: bool,
 }
 
@@ -40,7 +41,7 @@ impl BodyRelay<'_> {
             if !self.body.is_complete() && !self.out.is_empty() {
                 arrived = read_more(source, &mut self.inbox, &self.out);
             }
-            // What a service said before it broke off is the client's; a head alone is no answer.
+            // Forward body bytes that arrived before a failure, but not a head without any body.
             let should_write = match arrived {
                 None => true,
                 Some(Ok(true)) => false,
@@ -79,7 +80,7 @@ impl BodyRelay<'_> {
         while let Some(mut chunk) = self.inbox.pop() {
             self.body.decode(&mut chunk, &mut self.out).map_err(|defect| {
                 if progress.started.get().is_some() {
-                    // The client cannot be told why any more.
+                    // It is too late to send the client an error response.
                     tracing::info!(%defect, "broke off a response that is not valid");
                 }
                 progress.or_interrupted(ExchangeError::BadResponse(defect))
@@ -90,7 +91,7 @@ impl BodyRelay<'_> {
     }
 }
 
-/// Reads from the service, for as long as somebody waits for it.
+/// Reads from the upstream, and fails if the client disconnects in the meantime.
 pub(super) async fn read_upstream(
     source: &mut impl ChunkSource,
     inbox: &mut Chunks,
@@ -106,7 +107,7 @@ pub(super) async fn read_upstream(
             }
             let mut closed = pin!(client.closed());
             let arrived = poll_fn(|context| {
-                // After a switch, the end of the client's side is passed on to the service.
+                // After an upgrade, the client's half-close is forwarded to the service.
                 if !progress.upgraded.get() && closed.as_mut().poll(context).is_ready() {
                     return Poll::Ready(Some(Err(ExchangeError::ClientGone)));
                 }

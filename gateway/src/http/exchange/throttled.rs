@@ -1,4 +1,4 @@
-//! One direction of an attempt, no faster than the limits of its service allow.
+//! A sink that applies the service's bandwidth limits to one direction of an attempt.
 
 use std::io;
 
@@ -23,7 +23,7 @@ impl<S: ChunkSink> Throttled<'_, S> {
         mut turn: ByteGrant,
         chunks: &mut Chunks,
     ) -> io::Result<()> {
-        // A peer that waits for its acceptance would take the pause for silence.
+        // Flush a deferred acceptance first, or the peer would time out during the pause.
         self.sink.flush_deferred().await?;
         let mut piece = Chunks::default();
         loop {

@@ -1,4 +1,4 @@
-//! What an attempt may take of everybody's time.
+//! The timeouts of an attempt: peer acceptance, the deadline and the request body's idle timeout.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use super::{AcceptTimeout, ExchangeError, ExchangeOptions, ExchangeProgress};
 use crate::http::alarm::LazyAlarm;
 use crate::limits;
 
-/// Resolves when the attempt has taken too long.
+/// Resolves when a timeout expires.
 pub(super) async fn wait_for_timeout(
     progress: &ExchangeProgress,
     options: &ExchangeOptions<'_>,
@@ -27,7 +27,7 @@ struct Watchdog<'a, 'b> {
     deadline: Option<Instant>,
 }
 
-/// The response was not whole when it had to be.
+/// The deadline passed before the response was complete.
 struct DeadlineExceeded;
 
 impl Watchdog<'_, '_> {
@@ -109,7 +109,7 @@ impl Watchdog<'_, '_> {
         match self.deadline.filter(|deadline| *deadline <= end) {
             Some(deadline) => {
                 self.alarm.sleep_until(deadline).await;
-                // It was for the answer, which came; a WebSocket has no end to wait for.
+                // The deadline applied to the handshake; an upgraded connection has none.
                 if self.progress.upgraded.get() {
                     self.deadline = None;
                     return Ok(());
@@ -123,7 +123,7 @@ impl Watchdog<'_, '_> {
         }
     }
 
-    /// The download checks the client and the service when it is polled next.
+    /// Makes the download check the client and the service when it is next polled.
     async fn request_check(&self) {
         self.progress.check_client.set(true);
         tokio::task::yield_now().await;

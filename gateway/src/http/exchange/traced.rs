@@ -1,4 +1,4 @@
-//! The head of a request whose trace is told anew at each hop.
+//! Replaces a request's head, which trace propagation does at each hop.
 
 use bytes::Bytes;
 
@@ -6,8 +6,8 @@ use super::ProxyRequest;
 use crate::http::head::RequestHead;
 
 impl<C> ProxyRequest<'_, C> {
-    /// Sends this head from here on, which differs in its fields about traces alone. One that was
-    /// full already stays without them.
+    /// Forwards this head from now on. If it does not parse, for example because the trace headers
+    /// exceed a limit, the old head stays.
     pub(crate) fn replace_head(&mut self, head: Bytes) {
         if RequestHead::parse(head.clone()).is_ok() {
             self.head = head;
@@ -15,12 +15,13 @@ impl<C> ProxyRequest<'_, C> {
         }
     }
 
-    /// As it is sent on.
+    /// The encoded head to forward.
     pub(crate) fn head(&self) -> Bytes {
         self.head.clone()
     }
 
-    /// For those who translate a head: the one that was replaced will not do.
+    /// Parses the replacement head, if there is one. HTTP/2 conversion must use it instead of the
+    /// original.
     pub(crate) fn replaced_head(&self) -> Option<RequestHead> {
         self.is_traced.then(|| RequestHead::parse(self.head.clone()).ok()).flatten()
     }

@@ -1,8 +1,8 @@
-//! What a WebSocket's service says to its client (RFC 6455).
+//! Relays the service-to-client half of a WebSocket (RFC 6455).
 //!
-//! A gateway that is about to stop, or through which nothing passes for long, says goodbye in the
-//! service's place, between two frames, so that clients connect elsewhere while there is time. What
-//! the service says from then on is dropped, as the protocol has it, while the client's own goodbye
+//! When the gateway drains or the connection is idle for too long, the gateway sends a Close frame
+//! on the service's behalf, at a frame boundary. Clients can then reconnect elsewhere in time.
+//! Later frames from the service are dropped, as the protocol requires. The client's Close frame
 //! still reaches the service.
 
 use std::pin::pin;
@@ -18,11 +18,10 @@ use crate::http::transport::{ChunkSink, ChunkSource};
 use crate::limits;
 use crate::shared::WorkerState;
 
-/// A frame that closes, with the status "going away".
+/// A Close frame with status 1001, "going away".
 const CLOSE_FRAME: [u8; 4] = [0x88, 2, 0x03, 0xe9];
 
-/// Resolves when the gateway is about to stop, or nothing has passed for as long as that may be, or
-/// for up to twice as long.
+/// Resolves when the gateway drains, or after an idle time between `idle_max` and twice that.
 pub(super) async fn should_close(
     progress: &ExchangeProgress,
     shared: &WorkerState,
@@ -44,10 +43,10 @@ pub(super) async fn should_close(
     }
 }
 
-/// The service with what of it has been read, and the client with what it is to get.
+/// The service with the bytes already read from it, and the client with the bytes to write to it.
 type Sides<'a, S, C> = ((&'a mut S, Chunks), (&'a mut C, Chunks));
 
-/// Relays until the service has ended. Gives the bytes that the service said.
+/// Relays until the service closes. Returns the number of bytes that the service sent.
 pub(super) async fn relay(
     ((source, mut inbox), (client, mut out)): Sides<'_, impl ChunkSource, impl ChunkSink>,
     progress: &ExchangeProgress,
@@ -74,7 +73,8 @@ pub(super) async fn relay(
         }
         let arrived = tokio::select! {
             arrived = read_upstream(source, &mut inbox, client, progress) => arrived?,
-            // Nobody has to take leave, and the service may have stopped amid a frame.
+            // The peers may never complete the close handshake, and the service may have stopped
+            // mid-frame.
             () = sleep_until(deadline), if is_closing => return Ok(bytes),
             () = &mut shutdown, if !is_closing => {
                 is_closing = true;
@@ -96,13 +96,13 @@ pub(super) async fn relay(
     }
 }
 
-/// Where in a stream of frames it stands.
+/// Tracks frame boundaries in a WebSocket stream.
 #[derive(Debug, Default)]
 struct FrameTracker {
     head: [u8; Self::HEADER_BYTES_MAX],
-    /// How much of the frame's head has come.
+    /// How many bytes of the frame header have arrived.
     seen: usize,
-    /// Bytes of its payload that are to come.
+    /// Remaining payload bytes of the current frame.
     left: u64,
 }
 
@@ -131,7 +131,7 @@ impl FrameTracker {
         self.seen == 0 && self.left == 0
     }
 
-    /// Bytes of payload, once the head is whole.
+    /// The payload length, once the frame header is complete.
     fn length(&self) -> Option<u64> {
         let [_, second, rest @ ..] = &self.head[..self.seen] else { return None };
         let (short, mask) = (second & 0x7f, if second & 0x80 == 0 { 0 } else { 4 });

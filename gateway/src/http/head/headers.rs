@@ -1,4 +1,4 @@
-//! The fields of a head: classified by name, those about framing read and checked.
+//! The headers of a message: classifies them by name and validates those that affect framing.
 
 use crate::{grpc, limits};
 use bytes::Bytes;
@@ -7,11 +7,11 @@ use rialto_core::normalize::{MethodOverride, is_override_header};
 use super::{ByteRange, HttpVersion, neutral};
 use crate::http::error::CodecError;
 
-/// What forwarding does with a field, decided once when the head is parsed.
+/// How a header is forwarded. It is determined once, during parsing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum HeaderKind {
     EndToEnd,
-    /// Ends at this connection (RFC 9110 section 7.6.1): its kind, or named in Connection.
+    /// Not forwarded (RFC 9110 section 7.6.1): hop-by-hop by definition, or listed in Connection.
     HopByHop,
     Host,
     ContentLength,
@@ -29,7 +29,7 @@ pub(crate) struct HeaderEntry {
     kind: HeaderKind,
 }
 
-/// The fields of one head in the order in which they came.
+/// The headers of one message, in their original order.
 #[derive(Debug)]
 pub(crate) struct HeaderList {
     head: Bytes,
@@ -42,9 +42,9 @@ pub(crate) struct HeaderList {
     has_method_override: bool,
 }
 
-/// For what a connection of HTTP/1.1 may be given up: WebSockets, and the streams by which
-/// `kubectl exec` and container engines attach to a process. Others would carry requests that no
-/// rule has seen, `h2c` above all.
+/// The protocols that an HTTP/1.1 connection may upgrade to: WebSocket, and those with which
+/// `kubectl exec` and container engines attach to a process. Others, above all `h2c`, would carry
+/// requests that bypass routes and policies.
 const UPGRADE_PROTOCOLS: [&[u8]; 3] = [WEBSOCKET, b"SPDY/3.1", b"tcp"];
 pub(crate) const WEBSOCKET: &[u8] = b"websocket";
 
@@ -111,7 +111,7 @@ impl HeaderList {
         self.list.len()
     }
 
-    /// Whether the sender may follow the body with trailers that its reader waits for.
+    /// Whether trailers may follow the body and the receiver needs them.
     pub(crate) fn expects_trailers(&self) -> bool {
         self.value(b"trailer").is_some() || self.value(b"content-type").is_some_and(grpc::is_native)
     }
@@ -122,7 +122,7 @@ impl HeaderList {
             .map(|header| (header.kind, header.name.get(&self.head), header.value.get(&self.head)))
     }
 
-    /// Names and values of the fields that the other end gets.
+    /// The names and values of the headers that are forwarded.
     pub(crate) fn end_to_end(&self) -> impl Iterator<Item = (&str, &[u8])> {
         self.iter()
             .filter(|(kind, _, _)| !matches!(kind, HeaderKind::HopByHop | HeaderKind::Connection))
@@ -133,14 +133,14 @@ impl HeaderList {
         self.iter().filter(move |(kind, _, _)| *kind == wanted).map(|(_, _, value)| value)
     }
 
-    /// The first value of a field, by its name in lower case.
+    /// The first value of a header. `wanted` is its lower-case name.
     pub(crate) fn value(&self, wanted: &[u8]) -> Option<&[u8]> {
         let mut headers = self.iter();
         let is_wanted = |name: &[u8]| name.eq_ignore_ascii_case(wanted);
         headers.find(|(_, name, _)| is_wanted(name)).map(|(_, _, value)| value)
     }
 
-    /// What the sender speaks from here on, or offers to.
+    /// The supported protocol that the sender upgrades to, or offers to.
     pub(super) fn upgrade(&self) -> Option<&'static [u8]> {
         let offers = self.of_kind(HeaderKind::Upgrade).flat_map(|offer| offer.split(is_comma));
         let mut offers = offers.filter(|_| self.offers_upgrade).map(<[u8]>::trim_ascii);
@@ -149,8 +149,8 @@ impl HeaderList {
         offers.find_map(known)
     }
 
-    /// The authority of an absolute form stands for whatever Host says (RFC 9112 section 3.2.2):
-    /// rules and origin get it. `authority` is a part of the head.
+    /// The authority of an absolute-form target overrides Host (RFC 9112 section 3.2.2), for rules
+    /// and for the endpoint. `authority` must be a slice of the head.
     pub(super) fn replace_host(&mut self, authority: &[u8]) {
         let authority = ByteRange::of(authority, &self.head);
         for header in self.list.iter_mut().filter(|header| header.kind == HeaderKind::Host) {
@@ -158,9 +158,9 @@ impl HeaderList {
         }
     }
 
-    /// One Content-Length of digits, or one Transfer-Encoding of `chunked`, or neither. RFC 9112
-    /// lets a recipient fold equal repeated lengths into one; refusing them leaves nothing to
-    /// disagree about.
+    /// Accepts one numeric Content-Length, one Transfer-Encoding of `chunked`, or neither. RFC 9112
+    /// lets a recipient merge identical repeated lengths; rejecting them rules out any disagreement
+    /// between parsers.
     fn read_framing(&mut self, version: HttpVersion) -> Result<(), CodecError> {
         let (length, length_repeated) = self.first_of_kind(HeaderKind::ContentLength);
         let (coding, coding_repeated) = self.first_of_kind(HeaderKind::TransferEncoding);
@@ -213,8 +213,8 @@ impl HeaderList {
         Ok(())
     }
 
-    /// A field that decides where a message goes or who sent it cannot be made to disappear by
-    /// naming it in Connection: what a rule saw must be what the origin gets.
+    /// Applies one Connection option. It must not strip a header that determines routing or
+    /// identity, because the endpoint must get what the rules evaluated.
     fn apply_option(&mut self, option: &[u8], head: &[u8]) -> Result<(), CodecError> {
         const MUST_FORWARD: [&[u8]; 4] =
             [b"authorization", b"cookie", b"content-type", b"set-cookie"];
@@ -272,7 +272,7 @@ fn classify_neutral(name: &[u8]) -> Result<HeaderKind, CodecError> {
     }
 }
 
-/// What a header of this name is in HTTP/1.1.
+/// Classifies a header name by the rules of HTTP/1.1.
 pub(crate) fn classify(name: &[u8]) -> HeaderKind {
     const KNOWN: [(&[u8], HeaderKind); 10] = [
         (b"host", HeaderKind::Host),
@@ -298,7 +298,7 @@ pub(crate) fn classify(name: &[u8]) -> HeaderKind {
     }
 }
 
-/// Digits only, and small enough for readers that use signed numbers.
+/// Accepts digits only, and only values that fit a signed 64-bit parser.
 fn parse_length(value: &[u8]) -> Result<u64, CodecError> {
     const DIGITS_MAX: usize = 18;
     if value.is_empty() || value.len() > DIGITS_MAX || !value.iter().all(u8::is_ascii_digit) {
@@ -307,14 +307,14 @@ fn parse_length(value: &[u8]) -> Result<u64, CodecError> {
     Ok(value.iter().fold(0, |length, digit| length * 10 + u64::from(digit - b'0')))
 }
 
-/// What is done with white space between a field's name and its colon.
+/// How white space between a header name and its colon is handled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum SpaceBeforeColon {
     Refused,
     Removed,
 }
 
-/// Names the defect of the first bad line of a head that `httparse` refused.
+/// Finds the error in the first invalid line of a head that `httparse` rejected.
 pub(super) fn diagnose(head: &[u8], space: SpaceBeforeColon) -> CodecError {
     for line in head.split(|&byte| byte == b'\n').skip(1) {
         let line = line.strip_suffix(b"\r").unwrap_or(line);

@@ -1,11 +1,11 @@
-//! Heads in the neutral form, in which messages from an HTTP/2 end travel.
+//! The neutral form of a message head, in which HTTP/2 messages cross the gateway and the tunnel.
 //!
 //! ```text
 //!   flags (1 byte) | "METHOD TARGET" or "STATUS" CRLF | "name: value" CRLF ... | CRLF
 //! ```
 //!
-//! The flags are a control character, which no HTTP/1.1 message may start with. A neutral head has
-//! no headers about its connection or its framing: the flags say whether frames follow.
+//! The flags byte is a control character, which no HTTP/1.1 message may start with. A neutral head
+//! has no connection or framing headers: the flags say whether frames follow.
 
 use bytes::{BufMut, BytesMut};
 
@@ -20,7 +20,7 @@ const IS_LAST: u8 = 2;
 pub(crate) struct Flags {
     /// Frames follow the head.
     pub(crate) has_body: bool,
-    /// The sender takes no further request on this tunnel stream.
+    /// The sender accepts no further request on this tunnel stream.
     pub(crate) is_last: bool,
 }
 

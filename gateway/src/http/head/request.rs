@@ -1,4 +1,4 @@
-//! A request's head.
+//! Parses and validates a request head.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::grpc;
 use crate::http::error::CodecError;
 use crate::http::target;
 
-/// A request's head of which every reader makes the same.
+/// A validated, unambiguous request head.
 #[derive(Debug)]
 pub(crate) struct RequestHead {
     head: Bytes,
@@ -25,8 +25,8 @@ pub(crate) struct RequestHead {
 }
 
 impl RequestHead {
-    /// `head` runs from the first byte of the request line to the empty line, as
-    /// [`crate::http::collect::Collector`] returns it. It is in HTTP/1.1 or in the neutral form.
+    /// Parses a head in HTTP/1.1 or the neutral form. `head` spans from the request line to the
+    /// empty line, as [`crate::http::head_reader::HeadReader`] returns it.
     pub(crate) fn parse(head: Bytes) -> Result<Self, CodecError> {
         if let Some(flags) = Flags::of(&head) {
             return Self::parse_neutral(&head, flags);
@@ -101,7 +101,7 @@ impl RequestHead {
         })
     }
 
-    /// Bytes of the head as it came.
+    /// The size of the head as received.
     pub(crate) fn size(&self) -> usize {
         self.head.len()
     }
@@ -116,7 +116,8 @@ impl RequestHead {
         if !path.is_empty() {
             return path;
         }
-        // An absolute form without a path asks OPTIONS about the server (RFC 9112 section 3.2.4).
+        // OPTIONS with an absolute-form target and no path applies to the whole server (RFC 9112
+        // section 3.2.4).
         if self.method() == "OPTIONS" && self.query.is_none() { "*" } else { "/" }
     }
 
@@ -148,24 +149,24 @@ impl RequestHead {
         }
     }
 
-    /// The client waits for `100 Continue`, or for a moment, before it sends its content.
+    /// Whether the client waits for `100 Continue`, or a short timeout, before it sends the body.
     pub(crate) fn expects_continue(&self) -> bool {
         self.expects_continue && self.framing() != Framing::None
     }
 
-    /// Whether another request may follow on this connection. HTTP/1.0 connections end after one
-    /// answer: keeping them open was never part of that version, and only few clients ask for it.
+    /// Whether another request may follow on this connection. HTTP/1.0 connections close after one
+    /// response: keep-alive was never part of that version, and few clients ask for it.
     pub(crate) fn is_persistent(&self) -> bool {
         self.version != HttpVersion::Http10 && !self.headers.close
     }
 
-    /// RFC 9110 section 9.2.2: doing it twice has the effect of doing it once.
+    /// Whether the method is idempotent (RFC 9110 section 9.2.2).
     pub(crate) fn is_idempotent(&self) -> bool {
         matches!(self.method(), "GET" | "HEAD" | "OPTIONS" | "TRACE" | "PUT" | "DELETE")
     }
 
-    /// What may follow on its connection: a WebSocket, for example. Other offers to upgrade are
-    /// ignored (RFC 9110 section 7.8): who makes one for HTTP/2 goes on with HTTP/1.1.
+    /// The protocol that the client asks to upgrade to, such as WebSocket. Unsupported offers are
+    /// ignored (RFC 9110 section 7.8), so a client that offers `h2c` continues with HTTP/1.1.
     pub(crate) fn upgrade(&self) -> Option<&'static [u8]> {
         let may_upgrade = self.version == HttpVersion::Http11 && self.framing() == Framing::None;
         let protocol = self.headers.upgrade().filter(|_| may_upgrade)?;
@@ -180,13 +181,13 @@ impl RequestHead {
                 .is_some_and(|kind| kind.starts_with(b"application/grpc"))
     }
 
-    /// How long the client waits for the whole answer, where it says so.
+    /// The client's `grpc-timeout`, which covers the whole response.
     pub(crate) fn grpc_timeout(&self) -> Option<Duration> {
         self.headers.value(b"grpc-timeout").and_then(grpc::parse_timeout)
     }
 
-    /// Whether it is part of a login that counts for all that follows on the same connection, as
-    /// servers have it with NTLM and often with Kerberos (RFC 4559).
+    /// Whether the request uses connection-based authentication, which also covers later requests
+    /// on the same connection: NTLM, and often Kerberos (RFC 4559).
     pub(crate) fn has_connection_auth(&self) -> bool {
         let login = self.headers.value(b"authorization").unwrap_or_default();
         let scheme = login.split(|byte| *byte == b' ').next().unwrap_or_default();
@@ -197,7 +198,7 @@ impl RequestHead {
         self.method() == "HEAD"
     }
 
-    /// The W3C trace context, passed through as it came; absent if repeated, as that document says.
+    /// The unchanged `traceparent` header; `None` if it is repeated, as W3C Trace Context requires.
     pub(crate) fn trace_parent(&self) -> Option<&str> {
         let mut values = self.headers.of_kind(HeaderKind::TraceParent);
         let value = std::str::from_utf8(values.next()?).ok()?;

@@ -1,4 +1,5 @@
-//! A response's head. Its origin is as little trusted as a client: what is ambiguous becomes 502.
+//! Parses and validates a response head. Endpoints are trusted no more than clients: an ambiguous
+//! response becomes a 502.
 
 use bytes::Bytes;
 
@@ -18,7 +19,7 @@ pub(crate) struct ResponseHead {
 }
 
 impl ResponseHead {
-    /// `head` is what [`crate::http::collect::Collector`] returned.
+    /// `head` is the output of [`crate::http::head_reader::HeadReader`].
     pub(crate) fn parse(head: Bytes) -> Result<Self, CodecError> {
         const VERSION_END: usize = b"HTTP/1.1".len();
         if let Some(flags) = Flags::of(&head) {
@@ -71,17 +72,17 @@ impl ResponseHead {
         self.version
     }
 
-    /// The head as it came.
+    /// The head as received.
     pub(crate) fn bytes(&self) -> &[u8] {
         &self.head
     }
 
-    /// Of an answer of gRPC that has no content; others say it in their trailers.
+    /// The status of a trailers-only gRPC response. Other responses have it in their trailers.
     pub(crate) fn grpc_status(&self) -> Option<u16> {
         self.headers.value(b"grpc-status").and_then(grpc::parse_status)
     }
 
-    /// Bytes of the head as it came.
+    /// The size of the head as received.
     pub(crate) fn size(&self) -> usize {
         self.head.len()
     }
@@ -99,12 +100,12 @@ impl ResponseHead {
         self.status < 200 && !self.is_upgrade()
     }
 
-    /// 101: a WebSocket or the like follows, for as long as the connection lives.
+    /// 101: the rest of the connection carries another protocol, such as WebSocket.
     pub(crate) fn is_upgrade(&self) -> bool {
         self.status == 101
     }
 
-    /// To what, if it does.
+    /// The protocol of a 101 response.
     pub(crate) fn upgrade(&self) -> Option<&'static [u8]> {
         self.headers.upgrade().filter(|_| self.is_upgrade())
     }
@@ -113,7 +114,8 @@ impl ResponseHead {
         &self.headers
     }
 
-    /// RFC 9112 section 6.3; the answer to HEAD and 304 may state the length that GET would have.
+    /// RFC 9112 section 6.3. A 304 or a response to HEAD may declare the length that GET would
+    /// have.
     pub(crate) fn framing(&self, is_head_request: bool) -> Framing {
         if self.is_upgrade() {
             return Framing::UntilClose;
@@ -133,15 +135,15 @@ impl ResponseHead {
         }
     }
 
-    /// Whether its connection may carry another request once the content has been read to its end.
+    /// Whether the connection can be reused after the body has been read.
     pub(crate) fn is_persistent(&self) -> bool {
         self.version != HttpVersion::Http10
             && !self.headers.close
             && !self.declares_forbidden_body()
     }
 
-    /// A response without content that states some. It ends with its head (RFC 9112 section 6.3),
-    /// but its sender may see that differently.
+    /// Whether a response that cannot have a body declares one. It ends with its head (RFC 9112
+    /// section 6.3), but the endpoint may send a body anyway.
     fn declares_forbidden_body(&self) -> bool {
         let declares_body =
             self.headers.chunked || self.headers.content_length.is_some_and(|length| length > 0);
@@ -149,8 +151,8 @@ impl ResponseHead {
     }
 }
 
-/// The rest of the status line, whatever its characters; `httparse` returns none of a reason that
-/// is not ASCII.
+/// Returns the reason phrase with any characters. `httparse` returns an empty one if it is not
+/// ASCII.
 fn reason(head: &[u8]) -> &[u8] {
     const CODE_END: usize = b"HTTP/1.1 200".len();
     let line = head.split(|&byte| byte == b'\r').next().unwrap_or(head);

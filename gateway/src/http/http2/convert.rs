@@ -1,4 +1,4 @@
-//! Heads and trailers between the types of `h2` and the gateway's own (RFC 9113 section 8).
+//! Converts heads and trailers between the types of `h2` and the gateway's (RFC 9113 section 8).
 
 use std::time::Duration;
 
@@ -14,15 +14,15 @@ use crate::http::head::{HeaderKind, HttpVersion, RequestHead, ResponseHead};
 use crate::http::hop::write_header;
 use crate::http::target::percent_encoded;
 
-/// What asks for a WebSocket over HTTP/2 (RFC 8441) as HTTP/1.1 asks for one.
+/// The HTTP/1.1 upgrade headers that correspond to a WebSocket request over HTTP/2 (RFC 8441).
 const WEBSOCKET: &[u8] = b"connection: upgrade\r\nupgrade: websocket\r\n";
-/// It only has to be there. Some clients of HTTP/2 send one as well, and look at what is made of
-/// it.
+/// HTTP/1.1 requires a key, but any value works. An HTTP/2 client's own key is kept, because some
+/// clients verify the response against it.
 const KEY: (&str, &[u8]) = ("sec-websocket-key", b"dGhlIHNhbXBsZSBub25jZQ==");
 const GRPC_TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
 
-/// A request's head in the neutral form. One for a WebSocket is in HTTP/1.1, in which every
-/// endpoint gets it.
+/// Encodes a request head in the neutral form. A WebSocket request is encoded as HTTP/1.1, which is
+/// how every endpoint gets it.
 pub(super) fn request_head<T>(request: &Request<T>, has_body: bool) -> Bytes {
     let (uri, headers) = (request.uri(), request.headers());
     let target = match (uri.path_and_query(), uri.authority()) {
@@ -72,7 +72,7 @@ fn is_grpc(headers: &HeaderMap) -> bool {
     headers.get(CONTENT_TYPE).is_some_and(|kind| grpc::is_native(kind.as_bytes()))
 }
 
-/// A response's head in the neutral form.
+/// Encodes a response head in the neutral form.
 pub(super) fn response_head(status: StatusCode, headers: &HeaderMap, has_body: bool) -> Bytes {
     let mut head = BytesMut::with_capacity(512);
     Flags { has_body, is_last: false }.write(&mut head);
@@ -97,7 +97,7 @@ pub(super) fn grpc_trailers(status: u16, message: &str) -> HeaderMap {
     trailers
 }
 
-/// A request for an endpoint that speaks HTTP/2. `time_left` is what remains of its deadline.
+/// Builds the request for an HTTP/2 endpoint. `time_left` returns the time until its deadline.
 pub(super) fn request(
     head: &RequestHead,
     time_left: impl FnOnce() -> Option<Duration>,
@@ -126,7 +126,8 @@ pub(super) fn request(
         }
     }
     if head.is_grpc() {
-        // By this servers find out about proxies that lose trailers, which we do not.
+        // gRPC servers use this header to detect proxies that drop trailers. This gateway forwards
+        // them.
         headers.try_insert(TE, HeaderValue::from_static("trailers")).map_err(too_many)?;
     }
     if let (Some(requested), Some(left)) = (head.grpc_timeout(), time_left())
@@ -163,14 +164,14 @@ fn target(head: &RequestHead) -> Result<PathAndQuery, CodecError> {
     PathAndQuery::from_maybe_shared(Bytes::from(target)).map_err(|_| CodecError::Http2TargetTooLong)
 }
 
-/// A response for a client that speaks HTTP/2.
+/// Builds the response for an HTTP/2 client.
 pub(super) fn response(
     head: &ResponseHead,
     is_websocket: bool,
 ) -> Result<Response<()>, CodecError> {
     let status = match head.status() {
         101 => 200,
-        // Any success tells this client that its WebSocket is open (RFC 8441 section 5).
+        // Any 2xx would tell this client that its WebSocket is open (RFC 8441 section 5).
         200..=299 if is_websocket => 502,
         status => status,
     };
@@ -193,7 +194,7 @@ pub(super) fn response(
         }
     }
     if head.version() != HttpVersion::Http2 && head.grpc_status().is_some() && is_grpc(&headers) {
-        // Only HTTP/1.1 needed a length for a response that is trailers alone.
+        // Only HTTP/1.1 needs a length for a trailers-only response.
         headers.remove(CONTENT_LENGTH);
     }
     let mut response = Response::new(());

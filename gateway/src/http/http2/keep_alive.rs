@@ -1,4 +1,4 @@
-//! Pings find a peer whose process stands still while its kernel goes on acknowledging.
+//! HTTP/2 keep-alive pings, which detect a hung peer whose kernel still acknowledges packets.
 
 use std::cell::Cell;
 use std::pin::pin;
@@ -8,9 +8,9 @@ use tokio::time::{sleep, timeout};
 
 use crate::config::Http2Config;
 
-/// Resolves when a ping gets no answer and `signs_of_life` stays the same: the answer may wait
-/// behind data that the peer reads slowly. No ping is sent while no request is under way, because
-/// gRPC servers close the connection for that.
+/// Resolves when a ping times out and the `activity` counter has not changed. The counter matters
+/// because the acknowledgement may be queued behind data that the peer reads slowly. No ping is
+/// sent without an active request, because gRPC servers close the connection for that.
 pub(super) async fn timed_out(
     pings: Option<PingPong>,
     config: &Http2Config,

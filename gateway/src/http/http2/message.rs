@@ -1,4 +1,4 @@
-//! The body of a message, between an HTTP/2 stream and the chunks that an exchange relays.
+//! Adapts the body of an HTTP/2 stream to and from the chunks that an exchange relays.
 
 use std::future::poll_fn;
 use std::io;
@@ -17,20 +17,21 @@ use crate::http::head::Framing;
 use crate::limits;
 use crate::memory::{MemoryBudget, Reservation};
 
-/// What arrives on a stream.
+/// The receiving half of a stream's body.
 ///
-/// The sender gets its window back only for data that has been passed on, so a stream never holds
-/// more than its window.
+/// Flow control capacity is only released for data that has been forwarded, so a stream never
+/// buffers more than its window.
 #[derive(Debug)]
 pub(super) struct RecvBody<'a> {
     stream: RecvStream,
-    /// A WebSocket's bytes have no frames around them.
+    /// `false` for a WebSocket, whose bytes are not wrapped in neutral frames.
     is_framed: bool,
     pub(super) queue: frames::FrameEncoder,
-    /// Bytes that were taken from the stream, and not yet given back to its window.
+    /// Bytes received whose flow control capacity has not been released yet.
     unreleased: usize,
     budget: &'a MemoryBudget,
-    /// For what is unreleased, once that is more than most messages ever have.
+    /// The memory reservation for `unreleased`. It is only made above a size that few messages
+    /// reach.
     reservation: Option<Reservation>,
     state: RecvBodyState,
 }
@@ -38,7 +39,7 @@ pub(super) struct RecvBody<'a> {
 #[derive(Debug)]
 enum RecvBodyState {
     Open,
-    /// The stream has ended, and the owner has not asked how.
+    /// The stream has ended, but the reader has not seen the end yet.
     Ending(StreamEnd),
     Ended,
 }
@@ -47,7 +48,7 @@ enum RecvBodyState {
 pub(super) type StreamEnd = Result<Option<HeaderMap>, h2::Error>;
 
 impl<'a> RecvBody<'a> {
-    /// The body of a message in the neutral form; `framing` is what its head says.
+    /// Reads a body into the neutral form. `framing` comes from the message head.
     pub(super) fn new(stream: RecvStream, framing: Framing, budget: &'a MemoryBudget) -> Self {
         let state =
             if framing == Framing::None { RecvBodyState::Ended } else { RecvBodyState::Open };
@@ -66,8 +67,8 @@ impl<'a> RecvBody<'a> {
         Self { is_framed: false, ..Self::new(stream, Framing::UntilClose, budget) }
     }
 
-    /// Takes what has arrived out of `h2`. There, each small frame costs hundreds of bytes and
-    /// counts as part of a flood, so the owner calls this even while its reader is blocked.
+    /// Moves received data out of `h2`, where each small frame costs hundreds of bytes and counts
+    /// towards flood detection. The owner calls this even while its reader is blocked.
     pub(super) fn fill(&mut self, context: &mut Context<'_>) {
         while matches!(self.state, RecvBodyState::Open) {
             match self.stream.poll_data(context) {
@@ -89,7 +90,7 @@ impl<'a> RecvBody<'a> {
         }
     }
 
-    /// Gives the sender its window back for all that has left the queue.
+    /// Releases flow control capacity for the data that has left the queue.
     pub(super) fn release(&mut self) {
         let forwarded = self.unreleased.saturating_sub(self.queue.queued_bytes());
         if forwarded > 0 && matches!(self.state, RecvBodyState::Open) {
@@ -110,8 +111,8 @@ impl<'a> RecvBody<'a> {
         }
     }
 
-    /// Appends the next chunk to `out`; `false` after the last one. `on_end` gets the end of the
-    /// stream once, to queue what stands for it. An error reaches it after all the data.
+    /// Appends the next chunk to `out`; returns `false` after the last one. `on_end` is called once
+    /// to queue the end of the stream. It gets an error only after all data was read.
     pub(super) fn poll_read(
         &mut self,
         context: &mut Context<'_>,
@@ -142,7 +143,7 @@ impl<'a> RecvBody<'a> {
     }
 }
 
-/// What goes out on a stream, from a body in any framing.
+/// The sending half of a stream's body. It accepts a body in any framing.
 #[derive(Debug)]
 pub(super) struct SendBody<'a> {
     pub(super) stream: SendStream<Bytes>,
@@ -152,7 +153,7 @@ pub(super) struct SendBody<'a> {
 }
 
 impl<'a> SendBody<'a> {
-    /// A stream without content has ended with its head.
+    /// A message without a body has already ended with its head.
     pub(super) fn new(
         stream: SendStream<Bytes>,
         framing: Framing,
@@ -201,10 +202,10 @@ impl<'a> SendBody<'a> {
         Ok(())
     }
 
-    /// Ends content that has no other end.
+    /// Ends a close-delimited body.
     pub(super) fn finish(&mut self) {
         if !std::mem::replace(&mut self.has_ended, true) {
-            // Whoever has reset the stream needs no end.
+            // This only fails if the stream was reset.
             let _ = self.stream.send_data(Bytes::new(), true);
         }
     }
@@ -220,7 +221,7 @@ impl<'a> SendBody<'a> {
     }
 }
 
-/// Sends all of `data`, as the peer has room for it.
+/// Sends all of `data` as flow control allows.
 fn poll_send(
     stream: &mut SendStream<Bytes>,
     data: &mut Chunks,

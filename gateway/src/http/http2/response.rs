@@ -1,4 +1,4 @@
-//! An HTTP/2 endpoint's response, read into the neutral form.
+//! Reads an HTTP/2 endpoint's response into the neutral form.
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
@@ -24,8 +24,8 @@ use crate::http::head::{Framing, HttpVersion, RequestHead};
 use crate::http::transport::ChunkSource;
 use crate::memory::MemoryBudget;
 
-/// Shared by the exchange, which reads it as a [`Source`], and by the future around the exchange,
-/// which calls [`Self::fill`].
+/// Shared by the exchange, which reads it as a [`ChunkSource`], and by the future around the
+/// exchange, which calls [`Self::fill`].
 pub(super) struct ResponseReader<'a> {
     state: RefCell<ResponseState<'a>>,
     budget: &'a MemoryBudget,
@@ -59,7 +59,7 @@ impl<'a> ResponseReader<'a> {
         }
     }
 
-    /// Whether the endpoint said that it did not process the request.
+    /// Whether the endpoint signalled that it did not process the request.
     pub(super) fn is_unprocessed(&self) -> bool {
         self.is_unprocessed.get()
     }
@@ -82,7 +82,7 @@ impl<'a> ResponseReader<'a> {
             }
             ResponseState::Ended => return Poll::Ready(Ok(false)),
         };
-        // An error shows again when the final response is asked for.
+        // Polling the final response reports any error again.
         if let Some(Ok(interim)) = ready!(response.poll_informational(context)) {
             out.push(convert::response_head(interim.status(), interim.headers(), false));
             return Poll::Ready(Ok(true));
@@ -105,7 +105,8 @@ impl<'a> ResponseReader<'a> {
         Poll::Ready(Ok(true))
     }
 
-    /// What stands for the response of a stream that failed before its head.
+    /// Builds a trailers-only gRPC response for a stream that was reset before its head. Other
+    /// failures are returned as errors.
     fn head_for_error(&self, error: h2::Error) -> io::Result<Bytes> {
         let is_refused = error.is_go_away() || error.reason() == Some(Reason::REFUSED_STREAM);
         self.is_unprocessed.set(error.is_remote() && is_refused);
@@ -131,7 +132,8 @@ impl<'a> ResponseReader<'a> {
         Ok(())
     }
 
-    /// A gRPC caller is told which limit its trailers broke. Other responses break off.
+    /// Replaces oversized gRPC trailers with a status that names the limit. Other responses with
+    /// oversized trailers are aborted later.
     fn limit_trailers(&self, trailers: HeaderMap) -> HeaderMap {
         let bytes: usize =
             convert::pairs(&trailers).map(|(name, value)| name.len() + value.len() + 4).sum();
@@ -151,7 +153,7 @@ impl<'a> ResponseReader<'a> {
     }
 
     /// After the deadline, the endpoint's own timeout races with the exchange's. The exchange's
-    /// must win: the call then ends as a timeout, whatever the endpoint made of it.
+    /// must win, so that the call ends as a timeout whatever the endpoint sends.
     fn is_past_deadline(&self) -> bool {
         self.options.deadline.is_some_and(|deadline| deadline <= Instant::now())
     }

@@ -1,4 +1,4 @@
-//! Near the client: a connection of HTTP/2, of which each request goes its own way.
+//! The HTTP/2 server for local clients. Each request on a connection is routed independently.
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
@@ -39,7 +39,7 @@ use crate::memory::MemoryBudget;
 use crate::metrics::{Side, SideReason};
 use crate::shared::FlowGuard;
 
-/// Serves a connection to its end; `begun` was read of it already.
+/// Serves a connection until it closes. `prefix` holds the bytes that were already read from it.
 pub(crate) async fn serve(http: Rc<HttpContext>, incoming: Downstream, prefix: Bytes) {
     let Downstream { stream, source, service, port } = incoming;
     let protocol =
@@ -105,12 +105,13 @@ async fn accept_streams(
                 } else if guard.is_flood(http, caller, last_request) {
                     connection.abrupt_shutdown(Reason::ENHANCE_YOUR_CALM);
                 }
-                // For a gateway of an earlier release, its next connection passes as it is.
+                // With a gateway of an earlier release, the client's next connection is forwarded
+                // unparsed.
                 if !shared.pool().all_support(upstream.format()) {
                     connection.graceful_shutdown();
                 }
             }
-            // Its streams go on; those that follow go to another connection.
+            // Open streams continue; new requests use another connection.
             () = &mut draining => connection.graceful_shutdown(),
             () = &mut ping_timeout => return tracing::info!(
                 service = %caller.service,
@@ -120,7 +121,8 @@ async fn accept_streams(
             () = &mut idle => {
                 if last_request.elapsed() >= idle_max {
                     if caller.active.get() == 0 {
-                        // A client that has not heard it by the second time is gone.
+                        // A client that is still connected one idle period after GOAWAY is
+                        // considered dead.
                         if std::mem::replace(&mut is_ending, true) {
                             return;
                         }
@@ -143,9 +145,9 @@ fn log_failure(caller: &Http2Client, error: &h2::Error) {
     }
 }
 
-/// Watches how a client uses the streams of its connection.
+/// Detects rapid reset floods on a connection, and logs when it reaches its stream limit.
 struct FloodGuard {
-    /// When the current second began, and how many streams arrived in it that were reset already.
+    /// The start of the current one-second window, in which `resets` streams arrived already reset.
     second: Instant,
     resets: u32,
     has_logged_full: bool,
@@ -156,7 +158,8 @@ impl FloodGuard {
         Self { second: now, resets: 0, has_logged_full: false }
     }
 
-    /// Counts a stream that was reset before it was accepted; `true` once, when they are too many.
+    /// Counts a stream that was reset before it was accepted. Returns `true` once, when the limit
+    /// is exceeded.
     fn is_flood(&mut self, http: &HttpContext, caller: &Http2Client, now: Instant) -> bool {
         if now.duration_since(self.second) >= Duration::from_secs(1) {
             self.second = now;
@@ -176,7 +179,8 @@ impl FloodGuard {
         true
     }
 
-    /// A client at the stream limit makes its calls wait without an error, so only we can tell.
+    /// Logs once when the stream limit is reached. The client queues further calls without an
+    /// error, so only the gateway can report it.
     fn warn_if_full(&mut self, http: &HttpContext, caller: &Http2Client) {
         let is_full = caller.active.get() >= http.http2.streams_max as usize;
         if is_full && !std::mem::replace(&mut self.has_logged_full, true) {
@@ -189,18 +193,18 @@ impl FloodGuard {
     }
 }
 
-/// Who sends the requests of a connection.
+/// The client of a connection.
 struct Http2Client {
     address: IpAddr,
     service: ServiceName,
     port: u16,
-    /// The port says that its endpoints speak HTTP/1.1.
+    /// The port declares that its endpoints speak HTTP/1.1.
     is_translated: bool,
-    /// Requests under way.
+    /// Requests in flight.
     active: Cell<usize>,
 }
 
-/// Serves a request in a task of its own.
+/// Hands a request to a pooled task.
 fn start(
     http: &Rc<HttpContext>,
     caller: &Rc<Http2Client>,
@@ -213,7 +217,7 @@ fn start(
     let Some(guard) = has_capacity.then(|| http.shared.track_flow(Side::Near)).flatten() else {
         let reason = SideReason { side: Side::Near, reason: "too_many_flows" };
         http.shared.metrics().refusals.get_or_create(&reason).inc();
-        // The client may repeat what was refused so, whatever it is.
+        // REFUSED_STREAM lets the client retry any request safely.
         return respond.send_reset(Reason::REFUSED_STREAM);
     };
     caller.active.update(|active| active + 1);
@@ -230,7 +234,7 @@ fn start(
     http.http2_requests.submit(accepted, || http.shared.spawn(serve_requests(Rc::clone(http))));
 }
 
-/// A client's request on its way to the task that serves it.
+/// An accepted request that waits for a pooled task.
 pub(crate) struct AcceptedRequest {
     head: Bytes,
     is_websocket: bool,
@@ -241,7 +245,7 @@ pub(crate) struct AcceptedRequest {
     guard: FlowGuard,
 }
 
-/// Serves requests of any connection, one after another.
+/// A pooled task: serves requests from any connection, one at a time.
 async fn serve_requests(http: Rc<HttpContext>) {
     let budget = &http.shared.metrics().memory;
     let timer = pin!(LazyAlarm::timer());
@@ -304,8 +308,8 @@ async fn serve_request(
     };
     if let Err(error) = client.limits.headers.check_http2(head.size(), head.headers().count()) {
         let reply = LocalResponse::from_error(error);
-        // Sent here because the request is known, so that a gRPC client gets the text as its
-        // status. The sink ignores the second copy.
+        // Encode it here, where the request is known, so that a gRPC client gets the text in its
+        // status. The sink ignores the second response.
         let mut out = Chunks::default();
         out.push(reply.encode(ClientConnection::KeepAlive, Some(head)));
         let _ = client.sink.write(&mut out).await;
@@ -372,7 +376,7 @@ struct ResponseSink<'a> {
     is_head_request: bool,
     is_websocket: bool,
     head: HeadReader,
-    /// Once the head has gone out.
+    /// Set once the head is sent.
     body: Option<SendBody<'a>>,
 }
 
@@ -394,7 +398,8 @@ impl ResponseSink<'_> {
         Ok(())
     }
 
-    /// Tells the client that the rest of the response will not come; a gRPC client, why.
+    /// Aborts the response. A gRPC client gets `grpc_status` in trailers if the head was already
+    /// sent.
     async fn abort(&mut self, grpc_status: Option<u16>) {
         let Some(body) = &mut self.body else {
             return self.respond.send_reset(Reason::INTERNAL_ERROR);

@@ -1,8 +1,8 @@
-//! Every limit of the `h2` crate, set for clients and for endpoints.
+//! Configures every limit of the `h2` crate, for client and endpoint connections.
 //!
-//! `h2` enforces most of its limits by closing the connection. A client's connection is its own, so
-//! a flood may end it. A connection to an endpoint is shared by all callers, so nothing that one
-//! caller does may end it.
+//! `h2` enforces most limits by closing the connection. A client's connection serves only that
+//! client, so a flood may close it. All callers share a connection to an endpoint, so no single
+//! caller may cause it to close.
 
 use h2::{client, server};
 
@@ -13,9 +13,9 @@ use crate::limits;
 const FRAME_BYTES: u32 = 16 * 1024;
 /// The protocol's default HPACK table.
 const HEADER_TABLE_BYTES: u32 = 4_096;
-/// What `h2` charges at most for a small DATA frame that nobody has taken yet.
+/// The most that `h2` charges for a small DATA frame that has not been read yet.
 const SMALL_FRAME_COST: usize = 256;
-/// The size of the smallest DATA frame that has data.
+/// The size of the smallest non-empty DATA frame.
 const SMALL_FRAME_BYTES: usize = 10;
 
 pub(super) fn for_client(config: &Http2Config, stream_window: u32) -> server::Builder {
@@ -30,7 +30,7 @@ pub(super) fn for_client(config: &Http2Config, stream_window: u32) -> server::Bu
         .max_frame_size(FRAME_BYTES)
         .header_table_size(HEADER_TABLE_BYTES)
         .max_header_list_size(header_list_bytes(config, 2))
-        // `near` counts these itself, per second; one turn cannot hold this many.
+        // `FloodGuard` limits these per second; one turn cannot contain this many.
         .max_pending_accept_reset_streams(limits::HTTP2_READ_TURN_BYTES)
         .max_concurrent_reset_streams(config.streams_max as usize)
         .reset_stream_duration(limits::HTTP2_RESET_MEMORY)

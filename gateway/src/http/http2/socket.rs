@@ -1,7 +1,8 @@
-//! The TCP connection below an HTTP/2 connection.
+//! The TCP socket under an HTTP/2 connection.
 //!
 //! `h2` flushes after nearly every frame and reads for as long as there is input. This socket
-//! gathers the frames of one turn into one write, and ends a turn after a limited read.
+//! batches the frames of one turn (one poll of the connection) into one write, and limits the bytes
+//! read per turn.
 
 use std::cell::RefCell;
 use std::future::poll_fn;
@@ -24,7 +25,7 @@ mod empty_frames;
 
 use empty_frames::EmptyFrames;
 
-/// Clones are handles on the same connection. It only works inside of [`Socket::drive`].
+/// Clones share the same connection. I/O only works inside [`Http2Socket::drive`].
 #[derive(Debug, Clone)]
 pub(super) struct Http2Socket(Rc<RefCell<Http2SocketState>>);
 
@@ -33,18 +34,18 @@ struct Http2SocketState {
     stream: TcpStream,
     /// Read before the connection was known to be HTTP/2.
     prefix: Bytes,
-    /// What may still be read in this turn.
+    /// The remaining read budget of this turn.
     read_bytes_left: usize,
     empty_frames: EmptyFrames,
     unsent: Vec<u8>,
     is_blocked: bool,
-    /// A write failed while `h2` was not asking.
+    /// The error of an end-of-turn write, which `h2` has not seen yet.
     failure: Option<io::ErrorKind>,
     activity: u64,
 }
 
 impl Http2Socket {
-    /// `begun` is what was read already, from the start of the preface.
+    /// `prefix` holds the bytes already read, from the start of the preface.
     pub(super) fn for_client(stream: TcpStream, prefix: Bytes) -> Self {
         Self::new(stream, prefix, EmptyFrames::for_client())
     }
@@ -83,7 +84,7 @@ impl Http2Socket {
         .await
     }
 
-    /// Grows whenever the peer sends something, or reads from a full socket.
+    /// A counter that increases whenever the peer sends data or unblocks a full socket.
     pub(super) fn activity(&self) -> u64 {
         self.0.borrow().activity
     }
@@ -92,9 +93,9 @@ impl Http2Socket {
         TcpStats::of(&self.0.borrow().stream)
     }
 
-    /// Ends both directions; the task that drives the connection then sees its end.
+    /// Shuts down both directions, which ends the task that drives the connection.
     pub(super) fn shut_down(&self) {
-        // A connection that is broken already needs no end.
+        // This only fails if the connection is already closed.
         let _ = SockRef::from(&self.0.borrow().stream).shutdown(Shutdown::Both);
     }
 }
@@ -107,7 +108,8 @@ impl Http2SocketState {
         Poll::Ready(Ok(()))
     }
 
-    /// One write of what is unsent and then `more`. Returns how much of `more` it took.
+    /// Writes the buffered bytes and then `more` in one system call. Returns how many bytes of
+    /// `more` were written.
     fn poll_send(
         &mut self,
         context: &mut Context<'_>,
@@ -190,7 +192,7 @@ impl AsyncWrite for Http2Socket {
         true
     }
 
-    /// The end of the turn sends what is unsent.
+    /// Buffered bytes are sent at the end of the turn.
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
         Poll::Ready(Ok(()))
     }

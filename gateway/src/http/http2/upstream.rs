@@ -1,4 +1,4 @@
-//! Connections to endpoints that speak HTTP/2, each shared by many requests.
+//! The pool of HTTP/2 connections to endpoints. Many requests share each connection.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -30,7 +30,7 @@ use crate::memory::MemoryBudget;
 use crate::socket::AckTimer;
 use crate::{config, limits};
 
-/// The right to one stream on a connection.
+/// A reservation for one stream on a connection.
 #[derive(Debug)]
 pub(crate) struct StreamSlot {
     requests: SendRequest<Bytes>,
@@ -39,10 +39,10 @@ pub(crate) struct StreamSlot {
     is_open: bool,
 }
 
-/// What a connection's task, its slots and the pool know of it.
+/// State shared by a connection's task, its slots and the pool.
 #[derive(Debug)]
 struct Http2ConnectionState {
-    /// Requests under way.
+    /// Requests in flight.
     active: Cell<usize>,
     cancelled: Cell<usize>,
     has_ended: Cell<bool>,
@@ -74,7 +74,7 @@ impl Drop for StreamSlot {
     }
 }
 
-/// The connections of one worker.
+/// One worker's HTTP/2 connections to endpoints.
 #[derive(Debug, Default)]
 pub(crate) struct Http2Pool {
     config: config::Http2Config,
@@ -94,7 +94,7 @@ struct Http2Connection {
 }
 
 impl Http2Connection {
-    /// A slot for one more request, unless the connection ends or is full.
+    /// Reserves a stream, unless the connection is retired or full.
     fn reserve(&mut self) -> Option<StreamSlot> {
         let streams_max =
             self.requests.current_max_send_streams().min(limits::HTTP2_UPSTREAM_STREAMS_MAX);
@@ -106,8 +106,8 @@ impl Http2Connection {
         Some(StreamSlot::new(requests, &self.state))
     }
 
-    /// Servers close a connection on which many streams are reset, and with it the calls of callers
-    /// who cancelled nothing. This one is replaced before it gets there.
+    /// Servers close a connection with too many reset streams, which also fails other callers'
+    /// requests. The pool replaces a connection before it reaches that point.
     fn is_retired(&self) -> bool {
         self.state.has_ended.get()
             || self.state.cancelled.get() >= limits::HTTP2_UPSTREAM_CANCELS_MAX
@@ -123,7 +123,7 @@ impl Http2Connection {
     }
 }
 
-/// Wakes the requests that wait for a dial when it ends, in whatever way.
+/// Wakes the requests that wait for a dial when it succeeds, fails or is cancelled.
 struct DialGuard(Rc<Semaphore>);
 
 impl Drop for DialGuard {
@@ -141,8 +141,8 @@ impl Http2Pool {
         self.open.borrow_mut().get_mut(&endpoint)?.iter_mut().find_map(Http2Connection::reserve)
     }
 
-    /// Waits for a dial that is under way and takes a slot on its connection, so that a burst of
-    /// requests does not open a connection for each. `None` if the caller has to dial itself.
+    /// Waits for a dial in progress and reserves a stream on its connection, so that a burst of
+    /// requests does not open one connection each. Returns `None` if the caller has to dial itself.
     pub(crate) async fn join_dial(&self, endpoint: SocketAddr) -> Option<StreamSlot> {
         let has_capacity = |dial: &&Rc<Semaphore>| {
             !dial.is_closed() && Rc::strong_count(dial) <= limits::HTTP2_UPSTREAM_STREAMS_MAX
@@ -152,7 +152,7 @@ impl Http2Pool {
         self.checkout(endpoint)
     }
 
-    /// Begins to speak HTTP/2 on the connection that `connect` makes.
+    /// Connects and performs the HTTP/2 handshake.
     pub(crate) async fn dial(
         &self,
         endpoint: SocketAddr,
@@ -168,7 +168,7 @@ impl Http2Pool {
             settings.handshake(socket.clone()).await.map_err(io_error)?;
         let state = Rc::new(Http2ConnectionState::new(&self.budget));
         let (driven, shared) = (socket.clone(), Rc::clone(&state));
-        // Ends by itself once nobody has a request on it, nor may send one.
+        // The task ends when the connection has no requests and no handles left.
         tokio::task::spawn_local(async move {
             let pings = connection.ping_pong();
             let ping_timeout =
@@ -205,7 +205,7 @@ impl Http2Pool {
         Ok(slot)
     }
 
-    /// Ends connections that nobody uses, and those to hosts that have been silent for so long.
+    /// Closes idle connections, and those whose host has acknowledged nothing for `ack_timeout`.
     pub(crate) fn close_expired(&self, ack_timeout: Duration) {
         self.dialing.borrow_mut().retain(|_, dial| !dial.is_closed());
         self.open.borrow_mut().retain(|_, connections| {
@@ -222,14 +222,14 @@ impl Http2Pool {
     }
 }
 
-/// What a request on such a connection came to.
+/// The result of a request on an HTTP/2 connection.
 pub(crate) enum Http2Outcome {
     Done(Result<Response, ExchangeError>),
-    /// The endpoint says that it did nothing with it: it was about to close, or has too much to do.
+    /// The endpoint did not process the request, because it is shutting down or overloaded.
     Unprocessed,
 }
 
-/// Makes the request and relays the response.
+/// Sends the request and relays the response.
 pub(crate) async fn serve<C: ChunkSource>(
     mut slot: StreamSlot,
     head: &RequestHead,
@@ -267,7 +267,7 @@ pub(crate) async fn serve<C: ChunkSource>(
     Http2Outcome::Done(result)
 }
 
-/// The body of a request, for an endpoint.
+/// Writes a request body to an endpoint's stream.
 struct RequestSink<'a>(SendBody<'a>);
 
 impl ChunkSink for RequestSink<'_> {

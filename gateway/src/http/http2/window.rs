@@ -1,8 +1,8 @@
-//! The window that a connection grants each of its streams, which follows the memory budget.
+//! Adapts a connection's stream window to the memory budget.
 //!
 //! HTTP/2 has one initial window for all streams of a connection, and `h2` cannot grow one stream's
-//! window beyond it. So the window has two sizes: the configured one, and a reduced one for as long
-//! as the budget is short.
+//! window beyond it. So the window has two sizes: the configured one, and a reduced one under
+//! memory pressure.
 
 use rialto_core::memory::{MemoryUsage, Priority};
 
@@ -19,8 +19,8 @@ impl StreamWindow {
         Self { full, is_reduced: false }.for_usage(usage)
     }
 
-    /// `h2` sends no update for less than a third of a window, and does not look again when the
-    /// window shrinks. A reduction to a third or less could therefore stall a stream for good.
+    /// `h2` sends no WINDOW_UPDATE for less than a third of a window, and does not re-evaluate when
+    /// the window shrinks. A reduction to a third or less could therefore stall a stream forever.
     pub(super) fn bytes(self) -> u32 {
         if self.is_reduced { self.full / 8 * 3 } else { self.full }
     }

@@ -1,4 +1,4 @@
-//! The writing half of a connection to an endpoint.
+//! The write half of an HTTP/1.1 connection to an endpoint.
 
 use std::io;
 use std::time::Duration;
@@ -14,9 +14,9 @@ use crate::http::chunks::Chunks;
 use crate::http::transport::{ChunkSink, send_all};
 use crate::socket::{AckTimer, TcpStats};
 
-/// The kernel cuts this connection once nothing that was sent on it is acknowledged for
-/// `unheard_max`. It does the same to an endpoint that takes nothing because it is
-/// busy, which may be so for as long as its host answers.
+/// `TCP_USER_TIMEOUT` closes the connection when sent data stays unacknowledged for `ack_timeout`.
+/// It would also close the connection to a busy endpoint with a zero window, so this sink lifts it
+/// while the endpoint's host still responds.
 pub(super) struct EndpointSink<'a> {
     half: WriteHalf<'a>,
     ack_timeout: Duration,
@@ -27,7 +27,7 @@ impl<'a> EndpointSink<'a> {
         Self { half, ack_timeout }
     }
 
-    /// Writes to who is slow.
+    /// The slow path, for a write that blocks.
     async fn write_blocked(&mut self, chunks: &mut Chunks) -> io::Result<()> {
         let (mut is_timeout_lifted, mut silence) = (false, AckTimer::default());
         let mut unacked_for = |stream: &TcpStream| match TcpStats::of(stream) {

@@ -1,8 +1,7 @@
-//! When a relay passes a reset on: after the data that came before it, and even if the reader has
-//! stalled.
+//! Forwards TCP resets: after the data that preceded them, and even if the receiver has stalled.
 //!
 //! A server that replies and closes with unread input sends its reply and then a reset. Its client
-//! must get both, but a reset destroys whatever a tunnel stream or a socket still holds.
+//! must get both, but a reset discards whatever a tunnel stream or a socket still buffers.
 
 use std::cell::Cell;
 use std::future::poll_fn;
@@ -22,27 +21,28 @@ use crate::limits;
 use crate::scratch::ScratchBuffer;
 use crate::tunnel::{RecvStream, StreamError};
 
-/// Says whose socket has failed: [`Broken::Client`] or [`Broken::Endpoint`].
+/// Wraps a socket's error as [`TcpRelayError::Client`] or [`TcpRelayError::Endpoint`].
 pub(super) type WrapError = fn(io::Error) -> TcpRelayError;
 
-/// What the two directions of a relay share about one socket.
+/// The state of one socket that both directions of a relay share.
 pub(super) struct RelaySocket {
     pub(super) wrap_error: WrapError,
     /// How long its data may take to reach the other end.
     delivery: Duration,
     last_read: Cell<Option<Instant>>,
-    /// A write has taken the reset's error, so that a read will report an ordinary end instead.
+    /// A write consumed the reset's error, so a read will report a normal EOF instead.
     is_reset: Cell<bool>,
 }
 
 impl RelaySocket {
-    /// `round_trip` is that of the path to the other end.
+    /// `round_trip` is the round-trip time to the other end of the relay.
     pub(super) fn new(wrap_error: WrapError, round_trip: Duration) -> Self {
         let delivery = limits::RELAY_RESET_DELAY + limits::RELAY_RESET_ROUND_TRIPS * round_trip;
         Self { wrap_error, delivery, last_read: Cell::new(None), is_reset: Cell::new(false) }
     }
 
-    /// The next data; empty after a FIN. Fails only when the data before has had time to arrive.
+    /// Reads the next chunk, which is empty after a FIN. An error is delayed until earlier data has
+    /// had time to arrive.
     pub(super) async fn read(
         &self,
         scratch: &ScratchBuffer,
@@ -62,7 +62,8 @@ impl RelaySocket {
         Err((self.wrap_error)(error))
     }
 
-    /// Fails only when the other direction has had time to pass on what the socket had received.
+    /// Delays a write error until the other direction has had time to forward what the socket
+    /// received.
     pub(super) async fn check_write(&self, written: io::Result<()>) -> Result<(), TcpRelayError> {
         let Err(error) = written else { return Ok(()) };
         // A failed shutdown leaves the socket's error for the next read.
@@ -84,7 +85,8 @@ fn follows_fin(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::BrokenPipe
 }
 
-/// While a write is blocked, the relay does not read, and would miss the sender's reset.
+/// Runs `write`, and fails if the sender resets first. A blocked relay does not read, so it would
+/// otherwise miss the reset.
 pub(super) async fn unless_sender_reset<T, F: Future>(
     mut write: Pin<&mut impl Future<Output = T>>,
     failure: impl FnOnce() -> F,
@@ -93,7 +95,7 @@ pub(super) async fn unless_sender_reset<T, F: Future>(
     {
         return Ok(written);
     }
-    // On the heap, so that flows which never wait have no room for it.
+    // Boxed, so that the futures of flows that never block stay small.
     let failed = Box::pin(failure());
     tokio::select! {
         biased;
@@ -102,7 +104,7 @@ pub(super) async fn unless_sender_reset<T, F: Future>(
     }
 }
 
-/// Resolves a moment after the connection was reset or has timed out, even if data is unread.
+/// Resolves shortly after the connection is reset or times out, even if data is unread.
 pub(super) async fn socket_error(socket: &TcpStream) -> io::Error {
     if let Err(error) = socket.ready(Interest::ERROR).await {
         return error;
@@ -114,7 +116,7 @@ pub(super) async fn socket_error(socket: &TcpStream) -> io::Error {
     }
 }
 
-/// Resolves a moment after the peer gateway has reset the stream.
+/// Resolves shortly after the peer gateway resets the stream.
 pub(super) async fn stream_reset(recv: &mut RecvStream) -> StreamError {
     let error = recv.reset_by_peer().await;
     sleep(limits::RELAY_BROKEN_GRACE).await;

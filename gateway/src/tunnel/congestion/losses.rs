@@ -1,23 +1,22 @@
-//! Which losses say that there is too much in flight, and what follows from them.
+//! Tells congestion loss from random loss, and limits the window after congestion loss.
 
 use std::time::Instant;
 
 use crate::limits;
 
-/// Of the losses in one round, less than this is never acted upon.
+/// A lower loss rate in one round is ignored.
 const SMALL_LOSS: f64 = 0.01;
-/// Loss in one round after which the window is cut again at once.
+/// Loss rate in one round at which the window is cut again immediately.
 const SEVERE_LOSS: f64 = 0.2;
-/// Packets added to what was delivered, so that the first loss is no rate of 100 %.
+/// Packets added to the delivered count, so the first loss does not give a rate of 100 %.
 const PRIOR_PACKETS: f64 = 50.0;
-/// What is kept of the window after a loss: gentler than Cubic's 0.7, because it is cut once a
-/// second at most.
+/// Multiplicative decrease factor. Gentler than Cubic's 0.7, with at most one cut a second.
 const BETA: f64 = 0.8;
-/// RFC 9438: packets a second cubed.
+/// The constant C of RFC 9438, in packets per second cubed.
 const CUBIC: f64 = 0.4;
 
-/// Noise on the path does not care how long the queue is; an overflowing queue loses only what
-/// comes while it is full. So losses are counted apart for both.
+/// Counts losses separately for a full and a non-full queue. Random loss is independent of the
+/// queue length, while overflow loss happens only when the queue is full.
 #[derive(Debug, Clone, Default)]
 pub(super) struct LossTracker {
     full: LossCount,
@@ -49,12 +48,13 @@ impl LossTracker {
         self.count(is_queue_full).lost += bytes;
     }
 
-    /// `share` is this round's losses as a part of the window.
+    /// Whether losses correlate with a full queue. `share` is this round's loss as a fraction of
+    /// the window.
     pub(super) fn is_congestion(&self, packet: f64, share: f64) -> bool {
         share > SMALL_LOSS && self.full.rate(packet) > 2.0 * self.not_full.rate(packet) + SMALL_LOSS
     }
 
-    /// Remembers some twenty rounds.
+    /// Decays the counts, so they cover about twenty rounds.
     pub(super) fn end_round(&mut self) {
         for count in [&mut self.full, &mut self.not_full] {
             count.delivered *= 0.95;
@@ -63,12 +63,12 @@ impl LossTracker {
     }
 }
 
-/// What the window may be after losses. It grows as Cubic's window does (RFC 9438), so that both
-/// take their turns at a queue too short for either.
+/// The upper limit of the window after congestion loss. It grows like Cubic's window (RFC 9438), so
+/// this controller and Cubic share a shallow queue fairly.
 #[derive(Debug, Clone)]
 pub(super) struct WindowCeiling {
     bytes: f64,
-    /// The window that was too much.
+    /// The window at which the loss occurred (Cubic's `W_max`).
     top: f64,
     cut_at: Instant,
 }
@@ -87,19 +87,19 @@ impl WindowCeiling {
     }
 
     pub(super) fn may_cut(&self, sent: Instant, share: f64) -> bool {
-        // Against a neighbour that ignores losses, more cuts would only give it the rest.
+        // Further cuts would only give the bandwidth to a competing flow that ignores loss.
         let is_spared =
             share < SEVERE_LOSS && sent <= self.cut_at + limits::CONGESTION_CUT_INTERVAL;
         sent > self.cut_at && !is_spared
     }
 
-    /// Once a round.
+    /// Call once per round.
     pub(super) fn grow(&mut self, packet: f64, now: Instant) {
         let top = self.top / packet;
         let back_at = (top * (1.0 - BETA) / CUBIC).cbrt();
         let time = now.saturating_duration_since(self.cut_at).as_secs_f64();
         let cubic = (top + CUBIC * (time - back_at).powi(3)) * packet;
-        // Nothing was lost in long: what overflowed may have been a moment's burst.
+        // After a long time without loss, assume that the overflow was a brief burst.
         let is_calm = time > limits::CONGESTION_CALM.as_secs_f64();
         let faster = if is_calm { self.bytes * 1.05 } else { 0.0 };
         self.bytes = (self.bytes + packet / 2.0).max(cubic).max(faster);

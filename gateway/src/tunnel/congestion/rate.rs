@@ -1,30 +1,30 @@
-//! How fast the path delivers: the best of the last rounds.
+//! Estimates the delivery rate as the maximum over recent rounds.
 
 use std::collections::VecDeque;
 use std::time::Instant;
 
 use crate::limits;
 
-/// Rounds that a rate is remembered: longer than from one push to the next.
+/// Rounds in the maximum filter: longer than the time between bandwidth probes.
 const ROUNDS: usize = 10;
 
-/// A rate is measured over the flight of a packet: what arrived between its departure and its
-/// acknowledgement, by the longer of the times in which that was sent and acknowledged. So
-/// acknowledgements that were held up and arrive together make no rate that the path has not.
+/// Each sample is the bytes delivered between sending a packet and its acknowledgement, divided by
+/// the longer of the send and the acknowledgement interval. Delayed acknowledgements that arrive
+/// together therefore cannot inflate the rate.
 #[derive(Debug, Clone)]
 pub(super) struct DeliveryRate {
     delivered: f64,
     delivered_at: Instant,
-    /// When the latest packet that was acknowledged had left.
+    /// Send time of the latest acknowledged packet.
     delivered_sent: Instant,
     records: VecDeque<SendRecord>,
-    /// The latest departure among the packets of one acknowledgement.
+    /// The latest send time among the packets of the current acknowledgement.
     newest: Option<Instant>,
     best: [f64; ROUNDS],
     round: usize,
 }
 
-/// What had been delivered when packets left.
+/// The delivery state at the time when packets were sent.
 #[derive(Debug, Clone, Copy)]
 struct SendRecord {
     at: Instant,
@@ -46,7 +46,7 @@ impl DeliveryRate {
         }
     }
 
-    /// Bytes a second; 0 before the first measurement.
+    /// Bytes per second; 0 before the first sample.
     pub(super) fn best(&self) -> f64 {
         self.best.iter().copied().fold(0.0, f64::max)
     }
@@ -56,7 +56,7 @@ impl DeliveryRate {
             return;
         }
         if self.records.is_empty() {
-            // A pause of the sender is no slowness of the path.
+            // Time in which the sender was idle must not lower the rate.
             self.delivered_at = now;
             self.delivered_sent = now;
         }
@@ -76,7 +76,7 @@ impl DeliveryRate {
         self.newest = Some(self.newest.map_or(sent, |newest| newest.max(sent)));
     }
 
-    /// Measures, and says when the newest packet that was acknowledged had left.
+    /// Takes a rate sample and returns the send time of the newest acknowledged packet.
     pub(super) fn on_acks_end(&mut self, now: Instant) -> Option<Instant> {
         let newest = self.newest.take()?;
         let mut record = None;

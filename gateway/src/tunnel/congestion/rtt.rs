@@ -1,11 +1,10 @@
-//! How long a packet and its acknowledgement take, and how much of it is waiting in a queue.
+//! Tracks the round-trip time, and how much of it is queueing delay.
 
 use std::time::Duration;
 
 use crate::limits;
 
-/// Looks at the path over which the shortest round trip is remembered, so that a route that became
-/// longer is believed in the end.
+/// Number of RTT probes over which the minimum is kept, so a longer route is eventually accepted.
 const PROBES: usize = 8;
 
 #[derive(Debug, Clone)]
@@ -13,9 +12,9 @@ pub(super) struct RttTracker {
     last: Duration,
     minima: [Duration; PROBES],
     probe: usize,
-    /// The longest, forgotten slowly: the queue when it is full.
+    /// The slowly decaying maximum, which estimates the RTT at a full queue.
     longest: Duration,
-    /// Packets in a row that met a queue.
+    /// Consecutive packets that saw queueing delay.
     queued: u32,
 }
 
@@ -54,18 +53,18 @@ impl RttTracker {
         self.last
     }
 
-    /// The path alone.
+    /// The RTT without queueing.
     pub(super) fn min_rtt(&self) -> Duration {
         self.minima.iter().copied().min().unwrap_or(self.last).min(self.longest)
     }
 
-    /// Whether a round trip has more waiting in it than one window of ours leaves.
+    /// Whether this RTT includes more queueing than this sender's window should cause.
     pub(super) fn shows_queue(&self, rtt: Duration) -> bool {
         let min_rtt = self.min_rtt();
         rtt > min_rtt + (min_rtt / 4).max(limits::CONGESTION_QUEUE_THRESHOLD)
     }
 
-    /// Whether the last packet found the queue longer than half of the longest.
+    /// Whether the last packet saw more than half of the maximum queueing delay.
     pub(super) fn is_queue_full(&self) -> bool {
         let min_rtt = self.min_rtt();
         self.last > min_rtt + self.longest.saturating_sub(min_rtt) / 2
@@ -76,7 +75,7 @@ impl RttTracker {
         self.longest = min_rtt + self.longest.saturating_sub(min_rtt).mul_f64(0.99);
     }
 
-    /// The path was seen without a queue: the oldest look is forgotten.
+    /// Drops the oldest minimum, after a probe found no queue.
     pub(super) fn rotate(&mut self) {
         self.probe = (self.probe + 1) % PROBES;
         self.minima[self.probe] = Duration::MAX;

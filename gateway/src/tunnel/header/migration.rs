@@ -1,4 +1,4 @@
-//! What one direction of a flow says on the connection over which it wants to go on.
+//! The header that starts a stream to which one direction of a flow migrates.
 
 use bytes::Bytes;
 
@@ -8,10 +8,10 @@ use crate::tunnel::ConnectionId;
 const FIELD_CONNECTION: u8 = 1 | CRITICAL;
 const FIELD_STREAM: u8 = 2 | CRITICAL;
 
-/// The stream carries what follows the end of another one.
+/// Identifies the stream that this one continues.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MigrationHeader {
-    /// The other one's connection, as the receiver has named it.
+    /// The old stream's connection, by the ID that the receiver assigned to it.
     pub connection: ConnectionId,
     pub stream: u64,
 }

@@ -1,4 +1,4 @@
-//! What goes before the second and every later request on a stream that is kept.
+//! The header that precedes the second and later requests on a reusable stream.
 
 use bytes::Bytes;
 
@@ -8,7 +8,7 @@ use super::{
 };
 use crate::tunnel::RecvStream;
 
-/// The next request; all that is not said here is as the stream's open header has it.
+/// Starts the next request. All other values come from the stream's open header.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NextRequestHeader {
     pub flow: u128,
@@ -42,8 +42,8 @@ impl NextRequestHeader {
     }
 }
 
-/// Waits for the next request; `None` if the peer has ended the stream instead. What was read of an
-/// unfinished header stays in the stream.
+/// Waits for the next request. Returns `None` if the peer finishes the stream instead. Cancel-safe:
+/// the bytes of an incomplete header stay in the stream.
 pub async fn read_next(
     stream: &mut RecvStream,
 ) -> Result<Option<NextRequestHeader>, HeaderReadError> {

@@ -1,16 +1,16 @@
-//! A refusal as one gateway sends it to another.
+//! The wire form of a refusal between gateways.
 
 use std::time::Duration;
 
 use rialto_core::refusal::{RefusalCode, Rejection};
 
-/// A refusal as it is sent: the code for machines, the reason for people.
+/// A refusal with a machine-readable code and a human-readable reason.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("refused ({code}): {reason}")]
 pub struct StreamRefusal {
     pub code: RefusalCode,
     pub reason: String,
-    /// When a rate limit has room again. Gateways before the eighth format ignore it.
+    /// Time until the rate limit allows another request. Gateways before format 8 ignore it.
     pub retry_after_ms: Option<u32>,
 }
 

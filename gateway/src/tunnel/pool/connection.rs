@@ -1,4 +1,5 @@
-//! One connection from its handshake to its end: identity, greeting, streams, messages.
+//! The lifecycle of one pooled connection: handshake, authentication, `Hello`, streams and control
+//! messages.
 
 use rialto_types::error::Chain;
 use rialto_types::format::Format;
@@ -13,7 +14,7 @@ use crate::tunnel::SendStream;
 use crate::tunnel::message::ControlReader;
 
 impl TunnelPool {
-    /// Handshakes run side by side, in a bounded number.
+    /// Accepts connections, with a limited number of concurrent handshakes.
     pub(super) async fn accept(self) {
         while let Some(incoming) = self.inner.endpoint.accept().await {
             let address = incoming.remote_address();
@@ -54,7 +55,7 @@ impl TunnelPool {
         Ok(())
     }
 
-    /// Who the peer is, by its certificate alone.
+    /// Identifies the peer from its certificate alone.
     pub(super) fn identify(&self, connection: &TunnelConnection) -> Result<PeerId, Error> {
         (self.inner.authenticate)(connection.peer_certificates()).map_err(|reason| {
             connection.close("certificate refused");
@@ -62,8 +63,9 @@ impl TunnelPool {
         })
     }
 
-    /// A TLS 1.3 client is done before the server has looked at its certificate, so both sides
-    /// greet, and a connection counts only once the other's greeting is here.
+    /// Exchanges `Hello` messages and adds the connection to the pool. A TLS 1.3 client finishes
+    /// its handshake before the server has verified its certificate, so only the peer's `Hello`
+    /// confirms the connection.
     pub(super) async fn exchange_hello(
         &self,
         peer: PeerId,
@@ -132,7 +134,7 @@ impl TunnelPool {
             reason = connection.closed() => reason,
             () = self.accept_streams(&peer, &connection) => connection.closed().await,
             () = self.read_messages(&peer, &connection, reader, renew.as_deref()) => {
-                // Without messages the peer is not understood any more.
+                // The connection cannot work without control messages.
                 connection.close("control stream ended");
                 connection.closed().await
             }
@@ -201,7 +203,7 @@ impl TunnelPool {
                     }
                 }
                 PeerMessage::Draining => {
-                    // The connection stays: the peer may still open streams of its own flows.
+                    // Keep the connection: the peer may still open streams for its own flows.
                     if let Some(entry) = self.inner.peers.borrow_mut().get_mut(peer) {
                         entry.draining = true;
                     }
@@ -214,8 +216,8 @@ impl TunnelPool {
 }
 
 impl PeerState {
-    /// One connection was given up for silence. Its like ended with it, only their last sign of
-    /// life was a little later: flows shall not try one after another.
+    /// After one connection has timed out, closes the others on the same transport that are almost
+    /// as idle. They have most likely failed too, and flows should not try them one by one.
     fn close_idle(&self, transport: TransportKind, idle_time: Duration) {
         let connections = self.connections.iter().map(|pooled| &pooled.connection);
         for connection in connections.filter(|connection| connection.transport() == transport) {
@@ -226,7 +228,7 @@ impl PeerState {
     }
 }
 
-/// The two directions of the control stream, and what asks the dialling side for a new connection.
+/// Both directions of the control stream, and the signal that makes the dialling side reconnect.
 struct ControlChannels {
     control: SendStream,
     messages: mpsc::Receiver<PeerMessage>,
@@ -242,8 +244,8 @@ async fn write_messages(mut control: SendStream, mut messages: mpsc::Receiver<Pe
     }
 }
 
-/// Has the dialling side replace an idle QUIC connection that once had many streams, because only
-/// its end frees their memory. Never resolves.
+/// Makes the dialling side replace an idle QUIC connection that once had many streams, because only
+/// closing it frees their memory. Never resolves.
 async fn replace_when_grown(connection: &TunnelConnection, renew: Option<&Notify>) {
     let load = connection.load();
     if let Some(renew) = renew.filter(|_| connection.transport() == TransportKind::Quic) {

@@ -1,8 +1,8 @@
-//! Which carrier new flows to a peer gateway take, and why. Pure: what was dialled and measured
-//! goes in, with the time.
+//! Selects the transport for new flows to a peer gateway. Does no I/O: the caller supplies dial
+//! results, measurements and the time.
 //!
-//! TCP costs half of what QUIC does on a short clean path, and passes where UDP does not; on any
-//! other path QUIC serves better.
+//! TCP costs half as much as QUIC on a short path without loss, and works where UDP is blocked.
+//! QUIC is better on every other path.
 
 use std::time::{Duration, Instant};
 
@@ -11,7 +11,7 @@ use rialto_types::traffic::{TransportChoice, TransportReason as Reason, TunnelTr
 use crate::limits;
 use crate::tunnel::{ConnectionStats, TransportKind};
 
-/// What was measured since the last look, on connections of the preferred carrier.
+/// Measurements since the last evaluation, from connections of the preferred transport.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct PathSample {
     pub(super) round_trip: Duration,
@@ -20,7 +20,7 @@ pub(super) struct PathSample {
 }
 
 impl PathSample {
-    /// Of a connection that had sent and lost so many packets at the last look.
+    /// The sample for a connection that had these packet totals at the last evaluation.
     pub(super) fn since((sent, lost): (u64, u64), stats: &ConnectionStats) -> Self {
         Self {
             round_trip: stats.round_trip_min,
@@ -38,12 +38,12 @@ impl PathSample {
 pub(super) struct TransportPreference {
     transport: TransportKind,
     reason: Reason,
-    /// The carrier that did not get through, while it is tried again.
+    /// Whether the blocked transport is being retried.
     is_probing: bool,
-    /// When that is due, and how long the next wait is.
+    /// When the next retry is due, and the backoff after it.
     retry: Option<Instant>,
     retry_delay: Duration,
-    /// Looks in a row that spoke for the other carrier.
+    /// Consecutive evaluations that favoured the other transport.
     switch_votes: u32,
 }
 
@@ -63,12 +63,12 @@ impl TransportPreference {
         self.transport
     }
 
-    /// Whether nothing was measured or met yet.
+    /// Whether there has been no measurement or dial failure yet.
     pub(super) fn is_undecided(&self) -> bool {
         self.reason == Reason::Usual
     }
 
-    /// As people are told.
+    /// The transport and the reason for it, as shown to users.
     pub(super) fn report(&self) -> TransportChoice {
         let by = match self.transport {
             TransportKind::Quic => TunnelTransport::Quic,
@@ -77,13 +77,13 @@ impl TransportPreference {
         TransportChoice { by, because: self.reason }
     }
 
-    /// What the one connection that tries things out should be carried by.
+    /// The transport for the first slot, which probes a blocked transport.
     pub(super) fn probe_transport(&self) -> TransportKind {
         if self.is_probing { self.transport.other() } else { self.transport }
     }
 
-    /// The peer was reached by this carrier, before the other or without it. `first` was dialled
-    /// first, which says nothing of the other if that has become the preferred one since.
+    /// Records that `transport` connected. `first` is the transport that was dialled first. Its
+    /// success says nothing about the other one, if that has become preferred in the meantime.
     pub(super) fn handle_connected(
         &mut self,
         transport: TransportKind,
@@ -96,14 +96,14 @@ impl TransportPreference {
             return;
         }
         if self.is_probing {
-            // What was blocked is open again.
+            // The blocked transport works again.
             *self = Self::new(transport);
         } else {
             self.block(self.transport, now);
         }
     }
 
-    /// The peer was not reached by this carrier, and a connection by the other stands.
+    /// Records that `transport` failed to connect while the other one has a connection.
     pub(super) fn handle_dial_failed(&mut self, transport: TransportKind, now: Instant) {
         if transport == self.probe_transport() {
             self.block(transport, now);
@@ -122,7 +122,7 @@ impl TransportPreference {
         self.switch_votes = 0;
     }
 
-    /// Judges by what was measured; called every `CARRIER_LOOK`.
+    /// Re-evaluates the preference. Called every `TRANSPORT_CHECK_INTERVAL`.
     pub(super) fn evaluate(&mut self, path: PathSample, now: Instant) {
         let is_due = self.retry.is_none_or(|retry| retry <= now);
         match (self.transport, self.reason) {
@@ -131,7 +131,7 @@ impl TransportPreference {
                 let is_short = path.round_trip < limits::TRANSPORT_SHORT_PATH;
                 let is_lossy = path.is_lossy(limits::TRANSPORT_CLEAN_PER_MILLE);
                 if is_short && !is_lossy {
-                    // The first look is enough where nothing was decided yet.
+                    // One sample is enough for the initial decision.
                     let votes_needed =
                         if reason == Reason::Usual { 1 } else { limits::TRANSPORT_SWITCH_CHECKS };
                     if is_due {

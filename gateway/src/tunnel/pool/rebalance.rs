@@ -1,5 +1,5 @@
-//! Flows that go on over another connection to the same peer gateway: bulk away from small ones,
-//! and what was bulk back to its like.
+//! Rebalances flows across the connections to one peer gateway. Bulk flows migrate away from small
+//! ones, and migrate back when they are no longer bulk.
 
 use rialto_types::error::Chain;
 use tokio::sync::mpsc;
@@ -26,7 +26,7 @@ impl TunnelPool {
         }
     }
 
-    /// A peer wants a direction of a flow to go on over this stream.
+    /// Handles a peer's request to continue one direction of a flow on this stream.
     pub(crate) async fn accept_migration(
         &self,
         peer: &PeerId,
@@ -51,14 +51,14 @@ impl TunnelPool {
                 "no flow waits for it",
             ))
         };
-        // Who no longer listens needs no answer.
+        // The write fails only if the peer has stopped reading.
         if send.write_chunk(response.encode()).await.is_ok() {
             let _ = send.finish();
         }
     }
 }
 
-/// The connection on which the flow is less of a burden, or less burdened, than where it is.
+/// Finds a connection on which bulk and small flows interfere less than on the current one.
 fn better_connection(
     peer: &PeerState,
     request: &MigrationRequest,
@@ -75,7 +75,7 @@ fn better_connection(
         true => load.halves().saturating_sub(load.bulk()),
         false => load.bulk(),
     };
-    // Its other direction is no burden to itself.
+    // Do not count the flow's own other direction.
     let here = conflicts(entry.connection.load()).saturating_sub(usize::from(request.is_bulk));
     let others = peer.connections.iter().filter(is_eligible).map(|other| &other.connection);
     let best = others.min_by_key(|other| conflicts(other.load()))?;
@@ -83,7 +83,7 @@ fn better_connection(
     (conflicts(best.load()) < here).then(|| (best.clone(), migration))
 }
 
-/// Lets the flow go on over `connection`, if the peer agrees.
+/// Migrates the flow to `connection` if the peer accepts.
 async fn migrate(
     request: MigrationRequest,
     connection: TunnelConnection,
@@ -96,7 +96,7 @@ async fn migrate(
     match header::read_response(&mut recv).await {
         Ok(OpenResponse::Accepted | OpenResponse::Reusable) => {
             if let Err(mut send) = request.reply.send(send) {
-                // The flow has ended, and the peer waits for the end here.
+                // The flow has ended, and the peer expects the end on the new stream.
                 let _ = send.finish();
             }
         }

@@ -1,5 +1,5 @@
-//! One connection kept up by dialling: dial, keep, and dial again when it is lost, must be new, or
-//! is better carried by something else.
+//! Maintains one dialled connection. Redials when it is lost, must be renewed, or should switch
+//! transports.
 
 use std::cell::Cell;
 use std::pin::pin;
@@ -16,35 +16,36 @@ use super::{
 };
 use crate::tunnel::ConnectionLost;
 
-/// One connection that is kept up by dialling.
+/// A task that maintains one dialled connection.
 pub(super) struct DialSlot {
     pub(super) task: AbortHandle,
     pub(super) signals: Rc<SlotSignals>,
 }
 
-/// What is asked of a slot's task.
+/// Signals to a slot's task.
 #[derive(Default)]
 pub(super) struct SlotSignals {
-    /// A new connection in place of the present one.
+    /// Replace the current connection.
     pub(super) renew: Rc<Notify>,
-    /// The same, if the other carrier gets through.
+    /// Replace the current connection if the other transport connects.
     switch: Notify,
-    /// What carries the present connection; `None` while there is none or a new one is dialled.
+    /// The current connection's transport. `None` while there is none or a new one is being
+    /// dialled.
     transport: Cell<Option<TransportKind>>,
 }
 
 /// What a slot dials.
 #[derive(Clone)]
 struct DialTarget {
-    /// The first slot of a peer is the one that tries things out.
+    /// The slot's index. Slot 0 probes a blocked transport.
     index: usize,
     peer: PeerId,
     address: SocketAddr,
     renew: Rc<Notify>,
 }
 
-/// A connection on its way from the task that dialled it to its slot. If the slot does not take it,
-/// it is retired.
+/// A connection in transit from the dialling task to its slot. It is retired if the slot does not
+/// take it.
 struct Unclaimed {
     pool: TunnelPool,
     peer: PeerId,
@@ -70,7 +71,7 @@ impl TunnelPool {
     async fn run_slot(self, target: DialTarget, signals: Rc<SlotSignals>) {
         let peer = &target.peer;
         let mut current: Option<TunnelConnection> = None;
-        // Whether there must be a new connection, whatever carries it.
+        // Whether a new connection is required, on any transport.
         let mut is_due = true;
         let mut delay = limits::DIAL_DELAY_MIN;
         loop {
@@ -90,7 +91,7 @@ impl TunnelPool {
                     self.emit(PoolEvent::DialFailed { peer: peer.clone(), reason });
                     self.end_dial(peer);
                     if is_due {
-                        // Spread, so that two gateways that lost each other do not meet in step.
+                        // Jitter, so two gateways that lost each other do not redial in lockstep.
                         sleep(delay.mul_f64(rand::rng().random_range(0.5..1.0))).await;
                         delay = (2 * delay).min(limits::DIAL_DELAY_MAX);
                         if current.as_ref().is_none_or(TunnelConnection::is_closed) {
@@ -121,7 +122,7 @@ impl TunnelPool {
         }
     }
 
-    /// By the preferred carrier, and by the other if that one takes long or fails.
+    /// Dials with the preferred transport, and races the other if the first is slow or fails.
     async fn dial(&self, target: &DialTarget) -> Result<TunnelConnection, Error> {
         let first = self.slot_transport(target);
         let other = first.other();
@@ -138,7 +139,7 @@ impl TunnelPool {
         };
         let fallback = pin!(self.dial_with(other, target));
         let connection = match has_failed {
-            // What the preferred carrier met says more.
+            // The preferred transport's error is more informative.
             Some(reason) => fallback.await.map_err(|_| reason)?,
             None => {
                 let both: [std::pin::Pin<&mut dyn Future<Output = _>>; 2] = [primary, fallback];
@@ -148,7 +149,7 @@ impl TunnelPool {
         Ok(self.record_connected(target, first, connection))
     }
 
-    /// By the other carrier alone: the connection that stands serves meanwhile.
+    /// Dials with only the other transport. The existing connection keeps serving meanwhile.
     async fn try_other(
         &self,
         target: &DialTarget,
@@ -194,8 +195,9 @@ impl TunnelPool {
         self.inner.peers.borrow_mut().get_mut(&target.peer).map(work)
     }
 
-    /// Safe to cancel, as the loser of a race is. The peer uses a connection as soon as it has our
-    /// greeting, so from then on the connection is retired in order and never dropped.
+    /// Cancel-safe, because the loser of a race is dropped. The peer uses a connection as soon as
+    /// it receives `Hello`, so from then on the connection is retired gracefully instead of
+    /// dropped.
     async fn dial_with(
         &self,
         transport: TransportKind,
@@ -241,7 +243,7 @@ impl TunnelPool {
         Ok(connection)
     }
 
-    /// Lets a connection end with its flows. `retire` on the member has told the peer.
+    /// Retires a connection and notifies the peer. Closes it if it is not in the pool.
     fn retire(&self, peer: &PeerId, connection: &TunnelConnection) {
         let peers = self.inner.peers.borrow();
         let entries = peers.get(peer).map_or(&[][..], |peer| &peer.connections);
@@ -251,7 +253,7 @@ impl TunnelPool {
         }
     }
 
-    /// Judges every peer's path from time to time, and has its connections follow.
+    /// Periodically evaluates each peer's transport and makes its slots switch accordingly.
     pub(super) async fn run_transport_checks(self) {
         let mut ticks = interval(limits::TRANSPORT_CHECK_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -265,13 +267,13 @@ impl TunnelPool {
 }
 
 impl PeerState {
-    /// What a slot's connection should be carried by.
+    /// The transport that a slot should use.
     fn slot_transport(&self, index: usize) -> TransportKind {
         if index == 0 { self.preference.probe_transport() } else { self.preference.transport() }
     }
 
-    /// Flows that come now may stay for long, so a path that a handshake has shown to be short is
-    /// not left until the next look. A long one may only have been busy.
+    /// Evaluates immediately if the handshake shows a short path, because flows that start now may
+    /// be long-lived. A long RTT is not trusted yet; the peer may only have been busy.
     fn evaluate_early(&mut self, now: std::time::Instant) {
         let is_short = |entry: &PeerConnection| {
             entry.connection.stats().round_trip_min < limits::TRANSPORT_SHORT_PATH
@@ -303,7 +305,7 @@ impl PeerState {
 }
 
 impl PeerConnection {
-    /// What its path showed since the last time.
+    /// Samples the path since the previous call.
     fn measure(&mut self) -> PathSample {
         let stats = self.connection.stats();
         let packets = (stats.packets_sent, stats.packets_lost);

@@ -1,8 +1,8 @@
-//! When to let received datagrams gather.
+//! Decides when to delay socket reads so that datagrams are received in batches.
 //!
-//! A long path delivers them one by one, and each costs a wake-up, a call and an acknowledgement.
-//! Where thousands come a second, a quarter of a millisecond between two looks is nothing to the
-//! path and saves a third of the work.
+//! A long path delivers datagrams one at a time, and each costs a wake-up, a system call and an
+//! acknowledgement. At thousands per second, pausing 250 µs between reads adds negligible latency
+//! and saves a third of the work.
 
 use std::time::{Duration, Instant};
 
@@ -22,7 +22,7 @@ impl ReceiveBatching {
         Self { since: now, from_long_paths: 0, from_short_paths: 0, is_on: false, until: now }
     }
 
-    /// A datagram of a connection with this round trip was received.
+    /// Counts a datagram received on a connection with this RTT.
     pub(super) fn count(&mut self, round_trip: Duration) {
         if round_trip < limits::TUNNEL_SHORT_PATH {
             self.from_short_paths += 1;
@@ -31,7 +31,7 @@ impl ReceiveBatching {
         }
     }
 
-    /// All that was there has been read.
+    /// Called when the socket has been read until it is empty.
     pub(super) fn handle_drained(&mut self, now: Instant) {
         let elapsed = now.saturating_duration_since(self.since);
         if elapsed >= limits::TUNNEL_BATCH_WINDOW {
@@ -44,7 +44,7 @@ impl ReceiveBatching {
         }
     }
 
-    /// The next look at the socket, if it should not be now.
+    /// The time of the next read, if it is delayed.
     pub(super) fn next_read(&self, now: Instant) -> Option<Instant> {
         (now < self.until).then_some(self.until)
     }

@@ -1,4 +1,4 @@
-//! Our congestion controller as `quinn-proto` wants it.
+//! Adapts the tunnel's congestion controller to `quinn-proto`'s traits.
 
 use std::any::Any;
 use std::sync::Arc;

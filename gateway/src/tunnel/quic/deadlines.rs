@@ -1,4 +1,4 @@
-//! When which connection has to be looked at next.
+//! A priority queue of connection timeouts.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -6,17 +6,17 @@ use std::time::Instant;
 
 use quinn_proto::ConnectionHandle;
 
-/// A connection's deadline moves with nearly every packet, mostly further away. So it is noted once
-/// and looked at when that moment has come, and the queue is left alone meanwhile.
+/// A connection's deadline changes with nearly every packet, usually to a later time. So the queue
+/// is updated only for an earlier deadline, and the real one is checked when the entry expires.
 #[derive(Debug, Default)]
 pub(super) struct DeadlineQueue {
     queue: BinaryHeap<Reverse<(Instant, usize)>>,
-    /// By connection, the entry that counts; earlier notes left others behind.
+    /// The valid entry of each connection. Other entries in `queue` are stale.
     scheduled: Vec<Option<Instant>>,
 }
 
 impl DeadlineQueue {
-    /// Asks for a look at the connection at this time, unless one is due sooner.
+    /// Schedules a check of the connection at this time, unless an earlier one is scheduled.
     pub(super) fn schedule(&mut self, ConnectionHandle(index): ConnectionHandle, at: Instant) {
         if self.scheduled.len() <= index {
             self.scheduled.resize(index + 1, None);
@@ -32,7 +32,7 @@ impl DeadlineQueue {
         self.queue.peek().map(|Reverse((at, _))| *at)
     }
 
-    /// One connection whose time has come. Its next deadline has to be noted again.
+    /// Pops one connection that is due. The caller must schedule its next deadline.
     pub(super) fn pop(&mut self, now: Instant) -> Option<ConnectionHandle> {
         while self.next().is_some_and(|at| at <= now) {
             let Reverse((at, index)) = self.queue.pop()?;

@@ -1,13 +1,13 @@
-//! The task that owns the tunnel's socket and drives all its connections.
+//! The task that owns the tunnel's UDP socket and drives all its connections.
 //!
 //! ```text
-//!  flows ── write ──> Queue ──┐                    ┌── wake ──> flows
-//!  time ──────────────────────┼──> turn: send ──> receive
-//!  socket ────────────────────┘
+//!  flows ── write ──> TransmitQueue ──┐                     ┌── wake ──> flows
+//!  timers ────────────────────────────┼──> turn: send ──> receive
+//!  socket ────────────────────────────┘
 //! ```
 //!
-//! A turn sends first and reads then: what it read wakes flows, they run, and what they write
-//! leaves with the acknowledgements in the next turn, in as few packets and calls as it fits.
+//! Each turn sends first and then receives. Received data wakes flows, and what they write is sent
+//! with the acknowledgements in the next turn, in as few packets and system calls as possible.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -34,24 +34,24 @@ use super::{CLOSE_IDLE, CLOSE_NORMAL, QuicOptions, idle_timeout};
 use crate::memory::MemoryBudget;
 use crate::tunnel::ConnectionLost;
 
-/// What the endpoint's handles and its driver have in common.
+/// State shared by the endpoint's handles and its driver.
 pub(super) struct EndpointShared {
     pub(super) socket: QuicSocket,
     pub(super) queue: Arc<TransmitQueue>,
     pub(super) table: Mutex<ConnectionTable>,
 }
 
-/// All connections, and the part of the protocol that tells them apart.
+/// All connections, and the `quinn-proto` endpoint that routes datagrams to them.
 pub(super) struct ConnectionTable {
     pub(super) endpoint: quinn_proto::Endpoint,
     connections: Vec<Option<Arc<SharedConnection>>>,
-    /// Peers that sent their first packet, at most `TUNNEL_HANDSHAKES_MAX`.
+    /// Incoming connections not yet accepted, at most `TUNNEL_HANDSHAKES_MAX`.
     pub(super) incoming: VecDeque<quinn_proto::Incoming>,
     pub(super) accepting: WakerSet,
-    /// For the end of the last connection.
+    /// Tasks that wait for the last connection to close.
     pub(super) emptying: WakerSet,
     pub(super) is_closed: bool,
-    /// Handles by which connections can still be made.
+    /// The number of live `EndpointHandle`s.
     pub(super) handles: usize,
     budget: MemoryBudget,
     send_window_bytes: u64,
@@ -106,7 +106,7 @@ impl ConnectionTable {
         self.connections().next().is_none()
     }
 
-    /// Passes messages between the connection and what tells connections apart, and wakes flows.
+    /// Exchanges events between the connection and the endpoint, and wakes flows.
     fn process_events(&mut self, state: &mut QuicState) {
         while let Some(event) = state.connection.poll_endpoint_events() {
             if event.is_drained() {
@@ -163,7 +163,7 @@ impl Future for QuicDriver {
 }
 
 impl Drop for QuicDriver {
-    /// The runtime is ending: nobody will answer those who still wait.
+    /// The runtime is shutting down, so fail all waiting tasks.
     fn drop(&mut self) {
         let mut table = lock(&self.shared.table);
         for entry in table.connections() {
@@ -178,20 +178,20 @@ impl Drop for QuicDriver {
     }
 }
 
-/// What one turn hands to the next.
+/// The driver's state between turns.
 struct DriverState {
     ids: ConnectionIdKey,
     stray_datagrams: Arc<StrayDatagrams>,
     timer: PreciseTimer,
     /// Connections with something to send.
     queued: Vec<ConnectionHandle>,
-    /// Connections that received something, for as long as one call.
+    /// Connections that received a datagram during the current `receive` call.
     received: Vec<ConnectionHandle>,
     deadlines: DeadlineQueue,
     next_tick: Instant,
     buffers: ReceiveBuffers,
     packets: Vec<u8>,
-    /// What is in `packets` and had no room in the kernel.
+    /// The transmit in `packets` for which the socket buffer had no room.
     unsent: Option<Transmit>,
     duplicates: DuplicateQueue,
     batching: ReceiveBatching,
@@ -214,7 +214,7 @@ impl DriverState {
             return Poll::Ready(());
         }
         if has_received || (!is_full && !self.queued.is_empty()) {
-            // Behind the flows that were woken.
+            // Yield, so the flows that were woken run first.
             let _ = pin!(tokio::task::yield_now()).poll(context);
             return Poll::Pending;
         }
@@ -258,7 +258,7 @@ impl DriverState {
         }
     }
 
-    /// Sends what the queued connections have, each up to a bound, so that none waits for another.
+    /// Sends for each queued connection, up to a limit, so none starves the others.
     fn send(
         &mut self,
         shared: &EndpointShared,
@@ -272,10 +272,10 @@ impl DriverState {
             return SendStatus::Full;
         }
         while let Some((transmit, packets)) = self.duplicates.pop(now) {
-            // It has gone once; where there is no room, once is enough.
+            // Already sent once, so the duplicate is dropped if the socket is full.
             shared.socket.send(&transmit, &packets);
         }
-        // Those that have more come behind the others.
+        // Connections with more to send are queued again at the back.
         let queued = self.queued.len();
         for index in 0..queued {
             let handle = self.queued[index];
@@ -328,7 +328,8 @@ impl DriverState {
         SendStatus::Sent
     }
 
-    /// Reads what has come, hands it to the connections, and wakes flows. `false` if nothing had.
+    /// Reads datagrams, passes them to their connections and wakes flows. Returns `false` if there
+    /// were none.
     fn receive(
         &mut self,
         shared: &EndpointShared,
@@ -366,7 +367,7 @@ impl DriverState {
         true
     }
 
-    /// One message holds one datagram, or several of one length that the kernel joined.
+    /// A message holds one datagram, or several of equal length that the kernel coalesced (GRO).
     fn handle_message(
         &mut self,
         message: usize,
@@ -382,7 +383,7 @@ impl DriverState {
         }
         let mut response = Vec::new();
         for datagram in received.chunks(meta.stride.max(1)) {
-            // A buffer for each, or one unread datagram would keep the whole message allocated.
+            // Copy each one, or a single unread datagram would keep the whole message allocated.
             let data = BytesMut::from(datagram);
             let ecn = meta.ecn.map(from_kernel);
             let event =
@@ -412,7 +413,7 @@ impl DriverState {
                     shared.socket.send(&transmit, &response);
                 }
                 Some(DatagramEvent::Response(transmit)) => {
-                    // Whoever is not answered now asks again.
+                    // If this response is dropped, the peer retransmits.
                     shared.socket.send(&transmit, &response);
                     self.stray_datagrams.count_unrouted(datagram, self.ids);
                 }
@@ -423,8 +424,8 @@ impl DriverState {
     }
 }
 
-/// Ends the connection after max(1 s, 3 probe timeouts) in which nothing was received, and fits the
-/// windows to the path and the memory budget.
+/// Closes the connection if nothing was received for max(1 s, 3 probe timeouts). Otherwise resizes
+/// the windows for the path and the memory budget.
 fn tick_connection(entry: &SharedConnection, now: Instant) {
     let mut state = entry.lock();
     if !state.is_connected() || state.lost().is_some() {

@@ -1,9 +1,9 @@
-//! Small sends that go out twice.
+//! Sends small transmits twice to hide tail loss.
 //!
-//! A lost packet is found missing when later ones arrive. The last packet of a question or an
-//! answer has none behind it, and its loss costs a probe timeout: twice the round trip and more.
-//! While a long path loses packets, such a send is therefore repeated a moment later, as it is:
-//! whichever copy comes second is dropped as known.
+//! A lost packet is detected when later ones arrive. The last packet of a request or response has
+//! none after it, so its loss costs a probe timeout of more than two round trips. On a long path
+//! with loss, such a transmit is therefore sent again unchanged a moment later. The peer drops the
+//! second copy as a duplicate.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -11,18 +11,18 @@ use std::time::{Duration, Instant};
 use crate::limits;
 use quinn_proto::Transmit;
 
-/// What one connection's path has lost lately, and what it may repeat.
+/// A connection's recent loss rate, and its budget for duplicates.
 #[derive(Debug, Default)]
 pub(super) struct RecentLoss {
     sent: f64,
     lost: f64,
     totals: (u64, u64),
-    /// Datagrams repeated since the last look.
+    /// Datagrams duplicated since the last tick.
     duplicated: usize,
 }
 
 impl RecentLoss {
-    /// Takes in how many packets were sent and lost so far, every `TUNNEL_WATCH_INTERVAL`.
+    /// Updates the loss rate from the connection's packet totals. Called every `TUNNEL_TICK`.
     pub(super) fn update(&mut self, sent: u64, lost: u64) {
         let (sent_before, lost_before) = std::mem::replace(&mut self.totals, (sent, lost));
         let new = |now: u64, before: u64| {
@@ -37,8 +37,8 @@ impl RecentLoss {
         self.lost > self.sent * limits::TUNNEL_DUPLICATE_LOSS
     }
 
-    /// Whether a send should be repeated that is all the connection had to say. A full datagram at
-    /// its end is the beginning of bulk, which others follow.
+    /// Whether to duplicate a transmit that was all the connection had to send. A full last
+    /// datagram suggests a bulk transfer, which more packets will follow.
     pub(super) fn should_duplicate(&mut self, size: TransmitSize, round_trip: Duration) -> bool {
         let is_worth = round_trip >= limits::TUNNEL_SHORT_PATH
             && self.is_lossy()
@@ -52,10 +52,10 @@ impl RecentLoss {
     }
 }
 
-/// Of what was counted, this share is left after one look: half of it after 23 s.
+/// Decay factor per tick, for a half-life of 23 s.
 const DECAY: f64 = 0.997;
 
-/// What is known of a send.
+/// The size of a transmit.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct TransmitSize {
     pub(super) datagrams: usize,
@@ -67,13 +67,13 @@ impl TransmitSize {
     pub(super) fn new(transmit: &Transmit, mtu: u16) -> Self {
         let datagram = transmit.segment_size.unwrap_or(transmit.size).max(1);
         let last = transmit.size - (transmit.size - 1) / datagram * datagram;
-        // Encryption and numbers leave some bytes of a full packet unused.
+        // Encryption and packet numbers can leave a few bytes of a full packet unused.
         let is_full = last + 64 > usize::from(mtu);
         Self { datagrams: transmit.size.div_ceil(datagram), is_full }
     }
 }
 
-/// Sends that wait for their second time.
+/// Transmits waiting to be sent a second time.
 #[derive(Debug, Default)]
 pub(super) struct DuplicateQueue(VecDeque<(Instant, Transmit, Vec<u8>)>);
 

@@ -1,4 +1,4 @@
-//! The UDP socket and what is set for everything over it: it dials and accepts.
+//! A QUIC endpoint on one UDP socket: its configuration, dialling and accepting.
 
 use std::io;
 use std::net::SocketAddr;
@@ -23,8 +23,9 @@ use crate::tunnel::{ConnectionLost, TunnelVersion};
 pub(super) const PROTOCOLS: AlpnProtocols =
     AlpnProtocols([(TunnelVersion::V2, b"rialto/2"), (TunnelVersion::V1, b"rialto/1")]);
 
-/// The two sides' TLS settings. Verifiers and certificates are the caller's; protocol name and
-/// resumption are set here, because a resumed handshake would skip the verifiers.
+/// Client and server TLS configuration. The caller provides verifiers and certificates. The
+/// endpoint sets ALPN and disables resumption, because a resumed handshake would skip the
+/// verifiers.
 #[derive(Debug, Clone)]
 pub struct TunnelTls {
     pub client: Arc<rustls::ClientConfig>,
@@ -55,7 +56,7 @@ pub enum DialError {
     },
 }
 
-/// The UDP socket and everything that runs over it.
+/// One UDP socket and its QUIC connections.
 #[derive(Debug)]
 pub(super) struct SocketEndpoint {
     handle: EndpointHandle,
@@ -118,7 +119,7 @@ impl SocketEndpoint {
         }
     }
 
-    /// The next peer that dials; `None` once the endpoint is closed.
+    /// Waits for the next incoming connection. Returns `None` once the endpoint is closed.
     pub(super) async fn accept(&self) -> Option<QuicIncoming> {
         std::future::poll_fn(|context| {
             let mut table = lock(&self.handle.0.table);
@@ -135,12 +136,12 @@ impl SocketEndpoint {
         .map(|incoming| QuicIncoming { incoming: Some(incoming), handle: self.handle.clone() })
     }
 
-    /// Accepts nobody from here on. Standing connections are untouched.
+    /// Stops accepting connections. Existing ones are unaffected.
     pub(super) fn stop_accepting(&self) {
         lock(&self.handle.0.table).endpoint.set_server_config(None);
     }
 
-    /// Cuts what is left and waits until the peers have been told.
+    /// Closes all connections and waits until the peers have been notified.
     pub(super) async fn close(&self, reason: &str) {
         let now = super::now();
         {
@@ -163,7 +164,8 @@ impl SocketEndpoint {
     }
 }
 
-/// The socket serves IPv4 peers under IPv6 addresses if it has one itself.
+/// Converts `remote` to the socket's address family. An IPv6 socket reaches IPv4 peers at mapped
+/// addresses.
 fn to_socket_family(local: SocketAddr, remote: SocketAddr) -> Option<SocketAddr> {
     match (local, remote) {
         (SocketAddr::V4(_), SocketAddr::V6(_)) => None,
@@ -176,7 +178,7 @@ fn to_socket_family(local: SocketAddr, remote: SocketAddr) -> Option<SocketAddr>
     }
 }
 
-/// What can make connections. The driver ends when there is none, and no connection.
+/// Keeps the driver running. The driver exits when no handle and no connection is left.
 #[derive(Debug)]
 struct EndpointHandle(Arc<EndpointShared>);
 
@@ -200,10 +202,10 @@ impl Drop for EndpointHandle {
     }
 }
 
-/// A peer that has sent its first packet and proved nothing yet.
+/// An incoming connection of which only the first packet has arrived.
 #[derive(Debug)]
 pub struct QuicIncoming {
-    /// Taken by what decides on it.
+    /// `None` once it is accepted, refused or asked to retry.
     incoming: Option<quinn_proto::Incoming>,
     handle: EndpointHandle,
 }
@@ -217,12 +219,12 @@ impl QuicIncoming {
         self.incoming().remote_address()
     }
 
-    /// Whether the peer has shown that it receives at the address it claims.
+    /// Whether the peer has proved that it can receive at its source address.
     pub fn is_validated(&self) -> bool {
         self.incoming().remote_address_validated()
     }
 
-    /// Asks the peer to come again with proof of its address; costs us no state.
+    /// Sends a Retry packet, which makes the peer validate its address. Keeps no state.
     pub fn request_validation(mut self) {
         let Some(incoming) = self.incoming.take() else { return };
         let mut response = Vec::new();
@@ -231,12 +233,12 @@ impl QuicIncoming {
             Ok(transmit) => {
                 self.handle.0.socket.send(&transmit, &response);
             }
-            // It has proof already; dropped with a refusal, it simply tries again.
+            // Already validated. It is refused on drop, and the peer dials again.
             Err(error) => self.incoming = Some(error.into_incoming()),
         }
     }
 
-    /// So does dropping it.
+    /// Refuses the connection. Dropping it has the same effect.
     pub fn refuse(self) {}
 
     pub async fn handshake(mut self) -> Result<crate::tunnel::TunnelConnection, ConnectionLost> {
@@ -278,7 +280,7 @@ impl Drop for QuicIncoming {
 fn endpoint_config(options: &QuicOptions, ids: ConnectionIdKey) -> quinn_proto::EndpointConfig {
     let mut config = quinn_proto::EndpointConfig::new(options.secret.reset_key());
     config
-        // Peers send no larger ones than they are told, whatever the path carries.
+        // Peers never send larger datagrams than this, whatever the path supports.
         .max_udp_payload_size(options.mtu_max.max(limits::TUNNEL_MTU_MAX))
         .expect("from 1,472 to 65,527")
         .cid_generator(move || Box::new(ids.generator()))
@@ -329,7 +331,7 @@ fn transport(options: &QuicOptions) -> TransportConfig {
         // One for credit and one for messages.
         .max_concurrent_uni_streams(2u32.into())
         .stream_receive_window(limits::TUNNEL_STREAM_WINDOW_BYTES.into())
-        // Raised when the handshake has shown the version; it could not be lowered.
+        // Raised once the handshake has negotiated the version. It cannot be lowered.
         .receive_window(limits::TUNNEL_V1_CONNECTION_WINDOW_BYTES.into())
         .send_window(options.send_window_bytes)
         .max_idle_timeout(Some(idle))

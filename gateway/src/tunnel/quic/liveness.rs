@@ -1,10 +1,10 @@
-//! How long a peer has not been heard.
+//! Measures the time since anything was received from the peer.
 
 use std::time::{Duration, Instant};
 
 use crate::limits;
 
-/// Counts the silence in steps of `TUNNEL_WATCH_INTERVAL`.
+/// Counts idle time in steps of `TUNNEL_TICK`.
 #[derive(Debug)]
 pub(super) struct IdleTracker {
     received: u64,
@@ -21,9 +21,9 @@ impl IdleTracker {
         self.idle_time
     }
 
-    /// Takes in how many datagrams have come so far, and says how long none has.
+    /// Takes the total of received datagrams and returns how long it has not changed.
     pub(super) fn update(&mut self, received: u64, now: Instant) -> Duration {
-        // A longer step means that this process did not run; that is not the peer's silence.
+        // A longer gap means that this process was suspended, which says nothing about the peer.
         let elapsed = now.saturating_duration_since(self.last_tick);
         self.idle_time += elapsed.min(2 * limits::TUNNEL_TICK);
         self.last_tick = now;

@@ -1,4 +1,4 @@
-//! What may be set about the carrier.
+//! Options of the QUIC transport. The TCP transport uses some of them too.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use crate::limits;
 use crate::memory::MemoryBudget;
 use crate::tunnel::TunnelVersion;
 
-/// The defaults are the measured ones.
+/// The defaults are based on benchmarks.
 #[derive(Debug, Clone)]
 pub struct QuicOptions {
     pub listen: SocketAddr,
@@ -18,12 +18,12 @@ pub struct QuicOptions {
     /// jumbo frames.
     pub mtu_max: u16,
     pub send_window_bytes: u64,
-    /// The worker's place at `listen`; it is alone there if this is absent.
+    /// The worker's socket on `listen`. If `None`, the endpoint binds the address alone.
     pub socket: Option<WorkerSocket>,
-    /// Where datagrams of nobody are counted.
+    /// Counters for datagrams that belong to no connection.
     pub stray_datagrams: Arc<StrayDatagrams>,
     pub secret: ResetSecret,
-    /// What the windows of both transports are taken from.
+    /// The memory budget for the windows of both transports.
     pub budget: MemoryBudget,
     /// The newest version of the tunnel protocol that both transports offer.
     pub version_max: TunnelVersion,

@@ -1,5 +1,5 @@
-//! The UDP ports of one worker: it takes peers at the address that all workers share, and dials
-//! them from a port of its own. A worker that is alone does both at one.
+//! The UDP ports of one worker. It accepts on the address that all workers share, and dials from a
+//! private port. A single worker uses one port for both.
 
 use std::io;
 use std::net::SocketAddr;
@@ -10,11 +10,11 @@ use super::secret::ResetSecret;
 use super::steer::WorkerSocket;
 use crate::tunnel::TunnelConnection;
 
-/// The worker's end of the tunnel.
+/// A worker's QUIC endpoint.
 #[derive(Debug)]
 pub struct QuicEndpoint {
     listener: endpoint::SocketEndpoint,
-    /// Absent if nobody else is at the address.
+    /// The private port for dialling. `None` if this is the only worker.
     dialer: Option<endpoint::SocketEndpoint>,
     peer_connections: usize,
 }
@@ -42,7 +42,7 @@ impl QuicEndpoint {
         Ok(Self { listener, dialer, peer_connections: socket.peer_connections() })
     }
 
-    /// Where peers dial.
+    /// The address that peers dial.
     pub fn local_address(&self) -> io::Result<SocketAddr> {
         self.listener.local_address()
     }
@@ -60,17 +60,17 @@ impl QuicEndpoint {
         self.dialer.as_ref().unwrap_or(&self.listener).dial(address, server_name).await
     }
 
-    /// The next peer that dials; `None` once the endpoint is closed.
+    /// Waits for the next incoming connection. Returns `None` once the endpoint is closed.
     pub async fn accept(&self) -> Option<QuicIncoming> {
         self.listener.accept().await
     }
 
-    /// Accepts nobody from here on. Standing connections are untouched.
+    /// Stops accepting connections. Existing ones are unaffected.
     pub fn stop_accepting(&self) {
         self.listener.stop_accepting();
     }
 
-    /// Cuts what is left and waits until the peers have been told.
+    /// Closes all connections and waits until the peers have been notified.
     pub async fn close(&self, reason: &str) {
         let dialer = async {
             if let Some(dialer) = &self.dialer {

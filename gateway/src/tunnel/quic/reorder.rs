@@ -1,8 +1,8 @@
-//! What came before the bytes that precede it.
+//! Reassembles out-of-order stream data.
 //!
-//! Left in `quinn-proto`, it would hold up the peer, which may send a window more than was read;
-//! and it ends the whole connection where the pieces of one stream are too many. So they are taken
-//! as they come, and put in order here.
+//! If the data stayed in `quinn-proto`, it would block the peer, which may send only one window
+//! beyond what was read. `quinn-proto` also closes the connection if a stream has too many gaps. So
+//! chunks are read unordered and sorted here.
 
 use std::collections::BTreeMap;
 
@@ -10,17 +10,17 @@ use bytes::Bytes;
 
 #[derive(Debug, Default)]
 pub(super) struct ReorderBuffer {
-    /// Where what is to be read next begins.
+    /// The offset of the next byte to read.
     next: u64,
-    /// The piece that begins there: most never meet the map.
+    /// The chunk at that offset. In-order data never enters the map.
     front: Bytes,
-    /// The others by where each begins; no two share a byte.
+    /// The other chunks by offset. They do not overlap.
     pieces: BTreeMap<u64, Bytes>,
     bytes: usize,
 }
 
 impl ReorderBuffer {
-    /// Bytes that wait.
+    /// Buffered bytes.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
@@ -38,7 +38,7 @@ impl ReorderBuffer {
         }
     }
 
-    /// Moves what has its turn into `room`, and says how many pieces there were.
+    /// Moves in-order chunks into `out` and returns their number.
     pub(super) fn take(&mut self, out: &mut [Bytes]) -> usize {
         let mut taken = 0;
         while let Some(slot) = out.get_mut(taken) {

@@ -1,4 +1,4 @@
-//! What a gateway keeps over a restart, so that its peers learn at once that it was one.
+//! The persistent key for stateless resets, by which peers detect a gateway restart immediately.
 
 use std::fmt;
 use std::path::Path;
@@ -14,8 +14,9 @@ use super::stray::ConnectionIdKey;
 const FILE: &str = "tunnel.key";
 const BYTES: usize = 32;
 
-/// Peers go on sending to connections that ended with the process. Who has the secret can answer
-/// them with a reset (RFC 9000, 10.3), and they dial again without waiting for silence.
+/// After a restart, peers keep sending on connections that no longer exist. With the same secret,
+/// the gateway can reply with a stateless reset (RFC 9000 10.3), so they redial without waiting for
+/// the idle timeout.
 #[derive(Clone)]
 pub struct ResetSecret([u8; BYTES]);
 
@@ -26,13 +27,13 @@ impl fmt::Debug for ResetSecret {
 }
 
 impl ResetSecret {
-    /// One that ends with the process.
+    /// A random secret that is not persisted.
     pub fn random() -> Self {
         Self(rand::random())
     }
 
-    /// That of the folder, or a new one for it. Resets are a courtesy: without the file all else
-    /// works.
+    /// Loads the secret from `dir`, or creates it there. Errors are only logged, because stateless
+    /// resets are an optimization.
     pub fn load(dir: &Path) -> Self {
         let path = dir.join(FILE);
         match file::read_private(&path, BYTES as u64) {

@@ -1,4 +1,4 @@
-//! The tunnel's UDP socket: many datagrams a call, in both directions.
+//! The tunnel's UDP socket, with batched sends (GSO) and receives (GRO, `recvmmsg`).
 
 use std::fmt;
 use std::io::{self, IoSliceMut};
@@ -14,7 +14,7 @@ use quinn_proto::{EcnCodepoint, Transmit};
 use quinn_udp::{RecvMeta, UdpSockRef, UdpSocketState};
 use tokio::io::Interest;
 
-/// What one message can carry: the kernel joins and splits datagrams up to this.
+/// The largest message that the kernel coalesces from, or segments into, datagrams.
 const MESSAGE_BYTES: usize = 65_507;
 
 /// Messages read in one call.
@@ -23,19 +23,19 @@ pub(super) const MESSAGES: usize = 4;
 pub(super) struct QuicSocket {
     io: tokio::net::UdpSocket,
     state: UdpSocketState,
-    /// A host that lost power, for tests of what its peers do.
+    /// For tests: simulates a host that has lost power.
     #[cfg(test)]
     pub(super) is_frozen: AtomicBool,
 }
 
-/// Whether the kernel took it.
+/// Whether the kernel accepted a transmit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum SendStatus {
     Sent,
     Full,
 }
 
-/// Where datagrams are read into.
+/// Buffers for one receive call.
 pub(super) struct ReceiveBuffers {
     pub(super) bytes: [Box<[u8]>; MESSAGES],
     pub(super) meta: [RecvMeta; MESSAGES],
@@ -81,8 +81,8 @@ impl QuicSocket {
         self.state.max_gso_segments().min(fitting).max(1)
     }
 
-    /// Hands over one or several datagrams. What the network refuses counts as sent and lost: QUIC
-    /// repeats it, and learns from it how large a datagram may be.
+    /// Sends one or more datagrams. A network error counts as sent and lost: QUIC retransmits the
+    /// data and adjusts the path MTU.
     pub(super) fn send(&self, transmit: &Transmit, contents: &[u8]) -> SendStatus {
         #[cfg(test)]
         if self.is_frozen.load(Ordering::Relaxed) {
@@ -106,7 +106,7 @@ impl QuicSocket {
         self.io.poll_send_ready(context).map(|_| ())
     }
 
-    /// Reads what is there, up to what the buffers hold, and says how many messages that was.
+    /// Reads as many messages as the buffers hold and returns their number.
     pub(super) fn poll_receive(
         &self,
         context: &mut Context<'_>,
@@ -125,8 +125,8 @@ impl QuicSocket {
             let receive = || {
                 let socket = UdpSockRef::from(&self.io);
                 count = self.state.recv(socket, &mut slices, &mut buffers.meta)?;
-                // Fewer than there was room for means that no more is there: saying so here saves
-                // the call that would find nothing.
+                // A short batch means that the socket is empty. Reporting `WouldBlock` now saves a
+                // system call.
                 if count < MESSAGES { Err(io::ErrorKind::WouldBlock.into()) } else { Ok(()) }
             };
             let result = self.io.try_io(Interest::READABLE, receive);
@@ -136,7 +136,7 @@ impl QuicSocket {
             if let Err(error) = result
                 && error.kind() != io::ErrorKind::WouldBlock
             {
-                // Reports about datagrams sent earlier; QUIC finds out by itself.
+                // An ICMP error for an earlier datagram. QUIC detects the loss itself.
                 tracing::debug!(%error, "the tunnel's socket reports an error");
             }
         }
@@ -159,14 +159,15 @@ pub(super) fn from_kernel(ecn: quinn_udp::EcnCodepoint) -> EcnCodepoint {
     }
 }
 
-/// Default socket buffers lose packets under bursts, and each loss costs the connection its window.
+/// Binds a socket with large buffers. Default buffers drop packets in bursts, and each loss shrinks
+/// the congestion window.
 pub(super) fn open_socket(address: SocketAddr) -> io::Result<std::net::UdpSocket> {
     let socket = new_socket(address)?;
     socket.bind(&address.into())?;
     Ok(socket.into())
 }
 
-/// The same before it has its address.
+/// Like [`open_socket`], but does not bind.
 pub(super) fn new_socket(address: SocketAddr) -> io::Result<socket2::Socket> {
     let socket = socket2::Socket::new(
         socket2::Domain::for_address(address),
@@ -175,7 +176,7 @@ pub(super) fn new_socket(address: SocketAddr) -> io::Result<socket2::Socket> {
     )?;
     socket.set_nonblocking(true)?;
     let wanted = limits::TUNNEL_SOCKET_BUFFER_BYTES;
-    // The forced form passes over the system's bound and needs CAP_NET_ADMIN.
+    // The `FORCE` option ignores the system limit and needs CAP_NET_ADMIN.
     if setsockopt(&socket, sockopt::RcvBufForce, &wanted).is_err() {
         socket.set_recv_buffer_size(wanted)?;
     }
@@ -186,7 +187,7 @@ pub(super) fn new_socket(address: SocketAddr) -> io::Result<socket2::Socket> {
     let granted_receive = socket.recv_buffer_size()? / 2;
     let granted_send = socket.send_buffer_size()? / 2;
     if granted_receive < wanted || granted_send < wanted {
-        // Each worker has such sockets, and all get the same.
+        // Warn once; all workers' sockets get the same sizes.
         static WARNED: Once = Once::new();
         WARNED.call_once(|| {
             tracing::warn!(

@@ -1,4 +1,4 @@
-//! One connection: the protocol's state, and the tasks that wait for it.
+//! The state of one QUIC connection, and the wakers of the tasks that wait on it.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -21,12 +21,13 @@ use crate::tunnel::ConnectionLost;
 use crate::tunnel::credit::StreamCredit;
 use crate::tunnel::waker::store_waker;
 
-/// The connections that have something to send, and the task that sends it.
+/// The connections that have data to send, and the waker of the driver.
 #[derive(Debug, Default)]
 pub(super) struct TransmitQueue(Mutex<(Vec<ConnectionHandle>, Option<Waker>)>);
 
 impl TransmitQueue {
-    /// The driver runs when the flows that are ready now have run, and sends what all wrote.
+    /// Queues a connection. The driver runs after the flows that are ready, and sends all their
+    /// writes together.
     pub(super) fn push(&self, handle: ConnectionHandle) {
         let (waiting, driver) = &mut *lock(&self.0);
         waiting.push(handle);
@@ -48,7 +49,7 @@ impl TransmitQueue {
     }
 }
 
-/// One thread runs flows and driver, so nobody ever waits for these locks.
+/// Flows and the driver run on one thread, so these locks are never contended.
 pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -61,50 +62,51 @@ pub(super) struct SharedConnection {
 pub(super) struct QuicState {
     pub(super) connection: quinn_proto::Connection,
     pub(super) handle: ConnectionHandle,
-    /// Whether the driver will look at it in its next turn.
+    /// Whether the connection is queued for the driver's next turn.
     pub(super) is_queued: bool,
     pub(super) liveness: IdleTracker,
     pub(super) loss: RecentLoss,
-    /// Bytes that readers hold because others that precede them are missing.
+    /// Out-of-order bytes that readers are buffering.
     pub(super) reordered: usize,
     pub(super) windows: QuicWindows,
-    /// Streams of the peer that were accepted, by direction.
+    /// The number of accepted peer streams, by direction.
     pub(super) accepted: [u64; 2],
-    /// Frames with streams' data that had been sent when it was last asked.
+    /// The number of STREAM frames sent as of the last `should_duplicate` call.
     frames: u64,
     tickets: u64,
-    /// Writers that can go on, with their tickets; empty between two calls of `tell`.
+    /// Writers to wake, with their tickets. Empty outside `dispatch_events`.
     writable: Vec<(Option<u64>, Waker)>,
     is_connected: bool,
     lost: Option<ConnectionLost>,
-    /// The stream for messages, which stays open as long as the connection.
+    /// The control stream, which stays open as long as the connection.
     control: Option<StreamId>,
     pub(super) slots: FxHashMap<StreamId, QuicStreamState>,
-    /// For streams of either direction that the peer opens, and that it lets us open.
+    /// Tasks that wait to accept or to open a stream, by direction.
     accepting: [WakerSet; 2],
     opening: [WakerSet; 2],
-    /// For the handshake, and for the end.
+    /// Tasks that wait for the handshake to complete or the connection to close.
     changing: WakerSet,
-    /// Until the peer has all that was sent.
+    /// Tasks that wait until the peer has acknowledged all data.
     draining: WakerSet,
 }
 
-/// The tasks that wait for one stream.
+/// Per-stream credit and wakers.
 #[derive(Debug, Default)]
 pub(super) struct QuicStreamState {
     pub(super) halves: u8,
     pub(super) credit: StreamCredit,
-    /// Bytes that the reader has taken; zero again once the stream has ended.
+    /// Bytes that the reader has taken. Reset to zero when the stream ends.
     pub(super) read: u64,
     pub(super) reader: Option<Waker>,
-    /// Waits for a reset without reading. Unlike `reader`, it does not show that the flow moves.
+    /// Waits for a reset without reading. Unlike `reader`, it does not mean that the flow is making
+    /// progress.
     pub(super) reset_watcher: Option<Waker>,
     /// Nothing has arrived since the reader took everything, so it need not ask `quinn-proto`.
     pub(super) is_drained: bool,
     pub(super) writer: Option<Waker>,
-    /// The writer's place among those that are blocked, until it has written something.
+    /// The writer's position in the FIFO of blocked writers, until it has written something.
     pub(super) ticket: Option<u64>,
-    /// What came beside the stream; absent where nobody takes it.
+    /// Received datagrams of this stream's flow. `None` if the flow expects none.
     pub(super) datagrams: Option<VecDeque<Bytes>>,
 }
 
@@ -151,7 +153,7 @@ impl SharedConnection {
         lock(&self.state)
     }
 
-    /// There is something to send.
+    /// Queues the connection for the driver to send its data.
     pub(super) fn queue(&self, state: &mut QuicState) {
         if !state.is_queued {
             state.is_queued = true;
@@ -215,7 +217,7 @@ impl SharedConnection {
     pub(super) async fn accept(&self, direction: Dir) -> Result<StreamId, ConnectionLost> {
         std::future::poll_fn(|context| {
             let mut state = self.lock();
-            // What came before the end is still served.
+            // Streams that arrived before the connection closed are still accepted.
             let mut accepted = state.connection.streams().accept(direction);
             if direction == Dir::Uni
                 && state.windows.has_credit_stream()
@@ -243,14 +245,14 @@ impl SharedConnection {
         self.queue_credit(state);
     }
 
-    /// Has the driver send the credit updates that are due, if there are any.
+    /// Queues the connection if it has credit updates to send.
     pub(super) fn queue_credit(&self, state: &mut QuicState) {
         if state.windows.flow_control.has_updates() {
             self.queue(state);
         }
     }
 
-    /// Resolves when the peer has acknowledged all that was written to streams, or is gone.
+    /// Resolves when the peer has acknowledged all stream data, or the connection is lost.
     pub(super) async fn delivered(&self) {
         std::future::poll_fn(|context| {
             let mut state = self.lock();
@@ -272,7 +274,8 @@ impl QuicState {
         self.is_connected
     }
 
-    /// Whether a send was small and its loss would be felt: acknowledgements alone are not missed.
+    /// Whether to send this transmit twice. Only small ones with stream data qualify; a lost
+    /// acknowledgement causes no delay.
     pub(super) fn should_duplicate(&mut self, size: TransmitSize) -> bool {
         if !self.loss.is_lossy() {
             return false;
@@ -297,14 +300,14 @@ impl QuicState {
         store_waker(&mut slot.writer, waker);
     }
 
-    /// Has `tell` wake the stream's writer in its turn.
+    /// Makes `dispatch_events` wake the stream's writer, in ticket order.
     pub(super) fn unblock_writer(&mut self, id: StreamId) {
         if let Some(slot) = self.slots.get_mut(&id) {
             self.writable.extend(slot.writer.take().map(|writer| (slot.ticket, writer)));
         }
     }
 
-    /// One half of a stream is gone from here.
+    /// Releases one half of a stream, and removes its state after the second.
     pub(super) fn release_half(&mut self, id: StreamId) {
         if let Some(slot) = self.slots.get_mut(&id) {
             slot.halves = slot.halves.saturating_sub(1);
@@ -314,8 +317,8 @@ impl QuicState {
         }
     }
 
-    /// Whether the peer has acknowledged all that was written to streams; messages about the
-    /// connection itself never end.
+    /// Whether the peer has acknowledged all stream data, ignoring the control and credit streams,
+    /// which never end.
     pub(super) fn is_delivered(&mut self) -> bool {
         let control = self.control;
         let is_open = control.is_some_and(|id| self.connection.send_stream(id).stopped().is_ok());
@@ -323,7 +326,7 @@ impl QuicState {
         self.connection.streams().send_streams() <= endless
     }
 
-    /// The connection is over: everybody who waits for it learns why.
+    /// Marks the connection as lost and wakes all waiting tasks.
     pub(super) fn end(&mut self, lost: ConnectionLost) {
         self.lost.get_or_insert(lost);
         self.windows.flow_control.handle_lost();
@@ -335,7 +338,7 @@ impl QuicState {
         self.draining.wake();
     }
 
-    /// Wakes those for whom something has happened.
+    /// Polls the connection's events and wakes the affected tasks.
     pub(super) fn dispatch_events(&mut self) {
         while let Some(event) = self.connection.poll() {
             match event {
@@ -359,15 +362,15 @@ impl QuicState {
         }
     }
 
-    /// Each begins with the number of the stream that it belongs to; one of a stream that has ended
-    /// is of no use.
+    /// Routes received datagrams by the stream ID that each begins with. Drops those of ended
+    /// streams.
     fn take_datagrams(&mut self) {
         while let Some(mut datagram) = self.connection.datagrams().recv() {
             let Ok(id) = VarInt::decode(&mut datagram) else { continue };
             let Some(slot) = self.slots.get_mut(&StreamId::from(id)) else { continue };
             let Some(waiting) = &mut slot.datagrams else { continue };
             if waiting.len() < limits::UDP_QUEUE_MAX {
-                // A part would keep the whole packet.
+                // Copy it, because a slice would keep the whole packet allocated.
                 waiting.push_back(Bytes::copy_from_slice(&datagram));
             }
             if let Some(reader) = slot.reader.take() {
@@ -410,7 +413,7 @@ impl WakerSet {
     }
 }
 
-/// Whoever holds the connection from outside; when all are gone, it is closed.
+/// The owning handle of a connection. Dropping it closes the connection.
 #[derive(Debug)]
 pub(super) struct ConnectionGuard(pub(super) Arc<SharedConnection>);
 

@@ -1,20 +1,20 @@
-//! Which worker a datagram belongs to. The sockets of all workers share the tunnel's address, and
-//! the kernel asks a small program of ours to which of them a datagram goes.
+//! Steers each datagram to its worker. The workers' sockets share the tunnel address with
+//! `SO_REUSEPORT`, and a classic BPF program selects the socket.
 //!
 //! ```text
-//!   short header, connection id at byte 1 ───────┐
-//!   long header with an id of 8 bytes, at byte 6 ┴─> first byte of the id, modulo the workers
-//!   anything else ─────────────────────────────────> a hash of both addresses
+//!   short header, connection ID at byte 1 ───────┐
+//!   long header with an ID of 8 bytes, at byte 6 ┴─> first byte of the ID, modulo the workers
+//!   anything else ─────────────────────────────────> the kernel's hash of both addresses
 //! ```
 //!
-//! Our ids carry their worker's number, so that a connection stays with its worker when the peer's
-//! address changes. A stranger's first id is its own choice: one of 8 bytes names a worker, too;
-//! the longer ones that `quinn` draws name none.
+//! Our connection IDs encode the worker's index, so a connection stays with its worker when the
+//! peer's address changes. A client chooses its initial ID itself. An ID of 8 bytes selects a
+//! worker too; the longer ones that `quinn` generates fall back to the hash.
 //!
 //! **All connections between two addresses must belong to one worker.** Network cards and the
-//! kernel join datagrams of the same two addresses into one read, whatever their connections, and
-//! the program sees the first of them only. So each worker dials from a port of its own
-//! ([`super::Endpoint`]) and names the same worker to a peer each time.
+//! kernel coalesce datagrams between the same two addresses (GRO), regardless of their connection,
+//! and the program sees only the first. So each worker dials from its own port
+//! ([`super::QuicEndpoint`]) and always selects the same worker of a peer.
 
 use std::io;
 use std::net::SocketAddr;
@@ -27,19 +27,19 @@ use quinn_proto::{ConnectionId, ConnectionIdGenerator, HashedConnectionIdGenerat
 
 use super::socket::{new_socket, open_socket};
 
-/// Bytes of the ids that name a worker: ours, and those by which we dial.
+/// Length of the IDs that encode a worker: our own, and the initial IDs with which we dial.
 const ID_BYTES: u8 = 8;
 
-/// One worker among those that share the tunnel's address.
+/// The steering parameters of one worker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Steering {
     index: u8,
     count: u8,
-    /// What the ids begin with by which this worker dials: one worker of each peer.
+    /// The first byte of this worker's initial IDs. It selects one worker of each peer.
     dial_prefix: u8,
 }
 
-/// A worker's place at the tunnel's address.
+/// A worker's socket on the tunnel address.
 #[derive(Debug, Clone)]
 pub struct WorkerSocket {
     pub(super) steering: Steering,
@@ -51,7 +51,7 @@ impl Steering {
         Self { index: 0, count: 1, dial_prefix }
     }
 
-    /// The first id of a connection to a peer (RFC 9000 7.2: 8 bytes at least, unpredictable).
+    /// The initial destination connection ID (RFC 9000 7.2: at least 8 bytes, unpredictable).
     pub(super) fn initial_id(self) -> ConnectionId {
         let mut id: [u8; ID_BYTES as usize] = rand::random();
         id[0] = self.dial_prefix;
@@ -60,13 +60,13 @@ impl Steering {
 }
 
 impl WorkerSocket {
-    /// For a socket that no other worker shares.
+    /// Binds a socket that no other worker shares.
     pub(super) fn bind_exclusive(address: SocketAddr) -> io::Result<Self> {
         let socket = Arc::new(open_socket(address)?);
         Ok(Self { steering: Steering::single(rand::random()), socket })
     }
 
-    /// For a worker that shares its address: a port of its own from which it dials.
+    /// Binds the worker's private port for dialling. Returns `None` if it is the only worker.
     pub(super) fn bind_dialer(&self) -> io::Result<Option<Self>> {
         if self.steering.count == 1 {
             return Ok(None);
@@ -91,14 +91,14 @@ impl WorkerSocket {
     }
 }
 
-/// Binds a socket for each worker, all to one address. Keep a copy of every seat until the last
-/// worker has ended: when one leaves, the kernel gives its number to another.
+/// Binds one socket per worker to the same address. Keep a clone of each until the last worker has
+/// exited, because the kernel renumbers the sockets when one is closed.
 pub fn bind_worker_sockets(address: SocketAddr, workers: usize) -> io::Result<Vec<WorkerSocket>> {
     let count = u8::try_from(workers).map_err(|_| io::ErrorKind::InvalidInput)?;
     if count <= 1 {
         return Ok(vec![WorkerSocket::bind_exclusive(address)?]);
     }
-    // Bound alone and then shared: a second gateway on the same address must be an error.
+    // Bind before setting `SO_REUSEPORT`, so a second gateway on the same address fails.
     let first = open_socket(address)?;
     let address = first.local_addr()?;
     socket2::SockRef::from(&first).set_reuse_port(true)?;
@@ -126,7 +126,7 @@ fn attach(socket: &std::net::UdpSocket, workers: u8) -> io::Result<()> {
     Ok(setsockopt(socket, sockopt::AttachReusePortCbpf, &program)?)
 }
 
-/// The rule above for the kernel, which runs it on a datagram's payload.
+/// The steering rule from the module documentation. The kernel runs it on each UDP payload.
 fn program(workers: u8) -> [sock_filter; 10] {
     /// No socket has this number; the kernel then chooses by its hash.
     const NONE: u32 = u32::MAX;
@@ -150,7 +150,7 @@ fn program(workers: u8) -> [sock_filter; 10] {
     ]
 }
 
-/// Makes ids that are known again and carry their worker's number.
+/// Generates connection IDs that can be validated and that encode the worker's index.
 pub(super) struct WorkerIdGenerator {
     ids: HashedConnectionIdGenerator,
     steering: Steering,
@@ -164,7 +164,7 @@ impl WorkerIdGenerator {
 
 impl ConnectionIdGenerator for WorkerIdGenerator {
     fn generate_cid(&mut self) -> ConnectionId {
-        // One in as many as there are workers fits.
+        // Rejection sampling: on average, one attempt per worker.
         loop {
             let id = self.ids.generate_cid();
             if id[0] % self.steering.count == self.steering.index {
@@ -173,8 +173,8 @@ impl ConnectionIdGenerator for WorkerIdGenerator {
         }
     }
 
-    /// Workers share the key for stateless resets, so none may answer for another's connection
-    /// (RFC 9000 21.11). A datagram that was joined with others can reach the wrong one.
+    /// Workers share the stateless reset key, so none may respond for another's connection (RFC
+    /// 9000 21.11). A coalesced datagram can reach the wrong worker.
     fn validate(&self, id: &ConnectionId) -> Result<(), InvalidCid> {
         if id.first().is_none_or(|first| first % self.steering.count != self.steering.index) {
             return Err(InvalidCid);

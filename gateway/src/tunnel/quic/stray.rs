@@ -1,5 +1,5 @@
-//! Datagrams at the tunnel's port that belong to no connection and can open none. QUIC drops them
-//! in silence; here they are counted, by what no packet hides (RFC 8999).
+//! Counts datagrams on the tunnel port that belong to no connection and cannot open one. QUIC drops
+//! them silently. They are classified by their unencrypted header fields (RFC 8999).
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -21,16 +21,16 @@ const FIRST_DATAGRAM_BYTES: usize = 1_200;
 /// RFC 9000 17.2: a long header up to its connection ID.
 const LONG_HEADER_BYTES: usize = 6;
 
-/// Why a datagram is nobody's.
+/// Why a datagram belongs to no connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum StrayReason {
-    /// No packet of QUIC has this form.
+    /// Not a QUIC packet.
     NotQuic,
     /// A version of QUIC that gateways do not speak.
     Version,
-    /// Of a connection that is not, or no longer, known here.
+    /// For a connection that is unknown or already closed.
     UnknownConnection,
-    /// Too short for the first datagram of a connection, which must not be answered with more.
+    /// An Initial packet below the minimum size. Responding to it would allow amplification.
     ShortInitial,
 }
 
@@ -48,7 +48,7 @@ impl StrayReason {
     }
 }
 
-/// Stray datagrams since the start, as a counter `stray_datagrams` by reason.
+/// The `stray_datagrams` counters, by reason.
 #[derive(Debug, Default)]
 pub struct StrayDatagrams([AtomicU64; StrayReason::ALL.len()]);
 
@@ -57,11 +57,11 @@ impl StrayDatagrams {
         self.0[reason as usize].fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Counts a datagram that no connection took, unless it opens one.
+    /// Counts a datagram that no connection accepted, unless it can open one.
     pub(super) fn count_unrouted(&self, datagram: &[u8], ids: ConnectionIdKey) {
         let is_short = datagram.first().is_some_and(|first| first & 0xc0 == 0x40);
         let reason = match classify(datagram, &ids.generator()) {
-            // It has an ID of this endpoint, and the connection is gone.
+            // The ID is valid for this endpoint, but the connection is gone.
             None if is_short => Some(StrayReason::UnknownConnection),
             None if datagram.is_empty() => Some(StrayReason::NotQuic),
             reason => reason,
@@ -86,7 +86,7 @@ impl Collector for StrayDatagrams {
     }
 }
 
-/// The connection IDs of one endpoint, which it knows again by a key of its own.
+/// The parameters from which an endpoint generates and validates its connection IDs.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ConnectionIdKey {
     key: u64,
@@ -98,7 +98,7 @@ impl ConnectionIdKey {
         Self { key, steering: Steering::single(0) }
     }
 
-    /// The same for one of several workers.
+    /// Returns the key for one of several workers.
     pub(super) fn for_worker(self, steering: Steering) -> Self {
         Self { steering, ..self }
     }
@@ -108,7 +108,7 @@ impl ConnectionIdKey {
     }
 }
 
-/// Why nobody will take the datagram; `None` if it is of a connection or may open one.
+/// Why the datagram is a stray. `None` if it belongs to a connection or can open one.
 fn classify(datagram: &[u8], ids: &dyn ConnectionIdGenerator) -> Option<StrayReason> {
     let is_own =
         |id: &[u8]| id.len() == ids.cid_len() && ids.validate(&ConnectionId::new(id)).is_ok();

@@ -1,4 +1,4 @@
-//! The halves of a stream: they read from and write to the connection's state.
+//! The send and receive halves of a QUIC stream. They access the connection state directly.
 
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -73,7 +73,8 @@ impl QuicSendStream {
         }
     }
 
-    /// Sends a datagram beside the stream; `false` if the way or the peer has no room for it.
+    /// Sends a QUIC datagram for this stream's flow. Returns `false` if it is too large for the
+    /// path or the peer, or the connection is lost.
     pub(in crate::tunnel) fn send_datagram(&mut self, datagram: &[u8]) -> bool {
         let shared: &SharedConnection = &self.connection.shared;
         let mut state = shared.lock();
@@ -84,7 +85,7 @@ impl QuicSendStream {
             return false;
         }
         framed.extend_from_slice(datagram);
-        // The oldest gives way where the network takes less than comes.
+        // If the send buffer is full, the oldest datagram is dropped.
         let sent = state.connection.datagrams().send(framed.freeze(), true);
         shared.queue(&mut state);
         sent.is_ok()
@@ -94,7 +95,7 @@ impl QuicSendStream {
         let shared: &SharedConnection = &self.connection.shared;
         let mut state = shared.lock();
         let finished = state.connection.send_stream(self.id).finish();
-        // What the peer has stopped ends by a reset alone, and would be waited for without one.
+        // A stream that the peer has stopped must be reset, or draining would wait for it forever.
         self.ended = finished.is_ok();
         shared.queue(&mut state);
         finished.map_err(|_| StreamError::Closed)
@@ -104,7 +105,7 @@ impl QuicSendStream {
         self.ended = true;
         let shared: &SharedConnection = &self.connection.shared;
         let mut state = shared.lock();
-        // Already ended means that there is nothing left to break off.
+        // An error means that the stream has already ended.
         if state.connection.send_stream(self.id).reset(code.number().into()).is_ok() {
             shared.queue(&mut state);
         }
@@ -153,7 +154,7 @@ fn write(
 impl Drop for QuicSendStream {
     fn drop(&mut self) {
         if !self.ended {
-            // A flow cut short must not look complete.
+            // A truncated flow must not look complete.
             self.reset(ResetCode::Cancelled);
         }
         self.connection.shared.lock().release_half(self.id);
@@ -165,7 +166,7 @@ pub(in crate::tunnel) struct QuicRecvStream {
     id: StreamId,
     connection: Arc<QuicConnection>,
     reorder: ReorderBuffer,
-    /// Nothing more will come, and why.
+    /// Why no more data will arrive.
     end: Option<RecvEnd>,
 }
 
@@ -173,7 +174,7 @@ pub(in crate::tunnel) struct QuicRecvStream {
 enum RecvEnd {
     Finished,
     Reset(VarInt),
-    /// By us.
+    /// Stopped by this side.
     Stopped,
 }
 
@@ -197,8 +198,8 @@ impl QuicRecvStream {
         VarInt::from(self.id).into_inner()
     }
 
-    /// Takes chunks until there is no more room or no more data. An end or a reset that follows
-    /// what was taken is told by the next call.
+    /// Reads chunks until `out` is full or no data is left. An end or reset that follows the data
+    /// is reported by the next call.
     pub(in crate::tunnel) fn poll_read_chunks(
         &mut self,
         context: &mut Context<'_>,
@@ -216,7 +217,7 @@ impl QuicRecvStream {
                 return Poll::Ready(Err(StreamError::Closed));
             };
             while self.end.is_none() && taken < out.len() {
-                // What would have to wait stays where it is if too much waits already.
+                // If the reorder limit is reached, leave out-of-order data in `quinn-proto`.
                 if !may_buffer
                     && let Ok(Some(first)) = chunks.next(0)
                     && !self.reorder.is_next(first.offset)
@@ -271,7 +272,7 @@ impl QuicRecvStream {
         Poll::Pending
     }
 
-    /// Grants credit for the read before this one, and notes what this one took.
+    /// Grants credit for the previous read and records this one.
     fn record_read(&self, state: &mut QuicState, taken: &[Bytes]) {
         let QuicState { windows, slots, .. } = state;
         let Some(slot) = slots.get_mut(&self.id) else { return };
@@ -293,14 +294,14 @@ impl QuicRecvStream {
         self.connection.shared.lock().slot_of(self.id).map(|slot| work(&mut slot.credit.window))
     }
 
-    /// What has come beside the stream; the waker is the one that waits for the stream.
+    /// Takes the received datagrams. Their arrival wakes the stream's reader.
     pub(in crate::tunnel) fn take_datagrams(&mut self, into: &mut Vec<Bytes>) {
         let mut state = self.connection.shared.lock();
         let waiting = state.slot_of(self.id).and_then(|slot| slot.datagrams.as_mut());
         into.extend(waiting.into_iter().flat_map(|waiting| waiting.drain(..)));
     }
 
-    /// From here on what comes beside the stream is kept.
+    /// Starts queueing datagrams for this stream.
     pub(in crate::tunnel) fn expect_datagrams(&mut self) {
         if let Some(slot) = self.connection.shared.lock().slot_of(self.id) {
             slot.datagrams.get_or_insert_default();
@@ -314,7 +315,7 @@ impl QuicRecvStream {
         self.end = Some(RecvEnd::Stopped);
         let shared: &SharedConnection = &self.connection.shared;
         let mut state = shared.lock();
-        // Already ended means that the peer has nothing left to stop.
+        // An error means that the stream has already ended.
         if state.connection.recv_stream(self.id).stop(code.number().into()).is_ok() {
             shared.queue(&mut state);
         }
@@ -333,7 +334,8 @@ fn compact_if_short(chunks: &mut [Bytes], usage: MemoryUsage) -> usize {
     1
 }
 
-/// What came before the end of the connection is still read.
+/// Registers the reader, or fails if the connection is lost. Call it after reading, so data that
+/// arrived before the loss is still delivered.
 fn wait<T>(
     state: &mut QuicState,
     id: StreamId,

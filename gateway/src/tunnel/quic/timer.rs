@@ -1,4 +1,4 @@
-//! One timer for the earliest of all deadlines.
+//! The driver's timer, set to the earliest deadline.
 
 use std::fmt;
 use std::io;
@@ -14,8 +14,8 @@ use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use tokio::time::Sleep;
 
-/// The runtime's timers are a millisecond wide. On a long path that is too coarse for packets that
-/// leave at a measured pace, so deadlines that are near have the kernel's timer besides.
+/// The runtime's timers have 1 ms granularity, which is too coarse for pacing on a long path. Close
+/// deadlines therefore also use a timerfd.
 pub(super) struct PreciseTimer {
     sleep: Pin<Box<Sleep>>,
     sleep_until: Instant,
@@ -23,7 +23,7 @@ pub(super) struct PreciseTimer {
     fine_until: Option<Instant>,
 }
 
-/// The kernel's timer, in the form that the runtime waits for.
+/// A timerfd that the runtime can poll.
 struct KernelTimer(TimerFd);
 
 impl AsRawFd for KernelTimer {
@@ -53,7 +53,7 @@ impl PreciseTimer {
         })
     }
 
-    /// Ready when it may be time. It may be early too: then ask again.
+    /// Ready at `at`, or spuriously earlier; the caller must check the time and poll again.
     pub(super) fn poll(
         &mut self,
         context: &mut Context<'_>,
@@ -64,7 +64,8 @@ impl PreciseTimer {
         if left.is_zero() {
             return Poll::Ready(());
         }
-        // Set anew only when it is over or too late: most deadlines move away before they come.
+        // Reset only if the timer has fired or is set too late. Most deadlines are postponed before
+        // they expire.
         if at < self.sleep_until || self.sleep_until <= now {
             self.sleep.as_mut().reset(at.into());
             self.sleep_until = at;
@@ -89,7 +90,7 @@ impl PreciseTimer {
                 self.fine_until = None;
                 Poll::Ready(())
             }
-            // The runtime is ending, or it is not yet time.
+            // The runtime is shutting down, or the timer has not fired.
             Poll::Ready(Err(_)) | Poll::Pending => Poll::Pending,
         }
     }

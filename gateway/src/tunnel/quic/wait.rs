@@ -1,8 +1,8 @@
-//! Tasks that wait for something.
+//! A list of wakers.
 
 use std::task::Waker;
 
-/// Tasks that wait for one thing. Each is there once, however often it asked.
+/// Tasks that wait for one event. Each task is registered at most once.
 #[derive(Debug, Default)]
 pub(super) struct WakerSet(Vec<Waker>);
 

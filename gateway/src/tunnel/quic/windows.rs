@@ -1,9 +1,9 @@
-//! The flow control of a QUIC connection under the memory budget.
+//! Flow control of a QUIC connection under the memory budget.
 //!
-//! `quinn-proto` gives all streams one window, fixed at the handshake. In version 2 of the tunnel
-//! protocol each side therefore sends credit of our own on its first unidirectional stream, as
-//! records of `kind u8 | stream u64 | bytes u32`. A peer of version 1 knows nothing of that, and
-//! only QUIC's window for the whole connection limits it.
+//! `quinn-proto` gives all streams the same window, fixed at the handshake. In version 2 of the
+//! tunnel protocol, each side therefore sends its own credit updates on its first unidirectional
+//! stream, as records of `kind u8 | stream u64 | bytes u32`. A version 1 peer does not support this
+//! and is limited only by QUIC's connection-level window.
 
 use std::time::Instant;
 
@@ -30,7 +30,7 @@ pub(super) struct QuicWindows {
     budget: MemoryBudget,
     /// Only in version 2.
     credit_stream: Option<CreditStream>,
-    /// Unacknowledged bytes that the connection may hold now, and what is configured as the least.
+    /// The current limit on unacknowledged bytes, and its configured minimum.
     send_window: u64,
     send_window_min: u64,
     /// Only in version 1.
@@ -76,7 +76,7 @@ impl QuicWindows {
 }
 
 impl QuicState {
-    /// The handshake is done: opens the credit stream if both sides speak version 2.
+    /// Called after the handshake. Opens the credit stream if both sides support version 2.
     pub(super) fn start_credit(&mut self) {
         let handshake = self.connection.crypto_session().handshake_data();
         let protocol = handshake.and_then(|data| data.downcast::<HandshakeData>().ok()?.protocol);
@@ -161,7 +161,7 @@ impl QuicState {
         let is_unaccepted = id.initiator() != self.connection.side()
             && ahead.is_some_and(|ahead| ahead < limits::TUNNEL_STREAMS_MAX.into());
         if update.kind == CreditKind::Borrow && is_unaccepted {
-            // The loan has overtaken the task that accepts the stream.
+            // The update arrived before the stream was accepted.
             self.slot(id);
         }
         if update.kind == CreditKind::Grant {
@@ -173,7 +173,7 @@ impl QuicState {
         }
     }
 
-    /// Called at each tick of the watch. Returns whether there is something to send.
+    /// Called every `TUNNEL_TICK`. Returns whether there is something to send.
     pub(super) fn resize_windows(&mut self, stats: &PathStats, now: Instant) -> bool {
         let windows = &mut self.windows;
         let usage = windows.budget.usage();
@@ -192,8 +192,8 @@ impl QuicState {
         windows.flow_control.has_updates()
     }
 
-    /// Makes room for what is in flight, and for a full stream window behind each reader that may
-    /// have stalled, as far as the budget goes. Returns whether the window has grown.
+    /// Sizes the connection window for the data in flight, plus a full stream window for each
+    /// reader that may have stalled, within the budget. Returns whether the window has grown.
     fn resize_shared_window(&mut self, stats: &PathStats) -> bool {
         let busy = self
             .slots
@@ -239,7 +239,7 @@ fn path(stats: &PathStats) -> PathRtt {
     PathRtt { round_trip: stats.rtt, round_trip_min: stats.min_rtt }
 }
 
-/// On a long path the sender must hold what is in flight and what may have to be repeated.
+/// On a long path, the sender must buffer what is in flight and what may need retransmission.
 fn send_window(path: PathRtt, congestion_window: u64, minimum: u64, usage: MemoryUsage) -> u64 {
     if path.round_trip < limits::TUNNEL_SHORT_PATH {
         return minimum;

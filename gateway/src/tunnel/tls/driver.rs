@@ -1,5 +1,5 @@
-//! The one task of a connection. Each turn reads all that has come, wakes the flows that waited for
-//! it, and sends once what they have to say.
+//! The task that drives one connection. Each turn reads all available data, wakes the flows that
+//! wait for it, and sends their queued frames in one batch.
 
 use std::cell::RefCell;
 use std::io;
@@ -22,11 +22,11 @@ use crate::socket::TcpStats;
 use crate::tunnel::ConnectionLost;
 
 thread_local! {
-    /// Where all connections of a thread are read into: most of them wait most of the time.
+    /// The read buffer shared by all connections of a thread, since most of them are usually idle.
     static RECEIVED: RefCell<Vec<u8>> = RefCell::new(vec![0; limits::TLS_READ_BYTES_MAX]);
 }
 
-/// Why a turn is the last.
+/// Why the driver stops.
 enum DriverError {
     Frames(MuxError),
     Io(io::Error),
@@ -57,7 +57,7 @@ pub(super) struct TlsDriver {
     liveness: IdleMonitor,
 }
 
-/// Ends the connection when nothing is received for too long.
+/// Closes the connection when nothing is received for too long.
 struct IdleMonitor {
     ticks: Interval,
     received: u64,
@@ -88,7 +88,7 @@ impl TlsDriver {
         self.shared.set_lost(lost.clone());
         match lost {
             ConnectionLost::ClosedLocally => {
-                // A peer that does not read learns it from the reset.
+                // A peer that is not reading gets a TCP reset instead.
                 let _ = timeout(limits::TLS_CLOSE_TIME_MAX, self.close_gracefully()).await;
             }
             ConnectionLost::ClosedByPeer(_) => {}
@@ -98,7 +98,7 @@ impl TlsDriver {
         }
     }
 
-    /// The peer's first frames may have come with the end of its handshake.
+    /// Handles frames that arrived together with the end of the handshake.
     fn handle_early_frames(&mut self) -> Result<(), DriverError> {
         let Self { session, decoder, shared, .. } = self;
         session.drain_plaintext(&mut |plaintext| handle_frames(decoder, shared, plaintext))
@@ -147,7 +147,7 @@ impl TlsDriver {
             shared.received.fetch_add(count as u64, Ordering::Relaxed);
             left = left.saturating_sub(count);
             if left == 0 {
-                // Others on this thread first.
+                // Yield to the other tasks on this thread.
                 context.waker().wake_by_ref();
                 return Ok(());
             }
@@ -165,7 +165,7 @@ impl TlsDriver {
                     self.session.write(&self.record)?;
                 }
             }
-            // What `rustls` has to say for itself goes out, too.
+            // The flush also sends `rustls`' own records.
             let had_more = self.session.unsent() >= limits::TLS_UNSENT_BYTES_MAX;
             let mut sent = 0;
             let flushed = self.session.poll_flush(&mut self.socket, context, &mut sent);
@@ -183,7 +183,8 @@ impl TlsDriver {
     fn poll_liveness(&mut self, context: &mut Context<'_>) -> Option<ConnectionLost> {
         while let Poll::Ready(now) = self.liveness.ticks.poll_tick(context) {
             let IdleMonitor { received, idle_time, last_tick, .. } = &mut self.liveness;
-            // A longer step means that this process did not run; that is not the peer's silence.
+            // A longer gap means that this process was suspended, which says nothing about the
+            // peer.
             *idle_time += now.duration_since(*last_tick).min(2 * limits::TUNNEL_TICK);
             *last_tick = now;
             let now_received = self.shared.received.load(Ordering::Relaxed);
@@ -203,8 +204,8 @@ impl TlsDriver {
         None
     }
 
-    /// Tells the peer why, and waits until it has closed its side: with bytes unread here, the
-    /// kernel would send a reset that overtakes what the peer has yet to read.
+    /// Sends the `Close` frame and waits for the peer to close its side. If unread data remained
+    /// here, the kernel would send a reset, which discards what the peer has not read yet.
     async fn close_gracefully(&mut self) {
         let reason = self.shared.take_close_reason();
         let mut frame = Vec::new();

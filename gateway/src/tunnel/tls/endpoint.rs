@@ -1,4 +1,4 @@
-//! The TCP listener, and what is set for every connection over it: it dials and accepts.
+//! The TCP transport's endpoint: its listener, TLS configuration, dialling and accepting.
 
 use std::io;
 use std::net::SocketAddr;
@@ -21,7 +21,7 @@ use crate::tunnel::{ConnectionLost, TunnelVersion};
 const PROTOCOLS: AlpnProtocols =
     AlpnProtocols([(TunnelVersion::V2, b"rialto-tcp/2"), (TunnelVersion::V1, b"rialto-tcp/1")]);
 
-/// The listener and everything that runs over TCP.
+/// The TCP listener and its connections.
 #[derive(Debug)]
 pub struct TlsEndpoint {
     listener: TcpListener,
@@ -77,7 +77,7 @@ impl TlsEndpoint {
         connection.map_err(|source| DialError::Handshake { address, source })
     }
 
-    /// The next peer that dials; never again once accepting was stopped.
+    /// Waits for the next incoming connection. Never resolves after `stop_accepting`.
     pub async fn accept(&self) -> TlsIncoming {
         loop {
             if !*self.is_accepting.borrow() {
@@ -94,19 +94,19 @@ impl TlsEndpoint {
                 }
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept a peer; are file descriptors left?");
-                    // What is missing does not come back in the same instant.
+                    // Back off: an immediate retry would hit the same resource limit.
                     tokio::time::sleep(limits::ACCEPT_BACKOFF).await;
                 }
             }
         }
     }
 
-    /// Accepts nobody from here on. Standing connections are untouched.
+    /// Stops accepting connections. Existing ones are unaffected.
     pub fn stop_accepting(&self) {
         self.is_accepting.send_replace(false);
     }
 
-    /// Cuts what is left and waits until the peers have been told.
+    /// Closes all connections and waits until the peers have been notified.
     pub async fn close(&self, reason: &str) {
         let connections = std::mem::take(&mut *self.common.connections());
         for connection in connections.iter().filter_map(Weak::upgrade) {
@@ -116,14 +116,14 @@ impl TlsEndpoint {
         self.common.drivers.wait().await;
     }
 
-    /// From here on nothing is sent or received, as if the host had lost power.
+    /// While frozen, nothing is sent or received, as if the host had lost power.
     #[cfg(test)]
     pub(crate) fn freeze(&self, is_frozen: bool) {
         self.common.frozen.store(is_frozen, std::sync::atomic::Ordering::Relaxed);
     }
 }
 
-/// A peer that has connected and proved nothing yet.
+/// An accepted TCP connection before its TLS handshake.
 #[derive(Debug)]
 pub struct TlsIncoming {
     socket: TcpStream,
@@ -179,7 +179,7 @@ impl TlsContext {
     }
 }
 
-/// A resumed handshake would skip the verifiers, so there is none, here and below.
+/// Both configurations disable resumption, because a resumed handshake would skip the verifiers.
 fn server_config(
     tls: &rustls::ServerConfig,
     version_max: TunnelVersion,
@@ -203,7 +203,7 @@ fn client_config(
     Arc::new(tls)
 }
 
-/// Whether the address can be listened at.
+/// Whether a TCP listener can be bound to the address.
 pub fn is_free(address: SocketAddr) -> bool {
     listen(address).is_ok()
 }
@@ -225,6 +225,6 @@ fn listen(address: SocketAddr) -> io::Result<socket2::Socket> {
 
 fn prepare(socket: &TcpStream) -> io::Result<()> {
     socket.set_nodelay(true)?;
-    // What the kernel holds unsent, new flows wait behind.
+    // New flows wait behind the kernel's unsent data, so keep it small.
     SockRef::from(socket).set_tcp_notsent_lowat(limits::TLS_KERNEL_UNSENT_BYTES_MAX)
 }

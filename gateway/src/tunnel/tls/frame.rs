@@ -1,17 +1,17 @@
-//! The frames of a TLS connection, as bytes and back:
-//! `kind u8 | flags u8 | length u16 | stream u32 | payload`.
+//! Encodes and decodes the frames of the TCP transport: `kind u8 | flags u8 | length u16 | stream
+//! u32 | payload`.
 //!
-//! A frame may lie across records, and a frame of a kind that is not known is skipped.
+//! A frame may span TLS records. Frames of unknown kinds are skipped.
 
 use bytes::BufMut;
 
 use crate::limits;
 use crate::tunnel::credit::{self, CreditUpdate};
 
-/// Bytes in front of each payload.
+/// Size of a frame header.
 pub(super) const HEADER_BYTES: usize = 8;
 
-/// The stream whose two directions carry messages about the connection itself.
+/// The ID of the control stream, which carries messages between the two gateways.
 pub(super) const CONTROL: u32 = 0;
 
 const DATA: u8 = 1;
@@ -21,15 +21,15 @@ const CONNECTION_CREDIT: u8 = 5;
 const PING: u8 = 6;
 const PONG: u8 = 7;
 const CLOSE: u8 = 8;
-/// 4, and 9 up to this one, are the kinds of credit updates.
+/// Kinds 4, and 9 up to this one, are credit updates.
 const LAST_KIND: u8 = credit::CreditKind::ReturnSpare as u8;
 
-/// Marks the first frame of a flow: ids may be used again, so it is never inferred from them.
+/// Marks the first frame of a stream. IDs are reused, so this is never inferred from the ID.
 const FIRST: u8 = 1;
-/// Marks the last frame of a direction that ended in order.
+/// Marks the last frame of a direction that finished normally.
 const LAST: u8 = 2;
 
-/// What stands in front of a flow's bytes.
+/// The header of a data frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct DataHeader {
     pub(super) stream: u32,
@@ -37,25 +37,25 @@ pub(super) struct DataHeader {
     pub(super) is_last: bool,
 }
 
-/// A frame without a flow's bytes.
+/// A frame that carries no stream data.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum ControlFrame {
-    /// The sender breaks its direction off.
+    /// The sender aborts its direction.
     Reset {
         stream: u32,
         code: u32,
     },
-    /// The receiver wants no more of the other direction.
+    /// The receiver asks the peer to stop sending.
     Stop {
         stream: u32,
         code: u32,
     },
     Credit(CreditUpdate),
-    /// So many bytes more may be sent on all streams together; only in version 1.
+    /// Additional credit for all streams together. Version 1 only.
     ConnectionCredit {
         bytes: u32,
     },
-    /// To be answered with the same number.
+    /// The peer replies with a `Pong` of the same number.
     Ping {
         number: u32,
     },
@@ -68,10 +68,10 @@ pub(super) enum ControlFrame {
     },
 }
 
-/// What the decoder finds.
+/// One item from the decoder.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum DecodedFrame<'a> {
-    /// A piece of a data frame; only its first and last piece bear the marks.
+    /// A piece of a data frame. Only the first and last piece carry the respective flag.
     Data(DataHeader, &'a [u8]),
     Frame(ControlFrame),
 }
@@ -119,19 +119,19 @@ fn put_header(buffer: &mut impl BufMut, kind: u8, flags: u8, length: usize, stre
     buffer.put_u32(stream);
 }
 
-/// Takes frames off a stream of bytes that comes in any pieces.
+/// An incremental frame decoder that accepts input in pieces of any size.
 #[derive(Debug, Default)]
 pub(super) struct TlsFrameDecoder {
-    /// The part of a head, or of a frame without data, that has come.
+    /// The bytes received so far of a header or a control frame.
     partial: Vec<u8>,
-    /// The data frame whose payload is under way, and what is left of it.
+    /// The current data frame and its remaining payload length.
     data: Option<(DataHeader, usize)>,
-    /// What is left of a frame that is skipped.
+    /// Remaining bytes of an unknown frame.
     skipped: usize,
 }
 
 impl TlsFrameDecoder {
-    /// The next part; `None` when `input` is used up.
+    /// Decodes the next item. Returns `None` when `input` is exhausted.
     pub(super) fn next<'a>(
         &mut self,
         input: &mut &'a [u8],
@@ -187,7 +187,7 @@ impl TlsFrameDecoder {
         }
     }
 
-    /// Gathers so many bytes; `false` if they have not all come.
+    /// Fills `partial` up to `length` bytes. Returns `false` if more input is needed.
     fn fill(&mut self, length: usize, input: &mut &[u8]) -> bool {
         let missing = length.saturating_sub(self.partial.len());
         self.partial.extend_from_slice(take(input, missing));
@@ -195,7 +195,7 @@ impl TlsFrameDecoder {
     }
 }
 
-/// Any bytes as frames: what is read must not depend on how they are cut.
+/// Fuzz target: the decoded frames must not depend on how the input is split.
 pub(in crate::tunnel) fn fuzz_decode(bytes: &[u8]) {
     let read = |pieces: [&[u8]; 2]| {
         let (mut decoder, mut frames, mut data) = (TlsFrameDecoder::default(), Vec::new(), 0);

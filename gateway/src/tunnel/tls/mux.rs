@@ -1,8 +1,8 @@
-//! The flows of one connection: what waits to be sent, what has arrived, and the credit of both.
-//! It has no socket; the driver carries frames in and out.
+//! Multiplexes the streams of one connection: send queues, received data and flow control. It does
+//! no I/O; the driver passes frames in and out.
 //!
-//! What is queued is covered by the peer's credit for its stream, so that a stalled reader holds
-//! nothing of the queue that others share.
+//! A stream queues only data for which the peer has granted credit, so a stalled reader never
+//! occupies the shared queue.
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::{BuildHasherDefault, Hasher};
@@ -28,7 +28,7 @@ use probe::RttProbe;
 use shared_window::TlsV1Window;
 use stream::MuxStream;
 
-/// Why the peer's frames end the connection.
+/// Why a frame from the peer ends the connection.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum MuxError {
     #[error("peer closed the connection: {0}")]
@@ -44,17 +44,17 @@ pub(super) enum MuxError {
 #[derive(Debug)]
 pub(super) struct Mux {
     streams: HashMap<u32, MuxStream, BuildHasherDefault<IdHasher>>,
-    /// Tried for the next flow that this side opens: odd where it dialled, even where it accepted.
+    /// The next local stream ID to try: odd on the dialling side, even on the accepting side.
     next_id: u32,
     opened: usize,
     openers: VecDeque<Waker>,
     accepted: VecDeque<u32>,
     acceptor: Option<Waker>,
     peer_opens: u32,
-    /// Streams with something to send, each once, in their turn.
+    /// Round-robin queue of the streams that have data to send. Each appears at most once.
     ready: VecDeque<u32>,
     queued: usize,
-    /// Frames that go before all data.
+    /// Encoded control frames, which are sent before any data.
     frames: Vec<u8>,
     flow_control: FlowControl,
     /// Only in version 1.
@@ -68,11 +68,11 @@ pub(super) struct Mux {
     is_woken: bool,
 }
 
-/// How far it is known that the peer has everything that was queued.
+/// Progress of the ping that confirms that the peer has received all queued data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum DrainPing {
     Idle,
-    /// A ping goes out behind everything else.
+    /// The ping will be sent after all queued data.
     Due,
     Sent(u32),
     Done,
@@ -109,7 +109,7 @@ impl Mux {
         self.lost.as_ref()
     }
 
-    /// Ends every stream, unless it was done before. What has arrived can still be read.
+    /// Marks the connection as lost and wakes all streams. Received data can still be read.
     pub(super) fn set_lost(&mut self, lost: ConnectionLost) {
         if self.lost.is_some() {
             return;
@@ -173,7 +173,7 @@ impl Mux {
             limits::TLS_STREAM_QUEUE_BYTES_MIN
         };
         let room = limit.saturating_sub(sending.queued);
-        // The peer could not place a loan to a stream that it does not know yet.
+        // The peer cannot apply borrowed credit to a stream that it does not know yet.
         if sending.is_announced {
             let wanted = chunks.iter().map(Bytes::len).sum::<usize>().min(room);
             self.flow_control.borrow(id.into(), &mut stream.credit, wanted);
@@ -251,7 +251,7 @@ impl Mux {
         self.streams.get_mut(&id).map(|stream| &mut stream.credit.window)
     }
 
-    /// The reader wants nothing more.
+    /// Stops reading: discards unread data and tells the peer.
     pub(super) fn stop(&mut self, id: u32, code: ResetCode) {
         let Some(stream) = self.streams.get_mut(&id) else { return };
         self.flow_control.close(&mut stream.credit);
@@ -279,7 +279,7 @@ impl Mux {
         self.remove_if_done(id);
     }
 
-    /// Lets go of a stream that has ended on both sides and that nobody holds.
+    /// Removes a stream once both directions have ended and both handles are dropped.
     fn remove_if_done(&mut self, id: u32) {
         if self.streams.get(&id).is_none_or(|stream| !stream.is_done()) {
             return;
@@ -299,7 +299,7 @@ impl Mux {
         self.wake_driver();
     }
 
-    /// Counts what was read, and returns whether the peer is to be told of new credit.
+    /// Counts consumed bytes. Returns whether that queued a connection credit frame.
     fn consume(&mut self, bytes: usize) -> bool {
         let grant = self.shared_window.as_mut().and_then(|window| window.consume(bytes));
         let Some(bytes) = grant else { return false };
@@ -307,9 +307,9 @@ impl Mux {
         true
     }
 
-    // The driver's side.
+    // Methods for the driver.
 
-    /// From here on whoever has something to send wakes the driver, once.
+    /// Rearms the driver's waker. The next stream with data to send wakes it once.
     pub(super) fn begin_turn(&mut self, context: &Context<'_>) {
         self.is_woken = false;
         if !self.driver.as_ref().is_some_and(|waker| waker.will_wake(context.waker())) {
@@ -325,8 +325,8 @@ impl Mux {
         }
     }
 
-    /// Takes the kernel's latest view of the path, and gives back unused credit. Called at the
-    /// start of a turn, so the driver need not be woken.
+    /// Applies the kernel's latest path statistics and returns unused credit. Called at the start
+    /// of a turn, so the driver need not be woken.
     pub(super) fn handle_tick(&mut self, path: PathRtt, now: Instant) {
         self.flow_control.set_path(self.probe.correct(path));
         if self.probe.is_due(now) {
@@ -342,14 +342,14 @@ impl Mux {
         }
     }
 
-    /// Asks the peer for a sign of life.
+    /// Queues a ping.
     pub(super) fn ping(&mut self) {
         self.pings = self.pings.wrapping_add(1);
         ControlFrame::Ping { number: self.pings }.encode(&mut self.frames);
         self.wake_driver();
     }
 
-    /// Asks whether the peer has everything that is queued; `is_drained` will tell.
+    /// Starts checking that the peer has received all queued data; see `is_drained`.
     pub(super) fn drain(&mut self) {
         self.drain = DrainPing::Due;
         self.wake_driver();
@@ -364,7 +364,7 @@ impl Mux {
         self.drain == DrainPing::Done
     }
 
-    /// Whether so much is to be answered that nothing more should be asked.
+    /// Whether so many control frames are queued that the driver should stop reading.
     pub(super) fn is_flooded(&self) -> bool {
         self.frames.len() > limits::TLS_FRAMES_BYTES_MAX
     }
@@ -402,7 +402,8 @@ impl Mux {
         }
     }
 
-    /// Lets a stream have what is left of the record; `false` if the connection has no credit.
+    /// Fills the rest of the record from one stream. Returns `false` if the connection has no
+    /// credit.
     fn fill_from(&mut self, id: u32, record: &mut RecordBuilder) -> bool {
         let Some(stream) = self.streams.get_mut(&id) else { return true };
         let sending = &mut stream.sending;
@@ -467,7 +468,7 @@ impl Mux {
             DecodedFrame::Frame(ControlFrame::Ping { number }) => self.pong_due = Some(number),
             DecodedFrame::Frame(ControlFrame::Pong { number }) => {
                 self.probe.handle_pong(number, Instant::now());
-                // A peer answers only the latest of several.
+                // A peer replies only to the latest of several pings.
                 if let DrainPing::Sent(sent) = self.drain
                     && number.wrapping_sub(sent) < u32::MAX / 2
                 {
@@ -491,7 +492,7 @@ impl Mux {
                 stream.sending.wake_writer();
             }
         }
-        // Answers count towards `is_flooded`.
+        // Encode replies now, so they count towards `is_flooded`.
         self.encode_updates();
         Ok(())
     }
@@ -510,7 +511,7 @@ impl Mux {
                 stream.check_credit()?;
                 taken
             }
-            // Refused, or forgotten after its end.
+            // The stream was refused or already removed.
             None => 0,
         };
         self.consume(bytes.len() - taken);
@@ -524,7 +525,8 @@ impl Mux {
         if id % 2 == self.next_id % 2 || self.streams.contains_key(&id) {
             return Err(MuxError::InvalidStream(id));
         }
-        // The opener counts its own; ours that have ended may lag behind.
+        // The peer enforces the limit itself. Allow twice as many, because ended streams may be
+        // removed later on this side.
         let theirs = self.streams.len() - self.opened;
         if theirs > 2 * limits::TUNNEL_STREAMS_MAX as usize {
             let code = ResetCode::Overloaded.number();
@@ -541,7 +543,8 @@ impl Mux {
     }
 }
 
-/// Spreads ids, of which a peer may hold no more than a few thousand.
+/// A fast hasher for stream IDs. Collision attacks are no concern: a peer can hold only a few
+/// thousand.
 #[derive(Debug, Default)]
 struct IdHasher(u64);
 
@@ -557,7 +560,7 @@ impl Hasher for IdHasher {
     }
 
     fn finish(&self) -> u64 {
-        // The table looks at the top bits and the bottom ones.
+        // The hash table uses both the high and the low bits.
         self.0 ^ (self.0 >> 32)
     }
 }

@@ -1,4 +1,4 @@
-//! The plaintext of one TLS record: heads and payloads of several flows' frames, in turn.
+//! Builds the plaintext of one TLS record from the frames of several streams.
 
 use std::io::IoSlice;
 
@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::frame::{DataHeader, HEADER_BYTES};
 use crate::limits;
 
-/// RFC 8446 5.1: the most bytes of a record.
+/// The maximum plaintext size of a record (RFC 8446 5.1).
 const RECORD_BYTES: usize = 1 << 14;
 
 /// Payloads that are not copied; each costs two slices of the write.
@@ -18,9 +18,9 @@ pub(super) const SLICES: usize = 2 * PAYLOADS + 1;
 
 #[derive(Debug, Default)]
 pub(super) struct RecordBuilder {
-    /// Heads, frames without data, and small payloads.
+    /// Frame headers, control frames and small payloads.
     copied: Vec<u8>,
-    /// The others, and how much of `copied` goes before each.
+    /// Large payloads, each with the offset in `copied` at which it belongs.
     payloads: Vec<(usize, Bytes)>,
     length: usize,
 }
@@ -40,7 +40,7 @@ impl RecordBuilder {
         self.length
     }
 
-    /// How many bytes of a flow fit behind a head.
+    /// Payload bytes that still fit after another frame header.
     pub(super) fn room(&self) -> usize {
         if self.payloads.len() == PAYLOADS {
             return 0;
@@ -48,7 +48,7 @@ impl RecordBuilder {
         (RECORD_BYTES - self.length).saturating_sub(HEADER_BYTES)
     }
 
-    /// Takes what fits of frames without data, and says how much that was.
+    /// Appends as many bytes of encoded control frames as fit, and returns their number.
     pub(super) fn put_frames(&mut self, frames: &[u8]) -> usize {
         let taken = frames.len().min(RECORD_BYTES - self.length);
         self.copied.extend_from_slice(&frames[..taken]);
@@ -63,7 +63,7 @@ impl RecordBuilder {
 
     pub(super) fn put_payload(&mut self, payload: Bytes) {
         self.length += payload.len();
-        // Past the bound on slices, too: a flow's chunks may be many.
+        // Also copy once the slices are used up, because a stream may have many chunks.
         if payload.len() <= limits::TLS_COPIED_BYTES_MAX || self.payloads.len() == PAYLOADS {
             self.copied.extend_from_slice(&payload);
         } else {
@@ -71,7 +71,7 @@ impl RecordBuilder {
         }
     }
 
-    /// All bytes in their order; returns the number of slices.
+    /// Fills `slices` with the record's bytes in order, and returns the number of slices.
     pub(super) fn slices<'a>(&'a self, slices: &mut [IoSlice<'a>; SLICES]) -> usize {
         let (mut count, mut from) = (0, 0);
         let mut put = |bytes: &'a [u8]| {

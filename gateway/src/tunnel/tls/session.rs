@@ -1,4 +1,4 @@
-//! `rustls` between plaintext records and a socket that does not block.
+//! Runs a `rustls` connection over a non-blocking socket.
 
 use std::io::{self, IoSlice, Write as _};
 use std::pin::Pin;
@@ -9,10 +9,10 @@ use tokio::net::TcpStream;
 use super::record::{RecordBuilder, SLICES};
 use crate::socket::poll_send_slices;
 
-/// Bytes that TLS 1.3 adds to a record: head, content type and tag.
+/// Bytes that TLS 1.3 adds to a record: header, content type and tag.
 const OVERHEAD_BYTES: usize = 22;
 
-/// A TLS connection and what it has not yet sent.
+/// A TLS connection and the number of its unsent bytes.
 #[derive(Debug)]
 pub(super) struct TlsSession {
     tls: rustls::Connection,
@@ -21,7 +21,7 @@ pub(super) struct TlsSession {
 
 impl TlsSession {
     pub(super) fn new(mut tls: rustls::Connection) -> Self {
-        // The driver keeps the bound.
+        // The driver enforces the limit.
         tls.set_buffer_limit(None);
         Self { tls, unsent: 0 }
     }
@@ -30,7 +30,8 @@ impl TlsSession {
         &self.tls
     }
 
-    /// Both sides' handshake. A refusal is told to the peer before it is returned.
+    /// Runs the handshake, as client or server. On a TLS error, it sends the alert before
+    /// returning.
     pub(super) async fn handshake(&mut self, socket: &TcpStream) -> io::Result<()> {
         while self.tls.is_handshaking() || self.tls.wants_write() {
             let done = if self.tls.wants_write() {
@@ -55,7 +56,7 @@ impl TlsSession {
         Ok(())
     }
 
-    /// Takes bytes off the wire and hands out what they mean.
+    /// Decrypts `bytes` and passes the plaintext to `handle`.
     pub(super) fn receive<E: From<io::Error>>(
         &mut self,
         mut bytes: &[u8],
@@ -67,14 +68,15 @@ impl TlsSession {
             processed.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
             self.drain_plaintext(&mut handle)?;
             if taken == 0 {
-                // Nothing is read behind the end of a TLS connection.
+                // `rustls` reads nothing after `close_notify`.
                 return Ok(());
             }
         }
         Ok(())
     }
 
-    /// Hands out plaintext that has come already, with the end of the handshake for example.
+    /// Passes on already decrypted plaintext, such as data that arrived with the end of the
+    /// handshake.
     pub(super) fn drain_plaintext<E: From<io::Error>>(
         &mut self,
         handle: &mut impl FnMut(&[u8]) -> Result<(), E>,
@@ -116,7 +118,7 @@ impl TlsSession {
         self.tls.send_close_notify();
     }
 
-    /// Ready when everything was handed to the kernel; returns how much that was.
+    /// Ready when everything is written to the socket. Adds the written bytes to `sent`.
     pub(super) fn poll_flush(
         &mut self,
         socket: &mut TcpStream,
@@ -139,7 +141,7 @@ impl TlsSession {
     }
 }
 
-/// Reads and writes at once or not at all.
+/// Adapts the socket to `Read` and `Write`; returns `WouldBlock` without registering a waker.
 struct TryIo<'a>(&'a TcpStream);
 
 impl io::Read for TryIo<'_> {
@@ -162,7 +164,7 @@ impl io::Write for TryIo<'_> {
     }
 }
 
-/// Writes, and has the task woken where that would block.
+/// Adapts the socket to `Write`, and registers the task's waker if a write would block.
 struct PollWriter<'a, 'b, 'c> {
     socket: &'a mut TcpStream,
     context: &'b mut Context<'c>,
@@ -191,7 +193,7 @@ impl io::Write for PollWriter<'_, '_, '_> {
     }
 }
 
-/// Reads into `buffer`; no bytes are the end.
+/// Reads into `buffer`. Zero bytes mean EOF.
 pub(super) fn poll_receive(
     socket: &mut TcpStream,
     context: &mut Context<'_>,

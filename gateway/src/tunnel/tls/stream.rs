@@ -1,4 +1,4 @@
-//! The halves of a stream, as handles on the connection's flows.
+//! The send and receive halves of a stream, as handles to the connection's multiplexer.
 
 use std::sync::Arc;
 use std::task::{Context, Poll};

@@ -1,4 +1,4 @@
-//! A control plane that cannot exist: the routes' description needs a type, never a value.
+//! An uninhabited `ControlPlane`: building the OpenAPI document needs a type but never a value.
 
 use std::net::IpAddr;
 use std::sync::Arc;

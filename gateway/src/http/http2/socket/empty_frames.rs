@@ -1,8 +1,8 @@
-//! Hides empty DATA frames from `h2`, as long as they are no flood.
+//! Hides empty DATA frames from `h2`, unless they amount to a flood.
 //!
-//! `h2` closes a connection at its 101st empty DATA frame, however long it has lived, and has no
-//! setting for that. Node.js sends one for every empty write. Such a frame says nothing, so it is
-//! given an unknown type, which a receiver must ignore (RFC 9113 section 4.1).
+//! `h2` closes a connection at its 101st empty DATA frame, however old the connection is, and this
+//! is not configurable. Node.js sends one for every empty write. Such a frame has no effect, so its
+//! type is rewritten to an unknown one, which a receiver must ignore (RFC 9113 section 4.1).
 
 use crate::limits;
 
@@ -13,7 +13,7 @@ const HEADER_REST_BYTES: usize = 6;
 const DATA: u8 = 0;
 const UNKNOWN_TYPE: u8 = 0xfa;
 
-/// Follows the frame boundaries of one connection.
+/// Tracks the frame boundaries of one connection.
 #[derive(Debug)]
 pub(super) struct EmptyFrames {
     /// Bytes before the next frame.
@@ -21,7 +21,7 @@ pub(super) struct EmptyFrames {
     /// The part of the next frame's length that has arrived, and how many bytes that is.
     length: usize,
     length_bytes: usize,
-    /// How many may be hidden before another frame comes.
+    /// How many more empty frames may be hidden. Each non-empty frame restores one.
     credit: usize,
     credit_max: usize,
 }
@@ -39,8 +39,8 @@ impl EmptyFrames {
         Self { skip, length: 0, length_bytes: 0, credit, credit_max: credit }
     }
 
-    /// `bytes` are the next ones of the connection. A frame whose header is split between two calls
-    /// is left as it is.
+    /// Rewrites the next `bytes` of the connection in place. A frame whose header is split between
+    /// two calls is left unchanged.
     pub(super) fn hide(&mut self, mut bytes: &mut [u8]) {
         while self.skip < bytes.len() {
             bytes = &mut bytes[self.skip..];

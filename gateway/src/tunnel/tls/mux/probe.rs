@@ -1,5 +1,5 @@
-//! The round-trip time to the peer gateway itself. Behind a TCP proxy the kernel knows only the
-//! time to the proxy, and windows of that size would throttle every flow.
+//! Measures the round-trip time to the peer gateway with pings. Behind a TCP proxy, the kernel
+//! knows only the RTT to the proxy, and windows sized for that would throttle every flow.
 
 use std::time::{Duration, Instant};
 
@@ -26,7 +26,7 @@ impl RttProbe {
         self.sent = Some(now);
     }
 
-    /// A peer answers only the latest of several pings.
+    /// A peer replies only to the latest of several pings.
     pub(super) fn handle_pong(&mut self, number: u32, now: Instant) {
         let answered = self.pending.take_if(|pending| number.wrapping_sub(*pending) < u32::MAX / 2);
         if let Some(sent) = answered.and(self.sent) {
@@ -35,7 +35,7 @@ impl RttProbe {
         }
     }
 
-    /// The kernel's view of the path, lengthened to what pings have shown.
+    /// The kernel's RTTs, raised to the minimum that pings have measured.
     pub(super) fn correct(&self, kernel: PathRtt) -> PathRtt {
         let measured = self.round_trip_min.unwrap_or_default();
         PathRtt {

@@ -7,10 +7,10 @@ use super::MuxError;
 
 #[derive(Debug)]
 pub(super) struct TlsV1Window {
-    /// What we may still send, and what the peer may.
+    /// Bytes that this side may still send, and that the peer may.
     pub(super) credit: usize,
     pub(super) granted: usize,
-    /// What was read and is not yet granted again.
+    /// Bytes consumed but not yet granted again.
     pub(super) consumed: usize,
     unread: Reservation,
 }

@@ -1,4 +1,4 @@
-//! One flow's two directions.
+//! The send and receive state of one multiplexed stream.
 
 use std::collections::VecDeque;
 use std::task::Waker;
@@ -24,7 +24,7 @@ pub(super) struct MuxSend {
     pub(super) queued: usize,
     /// Whether the peer knows of the stream.
     pub(super) is_announced: bool,
-    /// Whether its turn to send is coming.
+    /// Whether the stream is in the `ready` queue.
     pub(super) is_ready: bool,
     pub(super) is_dropped: bool,
     pub(super) waker: Option<Waker>,
@@ -33,10 +33,10 @@ pub(super) struct MuxSend {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum SendState {
     Open,
-    /// The end follows what is queued.
+    /// Ends after the queued data is sent.
     Finishing,
     Closed,
-    /// The peer wanted no more.
+    /// The peer sent `Stop`.
     Stopped(ResetCode),
 }
 
@@ -108,14 +108,14 @@ impl MuxStream {
         }
     }
 
-    /// Breaks the sending direction off; returns whether the peer is to be told.
+    /// Resets the sending direction. Returns whether the peer must be notified.
     pub(super) fn reset(&mut self, code: ResetCode) -> bool {
         if self.sending.is_closed() {
             return false;
         }
         self.sending.clear(SendState::Closed);
         if !self.sending.is_announced {
-            // Nobody there will ever answer.
+            // The peer does not know the stream, so it will never end the other direction.
             self.receiving.handle_reset(code);
         }
         self.sending.is_announced
@@ -123,7 +123,7 @@ impl MuxStream {
 }
 
 impl MuxSend {
-    /// Why nothing can be written.
+    /// The error that a write would fail with, if any.
     pub(super) fn write_error(&self, lost: Option<&ConnectionLost>) -> Option<StreamError> {
         match (self.state, lost) {
             (SendState::Stopped(code), _) => Some(StreamError::Stopped(code)),
@@ -132,7 +132,7 @@ impl MuxSend {
         }
     }
 
-    /// Queues so many bytes at most, from the front.
+    /// Queues up to `room` bytes from the front of `chunks`.
     pub(super) fn put(&mut self, chunks: &mut [Bytes], room: usize) -> ChunksWritten {
         let mut written = ChunksWritten { bytes: 0, chunks: 0 };
         for chunk in chunks {
@@ -154,7 +154,7 @@ impl MuxSend {
         written
     }
 
-    /// Hands out so many bytes, which must be there.
+    /// Dequeues exactly `length` bytes, which must be queued.
     pub(super) fn take(&mut self, length: usize, mut put: impl FnMut(Bytes)) {
         let mut left = length;
         while left > 0
@@ -178,7 +178,7 @@ impl MuxSend {
         }
     }
 
-    /// Returns whether there is an end to send.
+    /// Returns whether a final frame must be sent.
     pub(super) fn finish(&mut self) -> Result<bool, StreamError> {
         match self.state {
             SendState::Open => {
@@ -198,7 +198,7 @@ impl MuxSend {
         matches!(self.state, SendState::Closed | SendState::Stopped(_))
     }
 
-    /// The end was sent.
+    /// Records that the final frame was sent.
     pub(super) fn end(&mut self) {
         self.state = SendState::Closed;
     }
@@ -210,7 +210,7 @@ impl MuxSend {
         self.waker.take().into_iter().for_each(Waker::wake);
     }
 
-    /// Returns whether the peer still waits for an end.
+    /// Returns whether the peer still expects a reset.
     pub(super) fn handle_stop(&mut self, code: ResetCode) -> bool {
         if self.is_closed() {
             return false;
@@ -221,7 +221,7 @@ impl MuxSend {
 }
 
 impl MuxRecv {
-    /// What a reader is told when nothing is left; `None` if more may come.
+    /// The result of a read when no data is buffered. `None` if more may arrive.
     pub(super) fn end(
         &self,
         lost: Option<&ConnectionLost>,
@@ -236,7 +236,8 @@ impl MuxRecv {
         }
     }
 
-    /// Returns what was never read; `None` if it was over or stopped before.
+    /// Returns the number of discarded bytes. `None` if the stream had already ended or was
+    /// stopped.
     pub(super) fn stop(&mut self, code: ResetCode) -> Option<usize> {
         if self.stopped.is_some() || (self.state != ReceiveState::Open && self.unread == 0) {
             return None;
@@ -258,7 +259,7 @@ impl MuxRecv {
         std::mem::take(&mut self.unread)
     }
 
-    /// Returns how much of it is kept to be read.
+    /// Returns the number of bytes buffered for the reader.
     pub(super) fn handle_data(&mut self, bytes: &[u8], is_last: bool) -> usize {
         self.received += bytes.len() as u64;
         if self.state != ReceiveState::Open {
@@ -289,7 +290,7 @@ impl MuxRecv {
         }
     }
 
-    /// Moves chunks into `room` until it is full or has `bytes_max`. Returns chunks and bytes.
+    /// Moves chunks into `out` until it is full or holds `bytes_max`. Returns the amount moved.
     pub(super) fn take(&mut self, out: &mut [Bytes], bytes_max: usize) -> ChunksWritten {
         let mut taken = ChunksWritten { bytes: 0, chunks: 0 };
         while taken.chunks < out.len()
@@ -304,7 +305,7 @@ impl MuxRecv {
         taken
     }
 
-    /// Returns what was never read.
+    /// Returns the number of discarded bytes.
     pub(super) fn handle_reset(&mut self, code: ResetCode) -> usize {
         if self.state != ReceiveState::Open {
             return 0;
