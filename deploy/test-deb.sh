@@ -91,7 +91,7 @@ refused() { # WHY VERB...
 rialto leave --yes
 refused 'does not start: .*token' join machine --token-file /srv/join.token --yes
 systemctl start rialto-dns
-refused 'run apart' leave --yes
+refused 'separate units' leave --yes
 systemctl stop rialto-dns
 
 rialto leave --yes

@@ -203,7 +203,7 @@ impl Checker {
         if let Some(entry) = self.entries.get_mut(target) {
             if entry.running.is_some() {
                 let within = duration::format(entry.spec.timeout.min(entry.spec.interval));
-                entry.last_error = format!("{} gave no answer within {within}", target.address);
+                entry.last_error = format!("{} did not respond within {within}", target.address);
             }
             entry.check.handle_timeout(now);
             self.drive(target);

@@ -121,13 +121,13 @@ pub enum Error {
     )]
     Advertise(SocketAddr),
     #[error(
-        "`registry.kubernetes.pod` is not set and neither is HOSTNAME; name this pod, so that two \
-         agents are told apart"
+        "`registry.kubernetes.pod` is not set and neither is HOSTNAME; set it to this pod's name, \
+         which identifies the agent in the Lease"
     )]
     NoPod,
     #[error(
-        "`registry.kubernetes.gatewaySelector` is empty, so that imports would lead nowhere; set \
-         it to the labels of the gateways' pods"
+        "`registry.kubernetes.gatewaySelector` is empty, so imported Services would have no \
+         endpoints; set it to the labels of the gateway pods"
     )]
     NoSelector,
 }

@@ -216,7 +216,7 @@ impl RunningAgent {
         match failed {
             None => Ok(()),
             Some(Ok(task)) => anyhow::bail!("{task} ended"),
-            Some(Err(error)) => Err(error).context("a part of the agent panicked"),
+            Some(Err(error)) => Err(error).context("an agent task panicked"),
         }
     }
 }
@@ -230,7 +230,7 @@ fn start_link(
     state: &watch::Sender<link::LinkStatus>,
 ) {
     let (identity, dir) = (sources.identity.clone(), sources.dir.clone());
-    spawn(tasks, "the link to the bridge", link::run(bridges.clone(), sources, state.clone()));
+    spawn(tasks, "the control plane session", link::run(bridges.clone(), sources, state.clone()));
     let rejoin = Rejoin {
         token_file: config.token_file.clone(),
         identity: identity.clone(),
@@ -238,11 +238,11 @@ fn start_link(
         bridges: bridges.clone(),
         link: state.subscribe(),
     };
-    spawn(tasks, "the watch on the join token", rejoin.run());
+    spawn(tasks, "the join token watcher", rejoin.run());
     let issuing = bridges.clone();
     let issue = move |csr| issue_own(issuing.channel(), csr);
     let renewal = enroll::keep_renewed(identity, dir, contacts, issue);
-    spawn(tasks, "the renewal of certificates", renewal);
+    spawn(tasks, "certificate renewal", renewal);
 }
 
 fn start_loop(
@@ -342,12 +342,12 @@ impl Admin for AgentAdmin {
     fn pending(&self) -> Vec<String> {
         let mut pending = self.published.errors.borrow().clone();
         if self.published.table.borrow().is_none() {
-            pending.push("a first good look at the registry".into());
+            pending.push("a first successful read of the registry".into());
         }
         let link = self.link.borrow();
         if link.committed.is_none() {
             let problem = link.problem.as_deref().unwrap_or("no session yet");
-            pending.push(format!("the bridge to take the first report: {problem}"));
+            pending.push(format!("the control plane to accept the first report: {problem}"));
         }
         pending
     }

@@ -254,7 +254,7 @@ impl LoopState {
             }
             provider::RegistryEvent::Failed(errors) => {
                 for fault in &errors {
-                    tracing::error!(%fault, "the registry is not good; the last good one stays");
+                    tracing::error!(%fault, "the registry is invalid; keeping the last valid one");
                 }
                 self.metrics.count_registry_read("bad");
                 self.outputs.errors.send_replace(errors.iter().map(ToString::to_string).collect());
@@ -266,7 +266,7 @@ impl LoopState {
         let CheckResult { target, health, why, usage } = checked;
         match why {
             Some(why) => {
-                tracing::warn!(service = %target.service, why, "an endpoint fails its check");
+                tracing::warn!(service = %target.service, why, "an endpoint fails its health check");
                 self.failing.insert(target.clone(), why);
             }
             None => {
@@ -307,7 +307,7 @@ impl LoopState {
         let write = move || file::write_private(&path, &bytes);
         if let Ok(Err(error)) = tokio::task::spawn_blocking(write).await {
             let error = Chain(&error);
-            tracing::warn!(%error, "the gateways could not be kept for the next start");
+            tracing::warn!(%error, "cannot persist the gateway list for the next start");
         }
     }
 

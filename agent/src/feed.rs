@@ -130,7 +130,7 @@ impl Feed {
     fn refuse(&self, reason: &'static str, code: Code, detail: impl Into<String>) -> Status {
         self.metrics.count_refused(reason);
         let problem = Problem::new(code, detail);
-        tracing::warn!(reason, %problem, "a request of a local part was refused");
+        tracing::warn!(reason, %problem, "refused a request from a local component");
         problem_status(&problem)
     }
 
@@ -147,7 +147,7 @@ impl Feed {
                 Ok((role, id))
             }
             Some(_) | None => {
-                let detail = format!("`{peer}` is no gateway or DNS proxy of `{}`", self.domain);
+                let detail = format!("`{peer}` is not a gateway or DNS proxy of `{}`", self.domain);
                 Err(self.refuse("identity", Code::IdentityRefused, detail))
             }
         }
@@ -180,12 +180,12 @@ impl LocalJoin for Feed {
                 reviewed.map_err(|problem| self.refuse("token", problem.code, problem.detail))?;
             }
             (None, None) => {
-                let detail = "certificates are given on the Unix socket only";
+                let detail = "certificates are issued on the Unix socket only";
                 return Err(self.refuse("user", Code::IdentityRefused, detail));
             }
         }
         let credentials = self.issue(role, &id, request.certificate_request).await?;
-        tracing::info!(%role, %id, "a local part got its first certificate");
+        tracing::info!(%role, %id, "issued the first certificate to a local component");
         Ok(Response::new(LocalCredentials {
             credentials: Some(credentials),
             agent: self.address.clone(),
@@ -290,13 +290,13 @@ impl Drop for GatewayRegistration {
 impl TableSubscriber {
     async fn run(mut self) {
         let (role, id) = (self.role, self.id.clone());
-        tracing::info!(%role, %id, "a local part is connected");
+        tracing::info!(%role, %id, "a local component connected");
         self.feed.metrics.subscribers.inc();
         let reason = self.serve().await;
         let number = self.stream_id;
         self.feed.findings.send_if_modified(|current| current.remove(&number).is_some());
         self.feed.metrics.subscribers.dec();
-        tracing::info!(%role, %id, reason, "a local part is gone");
+        tracing::info!(%role, %id, reason, "a local component disconnected");
     }
 
     /// Serves the table until the stream ends; returns why.
@@ -324,7 +324,7 @@ impl TableSubscriber {
                     Err(_) => return "the agent is stopping",
                 },
                 due = beat.next() => match due {
-                    HeartbeatTick::TimedOut => return "it was silent",
+                    HeartbeatTick::TimedOut => return "heartbeat timeout",
                     HeartbeatTick::Send => Some(ToPart::Heartbeat(self.heartbeat())),
                 },
                 () = self.replies.closed() => return "it is gone",
@@ -369,7 +369,7 @@ impl TableSubscriber {
             (Role::Gateway, Ok(stated)) => return self.register(stated).await,
             (Role::Gateway, Err(refusal)) => refusal,
             (Role::Dns | Role::Agent | Role::Member, _) => {
-                format!("{} `{}` is no gateway and has no tunnel", self.role, self.id)
+                format!("{} `{}` is not a gateway and has no tunnel", self.role, self.id)
             }
         };
         let status = self.feed.refuse("advertise", Code::Invalid, refusal);
@@ -380,7 +380,7 @@ impl TableSubscriber {
 
     fn handle_findings(&self, bytes: &[u8]) {
         let Ok(findings) = serde_json::from_slice::<Vec<Finding>>(bytes) else {
-            tracing::warn!(role = %self.role, id = %self.id, "findings that cannot be read");
+            tracing::warn!(role = %self.role, id = %self.id, "cannot parse a component's findings");
             return;
         };
         let findings =
@@ -414,7 +414,9 @@ fn parse_advertised(hello: &LocalHello) -> Result<Advertised, String> {
         }
         let address = text.parse().ok().filter(is_dialable);
         address.map(Some).ok_or_else(|| {
-            format!("`{text}` is no address that others can dial; set the gateway's `{setting}`")
+            format!(
+                "`{text}` is not an address that others can dial; set the gateway's `{setting}`"
+            )
         })
     };
     Ok(Advertised {

@@ -115,7 +115,8 @@ pub async fn run(
         };
         let ended = session.run(bridges.channel(), &mut sources).await;
         uplink.handle_disconnected();
-        tracing::info!(reason = %ended, "session with the bridge is down; local traffic goes on");
+        tracing::info!(reason = %ended, "session with the control plane is down; local traffic \
+             continues");
         state.send_modify(|state| {
             state.connected = false;
             state.problem = Some(ended);
@@ -141,7 +142,7 @@ enum LinkEvent {
 }
 
 fn timeout_message() -> String {
-    format!("the bridge was silent for {} s", limits::STREAM_IDLE_TIMEOUT.as_secs())
+    format!("the control plane sent nothing for {} s", limits::STREAM_IDLE_TIMEOUT.as_secs())
 }
 
 impl LinkSession<'_> {
@@ -165,7 +166,7 @@ impl LinkSession<'_> {
             let event = tokio::select! {
                 reply = incoming.message() => match reply {
                     Ok(Some(reply)) => LinkEvent::Reply(reply.message),
-                    Ok(None) => LinkEvent::Ended("the bridge ended the session".into()),
+                    Ok(None) => LinkEvent::Ended("the control plane ended the session".into()),
                     Err(status) => LinkEvent::Ended(status_problem(&status).message_with_hint()),
                 },
                 Ok(()) = sources.report.changed() => LinkEvent::Report,
@@ -222,7 +223,9 @@ impl LinkSession<'_> {
                 let bytes = serde_json::to_vec(&change).expect("a report has text keys only");
                 sender.send(ToBridge::Report(bytes.into())).await
             }
-            UplinkAction::TimedOut => Err("the bridge did not decide on the report in time".into()),
+            UplinkAction::TimedOut => {
+                Err("the control plane did not commit or reject the report in time".into())
+            }
         }
     }
 
@@ -253,10 +256,12 @@ impl LinkSession<'_> {
                 let text = match problem {
                     Ok(problem) => problem.to_string(),
                     Err(_) => {
-                        "the bridge refused the report for a reason that we cannot read".into()
+                        "the control plane refused the report for a reason that this release \
+                         cannot read"
+                            .into()
                     }
                 };
-                tracing::warn!(reason = %text, is_retryable, "the bridge refused the report");
+                tracing::warn!(reason = %text, is_retryable, "the control plane refused the report");
                 self.uplink.handle_refused(is_retryable, std::time::Instant::now());
                 // The node that sent the position was behind. The next one gives the epoch to
                 // exceed.

@@ -46,7 +46,7 @@ impl Metrics {
     pub fn register(&self, identity: &Identity, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("rialto_agent");
         registry.register_collector(Box::new(IdentityMetrics(identity.clone())));
-        let text = "Times that the registry differed when it was read";
+        let text = "Registry reads that found a change";
         registry.register("registry_reads", text, self.registry_reads.clone());
         let text = "Whether the registry can be read";
         registry.register("registry_readable", text, self.registry_readable.clone());
@@ -54,15 +54,15 @@ impl Metrics {
         registry.register("gateways", "Gateways that are reported", self.gateways.clone());
         let text = "Gateways and DNS proxies that get the local table";
         registry.register("subscribers", text, self.subscribers.clone());
-        let text = "Whether a session with the bridge stands";
+        let text = "Whether the agent is connected to the control plane";
         registry.register("bridge_connected", text, self.connected.clone());
-        let text = "The newest report";
+        let text = "Revision of the latest report";
         registry.register("report_revision", text, self.report_revision.clone());
-        let text = "The newest report that the bridge committed";
+        let text = "Revision of the latest report that the control plane committed";
         registry.register("report_committed_revision", text, self.committed_revision.clone());
-        let text = "Certificates of local parts, by result";
+        let text = "Certificates requested for local components, by result";
         registry.register("certificates", text, self.certificates.clone());
-        let text = "Requests of local parts that were refused, by reason";
+        let text = "Refused requests of local components, by reason";
         registry.register("refused", text, self.refused.clone());
     }
 

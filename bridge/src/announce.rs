@@ -30,8 +30,8 @@ pub(crate) async fn announce(config: &Config, raft_id: u64, service: &NodeServic
             let others = service.members.others().into_iter().map(|(id, _)| id);
             let proposed = service.forward.propose_via(others, command.encode().into()).await;
             match proposed {
-                Ok(()) => tracing::info!(%address, "told the others where this member is reached"),
-                Err(error) => tracing::debug!(%error, "nobody took this member's address yet"),
+                Ok(()) => tracing::info!(%address, "announced this node's address"),
+                Err(error) => tracing::debug!(%error, "could not announce this node's address yet"),
             }
         }
         // Check again after either a change or the timeout.

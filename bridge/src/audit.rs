@@ -77,9 +77,7 @@ impl AuditLog {
                 };
                 let collector = config.otlp.as_ref().context("`auditLog: otlp` needs `otlp`")?;
                 let exporter = Exporter::start(collector, &source, exported.clone());
-                AuditSink::Collector(
-                    exporter.context("`otlp` names no collector that can be used")?,
-                )
+                AuditSink::Collector(exporter.context("`otlp` does not name a usable collector")?)
             }
         };
         let position_path = config.data.join("audit");
@@ -114,7 +112,7 @@ impl AuditLog {
         if let Err(error) = &result
             && !was_broken
         {
-            tracing::warn!(error = %Chain(&**error), "the audit log cannot be written for now");
+            tracing::warn!(error = %Chain(&**error), "the audit log cannot be written; retrying");
         }
     }
 

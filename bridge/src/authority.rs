@@ -25,23 +25,23 @@ pub use secret::TokenSecret;
 /// A failed certificate authority operation.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("cannot make an issuer for `{domain}`")]
+    #[error("cannot create a CA for `{domain}`")]
     Create { domain: TrustDomain, source: issuer::Error },
-    #[error("cannot seal the issuer key of `{domain}`")]
+    #[error("cannot seal the CA key of `{domain}`")]
     Seal { domain: TrustDomain, source: seal::Error },
-    #[error("cannot open the issuer key of `{domain}`")]
+    #[error("cannot unseal the CA key of `{domain}`")]
     Open { domain: TrustDomain, source: seal::Error },
-    #[error("the issuer of `{domain}` in the state is not valid base64")]
+    #[error("the stored CA of `{domain}` is not valid base64")]
     Encoding { domain: TrustDomain },
-    #[error("the issuer of `{domain}` in the state cannot be used")]
+    #[error("the stored CA of `{domain}` cannot be used")]
     Issuer { domain: TrustDomain, source: issuer::Error },
     #[error("cannot issue a certificate to `{id}`")]
     Sign { id: SpiffeId, source: issuer::Error },
-    #[error("cannot make a key for `{id}`")]
+    #[error("cannot generate a key for `{id}`")]
     Key { id: SpiffeId, source: key::Error },
     #[error("cannot use the certificate just issued to `{id}`")]
     Svid { id: SpiffeId, source: svid::Error },
-    #[error("the system gives no random bytes")]
+    #[error("the system random number generator failed")]
     Random,
 }
 

@@ -124,7 +124,7 @@ pub enum Error {
     NoCollector,
     #[error("`group` needs `givenTokenFile`: nodes join with the administrator's token")]
     GroupWithoutToken,
-    #[error("`peerAdvertise` needs `advertise`, the address that leads clusters to any node")]
+    #[error("`peerAdvertise` needs `advertise`, the address at which clusters reach any node")]
     PeerWithoutAdvertise,
 }
 

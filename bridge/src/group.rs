@@ -38,7 +38,7 @@ pub(crate) async fn join(config: &Config, group: &PeerGroup) -> anyhow::Result<O
                 Err(error @ proof::Error::TokenMismatch) => Err(error.into()),
                 Ok(bundle) => {
                     let attempt = join_at(config, peer, &bundle, &secret);
-                    let late = |_| Err(anyhow::anyhow!("it did not answer in time"));
+                    let late = |_| Err(anyhow::anyhow!("it did not respond in time"));
                     timeout(limits::GROUP_JOIN_TIMEOUT, attempt).await.unwrap_or_else(late)
                 }
             };

@@ -139,7 +139,7 @@ impl Members {
             match report {
                 Some(report) => reports.push(report),
                 None if self.is_newly_unreachable(&known) => {
-                    gathered.warnings.push(format!("member {} does not answer", known.name));
+                    gathered.warnings.push(format!("node {} does not respond", known.name));
                 }
                 None => {}
             }
@@ -256,7 +256,7 @@ impl Members {
         let mut client = self.client(member).ok_or("its address is not known")?;
         let call = client.add_seal_key(AddSealKeyRequest { key: key.as_bytes().to_vec().into() });
         let response = tokio::time::timeout(limits::CONNECT_TIMEOUT, call).await;
-        let response = response.map_err(|_| "it does not answer")?;
+        let response = response.map_err(|_| "it does not respond")?;
         response.map(drop).map_err(|status| status_problem(&status).detail)
     }
 

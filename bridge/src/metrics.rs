@@ -74,23 +74,23 @@ impl Metrics {
         let exported = ExportMetrics::default();
         exported.register(&mut registry);
         let proposals = Family::<ResultLabel, Counter>::default();
-        registry.register("raft_proposals", "Changes proposed by this member", proposals.clone());
+        registry.register("raft_proposals", "Changes proposed by this node", proposals.clone());
         let buckets = [0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0];
         let proposal_seconds = Histogram::new(buckets);
         registry.register_with_unit(
             "raft_proposal_duration",
-            "From proposing a change to its result",
+            "Time from proposing a change to its result",
             Unit::Seconds,
             proposal_seconds.clone(),
         );
         let traffic_reports = Family::<ResultLabel, Counter>::default();
-        let help = "Reports of traffic that gateways sent to this member";
+        let help = "Traffic reports that gateways sent to this node";
         registry.register("traffic_reports", help, traffic_reports.clone());
         let rollouts = Family::<PhaseLabel, Gauge>::default();
         let help = "Services by the phase of their last rollout";
         registry.register("rollouts", help, rollouts.clone());
         let checks = Family::<CheckLabels, Gauge>::default();
-        let help = "Failures and warnings of `rialto check`, by what they are about";
+        let help = "Failures and warnings of `rialto check`, by subject";
         registry.register("check_problems", help, checks.clone());
         Self {
             checks,
@@ -102,7 +102,11 @@ impl Metrics {
             term: gauge(&mut registry, "raft_term", "The current term"),
             applied: gauge(&mut registry, "raft_applied_index", "The last applied entry"),
             commit: gauge(&mut registry, "raft_commit_index", "The last committed entry"),
-            is_leader: gauge(&mut registry, "raft_leader", "Whether this member leads (0 or 1)"),
+            is_leader: gauge(
+                &mut registry,
+                "raft_leader",
+                "Whether this node is the leader (0 or 1)",
+            ),
             traffic_reports,
             rollouts,
             registry: Mutex::new(registry),

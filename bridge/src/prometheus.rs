@@ -32,8 +32,8 @@ pub(crate) async fn history(
 ) -> ApiResult<TrafficHistory> {
     query.check()?;
     let Some(site) = prometheus else {
-        let text = "this member has no Prometheus to ask about more than five minutes";
-        let hint = "name one that scrapes the gateways by `prometheus.url` in its settings";
+        let text = "this node has no Prometheus to query for more than five minutes";
+        let hint = "set `prometheus.url` in its configuration to one that scrapes the gateways";
         return Err(Problem::new(Code::PastUnknown, text).with_hint(hint));
     };
     let queries = RangeQueries::new(query, now().unix_ms);
@@ -50,7 +50,7 @@ async fn query_range(
     promql: &str,
 ) -> ApiResult<Vec<Point>> {
     let problem = |text: String| {
-        let hint = "see `prometheus` in this member's settings";
+        let hint = "see `prometheus` in this node's configuration";
         Problem::new(Code::PastUnknown, format!("{}: {text}", site.url)).with_hint(hint)
     };
     let RangeQueries { start, end, step, .. } = queries;
@@ -63,7 +63,7 @@ async fn query_range(
     let body = site.get("/api/v1/query_range", &query).await;
     let body = body.map_err(|failure| problem(Chain(&failure).to_string()))?;
     let reply: RangeResponse = serde_json::from_slice(&body)
-        .map_err(|_| problem("its answer is not one of a Prometheus".into()))?;
+        .map_err(|_| problem("the response is not from a Prometheus server".into()))?;
     let values = reply.data.result.into_iter().flat_map(|series| series.values);
     // Rust parses Prometheus's `+Inf` and `NaN` as floats.
     Ok(values.filter_map(|(time, value)| Some((time, value.parse().ok()?))).collect())

@@ -118,7 +118,7 @@ impl QuotaLeader {
         let voters: Vec<MemberId> = voters.map(|member| member.member).collect();
         let follow = replies.iter().filter(|(member, _)| voters.contains(member)).count();
         if follow * 2 <= voters.len() {
-            tracing::debug!(follow, "too few members answer to divide the federation's limits");
+            tracing::debug!(follow, "no quorum to divide the federation's rate limits");
             return;
         }
         let divider = self.divider.take().filter(|divider| divider.term() == term);

@@ -158,17 +158,17 @@ pub struct AppliedEntry {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The request had no effect.
-    #[error("this member is not the leader{}", leader_hint(*.leader))]
+    #[error("this node is not the leader{}", leader_hint(*.leader))]
     NotLeader { leader: Option<MemberId> },
     /// The command may yet be applied.
-    #[error("no answer came; the change may still take effect, so read before trying again")]
+    #[error("the request timed out; the change may still take effect, so read before trying again")]
     Timeout,
     #[error("too many changes are waiting; try again in a second")]
     Overloaded,
     #[error("the command has {size} bytes, more than {max}; split it")]
     TooLarge { size: usize, max: usize },
     /// The request had no effect.
-    #[error("this member is shutting down; ask another one")]
+    #[error("this node is shutting down; use another one")]
     Shutdown,
 }
 
@@ -187,7 +187,7 @@ pub enum MembershipChange {
 pub enum MembershipError {
     #[error(transparent)]
     Request(#[from] Error),
-    #[error("another change of the members is not finished; try again in a second")]
+    #[error("another membership change is in progress; try again in a second")]
     ChangePending,
     #[error("member {0} is a member already; ids are never used twice, so join with a new one")]
     AlreadyMember(MemberId),
@@ -197,7 +197,7 @@ pub enum MembershipError {
     NotMember(MemberId),
     #[error("member {member} is {entries} entries behind; promote it when it has caught up")]
     Behind { member: MemberId, entries: u64 },
-    #[error("the members refused the change, because they had changed before it")]
+    #[error("the change was refused because the membership had already changed")]
     Refused,
 }
 
@@ -205,9 +205,9 @@ pub enum MembershipError {
 pub enum SnapshotError {
     #[error("the snapshot is damaged at byte {offset}: {what}")]
     Damaged { offset: u64, what: &'static str },
-    #[error("the snapshot does not fit its message, or this member")]
+    #[error("the snapshot does not match its message or this node")]
     Refused,
-    #[error("this member cannot take a snapshot now")]
+    #[error("this node cannot accept a snapshot now")]
     Unavailable,
 }
 
@@ -433,7 +433,9 @@ impl Raft {
             drop(self.requests.acquire_many(all).await);
         };
         if tokio::time::timeout(RAFT_HANDOVER_TIMEOUT, handed_over).await.is_err() {
-            tracing::info!("nobody took over in time; calls under way may end without an answer");
+            tracing::info!(
+                "the leadership transfer timed out; in-flight requests may get no response"
+            );
         }
     }
 

@@ -60,7 +60,7 @@ pub(crate) fn create_backup(state: &State, keys: &KeyRing, now: Timestamp) -> Op
 pub fn read_backup(path: &Path) -> anyhow::Result<Backup> {
     let bytes = file::read_private(path, limits::BACKUP_BYTES_MAX)?;
     serde_json::from_slice(&bytes)
-        .map_err(|_| anyhow::anyhow!("`{}` is not a backup, or was cut", path.display()))
+        .map_err(|_| anyhow::anyhow!("`{}` is not a backup, or is truncated", path.display()))
 }
 
 /// Checks that the backup can be restored: it is intact, and its key unseals the control plane's
@@ -70,7 +70,7 @@ pub fn verify_backup(backup: &Backup) -> anyhow::Result<()> {
 }
 
 fn open(backup: &Backup) -> anyhow::Result<(State, SealKey)> {
-    let damaged = "the backup was cut or changed; take another one";
+    let damaged = "the backup is truncated or was modified; take another one";
     let bytes = STANDARD.decode(&backup.state).context(damaged)?;
     ensure!(hex(&sha256(&bytes)) == backup.digest, damaged);
     let state = codec::decode(&bytes)?;
@@ -100,7 +100,7 @@ pub fn restore(
     let data = config.data.display();
     ensure!(
         is_empty(&config.data)?,
-        "`{data}` is not empty; name an empty folder in `data`, or move this one away"
+        "`{data}` is not empty; set `data` to an empty directory, or move this one away"
     );
     let raft_id = state.last_raft_id() + 1;
     let member = Member { raft_id, name: config.id.clone(), address: config.member_address() };
@@ -111,7 +111,7 @@ pub fn restore(
         if let Some(path) = &config.admin_token_file {
             // The token file is often next to the data, in a directory that a new machine lacks.
             std::fs::create_dir_all(&config.data)
-                .with_context(|| format!("cannot make `{data}`"))?;
+                .with_context(|| format!("cannot create `{data}`"))?;
             file::write_private(path, token.reveal().as_bytes())?;
         }
         let action = Action::ReplaceToken { admin_token_hash: token.hash() };
@@ -129,7 +129,7 @@ pub fn restore(
 /// acknowledged one.
 pub fn recover(config: &Config, after: Revision, now: Timestamp) -> anyhow::Result<RecoveryResult> {
     let (dir, fresh) = (config.data.join("raft"), config.data.join("raft.new"));
-    ensure!(dir.exists(), "`{}` holds no member; is `data` right?", config.data.display());
+    ensure!(dir.exists(), "`{}` holds no node data; check `data`", config.data.display());
     // Hold the lock until the end, so that the node cannot start.
     let _lock = RaftDir::open(&dir)?;
     let own = start::raft_id(config)?;
@@ -139,7 +139,7 @@ pub fn recover(config: &Config, after: Revision, now: Timestamp) -> anyhow::Resu
     }
     let (mut state, end) = replay.into_end();
     let Some(member) = state.member(own).cloned() else {
-        bail!("the state does not know this member; recover another one");
+        bail!("this node is not a member in its own state; recover another one");
     };
     let lost = state.members().filter(|other| other.raft_id != own).cloned().collect();
     let why = "the other members are lost for good";
@@ -155,7 +155,7 @@ pub fn recover(config: &Config, after: Revision, now: Timestamp) -> anyhow::Resu
     let moved = std::fs::rename(&dir, &old_log).and_then(|()| std::fs::rename(&fresh, &dir));
     moved.with_context(|| {
         let (fresh, dir) = (fresh.display(), dir.display());
-        format!("cannot put `{fresh}` in the place of `{dir}`; do it by hand")
+        format!("cannot replace `{dir}` with `{fresh}`; do it by hand")
     })?;
     Ok(RecoveryResult { old_log: Some(old_log), ..result })
 }

@@ -28,7 +28,7 @@ pub struct ReplayStep {
 pub enum Error {
     #[error(transparent)]
     Read(#[from] ReadLogError),
-    #[error("the state that the log continues")]
+    #[error("the snapshot that the log starts from")]
     State(#[from] codec::StateDecodeError),
     #[error("the command at {index}")]
     Command { index: u64, source: CommandDecodeError },

@@ -57,7 +57,7 @@ use crate::{dismiss, group, trust, ui};
 pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> {
     config.validate()?;
     if let Some(files) = &config.rest_tls {
-        files.read().context("`restTls` names no certificate that can be used")?;
+        files.read().context("`restTls` does not name a usable certificate")?;
     }
     let listeners = NodeListeners::bind(&config).await?;
     let config = Config { listen: listeners.grpc.local_addr()?, ..config };
@@ -196,7 +196,7 @@ async fn serve(
     let failure = failure.lock().unwrap_or_else(PoisonError::into_inner).take();
     match failure {
         None => Ok(()),
-        Some(failure) => Err(failure).context("this member cannot go on"),
+        Some(failure) => Err(failure).context("this node cannot continue"),
     }
 }
 
@@ -209,7 +209,7 @@ async fn bind(address: SocketAddr, setting: &str) -> anyhow::Result<TcpListener>
 }
 
 fn cannot_listen(address: SocketAddr, setting: &str) -> String {
-    format!("cannot listen on {address}, the `{setting}` of this member")
+    format!("cannot listen on {address}, the `{setting}` of this node")
 }
 
 /// Prints a line to stdout for whoever started the process. Logs go to stderr.
@@ -244,14 +244,14 @@ fn start_service(
         machine,
         |raft| GrpcPeers::new(raft.clone(), peers_dial),
         move |failure| {
-            tracing::error!(failure = %Chain(&failure), "this member cannot go on");
+            tracing::error!(failure = %Chain(&failure), "this node cannot continue");
             *failed.lock().unwrap_or_else(PoisonError::into_inner) = Some(failure);
             stop.cancel();
         },
     );
     let raft = raft
         .map_err(|error| start::with_recovery_hint(error.into(), config))
-        .context("this member cannot start")?;
+        .context("this node cannot start")?;
     Ok(Arc::new(NodeService {
         id: config.id.clone(),
         shared_address: config.shared_address(),

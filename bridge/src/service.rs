@@ -138,7 +138,7 @@ impl NodeService {
         self.metrics.proposed(applied.is_ok(), started.elapsed());
         let applied = applied.map_err(|error| raft_problem(&error))?;
         let outcome = serde_json::from_slice(&applied.result).map_err(|error| {
-            Problem::new(Code::Internal, format!("the leader's answer cannot be read: {error}"))
+            Problem::new(Code::Internal, format!("the leader's response cannot be read: {error}"))
         })?;
         if let CommandOutcome::Refused(problem) = outcome {
             return Err(*problem);
@@ -182,12 +182,12 @@ impl NodeService {
         let is_unreachable = |member: &&MemberStatus| member.state != ContactState::Connected;
         let unreachable = members.iter().filter(is_unreachable).map(|member| member.id.to_string());
         let unreachable = unreachable.collect::<Vec<_>>().join(", ");
-        let text = "no majority of the members answers, so that nobody knows what is newest";
+        let text = "no quorum of control plane nodes responds, so the latest state is unknown";
         if unreachable.is_empty() {
             return Problem::new(Code::NoLeader, text);
         }
-        Problem::new(Code::NoLeader, format!("{text}; silent: {unreachable}"))
-            .with_hint("start them again; `rialto recover` is for members that are lost for good")
+        Problem::new(Code::NoLeader, format!("{text}; unreachable: {unreachable}"))
+            .with_hint("start them again; use `rialto recover` only if they are permanently lost")
     }
 
     /// Divides the federation-wide rate limits, if there are any, while this node is the leader.
@@ -236,8 +236,8 @@ impl NodeService {
 
 /// The error for an outcome that does not match the command: a different release, or a bug.
 fn unexpected(outcome: &CommandOutcome) -> Problem {
-    Problem::new(Code::Internal, format!("the leader answered {outcome:?}"))
-        .with_hint("run the same release on every member")
+    Problem::new(Code::Internal, format!("the leader returned {outcome:?}"))
+        .with_hint("run the same release on every node")
 }
 
 fn raft_problem(error: &raft::Error) -> Problem {
@@ -257,7 +257,7 @@ fn authority_problem(error: &authority::Error) -> Problem {
 
 fn not_bootstrapped() -> Problem {
     Problem::new(Code::NoLeader, "the federation is not bootstrapped yet")
-        .with_hint("start the first member, and ask again when its `/readyz` says `ok`")
+        .with_hint("start the first node, and try again when its `/readyz` returns `ok`")
 }
 
 fn membership_problem(error: &MembershipError) -> Problem {
@@ -285,7 +285,7 @@ fn authenticate_component(
         rialto_wire::grpc::problem_status(&problem)
     };
     let Some(PeerIdentity(Some(id))) = extensions.get::<PeerIdentity>() else {
-        return Err(refuse("the caller showed no certificate".into()));
+        return Err(refuse("the caller presented no certificate".into()));
     };
     let component = id.as_component().filter(|(role, _)| roles.contains(role));
     let Some(((role, instance), cluster)) = component.zip(cluster_of(id)) else {

@@ -113,14 +113,14 @@ impl NodeService {
         };
         let Some(actor) = actor else {
             self.sessions.attempts().failed(from, moment);
-            let problem = Problem::new(Code::Unauthenticated, "this does not sign anybody in");
+            let problem = Problem::new(Code::Unauthenticated, "the token or code is not valid");
             return Err(problem.with_hint(
-                "a code is good once, for 10 minutes, at the member that made it: `rialto ui` \
-                 makes another",
+                "a code works once, for 10 minutes, at the node that issued it: `rialto ui` \
+                 creates another",
             ));
         };
         let internal = |error: &dyn std::error::Error| {
-            Problem::new(Code::Internal, format!("cannot make a session: {error}"))
+            Problem::new(Code::Internal, format!("cannot create a session: {error}"))
         };
         let random: [u8; 32] = random_bytes().map_err(|error| internal(&error))?;
         let expires = now().plus(limits::SESSION_TTL);
@@ -135,7 +135,7 @@ impl NodeService {
 
     pub(crate) fn new_code(&self, actor: String) -> Result<SignInCode, Problem> {
         let random: [u8; 32] = random_bytes().map_err(|error| {
-            Problem::new(Code::Internal, format!("cannot make a code: {error}"))
+            Problem::new(Code::Internal, format!("cannot create a code: {error}"))
         })?;
         let code = URL_SAFE_NO_PAD.encode(random);
         self.sessions.codes().add(&code, actor, Instant::now());

@@ -51,7 +51,7 @@ fn membership_path(config: &Config) -> PathBuf {
 /// Determines the kind of start, and does the work that precedes Raft.
 pub(crate) async fn prepare(config: &Config) -> anyhow::Result<PreparedNode> {
     std::fs::create_dir_all(&config.data)
-        .with_context(|| format!("cannot make the data folder `{}`", config.data.display()))?;
+        .with_context(|| format!("cannot create the data directory `{}`", config.data.display()))?;
     let path = membership_path(config);
     if path.exists() {
         return resume(config, &path);
@@ -111,7 +111,9 @@ pub(crate) fn with_permission_hint(error: anyhow::Error, config: &Config) -> any
         return error;
     }
     let data = config.data.display();
-    error.context(format!("give its files to the user that runs it, as by `chown -R USER: {data}`"))
+    error.context(format!(
+        "give its files to the user that runs it, for example with `chown -R USER: {data}`"
+    ))
 }
 
 /// Adds a hint to an error that may mean lost data.
@@ -126,9 +128,9 @@ pub(crate) fn with_recovery_hint(error: anyhow::Error, config: &Config) -> anyho
 /// Explains how to replace a node whose files are lost or damaged.
 fn recovery_hint(config: &Config) -> String {
     format!(
-        "if its data is lost, take it out at another member, `rialto members remove {}`, move \
-         `{}` away, and let it join again with a new token, `rialto join token --member`; if there \
-         is no other member, `rialto restore` begins anew from a backup",
+        "if its data is lost, run `rialto members remove {}` against another node, move `{}` \
+         away, and join it again with a new token from `rialto join token --member`; if there is \
+         no other node, restore a backup with `rialto restore`",
         config.id,
         config.data.display()
     )
@@ -166,17 +168,18 @@ async fn redeem(config: &Config, token_file: &Path) -> anyhow::Result<Redeemed> 
     // Redeeming another component's token would only waste it.
     ensure!(
         token.role == JoinRole::Member,
-        "the join token in `{file}` is for a part `{}`, not for a member; make one with \
-         `rialto join token --member`",
+        "the join token in `{file}` is for the role `{}`, not for a control plane node; create \
+         one with `rialto join token --member`",
         token.role
     );
     Ok(enroll::redeem(&token, &config.id, &config.member_address()).await?)
 }
 
 fn prepare_joined(config: &Config, (enrolled, secrets): Redeemed) -> anyhow::Result<PreparedNode> {
-    let secrets = secrets.context("the control plane sent no secrets of a member")?;
+    let secrets = secrets.context("the control plane sent no node secrets")?;
     let membership = membership(&secrets)?;
-    let seal_key: [u8; 32] = secrets.seal_key[..].try_into().context("the seal key is cut")?;
+    let seal_key: [u8; 32] =
+        secrets.seal_key[..].try_into().context("the seal key has the wrong length")?;
     let keys = KeyRing::create(&config.data, SealKey::from_bytes(seal_key))?;
     let dir = IdentityDir::new(config.data.join("identity"));
     dir.store(&enrolled)?;

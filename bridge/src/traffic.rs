@@ -54,7 +54,7 @@ struct TrafficReplica {
 pub(crate) enum PushError {
     #[error("it is not valid")]
     Invalid(#[source] traffic::Error),
-    #[error("there is no place for it")]
+    #[error("it cannot be stored")]
     Refused(#[source] ReportRejected),
 }
 
@@ -115,7 +115,7 @@ impl TrafficStore {
             |at: &Option<Instant>| at.is_some_and(|at| at.elapsed() < 2 * limits::TRAFFIC_STEP);
         let wait = gathered.wait_for(is_fresh);
         if tokio::time::timeout(2 * limits::MEMBER_RPC_TIMEOUT, wait).await.is_err() {
-            tracing::debug!("the other members' figures are not fresh");
+            tracing::debug!("the other nodes' traffic statistics are stale");
         }
     }
 
@@ -209,7 +209,7 @@ impl TrafficReplica {
         self.is_unreachable = false;
         for interval in reply.intervals {
             let Some(item) = read(&interval) else {
-                tracing::debug!(member = %self.name, "a member told what cannot be read");
+                tracing::debug!(member = %self.name, "a node sent an unreadable traffic report");
                 continue;
             };
             // A node that restarted its numbering resends known reports; ignore them.

@@ -66,7 +66,7 @@ fn bundle_of(issuers: &[(TrustDomain, SealedCa)]) -> TrustBundle {
         let added =
             authority::trust_anchor(domain, issuer).map(|anchor| bundle.insert(domain, &anchor));
         if !matches!(added, Ok(Ok(()))) {
-            tracing::error!(%domain, "the issuer in the state cannot be used");
+            tracing::error!(%domain, "the stored CA cannot be used");
         }
     }
     bundle

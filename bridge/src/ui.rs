@@ -6,7 +6,7 @@ use rialto_wire::rest::WebUi;
 static PACK: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/page.pack"));
 
 pub(crate) fn assets() -> anyhow::Result<WebUi> {
-    WebUi::unpack(PACK.into()).context("the page in this binary cannot be read; build it anew")
+    WebUi::unpack(PACK.into()).context("the web UI in this binary cannot be read; rebuild it")
 }
 
 /// Whether `ui/` was built before this binary.

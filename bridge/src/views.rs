@@ -162,7 +162,10 @@ impl NodeService {
             cluster: None,
             gateway: None,
             silent_ms: None,
-            text: format!("member {} does not answer: what only it hears is missing", member.id),
+            text: format!(
+                "node {} does not respond: components connected only to it are missing",
+                member.id
+            ),
         });
         let liveness = ViewLiveness {
             agents: gathered.merged.agents,

@@ -86,7 +86,7 @@ pub(crate) struct OutputOptions {
         value_enum,
         default_value_t,
         hide_possible_values = true,
-        long_help = "How to print: table, wide, json, yaml or name"
+        long_help = "Output format: table, wide, json, yaml or name"
     )]
     output: OutputFormat,
 }

@@ -252,7 +252,7 @@ pub(crate) struct DemoContext {
 }
 
 fn current_exe() -> anyhow::Result<PathBuf> {
-    std::env::current_exe().context("could not find this program's own file")
+    std::env::current_exe().context("could not find the path of this executable")
 }
 
 fn choose_network(file: &Path, options: &DemoOptions) -> anyhow::Result<Network> {
@@ -277,7 +277,7 @@ fn start_inside(started: &DemoContext, rest: TcpListener) -> anyhow::Result<Exit
     for signal in [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP, Signal::SIGCHLD] {
         signals.add(signal);
     }
-    signals.thread_block().context("could not hold back signals")?;
+    signals.thread_block().context("could not block signals")?;
     let mut inner = std::process::Command::new(&started.exe)
         .args(["demo", "inside", "--folder"])
         .arg(&started.dir)
@@ -302,7 +302,7 @@ fn wait_for_inner(inner: &mut Child, signals: &SigSet) -> anyhow::Result<ExitSta
     loop {
         let signal = signals.wait().context("could not wait for a signal")?;
         if signal == Signal::SIGCHLD {
-            if let Some(status) = inner.try_wait().context("could not look after the demo")? {
+            if let Some(status) = inner.try_wait().context("could not wait for the demo")? {
                 return Ok(status);
             }
         } else {
@@ -324,7 +324,7 @@ fn exit_code(status: ExitStatus) -> ExitCode {
 fn inside(dir: &Path, arguments: &InsideArgs) -> anyhow::Result<ExitCode> {
     unblock_signals()?;
     let stdin = std::io::stdin().as_fd().try_clone_to_owned();
-    let rest = TcpListener::from(stdin.context("REST was not handed down")?);
+    let rest = TcpListener::from(stdin.context("the REST listener was not inherited")?);
     let plan = AddressPlan { network: Network::Namespaces };
     let namespaces = Namespaces::build(dir, plan)?;
     let watched = dir.to_owned();
@@ -340,7 +340,7 @@ fn inside(dir: &Path, arguments: &InsideArgs) -> anyhow::Result<ExitCode> {
 
 /// Unblocks the signals that the parent blocked. A signal mask survives fork and exec.
 fn unblock_signals() -> anyhow::Result<()> {
-    SigSet::all().thread_unblock().context("could not let signals in")
+    SigSet::all().thread_unblock().context("could not unblock signals")
 }
 
 /// Cleans up and exits if the outer process is killed.

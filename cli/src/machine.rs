@@ -58,7 +58,7 @@ struct MachineConfirm {
 pub(crate) async fn join(arguments: &Join) -> anyhow::Result<()> {
     ensure!(
         !Path::new(NODE_CONFIG).exists(),
-        "this machine is a node already: {NODE_CONFIG} is there; `rialto leave` takes that back"
+        "this machine is a node already: {NODE_CONFIG} exists; `rialto leave` removes it"
     );
     unit::ensure_no_separate_units()?;
     let token = node_config::read_token(&arguments.token_file)?;
@@ -71,19 +71,19 @@ pub(crate) async fn join(arguments: &Join) -> anyhow::Result<()> {
     if !arguments.agreement.confirm("This machine joins its cluster:", &plan)? {
         return Ok(());
     }
-    execute(&plan).context("not all was done; `rialto leave` takes back what was")?;
+    execute(&plan).context("the installation is incomplete; `rialto leave` undoes it")?;
     if machine.has_resolved && machine.has_global_dns {
         print::note(&format!(
-            "systemd-resolved has resolvers of its own (`DNS=`), which were left. For names of \
-             other clusters move them to `upstreams` of `dns` in {NODE_CONFIG}, and put \
-             `DNS=127.0.0.1:{}` in their place.",
+            "systemd-resolved has resolvers of its own (`DNS=`), which were not changed. To \
+             resolve names of other clusters, move them to `upstreams` of `dns` in \
+             {NODE_CONFIG}, and put `DNS=127.0.0.1:{}` in their place.",
             addresses.dns_port
         ));
     }
     if !machine.has_resolved && addresses.dns_port != 53 {
         print::note(&format!(
-            "Port 53 of this machine is taken: let who has it ask 127.0.0.1, port {}, for \
-             `clusterset.local`.",
+            "Port 53 of this machine is taken: make the resolver that uses it forward \
+             `clusterset.local` to 127.0.0.1, port {}.",
             addresses.dns_port
         ));
     }
@@ -91,9 +91,9 @@ pub(crate) async fn join(arguments: &Join) -> anyhow::Result<()> {
         unit::until_joined(&token.bridges).await?;
     }
     let registry = PATHS.registry;
-    print::note(&format!("Done. Write into {registry} what it has for other clusters."));
+    print::note(&format!("Done. List this machine's services in {registry}."));
     if !machine.has_systemd {
-        print::note(&format!("Start it by `rialto node --config {NODE_CONFIG}`."));
+        print::note(&format!("Start it with `rialto node --config {NODE_CONFIG}`."));
     }
     Ok(())
 }
@@ -112,15 +112,15 @@ impl MachineConfirm {
     fn confirm(&self, heading: &str, plan: &MachinePlan) -> anyhow::Result<bool> {
         print::note(&format!("{heading}\n{}", plan::show(plan)));
         if !self.yes && !io::stdin().is_terminal() {
-            bail!("nothing was done: say `--yes` where nobody can be asked");
+            bail!("nothing was done: pass `--yes` when stdin is not a terminal");
         }
         if !geteuid().is_root() {
-            bail!("this takes root: run it by `sudo`");
+            bail!("this needs root: run it with `sudo`");
         }
         if self.yes {
             return Ok(true);
         }
-        write!(io::stderr(), "Go on? [y/N] ")?;
+        write!(io::stderr(), "Continue? [y/N] ")?;
         let mut answer = String::new();
         io::stdin().read_line(&mut answer)?;
         Ok(matches!(answer.trim(), "y" | "Y" | "yes"))

@@ -23,9 +23,8 @@ mod serve;
     name = "rialto",
     version = env!("RIALTO_RELEASE"),
     max_term_width = 100,
-    after_help = "\
-`rialto VERB --help` has examples. What is about the connection may stand before the verb, too:
-  rialto --server https://10.0.0.1:7601 --ca-file anchors.pem status"
+    after_help = "`rialto COMMAND --help` has examples. Connection options may also come before \
+         the command:\n  rialto --server https://10.0.0.1:7601 --ca-file anchors.pem status"
 )]
 struct Arguments {
     #[command(subcommand)]

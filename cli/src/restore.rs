@@ -97,15 +97,15 @@ fn restore(
         recovery::verify_backup(&backup)?;
         let age = print::age(backup.taken_at.age(now()));
         let Backup { federation, revision, .. } = backup;
-        return Ok(format!("federation {federation} at revision {revision}, {age} ago: whole\n"));
+        return Ok(format!("federation {federation} at revision {revision}, {age} ago: intact\n"));
     };
     let token = new_token.then(|| TokenSecret::admin_token(rand::random()));
     let restored =
         recovery::restore(&load_as_node_user(config)?, &backup, token.as_ref(), after, now())?;
     let token = match &token {
-        Some(token) => format!("the administrator's token, shown once: {}", token.reveal()),
-        None => "the administrator's token is the one of the backup's time, even if it was \
-                 replaced since; for another, empty `data` and restore with `--new-token`"
+        Some(token) => format!("the admin token, shown once: {}", token.reveal()),
+        None => "the admin token is the one from the time of the backup, even if it was replaced \
+             since; for a new one, empty `data` and restore with `--new-token`"
             .to_owned(),
     };
     Ok(format!("{}{token}\n", summary(&restored)))
@@ -147,14 +147,17 @@ fn load_as_node_user(config_path: &Path) -> anyhow::Result<Config> {
 fn summary(restored: &RecoveryResult) -> String {
     let RecoveryResult { member, last_revision: kept, lost, old_log: aside, finishes_upgrade } =
         restored;
-    let mut text = format!("{} is the only member, with all up to revision {kept}\n", member.name);
+    let mut text = format!(
+        "{} is the only control plane node, with all changes up to revision {kept}\n",
+        member.name
+    );
     let lost: Vec<&str> =
         lost.iter().filter(|name| **name != member.name).map(|name| name.as_str()).collect();
     if !lost.is_empty() {
-        text += &format!("no members any more: {}\n", lost.join(", "));
+        text += &format!("removed nodes: {}\n", lost.join(", "));
     }
     if let Some(aside) = aside {
-        text += &format!("its log until now: {}\n", aside.display());
+        text += &format!("previous Raft log: {}\n", aside.display());
     }
     if *finishes_upgrade {
         text += &format!("{NO_DOWNGRADE_WARNING}\n");

@@ -90,8 +90,8 @@ fn acquire_one(
     let waiting = waiting.ok_or_else(|| {
         let (service, policy) = (&entry.service, &adaptive.policy);
         let text = format!(
-            "`{service}` has as many requests as it can answer in time, {max} in this gateway \
-             (TrafficPolicy `{}/{policy}`); try again later",
+            "`{service}` is overloaded: this gateway has reached its adaptive limit of {max} \
+             requests (TrafficPolicy `{}/{policy}`); try again later",
             service.namespace
         );
         CallError::new(Code::Overloaded, text)

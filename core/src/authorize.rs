@@ -54,8 +54,8 @@ impl fmt::Display for CallerInfo {
         }
         write!(
             f,
-            " is none of the workloads that the agent of `{}` knows; a registry file names them \
-             under `callers`",
+            " is not a workload known to the agent of `{}`; a registry file lists workloads under \
+             `callers`",
             self.cluster
         )
     }
@@ -163,7 +163,10 @@ impl AuthzDecision<'_> {
         let text = match self.reason {
             // No rule could name this caller, because it has no identity.
             AuthzReason::NoRuleMatches if caller.identity.is_none() => {
-                format!("no ALLOW rule of `{}` lets strangers in, and {caller}", self.service)
+                format!(
+                    "no ALLOW rule of `{}` admits unauthenticated clients, and {caller}",
+                    self.service
+                )
             }
             AuthzReason::Denied | AuthzReason::NoRuleMatches => format!("{self}; {caller}"),
             AuthzReason::Open
@@ -200,7 +203,7 @@ impl fmt::Display for AuthzDecision<'_> {
             AuthzReason::NoRuleMatches => {
                 write!(
                     f,
-                    "no ALLOW rule of `{service}` fits this caller and request; add a rule to "
+                    "no ALLOW rule of `{service}` matches this caller and request; add a rule to "
                 )?;
                 match policy {
                     Some(policy) => write!(f, "AccessPolicy `{}/{policy}`", service.namespace),
@@ -218,8 +221,8 @@ impl fmt::Display for AuthzDecision<'_> {
             ),
             AuthzReason::PathAmbiguous => write!(
                 f,
-                "a policy of `{service}` looks at paths, and this one can be read in more than one \
-                 way; send it without `//`, `.`, `..`, `;` and needless percent-encoding"
+                "a policy of `{service}` matches on paths, and this path can be read in more than \
+                 one way; send it without `//`, `.`, `..`, `;` and needless percent-encoding"
             ),
             AuthzReason::MethodAmbiguous => write!(
                 f,
@@ -270,16 +273,16 @@ pub fn check_caller(
     if let Some(identity) = &asserted {
         if !identity.is_in(&entry.trust_domain) {
             let text = format!(
-                "cluster `{peer}` stated the caller `{identity}`, but speaks for trust domain `{}` \
-                 only",
+                "cluster `{peer}` asserted the caller `{identity}`, but may only assert \
+                 identities in trust domain `{}`",
                 entry.trust_domain
             );
             return Err(CallError::new(Code::CallerForged, text));
         }
         if identity.is_reserved() {
             let text = format!(
-                "cluster `{peer}` stated the caller `{identity}`, which is reserved for Rialto's \
-                 own parts"
+                "cluster `{peer}` asserted the caller `{identity}`, which is reserved for \
+                 Rialto's own components"
             );
             return Err(CallError::new(Code::CallerForged, text));
         }

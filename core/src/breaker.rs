@@ -130,8 +130,8 @@ impl<'a> CircuitBreaker<'a> {
         let service = &self.entry.service;
         let what = if self.is_request { "requests" } else { "connections" };
         let text = format!(
-            "{} {what} of `{service}` are under way in this gateway, as many as TrafficPolicy \
-             `{}/{}` allows; try again later",
+            "circuit breaker: {} {what} to `{service}` are in flight in this gateway, as many as \
+             TrafficPolicy `{}/{}` allows; try again later",
             self.max, service.namespace, self.breaker.policy
         );
         CallError::new(Code::Overloaded, text)

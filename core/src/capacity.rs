@@ -86,7 +86,8 @@ fn refusal(entry: &TrafficEntry, own: &ClusterName, capacity: &Capacity) -> Call
     let policy = entry.capacity.as_ref().map(|configured| &configured.policy);
     let policy = policy.map(|name| format!(" (TrafficPolicy `{}/{name}`)", service.namespace));
     let text = format!(
-        "cluster `{own}` takes {capacity} of `{service}`{}, and no other has room; try again later",
+        "cluster `{own}` accepts {capacity} for `{service}`{}, and no other cluster has spare \
+         capacity; try again later",
         policy.unwrap_or_default()
     );
     CallError::new(Code::Overloaded, text)

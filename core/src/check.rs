@@ -85,7 +85,8 @@ impl CheckInput {
         checks.extend(self.upgrade.as_ref().and_then(components::check_upgrade));
         checks.extend(self.internal.control_plane(&self.status, now));
         let Some(stored) = &self.stored else {
-            let text = "clusters, services and rules cannot be looked at while no member leads";
+            let text =
+                "cannot check clusters, services and rules while the control plane has no leader";
             checks.push(CheckOutcome::new("everything else", Level::Skipped, text));
             return checks;
         };

@@ -58,7 +58,7 @@ pub use session::{ServedBy, StickySession};
 pub use trace::{DecisionTrace, NoTrace, Stage};
 
 /// The suffix of an error sent to callers; `explain` itself strips it.
-pub(crate) const SEE_EXPLAIN: &str = "; `rialto explain` says why for each";
+pub(crate) const SEE_EXPLAIN: &str = "; `rialto explain` shows the reason for each";
 
 /// A request, connection or UDP flow to route.
 #[derive(Debug, Clone, Copy)]
@@ -285,12 +285,15 @@ fn choose_target<'a, T: DecisionTrace>(
     let hashed = balancing.and_then(|rules| rules.key(request));
     let affinity = routed.session.or(hashed).or(affinity);
     if routed.session.is_some() {
-        trace.step(Stage::Cluster, format_args!("each session has its place"));
+        trace.step(Stage::Cluster, format_args!("session persistence selects the target"));
     } else if let Some(rules) = balancing.filter(|_| hashed.is_some()) {
         trace.step(Stage::Cluster, format_args!("{}", rules.describe_hash()));
     } else if wants_affinity {
         let who = if affinity.is_some() { "this" } else { "each" };
-        trace.step(Stage::Cluster, format_args!("{who} caller's address has its place (ClientIP)"));
+        trace.step(
+            Stage::Cluster,
+            format_args!("{who} caller's address selects the target (ClientIP affinity)"),
+        );
     }
     let ctx = cluster::PickContext {
         snapshot,

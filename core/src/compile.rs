@@ -62,7 +62,7 @@ fn definition(
     }
     for conflict in definition.conflict_texts() {
         let problem = Problem::new(Code::DefinitionConflict, conflict);
-        let hint = "make the clusters agree; until then the older export counts";
+        let hint = "make the definitions agree; until then the oldest export wins";
         problems.push(problem.with_subject(format!("Service {service}")).with_hint(hint));
     }
     Some(definition)
@@ -78,12 +78,12 @@ fn failover(state: &State, service: &ServiceName, problems: &mut Vec<Problem>) -
                 continue;
             }
             if let Some((_, older)) = &chosen {
-                let detail = format!("{older} is older and says how {service} fails over");
+                let detail = format!("{older} is older and already sets the failover of {service}");
                 problems.push(
                     Problem::new(Code::Shadowed, detail)
                         .with_subject(resource.key())
                         .with_field(format!("spec.targetRefs[{at}]"))
-                        .with_hint("delete one of the two, or take the target out of it"),
+                        .with_hint("delete one of the two, or remove the target from it"),
                 );
                 continue;
             }

@@ -102,8 +102,11 @@ fn trace_request(
     };
     let host = format!("{}:{port}", dns_name(&request.service));
     if let Some((status, location)) = filters.and_then(|it| it.redirect(&host, port, &head)) {
-        steps.step(Stage::Route, format_args!("the gateway answers {status}: ask {location}"));
-        return Ok((format!("back, to ask {location}"), None));
+        steps.step(
+            Stage::Route,
+            format_args!("the gateway responds {status} with a redirect to {location}"),
+        );
+        return Ok((format!("redirected to {location}"), None));
     }
     let Some(LocalView { table, health }) = view else {
         let (backend, port) = choose::choose_backend(snapshot, &call, draw, steps)?;
@@ -135,9 +138,9 @@ fn without_view(
     port: u16,
     steps: &mut Vec<ExplainStep>,
 ) -> String {
-    steps.step(Stage::Health, format_args!("Unknown: no gateway of {cluster} answered"));
+    steps.step(Stage::Health, format_args!("Unknown: no gateway of {cluster} responded"));
     format!(
-        "to `{backend}` port {port}; no gateway of `{cluster}` answered, so which cluster serves \
+        "to `{backend}` port {port}; no gateway of `{cluster}` responded, so the serving cluster \
          is Unknown"
     )
 }
@@ -178,18 +181,21 @@ fn explain_headless(
     };
     let endpoints = answer::headless_targets(&zone, entry, request.port);
     if endpoints.is_empty() {
-        let text = format!("no endpoint of `{service}` is ready, so that its name does not exist");
+        let text = format!("no endpoint of `{service}` is ready, so its DNS name does not exist");
         return Err(CallError::new(Code::NoHealthyEndpoint, text));
     }
     let dns = dns_name(service);
-    steps.step(Stage::Name, format_args!("{dns} is headless: its endpoints' own addresses"));
+    steps.step(
+        Stage::Name,
+        format_args!("{dns} is headless: it resolves to its endpoints' addresses"),
+    );
     for (cluster, address) in endpoints {
         steps.step(Stage::Endpoint, format_args!("{address} of {cluster}"));
     }
-    steps.step(Stage::Access, format_args!("no gateway is on the way, so that no policy applies"));
+    steps.step(Stage::Access, format_args!("the call bypasses the gateways, so no policy applies"));
     let outcome = format!(
-        "to an endpoint of `{service}` without a gateway; those of other clusters answer only \
-         where their network is routed to that of `{}`",
+        "to an endpoint of `{service}` without a gateway; endpoints in other clusters are \
+         reachable only if their network is routed to that of `{}`",
         request.from_cluster
     );
     Ok(Some(outcome))

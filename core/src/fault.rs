@@ -94,8 +94,8 @@ fn action(entry: &TrafficEntry, fault: &FaultEntry) -> Option<FaultAction> {
     let (service, until) = (&entry.service, fault.until);
     let text = || {
         format!(
-            "this call fails on demand, as others of `{service}` do until {until}; `rialto fault \
-             {service} --stop` ends it"
+            "this call failed by fault injection, which is active for `{service}` until {until}; \
+             `rialto fault {service} --stop` ends it"
         )
     };
     fault.abort.map(|status| FaultAction::Abort { status, text: text() })

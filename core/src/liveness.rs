@@ -525,8 +525,8 @@ pub fn outdated(subscribers: &[SubscriberStatus], format: Format) -> Vec<String>
     let warning = |part: &SubscriberStatus| {
         let SubscriberStatus { cluster, id, .. } = part;
         format!(
-            "gateway {id} of {cluster} is of an older release, and does without the newer parts of \
-             policies and routes: upgrade it"
+            "gateway {id} of {cluster} runs an older release and ignores newer policy and route \
+             features: upgrade it"
         )
     };
     subscribers.iter().filter(is_older).map(warning).collect()
@@ -542,8 +542,8 @@ pub fn restart_warnings(members: &[Member], reports: &[MemberReport]) -> Vec<Str
         let ms = report.again_ms.filter(|ms| *ms < lease_ms)?;
         let member = members.iter().find(|member| member.raft_id == report.raft_id)?;
         Some(format!(
-            "member {} started again {:.1} s ago: who was connected to it may take {} s to come \
-             back, and is not counted before",
+            "control plane node {} restarted {:.1} s ago: its clients may take {} s to reconnect, \
+             and are not counted until then",
             member.name,
             Duration::from_millis(ms).as_secs_f64(),
             limits::LEASE.as_secs()

@@ -26,8 +26,9 @@ pub fn check_address(address: &str) -> Result<(), Problem> {
     if !address.parse::<SocketAddr>().is_ok_and(|address| address.ip().is_unspecified()) {
         return Ok(());
     }
-    let text = format!("nobody can connect to `{address}`, where the member says that it is");
-    let hint = "set `advertise: HOST:PORT` in the member's settings, and start it again";
+    let text =
+        format!("the control plane node advertises `{address}`, which clients cannot connect to");
+    let hint = "set `advertise: HOST:PORT` in the node's configuration, and restart it";
     Err(Problem::new(Code::Invalid, text).with_field("advertise").with_hint(hint))
 }
 
@@ -58,7 +59,8 @@ pub fn check_removal(members: &[MemberStatus], removed: &InstanceId) -> Result<(
         Some(lost) if reachable < quorum => refuse(
             Code::InUse,
             format!(
-                "without {removed}, {reachable} of {} members would answer, and {quorum} are needed",
+                "without {removed}, {reachable} of {} members would be reachable, and a quorum \
+                 needs {quorum}",
                 remaining.len()
             ),
             format!("start {lost} again, or remove it first: `rialto members remove {lost}`"),

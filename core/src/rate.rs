@@ -239,21 +239,21 @@ fn refusal(entry: &TrafficEntry, limit: &LimitEntry) -> CallError {
     let (service, amount, per) = (&entry.service, limit.amount, duration::format(limit.per));
     let unit = limit.unit.as_str();
     let who = match &limit.each {
-        None if !limit.scope.is_cluster() => "of all its callers in all clusters together",
-        None => "of all its callers together",
-        Some(LimitKey::Identity) => "of each caller",
-        Some(LimitKey::Cluster) => "of each cluster",
-        Some(LimitKey::Workspace(_)) => "of each workspace",
-        Some(LimitKey::Header(_)) => "of each value of a header",
-        Some(LimitKey::Endpoint) => "for each of its endpoints",
+        None if !limit.scope.is_cluster() => "from all callers in all clusters together",
+        None => "from all callers together",
+        Some(LimitKey::Identity) => "per caller",
+        Some(LimitKey::Cluster) => "per cluster",
+        Some(LimitKey::Workspace(_)) => "per workspace",
+        Some(LimitKey::Header(_)) => "per header value",
+        Some(LimitKey::Endpoint) => "per endpoint",
     };
-    let busy = if limit.above.is_some() { " while those are busy" } else { "" };
+    let busy = if limit.above.is_some() { " while its endpoints are busy" } else { "" };
     let policy = entry.limits.as_ref().map(|limits| &limits.policy);
     let policy = policy.map(|name| format!(" (TrafficPolicy `{}/{name}`)", service.namespace));
     let policy = policy.unwrap_or_default();
     let text = format!(
-        "`{service}` takes {amount} {unit} in {per} {who}{busy}{policy}; try again after the \
-         time in `Retry-After`"
+        "rate limit exceeded: `{service}` allows {amount} {unit} in {per} {who}{busy}{policy}; \
+         try again after the time in `Retry-After`"
     );
     CallError::new(Code::LimitReached, text)
 }

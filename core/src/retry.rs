@@ -307,9 +307,9 @@ impl fmt::Display for GiveUpReason {
             Self::BodyNotBuffered => "its body is too large to be sent again",
             Self::NoRetryInRoute => "its route has no `retry`",
             Self::RetriesExhausted => "its route's `retry.attempts` allows no more",
-            Self::BudgetExhausted => "the service's `retryBudget` is spent",
-            Self::AttemptsExhausted => "it has had as many attempts as any call gets",
-            Self::Deadline => "its time is over",
+            Self::BudgetExhausted => "the service's `retryBudget` is exhausted",
+            Self::AttemptsExhausted => "it has reached the maximum number of attempts",
+            Self::Deadline => "its deadline has passed",
         })
     }
 }

@@ -27,13 +27,14 @@ pub struct RotationProgress<'a> {
 
 impl std::fmt::Debug for RotationProgress<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Observed").finish_non_exhaustive()
+        f.debug_struct("RotationProgress").finish_non_exhaustive()
     }
 }
 
 const UNREACHABLE: &str = "is unreachable";
 const OLD_RELEASE: &str = "runs an earlier release; upgrade it";
-const CLOCK_SKEWED: &str = "has another time than the node that answers; synchronise the clocks";
+const CLOCK_SKEWED: &str =
+    "has a clock that differs from the responding node's; synchronise the clocks";
 const NOT_RENEWED: &str = "has not renewed its certificate yet";
 
 impl RotationProgress<'_> {

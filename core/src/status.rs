@@ -22,7 +22,10 @@ pub fn federation(
 ) -> FederationStatus {
     let mut warnings = unsettled.to_vec();
     if !members.iter().any(|member| member.role == MemberRole::Leader) {
-        warnings.push("no member says that it is the leader: nothing can be changed".into());
+        warnings.push(
+            "no control plane node reports that it is the leader: configuration cannot be changed"
+                .into(),
+        );
     }
     warnings.extend(liveness::outdated(&liveness.subscribers, state.format()));
     let clusters = state.clusters().map(|view| {

@@ -16,7 +16,7 @@ pub struct SampleRate {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, thiserror::Error)]
-#[error("{0} is no share; write a number from 0 (none) to 1 (all), such as 0.01")]
+#[error("{0} is not a valid sampling rate; write a number from 0 (none) to 1 (all), such as 0.01")]
 pub struct InvalidSampleRate(f64);
 
 impl SampleRate {

@@ -9,7 +9,7 @@ use crate::state::{Action, State};
 
 /// The warning of a command that finishes an upgrade as a side effect.
 pub const NO_DOWNGRADE_WARNING: &str =
-    "this finishes the upgrade: the release before cannot be started again";
+    "this finishes the upgrade: a downgrade to the previous release is no longer possible";
 
 /// The status of the upgrade, while the control plane stores formats up to `stored`.
 pub fn status(state: &State, stored: Format, members: Vec<MemberFormat>) -> Upgrade {
@@ -32,11 +32,12 @@ pub fn check_write(action: &Action, stored: Format) -> Result<(), Problem> {
         return Ok(());
     }
     let text = format!(
-        "the upgrade is not finished: this needs format {}, and the members store format {}",
+        "the upgrade is not finished: this needs format {}, and the control plane stores format {}",
         action.format().number(),
         stored.number()
     );
-    let hint = "run `rialto upgrade finish` once this release is to stay on every member";
+    let hint =
+        "run `rialto upgrade finish` once every control plane node is to stay on this release";
     Err(Problem::new(Code::NotSupported, text).with_hint(hint))
 }
 
@@ -50,8 +51,8 @@ pub fn check_finish<'a>(
         return Ok(());
     }
     let text = format!("the upgrade cannot be finished: {}", blockers.join(", "));
-    let hint = "run this release on every member; `rialto members remove NAME` takes out one that \
-                is lost";
+    let hint = "run this release on every control plane node; `rialto members remove NAME` \
+         removes a lost one";
     Err(Problem::new(Code::InUse, text).with_hint(hint))
 }
 
@@ -75,11 +76,11 @@ pub fn repair(
     let (reachable, unreachable): (Vec<_>, Vec<_>) =
         remaining.iter().partition(|it| it.reads.is_some());
     check_finish(reachable).map_err(|problem| Problem {
-        detail: format!("the release before could not read this, and {}", problem.detail),
+        detail: format!("the previous release could not read this, and {}", problem.detail),
         ..problem
     })?;
     let unreachable = unreachable.iter().map(|member| {
-        format!("{} does not answer: start it with this release only, or remove it", member.id)
+        format!("{} is unreachable: start it only with this release, or remove it", member.id)
     });
     Ok(Repair {
         first: Some(Action::FinishUpgrade { format: Format::CURRENT }),
@@ -90,12 +91,14 @@ pub fn repair(
 /// Warns about a node that was unreachable during a repair, and has since skipped that command.
 fn left_behind(member: &MemberFormat) -> Option<String> {
     let what = member.reads.and(blocker(member))?;
-    Some(format!("{what} and has missed changes: remove it, and let it join with an empty folder"))
+    Some(format!(
+        "{what} and has missed changes: remove it, and join it again with an empty data directory"
+    ))
 }
 
 fn blocker(MemberFormat { id, reads }: &MemberFormat) -> Option<String> {
     match reads {
-        None => Some(format!("{id} does not answer")),
+        None => Some(format!("{id} is unreachable")),
         Some(reads) => (*reads < Format::CURRENT).then(|| format!("{id} runs an earlier release")),
     }
 }

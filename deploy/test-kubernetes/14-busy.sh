@@ -75,7 +75,7 @@ X
 
 busy() { call "$EAST" client busy.shop.svc.clusterset.local; }
 is_unlimited() { for _ in 1 2 3 4; do expect served busy; done; }
-usage_known() { [[ $(checked) == *"nobody says how busy"* ]] || echo known; }
+usage_known() { [[ $(checked) == *"load is not reported"* ]] || echo known; }
 
 busy_service | k "$WEST" apply -f - >/dev/null
 until_has served busy
@@ -91,7 +91,7 @@ r apply --wait -f "$work/busy.yaml" >/dev/null
 
 has_metrics() { k "$WEST" get apiservice v1beta1.metrics.k8s.io >/dev/null 2>&1; }
 if ! has_metrics; then
-  until_has "nobody says how busy" checked
+  until_has "load is not reported" checked
   is_unlimited
   step "without metrics-server a limit for busy pods does not hold, and check says so"
 fi

@@ -52,7 +52,7 @@ expect "\`shop/hello\` is allowed by rule 0 of AccessPolicy \`shop/hello-buyers\
 step "the allowed service account passes"
 
 expect "refused" refused thief
-expect "no ALLOW rule of \`shop/hello\` fits this caller" \
+expect "no ALLOW rule of \`shop/hello\` matches this caller" \
   r explain --from shop/thief@east --to shop/hello
 step "another one is refused, and explain says why"
 expect "refused" refused node
@@ -77,7 +77,7 @@ r delete accesspolicy shop/hello-buyers --wait >/dev/null 2>&1
 until_has "hello from west" from thief
 
 # All of that holds only where the platform keeps source addresses: check proves it by a probe.
-until_has "gateways see the pods' own ones" r describe cluster east
+until_has "gateways see the pods' own addresses" r describe cluster east
 until_has "source addresses, ServiceImports: in order" r check
 box=$(basename "$(dirname "$EAST")")
 if [ -e "/run/netns/$box" ]; then
@@ -85,6 +85,6 @@ if [ -e "/run/netns/$box" ]; then
   node_nft 'add table ip translating; add chain ip translating out { type nat hook postrouting priority 50; }; add rule ip translating out tcp dport 9903 masquerade'
   until_has "east  source addresses: a gateway saw" checked
   node_nft delete table ip translating
-  until_has "gateways see the pods' own ones" r describe cluster east
+  until_has "gateways see the pods' own addresses" r describe cluster east
   step "check sees whether source addresses are kept, and whether they are not"
 fi

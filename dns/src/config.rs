@@ -68,17 +68,19 @@ pub struct Config {
 /// Why a configuration cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("`id` is not set; name this DNS proxy there, or by `--id`")]
+    #[error("`id` is not set; set it in the configuration or with `--id`")]
     NoId,
     #[error(transparent)]
     NoAgent(#[from] NoAgent),
     #[error("`listen` is empty; give an address, such as `127.0.0.1:53`")]
     NoListener,
-    #[error("`clients` is empty, so nobody would be answered; give a range, such as `10.0.0.0/8`")]
+    #[error(
+        "`clients` is empty, so every query would be refused; give a range, such as `10.0.0.0/8`"
+    )]
     NoClients,
     #[error(
-        "`clients` has `{0}`, which makes this an open resolver that strangers use against others; \
-         give the ranges of your workloads"
+        "`clients` has `{0}`, which makes this an open resolver that anyone can abuse; give the \
+         ranges of your workloads"
     )]
     Open(IpNet),
     #[error(

@@ -128,7 +128,7 @@ fn start_tasks(
     });
     tasks.spawn(async move {
         monitor.watch().await;
-        "the look at the machine"
+        "the host monitor"
     });
     tasks
 }
@@ -229,8 +229,8 @@ async fn run_subscriptions(
     control.bridges.get_or_init(|| bridges);
     match tasks.join_next().await {
         Some(Ok(component)) => anyhow::bail!("{component} ended"),
-        Some(Err(error)) => Err(error).context("a part of the DNS proxy panicked"),
-        None => anyhow::bail!("nothing runs"),
+        Some(Err(error)) => Err(error).context("a task of the DNS proxy panicked"),
+        None => anyhow::bail!("no task is running"),
     }
 }
 
@@ -250,7 +250,7 @@ async fn bind(addresses: &[SocketAddr]) -> anyhow::Result<Vec<DnsListener>> {
 
 async fn bind_tls(config: &Config) -> anyhow::Result<Vec<TcpListener>> {
     if let Some(files) = &config.tls {
-        files.read().context("`tls` names no certificate that can be used")?;
+        files.read().context("the certificate in `tls` cannot be used")?;
     }
     let mut listeners = Vec::with_capacity(config.listen_tls.len());
     for address in &config.listen_tls {
@@ -283,7 +283,7 @@ impl ConfigHandler for DnsProxyState {
     }
 
     async fn explain(&self, _: ExplainRequest) -> Result<Explanation, Problem> {
-        Err(Problem::new(Code::NotSupported, "a DNS proxy chooses nothing; ask a gateway"))
+        Err(Problem::new(Code::NotSupported, "a DNS proxy does not route calls; ask a gateway"))
     }
 
     fn findings(&self) -> Option<watch::Receiver<Vec<Finding>>> {
@@ -299,7 +299,7 @@ impl Admin for DnsProxyState {
         }
         let current = self.zone.current();
         if current.snapshot.is_none() {
-            pending.push("a first snapshot from the bridge".into());
+            pending.push("a first snapshot from the control plane".into());
         }
         if current.table.is_none() {
             pending.push("a first local table from the agent".into());

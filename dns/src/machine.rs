@@ -129,7 +129,7 @@ fn findings(id: &InstanceId, status: &HostStatus) -> Vec<Finding> {
              the proxy itself",
             resolvers::SYSTEM_FILE
         );
-        let fix = "name the network's resolvers in the proxy's setting `upstreams`";
+        let fix = "list the network's resolvers under `upstreams` in the proxy's configuration";
         findings.push(Finding::new("other names", FindingLevel::Failed, text).with_fix(fix));
     }
     if !status.unreachable.is_empty() {
@@ -138,15 +138,15 @@ fn findings(id: &InstanceId, status: &HostStatus) -> Vec<Finding> {
             "DNS proxy {id} gets no answer from {}: names that are not federated do not resolve",
             unreachable.join(", ")
         );
-        let fix = "let the proxy reach them by UDP and TCP, or name others in its setting \
-                   `upstreams`";
+        let fix = "let the proxy reach them by UDP and TCP, or list others under `upstreams` in \
+             its configuration";
         findings.push(Finding::new("other names", FindingLevel::Failed, text).with_fix(fix));
     }
     if let Some(address) = status.unrouted_v4 {
         let range = Ipv4Net::new(address, RANGE_BITS_V4).expect("fewer than 32 bits").trunc();
         let text = format!(
-            "virtual IPs are not routed to this machine, that of DNS proxy {id}: no call from here \
-             to another cluster arrives"
+            "virtual IPs are not routed to this machine (DNS proxy {id}): calls from here to \
+             other clusters fail"
         );
         let fix = format!("`ip route replace local {range} dev lo`, with the `vipRange`");
         findings.push(Finding::new("IPv4 route", FindingLevel::Warning, text).with_fix(fix));
@@ -154,8 +154,8 @@ fn findings(id: &InstanceId, status: &HostStatus) -> Vec<Finding> {
     if let Some(Unrouted { address, host_has_ipv6: true }) = status.unrouted {
         let range = Ipv6Net::new(address, RANGE_BITS).expect("fewer than 128 bits").trunc();
         let text = format!(
-            "virtual IPs of IPv6 are not routed to the gateway of DNS proxy {id}, which \
-             therefore answers with IPv4 addresses only"
+            "IPv6 virtual IPs are not routed to the gateway of DNS proxy {id}, which therefore \
+             answers with IPv4 addresses only"
         );
         let fix = format!("`ip -6 route replace local {range} dev lo`, with the `vipRange6`");
         findings.push(Finding::new("IPv6 route", FindingLevel::Warning, text).with_fix(fix));

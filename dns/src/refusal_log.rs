@@ -16,7 +16,8 @@ impl RefusalLog {
         if self.is_due(Instant::now()) {
             tracing::warn!(
                 %source,
-                "a client was refused; if it is a workload, add its range to the setting `clients`"
+                "a client was refused; if it is a workload, add its range to `clients` in the \
+                 configuration"
             );
         }
     }

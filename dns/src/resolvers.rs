@@ -53,7 +53,7 @@ impl ResolverDiscovery {
             && let Err(error) = std::fs::write(&self.cache_file, write(&found))
         {
             let path = self.cache_file.display();
-            tracing::debug!(%path, %error, "the machine's resolvers could not be kept");
+            tracing::debug!(%path, %error, "the machine's resolvers could not be saved");
         }
         found
     }

@@ -37,7 +37,7 @@ impl ResolvesServerCert for DotCertificate {
             Self::Files(files) => match files.read() {
                 Ok(key) => Some(Arc::new(key)),
                 Err(error) => {
-                    tracing::warn!(error = %Chain(&error), "a client by TLS was not served");
+                    tracing::warn!(error = %Chain(&error), "cannot serve a DNS over TLS client");
                     None
                 }
             },

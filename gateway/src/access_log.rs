@@ -168,7 +168,7 @@ fn write_lines(mut output: Box<dyn Write + Send>, lines: &Receiver<Vec<u8>>) {
         let mut is_broken = false;
         while let Err(error) = output.write_all(&lines).and_then(|()| output.flush()) {
             if !std::mem::replace(&mut is_broken, true) {
-                tracing::warn!(error = %Chain(&error), "the access log cannot be written for now");
+                tracing::warn!(error = %Chain(&error), "cannot write the access log; retrying");
             }
             thread::sleep(limits::ACCESS_LOG_RETRY);
         }

@@ -127,7 +127,7 @@ impl CallAbort {
                 Rejection::new(Code::FaultOnDemand, "fault", "a fault was injected")
             }
             Self::CallerClosed => {
-                Rejection::new(Code::RequestMalformed, "client_gone", "the caller has left")
+                Rejection::new(Code::RequestMalformed, "client_gone", "the caller disconnected")
             }
         }
     }

@@ -130,7 +130,7 @@ pub enum AccessLogTarget {
 /// Why a configuration cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("`id` is not set; name this gateway there, or by `--id`")]
+    #[error("`id` is not set; set it in the configuration, or pass `--id`")]
     NoId,
     #[error(transparent)]
     NoAgent(#[from] NoAgent),
@@ -143,8 +143,8 @@ pub enum Error {
     #[error("tunnel.sendWindowBytes is {0}; it must be at least 65,536")]
     SendWindow(u64),
     #[error(
-        "memoryBudgetBytes is {0}; it must be at least {MEMORY_BUDGET_BYTES_MIN} (16 MiB), or left \
-         out for a quarter of the container's memory limit"
+        "memoryBudgetBytes is {0}; it must be at least {MEMORY_BUDGET_BYTES_MIN} (16 MiB), or \
+         omitted to use a quarter of the container's memory limit"
     )]
     MemoryBudget(usize),
     #[error("{0} needs a collector; set `otlp.endpoint` to its address")]
@@ -155,8 +155,9 @@ pub enum Error {
     )]
     Advertise(SocketAddr),
     #[error(
-        "tunnel.advertiseTcp is `{0}`, which other clusters cannot dial; set it to the address and \
-         port by which they reach this gateway over TCP, or leave it out if those are as over UDP"
+        "tunnel.advertiseTcp is `{0}`, which other clusters cannot dial; set it to the address \
+         and port at which they reach this gateway over TCP, or omit it if these are the same as \
+         for UDP"
     )]
     AdvertiseTcp(SocketAddr),
 }

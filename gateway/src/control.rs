@@ -180,7 +180,7 @@ impl Gateway {
         match failed {
             None => Ok(()),
             Some(Ok(component)) => anyhow::bail!("{component} ended"),
-            Some(Err(error)) => Err(error).context("a part of the gateway panicked"),
+            Some(Err(error)) => Err(error).context("a task of the gateway panicked"),
         }
     }
 }
@@ -292,28 +292,28 @@ impl GatewayControl {
         let control = Arc::clone(self);
         tasks.spawn(async move {
             if let Err(error) = admin::serve(admin, control).await {
-                tracing::error!(%error, "the admin endpoints ended");
+                tracing::error!(%error, "the admin server failed");
             }
             "the admin listener"
         });
         let watching = Arc::clone(self);
         tasks.spawn(async move {
             watching.watch_identity().await;
-            "the watch on the identity"
+            "the identity watcher"
         });
         let counting = Arc::clone(self);
         tasks.spawn(async move {
             counting.report_traffic().await;
-            "the report of traffic"
+            "the traffic reporter"
         });
         tasks.spawn(async move {
             crate::memory::trim_periodically().await;
-            "the task that returns free memory"
+            "the memory trimmer"
         });
         let sharing = Arc::clone(self);
         tasks.spawn(async move {
             sharing.quotas.run().await;
-            "the shares of the federation's limits"
+            "the global rate limit task"
         });
     }
 
@@ -322,10 +322,10 @@ impl GatewayControl {
         if time_max.is_zero() {
             return;
         }
-        tracing::info!("gateway listens until its connections go to other gateways");
+        tracing::info!("gateway keeps listening until new connections go to other gateways");
         let waiting = handover::wait(self.routing.subscribe(), &self.metrics.arrivals);
         if timeout(time_max, waiting).await.is_err() {
-            tracing::warn!("connections still come here after `handoverTimeMax`; stopping anyway");
+            tracing::warn!("connections still arrive after `handoverTimeMax`; stopping anyway");
         }
     }
 
@@ -388,7 +388,8 @@ impl GatewayControl {
 
 fn insert(bundle: &mut TrustBundle, domain: &TrustDomain, der: &[u8]) {
     if let Err(error) = bundle.insert(domain, der) {
-        tracing::warn!(%domain, error = %Chain(&error), "an anchor of the snapshot cannot be used");
+        tracing::warn!(%domain, error = %Chain(&error), "a trust anchor in the snapshot is \
+             invalid");
     }
 }
 
@@ -407,9 +408,10 @@ fn read_anchors(
     let mut anchors = Vec::new();
     for entry in snapshot.clusters.values().filter(|entry| entry.trust_domain != *local_domain) {
         for anchor in &entry.anchors {
-            let der = base64::engine::general_purpose::STANDARD
-                .decode(anchor)
-                .map_err(|error| format!("an anchor of cluster `{}`: {error}", entry.name))?;
+            let der =
+                base64::engine::general_purpose::STANDARD.decode(anchor).map_err(|error| {
+                    format!("invalid trust anchor of cluster `{}`: {error}", entry.name)
+                })?;
             anchors.push((entry.trust_domain.clone(), der));
         }
     }
@@ -420,7 +422,7 @@ impl Admin for GatewayControl {
     fn pending(&self) -> Vec<String> {
         let mut pending = Vec::new();
         if self.snapshot_state.borrow().revision.is_none() {
-            pending.push("a first snapshot from the bridge".into());
+            pending.push("a first snapshot from the control plane".into());
         }
         if !*self.has_table.borrow() {
             pending.push("a first local table from the agent".into());

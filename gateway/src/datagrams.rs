@@ -37,7 +37,7 @@ pub(crate) struct UdpPeer {
 
 impl fmt::Debug for UdpBatcher {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Batches").finish_non_exhaustive()
+        f.debug_struct("UdpBatcher").finish_non_exhaustive()
     }
 }
 
@@ -162,7 +162,7 @@ pub(crate) fn open(family: IpAddr) -> io::Result<Socket> {
     socket.set_nonblocking(true)?;
     // Without GRO, datagrams arrive one at a time.
     if let Err(error) = setsockopt(&socket, sockopt::UdpGroSegment, &true) {
-        tracing::debug!(%error, "the kernel does not join datagrams");
+        tracing::debug!(%error, "the kernel does not support UDP GRO");
     }
     match family {
         IpAddr::V4(_) => setsockopt(&socket, sockopt::Ipv4PacketInfo, &true)?,

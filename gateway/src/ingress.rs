@@ -97,7 +97,7 @@ impl HostAddress {
 
 impl fmt::Debug for IngressListeners {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Listeners").field("open", &self.open).finish_non_exhaustive()
+        f.debug_struct("IngressListeners").field("open", &self.open).finish_non_exhaustive()
     }
 }
 
@@ -301,21 +301,22 @@ fn findings(failed: &BTreeMap<ListenAddress, String>) -> Vec<Finding> {
     let address = listen_address.address;
     let others = match failed.len() - 1 {
         0 => String::new(),
-        count => format!(", nor {count} others"),
+        count => format!(" (and on {count} other addresses)"),
     };
     let text = format!(
-        "calls from here to {listen_address} reach no service of another cluster{others}: the gateway \
-         cannot listen there: {error}"
+        "calls to {listen_address} cannot reach other clusters: the gateway cannot listen \
+         there{others}: {error}"
     );
     let port = address.port();
     let fix = if error.starts_with(&io::Error::from_raw_os_error(Errno::EACCES as i32).to_string())
     {
-        "let the gateway take low ports: run it as root or with CAP_NET_BIND_SERVICE".to_owned()
+        "let the gateway bind privileged ports: run it as root or with CAP_NET_BIND_SERVICE"
+            .to_owned()
     } else {
         let of = if listen_address.transport == Transport::Udp { 'u' } else { 't' };
         format!(
-            "`ss -l{of}np 'sport = :{port}'` shows who has the port on every address; let it \
-             listen on its own one"
+            "`ss -l{of}np 'sport = :{port}'` shows the process that has bound the port on all \
+             addresses; configure it to listen on a specific address"
         )
     };
     vec![Finding::new("listeners", FindingLevel::Failed, text).with_fix(fix)]
@@ -364,7 +365,8 @@ async fn accept(handlers: ListenerHandlers, socket: Rc<TcpListener>, target: Lis
         match socket.accept().await {
             Ok((stream, source)) => handlers.accept(stream, source, &target),
             Err(error) => {
-                tracing::warn!(%error, "cannot accept a connection; are file descriptors left?");
+                tracing::warn!(%error, "cannot accept a connection; check the file descriptor \
+                     limit");
                 // Back off: an immediate retry would hit the same resource limit.
                 tokio::time::sleep(limits::ACCEPT_BACKOFF).await;
             }

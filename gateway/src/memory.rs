@@ -69,8 +69,8 @@ impl Collector for MemoryBudget {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let MemoryUsage { limit, used } = self.usage();
         let gauges = [
-            ("memory_budget_bytes", "what the buffers of all flows may hold", limit),
-            ("memory_budget_used_bytes", "buffered, or granted to senders as credit", used),
+            ("memory_budget_bytes", "memory budget for the buffers of all flows", limit),
+            ("memory_budget_used_bytes", "bytes buffered, or granted to senders as credit", used),
         ];
         for (name, help, bytes) in gauges {
             let metric = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;

@@ -155,29 +155,37 @@ impl Metrics {
 
     pub fn register(&self, identity: &Identity, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("rialto_gateway");
-        registry.register("flows", "flows and requests that ended", self.flows.clone());
-        registry.register("refusals", "flows not served, by reason", self.refusals.clone());
-        registry.register("retries", "further attempts, by cause", self.retries.clone());
+        registry.register("flows", "completed flows and requests", self.flows.clone());
+        registry.register("refusals", "refused flows, by reason", self.refusals.clone());
+        registry.register("retries", "retry attempts, by reason", self.retries.clone());
         let mirrored = self.mirrored.clone();
-        registry.register("mirrored", "copies of requests, by what became of them", mirrored);
-        registry.register("relayed_bytes", "payload passed on", self.bytes.clone());
-        registry.register("open_flows", "flows open", self.open_flows.clone());
-        let help = "bytes that a limit held back, or dropped as datagrams";
+        registry.register("mirrored", "mirrored requests, by outcome", mirrored);
+        registry.register("relayed_bytes", "payload bytes relayed", self.bytes.clone());
+        registry.register("open_flows", "currently open flows", self.open_flows.clone());
+        let help = "bytes delayed by a rate limit, or dropped by one as datagrams";
         registry.register("throttled_bytes", help, self.throttled_bytes.clone());
         let help = "connections carried as TCP although a route or policy needs their requests";
         registry.register("uninspected_connections", help, self.uninspected_connections.clone());
         let help = "idle UDP flows closed to make room for new ones";
         registry.register("udp_evictions", help, self.udp_evictions.clone());
-        registry.register("ejections", "endpoints ejected", self.ejections.clone());
+        registry.register(
+            "ejections",
+            "endpoints ejected by outlier detection",
+            self.ejections.clone(),
+        );
         let failures = self.listener_failures.clone();
         registry.register("listener_failures", "listeners that could not be opened", failures);
         registry.register("panics", "tasks that panicked", self.panics.clone());
         let index = self.snapshot_index.clone();
-        registry.register("snapshot_index", "index of the revision in service", index);
+        registry.register("snapshot_index", "index of the current snapshot's revision", index);
         self.exported.register(registry);
         registry.register_collector(Box::new(IdentityMetrics(identity.clone())));
         let events = self.peer_events.clone();
-        registry.register("peer_events", "connections that came, went or failed", events);
+        registry.register(
+            "peer_events",
+            "tunnel connections established, closed or failed",
+            events,
+        );
         registry.register_collector(Box::new(Arc::clone(&self.workers)));
         registry.register_collector(Box::new(Arc::clone(&self.stray_datagrams)));
         registry.register_collector(Box::new(self.memory.clone()));

@@ -165,7 +165,7 @@ impl Drop for FlowGuard {
 
 impl fmt::Debug for WorkerState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Shared").field("worker", &self.inner.index).finish_non_exhaustive()
+        f.debug_struct("WorkerState").field("worker", &self.inner.index).finish_non_exhaustive()
     }
 }
 

@@ -31,7 +31,7 @@ type RelayResult = Result<(), copy::TcpRelayError>;
 
 fn record(flow: &mut FlowInfo, relayed: RelayResult) {
     let Err(broken) = relayed else { return };
-    tracing::debug!(error = %Chain(&broken), "flow broke off");
+    tracing::debug!(error = %Chain(&broken), "flow ended with an error");
     match &broken {
         copy::TcpRelayError::Tunnel(error) if error.is_revocation() => {
             let rejection = revoked_by_peer();

@@ -45,7 +45,7 @@ fn is_current(shared: &WorkerState, attempt: &EndpointAttempt<'_>) -> bool {
 fn finish_attempt(ended: RelayEnd, state: &mut UdpFlowState) -> Result<(), AttemptError> {
     let RelayEnd::Service(broken) = ended else { return Ok(()) };
     if let Some(broken) = broken {
-        tracing::debug!(error = %Chain(&broken), "datagrams go elsewhere");
+        tracing::debug!(error = %Chain(&broken), "UDP flow lost its target");
     }
     if state.replay.is_empty() {
         return Ok(());

@@ -193,7 +193,7 @@ impl Worker {
             }
             HealthNotice::EndpointReturned { address, .. } => {
                 self.inner.summary_due.notify_one();
-                tracing::debug!(%address, "endpoint may serve again");
+                tracing::debug!(%address, "endpoint is no longer ejected");
             }
             // Every worker sees the same peer events, so only the first logs them.
             HealthNotice::PeerUp { .. }
@@ -331,7 +331,7 @@ impl WorkerInner {
         let known = tables.snapshot.clusters.values().find(|entry| entry.trust_domain == domain);
         match known {
             Some(entry) if entry.name == tables.local.cluster => {
-                Err(format!("`{id}` is a gateway of this very cluster"))
+                Err(format!("`{id}` is a gateway of the local cluster"))
             }
             // A removed gateway keeps its certificate, so expiry is the only way to lock it out.
             Some(entry)
@@ -339,10 +339,12 @@ impl WorkerInner {
                     && !entry.gateways.iter().any(|known| known.id == gateway) =>
             {
                 self.identity.count_refusal("expired");
-                Err(format!("the certificate of `{id}` expired, and the snapshot does not name it"))
+                Err(format!(
+                    "the certificate of `{id}` expired, and the gateway is not in the snapshot"
+                ))
             }
             Some(entry) => Ok(PeerId { cluster: entry.name.clone(), gateway }),
-            None => Err(format!("`{id}` is of a cluster that the snapshot does not name")),
+            None => Err(format!("`{id}` belongs to a cluster that is not in the snapshot")),
         }
     }
 }

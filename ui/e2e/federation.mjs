@@ -160,7 +160,7 @@ const checks = [
       const item = panel('Needs attention').getByText(/east and vms: no gateway of one/);
       await item.waitFor();
       await panel('Needs attention')
-        .getByText(/^What to do: let UDP or TCP pass/)
+        .getByText(/^What to do: allow UDP or TCP/)
         .waitFor();
       await page.goto(`${demo.address}/topology`);
       await page.getByRole('button', { name: /east → vms: no connection/ }).waitFor();

@@ -58,9 +58,9 @@ pub(super) async fn check(address: SocketAddr, service: &str) -> Result<Endpoint
             let header = response.metadata().get(load::HEADER);
             Ok(header.map(|header| load::usage(header.as_encoded_bytes())).unwrap_or_default())
         }
-        2 => Err(failed("says NOT_SERVING".into())),
-        3 => Err(failed("says SERVICE_UNKNOWN".into())),
-        _ => Err(failed("says UNKNOWN".into())),
+        2 => Err(failed("returned NOT_SERVING".into())),
+        3 => Err(failed("returned SERVICE_UNKNOWN".into())),
+        _ => Err(failed("returned UNKNOWN".into())),
     }
 }
 

@@ -26,10 +26,8 @@ pub(super) async fn run(probe: &ProbeKind, address: SocketAddr) -> Result<Endpoi
             let stream = TcpStream::connect(address).await.map_err(not_connected)?;
             match get(stream, address, path).await {
                 Some((200..400, usage)) => Ok(usage),
-                Some((status, _)) => {
-                    Err(format!("`GET {path}` at {address} was answered {status}"))
-                }
-                None => Err(format!("`GET {path}` at {address} got no answer in HTTP/1.1")),
+                Some((status, _)) => Err(format!("`GET {path}` at {address} returned {status}")),
+                None => Err(format!("`GET {path}` at {address} got no HTTP/1.1 response")),
             }
         }
     }

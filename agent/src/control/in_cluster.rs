@@ -91,11 +91,11 @@ impl InCluster {
     ) {
         tasks.spawn(async move {
             let why = election.hold().await;
-            tracing::error!(why, "this agent may not go on");
+            tracing::error!(why, "this agent must stop");
             "the Lease"
         });
         let keeping = self.identity_secret.clone().sync(dir.clone(), identity.clone());
-        tasks.spawn(keeping.map(|()| "the keeper of the identity"));
+        tasks.spawn(keeping.map(|()| "the identity Secret writer"));
     }
 
     /// Hands the identity and the Lease over to the next agent.
@@ -109,7 +109,7 @@ impl InCluster {
         match tokio::time::timeout(limits::KUBERNETES_LEAVE_TIME_MAX, leaving).await {
             Ok(Ok(())) => {}
             failed => {
-                tracing::warn!(?failed, "the next agent has to wait for the Lease to run out")
+                tracing::warn!(?failed, "the next agent has to wait for the Lease to expire")
             }
         }
     }
@@ -137,8 +137,8 @@ impl InCluster {
             findings,
         };
         let ports = tunnel_ports::run(self.api.clone(), self.namespace.clone());
-        tasks.spawn(ports.map(|()| "the keeper of the gateways' TCP ports"));
-        tasks.spawn(diagnostics.run().map(|()| "the examination of the cluster"));
+        tasks.spawn(ports.map(|()| "the gateway TCP port reconciler"));
+        tasks.spawn(diagnostics.run().map(|()| "the cluster diagnostics"));
     }
 
     /// In mode `Control`, subscribes to the snapshot and writes other clusters' exports into this
@@ -167,7 +167,7 @@ impl InCluster {
         tasks.spawn(writer.run().map(|()| "the writer of derived Services"));
         let meter =
             MetricsPoller { api: self.api.clone(), snapshot: updates.clone(), usage: measures };
-        tasks.spawn(meter.run().map(|()| "the look at how busy pods are"));
+        tasks.spawn(meter.run().map(|()| "the pod metrics poller"));
         let writer = mcs::McsController {
             api: self.api.clone(),
             owner: self.cluster_role.clone(),
@@ -201,6 +201,6 @@ pub(super) async fn acquire_identity(
     election.acquire(standby).await?;
     secret.restore(dir).await?;
     let enrolled = join(config, dir).await?;
-    secret.store(dir).await.context("the identity could not be kept in its Secret")?;
+    secret.store(dir).await.context("cannot store the identity in its Secret")?;
     Ok((enrolled, Some(election)))
 }

@@ -49,7 +49,7 @@ pub(super) async fn join(config: &Config, dir: &IdentityDir) -> anyhow::Result<E
     );
     let redeemed = enroll::redeem(&token, &config.id, "").await;
     let (enrolled, _) = redeemed.context("the join token was not redeemed")?;
-    dir.store_joined(&enrolled, &token).context("the new identity cannot be kept")?;
+    dir.store_joined(&enrolled, &token).context("cannot store the new identity")?;
     tracing::info!(id = %enrolled.svid.id(), "joined the federation");
     Ok(enrolled)
 }
@@ -89,7 +89,7 @@ impl Rejoin {
             }
             match self.redeem(&token).await {
                 Ok(false) => continue,
-                Ok(true) => tracing::info!(bridges = ?token.bridges, "joined again by a new token"),
+                Ok(true) => tracing::info!(bridges = ?token.bridges, "rejoined with a new token"),
                 Err(error) => {
                     let error = format!("{error:#}");
                     tracing::warn!(error, token = %token.name, "the join token is not used");
@@ -124,7 +124,7 @@ impl Rejoin {
             "{elsewhere}; this token is used up"
         );
         if let Err(error) = self.dir.store_joined(&enrolled, token) {
-            tracing::error!(error = %Chain(&error), "the new identity cannot be kept");
+            tracing::error!(error = %Chain(&error), "cannot store the new identity");
         }
         let addresses = enrolled.contacts.bridges.clone();
         enroll::install(&self.identity, enrolled);

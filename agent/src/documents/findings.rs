@@ -14,7 +14,7 @@ pub(super) fn collect(errors: &[String], failing: &BTreeMap<CheckTarget, String>
     if !errors.is_empty() {
         let text = format!("the last good one stays in service: {}", join_truncated(errors));
         let finding = Finding::new("registry", FindingLevel::Failed, text);
-        findings.push(finding.with_fix("correct it; the agent reads it again by itself"));
+        findings.push(finding.with_fix("correct it; the agent reloads it automatically"));
     }
     let mut services: BTreeMap<&ServiceName, Vec<String>> = BTreeMap::new();
     for (target, why) in failing {

@@ -75,17 +75,17 @@ pub enum Error {
     InvalidCa { path: PathBuf },
     #[error("the API server at {address} cannot be reached: {what}")]
     Unreachable { address: String, what: String },
-    #[error("the API server did not answer {path} in {within:?}")]
+    #[error("the API server did not respond to {path} in {within:?}")]
     Timeout { path: String, within: Duration },
     #[error("the API server refused {path}: {status} {message}")]
     Refused { path: String, status: u16, message: String, retry_after: Option<Duration> },
-    #[error("the API server's answer to {path} broke off: {what}")]
+    #[error("the API server's response to {path} broke off: {what}")]
     Broken { path: String, what: String },
-    #[error("the API server's answer to {path} is larger than an agent reads at once")]
+    #[error("the API server's response to {path} exceeds the agent's size limit")]
     TooLarge { path: String },
-    #[error("the API server's answer to {path} cannot be read")]
+    #[error("the API server's response to {path} cannot be read")]
     Unreadable { path: String, source: serde_json::Error },
-    #[error("{path} has more than {max} objects, which is more than an agent holds")]
+    #[error("{path} has more than {max} objects, which is the agent's limit")]
     TooMany { path: String, max: usize },
 }
 
@@ -306,7 +306,7 @@ impl KubeClient {
         match error {
             // `kube` reports an unrecognized object this way.
             kube::Error::Api(status) if status.code == 0 => {
-                Error::Broken { path, what: "it is of no known form".into() }
+                Error::Broken { path, what: "its format is unknown".into() }
             }
             kube::Error::Api(status) => {
                 let seconds = status.details.as_ref().map_or(0, |it| it.retry_after_seconds);

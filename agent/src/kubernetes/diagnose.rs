@@ -62,7 +62,7 @@ impl ClusterDiagnostics {
                 Ok(()) => reported = event::baseline(reported, &found),
                 Err(error) => {
                     let error = Chain(&error);
-                    tracing::debug!(%error, "an event was not written; it is tried again");
+                    tracing::debug!(%error, "cannot write an Event; retrying");
                 }
             }
             self.findings.send_if_modified(|current| {

@@ -41,7 +41,7 @@ impl IdentitySecret {
     pub async fn restore(&self, dir: &IdentityDir) -> anyhow::Result<()> {
         let unusable = || format!("the Secret for the identity, {}, cannot be used", self.path);
         let stored = self.load().await.with_context(unusable)?;
-        if dir.restore(&stored).context("the kept identity cannot be put into the folder")? {
+        if dir.restore(&stored).context("cannot write the stored identity to the directory")? {
             tracing::info!("the identity was restored from its Secret");
         }
         Ok(())

@@ -232,7 +232,7 @@ impl ConfigHandler for SnapshotForwarder {
     async fn apply_table(&self, _: Arc<LocalTable>) {}
 
     async fn explain(&self, _: ExplainRequest) -> Result<Explanation, Problem> {
-        Err(Problem::new(Code::NotSupported, "an agent does not choose; ask a gateway"))
+        Err(Problem::new(Code::NotSupported, "an agent does not route calls; ask a gateway"))
     }
 }
 

@@ -108,7 +108,7 @@ impl Election {
                 Ok(true) => return Ok(()),
                 Ok(false) => {
                     if !std::mem::replace(&mut is_logged, true) {
-                        tracing::info!(lease = self.path, "another agent is at work; waiting");
+                        tracing::info!(lease = self.path, "another agent holds the Lease; waiting");
                         standby();
                     }
                 }
@@ -117,7 +117,7 @@ impl Election {
                 }
                 Err(error) if error.is_conflict() => {}
                 Err(error) => {
-                    tracing::warn!(%error, "the Lease cannot be had yet");
+                    tracing::warn!(%error, "cannot acquire the Lease yet");
                     pause = limits::KUBERNETES_LEASE_RENEW;
                 }
             }
@@ -172,7 +172,7 @@ impl Election {
             "kind": "Lease",
             "metadata": {"name": self.name},
         });
-        tracing::info!(lease = self.path, "the Lease is gone; making another one");
+        tracing::info!(lease = self.path, "the Lease is gone; recreating it");
         self.api.send(Method::POST, &self.list_path, BodyKind::Object, &lease).await
     }
 

@@ -156,7 +156,7 @@ impl ReconcileOutcome {
     fn stopped(&self) -> Option<String> {
         match self {
             ReconcileOutcome::Written => None,
-            ReconcileOutcome::NoCrd => Some("the cluster has no kind ServiceImport".to_owned()),
+            ReconcileOutcome::NoCrd => Some("the cluster has no ServiceImport CRD".to_owned()),
             ReconcileOutcome::Foreign(ForeignImport { manager, namespace, name, .. }) => {
                 Some(format!("`{manager}` makes ServiceImports here, such as {namespace}/{name}"))
             }
@@ -184,11 +184,12 @@ async fn report_outcome(
             tracing::error!("{message}");
             if let Err(error) = reconcile::emit_event(api, foreign, &message).await {
                 let text = Chain(&error).to_string();
-                tracing::warn!(error = text, "no Event tells of the other controller");
+                tracing::warn!(error = text, "cannot write an Event about the other controller");
             }
         }
         ReconcileOutcome::NoCrd => tracing::warn!(
-            "the cluster has no ServiceImport, so that none is written; apply the chart's crds/"
+            "the cluster has no ServiceImport CRD, so the agent writes none; apply the chart's \
+             crds/"
         ),
         ReconcileOutcome::Written if reported.is_some() => {
             tracing::info!("ServiceImports are written again")

@@ -110,10 +110,7 @@ impl MetricsPoller {
             let failed = polls.iter().find_map(|(_, usage)| usage.as_ref().err());
             let failed = failed.map(|error| Chain(error).to_string());
             if let Some(error) = failed.as_ref().filter(|_| last_error != failed) {
-                tracing::warn!(
-                    error,
-                    "how busy pods are cannot be known; is metrics-server there?"
-                );
+                tracing::warn!(error, "cannot get pod metrics; is metrics-server installed?");
             }
             last_error = failed;
             let known =

@@ -217,7 +217,7 @@ impl AccessPolicySpec {
         check_count("spec.targetRefs", self.target_refs.len(), 1, limits::POLICY_TARGETS_MAX)?;
         check_count("spec.rules", self.rules.len(), 0, limits::POLICY_RULES_MAX)?;
         if self.action == AccessAction::Deny && self.rules.is_empty() {
-            let reason = "a DENY policy without rules denies nobody; add a rule (`{}` fits all)";
+            let reason = "a DENY policy without rules denies nobody; add a rule (`{}` matches all)";
             return Err(("spec.rules".into(), reason.into()));
         }
         for (at, rule) in self.rules.iter().enumerate() {

@@ -49,7 +49,7 @@ impl RolloutPlan {
         let is_percent = |percent: &u8| (1..=100).contains(percent);
         let grows = self.steps.windows(2).all(|pair| pair[0] < pair[1]);
         if self.steps.is_empty() || !grows || !self.steps.iter().all(is_percent) {
-            let text = "expected growing percents of 1 to 100, such as 1,10,50,100";
+            let text = "expected increasing percentages from 1 to 100, such as 1,10,50,100";
             return Some(("steps", text.into()));
         }
         let bounds = limits::ROLLOUT_STEP_MIN..=limits::ROLLOUT_STEP_MAX;

@@ -437,8 +437,8 @@ impl TlsRouteSpec {
             let name = hostname.strip_prefix("*.").unwrap_or(hostname);
             if !is_hostname(name) {
                 let reason = format!(
-                    "`{hostname}` is not a name that a TLS client asks for: expected one as \
-                     `db.example.com` or `*.example.com`"
+                    "`{hostname}` is not a TLS server name: expected one such as `db.example.com` \
+                     or `*.example.com`"
                 );
                 return Err((format!("spec.hostnames[{at}]"), reason));
             }

@@ -213,7 +213,7 @@ impl fmt::Display for UnsupportedPort {
         let Self { name, port, protocol, reason } = self;
         let name = name.as_ref().map(|name| format!("{name} ")).unwrap_or_default();
         let protocol = protocol.as_str();
-        write!(f, "port {name}{port}/{protocol} leads nowhere from other clusters: {reason}")
+        write!(f, "port {name}{port}/{protocol} is unreachable from other clusters: {reason}")
     }
 }
 

@@ -15,7 +15,9 @@ pub fn decode(bytes: Vec<u8>) -> Result<String, String> {
     let (pairs, rest) = bytes[2..].as_chunks::<2>();
     let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
     let text = text.ok().filter(|_| rest.is_empty());
-    text.ok_or_else(|| "it begins as UTF-16 and is none; save it as UTF-8".into())
+    text.ok_or_else(|| {
+        "it has a UTF-16 byte order mark but is not valid UTF-16; save it as UTF-8".into()
+    })
 }
 
 fn decode_utf8(bytes: Vec<u8>) -> Result<String, String> {

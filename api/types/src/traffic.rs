@@ -43,7 +43,7 @@ pub struct TrafficReport {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub entries: Vec<TrafficRecord>,
     /// The aggregate of everything that exceeded the entry limit.
-    #[serde(default, skip_serializing_if = "Counts::is_empty")]
+    #[serde(default, skip_serializing_if = "TrafficCounts::is_empty")]
     pub other: TrafficCounts,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub links: Vec<LinkReport>,
@@ -150,13 +150,13 @@ pub struct LinkReport {
 /// Why a traffic report is rejected.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("a report of traffic cannot be read")]
+    #[error("cannot parse the traffic report")]
     Unreadable(#[source] serde_json::Error),
-    #[error("a report of traffic has {count} {what}: expected at most {max}")]
+    #[error("the traffic report has {count} {what}: expected at most {max}")]
     TooMany { what: &'static str, count: usize, max: usize },
-    #[error("a report of traffic spans {span_ms} ms: expected 1 to {} ms", span_max_ms())]
+    #[error("the traffic report spans {span_ms} ms: expected 1 to {} ms", span_max_ms())]
     Span { span_ms: u64 },
-    #[error("a report of traffic has more errors and refusals than requests: {what}")]
+    #[error("the traffic report has more errors and refusals than requests: {what}")]
     Inconsistent { what: String },
 }
 

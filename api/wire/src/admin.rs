@@ -120,13 +120,14 @@ pub struct IdentityMetrics(pub Identity);
 
 impl Collector for IdentityMetrics {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), std::fmt::Error> {
-        let help = "Peers refused by what their connection proved, by reason";
+        let help = "Peers refused during authentication, by reason";
         let mut metric =
             encoder.encode_descriptor("peers_refused", help, None, MetricType::Counter)?;
         for (reason, count) in self.0.refusals() {
             ConstCounter::new(count).encode(metric.encode_family(&[("reason", reason)])?)?;
         }
-        let help = "Seconds until the own certificate ends; below 0 it is believed for a grace";
+        let help =
+            "Seconds until this component's certificate expires; negative during the grace period";
         let name = "certificate_seconds_left";
         let (end, now) = (self.0.svid().not_after().unix_ms, identity::now().unix_ms);
         let left = (i128::from(end) - i128::from(now)) / 1_000;

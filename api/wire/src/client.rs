@@ -40,11 +40,13 @@ pub enum Error {
     /// The server returned an error.
     #[error("{}: {}", .0.code, .0.detail)]
     Refused(Box<Problem>),
-    #[error("cannot reach the bridge at `{server}`; is it running, and is `--server` right?")]
+    #[error(
+        "cannot reach the control plane at `{server}`; is it running, and is `--server` right?"
+    )]
     Unreachable { server: String, source: ConnectError },
-    #[error("the bridge at `{server}` did not answer within {} s", .after.as_secs())]
+    #[error("the control plane at `{server}` did not respond within {} s", .after.as_secs())]
     Timeout { server: String, after: Duration },
-    #[error("`{server}` answered {status} with something that is not Rialto's API")]
+    #[error("`{server}` returned {status} with something that is not Rialto's API")]
     UnexpectedResponse { server: String, status: StatusCode },
 }
 

@@ -80,7 +80,7 @@ impl ControlPlaneNodes {
         let mut client = ControlClient::new(self.channel());
         let told = timeout(limits::LEAVE_TIMEOUT, client.leave(LeaveRequest {})).await;
         if !matches!(told, Ok(Ok(_))) {
-            tracing::debug!(?told, "the control plane was not told that this part ends");
+            tracing::debug!(?told, "could not notify the control plane of the shutdown");
         }
     }
 
@@ -94,10 +94,10 @@ impl ControlPlaneNodes {
         let start = rand::random_range(0..addresses.len());
         current.channel = channel(&self.shared.identity, &current.contacts, start);
         match self.shared.dir.store_contacts(&current.contacts) {
-            Ok(()) => tracing::info!(?addresses, "the control plane has other members"),
+            Ok(()) => tracing::info!(?addresses, "the control plane's nodes have changed"),
             Err(error) => {
                 let error = Chain(&error);
-                tracing::warn!(%error, "the members' addresses could not be kept");
+                tracing::warn!(%error, "cannot persist the control plane's addresses");
             }
         }
     }

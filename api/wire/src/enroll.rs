@@ -45,19 +45,21 @@ pub use renewal::{install, keep_renewed};
 pub enum Error {
     #[error("the certificate request was refused{}", advice(.0))]
     Refused(#[source] Box<Problem>),
-    #[error("no new key could be made")]
+    #[error("cannot generate a key")]
     Key(#[source] key::Error),
-    #[error("the certificate that came is not one for our key")]
+    #[error("the issued certificate does not match the key")]
     Svid(#[source] svid::Error),
-    #[error("an anchor that came is not valid")]
+    #[error("a received trust anchor is not valid")]
     Anchor(#[source] bundle::Error),
-    #[error("`{0}` is not an identity that we may have")]
+    #[error("`{0}` is not an identity that this component may have")]
     WrongIdentity(String),
-    #[error("the folder of the identity cannot be used; is it ours, and the disk not full?")]
+    #[error("cannot use the identity directory; check its owner and the free disk space")]
     Dir(#[source] file::Error),
-    #[error("`{0}` is damaged; remove the folder and join again")]
+    #[error("`{0}` is damaged; remove the directory and join again")]
     Damaged(PathBuf),
-    #[error("the agent's `anchor` is {0:?}; expected the 64 hex digits of its cluster's anchor")]
+    #[error(
+        "the agent's `anchor` is {0:?}; expected the 64 hex digits of its cluster's CA fingerprint"
+    )]
     Pin(String),
     #[error(
         "the new certificate is valid from {} to {}, and this machine's clock says {now}",
@@ -272,7 +274,7 @@ pub async fn redeem(
     address: &str,
 ) -> Result<(Enrolled, Option<MemberSecrets>), Error> {
     let malformed = || {
-        Error::Refused(Box::new(Problem::new(Code::TokenMalformed, "its fingerprint is not one")))
+        Error::Refused(Box::new(Problem::new(Code::TokenMalformed, "its fingerprint is not valid")))
     };
     let fingerprint: Fingerprint = token.fingerprint.parse().map_err(|_| malformed())?;
     let member = ExpectedPeer::Component { domain: bridge_trust_domain(), role: Role::Member };

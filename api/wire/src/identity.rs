@@ -214,13 +214,18 @@ impl Identity {
             return Some(Finding::new("certificate", FindingLevel::Warning, text).with_fix(fix));
         }
         let (level, text) = if now <= end {
-            let text =
-                format!("that of `{}` ends at {end}, and was to be renewed since {due}", svid.id());
+            let text = format!(
+                "the certificate of `{}` expires at {end}, and has been due for renewal since \
+                 {due}",
+                svid.id()
+            );
             (FindingLevel::Warning, text)
         } else {
             let last = end.plus(self.grace());
-            let text =
-                format!("that of `{}` ended at {end}; others believe it until {last}", svid.id());
+            let text = format!(
+                "the certificate of `{}` expired at {end}; peers trust it until {last}",
+                svid.id()
+            );
             (FindingLevel::Failed, text)
         };
         let fix = "can it reach the control plane? its log says why the renewal fails";

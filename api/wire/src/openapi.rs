@@ -208,7 +208,7 @@ impl OpenApiBuilder {
         }
         let problem = self.schema::<Problem>();
         let content = json!({ "application/problem+json": { "schema": problem } });
-        let refused = json!({ "description": "Refused, with the reason.", "content": content });
+        let refused = json!({ "description": "An error, as problem details.", "content": content });
         responses.insert("default".into(), refused);
         operation.insert("responses".into(), Value::Object(responses));
         let path = self.paths.entry(description.path).or_insert_with(|| json!({}));
@@ -259,7 +259,7 @@ impl OpenApiBuilder {
             "info": {
                 "title": "Rialto",
                 "version": "v1",
-                "description": "The federation's one API: what the command line and the page use.",
+                "description": "The federation's API, which the command line and the web UI use.",
                 "license": { "name": "Apache-2.0", "identifier": "Apache-2.0" },
             },
             "security": [{ "token": [] }, { "session": [] }],

@@ -63,7 +63,7 @@ struct ExportLabels {
 
 impl ExportMetrics {
     pub fn register(&self, registry: &mut Registry) {
-        let help = "spans and log records for the collector, by what became of them";
+        let help = "spans and log records exported to the collector, by result";
         registry.register("exported", help, Family::clone(&self.0));
     }
 
@@ -112,7 +112,7 @@ impl Exporter {
         let Self { end, mut task, .. } = self;
         end.cancel();
         if timeout(limits::OTLP_FLUSH_TIMEOUT, &mut task).await.is_err() {
-            tracing::warn!("the collector is away or slow; the last traces and logs are lost");
+            tracing::warn!("the collector is down or slow; the last traces and logs are lost");
             task.abort();
         }
     }

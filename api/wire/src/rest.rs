@@ -354,5 +354,5 @@ fn caller<C: ControlPlane>(control_plane: &C, request: &Request) -> Result<Princ
 fn unauthenticated() -> Problem {
     let detail = "the request has no valid `Authorization: Bearer` token and no session";
     Problem::new(Code::Unauthenticated, detail)
-        .with_hint("the bridge prints the administrator's token at its first start")
+        .with_hint("the control plane prints the administrator's token at its first start")
 }

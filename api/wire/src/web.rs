@@ -24,13 +24,12 @@ use crate::limits;
 /// Why a server's configuration is unusable.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("`{0}` is no host that a certificate could name")]
+    #[error("`{0}` is not a valid TLS server name")]
     Host(String, #[source] InvalidDnsNameError),
     #[error("`{}`, the `caFile`, has no certificates in PEM", .0.display())]
     Anchors(PathBuf, #[source] Option<rustls::pki_types::pem::Error>),
     #[error(
-        "this machine trusts nobody who could vouch for the server; install ca-certificates, or \
-         set `caFile`"
+        "this machine has no trusted CA certificates; install ca-certificates, or set `caFile`"
     )]
     NoAnchors,
     #[error(transparent)]
@@ -112,7 +111,7 @@ pub struct BaseUrl {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is no URL of a server; write `http://HOST:PORT`, or `https` for TLS")]
+#[error("`{0}` is not a server URL; write `http://HOST:PORT`, or `https` for TLS")]
 pub struct InvalidBaseUrl(String);
 
 impl TryFrom<String> for BaseUrl {
@@ -153,7 +152,7 @@ impl From<BaseUrl> for String {
 /// Why a request failed.
 #[derive(Debug, thiserror::Error)]
 pub enum FetchError {
-    #[error("it cannot be asked")]
+    #[error("its configuration is unusable")]
     Unusable(#[from] Error),
     #[error("`{}`, the `headersFile`, cannot be read", .0.display())]
     Headers(PathBuf, #[source] std::io::Error),
@@ -161,11 +160,11 @@ pub enum FetchError {
     Unreachable(#[source] std::io::Error),
     #[error("the exchange broke off")]
     Exchange(#[source] hyper::Error),
-    #[error("it did not answer within {} s", limits::WEB_REQUEST_TIMEOUT.as_secs())]
+    #[error("it did not respond within {} s", limits::WEB_REQUEST_TIMEOUT.as_secs())]
     Timeout,
-    #[error("it answered {0}")]
+    #[error("it returned {0}")]
     Status(StatusCode),
-    #[error("its answer is too long or broke off")]
+    #[error("its response is too long or broke off")]
     Body(#[source] Box<dyn std::error::Error + Send + Sync>),
 }
 

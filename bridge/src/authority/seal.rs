@@ -14,20 +14,24 @@ const VERSION: u8 = 1;
 /// A failure to load, store or use a sealing key.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("the file of the seal key cannot be used")]
+    #[error("the seal key file cannot be used")]
     File(#[source] file::Error),
-    #[error("`{path}` exists: a seal key is never replaced, its issuers would be lost")]
+    #[error(
+        "`{path}` exists: a seal key is never replaced, because the CA keys it protects would be \
+         lost"
+    )]
     Exists { path: PathBuf },
     #[error("`{path}` has {found} bytes; a seal key has {KEY_BYTES}: restore it from a backup")]
     Length { path: PathBuf, found: usize },
     #[error("this node does not have the sealing key `{id}`: remove it, and let it join again")]
     Missing { id: String },
-    #[error("the cipher refuses to seal")]
+    #[error("encryption failed")]
     Cipher,
     #[error("sealed with scheme {found}, this version of Rialto knows {VERSION}: upgrade it")]
     Version { found: u8 },
     #[error(
-        "the seal key does not open it: the key is another federation's, or the data is damaged"
+        "the seal key cannot decrypt it: the key belongs to another federation, or the data is \
+         damaged"
     )]
     Sealed,
 }

@@ -63,6 +63,6 @@ impl TokenSecret {
 
 impl std::fmt::Debug for TokenSecret {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Secret").finish_non_exhaustive()
+        f.debug_struct("TokenSecret").finish_non_exhaustive()
     }
 }

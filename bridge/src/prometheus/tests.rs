@@ -62,9 +62,9 @@ async fn who_asks_learns_why_there_are_no_earlier_figures() {
     };
     assert!(told(None).await.contains("`prometheus.url`"));
     let without_token = site(&format!("{server}/of/ours"), None);
-    assert!(told(Some(without_token)).await.contains("it answered 401"));
+    assert!(told(Some(without_token)).await.contains("it returned 401"));
     let foreign = site(&format!("{server}/other"), None);
-    assert!(told(Some(foreign)).await.contains("is not one of a Prometheus"));
+    assert!(told(Some(foreign)).await.contains("is not from a Prometheus"));
     let too_long = TrafficHistoryQuery { over: 1000 * HOUR, ..query.clone() };
     let problem = history(None, &too_long).await.expect_err("beyond the bound");
     assert_eq!(problem.expected.as_deref(), Some("5m to 744h"));

@@ -46,9 +46,9 @@ pub struct RaftDir {
 
 #[derive(Debug, thiserror::Error)]
 pub enum OpenDirError {
-    #[error("cannot prepare the data folder `{path}`; check that it is writable by this user")]
+    #[error("cannot prepare the data directory `{path}`; check that it is writable by this user")]
     Prepare { path: PathBuf, source: io::Error },
-    #[error("the data folder `{path}` is in use by another process; stop that one first")]
+    #[error("the data directory `{path}` is in use by another process; stop that one first")]
     InUse { path: PathBuf },
 }
 

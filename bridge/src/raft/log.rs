@@ -68,22 +68,22 @@ impl Default for Sizes {
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error(
-        "cannot {action} the raft log file `{path}`; the member stops rather than guess what \
-         is on disk"
+        "cannot {action} the raft log file `{path}`; the node stops because the state on disk is \
+         unknown"
     )]
     Io { action: &'static str, path: PathBuf, source: io::Error },
     #[error(
         "raft log file `{path}` is damaged at byte {offset}: {what}; acknowledged changes may be \
-         gone, so move this member's data folder away and join again as a new member"
+         lost, so move this node's data directory away and join again as a new member"
     )]
     Damaged { path: PathBuf, offset: u64, what: &'static str },
     #[error(
         "raft log file `{path}` has {actual} bytes where {expected} were written; move this \
-         member's data folder away and join again as a new member"
+         node's data directory away and join again as a new member"
     )]
     Truncated { path: PathBuf, actual: u64, expected: u64 },
     #[error(
-        "raft log file `{path}` is missing; restore it, or move this member's data folder away \
+        "raft log file `{path}` is missing; restore it, or move this node's data directory away \
          and join again as a new member"
     )]
     Missing { path: PathBuf },
@@ -93,8 +93,8 @@ pub enum Error {
     )]
     Newer { path: PathBuf, offset: u64 },
     #[error(
-        "the raft log in `{path}` knows of committed entry {commit} but ends at {last}; move this \
-         member's data folder away and join again as a new member"
+        "the raft log in `{path}` has commit index {commit} but ends at {last}; move this node's \
+         data directory away and join again as a new member"
     )]
     Short { path: PathBuf, commit: u64, last: u64 },
 }

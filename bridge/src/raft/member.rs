@@ -39,15 +39,15 @@ pub enum FatalError {
     #[error("{0}")]
     DataLost(String),
     #[error(
-        "member {0} was removed from the control plane; remove its data folder, and join again \
-         with a new token if it is still wanted"
+        "member {0} was removed from the control plane; remove its data directory, and join again \
+         with a new token if it is still needed"
     )]
     Removed(MemberId),
     #[error("the state of a snapshot at entry {index} cannot be restored; start a newer version")]
     Restore { index: u64, source: Box<dyn std::error::Error + Send + Sync> },
     #[error("the command at entry {index} cannot be applied")]
     Apply { index: u64, source: Box<dyn std::error::Error + Send + Sync> },
-    #[error("raft gave up: {0}")]
+    #[error("raft panicked: {0}")]
     Panic(String),
 }
 
@@ -58,28 +58,28 @@ pub enum RaftStartError {
     #[error("the last snapshot cannot be used")]
     Snapshot(#[from] snapshot::Error),
     #[error(
-        "the data folder belongs to member {found}, but this is member {expected}; point it at its \
-         own folder"
+        "the data directory belongs to member {found}, but this is member {expected}; point it at \
+         its own directory"
     )]
     OtherMember { found: u64, expected: MemberId },
     #[error(
-        "member {0} ran before, but its data folder is empty; its votes are lost with it, so join \
-         again as a new member"
+        "member {0} ran before, but its data directory is empty; its votes are lost with it, so \
+         join again as a new member"
     )]
     DataLost(MemberId),
     #[error(
-        "member {0} was removed from the control plane; remove its data folder, and join again \
-         with a new token if it is still wanted"
+        "member {0} was removed from the control plane; remove its data directory, and join again \
+         with a new token if it is still needed"
     )]
     Removed(MemberId),
     #[error(
-        "the data folder holds snapshots but no log; restore the log, or move the folder away and \
-         join again as a new member"
+        "the data directory holds snapshots but no log; restore the log, or move the directory \
+         away and join again as a new member"
     )]
     LogLost,
     #[error("the state of the last snapshot cannot be restored; start a newer version")]
     Restore { index: u64, source: Box<dyn std::error::Error + Send + Sync> },
-    #[error("raft refused its settings")]
+    #[error("raft rejected its configuration")]
     Raft(#[source] Box<dyn std::error::Error + Send + Sync>),
     #[error("cannot start the raft thread")]
     Thread(#[source] io::Error),
@@ -129,7 +129,7 @@ impl Replica {
             });
         }
         if let Some((path, offset)) = &recovered.torn {
-            tracing::warn!(path = %path.display(), offset, "cut a write that never ended");
+            tracing::warn!(path = %path.display(), offset, "truncated a torn write");
         }
         let info = restore_snapshot(disk.as_mut(), machine.as_mut(), &recovered)?;
         let applied = info.position.index;
@@ -512,7 +512,7 @@ fn handle_step_error(from: MemberId, error: StepError) -> Result<(), FatalError>
 impl std::fmt::Debug for Replica {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         formatter
-            .debug_struct("Member")
+            .debug_struct("Replica")
             .field("id", &self.id)
             .field("applied", &self.applied)
             .field("node", &self.node)

@@ -2,7 +2,8 @@
 //! `ReadyBatch` at a time.
 //!
 //! ```text
-//! step, tick, propose, read --> [ RaftNode ] --> take_output --> flush --> persisted --> apply --> applied
+//! step, tick, propose, read --> [ RaftNode ] --> take_output --> flush --> persisted --> apply -->
+//! applied
 //! ```
 //!
 //! This is the only file that calls `RawNode`. It validates any input that would make raft panic.
@@ -88,7 +89,7 @@ pub(super) enum CommittedKind {
 pub(super) enum StepError {
     #[error("the message cannot be read")]
     Unreadable,
-    #[error("the message states sender {stated} but came from member {from}")]
+    #[error("the message claims sender {stated} but came from member {from}")]
     Sender { stated: u64, from: MemberId },
     #[error("the message is for member {to}, not for member {member}; check the peer's addresses")]
     Receiver { to: u64, member: MemberId },
@@ -100,8 +101,9 @@ pub(super) enum StepError {
     Unknown(MemberId),
     /// The message is valid, but this member must stop.
     #[error(
-        "the other members know that member {member} had data up to entry {known}, but its folder \
-         has {last}; its data was lost, so remove the folder and join again as a new member"
+        "the other members know that member {member} had data up to entry {known}, but its \
+         directory has {last}; its data was lost, so remove the directory and join again as a \
+         new member"
     )]
     DataLost { member: MemberId, known: u64, last: u64 },
 }
@@ -496,7 +498,7 @@ impl RaftNode {
 impl std::fmt::Debug for RaftNode {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         formatter
-            .debug_struct("Node")
+            .debug_struct("RaftNode")
             .field("member", &self.member)
             .field("term", &self.term())
             .field("role", &self.role())

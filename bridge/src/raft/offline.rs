@@ -36,11 +36,11 @@ pub enum LogExtent {
 
 #[derive(Debug, thiserror::Error)]
 pub enum ReadLogError {
-    #[error("`{0}` holds no log; name the folder that the member's setting `data` names")]
+    #[error("`{0}` holds no log; use the directory set as `data` in the node's configuration")]
     NoLog(PathBuf),
     #[error("the log cannot be read")]
     Log(#[from] log::Error),
-    #[error("the state that the log continues cannot be read")]
+    #[error("the snapshot that the log starts from cannot be read")]
     Snapshot(#[from] snapshot::Error),
 }
 

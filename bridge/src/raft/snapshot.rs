@@ -35,18 +35,18 @@ pub(super) struct RaftSnapshot {
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error(
-        "cannot {action} the snapshot file `{path}`; the member stops rather than guess what \
-         is on disk"
+        "cannot {action} the snapshot file `{path}`; the node stops because the state on disk is \
+         unknown"
     )]
     Io { action: &'static str, path: PathBuf, source: io::Error },
     #[error(
-        "snapshot file `{path}` is damaged at byte {offset}: {what}; move this member's data \
-         folder away and join again as a new member"
+        "snapshot file `{path}` is damaged at byte {offset}: {what}; move this node's data \
+         directory away and join again as a new member"
     )]
     Damaged { path: PathBuf, offset: u64, what: &'static str },
     #[error(
         "snapshot file `{path}` is missing, and the log begins after it; restore it, or move this \
-         member's data folder away and join again as a new member"
+         node's data directory away and join again as a new member"
     )]
     Missing { path: PathBuf },
 }
@@ -91,7 +91,10 @@ impl RaftSnapshot {
         let body_length = field(24) as usize;
         let length = HEADER + body_length + body_length.div_ceil(BLOCK) * CRC;
         if file.len() != length {
-            return Err(damage(file.len().min(length), "the file has another length than written"));
+            return Err(damage(
+                file.len().min(length),
+                "the file length does not match its header",
+            ));
         }
         let mut body = Vec::with_capacity(body_length);
         let mut offset = HEADER;
@@ -144,7 +147,11 @@ pub(super) fn load(disk: &dyn Disk, position: LogPosition) -> Result<RaftSnapsho
         Error::Damaged { path: path.clone(), offset, what }
     })?;
     if snapshot.position != position {
-        return Err(Error::Damaged { path, offset: 8, what: "it belongs under another name" });
+        return Err(Error::Damaged {
+            path,
+            offset: 8,
+            what: "its position does not match the file name",
+        });
     }
     Ok(snapshot)
 }

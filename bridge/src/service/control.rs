@@ -140,7 +140,7 @@ impl Control for ControlService {
     async fn leave(&self, request: Request<LeaveRequest>) -> Result<Response<LeaveReply>, Status> {
         let (cluster, role, id) =
             authenticate_component(request.extensions(), &[Role::Gateway, Role::Dns])?;
-        tracing::info!(%cluster, %role, %id, "subscriber ended in order");
+        tracing::info!(%cluster, %role, %id, "subscriber shut down cleanly");
         let key = SubscriberKey { cluster, role, id };
         self.0.liveness.lock().subscriber_left(key, Instant::now());
         Ok(Response::new(LeaveReply {}))
@@ -304,7 +304,7 @@ impl AgentSession {
         };
         if change.cluster != self.cluster {
             let text = format!(
-                "the agent of `{}` reported for `{}`; it may speak for its own cluster only",
+                "the agent of `{}` reported for `{}`; it may report for its own cluster only",
                 self.cluster, change.cluster
             );
             return self.refuse(&Problem::new(Code::IdentityRefused, text)).await;
@@ -366,8 +366,8 @@ impl Subscription {
         let own = self.service.store.read().revision();
         (own != Revision::default() && current.epoch > own.epoch).then(|| {
             format!(
-                "it has revision {current} of another restore or recovery; stop this control plane, \
-                 or restore it again with `--after {current}`"
+                "it has revision {current} of another restore or recovery; stop this control \
+                 plane, or restore it again with `--after {current}`"
             )
         })
     }
@@ -495,7 +495,8 @@ impl Subscription {
     fn record_traffic(&self, document: &[u8]) {
         let (cluster, id) = (&self.key.cluster, &self.key.id);
         let Some(gateway) = self.gateway() else {
-            tracing::debug!(%cluster, role = %self.key.role, %id, "no gateway, yet it counts");
+            tracing::debug!(%cluster, role = %self.key.role, %id, "ignored a traffic report from \
+                 a component that is not a gateway");
             return;
         };
         let pushed = self.service.traffic.push(gateway, document, Instant::now());
@@ -504,7 +505,7 @@ impl Subscription {
             .traffic_reported(pushed.as_ref().map_or_else(PushError::label, |()| "kept"));
         if let Err(refused) = pushed {
             let error: &dyn std::error::Error = &refused;
-            tracing::debug!(%cluster, %id, error, "a report of traffic is not kept");
+            tracing::debug!(%cluster, %id, error, "dropped a traffic report");
         }
     }
 }

@@ -159,7 +159,7 @@ impl NodeService {
                 Err(problem) => return Err(problem),
             }
         }
-        let text = format!("other members took every id that was tried for `{name}`");
+        let text = format!("other nodes took every id that was tried for `{name}`");
         Err(Problem::new(Code::Conflict, text).with_hint("join again with a new token"))
     }
 
@@ -193,7 +193,7 @@ impl NodeService {
             Some(PeerIdentity(None)) | None => {
                 return Err(Problem::new(
                     Code::IdentityRefused,
-                    "the caller showed no certificate",
+                    "the caller presented no certificate",
                 ));
             }
         };
@@ -201,7 +201,10 @@ impl NodeService {
         let id =
             if request.role.is_empty() { caller } else { self.delegated_id(&caller, &request)? };
         if id.as_component().is_none() {
-            return Err(Problem::new(Code::IdentityRefused, format!("`{id}` is not a part")));
+            return Err(Problem::new(
+                Code::IdentityRefused,
+                format!("`{id}` is not a Rialto component"),
+            ));
         }
         self.certify(&id, &request.certificate_request)
     }
@@ -212,7 +215,7 @@ impl NodeService {
         let cluster = cluster_of(caller).filter(|_| is_agent);
         let Some(cluster) = cluster else {
             return Err(refuse(format!(
-                "only an agent may ask for others, and `{caller}` is none"
+                "only an agent may request certificates for others, and `{caller}` is not an agent"
             )));
         };
         let role: Role = request.role.parse().map_err(|error| malformed(&error))?;

@@ -26,9 +26,12 @@ impl NodeService {
         let member = member.and_then(|known| MemberId::new(known.raft_id));
         let member = member.ok_or_else(|| Problem::new(Code::NotFound, name.to_string()))?;
         if name == self.id {
-            return Err(Problem::new(Code::InUse, format!("{name} is the member that you ask"))
-                .with_subject(format!("member {name}"))
-                .with_hint("ask another one: `--server` names it"));
+            return Err(Problem::new(
+                Code::InUse,
+                format!("{name} is the node that received this request"),
+            )
+            .with_subject(format!("member {name}"))
+            .with_hint("send it to another node with `--server`"));
         }
         let mut staying = self.members.formats().await;
         staying.retain(|member| member.id != name);

@@ -33,7 +33,7 @@ fn check_member<T>(request: &Request<T>) -> Result<(), Status> {
     if is_member {
         return Ok(());
     }
-    let text = "only members of the control plane may call this service";
+    let text = "only control plane nodes may call this service";
     Err(problem_status(&Problem::new(Code::IdentityRefused, text)))
 }
 
@@ -58,7 +58,7 @@ impl Members for MembersService {
         let cluster = relay
             .cluster
             .parse()
-            .map_err(|_| Status::invalid_argument("the question names no cluster"))?;
+            .map_err(|_| Status::invalid_argument("the request names no cluster"))?;
         let gateway: Option<InstanceId> = relay.gateway.parse().ok();
         match self.0.subscribers.explain(&cluster, gateway.as_ref(), relay.request).await {
             Some(response) => Ok(Response::new(response)),

@@ -422,7 +422,7 @@ impl ControlPlane for RestService {
         let proposal = self.0.store.read().propose_shift(&parent, &weights, self.0.store.format());
         let mut written = self.0.write_proposal(proposal, context).await?;
         if is_moving && written.outcome != api::WriteOutcome::Unchanged {
-            written.warnings.push("this ends the rollout that is under way".into());
+            written.warnings.push("this ends the rollout that is in progress".into());
         }
         Ok(written)
     }
@@ -499,7 +499,7 @@ impl ControlPlane for RestService {
 
     async fn backup(&self, actor: String) -> ApiResult<Backup> {
         self.0.catch_up().await?;
-        tracing::info!(actor, "a backup is taken; it holds the key of all issuers");
+        tracing::info!(actor, "a backup is taken; it holds the key that unseals all CAs");
         let (state, service) = (self.0.store.copy(), self.0.clone());
         let backup =
             run_blocking(move || recovery::create_backup(&state, service.authority.keys(), now()))
@@ -551,7 +551,7 @@ impl ControlPlane for RestService {
         }
         if let Some(response) = self.0.explain_at_gateway(&request).await {
             let unreadable = |error: serde_json::Error| {
-                Problem::new(Code::Internal, format!("the gateway's answer: {error}"))
+                Problem::new(Code::Internal, format!("the gateway's response: {error}"))
             };
             if response.failed {
                 let problem: Problem =
@@ -561,7 +561,7 @@ impl ControlPlane for RestService {
             return serde_json::from_slice(&response.answer).map_err(unreadable);
         }
         if let Some(gateway) = &request.gateway {
-            let text = format!("gateway `{gateway}` of {} does not answer", request.from_cluster);
+            let text = format!("gateway `{gateway}` of {} does not respond", request.from_cluster);
             return Err(Problem::new(Code::GatewaySilent, text));
         }
         let state = self.0.store.copy();

@@ -32,7 +32,7 @@ impl NodeService {
             sleep(limits::HEARTBEAT_INTERVAL).await;
         };
         if timeout(limits::RESTORE_HOLD_MAX, catching_up).await.is_err() {
-            tracing::warn!(%cluster, "not every agent has reported since the restore; going on");
+            tracing::warn!(%cluster, "not every agent has reported since the restore; continuing");
         }
     }
 

@@ -70,7 +70,7 @@ impl NodeService {
             // A new leader may not have applied its predecessor's commands yet.
             match self.catch_up().await {
                 Ok(()) => self.advance_rollouts().await,
-                Err(problem) => tracing::debug!(%problem, "rollouts wait for a majority"),
+                Err(problem) => tracing::debug!(%problem, "rollouts wait for a quorum"),
             }
         }
     }
@@ -112,10 +112,10 @@ impl NodeService {
         order: RolloutTransition,
     ) {
         let actor = format!("{ACTOR}{service}");
-        tracing::info!(%service, ?order, "a rollout moves on");
+        tracing::info!(%service, ?order, "advancing a rollout");
         let action = Action::SteerRollout { parent: service.clone(), began, order };
         if let Err(problem) = self.commit(actor, None, action).await {
-            tracing::warn!(%service, %problem, "a rollout does not move on");
+            tracing::warn!(%service, %problem, "cannot advance a rollout");
         }
     }
 

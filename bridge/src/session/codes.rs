@@ -21,7 +21,7 @@ struct IssuedCode {
 
 impl std::fmt::Debug for IssuedCode {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Held").field("actor", &self.actor).finish_non_exhaustive()
+        f.debug_struct("IssuedCode").field("actor", &self.actor).finish_non_exhaustive()
     }
 }
 

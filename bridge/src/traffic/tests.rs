@@ -86,5 +86,5 @@ fn a_silent_member_is_named() {
     lock(&traffic.replicas).insert(member, mirror());
     let window = traffic.window(BTreeSet::new(), now);
     let gaps: Vec<_> = window.gaps().iter().map(|gap| gap.text.as_str()).collect();
-    assert_eq!(gaps, ["member b has not answered: what only it hears is missing"]);
+    assert_eq!(gaps, ["node b has not responded: metrics of its gateways are missing"]);
 }

@@ -33,7 +33,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let Arguments { file: place, keep, ca_from, api } = arguments;
     if keep.is_some() && !place.is_dir() {
         return Err(CliError::usage(format!(
-            "`--keep` needs a directory; `{}` is none",
+            "`--keep` needs a directory; `{}` is not one",
             place.display()
         )));
     }

@@ -45,7 +45,8 @@ impl ConnectionOptions {
             (None, Some(address)) => {
                 let is_named = address.trim_end_matches('/').parse::<SocketAddr>().is_err();
                 let public = is_named.then(|| web::tls_config(None, HTTP).ok()).flatten();
-                let text = format!("`{}` needs `--ca-file`, to know the bridge by", self.server);
+                let text =
+                    format!("`{}` needs `--ca-file` to verify the control plane", self.server);
                 Some(public.ok_or_else(|| CliError::usage(text).with_hint(CA_FILE_HINT))?)
             }
         };
@@ -103,7 +104,7 @@ fn tls_config(path: &Path) -> Result<Arc<rustls::ClientConfig>, CliError> {
 }
 
 const HTTP: &[u8] = b"http/1.1";
-const CA_FILE_HINT: &str = "take `identity/anchors.pem` from the bridge's data folder";
+const CA_FILE_HINT: &str = "use `identity/anchors.pem` from the control plane's data directory";
 
 /// Options that most commands have, each with a value.
 const COMMON: [&str; 6] =

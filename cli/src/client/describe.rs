@@ -175,7 +175,7 @@ fn service(document: &Document, style: Style) -> String {
     text.push_str(&format!("  {:<10} {}\n", "ports", columns::ports(&status.ports)));
     text.extend(status.ports.iter().map(in_force::protocol));
     if status.client_affinity {
-        let what = "ClientIP: one caller's address stays with one endpoint";
+        let what = "ClientIP: each client address sticks to one endpoint";
         text.push_str(&format!("  {:<10} {what}\n", "affinity"));
     }
     for port in &status.not_carried {
@@ -207,7 +207,7 @@ fn service(document: &Document, style: Style) -> String {
     if status.clusters.values().all(|in_cluster| !in_cluster.exported) {
         let mark = style.warning("!");
         text.push_str(&format!(
-            "  {mark} nobody exports it, so other clusters cannot call it; apply a ServiceExport\n"
+            "  {mark} not exported, so other clusters cannot call it; apply a ServiceExport\n"
         ));
     }
     text
@@ -327,7 +327,7 @@ fn diagnostics(examined: &AgentDiagnostics, style: Style) -> String {
     let age = print::age(std::time::Duration::from_millis(examined.age_ms));
     let heading = style.heading("inside the cluster");
     let release = &examined.version;
-    let mut text = format!("\n{heading}  as the agent, release {release}, said {age} ago\n");
+    let mut text = format!("\n{heading}  reported by the agent, release {release}, {age} ago\n");
     for finding in &examined.findings {
         let mark = match finding.level {
             FindingLevel::Good => style.good("✓"),

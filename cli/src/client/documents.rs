@@ -91,7 +91,7 @@ fn files(paths: &[PathBuf]) -> Result<Vec<PathBuf>, CliError> {
             continue;
         }
         let unreadable = |error: std::io::Error| {
-            CliError::usage(format!("cannot read the folder `{}`: {error}", path.display()))
+            CliError::usage(format!("cannot read the directory `{}`: {error}", path.display()))
         };
         let mut inside = Vec::new();
         for entry in std::fs::read_dir(path).map_err(unreadable)? {

@@ -54,7 +54,7 @@ fn caller(text: &str) -> Result<ExplainSource, String> {
     let text_of = |error: rialto_types::id::Error| error.to_string();
     let Some((workload, cluster)) = text.split_once('@') else {
         if text.contains('/') {
-            return Err(format!("`{text}` says no cluster; append `@CLUSTER`"));
+            return Err(format!("`{text}` has no cluster; append `@CLUSTER`"));
         }
         return Ok(ExplainSource { cluster: text.parse().map_err(text_of)?, identity: None });
     };
@@ -165,11 +165,13 @@ fn render(explanation: &Explanation, style: Style) -> String {
     text.push_str(&format!(" {mark} {outcome}\n"));
     let by = match &explanation.gateway {
         Some(gateway) => format!("answered by gateway {gateway}, with the health that it sees"),
-        None => "answered by the bridge, as no gateway did: health is unknown".to_string(),
+        None => {
+            "answered by the control plane, as no gateway responded: health is unknown".to_string()
+        }
     };
     text.push_str(&format!("   revision {}, {by}\n", explanation.revision));
     if verdict(explanation) == ExplainVerdict::Unknown {
-        text.push_str("next: `rialto status` says which gateways are heard\n");
+        text.push_str("next: `rialto status` shows which gateways are connected\n");
     }
     text
 }

@@ -68,8 +68,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let Arguments { service, abort, reset, loss, delay, percent, from, time, stop, .. } = arguments;
     let Arguments { options: change, api, .. } = arguments;
     if !(stop || reset || loss || abort.is_some() || delay.is_some()) {
-        let text =
-            "say what goes wrong: `--abort STATUS`, `--reset`, `--loss` or `--delay DURATION`";
+        let text = "choose a fault: `--abort STATUS`, `--reset`, `--loss` or `--delay DURATION`";
         return Err(CliError::usage(text));
     }
     let request =
@@ -77,12 +76,13 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let (client, printer) = api.open()?;
     let changed = client.set_fault(&service, request.as_ref(), &change.write_options()).await?;
     if changed.written.is_empty() {
-        print::note(&format!("{service} has no faults on demand; nothing was changed"));
+        print::note(&format!("{service} has no injected faults; nothing was changed"));
     }
     let mut results = WriteBatch::default();
     for written in changed.written {
         let key = written.before.as_ref().or(written.after.as_ref()).and_then(Document::key);
-        let key = key.ok_or_else(|| CliError::failed("the bridge's answer names no policy"))?;
+        let key =
+            key.ok_or_else(|| CliError::failed("the control plane's response names no policy"))?;
         results.record(&printer, key, written, change.dry_run)?;
     }
     let is_text = matches!(printer.format, print::OutputFormat::Table | print::OutputFormat::Wide);

@@ -44,8 +44,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let name = arguments.name.as_deref();
     let key = name.map(|name| target::key(*kind, namespace.as_ref(), name)).transpose()?;
     if namespace.is_some() && !kind.is_namespaced() {
-        return Err(CliError::usage(format!("{} are in no namespace", kind.plural()))
-            .with_hint("leave `--namespace` away"));
+        return Err(CliError::usage(format!("{} are not namespaced", kind.plural()))
+            .with_hint("omit `--namespace`"));
     }
     let (client, printer) = arguments.api.open()?;
     if arguments.watch {

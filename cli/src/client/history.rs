@@ -44,7 +44,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
         let entry = history.items.into_iter().find(|entry| entry.revision == revision);
         let entry = entry.ok_or_else(|| {
             CliError::new(Exit::NotFound, format!("no change was made at revision {revision}"))
-                .with_hint(format!("the oldest that is kept is {}", history.oldest))
+                .with_hint(format!("the oldest retained revision is {}", history.oldest))
         })?;
         let text = detailed(&entry, printer.style)?;
         printer.value(&entry, |_| text)?;
@@ -93,7 +93,9 @@ async fn fetch_user_changes(client: &RestClient, limit: usize) -> Result<History
         print::note("nobody has changed anything yet; `--all` shows what agents report");
     } else if omitted > 0 {
         let reports = print::count(omitted, "report", "reports");
-        print::note(&format!("{reports} of agents and members left out; `--all` shows them"));
+        print::note(&format!(
+            "{reports} by agents and control plane nodes hidden; `--all` shows them"
+        ));
     }
     Ok(history)
 }

@@ -101,8 +101,8 @@ fn loopback_warning(bridges: &[String]) -> Option<String> {
     };
     let first = bridges.first().filter(|_| bridges.iter().all(is_loopback))?;
     Some(format!(
-        "the token leads to {first}, where only the bridge's own machine finds it; for others set \
-         `listen` and `advertise` in the bridge's settings first"
+        "the token leads to {first}, which only the control plane's own machine can reach; for \
+         other machines, set `listen` and `advertise` in its configuration first"
     ))
 }
 
@@ -111,7 +111,7 @@ fn loopback_warning(bridges: &[String]) -> Option<String> {
 fn explanation(request: &JoinTokenRequest, issued: &JoinTokenIssued, is_terminal: bool) -> String {
     let who = match &request.cluster {
         Some(cluster) => format!("the {} of cluster {cluster}", request.role),
-        None => "a member of the control plane".to_string(),
+        None => "a control plane node".to_string(),
     };
     let (ttl, at) = (duration::format(request.ttl), issued.expires_at);
     let mut text = format!("Token for {who}: one use, expires in {ttl} ({at}), shown once.");

@@ -72,11 +72,11 @@ async fn remove(removal: Remove) -> Result<Exit, CliError> {
     }
     let options = WriteOptions { dry_run, reason, ..WriteOptions::default() };
     let removed = client.remove_member(&name, &options).await?;
-    let done = if dry_run { "can go" } else { "is no member any more" };
+    let done = if dry_run { "can be removed" } else { "was removed" };
     printer.value(&removed, |_| format!("{name} {done}\n"))?;
     print::warnings(&removed.warnings);
     if !dry_run {
-        print::note("`rialto join token --member` lets another one take its place.");
+        print::note("To replace it, issue a token with `rialto join token --member`.");
     }
     Ok(Exit::Done)
 }

@@ -68,19 +68,19 @@ fn summary(entry: &HistoryEntry, target: RevertTarget, dry_run: bool) -> String 
     let at = entry.revision;
     match (target, entry.changes.is_empty(), dry_run) {
         (RevertTarget::To(to), true, _) => {
-            format!("clusters aside, everything is as it was at {to}; nothing was changed\n")
+            format!("apart from clusters, everything is as it was at {to}; nothing was changed\n")
         }
         (RevertTarget::To(to), false, true) => {
-            format!("{objects} would be as at {to}; nothing was changed\n")
+            format!("{objects} would be reverted to {to}; nothing was changed\n")
         }
         (RevertTarget::To(to), false, false) => {
-            format!("{objects} as at {to} again, at revision {at}\n")
+            format!("{objects} reverted to {to}, at revision {at}\n")
         }
         (RevertTarget::Only(only), _, true) => {
-            format!("{only} alone would be taken back; nothing was changed\n")
+            format!("only {only} would be reverted; nothing was changed\n")
         }
         (RevertTarget::Only(only), _, false) => {
-            format!("{only} alone is taken back, at revision {at}\n")
+            format!("only {only} was reverted, at revision {at}\n")
         }
     }
 }

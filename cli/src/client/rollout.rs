@@ -113,12 +113,12 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let (client, printer) = api.open()?;
     let written = client.control_rollout(service, steer, &change.write_options()).await?;
     let what = match steer {
-        RolloutControl::Pause => "makes no further step",
-        RolloutControl::Resume => "goes on",
+        RolloutControl::Pause => "is paused",
+        RolloutControl::Resume => "is resumed",
         RolloutControl::Stop | RolloutControl::Keep => "has ended",
     };
     let text = if change.dry_run {
-        format!("the rollout of {service} could be steered so; nothing was changed\n")
+        format!("the rollout of {service} accepts this action; nothing was changed\n")
     } else {
         format!("the rollout of {service} {what}, at revision {}\n", written.revision)
     };
@@ -136,7 +136,7 @@ async fn list(api: &ApiOptions) -> Result<Exit, CliError> {
         }
     };
     if rollouts.items.is_empty() {
-        print::note("no traffic moves step by step; `rialto shift --help` says how it does");
+        print::note("no rollouts; `rialto shift --help` shows how to start one");
     }
     printer.value(&rollouts, |_| text)?;
     Ok(Exit::Done)

@@ -153,8 +153,8 @@ async fn start_rollout(arguments: &ShiftArguments, plan: RolloutPlan) -> Result<
         let begun =
             if has_weights { "the rollout begins with the weights as they are\n" } else { "" };
         printer.data(&format!(
-            "{begun}next: `rialto rollout` says where it stands, `rialto rollout stop {service}` \
-             takes it back\n"
+            "{begun}next: `rialto rollout` shows its progress, `rialto rollout stop {service}` \
+             rolls it back\n"
         ))?;
     }
     results.finish(&client, change, &printer).await
@@ -201,7 +201,10 @@ fn drain_text(result: &DrainResult, dry_run: bool) -> String {
         text.push_str(&format!("  traffic of {services} {word} it: {}\n", listed(moved)));
     }
     if *drained && !kept.is_empty() {
-        text.push_str(&format!("  live only there and stay served: {}\n", listed(kept)));
+        text.push_str(&format!(
+            "  still served there, as no other cluster has them: {}\n",
+            listed(kept)
+        ));
     }
     if *drained && !dry_run {
         text.push_str(&format!("next: `rialto undrain {cluster}` brings the traffic back\n"));

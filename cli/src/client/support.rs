@@ -79,7 +79,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
         }
         match arguments.connection.client() {
             Ok(client) => documents(&mut bundle, &client).await,
-            Err(failure) => bundle.add_missing("the bridge's documents", &failure.render()),
+            Err(failure) => bundle.add_missing("the control plane's documents", &failure.render()),
         }
     };
     if tokio::time::timeout(limits::SUPPORT_TIME_MAX, gathered).await.is_err() {
@@ -118,7 +118,7 @@ async fn documents(bundle: &mut Bundle, client: &RestClient) {
     match tokio::time::timeout(limits::SUPPORT_REQUEST_TIMEOUT, check::text(client)).await {
         Ok(Ok(text)) => bundle.add("check.txt", &text),
         Ok(Err(failure)) => bundle.add_missing("check.txt", &failure.render()),
-        Err(_) => bundle.add_missing("check.txt", "no answer in time"),
+        Err(_) => bundle.add_missing("check.txt", "timed out"),
     }
 }
 
@@ -133,7 +133,7 @@ async fn add<T: Serialize, E: std::error::Error>(
             Err(error) => bundle.add_missing(name, &error.to_string()),
         },
         Ok(Err(error)) => bundle.add_missing(name, &Chain(&error).to_string()),
-        Err(_) => bundle.add_missing(name, "no answer in time"),
+        Err(_) => bundle.add_missing(name, "timed out"),
     }
 }
 
@@ -150,13 +150,13 @@ async fn pages(bundle: &mut Bundle, address: SocketAddr, is_named: bool) {
         match result {
             Ok(Ok(page)) => bundle.add(&name, &page.text),
             Ok(Err(error)) if !is_named && error.kind() == ErrorKind::ConnectionRefused => {
-                return bundle.add(&name, "no part listens here\n");
+                return bundle.add(&name, "no component listens here\n");
             }
             Ok(Err(error)) => {
-                bundle.add_missing(&format!("the part at {address}"), &error.to_string());
+                bundle.add_missing(&format!("the component at {address}"), &error.to_string());
                 return;
             }
-            Err(_) => bundle.add_missing(&name, "no answer in time"),
+            Err(_) => bundle.add_missing(&name, "timed out"),
         }
     }
 }

@@ -89,7 +89,7 @@ pub(crate) fn key(kind: Kind, namespace: Option<&Namespace>, text: &str) -> Resu
     let namespace = match (kind.is_namespaced(), namespace, prefix) {
         (true, Some(option), Some(prefix)) if *option != prefix => {
             let text = format!("`{text}` is not in namespace `{option}`");
-            return Err(CliError::usage(text).with_hint("leave `--namespace` away"));
+            return Err(CliError::usage(text).with_hint("omit `--namespace`"));
         }
         (true, option, prefix) => Some(prefix.or_else(|| option.cloned()).ok_or_else(|| {
             CliError::usage(format!("a {kind} is in a namespace"))

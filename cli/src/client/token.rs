@@ -41,9 +41,7 @@ pub(super) async fn run(TokenCommand::Replace(arguments): TokenCommand) -> Resul
     let result = client.replace_token(&replacement, &options).await;
     if result.is_err() {
         // If the response was lost, the replacement may still have happened.
-        print::note(&format!(
-            "Should the present token be refused now, this one is in place: {token}"
-        ));
+        print::note(&format!("If the current token is now rejected, use this one: {token}"));
     }
     let TokenReplaced { revision, warnings } = result?;
     print::warnings(&warnings);

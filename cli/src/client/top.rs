@@ -74,7 +74,7 @@ fn flows(traffic: &TrafficSummary, columns: Columns, style: Style) -> String {
     if traffic.flows.is_empty() {
         let over = duration::format(Duration::from_millis(traffic.over_ms));
         return match traffic.total {
-            Some(_) => format!("nothing was carried in the last {over}\n"),
+            Some(_) => format!("no traffic in the last {over}\n"),
             None => {
                 let silence = duration::format(limits::TRAFFIC_SILENCE);
                 format!("not known: no gateway has reported in the last {silence}\n")

@@ -162,7 +162,7 @@ pub(super) async fn is_installed(
         cluster: String,
     }
     let KubeOptions { namespace, release, .. } = &cluster.place;
-    let unreadable = |error| CliError::failed(format!("what helm said cannot be read: {error}"));
+    let unreadable = |error| CliError::failed(format!("cannot parse helm's output: {error}"));
     let filter = format!("^{release}$");
     let list = cluster.helm(&list_args(namespace, &filter)).await?;
     let releases: Vec<Release> = serde_json::from_str(&list).map_err(unreadable)?;
@@ -175,7 +175,7 @@ pub(super) async fn is_installed(
         let text =
             format!("this kubeconfig leads to cluster `{}`, not to `{name}`", values.cluster);
         return Err(CliError::new(Exit::Conflict, text)
-            .with_hint("name the right `--kubeconfig` or `--context`; nothing was changed"));
+            .with_hint("pass the right `--kubeconfig` or `--context`; nothing was changed"));
     }
     Ok(true)
 }

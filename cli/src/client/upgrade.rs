@@ -48,7 +48,7 @@ fn finished(upgrade: &Upgrade) -> &'static str {
             "the node that answers runs an earlier release than this command; upgrade every node, \
              then run `rialto upgrade finish`"
         }
-        false => "the upgrade is finished: members of earlier releases do not start",
+        false => "the upgrade is finished: nodes of earlier releases can no longer start",
     }
 }
 

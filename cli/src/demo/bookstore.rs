@@ -81,8 +81,9 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let listen = arguments.listen;
     let listener =
         TcpListener::bind(listen).await.with_context(|| format!("could not listen on {listen}"))?;
-    let datagrams =
-        UdpSocket::bind(listen).await.with_context(|| format!("no datagrams at {listen}"))?;
+    let datagrams = UdpSocket::bind(listen)
+        .await
+        .with_context(|| format!("could not listen for UDP on {listen}"))?;
     let args = arguments.clone();
     tokio::spawn(messages::serve_datagrams(datagrams, move |caller| {
         about(&args, caller).to_string()

@@ -73,7 +73,7 @@ impl CliRunner {
         arguments.extend(["-o", "json"]);
         let output = self.run_ok(&arguments).await?;
         serde_json::from_str(&output)
-            .with_context(|| format!("the answer of `rialto {}` is no JSON", arguments.join(" ")))
+            .with_context(|| format!("the output of `rialto {}` is not JSON", arguments.join(" ")))
     }
 
     /// Retries a command until it succeeds, and returns how long that took.

@@ -43,7 +43,7 @@ pub(crate) fn spawn_relay(file: &Path, dir: &Path, collector: SocketAddr) -> any
         // Keep Ctrl-C from the relay, because gateways flush their last traces when they stop.
         .process_group(0)
         .spawn()
-        .context("could not start the way to the collector")
+        .context("could not start the relay to the collector")
 }
 
 /// Relays connections until the demo ends.

@@ -47,14 +47,15 @@ enum ProcessReply {
 pub(crate) fn send(dir: &Path, request: &ProcessRequest) -> anyhow::Result<String> {
     super::running::RunningDemo::find(dir)?;
     let mut stream = BlockingStream::connect(socket_path(dir))
-        .context("the demo takes no commands; it may still be starting")?;
+        .context("the demo is not accepting commands; it may still be starting")?;
     stream
         .set_read_timeout(Some(limits::COMMAND_REPLY_TIMEOUT))
         .context("could not set a timeout")?;
-    writeln!(stream, "{}", serde_json::to_string(request)?).context("could not ask the demo")?;
+    writeln!(stream, "{}", serde_json::to_string(request)?)
+        .context("could not send the command to the demo")?;
     let mut line = String::new();
-    BufReader::new(stream).read_line(&mut line).context("the demo did not answer")?;
-    match serde_json::from_str(&line).context("the demo's answer could not be read")? {
+    BufReader::new(stream).read_line(&mut line).context("the demo did not respond")?;
+    match serde_json::from_str(&line).context("the demo's response could not be read")? {
         ProcessReply::Done(text) => Ok(text),
         ProcessReply::Refused(reason) => bail!("{reason}"),
     }
@@ -66,7 +67,7 @@ pub(crate) async fn serve(
     supervisor: &mut Supervisor,
 ) -> anyhow::Result<()> {
     loop {
-        let (stream, _) = listener.accept().await.context("could not take a command")?;
+        let (stream, _) = listener.accept().await.context("could not accept a command")?;
         // A failed or malformed connection affects only that client.
         let _ = handle_connection(BufStream::new(stream), supervisor).await;
     }

@@ -258,8 +258,8 @@ pub(crate) fn write(path: &Path, value: &Value) -> anyhow::Result<()> {
     let shown = path.display();
     let dir = path.parent().expect("settings are in a folder");
     fs::create_dir_all(dir).with_context(|| format!("could not make `{}`", dir.display()))?;
-    let text = serde_saphyr::to_string(value)
-        .with_context(|| format!("could not put `{shown}` into words"))?;
+    let text =
+        serde_saphyr::to_string(value).with_context(|| format!("could not serialize `{shown}`"))?;
     fs::write(path, text).with_context(|| format!("could not write `{shown}`"))
 }
 

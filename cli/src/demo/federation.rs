@@ -171,7 +171,7 @@ impl DemoFederation {
     fn write_token(&self, name: &str, token: &str) -> anyhow::Result<()> {
         let path = self.files.join_token(name);
         let dir = path.parent().expect("tokens are in a folder");
-        fs::create_dir_all(dir).context("could not make the folder for tokens")?;
+        fs::create_dir_all(dir).context("could not create the directory for tokens")?;
         fs::write(&path, token).with_context(|| format!("could not write `{}`", path.display()))
     }
 
@@ -201,7 +201,7 @@ impl DemoFederation {
                 return Ok(begun.elapsed());
             }
             if begun.elapsed() > limits::FIRST_RESPONSE_TIMEOUT {
-                bail!("`{service}` does not answer in `{site}`: {:?}", report.failed);
+                bail!("`{service}` does not respond in `{site}`: {:?}", report.failed);
             }
             sleep(limits::RETRY_DELAY).await;
         }

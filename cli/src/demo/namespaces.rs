@@ -95,16 +95,16 @@ pub(crate) fn run_probe() -> anyhow::Result<()> {
 fn fix_hint() -> String {
     let setting = |path: &str| fs::read_to_string(path).unwrap_or_default().trim().to_owned();
     if setting("/proc/sys/kernel/apparmor_restrict_unprivileged_userns") == "1" {
-        return "namespaces are not to be had; run as root, or set \
-                `sysctl kernel.apparmor_restrict_unprivileged_userns=0`"
+        return "namespaces are not available; run as root, or set `sysctl \
+             kernel.apparmor_restrict_unprivileged_userns=0`"
             .to_owned();
     }
     if setting("/proc/sys/user/max_user_namespaces") == "0" {
-        return "namespaces are not to be had; run as root, or set \
-                `sysctl user.max_user_namespaces=15000`"
+        return "namespaces are not available; run as root, or set `sysctl \
+             user.max_user_namespaces=15000`"
             .to_owned();
     }
-    "namespaces are not to be had; run as root, outside of a container or in a privileged one"
+    "namespaces are not available; run as root, outside of a container or in a privileged one"
         .to_owned()
 }
 
@@ -125,7 +125,7 @@ impl Namespaces {
         let _ = mount(Some("proc"), "/proc", Some("proc"), flags, None::<&str>);
         let namespaces = Self { dir: dir.to_owned() };
         let networks = dir.join("netns");
-        fs::create_dir_all(&networks).context("could not make the run folder")?;
+        fs::create_dir_all(&networks).context("could not create the run directory")?;
         mount(Some("tmpfs"), &networks, Some("tmpfs"), MsFlags::empty(), None::<&str>)
             .with_context(|| format!("could not mount over `{}`", networks.display()))?;
         for site in DemoSite::ALL {

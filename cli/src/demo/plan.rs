@@ -75,7 +75,7 @@ impl FromStr for DemoSite {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         Self::ALL.into_iter().find(|site| site.name() == text).ok_or_else(|| {
-            format!("`{text}` is no site of the demo; use `east`, `west`, `vms` or `control`")
+            format!("`{text}` is not a site of the demo; use `east`, `west`, `vms` or `control`")
         })
     }
 }

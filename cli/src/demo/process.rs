@@ -83,7 +83,7 @@ impl Supervisor {
         dir: &Path,
         namespaces: Option<Namespaces>,
     ) -> anyhow::Result<Self> {
-        fs::create_dir_all(dir.join("logs")).context("could not make the folder for logs")?;
+        fs::create_dir_all(dir.join("logs")).context("could not create the directory for logs")?;
         let dir = dir.to_owned();
         Ok(Self { program, dir, namespaces, specs: BTreeMap::new(), running: BTreeMap::new() })
     }
@@ -244,7 +244,7 @@ impl Supervisor {
 
     fn exit_of(&mut self, name: &str) -> anyhow::Result<Option<ExitStatus>> {
         let Some(running) = self.running.get_mut(name) else { return Ok(None) };
-        running.child.try_wait().with_context(|| format!("could not look after `{name}`"))
+        running.child.try_wait().with_context(|| format!("could not check the status of `{name}`"))
     }
 
     async fn seems_ready(&self, name: &str) -> anyhow::Result<bool> {
@@ -276,7 +276,7 @@ impl Supervisor {
             Some(namespaces) => namespaces.within(&network, work),
             None => Ok(work()),
         });
-        task.await.context("the question ended early")?
+        task.await.context("the task ended early")?
     }
 }
 

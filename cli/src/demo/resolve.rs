@@ -12,11 +12,11 @@ use super::limits;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
-    #[error("the server did not answer in time")]
+    #[error("the server did not respond in time")]
     Timeout,
     #[error("the name has no address")]
     Unknown,
-    #[error("the answer could not be had or read")]
+    #[error("the response could not be received or parsed")]
     Broken(#[source] std::io::Error),
 }
 

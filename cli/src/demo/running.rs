@@ -70,11 +70,11 @@ pub(crate) fn lock_dir(dir: &Path) -> anyhow::Result<File> {
         Err(Errno::EAGAIN | Errno::EACCES) => {
             bail!("a demo is already running in `{shown}`; end it, or choose another `--folder`")
         }
-        Err(error) => return Err(error).context("could not lock the folder"),
+        Err(error) => return Err(error).context("could not lock the directory"),
     }
     // Remove the leftovers of a demo that was killed together with its inner process.
     for entry in fs::read_dir(dir).with_context(|| format!("could not read `{shown}`"))? {
-        let path = entry.context("could not read the run folder")?.path();
+        let path = entry.context("could not read the run directory")?.path();
         if path == lock_path(dir) {
             continue;
         }
@@ -104,7 +104,7 @@ pub(crate) fn wait_for_end(dir: &Path) -> anyhow::Result<File> {
 /// needs open file description locks (fcntl(2)); flock(2) can only test by acquiring.
 fn is_locked(lock: &File) -> anyhow::Result<bool> {
     let mut query = whole_file(SHARED);
-    fcntl(lock, FcntlArg::F_OFD_GETLK(&mut query)).context("could not ask for the lock")?;
+    fcntl(lock, FcntlArg::F_OFD_GETLK(&mut query)).context("could not test the lock")?;
     Ok(query.l_type != NONE)
 }
 

@@ -57,11 +57,11 @@ async fn run_steps(
             reporter.write($name, begun, ended)?;
         };
     }
-    step!("three members, three clusters, one use per token", control::joined);
-    step!("names of other clusters are answered", traffic::names);
+    step!("three nodes, three clusters, single-use tokens", control::joined);
+    step!("names of other clusters resolve", traffic::names);
     step!("1,000 requests and 1,000 connections across clusters", traffic::across);
-    step!("calls of gRPC on one connection", traffic::grpc_calls);
-    step!("messages over WebSockets, and as datagrams", traffic::messages);
+    step!("gRPC calls on one connection", traffic::grpc_calls);
+    step!("messages over WebSocket and UDP", traffic::messages);
     step!("a firewall between east and west drops UDP", transport::udp_blocked);
     if program == Program::Script {
         step!("a download of 256 MiB across clusters", traffic::download);
@@ -69,10 +69,10 @@ async fn run_steps(
     }
     step!("the last endpoint of details in east dies", traffic::last_endpoint);
     step!("a gateway of west is killed", traffic::gateway_killed);
-    step!("the leader is killed, then all members", control::members_killed);
-    step!("all bridges stopped", control::without_bridges);
+    step!("the leader is killed, then all nodes", control::members_killed);
+    step!("the control plane is stopped", control::without_bridges);
     step!("reviews shifts from v1 to v3", policy::shift);
-    step!("productpage may call reviews, a stranger may not", policy::access);
+    step!("productpage may call reviews, other callers may not", policy::access);
     step!("west is drained and comes back", policy::drain);
     step!("history and revert", policy::revert);
     Ok(())

@@ -51,7 +51,7 @@ pub(crate) async fn run(
             Program::Nothing => serve_commands(&dir, &mut federation).await,
             Program::Show => {
                 let begun = Instant::now();
-                print_note("starting three bridges and three clusters\n")?;
+                print_note("starting three control plane nodes and three clusters\n")?;
                 federation.start().await?;
                 if has_prometheus {
                     let spec = prometheus::prepare(&federation.files, plan)?;
@@ -120,9 +120,8 @@ fn keep_logs(dir: &Path) -> anyhow::Result<()> {
     print_note(&format!("the logs are kept in `{}`\n", saved.display()))
 }
 
-const NO_WEB_UI: &str = "\
-This binary has no web page: it was built without `ui/`. With Node.js 20.19 or newer, `make demo` in
-a checkout builds both.\n\n";
+const NO_WEB_UI: &str = "This binary has no web UI: it was built without `ui/`. With Node.js \
+     20.19 or newer, `make demo` in\na checkout builds both.\n\n";
 
 /// Returns the web UI's URL with a single-use sign-in code. It uses plain HTTP on loopback, so that
 /// browsers show no certificate warning.
@@ -134,7 +133,7 @@ async fn web_ui_link(outside: SocketAddr, federation: &DemoFederation) -> anyhow
     let code: SignInCode = serde_json::from_str(&output).context("no code to sign in with")?;
     let fragment = code.fragment;
     Ok(format!(
-        "The page, signed in once by this link (`rialto ui` makes another):\n\n\
+        "The web UI; this link signs in once (`rialto ui` creates another):\n\n\
          http://{outside}/{fragment}\n\n"
     ))
 }

@@ -34,13 +34,13 @@ pub(crate) fn what_to_try(
          alias rialto={file}\n\
          export RIALTO_SERVER=http://{outside} RIALTO_TOKEN_FILE={token} \
          RIALTO_DEMO_FOLDER={dir}\n\n\
-         # call services of other clusters, as the free workload `{CONSOLE}`\n\
+         # call services of other clusters, as the idle workload `{CONSOLE}`\n\
          {calls}\n\
-         # what there is\n\
+         # inspect the federation\n\
          rialto status\n\
          rialto top\n\
          rialto get services\n\
-         rialto support  # all of it, for whoever helps you\n\
+         rialto support  # collects a support bundle\n\
          rialto demo ps\n\n\
          # break things; bridge-1 leads at first\n\
          rialto demo kill west.gateway-1\n\
@@ -96,7 +96,7 @@ fn rollouts_to_try(plan: AddressPlan) -> String {
          rialto fault books/reviews --delay 2s --from 'spiffe://*/ns/books/sa/{CONSOLE}' --wait\n\
          {timed}\
          rialto fault books/reviews --stop\n\n\
-         # have traffic move by itself (`--steps 100`: all at once), and come back if calls fail\n\
+         # shift traffic in steps (`--steps 100`: all at once), and roll back if calls fail\n\
          rialto unshift books/reviews --wait\n\
          rialto shift books/reviews reviews-v3 --steps 20,100 --every 20s --requests 10 \
          --guard 'errors<1%' --guard 'p99<1s'\n\
@@ -140,7 +140,7 @@ fn overload_to_try(plan: AddressPlan, file: &Path) -> String {
 fn fallback_to_try(plan: AddressPlan, policy: &Path) -> String {
     let Network::Namespaces = plan.network else { return String::new() };
     format!(
-        "# an answer in the place of a service that nobody can serve\n\
+        "# a fallback response for a service with no healthy endpoint\n\
          rialto apply -f {policy} --wait\n\
          rialto demo kill vms.ratings-1\n\
          rialto demo exec east -- curl -s http://{ratings}:{BOOKSTORE_PORT}/\n\

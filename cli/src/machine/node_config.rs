@@ -59,7 +59,7 @@ impl NodeAddresses {
         let address = token.bridges.iter().find_map(|bridge| address_towards(bridge));
         let address = address.with_context(|| {
             let bridges = token.bridges.join(", ");
-            format!("no address of this machine leads to the bridge ({bridges})")
+            format!("this machine has no route to the control plane ({bridges})")
         })?;
         Ok(Self { name: name(), address, dns_port: if takes_port { 53 } else { 5353 } })
     }

@@ -63,14 +63,14 @@ pub(super) fn join(machine: &MachineState, addresses: &NodeAddresses, token: &st
     let write = |path, text: String| PlanStep::Write { path, text, is_secret: false };
     if !machine.has_user {
         let user = "useradd --system --home-dir /var/lib/rialto --shell /usr/sbin/nologin rialto";
-        add(PlanStep::Run(user.into()), "whose rights the parts have");
+        add(PlanStep::Run(user.into()), "the user that the components run as");
     }
     let token = PlanStep::Write { path: TOKEN, text: token.to_owned(), is_secret: true };
-    add(token, "good once");
+    add(token, "valid once");
     let reason = format!("other clusters reach it at {}, port {PORT}", addresses.address);
     add(write(NODE_CONFIG, render(addresses, &PATHS)), &reason);
     if machine.registry.is_none() {
-        add(write(PATHS.registry, NO_SERVICES.into()), "what it has for others: nothing yet");
+        add(write(PATHS.registry, NO_SERVICES.into()), "this machine's services: none yet");
     }
     if machine.has_systemd {
         if !machine.has_package {
@@ -86,7 +86,7 @@ pub(super) fn join(machine: &MachineState, addresses: &NodeAddresses, token: &st
         let folders = "install -d -o rialto -g rialto -m 0700 /var/lib/rialto /run/rialto";
         add(PlanStep::Run(folders.into()), "");
         for route in ROUTES {
-            add(PlanStep::Try(route.into()), "the way to other clusters' services");
+            add(PlanStep::Try(route.into()), "the route to other clusters' services");
         }
     }
     if machine.has_resolved && machine.has_global_dns {
@@ -94,11 +94,11 @@ pub(super) fn join(machine: &MachineState, addresses: &NodeAddresses, token: &st
     } else if machine.has_resolved {
         let port = addresses.dns_port;
         let text = format!("[Resolve]\nDNS=127.0.0.1:{port}\nDomains=~clusterset.local\n");
-        add(write(RESOLVED, text), "names of other clusters are asked here, all others as before");
+        add(write(RESOLVED, text), "resolves names of other clusters here, all others as before");
         add(PlanStep::Run("systemctl restart systemd-resolved".into()), "");
     } else if addresses.dns_port == 53 && !machine.resolv_conf.contains(NAMESERVER_LINE) {
         let text = format!("{NAMESERVER_LINE}\n{}", machine.resolv_conf);
-        add(write(RESOLV_CONF, text), "names are asked here first; others are passed on");
+        add(write(RESOLV_CONF, text), "queries come here first; other names are forwarded");
     }
     plan
 }

@@ -19,7 +19,8 @@ pub(super) fn ensure_no_separate_units() -> anyhow::Result<()> {
     let states = stdout_of("systemctl", &[&["is-active"], &SEPARATE_UNITS[..]].concat());
     ensure!(
         !states.lines().any(|state| matches!(state, "active" | "activating")),
-        "the parts run apart on this machine; end them first: `systemctl disable --now {}`",
+        "the components run as separate units on this machine; stop them first: `systemctl \
+         disable --now {}`",
         SEPARATE_UNITS.join(" ")
     );
     Ok(())
@@ -35,7 +36,7 @@ pub(super) async fn until_joined(bridges: &[String]) -> anyhow::Result<()> {
             let log = stdout_of("journalctl", &["-u", NODE, "-n", "50", "-o", "cat"]);
             let why = log.lines().rev().find_map(|line| line.strip_prefix("error: "));
             bail!(
-                "the node does not start: {}\n`rialto leave` takes back what was done; then join \
+                "the node does not start: {}\n`rialto leave` undoes the installation; then join \
                  with a new token",
                 why.unwrap_or("see `journalctl -u rialto-node`")
             );

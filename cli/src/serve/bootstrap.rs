@@ -21,9 +21,9 @@ pub(super) fn ensure_config(token_file: Option<&Path>) -> anyhow::Result<PathBuf
     }
     let Some(token_file) = token_file else {
         bail!(
-            "there is no `{CONFIG_FILE}` here: name the settings with `--config`, or with \
-             `--token-file` a join token, which `rialto join token --cluster NAME` prints, and \
-             `{CONFIG_FILE}` is written"
+            "there is no `{CONFIG_FILE}` here: pass a configuration file with `--config`, or pass \
+             a token from `rialto join token --cluster NAME` with `--token-file` to create \
+             `{CONFIG_FILE}`"
         );
     };
     let addresses = NodeAddresses::from(
@@ -40,10 +40,10 @@ fn instructions(addresses: &NodeAddresses) -> String {
     let NodeAddresses { address, dns_port, .. } = addresses;
     let (registry, [v4, v6]) = (PATHS.registry, node_config::ROUTES);
     format!(
-        "Wrote {CONFIG_FILE}, and {registry} for what this machine has. Other clusters reach it at \
-         {address}, port {PORT} by UDP and TCP.\nFor calls from here, once after each boot, as \
-         root:\n  {v4}\n  {v6}\nand names of other clusters are asked at 127.0.0.1, port \
-         {dns_port}. `rialto join machine` sets all of this up for good."
+        "Wrote {CONFIG_FILE}, and {registry} for this machine's services. Other clusters reach it \
+         at {address}, port {PORT} over UDP and TCP.\nTo make calls from here, run as root after \
+         each boot:\n  {v4}\n  {v6}\nand resolve names of other clusters at 127.0.0.1, port \
+         {dns_port}. `rialto join machine` sets all of this up permanently."
     )
 }
 

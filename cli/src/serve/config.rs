@@ -72,14 +72,14 @@ impl ComponentConfig for NodeConfig {
 }
 
 pub(crate) fn read<C: DeserializeOwned>(path: &Path) -> anyhow::Result<C> {
-    let unreadable = || format!("cannot read the settings in `{}`", path.display());
+    let unreadable = || format!("cannot read the configuration in `{}`", path.display());
     let bytes = std::fs::read(path).with_context(unreadable)?;
     let text = text::decode(bytes).map_err(anyhow::Error::msg).with_context(unreadable)?;
     parse(&text).with_context(|| invalid_message(path))
 }
 
 pub(super) fn invalid_message(path: &Path) -> String {
-    format!("the settings in `{}` cannot be used", path.display())
+    format!("the configuration in `{}` cannot be used", path.display())
 }
 
 /// Parses the configuration. An error says where it is, what was expected and what to do.
@@ -108,7 +108,7 @@ fn parse<C: DeserializeOwned>(text: &str) -> anyhow::Result<C> {
 /// Prints the result of `--check` for a valid configuration. Also validates the registry file: an
 /// agent would start with a bad one and wait for a fix, but `--check` reports it.
 pub(super) fn print_check(path: &Path, config: &impl ComponentConfig) -> anyhow::Result<()> {
-    let mut text = format!("the settings in `{}` can be used\n", path.display());
+    let mut text = format!("the configuration in `{}` can be used\n", path.display());
     if let Some(RegistrySource::Static(registry)) = config.agent().map(|agent| &agent.registry) {
         match static_file::read(registry) {
             RegistryEvent::Replaced(content) => {

@@ -64,7 +64,7 @@ fn refusal(text: &str) -> String {
 #[test]
 fn wrong_settings_name_file_and_line() {
     let unknown = refusal("id: bridge-1\ncolour: red\n");
-    assert!(unknown.contains("the settings in `/"), "{unknown}");
+    assert!(unknown.contains("the configuration in `/"), "{unknown}");
     assert!(unknown.contains("unknown field `colour`"), "{unknown}");
     assert!(unknown.contains("line 2"), "{unknown}");
     let wrong = refusal("listen: everywhere\n");
@@ -75,5 +75,8 @@ fn wrong_settings_name_file_and_line() {
 fn a_file_that_is_not_there_is_named() {
     let error = read::<rialto_bridge::Config>("/nowhere/bridge.yaml".as_ref());
     let error = format!("{:#}", error.expect_err("no such file"));
-    assert!(error.starts_with("cannot read the settings in `/nowhere/bridge.yaml`"), "{error}");
+    assert!(
+        error.starts_with("cannot read the configuration in `/nowhere/bridge.yaml`"),
+        "{error}"
+    );
 }

@@ -32,13 +32,13 @@ async fn a_port_that_gateways_do_not_carry_is_named_with_the_reason() {
     let old = "the agents that export it are older than gateways that carry UDP";
     let never = "gateways carry TCP and UDP only";
     for (name, protocol, why) in [("dns 53", "UDP", old), ("calls 9", "SCTP", never)] {
-        let line = format!("! port {name}/{protocol} leads nowhere from other clusters: {why}");
+        let line = format!("! port {name}/{protocol} is unreachable from other clusters: {why}");
         assert!(told.lines().any(|told| told.trim() == line), "no `{line}` in:\n{told}");
     }
-    assert!(!told.contains("53/TCP leads nowhere"), "{told}");
+    assert!(!told.contains("53/TCP is unreachable"), "{told}");
     assert!(told.contains("ClientIP"), "{told}");
-    assert!(told.contains("53/tcp: connections pass as they are (it states no"), "{told}");
-    assert!(told.contains("ejection     after 5 errors or 2 breaks in a row"), "{told}");
+    assert!(told.contains("53/tcp: proxied as opaque TCP (no protocol that"), "{told}");
+    assert!(told.contains("ejection     after 5 consecutive errors or 2 connection"), "{told}");
 
     let get = |path: &str| bridge.raw("GET", path, &bridge.authorization(), b"").json();
     let status = &get("/api/v1/namespaces/shop/services/names")["status"];

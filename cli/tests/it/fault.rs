@@ -29,7 +29,7 @@ async fn a_fault_is_shown_until_it_is_stopped_or_over() {
     let command = preview["command"].as_str().expect("the same as a command").replace('\'', "");
     let told = bridge.told(&command.split(' ').skip(1).collect::<Vec<_>>());
     assert!(told.contains("it ends in 1h"), "{told}");
-    assert_eq!(shown(), "5 % of the calls from spiffe://*/ns/shop/* get no answer");
+    assert_eq!(shown(), "5 % of the calls from spiffe://*/ns/shop/* get no response");
     bridge.told(&["fault", "shop/reviews", "--abort", "503", "--delay", "2s"]);
     assert_eq!(shown(), "100 % of all calls wait 2s and get 503");
 

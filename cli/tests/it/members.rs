@@ -68,9 +68,9 @@ fn without_a_majority_reads_and_writes_name_who_is_silent() {
     wait_until("it takes no writes", || Ok(write().code() == "RIA5001")).expect("it sees that");
     let check = first.rialto(&["check"]);
     let told = String::from_utf8_lossy(&check.stdout);
-    assert!(told.contains("no member leads") && told.contains("bridge-2 at"), "{check:?}");
+    assert!(told.contains("no leader") && told.contains("bridge-2 at"), "{check:?}");
     let read = first.get(SHOP).json()["detail"].to_string();
-    assert!(read.contains("silent: bridge-2"), "{read}");
+    assert!(read.contains("unreachable: bridge-2"), "{read}");
 }
 
 #[test]
@@ -85,7 +85,7 @@ fn a_member_goes_on_alone_and_those_that_were_lost_stop_when_they_come_back() {
 
     let config = left.path().join("bridge.yaml");
     let recovered = told(&["recover", "--config", text(&config)]);
-    assert!(recovered.contains("no members any more: bridge-1, bridge-2\n"), "{recovered}");
+    assert!(recovered.contains("removed nodes: bridge-1, bridge-2\n"), "{recovered}");
     let third = Bridge::run(left, json!({ "id": "bridge-3", "listen": listen }));
     assert_eq!(third.get(SHOP).status, 200);
     assert_eq!(third.put(SHOP, "", &workspace("shop", "more")).status, 200);

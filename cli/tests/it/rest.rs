@@ -293,7 +293,7 @@ fn one_change_is_taken_back_alone() {
     let history = bridge.get("/api/v1/history").json();
     let revision = history["items"][1]["revision"].as_str().expect("a revision").to_owned();
     let told = bridge.told(&["revert", "--only", &revision, "--dry-run"]);
-    assert!(told.contains("alone would be taken back"), "{told}");
+    assert!(told.contains("would be reverted"), "{told}");
     let path = format!("/api/v1/revisions/{revision}:undo?dryRun=server");
     let asked = bridge.raw("POST", &path, &bridge.authorization(), b"").json();
     let command = asked["command"].as_str().expect("a command").to_owned();

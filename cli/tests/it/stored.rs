@@ -93,7 +93,7 @@ fn an_upgrade_waits_for_a_silent_member_and_ends_with_a_snapshot_at_each() {
     assert_eq!(snapshot_format(folder.path()), Format::FIRST.number());
     let refused = second.rialto(&["upgrade", "finish"]);
     let told = String::from_utf8_lossy(&refused.stderr);
-    assert!(!refused.status.success() && told.contains("bridge-3 does not answer"), "{refused:?}");
+    assert!(!refused.status.success() && told.contains("bridge-3 is unreachable"), "{refused:?}");
 
     let third = Bridge::run(folder, settings);
     third.told(&["upgrade", "finish"]);

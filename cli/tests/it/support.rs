@@ -95,7 +95,7 @@ fn an_archive_is_useful_without_a_bridge() {
     let files = unpacked(&archive, &inside);
     assert!(text(&files, "machine.txt").contains("/proc/meminfo"));
     let missing = text(&files, "missing.txt");
-    for what in ["status.json: ", "check.txt: ", "the part at "] {
+    for what in ["status.json: ", "check.txt: ", "the component at "] {
         assert!(missing.contains(what), "{missing}");
     }
 }

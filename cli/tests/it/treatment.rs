@@ -123,7 +123,7 @@ fn a_cluster_that_comes_back_ramps_up(people: &People) -> anyhow::Result<()> {
     until_told(&["describe", "service", "books/details"], "10.89.1.31")?;
     people.run(&["start", "east.details-1"])?;
     let explain = ["explain", "--from", "books/console@east", "--to", "books/details"];
-    until_told(&explain, "east has just come back and takes 1")?;
+    until_told(&explain, "east has just recovered and takes 1")?;
     let served = serving(people, "east", "cluster")?;
     ensure!(served.iter().filter(|it| *it == "west").count() > served.len() / 2, "{served:?}");
     Ok(())

@@ -88,8 +88,8 @@ fn who_is_known_to_nobody_learns_from_which_address() {
     let refusal = authorize(&world.snapshot, &caller, &operation).refusal(&caller);
     assert_eq!(
         refusal.expect("it is refused").text,
-        "no ALLOW rule of `b/pages` lets strangers in, and the caller at 10.1.2.3 is none of the \
-         workloads that the agent of `east` knows; a registry file names them under `callers`"
+        "no ALLOW rule of `b/pages` admits unauthenticated clients, and the caller at 10.1.2.3 is \
+         not a workload known to the agent of `east`; a registry file lists workloads under `callers`"
     );
 }
 

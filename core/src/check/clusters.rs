@@ -84,7 +84,7 @@ fn check_versions(clusters: &ClusterStatuses, own: &str) -> Vec<CheckOutcome> {
         let parts: Vec<String> = parts.into_iter().collect();
         let text = format!("release {version}: {}; this one is {own}", parts.join(", "));
         CheckOutcome::new(INSIDE, Level::Warning, text).fix(
-            "upgrade what is older: the members of the bridge first, one after another, and agents \
+            "upgrade the older components: control plane nodes first, one at a time, and agents \
              last",
         )
     };
@@ -111,7 +111,7 @@ pub(super) fn check_connectivity(
             continue;
         }
         let Some(traffic) = traffic else {
-            let text = format!("{left} and {right}: nobody says whether their gateways connect");
+            let text = format!("{left} and {right}: gateway connectivity is unknown");
             findings.push(CheckOutcome::new(BETWEEN, Level::Skipped, text));
             continue;
         };
@@ -123,7 +123,7 @@ pub(super) fn check_connectivity(
                 let warnings = alone.map(|id| {
                     let text = format!("{id} of {own} is connected to no gateway of {other}");
                     let at = addresses(&clusters[own], |gateway| gateway.id == id);
-                    let fix = format!("let UDP or TCP pass between it, at {at}, and {other}");
+                    let fix = format!("allow UDP or TCP between this gateway ({at}) and {other}");
                     let subject = format!("gateway {own}/{id}");
                     CheckOutcome::new(BETWEEN, Level::Warning, text).with_subject(subject).fix(fix)
                 });
@@ -134,7 +134,7 @@ pub(super) fn check_connectivity(
         let addresses = |name: &ClusterName| addresses(&clusters[name], |_| true);
         let text = format!("no gateway of {left} is connected to one of {right}");
         let fix = format!(
-            "let UDP or TCP pass, one way at least: {left} is at {}, {right} at {}",
+            "allow UDP or TCP in at least one direction: {left} is at {}, {right} at {}",
             addresses(left),
             addresses(right)
         );

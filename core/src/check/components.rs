@@ -14,10 +14,13 @@ pub(super) fn control_plane(status: &FederationStatus) -> Vec<CheckOutcome> {
     let mut findings = Vec::new();
     let leader = status.members.iter().find(|member| member.role == MemberRole::Leader);
     findings.push(match leader {
-        Some(leader) => finding(Level::Good, format!("{} leads", leader.id)),
-        None => finding(Level::Failed, "no member leads: nothing can be changed".into())
+        Some(leader) => finding(Level::Good, format!("{} is the leader", leader.id)),
+        None => finding(Level::Failed, "no leader: configuration cannot be changed".into())
             .code(Code::NoLeader)
-            .fix("start members until more than half of them run; see their logs for elections"),
+            .fix(
+                "start control plane nodes until a quorum (more than half) is running; see their \
+                 logs for elections",
+            ),
     });
     let mut reached = 0;
     for member in &status.members {
@@ -26,12 +29,11 @@ pub(super) fn control_plane(status: &FederationStatus) -> Vec<CheckOutcome> {
         match (member.state, member.lag) {
             (ContactState::Connected, Some(lag)) if lag > limits::LAG_WARNING_ENTRIES => {
                 let text = format!("{id} is {lag} entries behind");
-                findings
-                    .push(finding(Level::Warning, text).fix("look at its disk and its network"));
+                findings.push(finding(Level::Warning, text).fix("check its disk and its network"));
             }
             (ContactState::Connected, _) => reached += 1,
             (ContactState::Silent | ContactState::Unknown, _) => {
-                let text = format!("{id} at {} is not heard", member.address);
+                let text = format!("{id} at {} is unreachable", member.address);
                 let fix = format!("is `rialto bridge` running there? is {} open?", member.address);
                 let found = finding(Level::Failed, text).code(Code::MemberUnreachable).fix(fix);
                 findings.push(found);
@@ -40,10 +42,10 @@ pub(super) fn control_plane(status: &FederationStatus) -> Vec<CheckOutcome> {
     }
     let total = status.members.len();
     if reached == total {
-        findings.push(finding(Level::Good, format!("{reached} of {total} members reached")));
+        findings.push(finding(Level::Good, format!("{reached} of {total} nodes reachable")));
     }
     if total > 0 && total.is_multiple_of(2) {
-        let text = format!("{total} members bear no more losses than {}", total - 1);
+        let text = format!("{total} nodes tolerate no more failures than {}", total - 1);
         findings.push(finding(Level::Warning, text).fix("run three or five"));
     }
     let warnings = status.warnings.iter();
@@ -71,7 +73,8 @@ pub(super) fn clusters(status: &FederationStatus) -> Vec<CheckOutcome> {
 }
 
 /// The fix shown when a component may only look missing because a control plane node is.
-const RETRY_SOON: &str = "a member of the control plane is gone or new; look again in a moment";
+const RETRY_SOON: &str =
+    "a control plane node is down or has just started; check again in a moment";
 
 fn cluster(status: &FederationStatus, cluster: &ClusterSummary) -> CheckOutcome {
     let ClusterSummary { name, agent, gateways, gateways_live, services, .. } = cluster;
@@ -93,7 +96,8 @@ fn cluster(status: &FederationStatus, cluster: &ClusterSummary) -> CheckOutcome 
         }
         ContactState::Silent => {
             return finding(Level::Failed).code(Code::AgentSilent).fix(format!(
-                "is `rialto agent` of {name} running, and can it dial the bridge? traffic goes on"
+                "is `rialto agent` of {name} running, and can it reach the control plane? traffic \
+                 is not interrupted"
             ));
         }
         ContactState::Connected => {}
@@ -101,11 +105,11 @@ fn cluster(status: &FederationStatus, cluster: &ClusterSummary) -> CheckOutcome 
     if *gateways == 0 && *services > 0 {
         return finding(Level::Failed)
             .code(Code::NoHealthyEndpoint)
-            .fix(format!("no gateway: other clusters reach nothing in {name}; start one"));
+            .fix(format!("no gateway: other clusters cannot reach services in {name}; start one"));
     }
     if gateways_live < gateways {
         return finding(Level::Warning)
-            .fix(format!("`rialto describe cluster {name}` says which gateway is silent"));
+            .fix(format!("`rialto describe cluster {name}` shows which gateway is unreachable"));
     }
     if cluster.drained {
         return finding(Level::Warning)
@@ -130,18 +134,21 @@ pub(super) fn data_planes(status: &FederationStatus) -> Vec<CheckOutcome> {
         };
         if subscriber.refused.is_some() {
             findings.push(finding(Level::Failed).fix(format!(
-                "it serves what it had; bring {id} to the version of the bridge, or undo the change"
+                "it serves its previous snapshot; upgrade {id} to the control plane's version, or \
+                 undo the change"
             )));
         } else if subscriber.contact.state != ContactState::Connected && status.unsettled {
             findings.push(finding(Level::Skipped).fix(RETRY_SOON));
         } else if subscriber.contact.state != ContactState::Connected {
             findings.push(finding(Level::Failed).fix(format!(
-                "is `rialto {}` of {} running, and can it dial the bridge?",
+                "is `rialto {}` of {} running, and can it reach the control plane?",
                 subscriber.role, subscriber.cluster
             )));
         } else if subscriber.acked < Some(revision) {
-            findings
-                .push(finding(Level::Warning).fix("look again in a second; then look at its log"));
+            findings.push(
+                finding(Level::Warning)
+                    .fix("check again in a second; if it is still behind, read its log"),
+            );
         } else {
             serving += 1;
         }

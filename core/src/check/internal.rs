@@ -84,7 +84,7 @@ impl InternalStatus {
             let text = format!("{cluster} {role} {id}  cannot reach its agent");
             let check = CheckOutcome::new("gateways and DNS proxies", Level::Failed, text);
             check.with_subject(format!("{role} {cluster}/{id}")).fix(
-                "it serves the endpoints that it knew and cannot renew its certificate; its log \
+                "it serves its last known endpoints and cannot renew its certificate; its log \
                  says why",
             )
         };

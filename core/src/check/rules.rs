@@ -40,7 +40,7 @@ pub(super) fn rules(objects: &[Document], now: Timestamp) -> Vec<CheckOutcome> {
     findings.extend(check_fault_injection(objects, now));
     if findings.is_empty() && !objects.is_empty() {
         let objects = text::count(objects.len(), "object", "objects");
-        let text = format!("{objects}; each can do what it says");
+        let text = format!("{objects}; all take effect");
         findings.push(CheckOutcome::new(RULES, Level::Good, text));
     }
     findings
@@ -80,8 +80,8 @@ fn check_catch_all(objects: &[Document]) -> Vec<CheckOutcome> {
                 continue;
             }
             let route = route.subject();
-            let text = format!("{route}: requests to {service} that fit no rule get 404");
-            let fix = "if others shall be served, end it with a rule without `matches`";
+            let text = format!("{route}: requests to {service} that match no rule get 404");
+            let fix = "to serve all other requests, add a last rule without `matches`";
             findings.push(CheckOutcome::new(RULES, Level::Warning, text).fix(fix));
         }
     }
@@ -97,7 +97,9 @@ fn check_fault_injection(objects: &[Document], now: Timestamp) -> Vec<CheckOutco
         for target in spec.target_refs.iter().filter(|_| now < until) {
             let service = ServiceName::new(namespace.clone(), target.name.clone());
             let policy = policy.subject();
-            let text = format!("{policy}: calls of {service} fail or wait on demand until {until}");
+            let text = format!(
+                "{policy}: fault injection fails or delays calls to {service} until {until}"
+            );
             let fix = format!("`rialto fault {service} --stop` ends it at once");
             findings.push(CheckOutcome::new(RULES, Level::Warning, text).fix(fix));
         }
@@ -123,9 +125,10 @@ fn check_cluster_splits(objects: &[Document]) -> Vec<CheckOutcome> {
             let Some(route) = splits.get(&service) else { continue };
             let (policy, route) = (policy.subject(), route.subject());
             let text = format!(
-                "{policy}: {route} divides {service} between clusters, and its shares go first"
+                "{policy}: {route} splits {service} between clusters, and its weights take \
+                 precedence"
             );
-            let fix = format!("`rialto unshift {service}` ends the division");
+            let fix = format!("`rialto unshift {service}` ends the split");
             findings.push(CheckOutcome::new(RULES, Level::Warning, text).fix(fix));
         }
     }

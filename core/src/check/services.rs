@@ -24,7 +24,11 @@ pub(super) fn services(services: &[Document], failing: &[ServiceRow]) -> Vec<Che
         for conflict in &status.conflicts {
             let finding =
                 CheckOutcome::new(SERVICES, Level::Warning, format!("{name}: {conflict}"));
-            findings.push(finding.code(Code::DefinitionConflict).fix("define its ports alike"));
+            findings.push(
+                finding
+                    .code(Code::DefinitionConflict)
+                    .fix("give its ports the same definition in every cluster"),
+            );
         }
         let serving = ExportHealth::of(&status);
         exported += usize::from(!serving.is_empty());
@@ -42,7 +46,7 @@ pub(super) fn services(services: &[Document], failing: &[ServiceRow]) -> Vec<Che
     }
     findings.extend(unknown.into_iter().map(|(cluster, count)| {
         let services = text::count(count, "service", "services");
-        let text = format!("{cluster}: whether its endpoints of {services} are healthy is unknown");
+        let text = format!("{cluster}: endpoint health of {services} is unknown");
         CheckOutcome::new(SERVICES, Level::Skipped, text)
     }));
     if findings.is_empty() {

@@ -11,9 +11,9 @@ use serde::de::DeserializeOwned;
 use super::{CheckOutcome, Level};
 
 pub const UPGRADE_UNFINISHED: &str =
-    "the upgrade is not finished: the members store only what the release before reads";
+    "the upgrade is not finished: the control plane stores only what the previous release can read";
 pub const UPGRADE_NEXT: &str =
-    "`rialto upgrade finish`, once this release is to stay on every member";
+    "`rialto upgrade finish`, once every control plane node is to stay on this release";
 
 /// Renders all checks under their group headings, followed by a summary. `paint` colours the mark
 /// of a level, or a heading when it is given `None`.
@@ -81,8 +81,8 @@ pub fn lag_reason(subscriber: &SubscriberStatus) -> String {
         None => "has acknowledged nothing yet".to_string(),
     };
     let last_seen = match subscriber.contact.age_ms {
-        Some(ms) => format!("last heard {} ago", age(Duration::from_millis(ms))),
-        None => "never heard".to_string(),
+        Some(ms) => format!("last seen {} ago", age(Duration::from_millis(ms))),
+        None => "never seen".to_string(),
     };
     match (&subscriber.refused, subscriber.contact.state) {
         (Some(reason), _) => format!("{at}, refused: {reason}"),

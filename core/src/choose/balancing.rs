@@ -82,16 +82,18 @@ impl<'a> BalancingPolicy<'a> {
             (None, Some(name)) => format!("each value of the cookie `{name}`"),
             (None, None) => "each caller's address".into(),
         };
-        format!("{what} has its place (ConsistentHash, {})", self.source())
+        format!("{what} selects the target (ConsistentHash, {})", self.source())
     }
 
     /// Describes the algorithm, for `explain`; `None` for `Random` and `ConsistentHash`.
     pub(super) fn describe(&self) -> Option<&'static str> {
         match self.config().algorithm {
             Algorithm::Random | Algorithm::ConsistentHash => None,
-            Algorithm::RoundRobin => Some("RoundRobin: one after another"),
-            Algorithm::LeastRequest => Some("LeastRequest: of two the one with fewer under way"),
-            Algorithm::PeakEwma => Some("PeakEwma: of two the one that answers sooner"),
+            Algorithm::RoundRobin => Some("RoundRobin: each endpoint in turn"),
+            Algorithm::LeastRequest => {
+                Some("LeastRequest: the less loaded of two random endpoints")
+            }
+            Algorithm::PeakEwma => Some("PeakEwma: the faster of two random endpoints"),
         }
     }
 
@@ -101,7 +103,7 @@ impl<'a> BalancingPolicy<'a> {
             return String::new();
         }
         let load = self.stats(ctx).and_then(|stats| stats.load(key_of(endpoint)));
-        format!(", {} under way", load.map_or(0, EndpointLoad::in_flight))
+        format!(", {} in flight", load.map_or(0, EndpointLoad::in_flight))
     }
 
     fn stats<'r>(&self, ctx: &PickContext<'_, 'r>) -> Option<&'r EndpointStats> {

@@ -85,10 +85,13 @@ pub(super) fn choose<'a, T: DecisionTrace>(
 ) -> Result<&'a ClusterName, CallError> {
     if let Some(preferred) = ctx.preferred {
         if ctx.can_serve(preferred) {
-            trace.step(Stage::Cluster, format_args!("{preferred}, as the route says"));
+            trace.step(Stage::Cluster, format_args!("{preferred}, selected by the route"));
             return Ok(preferred);
         }
-        trace.step(Stage::Cluster, format_args!("{preferred}, whose share it is, cannot serve"));
+        trace.step(
+            Stage::Cluster,
+            format_args!("{preferred} is selected by the route, but cannot serve"),
+        );
     }
     if !T::ENABLED && ctx.local_takes_all() && !ctx.is_deferred_by(&ctx.table.cluster, draw) {
         return Ok(&ctx.table.cluster);
@@ -97,14 +100,16 @@ pub(super) fn choose<'a, T: DecisionTrace>(
         Some(policy) => {
             trace.step(Stage::Cluster, format_args!("order by FailoverPolicy {policy}"))
         }
-        None => trace.step(Stage::Cluster, format_args!("default order: own cluster, then others")),
+        None => {
+            trace.step(Stage::Cluster, format_args!("default order: local cluster, then others"))
+        }
     }
     let mut candidates = Vec::with_capacity(ctx.service.clusters.len());
     for cluster in ctx.service.clusters.keys() {
         match ctx.candidate(cluster) {
             Ok(candidate) => candidates.push(candidate),
             Err(reason) => {
-                trace.step(Stage::Cluster, format_args!("{cluster} is left out: {reason}"));
+                trace.step(Stage::Cluster, format_args!("{cluster} is skipped: {reason}"));
             }
         }
     }
@@ -132,8 +137,10 @@ pub(super) fn choose<'a, T: DecisionTrace>(
     };
     if let Some(candidate) = candidates.iter().find(is_worth_a_try) {
         let chosen = candidate.cluster;
-        trace
-            .step(Stage::Cluster, format_args!("{chosen}, although no endpoint is known to serve"));
+        trace.step(
+            Stage::Cluster,
+            format_args!("{chosen}, although no endpoint is known to be usable"),
+        );
         return Ok(chosen);
     }
     Err(ctx.no_cluster_error())
@@ -309,7 +316,7 @@ impl<'a> PickContext<'a, '_> {
             return Err("it does not export the port");
         }
         if self.excluded.contains(&Excluded::Cluster(cluster)) {
-            return Err("it was tried already");
+            return Err("it was already tried");
         }
         let entry = self.snapshot.clusters.get(cluster);
         let is_drained = entry.is_some_and(|entry| entry.drained);
@@ -319,7 +326,7 @@ impl<'a> PickContext<'a, '_> {
             let skip = |address| self.is_tried(address);
             let counts = self.health.counts(endpoints, self.transport, self.port, skip, self.now);
             if counts.usable == 0 && !endpoints.iter().any(|endpoint| self.may_be_tried(endpoint)) {
-                return Err("it has no endpoint that can serve");
+                return Err("it has no usable endpoint");
             }
             let rank = Rank { is_drained, is_unknown: false, level };
             return Ok(Candidate { cluster, rank, counts });
@@ -470,7 +477,7 @@ fn trace_candidates<T: DecisionTrace>(
         match summary {
             _ if **cluster == ctx.table.cluster => trace.step(
                 Stage::Health,
-                format_args!("{cluster} (own): {usable} of {total} endpoints usable{drained}"),
+                format_args!("{cluster} (local): {usable} of {total} endpoints usable{drained}"),
             ),
             Some((_, age)) => trace.step(
                 Stage::Health,
@@ -484,7 +491,7 @@ fn trace_candidates<T: DecisionTrace>(
         let share = ctx.failback_percent(cluster);
         if share < 100 && *usable > 0 && has_alternative {
             let text =
-                format_args!("{cluster} has just come back and takes {share} % of its calls");
+                format_args!("{cluster} has just recovered and takes {share} % of its calls");
             trace.step(Stage::Health, text);
         }
     }

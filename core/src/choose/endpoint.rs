@@ -62,7 +62,7 @@ pub(super) fn choose<T: DecisionTrace>(
             })
         }
     };
-    trace.step(Stage::Endpoint, format_args!("{chosen}, 1 of {count} that fit"));
+    trace.step(Stage::Endpoint, format_args!("{chosen}, 1 of {count} eligible"));
     Ok(chosen)
 }
 
@@ -198,22 +198,22 @@ fn trace_endpoints<T: DecisionTrace>(
         let Some(address) = ctx.target(endpoint) else { continue };
         let health = match endpoint.health {
             EndpointHealth::Healthy => "healthy",
-            EndpointHealth::Unhealthy => "unhealthy, left out",
+            EndpointHealth::Unhealthy => "unhealthy, skipped",
             EndpointHealth::Unknown => "not checked",
         };
         let until = ctx.outliers().ejected_until(address, ctx.now);
         let ejected = match until.map(|until| until.duration_since(ctx.now).as_millis()) {
             None => String::new(),
             Some(ms) if ejections.is_enforced(address) => format!(", ejected for {ms} ms"),
-            Some(ms) => format!(", ejected for {ms} ms but too many are"),
+            Some(ms) => format!(", ejected for {ms} ms, but over the ejection limit"),
         };
         let new = match ctx.share_percent(address) {
-            share @ 1..100 => format!(", new and passes on all but {share} % of its turns"),
+            share @ 1..100 => format!(", in slow start at {share} % of its calls"),
             _ => String::new(),
         };
         let busy =
             ctx.balancing.map(|balancer| balancer.describe_load(ctx, address)).unwrap_or_default();
-        let tried = if ctx.is_tried(address) { ", tried already" } else { "" };
+        let tried = if ctx.is_tried(address) { ", already tried" } else { "" };
         let text = format_args!("{address}: {health}{ejected}{new}{busy}{tried}");
         trace.step(Stage::Endpoint, text);
     }

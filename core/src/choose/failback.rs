@@ -29,7 +29,10 @@ impl<'a> PickContext<'a, '_> {
         chosen: &ClusterName,
         trace: &mut T,
     ) -> Vec<Candidate<'a>> {
-        trace.step(Stage::Cluster, format_args!("{chosen} ramps up, and would leave this call"));
+        trace.step(
+            Stage::Cluster,
+            format_args!("{chosen} is ramping up and would pass this call on"),
+        );
         group.iter().filter(|it| self.is_fully_available(it)).copied().collect()
     }
 

@@ -33,7 +33,7 @@ pub(super) fn choose<'a, T: DecisionTrace>(
             None => eligible().nth(pick_index(draw, count)),
         };
         if let Some(gateway) = chosen {
-            trace.step(Stage::Gateway, format_args!("{} of {count} that fit", gateway.id));
+            trace.step(Stage::Gateway, format_args!("{}, 1 of {count} eligible", gateway.id));
             let address = gateway.address;
             return Ok(RouteTarget::Remote { cluster, gateway: &gateway.id, address });
         }

@@ -61,7 +61,7 @@ pub(super) fn choose<'a, T: DecisionTrace>(
     {
         trace.step(
             Stage::Route,
-            format_args!("backend {}, which serves the session", routed.backend.name),
+            format_args!("backend {}, to which the session is pinned", routed.backend.name),
         );
         return Ok(routed);
     }
@@ -77,7 +77,7 @@ pub(super) fn choose<'a, T: DecisionTrace>(
     if T::ENABLED {
         let total: u64 = rule.backends.iter().map(|b| u64::from(b.weight)).sum();
         let (name, weight) = (&chosen.service, chosen.weight);
-        trace.step(Stage::Route, format_args!("backend {name}, by its weight {weight} of {total}"));
+        trace.step(Stage::Route, format_args!("backend {name}, weight {weight} of {total}"));
     }
     let port = chosen.port.unwrap_or(request.port);
     let Some(backend) = snapshot.services.get(&chosen.service) else {
@@ -89,7 +89,7 @@ pub(super) fn choose<'a, T: DecisionTrace>(
     };
     if !has_port(backend, request.flow.transport(), port) {
         let text = format!(
-            "{} leads to port {port} of `{}`, which has no such port; state `port` in backendRefs",
+            "{} leads to port {port} of `{}`, which has no such port; set `port` in backendRefs",
             rule.source, chosen.service
         );
         return Err(CallError::new(Code::RouteWithoutBackend, text));
@@ -179,11 +179,11 @@ pub(super) fn find_rule<'a, T: DecisionTrace>(
                 if let FlowKind::Http(http) = &request.flow {
                     check_unambiguous(attached, rule, http, &parent.name)?;
                 }
-                trace.step(Stage::Route, format_args!("{} fits", rule.source));
+                trace.step(Stage::Route, format_args!("{} matches", rule.source));
                 return Ok(Some(rule));
             }
             Some(what) => {
-                trace.step(Stage::Route, format_args!("{} does not fit: {what}", rule.source));
+                trace.step(Stage::Route, format_args!("{} does not match: {what}", rule.source));
             }
         }
     }
@@ -192,16 +192,19 @@ pub(super) fn find_rule<'a, T: DecisionTrace>(
     let has_no_sni = !is_http && matches!(request.flow, FlowKind::Tcp { server_name: None });
     if is_attached && !has_no_sni {
         let hint = match request.flow {
-            FlowKind::Tcp { .. } => "the connection; a TCPRoute takes those that no TLSRoute names",
-            FlowKind::Http(_) | FlowKind::Udp => {
-                "the request; add a rule without matches as the last"
+            FlowKind::Tcp { .. } => {
+                "the connection; add a TCPRoute for connections that no TLSRoute matches"
             }
+            FlowKind::Http(_) | FlowKind::Udp => "the request; add a final rule without `matches`",
         };
-        let text = format!("no rule of the route of `{}` fits {hint}", parent.name);
+        let text = format!("no rule of the route of `{}` matches {hint}", parent.name);
         return Err(CallError::new(Code::RouteUnmatched, text));
     }
     let (name, port) = (&parent.name, request.port);
-    trace.step(Stage::Route, format_args!("no route for port {port} of {name}: it serves itself"));
+    trace.step(
+        Stage::Route,
+        format_args!("no route for port {port} of {name}: the service is its own backend"),
+    );
     Ok(None)
 }
 
@@ -280,7 +283,7 @@ fn mismatch(
 ) -> Option<&'static str> {
     if !rule.server_names.is_empty() {
         let FlowKind::Tcp { server_name: Some(sni) } = flow else {
-            return Some("the client names no server in TLS");
+            return Some("the client sent no TLS server name");
         };
         let is_match = |name: &String| server_name_matches(name, sni);
         return (!rule.server_names.iter().any(is_match)).then_some("the server name");

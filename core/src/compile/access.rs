@@ -43,8 +43,8 @@ pub(super) fn check_operations(state: &State, resource: &Resource, problems: &mu
             continue;
         };
         let what = match spec.action {
-            AccessAction::Allow => "the rule lets nobody in",
-            AccessAction::Deny => "the rule refuses whatever its callers send",
+            AccessAction::Allow => "the rule allows no callers",
+            AccessAction::Deny => "the rule denies all traffic from its callers",
         };
         let (how, hint) = match port.app_protocol.transport() {
             Transport::Tcp => {
@@ -53,7 +53,8 @@ pub(super) fn check_operations(state: &State, resource: &Resource, problems: &mu
             Transport::Udp => ("UDP", "name no methods and paths for the callers of that port"),
         };
         let detail = format!(
-            "port {} of {service} is carried as {how}, where no method or path is seen: {what}",
+            "port {} of {service} is proxied as {how}, so methods and paths cannot be matched: \
+             {what}",
             port.port
         );
         problems.push(

@@ -84,7 +84,7 @@ fn failures_first(problems: Vec<Problem>) -> Vec<Problem> {
 pub(super) fn check_references(state: &State, resource: &Resource, problems: &mut Vec<Problem>) {
     for (field, what) in state.field_warnings(resource) {
         let problem = Problem::new(Code::Dangling, what).with_subject(resource.key());
-        let hint = "correct the name, or wait until what it names is there";
+        let hint = "correct the name, or wait until it exists";
         problems.push(problem.with_field(field).with_hint(hint));
     }
 }

@@ -106,7 +106,7 @@ pub(super) fn check_weights(resource: &Resource, problems: &mut Vec<Problem>) {
         if is_redirect(rule) || backends.iter().any(|backend| backend.weight > 0) {
             continue;
         }
-        let detail = "no backend has a weight above 0: what fits the rule is refused";
+        let detail = "no backend has a weight above 0: traffic that matches the rule is refused";
         let problem = Problem::new(Code::RouteWithoutBackend, detail);
         let problem = problem.with_subject(resource.key());
         let field = format!("spec.rules[{rule}].backendRefs");
@@ -240,8 +240,10 @@ fn add_l4_rules(
                 }
             };
             if let Some(older) = older {
-                let detail =
-                    format!("{} is older and takes its connections to {service}", older.source);
+                let detail = format!(
+                    "{} is older and already routes these connections to {service}",
+                    older.source
+                );
                 problems.push(shadowed(&key, field.clone(), detail));
                 continue;
             }
@@ -321,7 +323,7 @@ fn check_shadowed(service: &ServiceName, rules: &[RouteRule], problems: &mut Vec
         let condition = serde_json::to_string(&rule.condition).expect("a match has text keys");
         let same = seen.entry(condition).or_default();
         if let Some(older) = same.iter().find(|o| o.port.is_none() || o.port == rule.port) {
-            let detail = format!("{} takes the same requests of {service}", older.source);
+            let detail = format!("{} matches the same requests to {service}", older.source);
             let problem = Problem::new(Code::Shadowed, detail).with_subject(&rule.source);
             problems.push(problem.with_hint("delete one of the two, or make their matches differ"));
             continue;
@@ -417,14 +419,14 @@ fn check_backends_exported<'a>(
                 weight => format!("{} %", (weight * 100).div_ceil(total)),
             };
             let detail = format!(
-                "no cluster exports {service}, so that {share} of the calls to {parent} that the \
-                 rule takes fail now"
+                "no cluster exports {service}, so {share} of the calls to {parent} that match the \
+                 rule are failing"
             );
             let problem = Problem::new(Code::NotExported, detail).with_subject(key);
             problems.push(
                 problem
                     .with_field(format!("spec.rules[{rule}].backendRefs[{at}]"))
-                    .with_hint("correct the name, or let a cluster export it"),
+                    .with_hint("correct the name, or export the service from a cluster"),
             );
         }
     }
@@ -451,7 +453,7 @@ fn check_ports<'a>(
                 Problem::new(Code::Dangling, detail)
                     .with_subject(key)
                     .with_field(format!("spec.rules[{rule}].backendRefs[{at}].port"))
-                    .with_hint("state one of the backend's ports"),
+                    .with_hint("set `port` to one of the backend's ports"),
             );
         }
     }

@@ -127,14 +127,14 @@ impl SectionMerger<'_> {
         if let Some(older) = slot {
             let (service, policy) = (self.service, &older.policy);
             let detail = format!(
-                "TrafficPolicy {}/{policy} is older and states the `{field}` of {service}",
+                "TrafficPolicy {}/{policy} is older and already sets `{field}` for {service}",
                 service.namespace
             );
             self.problems.push(
                 Problem::new(Code::Shadowed, detail)
                     .with_subject(self.resource.key())
                     .with_field(format!("spec.{field}"))
-                    .with_hint("take it out of one of the two"),
+                    .with_hint("remove it from one of the two"),
             );
             return;
         }
@@ -143,8 +143,8 @@ impl SectionMerger<'_> {
     }
 }
 
-const HTTP_HINT: &str = "set the port's `appProtocol` to `http`, or take this out";
-const UDP_HINT: &str = "take this out; a limit of `bytes` bounds datagrams";
+const HTTP_HINT: &str = "set the port's `appProtocol` to `http`, or remove this field";
+const UDP_HINT: &str = "remove this field; a rate limit on `bytes` applies to datagrams";
 
 /// Reports policy sections that apply to none of a target's ports.
 pub(super) fn check_applicable(state: &State, resource: &Resource, problems: &mut Vec<Problem>) {
@@ -168,7 +168,7 @@ pub(super) fn check_applicable(state: &State, resource: &Resource, problems: &mu
             }
         };
         let breaker = spec.breaker.unwrap_or_default();
-        let no_http = "no port that is carried as HTTP, and only there requests are seen";
+        let no_http = "no HTTP port, and this applies only to HTTP requests";
         let is_unused = breaker.max_requests.is_some() && !has_http;
         report(is_unused, "spec.breaker.maxRequests", no_http, HTTP_HINT);
         let is_unused = spec.limits.iter().any(RateLimit::needs_http) && !has_http;
@@ -180,17 +180,17 @@ pub(super) fn check_applicable(state: &State, resource: &Resource, problems: &mu
         report(!spec.importance.is_empty() && !has_http, "spec.importance", no_http, HTTP_HINT);
         let has_limit = spec.adaptive.is_some() || breaker.max_requests.is_some();
         let is_unused = !spec.importance.is_empty() && !has_limit;
-        let no_limit = "no bound in this policy that its requests could fill";
+        let no_limit = "no concurrency limit in this policy, so importance has no effect";
         report(
             is_unused,
             "spec.importance",
             no_limit,
-            "state `adaptive: {}` or `breaker.maxRequests`",
+            "set `adaptive: {}` or `breaker.maxRequests`",
         );
         report(spec.fallback.is_some() && !has_http, "spec.fallback", no_http, HTTP_HINT);
-        let no_tcp = "no port that is carried as TCP, and only there connections are bounded";
+        let no_tcp = "no TCP port, and connection limits apply only to TCP";
         let is_unused = breaker.max_connections.is_some() && !has_tcp;
-        report(is_unused, "spec.breaker.maxConnections", no_tcp, "state `maxRequests`");
+        report(is_unused, "spec.breaker.maxConnections", no_tcp, "set `maxRequests`");
         let is_unused = spec.limits.iter().any(|limit| limit.connections.is_some()) && !has_tcp;
         report(is_unused, "spec.limits", no_tcp, "limit `requests`");
     }

@@ -26,8 +26,8 @@ pub(super) fn faults(
     for (_, entry, fault) in matching.filter(|(_, _, it)| it.loss || protocol != AppProtocol::Udp) {
         let (service, until) = (&entry.service, fault.until);
         let text = format!(
-            "{} % of such calls {} on demand until {until}; `rialto fault {service} --stop` ends \
-             it",
+            "fault injection: {} % of such calls {} until {until}; `rialto fault {service} \
+             --stop` ends it",
             fault.percent,
             describe_fault(fault, operation.http.is_some())
         );
@@ -75,12 +75,12 @@ pub(super) fn explain_fallback(
             (format!("`{other}` is tried instead"), format!("to `{other}`, which is tried instead"))
         }
         Some(FallbackEntry::Answer(answer)) if !is_grpc => {
-            let what = format!("{} with a stated answer", answer.status);
-            (format!("the caller gets {what}"), format!("back: {what}"))
+            let what = format!("{} with the configured response", answer.status);
+            (format!("the caller gets {what}"), format!("fallback: {what}"))
         }
         Some(FallbackEntry::Answer(_)) | None => return Err(refusal),
     };
     steps.step(Stage::Cluster, format_args!("{}", refusal.text.replace(SEE_EXPLAIN, "")));
-    steps.step(Stage::Fallback, format_args!("{what}, as the TrafficPolicy of `{service}` says"));
+    steps.step(Stage::Fallback, format_args!("{what}, as set by the TrafficPolicy of `{service}`"));
     Ok((outcome, None))
 }

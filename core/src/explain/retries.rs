@@ -25,12 +25,12 @@ pub(super) fn explain(
     let mut step = |text: String| steps.step(Stage::Retry, format_args!("{text}"));
     let Some(_) = http else {
         return step(format!(
-            "refused, unreachable or silent: {}",
+            "refused, unreachable or unresponsive: {}",
             simulation.after(AttemptFailure::NotAccepted)
         ));
     };
     step(format!("refused or unreachable: {}", simulation.after(AttemptFailure::NotConnected)));
-    step(format!("broken off before a response: {}", simulation.after(AttemptFailure::Reset)));
+    step(format!("reset before a response: {}", simulation.after(AttemptFailure::Reset)));
     let Some(route) = route else { return };
     step(format!("attempt timed out: {}", simulation.after(AttemptFailure::TimedOut)));
     if !route.codes.is_empty() {

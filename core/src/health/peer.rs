@@ -13,9 +13,9 @@ use super::{HealthCounts, PathStats};
 impl fmt::Display for GatewayState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Up { rtt } => write!(f, "connected, {} ms away", rtt.as_millis()),
-            Self::Down => f.write_str("silent"),
-            Self::Draining => f.write_str("takes nothing new"),
+            Self::Up { rtt } => write!(f, "connected, round trip {} ms", rtt.as_millis()),
+            Self::Down => f.write_str("unreachable"),
+            Self::Draining => f.write_str("draining"),
             Self::Unknown => f.write_str("never connected"),
         }
     }

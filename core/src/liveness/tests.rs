@@ -256,7 +256,7 @@ fn a_member_that_started_again_cannot_count_everybody_for_a_lease() {
     };
     let again = LivenessTracker::after_restart(start);
     let text = warnings(&again, after(start, 2)).join("\n");
-    assert!(text.starts_with("member one started again 2.0 s ago"), "{text}");
+    assert!(text.starts_with("control plane node one restarted 2.0 s ago"), "{text}");
     let complete = |now| convergence(Revision::new(1, 1), &[], warnings(&again, now)).is_complete();
     assert!(!complete(after(start, 5)), "a gateway may be on its way back");
     assert!(complete(after(start, 6)), "who lives has reported again");

@@ -48,7 +48,7 @@ fn a_member_goes_if_those_that_stay_can_decide() {
 fn a_member_that_the_others_need_stays_and_the_lost_one_is_named() {
     assert_eq!(
         told("a b c!", "b"),
-        "without b, 1 of 2 members would answer, and 2 are needed; \
+        "without b, 1 of 2 members would be reachable, and a quorum needs 2; \
          start c again, or remove it first: `rialto members remove c`"
     );
     assert!(told("a", "a").starts_with("a is the only member; let another one join first"));

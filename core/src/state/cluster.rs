@@ -233,7 +233,7 @@ impl State {
     ) -> Result<(), ApplyError> {
         let by = self.cluster_referrers(name);
         if !by.is_empty() {
-            let hint = "take the cluster's name out of these objects first";
+            let hint = "remove the cluster's name from these objects first";
             return Err(ApplyError::InUse { key: key.clone(), by, hint });
         }
         // A dead cluster cannot withdraw its exports, so draining it is accepted instead.

@@ -10,15 +10,15 @@ use super::State;
 /// Why a state could not be decoded.
 #[derive(Debug, thiserror::Error)]
 pub enum StateDecodeError {
-    #[error("a state of no bytes")]
+    #[error("the encoded state is empty")]
     Empty,
     #[error(
-        "a state of format {0}, but this member reads up to format {own}; run the release that \
+        "a state of format {0}, but this node reads up to format {own}; run the release that \
          wrote it, or a newer one",
         own = Format::CURRENT.number()
     )]
     Newer(u8),
-    #[error("a state that cannot be read")]
+    #[error("cannot parse the state")]
     Body(#[source] serde_json::Error),
 }
 

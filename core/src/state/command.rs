@@ -196,15 +196,15 @@ impl std::fmt::Debug for RedeemToken {
 /// Why a command could not be decoded.
 #[derive(Debug, thiserror::Error)]
 pub enum CommandDecodeError {
-    #[error("a command of no bytes")]
+    #[error("the encoded command is empty")]
     Empty,
     #[error(
-        "a command of format {0}, but this member reads up to format {own}; run the release that \
+        "a command of format {0}, but this node reads up to format {own}; run the release that \
          wrote it, or a newer one",
         own = Format::CURRENT.number()
     )]
     Newer(u8),
-    #[error("a command that cannot be read")]
+    #[error("cannot parse the command")]
     Body(#[source] serde_json::Error),
 }
 

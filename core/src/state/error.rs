@@ -194,11 +194,13 @@ impl ApplyError {
             ApplyError::InUse { hint, .. } | ApplyError::Rotation { hint, .. } => hint,
             ApplyError::Field { .. } | ApplyError::ReportInvalid { .. } => return None,
             ApplyError::NamespaceTaken { .. } => {
-                "a namespace belongs to one workspace; take it out of the other one first"
+                "a namespace belongs to one workspace; remove it from the other one first"
             }
-            ApplyError::Quota { .. } => "delete objects that nothing needs",
+            ApplyError::Quota { .. } => "delete unused objects",
             ApplyError::ClusterUnknown { .. } => "apply a document of kind Cluster first",
-            ApplyError::IssuerMissing { .. } => "this is a bug in the bridge; please report it",
+            ApplyError::IssuerMissing { .. } => {
+                "this is a bug in the control plane; please report it"
+            }
             ApplyError::TokenUsed { .. } => {
                 "a join that was refused also uses its token up; make a new one with `rialto join \
                  token`"
@@ -216,16 +218,18 @@ impl ApplyError {
             }
             ApplyError::MemberTaken { name, .. } => {
                 return Some(format!(
-                    "give the new member another name; or, if it replaces the one that has this \
-                     name, take that one out first: `rialto members remove {name}`"
+                    "give the new node another name; or, if it replaces the node of this name, \
+                     remove that one first: `rialto members remove {name}`"
                 ));
             }
             ApplyError::MemberUnknown { .. } => "`rialto members` lists them",
             ApplyError::RaftIdTaken { .. } | ApplyError::RaftIdRetired { .. } => {
-                "take the next id; the bridge does so by itself"
+                "use the next id; the control plane does this automatically"
             }
-            ApplyError::TooManyMembers { .. } => "grow by gateways and agents, not by members",
-            ApplyError::ReasonTooLong { .. } => "say it shorter, and link to the rest",
+            ApplyError::TooManyMembers { .. } => {
+                "scale with more gateways and agents, not more control plane nodes"
+            }
+            ApplyError::ReasonTooLong { .. } => "shorten the reason, and link to the details",
             ApplyError::Shift { hint, .. } => hint,
         };
         Some(hint.into())

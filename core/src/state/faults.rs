@@ -25,7 +25,7 @@ impl State {
         let (metadata, rest) = match self.resource(&key) {
             Some(Resource { metadata, spec: Spec::TrafficPolicy(spec) }) => {
                 if spec.target_refs != bare.target_refs {
-                    let text = format!("{key} is not about {service} alone");
+                    let text = format!("{key} does not target only {service}");
                     return Err(Problem::new(Code::InUse, text).with_hint("give it another name"));
                 }
                 (metadata.clone(), (**spec).clone())
@@ -35,7 +35,7 @@ impl State {
         let mut actions = vec![put(metadata, TrafficPolicySpec { faults, ..rest })?];
         for (other, spec) in self.fault_policies(service).filter(|(other, _)| other.key() != key) {
             if spec.faults.iter().any(|fault| now < fault.until) {
-                let text = format!("{} states faults of {service} already", other.key());
+                let text = format!("{} already injects faults into {service}", other.key());
                 let hint = format!("`rialto fault {service} --stop` ends them");
                 return Err(Problem::new(Code::InUse, text).with_hint(hint));
             }
@@ -78,7 +78,7 @@ fn fault(request: &FaultRequest, now: Timestamp) -> Result<FaultInjection, Probl
     if time.is_zero() || time > limits::FAULT_TIME_MAX {
         let (time, most) = (duration::format(time), duration::format(limits::FAULT_TIME_MAX));
         let text = format!("a fault cannot last for {time}");
-        let hint = format!("state a time of at most {most}");
+        let hint = format!("set a duration of at most {most}");
         return Err(Problem::new(Code::Invalid, text).with_field("for").with_hint(hint));
     }
     let from = match from.is_empty() {
@@ -96,8 +96,8 @@ fn remove_faults(
 ) -> Result<Action, Problem> {
     let key = policy.key();
     if spec.target_refs.len() > 1 {
-        let text = format!("{key} has the calls of other services fail, too");
-        return Err(Problem::new(Code::InUse, text).with_hint(format!("take {service} out of it")));
+        let text = format!("{key} also injects faults into other services");
+        return Err(Problem::new(Code::InUse, text).with_hint(format!("remove {service} from it")));
     }
     let rest = TrafficPolicySpec { faults: Vec::new(), ..spec.clone() };
     if rest == TrafficPolicySpec::for_service(&service.name) {

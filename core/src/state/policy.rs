@@ -49,7 +49,7 @@ impl State {
                 if by.is_empty() {
                     return Ok(());
                 }
-                let hint = "take the workspace's name out of these policies first";
+                let hint = "remove the workspace's name from these policies first";
                 Err(ApplyError::InUse { key: key.clone(), by, hint })
             }
             Kind::JoinToken

@@ -44,7 +44,7 @@ impl State {
             return;
         }
         if key.kind == Kind::Cluster {
-            total.warnings.push(format!("{key} stays: delete it by hand if it is to go"));
+            total.warnings.push(format!("{key} stays: delete it manually to remove it"));
             return;
         }
         let effect = self.remove(key);
@@ -71,7 +71,7 @@ impl State {
             return;
         }
         if current.is_none() && key.kind == Kind::Cluster {
-            total.warnings.push(format!("{key} is not made again: it must join anew"));
+            total.warnings.push(format!("{key} is not recreated: the cluster must join again"));
             return;
         }
         match self.check_against_clusters(&key, &resource.spec) {
@@ -101,7 +101,8 @@ impl State {
         if !is_unchanged {
             let text = format!("{} was changed again after {revision}", change.key);
             let hint = format!(
-                "`rialto history` says by whom; undo that change first, or change {} by hand",
+                "`rialto history` shows who changed it; undo that change first, or edit {} \
+                 manually",
                 change.key
             );
             return Err(Problem::new(Code::Conflict, text).with_hint(hint));
@@ -131,15 +132,15 @@ impl State {
         let changes = self.history.changes_at(revision);
         let [change] = changes else {
             let objects = changes.len();
-            let hint = "`rialto history REVISION` says what one did; `rialto revert` takes back \
-                        everything after a revision";
+            let hint = "`rialto history REVISION` shows what a revision changed; `rialto revert` \
+                 reverts everything after a revision";
             return refuse(format!("{revision} changed {objects} objects, not one"), hint);
         };
         let is_cluster_itself =
             change.key.kind == Kind::Cluster && (change.before.is_none() || change.after.is_none());
         if is_cluster_itself || !is_revertible(&change.key) {
-            let hint = "delete it by hand, or let it join anew";
-            return refuse(format!("{} is neither made nor unmade so", change.key), hint);
+            let hint = "delete it manually, or join it again";
+            return refuse(format!("undo cannot create or delete {}", change.key), hint);
         }
         Ok(change)
     }

@@ -277,8 +277,8 @@ impl State {
 
 pub(crate) fn vip_exhausted_message(cluster: &ClusterName) -> String {
     format!(
-        "cluster {cluster} has no free virtual IP: give up services there, or join it anew with a \
-         larger `spec.vipRange`"
+        "cluster {cluster} has no free virtual IP: remove services, or join the cluster again \
+         with a larger `spec.vipRange`"
     )
 }
 

@@ -68,7 +68,7 @@ impl State {
         let hint = if is_cluster {
             "name either clusters that export the service, or services"
         } else {
-            "compare the name with `rialto get services`; `--force` shifts all the same"
+            "compare the name with `rialto get services`; `--force` shifts anyway"
         };
         Err(shift_error(parent, reason, hint))
     }

@@ -187,7 +187,7 @@ fn a_newer_format_is_refused_and_says_so() {
     let error = codec::decode(&[9, b'{', b'}']).expect_err("format 9 does not exist");
     assert_eq!(
         error.to_string(),
-        "a state of format 9, but this member reads up to format 8; run the release that wrote it, \
+        "a state of format 9, but this node reads up to format 8; run the release that wrote it, \
          or a newer one"
     );
     let error = Command::decode(&[9]).expect_err("format 9 does not exist");

@@ -182,7 +182,8 @@ impl World {
         endpoints.push(HeadlessEndpoint { cluster, hostname, address, ports, udp_ports });
     }
 
-    /// `endpoint NS/NAME ADDRESS PORT=PORT,... [udp=PORT=PORT,...] [healthy | unhealthy] [host=NAME]`
+    /// `endpoint NS/NAME ADDRESS PORT=PORT,... [udp=PORT=PORT,...] [healthy | unhealthy]
+    /// [host=NAME]`
     fn endpoint(&mut self, words: &mut Words<'_>) {
         let service: ServiceName = parse(words.next());
         let address = parse(words.next());

@@ -90,7 +90,7 @@ pub struct ReportPage {
 pub enum ReportRejected {
     #[error("the report does not follow the gateway's last one")]
     OutOfOrder,
-    #[error("the member keeps the figures of {} gateways already", limits::TRAFFIC_GATEWAYS_MAX)]
+    #[error("this node already stores the metrics of {} gateways", limits::TRAFFIC_GATEWAYS_MAX)]
     TooManyGateways,
 }
 

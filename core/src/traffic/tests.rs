@@ -258,7 +258,7 @@ fn nobody_heard_is_nothing_known() {
     assert_eq!(window.rates(limits::TRAFFIC_WINDOW_DEFAULT, |_| true), None);
     assert!(window.series(|_| true).requests_per_second.iter().all(Option::is_none));
     let gaps = [
-        "member b has not answered for 9 s: what only it hears is missing",
+        "node b has not responded for 9 s: metrics of its gateways are missing",
         "gateway one of east has not reported its traffic",
     ];
     assert_eq!(texts(window.gaps()), gaps);

@@ -490,7 +490,9 @@ fn gaps(sources: &WindowSources<'_>, gateways: &[GatewayWindow]) -> Vec<Reportin
             cluster: None,
             gateway: None,
             silent_ms: since.map(millis),
-            text: format!("member {member} has not answered{long}: what only it hears is missing"),
+            text: format!(
+                "node {member} has not responded{long}: metrics of its gateways are missing"
+            ),
         });
     }
     for expected in &sources.expected {

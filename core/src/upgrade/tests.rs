@@ -34,7 +34,7 @@ fn all_that_are_older_or_silent_are_named() {
     assert_eq!(check_finish(&members("a b c")), Ok(()));
     assert_eq!(
         check_finish(&members("a b- c!")).expect_err("two are in the way").detail,
-        "the upgrade cannot be finished: b runs an earlier release, c does not answer"
+        "the upgrade cannot be finished: b runs an earlier release, c is unreachable"
     );
 }
 
@@ -46,7 +46,7 @@ fn a_repair_waits_for_older_members_and_not_for_silent_ones() {
     assert!(refused.detail.ends_with(": b runs an earlier release"), "{refused}");
     let Repair { first, warnings } = asked(Format::FIRST, "a b c!").expect("c may be lost");
     assert_eq!(first, Some(Action::FinishUpgrade { format: Format::CURRENT }));
-    let silent = "c does not answer: start it with this release only, or remove it";
+    let silent = "c is unreachable: start it only with this release, or remove it";
     assert_eq!(warnings, [NO_DOWNGRADE_WARNING, silent]);
 }
 

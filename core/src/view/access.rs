@@ -12,16 +12,16 @@ pub(super) fn access(snapshot: &Snapshot, service: &ServiceName) -> AccessView {
         None => &[][..],
         Some(Access::Policies(entry)) => &entry.policies[..],
         Some(Access::Unreadable) => {
-            let text = "nobody may call it: its policies cannot be read".into();
+            let text = "all calls are denied: its policies cannot be read".into();
             return AccessView { open: false, policies: Vec::new(), text };
         }
     };
     let has = |action| policies.iter().any(|policy| policy.action == action);
     let text = match (has(AccessAction::Allow), has(AccessAction::Deny)) {
         (false, false) => "every workload of the federation may call it",
-        (false, true) => "every workload may call it, but for what a DENY rule fits",
-        (true, false) => "only what an ALLOW rule fits may call it",
-        (true, true) => "only what an ALLOW rule fits and no DENY rule may call it",
+        (false, true) => "every workload may call it, unless a DENY rule matches",
+        (true, false) => "a call must match an ALLOW rule",
+        (true, true) => "a call must match an ALLOW rule and no DENY rule",
     };
     let view = |policy: &CompiledPolicy| PolicyView {
         subject: Ref {

@@ -95,7 +95,7 @@ impl FederationView {
         };
         let is_lost = !is_connected(&card.agent) && card.agent.age_ms.is_some();
         let fix = is_lost.then(|| {
-            format!("is `rialto agent` of {cluster} running, and can it dial the bridge?")
+            format!("is `rialto agent` of {cluster} running, and can it reach the control plane?")
         });
         Some(Attention {
             since,
@@ -119,7 +119,8 @@ impl FederationView {
         let detail = "no gateway of one is connected to one of the other".into();
         Attention {
             fix: Some(format!(
-                "let UDP or TCP pass, one way at least: {left} is at {at_left}, {right} at {at_right}"
+                "allow UDP or TCP in at least one direction: {left} is at {at_left}, {right} at \
+                 {at_right}"
             )),
             command: Some(command::CHECK.into()),
             ..item(Level::Degraded, subject, format!("{left} and {right}"), detail)
@@ -134,7 +135,7 @@ impl FederationView {
             ..item(level, Ref::component("Member", name, None), title, detail.into())
         };
         let unreachable = members.iter().filter(|member| !is_member_connected(member));
-        let detail = "does not answer: what only it hears is missing here";
+        let detail = "unreachable: the status of components connected to it is missing";
         let mut items: Vec<Attention> = unreachable
             .map(|member| {
                 let MemberStatus { id, address, .. } = member;
@@ -143,8 +144,8 @@ impl FederationView {
             })
             .collect();
         if !has_leader(members) {
-            let detail = "no member leads: traffic goes on, nothing can be changed";
-            let fix = "start members until more than half of them run".into();
+            let detail = "no leader: traffic continues, but configuration cannot be changed";
+            let fix = "start control plane nodes until a quorum (more than half) is running".into();
             let title = "control plane".into();
             items.push(member_item("leader", Level::Failing, title, detail, fix));
         }
@@ -183,8 +184,10 @@ fn component_items(cluster: &ClusterName, card: &ClusterCard) -> Vec<Attention> 
         let level = if is_silent { Level::Degraded } else { line.level };
         let (role, id) = (line.role, &line.id);
         let fix = match is_silent {
-            true => format!("is `rialto {role}` of {cluster} running, and can it dial the bridge?"),
-            false => format!("bring {id} to the version of the bridge, or undo the change"),
+            true => format!(
+                "is `rialto {role}` of {cluster} running, and can it reach the control plane?"
+            ),
+            false => format!("upgrade {id} to the control plane's version, or undo the change"),
         };
         let subject = Ref::component(kind, id.as_str(), Some(cluster));
         Attention {

@@ -118,11 +118,11 @@ fn caller_text(
 ) -> String {
     let who = caller_name(identity);
     let to = match destination {
-        Some(destination) if destination == cluster => "served at home".into(),
+        Some(destination) if destination == cluster => "served locally".into(),
         Some(destination) => format!("served in {destination}"),
-        None => "served by nobody".into(),
+        None => "not served".into(),
     };
-    let stats = rates.map_or("figures unknown".into(), |rates| {
+    let stats = rates.map_or("no metrics".into(), |rates| {
         let errors = match (rates.errors, rates.refused) {
             (0, 0) => String::new(),
             (0, refused) => format!(", {refused} refused"),
@@ -137,6 +137,6 @@ fn caller_name(identity: Option<&SpiffeId>) -> String {
     match (identity.and_then(SpiffeId::as_workload), identity) {
         (Some((namespace, account)), _) => format!("{namespace}/{account}"),
         (None, Some(identity)) => identity.to_string(),
-        (None, None) => "somebody unknown".into(),
+        (None, None) => "unknown caller".into(),
     }
 }

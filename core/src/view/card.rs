@@ -59,7 +59,8 @@ fn with_services(own: Assessment, input: &CardInput<'_>) -> Assessment {
     let calls = || CallCounts::of(input.rates.as_ref()).problem();
     let faults = || {
         let faults = input.failures.join(", ");
-        (!faults.is_empty()).then(|| (Level::Degraded, format!("its agent found faults: {faults}")))
+        (!faults.is_empty())
+            .then(|| (Level::Degraded, format!("its agent found problems: {faults}")))
     };
     if own.0 != Level::Healthy {
         return own;
@@ -97,7 +98,7 @@ fn lines(input: &CardInput<'_>, role: Role) -> Vec<ComponentLine> {
 fn line(input: &CardInput<'_>, subscriber: &SubscriberStatus) -> ComponentLine {
     let SubscriberStatus { role, id, contact, acked, refused, .. } = subscriber;
     let (level, text) = match contact.state {
-        ContactState::Unknown => (Level::Unknown, "not heard yet".to_string()),
+        ContactState::Unknown => (Level::Unknown, "not seen yet".to_string()),
         ContactState::Silent => (Level::Failing, contact_text(contact)),
         ContactState::Connected => match (refused, acked) {
             (Some(reason), _) => (Level::Degraded, format!("refused a newer revision: {reason}")),
@@ -131,26 +132,32 @@ fn assess(
     }
     if !has_agent && live == 0 {
         let last_seen =
-            if agent.age_ms.is_some() { contact_text(agent) } else { "not heard yet".into() };
+            if agent.age_ms.is_some() { contact_text(agent) } else { "not seen yet".into() };
         let level = if agent.age_ms.is_some() { Level::Failing } else { Level::Unknown };
-        return (level, format!("nothing of it is heard: its agent is {last_seen}"));
+        return (level, format!("no component is connected: its agent is {last_seen}"));
     }
     if input.cluster.is_drained {
-        return (Level::Draining, "drained: it serves only what lives nowhere else".into());
+        return (
+            Level::Draining,
+            "drained: it serves only services that no other cluster has".into(),
+        );
     }
     if input.cluster.exports > 0 && live == 0 {
         return (
             Level::Failing,
-            "no gateway of it is heard: nobody can call what it exports".into(),
+            "no gateway is connected: its exported services are unreachable".into(),
         );
     }
     if !has_agent {
         let silence = contact_text(agent);
-        return (Level::Degraded, format!("its agent is {silence}: health is as last heard"));
+        return (
+            Level::Degraded,
+            format!("its agent is {silence}: showing the last reported health"),
+        );
     }
     if live < gateways.len() {
         let gateways = text::count(gateways.len(), "gateway", "gateways");
-        return (Level::Degraded, format!("{live} of {gateways} heard"));
+        return (Level::Degraded, format!("{live} of {gateways} connected"));
     }
     if let Some(line) = gateways.iter().find(|line| line.refused.is_some()) {
         return (Level::Degraded, format!("gateway {} {}", line.id, line.text));

@@ -58,12 +58,12 @@ fn why(ranked: &RankedCluster<'_>, from: &ClusterName, entry: &ServiceEntry) -> 
     let place = match (&entry.failover.policy, named) {
         (Some(policy), Some(at)) => format!("number {} of FailoverPolicy {policy}", at + 1),
         _ if ranked.cluster == from => "the caller's own cluster".into(),
-        _ if ranked.is_same_region => "of the caller's region".into(),
-        _ => "one of the others".into(),
+        _ if ranked.is_same_region => "in the caller's region".into(),
+        _ => "another cluster".into(),
     };
     let state = match (ranked.is_drained, ranked.counts) {
-        (true, _) => "drained: only what no other can serve".into(),
-        (false, None) => "nothing is heard of its endpoints".into(),
+        (true, _) => "drained: used only if no other cluster can serve".into(),
+        (false, None) => "endpoint health unknown".into(),
         (false, Some(HealthCounts { usable, total })) => format!("{usable} of {total} endpoints"),
     };
     format!("{place}, {state}")

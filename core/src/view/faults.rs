@@ -36,7 +36,7 @@ fn text(fault: &FaultEntry) -> String {
         fault.delay.map(|delay| format!("wait {}", duration::format(delay))),
         fault.abort.map(|status| format!("get {status}")),
         fault.reset.then(|| "are reset".into()),
-        fault.loss.then(|| "get no answer".into()),
+        fault.loss.then(|| "get no response".into()),
     ];
     let what: Vec<String> = what.into_iter().flatten().collect();
     format!("{} % of {calls} {}", fault.percent, what.join(" and "))

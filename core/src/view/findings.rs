@@ -76,8 +76,14 @@ pub fn clock_skew(ahead_ms: i64) -> Option<Finding> {
     let direction = if ahead_ms > 0 { "ahead of" } else { "behind" };
     let skew = text::age(ahead_ms.unsigned_abs());
     let max = limits::CLOCK_SKEW_MAX.as_secs() / 60;
-    let fix = format!("synchronise clocks: certificates are not renewed beyond {max} minutes");
-    let finding =
-        Finding::new("clock", level, format!("the agent's is {skew} {direction} the bridge's"));
+    let fix = format!(
+        "synchronise the clocks: certificates are not renewed if they differ by more than {max} \
+         minutes"
+    );
+    let finding = Finding::new(
+        "clock",
+        level,
+        format!("the agent's is {skew} {direction} the control plane's"),
+    );
     Some(finding.with_fix(fix))
 }

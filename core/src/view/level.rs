@@ -166,10 +166,7 @@ fn by_endpoints(cells: &[ClusterCell<'_>]) -> (Level, String) {
         counted.iter().copied().filter(|cell| cell.endpoints_level() != Level::Unknown).collect();
     if known.is_empty() {
         let names: Vec<String> = counted.iter().map(|cell| cell.cluster.to_string()).collect();
-        return (
-            Level::Unknown,
-            format!("nothing is heard of it from {}", text::abbreviate(&names, 2)),
-        );
+        return (Level::Unknown, format!("no health reports from {}", text::abbreviate(&names, 2)));
     }
     let lacking = known
         .iter()
@@ -221,9 +218,9 @@ pub(super) fn is_connected(contact: &ComponentContact) -> bool {
 /// `unreachable for 12 s`, `not seen yet`.
 pub(super) fn contact_text(contact: &ComponentContact) -> String {
     match (contact.state, contact.age_ms) {
-        (ContactState::Unknown, _) | (ContactState::Silent, None) => "not heard yet".into(),
+        (ContactState::Unknown, _) | (ContactState::Silent, None) => "not seen yet".into(),
         (ContactState::Silent | ContactState::Connected, Some(age)) => {
-            format!("silent for {}", text::age(age))
+            format!("unreachable for {}", text::age(age))
         }
         (ContactState::Connected, None) => "connected".into(),
     }

@@ -101,7 +101,7 @@ fn link(
     let is_known =
         gateways.iter().any(|link| is_fresh(link)) || (gateways.is_empty() && is_reported);
     let (level, text) = if !is_known {
-        (Level::Unknown, "its gateways are not heard".to_string())
+        (Level::Unknown, "its gateways are not reporting".to_string())
     } else if fresh().count() == 0 {
         (Level::Failing, "no connection".into())
     } else {

@@ -187,6 +187,7 @@ impl FederationView {
         }
         let unreachable = members.iter().filter(|member| !is_member_connected(member)).count();
         let all = text::count(members.len(), "member", "members");
-        (unreachable > 0).then(|| format!("{unreachable} of {all} of the control plane not heard"))
+        (unreachable > 0)
+            .then(|| format!("{unreachable} of {all} of the control plane unreachable"))
     }
 }

@@ -147,9 +147,12 @@ fn index_after(rows: &[&ServiceRow], token: &str) -> Result<usize, Problem> {
     let last: Option<ServiceName> = token.parse().ok();
     let place = last.and_then(|last| rows.iter().position(|row| name(row) == last));
     place.map(|place| place + 1).ok_or_else(|| {
-        Problem::new(Code::BadQuery, "`continue` is not from a page of this list, or it is gone")
-            .with_field("continue")
-            .with_hint("start again without it")
+        Problem::new(
+            Code::BadQuery,
+            "`continue` is not from a page of this list, or its service is gone",
+        )
+        .with_field("continue")
+        .with_hint("start again without it")
     })
 }
 

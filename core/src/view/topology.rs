@@ -203,7 +203,7 @@ fn caption(groups: usize, shown: usize, matched: usize, all: usize, zoom: Zoom) 
         }
         Zoom::Services if shown < matched => {
             format!(
-                "the first {} of {matched_text}: search or filter for less",
+                "the first {} of {matched_text}: search or filter to narrow it down",
                 text::with_commas(shown)
             )
         }
@@ -263,7 +263,7 @@ fn edge_level(rates: Option<&Rates>) -> Level {
 }
 
 fn edge_text(rates: Option<&Rates>) -> String {
-    let Some(rates) = rates else { return "the gateways that carry it are not heard".into() };
+    let Some(rates) = rates else { return "the gateways that carry it are not reporting".into() };
     let errors = match rates.errors {
         0 => String::new(),
         _ => format!(", {} fail", text::percent(rates.error_share)),

@@ -16,7 +16,10 @@ pub struct Upstream {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("`{0}` is no resolver; write `9.9.9.9:53`, or `9.9.9.9:853#dns.quad9.net` for one by TLS")]
+#[error(
+    "`{0}` is not a valid resolver; write `9.9.9.9:53`, or `9.9.9.9:853#dns.quad9.net` for DNS \
+     over TLS"
+)]
 pub struct Error(String);
 
 impl From<SocketAddr> for Upstream {

@@ -150,7 +150,7 @@ fn system_roots() -> RootCertStore {
         roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
     if added == 0 {
         tracing::warn!(
-            "resolvers by TLS cannot be checked: this machine has no root certificates; install \
+            "cannot verify DNS over TLS resolvers: this machine has no root certificates; install \
              ca-certificates, or name a file in SSL_CERT_FILE"
         );
     }

@@ -21,7 +21,7 @@ pub(crate) enum Error {
     Timeout,
     #[error("the connection failed")]
     Connection(#[source] io::Error),
-    #[error("the answer is not one to this query")]
+    #[error("the response does not match the query")]
     Malformed,
 }
 

@@ -65,7 +65,7 @@ impl DnsUdpSocket {
             tracing::warn!(
                 wanted,
                 granted,
-                "the DNS sockets' buffers are smaller than asked, so bursts may lose queries; \
+                "the DNS sockets' buffers are smaller than requested, so bursts may lose queries; \
                  raise net.core.rmem_max"
             );
         }

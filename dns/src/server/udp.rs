@@ -42,12 +42,12 @@ impl DnsServer {
                 socket.wake();
                 let _ = ended.await;
             }
-            _ = &mut ended => return Err(std::io::Error::other("a thread for UDP panicked")),
+            _ = &mut ended => return Err(std::io::Error::other("a UDP thread panicked")),
         }
         tasks.close();
         // Tasks that outlast the grace period end with the runtime.
         if timeout(limits::SHUTDOWN_GRACE, tasks.wait()).await.is_err() {
-            tracing::debug!("queries were still waiting for an upstream at the end");
+            tracing::debug!("queries were still waiting for an upstream at shutdown");
         }
         Ok(())
     }

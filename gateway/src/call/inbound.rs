@@ -107,6 +107,6 @@ fn choose(
 
 fn connect_failed(open: &OpenHeader) -> Rejection {
     let (backend, port) = open.target();
-    let text = format!("no endpoint of `{backend}` port {port} took the connection");
+    let text = format!("no endpoint of `{backend}` port {port} accepted the connection");
     Rejection::of_code(RefusalCode::ConnectFailed, text)
 }

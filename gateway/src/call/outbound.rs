@@ -330,8 +330,8 @@ impl Outbound<'_> {
     /// The error for a call whose attempts all failed without a more specific one.
     fn unreachable(&self, obstacle: GiveUpReason) -> Rejection {
         let text = format!(
-            "no endpoint or gateway of `{}` could be connected, and {obstacle}; `rialto explain` \
-             shows their state",
+            "could not connect to any endpoint or gateway of `{}`, and {obstacle}; `rialto \
+             explain` shows their state",
             self.query.service
         );
         let is_late = obstacle == GiveUpReason::Deadline && self.request.is_some();
@@ -389,7 +389,8 @@ impl PeerAttempt<'_> {
             }
             Err(error) => {
                 let error = Chain(&error);
-                tracing::debug!(peer = %self.peer, %error, "stream broke before its answer");
+                tracing::debug!(peer = %self.peer, %error, "stream failed before the peer \
+                     accepted it");
                 Err(AttemptError::new(AttemptFailure::NotAccepted, "broken"))
             }
         }
@@ -398,8 +399,8 @@ impl PeerAttempt<'_> {
 
 /// The error for a peer gateway that neither accepted nor refused in time.
 pub(crate) fn peer_timed_out() -> AttemptError {
-    let text = "a gateway of the service's cluster was silent, and the request may have been \
-                processed; is that cluster in reach?";
+    let text = "a gateway of the service's cluster did not respond, and the request may have been \
+         processed; check that the cluster is reachable";
     AttemptError::with_rejection(
         AttemptFailure::NotAccepted,
         Rejection::new(Code::UpstreamTimeout, "silence", text),
@@ -408,6 +409,6 @@ pub(crate) fn peer_timed_out() -> AttemptError {
 
 /// The destination gateway has reset a call that a configuration change forbids.
 pub(crate) fn revoked_by_peer() -> Rejection {
-    let text = "a changed policy or export has ended the call; `rialto explain` says which";
+    let text = "a policy or export change ended the call; `rialto explain` shows which";
     Rejection::new(Code::AccessDenied, "revoked", text)
 }

@@ -28,7 +28,7 @@ pub(crate) fn admit(
     let tables = shared.tables();
     if !tables.local.is_from_agent() {
         // Another gateway of this cluster may know its endpoints.
-        let text = "the gateway has just started and knows no endpoints yet";
+        let text = "the gateway has just started and has no endpoints yet";
         return Err(StreamRefusal::new(RefusalCode::Overloaded, text));
     }
     let caller = verify_caller(&tables, peer, &open)?;
@@ -54,7 +54,8 @@ pub(crate) fn verify_caller(
     authorize::check_caller(&tables.snapshot, &peer.cluster, claimed).map_err(|refusal| {
         // An authenticated gateway claims a false identity; an operator should investigate that
         // cluster.
-        tracing::warn!(%peer, reason = %refusal, "caller stated by a peer is not believed");
+        tracing::warn!(%peer, reason = %refusal, "caller identity claimed by a peer is not \
+             trusted");
         convert(&refusal)
     })
 }

@@ -122,8 +122,8 @@ pub(super) async fn hold<T>(
         stopped = protocol.hold(why) => Err(stopped),
         () = sleep_until(end), if deadline.is_some() => {
             let reason = if why == HoldReason::Queue { "pending" } else { "fault" };
-            let text = "a TrafficPolicy has the request wait longer than its route or caller \
-                        allows; `rialto describe service` shows it";
+            let text = "a TrafficPolicy delayed the request beyond the timeout of its route or \
+                 caller; `rialto describe service` shows the policy";
             let code = rialto_types::error::Code::UpstreamTimeout;
             Err(CallAbort::Rejected(Rejection::new(code, reason, text)))
         }

@@ -36,7 +36,7 @@ pub(super) fn start(
     };
     let start = |collector| Exporter::start(collector, &source, metrics.exported.clone());
     let exporter = config.otlp.as_ref().map(start).transpose();
-    let exporter = exporter.context("`otlp` names no collector that can be used")?;
+    let exporter = exporter.context("the collector configured in `otlp` cannot be used")?;
     let sender = exporter.as_ref().map(Exporter::sender);
     let (access_log, log) = match output(&config.access_log, sender.as_ref())? {
         Some(output) => {
@@ -81,7 +81,7 @@ impl Telemetry {
                 }
             };
             if timeout(limits::ACCESS_LOG_END_TIME_MAX, ended).await.is_err() {
-                tracing::warn!("the end of the access log is lost: it cannot be written");
+                tracing::warn!("cannot write the access log; its last records are lost");
             }
         }
         if let Some(exporter) = self.exporter {

@@ -126,7 +126,7 @@ async fn wait_for_reset(stream: &TcpStream, time_max: Option<Duration>) {
     if timeout(time_max, reset).await.is_err() {
         tracing::debug!(
             limit = "http.http1.halfCloseTimeMax",
-            "a client closed its side during a response, which then stayed silent"
+            "a client half-closed its connection during a response, which then stayed idle"
         );
     }
 }

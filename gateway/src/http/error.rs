@@ -7,17 +7,17 @@ use rialto_types::error::Code;
 /// The gateway never repairs such a message, because repairs enable request smuggling.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, thiserror::Error)]
 pub(crate) enum CodecError {
-    #[error("a line ends with a line feed alone; end every line with CR LF")]
+    #[error("a line ends with a bare line feed; end every line with CR LF")]
     BareLineFeed,
-    #[error("a carriage return stands without a line feed; end every line with CR LF")]
+    #[error("a carriage return is not followed by a line feed; end every line with CR LF")]
     BareCarriageReturn,
-    #[error("the head contains a NUL byte")]
+    #[error("the headers contain a NUL byte")]
     Nul,
-    #[error("the head contains a control character; send HTTP/1.1 in clear text on this port")]
+    #[error("the headers contain a control character; send HTTP/1.1 in clear text on this port")]
     ControlCharacter,
     #[error("the message starts with empty lines")]
     EmptyStartLine,
-    #[error("a field is continued on the next line; send each field on one line")]
+    #[error("a header is folded onto the next line; send each header on one line")]
     FoldedHeader,
     #[error(
         "the headers are too large; send less, or raise the gateway's `http.http1.headerBytesMax`"
@@ -53,11 +53,11 @@ pub(crate) enum CodecError {
     Http2Preface,
     #[error("CONNECT is not supported; connect to the service itself")]
     Connect,
-    #[error("a field has white space before its colon")]
+    #[error("a header has white space before its colon")]
     SpaceBeforeColon,
-    #[error("a field's name is empty or has a character that names cannot have")]
+    #[error("a header name is empty or has an invalid character")]
     HeaderName,
-    #[error("a field's value has a character that values cannot have")]
+    #[error("a header value has an invalid character")]
     HeaderValue,
     #[error("Host is missing; send the name of the service")]
     HostMissing,
@@ -75,13 +75,13 @@ pub(crate) enum CodecError {
     TransferEncoding,
     #[error("Transfer-Encoding is given in HTTP/1.0, which does not have it")]
     TransferEncodingInHttp10,
-    #[error("Connection is not a short list of names, or names a field that must arrive")]
+    #[error("Connection is not a short list of names, or names a header that must be forwarded")]
     Connection,
     #[error("Expect asks for something other than `100-continue`")]
     Expectation,
-    #[error("the answer switches protocols although nobody asked for it")]
+    #[error("the response switches protocols, but no such upgrade was requested")]
     UnexpectedUpgrade,
-    #[error("too many interim responses came; raise the gateway's `http.interimResponsesMax`")]
+    #[error("there are too many interim responses; raise the gateway's `http.interimResponsesMax`")]
     TooManyInterim,
     #[error("a chunk's size is not a hexadecimal number of 1 to 15 digits")]
     ChunkSize,
@@ -97,13 +97,13 @@ pub(crate) enum CodecError {
         "the trailers are too large; send less, or raise the gateway's `http.http2.headerBytesMax`"
     )]
     Http2TrailerTooLarge,
-    #[error("the body is not as long as its `content-length` says")]
+    #[error("the body length does not match `content-length`")]
     LengthMismatch,
     #[error("a peer gateway sent a body frame that is not valid")]
     Frame,
     #[error("a trailer is not `NAME: VALUE` on one line")]
     TrailerSyntax,
-    #[error("a trailer repeats a field that belongs in the head")]
+    #[error("a trailer has a name that is only allowed in the headers")]
     ForbiddenTrailer,
     #[error("the sender stopped before the end of its message")]
     Truncated,

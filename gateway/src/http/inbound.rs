@@ -87,7 +87,8 @@ pub(crate) async fn serve(
             },
             Ok(None) => return stream.sink.finish(),
             Err(error) => {
-                tracing::debug!(%peer, error = %Chain(&error), "no other request can be read");
+                tracing::debug!(%peer, error = %Chain(&error), "cannot read the next request on a \
+                     stream");
                 return;
             }
         }
@@ -339,8 +340,8 @@ async fn buffer_queued_body(
             CallAbort::CallerClosed
         }
         Err(_) => {
-            let text = "too many large requests wait for their turn in a gateway of the service's \
-                        cluster; try again later";
+            let text = "too many large requests are queued in a gateway of the service's cluster; \
+                 try again later";
             CallAbort::Rejected(Rejection::new(Code::Overloaded, "pending", text))
         }
     }
@@ -386,11 +387,11 @@ async fn finish_request(
     source.stop(ResetCode::Cancelled);
     let reply = match failure {
         ExchangeError::TimedOut => {
-            let text = "the service did not answer in time; is it overloaded?";
+            let text = "the service did not respond in time; check whether it is overloaded";
             LocalResponse::new(Code::UpstreamTimeout, "timed_out", text)
         }
         ExchangeError::BadResponse(error) => {
-            let text = format!("the service's answer is not valid: {error}");
+            let text = format!("the service's response is not valid: {error}");
             LocalResponse::new(Code::UpstreamFailed, error.label(), text)
         }
         // The source gateway decides whether to retry.
@@ -452,7 +453,7 @@ async fn refuse(
     sink: &mut TunnelSink,
     refusal: StreamRefusal,
 ) {
-    tracing::debug!(%refusal, "request of a peer gateway refused");
+    tracing::debug!(%refusal, "refused a request from a peer gateway");
     flow.fail(refusal.code.code(), refusal.code.label());
     source.stop(ResetCode::Cancelled);
     let mut out = Chunks::default();

@@ -130,7 +130,7 @@ impl UpstreamPool {
     ) -> io::Result<UpstreamConnection> {
         let connect = async {
             let Ok(stream) = timeout(connect_time_max, TcpStream::connect(endpoint)).await else {
-                let text = "the endpoint accepted no connection within `http.connectTimeMax`";
+                let text = "the endpoint did not accept a connection within `http.connectTimeMax`";
                 return Err(io::Error::new(io::ErrorKind::TimedOut, text));
             };
             stream.inspect(prepare)

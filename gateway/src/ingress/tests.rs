@@ -60,7 +60,7 @@ fn an_address_that_somebody_else_has_is_told_with_what_to_do() {
     let taken = |port| (door(port), "Address in use".to_owned());
     let found = findings(&BTreeMap::from([taken(80), taken(443), taken(8080)]));
     let [Finding { text, fix: Some(fix), .. }] = &found[..] else { panic!("{found:?}") };
-    assert!(text.contains("246.0.0.5:80") && text.contains("2 others"), "{text}");
+    assert!(text.contains("246.0.0.5:80") && text.contains("2 other addresses"), "{text}");
     assert!(fix.contains("sport = :80'"), "{fix}");
 }
 

@@ -69,15 +69,15 @@ impl WorkerStatsMap {
 impl Collector for WorkerStatsMap {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let total = self.total();
-        gauge(&mut encoder, "listeners", "local listeners open", total.listeners as u64)?;
-        let help = "lines lost to a slow output";
+        gauge(&mut encoder, "listeners", "open local listeners", total.listeners as u64)?;
+        let help = "access log lines dropped because the output was too slow";
         gauge(&mut encoder, "access_log_dropped", help, total.access_log_dropped)?;
         let connections = |peer: &PeerStats| peer.connections;
         let help = "connections to a peer gateway";
         peers(&mut encoder, ("peer_connections", help, None), &total, connections)?;
-        let help = "packets lost on present connections";
+        let help = "packets lost on current connections";
         peers(&mut encoder, ("peer_lost_packets", help, None), &total, |peer| peer.packets_lost)?;
-        let help = "smoothed round trip to a peer gateway";
+        let help = "smoothed round-trip time to a peer gateway";
         let round_trip = ("peer_round_trip", help, Some(Unit::Seconds));
         peers(&mut encoder, round_trip, &total, |peer| peer.round_trip.as_secs_f64())
     }

@@ -99,7 +99,7 @@ pub(crate) enum TcpRelayError {
     Endpoint(#[source] io::Error),
     #[error("the flow's tunnel stream broke")]
     Tunnel(#[source] StreamError),
-    #[error("nothing passed for as long as its service's policy allows")]
+    #[error("the idle timeout of the service's policy expired")]
     Idle,
 }
 

@@ -47,8 +47,9 @@ impl Detection {
                 service = %self.service,
                 port = self.port,
                 reason,
-                "a connection is carried as TCP, so HTTP routes and request limits do not apply to \
-                 it; set the port's protocol to `http` to reject such connections, or to `tcp`"
+                "a connection is proxied as TCP, so HTTP routes and request rate limits do not \
+                 apply to it; set the port's protocol to `http` to reject such connections, or \
+                 to `tcp`"
             );
         }
     }

@@ -77,7 +77,7 @@ impl TlsPreread {
 }
 
 fn check_postgres_reply(reply: u8) -> io::Result<()> {
-    let refused = || io::Error::other("the server of PostgreSQL refuses TLS");
+    let refused = || io::Error::other("the PostgreSQL server refuses TLS");
     if reply == POSTGRES_AGREED { Ok(()) } else { Err(refused()) }
 }
 

@@ -163,7 +163,7 @@ impl Totals {
     }
 
     fn encode_transports(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
-        let help = "1 for what carries new flows to a peer gateway, and why";
+        let help = "1 for the transport that new flows to a peer gateway use, with the reason";
         let mut metric =
             encoder.encode_descriptor("peer_carrier", help, None, MetricType::Gauge)?;
         for labels in self.transports.lock().unwrap_or_else(PoisonError::into_inner).iter() {
@@ -198,7 +198,7 @@ fn encode_refused(
     totals: &BTreeMap<TrafficLabels, Total>,
     encoder: &mut DescriptorEncoder<'_>,
 ) -> fmt::Result {
-    let help = "requests and flows of local callers that were refused, by code";
+    let help = "refused requests and flows from local callers, by error code";
     let mut metric =
         encoder.encode_descriptor("requests_refused", help, None, MetricType::Counter)?;
     for (labels, total) in totals {
@@ -214,7 +214,7 @@ fn encode_bytes(
     totals: &BTreeMap<TrafficLabels, Total>,
     encoder: &mut DescriptorEncoder<'_>,
 ) -> fmt::Result {
-    let help = "payload of the requests and flows of local callers";
+    let help = "payload bytes of requests and flows from local callers";
     let mut metric = encoder.encode_descriptor("request_bytes", help, None, MetricType::Counter)?;
     for (labels, Total { counts, .. }) in totals {
         let directions =
@@ -233,7 +233,7 @@ impl Collector for Totals {
         let by_labels = self.by_labels.lock().unwrap_or_else(PoisonError::into_inner);
         encode_refused(&by_labels, &mut encoder)?;
         encode_bytes(&by_labels, &mut encoder)?;
-        let help = "requests and TCP flows of local callers that ended";
+        let help = "completed requests and flows from local callers";
         let mut requests =
             encoder.encode_descriptor("requests", help, None, MetricType::Counter)?;
         for (labels, Total { counts, exemplars, .. }) in by_labels.iter() {
@@ -245,7 +245,7 @@ impl Collector for Totals {
                 requests.encode_family(&labels)?.encode_counter(&count, exemplar.as_ref())?;
             }
         }
-        let help = "from a local caller's request to the end of its answer";
+        let help = "time from a local caller's request to the start of its response";
         let unit = Unit::Seconds;
         let mut durations = encoder.encode_descriptor(
             "request_duration",

@@ -65,8 +65,8 @@ impl TunnelEndpoint {
         let tls = by_tls().inspect_err(|error| {
             tracing::warn!(
                 address = %listen, %error,
-                "the tunnel's port is not free for TCP: clusters to which UDP is blocked cannot be \
-                 reached; free it, or set tunnel.carriers to `quic`"
+                "the tunnel's port is not free for TCP, so clusters that block UDP cannot be \
+                 reached; free the port, or set tunnel.carriers to `quic`"
             );
         });
         Ok(Self { quic, tls: tls.ok() })
@@ -98,8 +98,7 @@ impl TunnelEndpoint {
         address: SocketAddr,
         server_name: &str,
     ) -> Result<TunnelConnection, DialError> {
-        let absent =
-            || DialError::Start { address, reason: format!("{transport} is switched off") };
+        let absent = || DialError::Start { address, reason: format!("{transport} is disabled") };
         match transport {
             TransportKind::Quic => {
                 self.quic.as_ref().ok_or_else(absent)?.dial(address, server_name).await

@@ -112,7 +112,7 @@ impl From<StreamError> for io::Error {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConnectionLost {
     #[error(
-        "nothing was received for {} ms; look at the path and at the peer's health",
+        "nothing was received for {} ms; check the network path and the peer's health",
         .0.as_millis()
     )]
     IdleTimeout(Duration),
@@ -120,7 +120,7 @@ pub enum ConnectionLost {
     ClosedByPeer(String),
     #[error("this gateway closed the connection")]
     ClosedLocally,
-    #[error("the carrier failed: {0}")]
+    #[error("the transport failed: {0}")]
     Transport(String),
 }
 

@@ -298,15 +298,15 @@ pub enum Error {
     TooLong(usize),
     #[error("the stream ended inside the header")]
     Truncated,
-    #[error("a field is cut off at the end of the header")]
+    #[error("a field is truncated at the end of the header")]
     FieldTruncated,
     #[error("field {0} appears twice")]
     Duplicate(u8),
-    #[error("field {0} must be understood and is not known; is the peer newer?")]
+    #[error("critical field {0} is unknown; the peer may run a newer release")]
     NotUnderstood(u8),
     #[error("field `{0}` is missing")]
     Missing(&'static str),
-    #[error("field `{field}` has {length} bytes, which is not its length")]
+    #[error("field `{field}` has an invalid length of {length} bytes")]
     Length { field: &'static str, length: usize },
     #[error("field `{0}` is not UTF-8")]
     NotText(&'static str),
@@ -314,7 +314,7 @@ pub enum Error {
     Name(&'static str, #[source] rialto_types::id::Error),
     #[error("field `{0}` is port 0")]
     PortZero(&'static str),
-    #[error("mode {0} is not known; is the peer newer?")]
+    #[error("mode {0} is unknown; the peer may run a newer release")]
     Mode(u8),
     #[error("field `trace` is not a traceparent")]
     Trace,

@@ -107,15 +107,15 @@ pub enum Error {
     Handshake(#[source] ConnectionLost),
     #[error("peer's certificate is refused: {0}")]
     Identity(String),
-    #[error("peer is `{found}`, but `{expected}` was dialled; is its address right?")]
+    #[error("peer is `{found}`, but `{expected}` was dialled; check its address")]
     WrongPeer { expected: PeerId, found: PeerId },
-    #[error("peer did not greet")]
+    #[error("cannot exchange hello messages with the peer")]
     Hello(#[source] message::Error),
-    #[error("peer's first message is not a greeting")]
+    #[error("peer's first message is not a hello")]
     NoHello,
     #[error("peer already has {0} connections")]
     TooMany(usize),
-    #[error("too many handshakes are under way")]
+    #[error("too many handshakes are in progress")]
     TooManyHandshakes,
 }
 
@@ -281,7 +281,9 @@ impl PeerConnection {
 
 impl fmt::Debug for TunnelPool {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Pool").field("members", &self.connections()).finish_non_exhaustive()
+        f.debug_struct("TunnelPool")
+            .field("connections", &self.connections())
+            .finish_non_exhaustive()
     }
 }
 

@@ -33,7 +33,7 @@ pub(crate) struct UdpDispatcher {
 
 impl fmt::Debug for UdpDispatcher {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Port").field("service", &self.service).finish_non_exhaustive()
+        f.debug_struct("UdpDispatcher").field("service", &self.service).finish_non_exhaustive()
     }
 }
 
@@ -81,7 +81,7 @@ impl UdpDispatcher {
             });
             if let Err(error) = read.await {
                 // An ICMP error for an earlier response, whose client is gone.
-                tracing::debug!(%error, service = %self.service, "a client took no datagram");
+                tracing::debug!(%error, service = %self.service, "a UDP client is unreachable");
             }
         }
     }
@@ -213,7 +213,7 @@ impl DatagramIo for UdpClient {
     fn send(&mut self, _: &mut Context<'_>, datagrams: &[Bytes]) -> Result<(), UdpRelayError> {
         // All clients share the socket, so an error may concern another client.
         if let Err(error) = self.shared.batches().send(&self.socket, self.peer, datagrams) {
-            tracing::debug!(%error, client = %self.peer.address, "an answer was not taken");
+            tracing::debug!(%error, client = %self.peer.address, "cannot send a UDP response");
         }
         Ok(())
     }

@@ -32,7 +32,7 @@ impl UdpEndpoint {
         first: &[Bytes],
     ) -> Result<Self, AttemptError> {
         Self::open(shared, address, first).map_err(|error| {
-            tracing::debug!(%address, %error, "an endpoint takes no datagrams");
+            tracing::debug!(%address, %error, "cannot send datagrams to an endpoint");
             AttemptError::new(AttemptFailure::NotConnected, "connect_failed")
         })
     }

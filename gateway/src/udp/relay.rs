@@ -42,7 +42,7 @@ pub(super) trait DatagramIo {
 #[derive(Debug, thiserror::Error)]
 pub(super) enum UdpRelayError {
     /// The endpoint's host reported that it is unreachable (ICMP).
-    #[error("the endpoint takes no datagrams")]
+    #[error("the endpoint is unreachable")]
     Endpoint(#[source] io::Error),
     #[error("the stream to the other gateway broke")]
     Stream(#[source] StreamError),

@@ -98,7 +98,7 @@ impl WorkerGroup {
         for other in self.others.iter().filter_map(mpsc::WeakSender::upgrade) {
             if other.try_send(make()).is_err() {
                 // That worker will detect the failure itself.
-                tracing::debug!("another worker is too busy for news");
+                tracing::debug!("notification to another worker dropped");
             }
         }
     }
@@ -111,7 +111,7 @@ pub enum WorkerStartError {
     Bind(#[source] BindError),
     #[error("the worker's thread cannot start")]
     Thread(#[source] io::Error),
-    #[error("the worker's thread ended at once")]
+    #[error("the worker's thread exited during startup")]
     Ended,
 }
 

@@ -100,7 +100,10 @@ impl Worker {
             Ok(Err(header::HeaderReadError::Header(error))) => Err(error.refusal()),
             // The peer gave up before it had sent the header.
             Ok(Err(header::HeaderReadError::Stream(_))) => return,
-            Err(_) => Err(StreamRefusal::new(RefusalCode::BadHeader, "no header came in time")),
+            Err(_) => Err(StreamRefusal::new(
+                RefusalCode::BadHeader,
+                "timed out waiting for the stream header",
+            )),
         };
         match admitted {
             Ok(

@@ -243,7 +243,7 @@ impl Worker {
             || timeout(left(), shared.no_flows(Side::Far)).await.is_err();
         if timed_out {
             let [near, far] = [Side::Near, Side::Far].map(|side| shared.open_flows(side));
-            tracing::warn!(near, far, "flows that outlived their grace are cut");
+            tracing::warn!(near, far, "closing flows that are still open after `drainTimeMax`");
         }
         shared.abort_tasks().await;
         shared.access_log().flush();
@@ -258,14 +258,14 @@ fn unmeasured<'a>(mut services: impl Iterator<Item = &'a ServiceName>) -> Option
     let first = services.next()?;
     let others = match services.count() {
         0 => String::new(),
-        count => format!(", nor those of {count} others"),
+        count => format!(" (and {count} other services)"),
     };
     let text = format!(
-        "the limits of {first} with `above` do not hold{others}: nobody says how busy the \
-         endpoints are"
+        "the rate limits with `above` of {first}{others} are not enforced: the endpoints' load is \
+         not reported"
     );
-    let fix = "have its HTTP check answered with the header `endpoint-load-metrics`; in Kubernetes \
-               install metrics-server and state what its pods may use";
+    let fix = "return the header `endpoint-load-metrics` in responses to its HTTP health check; in \
+         Kubernetes, install metrics-server and set resource requests or limits for its pods";
     Some(Finding::new("usage", FindingLevel::Warning, text).with_fix(fix))
 }
 

@@ -50,7 +50,7 @@ async fn only_serving_is_healthy_and_everything_else_says_why() {
     assert_eq!(check(address, "").await, Ok(usage));
     assert_eq!(check(address, "shop.Cart").await, Ok(usage));
     let failures = [
-        ("shop.Pay", "says NOT_SERVING"),
+        ("shop.Pay", "returned NOT_SERVING"),
         ("shop.Typo", "does not know the service `shop.Typo`"),
         ("old", "is not implemented"),
     ];

@@ -99,11 +99,12 @@ fn permissions(facts: &ClusterFacts) -> Finding {
         }
     }
     if missing.is_empty() {
-        return good(ABOUT, "the agent may do what it needs to");
+        return good(ABOUT, "the agent has all the permissions that it needs");
     }
     let text = format!("the agent may not {}", missing.join("; "));
-    Finding::new(ABOUT, FindingLevel::Failed, text)
-        .with_fix("install the chart again: its roles allow that; look for who changed them")
+    Finding::new(ABOUT, FindingLevel::Failed, text).with_fix(
+        "reinstall the chart, whose roles grant these permissions, and find out who changed them",
+    )
 }
 
 fn allows(rules: &[RbacRule], group: &str, resource: &str, name: &str, verb: &str) -> bool {
@@ -123,16 +124,17 @@ fn exports(versions: &Result<Vec<String>, String>) -> Finding {
         Err(why) => return unknown(ABOUT, why),
     };
     if versions.is_empty() {
-        let text = "the cluster has no kind ServiceExport, so that nothing of it can be exported";
+        let text = "the cluster has no ServiceExport CRD, so it cannot export services";
         return Finding::new(ABOUT, FindingLevel::Warning, text).with_fix(
-            "install the chart's `crds` folder: `kubectl apply -f deploy/helm/rialto/crds`",
+            "install the chart's `crds` directory: `kubectl apply -f deploy/helm/rialto/crds`",
         );
     }
     let served = versions.join(", ");
     if versions.iter().any(|version| matches!(version.as_str(), "v1beta1" | "v1alpha1")) {
-        return good(ABOUT, &format!("the cluster has the kind in {served}"));
+        return good(ABOUT, &format!("the cluster serves the CRD in {served}"));
     }
-    let text = format!("the cluster has the kind in {served}, which this release does not read");
+    let text =
+        format!("the cluster serves the CRD in {served}, which this release does not support");
     let fix = "serve v1beta1 or v1alpha1 as well, or upgrade Rialto";
     Finding::new(ABOUT, FindingLevel::Failed, text).with_fix(fix)
 }
@@ -140,23 +142,23 @@ fn exports(versions: &Result<Vec<String>, String>) -> Finding {
 fn imports(status: &ImportHealth) -> Finding {
     const ABOUT: &str = "ServiceImports";
     if let Some(why) = &status.stopped {
-        let text = format!("{why}, so that none is written");
+        let text = format!("{why}, so the agent writes none");
         return Finding::new(ABOUT, FindingLevel::Failed, text).with_fix(
             "remove the other controller and its ServiceImports, or install the chart with `mode: \
              Observe`; where the kind is missing, `kubectl apply -f deploy/helm/rialto/crds`",
         );
     }
     if let Some(why) = &status.refused {
-        let text = format!("the API server does not take all of them: {why}");
-        let fix = "remove what refuses them, an admission policy for example, or allow it to the \
-                   agent's ClusterRole";
+        let text = format!("the API server rejects some of them: {why}");
+        let fix = "remove what rejects them, such as an admission policy, or grant the permission \
+             to the agent's ClusterRole";
         return Finding::new(ABOUT, FindingLevel::Failed, text).with_fix(fix);
     }
     if status.unsupported.is_empty() {
-        return good(ABOUT, "all ports of what is imported are carried");
+        return good(ABOUT, "all imported ports are supported");
     }
     let text = format!(
-        "gateways carry TCP and UDP only: {} lead nowhere",
+        "gateways carry TCP and UDP only: {} are unreachable",
         join_truncated(&status.unsupported)
     );
     let fix = "reach these services by a TCP port";
@@ -170,12 +172,12 @@ fn headless(status: &ImportHealth, unreached: &[(ClusterName, SocketAddr)]) -> O
         return None;
     }
     if unreached.is_empty() {
-        return Some(good(ABOUT, "pods of other clusters answer this one's"));
+        return Some(good(ABOUT, "pods of other clusters are reachable from this one"));
     }
     let of = |(cluster, address): &(ClusterName, SocketAddr)| format!("{cluster} ({address})");
     let clusters: Vec<String> = unreached.iter().map(of).collect();
     let text = format!(
-        "pods of {} do not answer this cluster's: names of their headless services lead nowhere",
+        "pods of {} are unreachable from this cluster, and so are their headless services",
         join_truncated(&clusters)
     );
     Some(Finding::new(ABOUT, FindingLevel::Warning, text).with_fix(
@@ -195,20 +197,20 @@ fn join_truncated(texts: &[String]) -> String {
 fn gateways(facts: &ClusterFacts) -> Finding {
     const ABOUT: &str = "gateway addresses";
     if facts.unaddressed.is_empty() {
-        return good(ABOUT, "every gateway has an address that other clusters are told");
+        return good(ABOUT, "every gateway has an address to advertise to other clusters");
     }
     let names: Vec<&str> = facts.unaddressed.iter().map(InstanceId::as_str).collect();
     let text = format!("the platform gave no address to the Service of {}", names.join(", "));
     Finding::new(ABOUT, FindingLevel::Failed, text).with_fix(
-        "look at the events of the Service of that name; where there are no load balancers for \
-         UDP, state `gateway.advertise` in the chart's values; k3s' own one has room for one \
-         gateway: `gateway.replicas=1`",
+        "check the events of the Service of that name; if there is no UDP load balancer, set \
+         `gateway.advertise` in the chart's values; the one built into k3s supports one gateway: \
+         `gateway.replicas=1`",
     )
 }
 
 fn names(result: &Result<ForwardingStatus, String>) -> Finding {
     const ABOUT: &str = "names";
-    let fix = "`rialto install dns` lets the cluster's DNS forward them";
+    let fix = "`rialto install dns` configures the cluster's DNS to forward them";
     match result {
         Ok(ForwardingStatus::Forwarded) => {
             good(ABOUT, "the cluster's DNS forwards clusterset.local to Rialto")
@@ -222,7 +224,8 @@ fn names(result: &Result<ForwardingStatus, String>) -> Finding {
             let text =
                 format!("the cluster's DNS answers for clusterset.local with response code {code}");
             Finding::new(ABOUT, FindingLevel::Failed, text).with_fix(format!(
-                "are the DNS proxies ready, and do their `dns.clients` hold the pods' range? {fix}"
+                "are the DNS proxies ready, and does their `dns.clients` include the pod range? \
+                 {fix}"
             ))
         }
         Err(why) => unknown(ABOUT, why),
@@ -238,19 +241,19 @@ fn sources(seen: &Result<Vec<SourceAddresses>, String>) -> Finding {
     let Some(changed) = seen.iter().find(|seen| seen.own != seen.observed) else {
         return match seen.first() {
             Some(seen) => {
-                good(ABOUT, &format!("gateways see the pods' own ones, such as {}", seen.own))
+                good(ABOUT, &format!("gateways see the pods' own addresses, such as {}", seen.own))
             }
-            None => unknown(ABOUT, "no gateway answered"),
+            None => unknown(ABOUT, "no gateway responded"),
         };
     };
     let SourceAddresses { own, observed: shown } = changed;
     let text = format!(
         "a gateway saw {shown} instead of {own}: callers are unknown, and no rule that allows by \
-         identity fits them"
+         identity matches them"
     );
     Finding::new(ABOUT, FindingLevel::Failed, text).with_fix(
-        "stop the translation of source addresses on the way from pods to Services (kube-proxy's \
-         `masqueradeAll`, or your network plugin's); until then write rules by cluster",
+        "disable source NAT between pods and Services (kube-proxy's `masqueradeAll`, or your \
+         network plugin's); until then write rules by cluster",
     )
 }
 
@@ -259,7 +262,7 @@ fn good(about: &str, text: &str) -> Finding {
 }
 
 fn unknown(about: &str, why: &str) -> Finding {
-    Finding::new(about, FindingLevel::Unknown, format!("could not be looked at: {why}"))
+    Finding::new(about, FindingLevel::Unknown, format!("could not be checked: {why}"))
 }
 
 #[cfg(test)]

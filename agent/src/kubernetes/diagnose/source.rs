@@ -15,7 +15,7 @@ pub(super) async fn probe(probe: &str) -> Result<Vec<SourceAddresses>, String> {
     let mut seen = Vec::new();
     for _ in 0..limits::DIAGNOSE_PROBES {
         let result = timeout(limits::DIAGNOSE_TIMEOUT, query(probe)).await;
-        let result = result.unwrap_or_else(|_| Err("no answer in time".into()));
+        let result = result.unwrap_or_else(|_| Err("no response in time".into()));
         seen.push(result.map_err(|why| format!("a gateway behind `{probe}`: {why}"))?);
     }
     Ok(seen)
@@ -31,7 +31,7 @@ async fn query(probe: &str) -> Result<SourceAddresses, String> {
     let mut bounded = stream.take(limits::DIAGNOSE_RESPONSE_BYTES_MAX);
     bounded.read_to_end(&mut response).await.map_err(text)?;
     let shown = parse_response(&response)
-        .ok_or("its answer is not an address; is it of another release?")?;
+        .ok_or("its response is not an address; does it run another release?")?;
     Ok(SourceAddresses { own, observed: shown })
 }
 

@@ -88,7 +88,7 @@ pub(super) fn for_export(
     let valid = ConditionSpec::new("Valid", true, "Valid", String::new());
     let exported = entry.and_then(|entry| Some((entry, entry.clusters.get(cluster)?)));
     let Some((entry, served)) = exported else {
-        let message = "the bridge has not said yet that it is exported".into();
+        let message = "the control plane has not confirmed the export yet".into();
         return vec![valid, ConditionSpec::new("Ready", false, "Pending", message)];
     };
     vec![valid, ready(entry, served), conflict(entry)]
@@ -96,7 +96,7 @@ pub(super) fn for_export(
 
 fn ready(entry: &ImportEntry, served: &[ImportPort]) -> ConditionSpec {
     if served.is_empty() && !entry.conflicts.is_empty() {
-        let message = "older exports contradict all of it: see the condition `Conflict`".into();
+        let message = "all of it conflicts with older exports: see the condition `Conflict`".into();
         return ConditionSpec::new("Ready", false, "Failed", message);
     }
     ConditionSpec::new("Ready", true, "Exported", unsupported_message(entry).unwrap_or_default())
@@ -124,7 +124,7 @@ pub(super) fn unsupported_message(entry: &ImportEntry) -> Option<String> {
     if left.is_empty() {
         return None;
     }
-    Some(format!("{why}, so that these ports lead nowhere: {}", left.join(", ")))
+    Some(format!("{why}, so these ports are unreachable: {}", left.join(", ")))
 }
 
 pub(super) fn unsupported_ports(entry: &ImportEntry) -> Vec<String> {

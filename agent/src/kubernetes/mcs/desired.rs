@@ -146,8 +146,8 @@ fn port(port: &ImportPort) -> Value {
 
 fn ready(entry: &ImportEntry, service: &ServiceEntry, addresses: &[IpAddr]) -> ConditionSpec {
     if entry.headless {
-        let message = "its name is its pods' own addresses: it is reached where the clusters' pod \
-                       networks are routed to each other";
+        let message = "its name resolves to its pods' addresses, which are reachable if the \
+             clusters' pod networks are routed to each other";
         return ConditionSpec::new("Ready", true, "Ready", message.into());
     }
     let left = condition::unsupported_message(entry);

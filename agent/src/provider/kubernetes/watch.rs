@@ -83,7 +83,7 @@ pub(super) async fn run<T: Watched>(
                 let retry_after = error.retry_after().unwrap_or_default();
                 let wait = backoff.next(rand::random()).max(retry_after);
                 let text = hint(T::NAME, &error);
-                tracing::warn!(kind = T::NAME, error = text, ?wait, "the API server gave trouble");
+                tracing::warn!(kind = T::NAME, error = text, ?wait, "cannot list or watch objects");
                 let failed = CacheUpdate::Failed { kind: T::NAME, what: text };
                 if reflector.updates.send(failed).await.is_err() {
                     return;

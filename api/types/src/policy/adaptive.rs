@@ -93,7 +93,7 @@ fn check_header(field: &str, header: &HeaderMatch) -> Result<(), SpecError> {
     match kind {
         ValueMatchKind::Exact => Ok(()),
         ValueMatchKind::RegularExpression => {
-            let reason = "is not `Exact`, and importance goes by whole values alone";
+            let reason = "must be `Exact`; importance matches whole header values only";
             Err((format!("{field}.type"), reason.into()))
         }
     }

@@ -89,7 +89,7 @@ impl LoadBalancing {
             }
         }
         if self.header.is_some() && self.cookie.is_some() {
-            let reason = "there is a `header` already; take one of the two out";
+            let reason = "cannot be combined with `header`; remove one of them";
             return Err(("spec.balancing.cookie".into(), reason.into()));
         }
         check_ramp("spec.balancing.slowStart", self.slow_start)?;
@@ -134,7 +134,7 @@ pub(super) fn check_capacity(
     check_count("spec.capacity", capacities.len(), 0, limits::CLUSTERS_MAX)?;
     let nothing = capacities.iter().find(|(_, capacity)| **capacity == Capacity::default());
     nothing.map_or(Ok(()), |(cluster, _)| {
-        let reason = "bounds nothing; state `requestsPerSecond` or `requestsInFlight`";
+        let reason = "sets no limit; set `requestsPerSecond` or `requestsInFlight`";
         Err((format!("spec.capacity.{cluster}"), reason.into()))
     })
 }

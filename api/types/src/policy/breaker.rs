@@ -49,7 +49,7 @@ impl CircuitBreakerSpec {
 
     pub(super) fn check(&self) -> Result<(), SpecError> {
         if *self == Self::default() {
-            let reason = "bounds nothing; state `maxRequests`, `maxConnections` or `idleTimeout`";
+            let reason = "sets no limit; set `maxRequests`, `maxConnections` or `idleTimeout`";
             return Err(("spec.breaker".into(), reason.into()));
         }
         if let Some(pending) = self.max_pending {

@@ -43,16 +43,16 @@ impl Fallback {
         let answer = match (&self.backend_ref, &self.answer) {
             (None, Some(answer)) => answer,
             (Some(backend), None) if targets.contains(backend) => {
-                return Err((at(".backendRef"), "is a service that it stands in for".into()));
+                return Err((at(".backendRef"), "must not be one of the policy's targets".into()));
             }
             (Some(_), None) => return Ok(()),
             (Some(_), Some(_)) | (None, None) => {
-                return Err((at(""), "states either `answer` or `backendRef`".into()));
+                return Err((at(""), "needs exactly one of `answer` and `backendRef`".into()));
             }
         };
         check_number(&at(".answer.status"), answer.status.into(), 200, 599)?;
         if matches!(answer.status, 204 | 205 | 304) {
-            let reason = format!("an answer of status {} has no content", answer.status);
+            let reason = format!("a response with status {} has no body", answer.status);
             return Err((at(".answer.status"), reason));
         }
         if answer.body.len() > limits::FALLBACK_BYTES_MAX {

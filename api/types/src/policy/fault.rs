@@ -52,18 +52,20 @@ impl FaultInjection {
             check_duration(&format!("{field}.delay"), delay, limits::FAULT_DELAY_MAX)?;
         }
         if self.loss && (self.delay.is_some() || self.abort.is_some() || self.reset) {
-            let reason = "does not go with `delay`, `abort` or `reset`; make it a fault of its own";
+            let reason =
+                "cannot be combined with `delay`, `abort` or `reset`; use a separate fault";
             return Err((format!("{field}.loss"), reason.into()));
         }
         match (self.abort, self.reset) {
-            (Some(_), true) => Err((format!("{field}.reset"), "does not go with `abort`".into())),
+            (Some(_), true) => {
+                Err((format!("{field}.reset"), "cannot be combined with `abort`".into()))
+            }
             (Some(status), false) => {
                 check_number(&format!("{field}.abort"), status.into(), 400, 599)
             }
-            (None, false) if self.delay.is_none() && !self.loss => Err((
-                field.into(),
-                "does nothing; state `delay`, `abort`, `reset` or `loss`".into(),
-            )),
+            (None, false) if self.delay.is_none() && !self.loss => {
+                Err((field.into(), "does nothing; set `delay`, `abort`, `reset` or `loss`".into()))
+            }
             (None, _) => Ok(()),
         }
     }

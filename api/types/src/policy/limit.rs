@@ -34,7 +34,7 @@ pub struct RateLimit {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub burst: Option<NonZeroU32>,
     /// Whether the limit applies in each cluster (the default) or across the federation.
-    #[serde(default, skip_serializing_if = "Scope::is_cluster")]
+    #[serde(default, skip_serializing_if = "LimitScope::is_cluster")]
     pub scope: LimitScope,
     /// Gives each value of this key its own limit; by default all callers share one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -142,7 +142,7 @@ impl RateLimit {
             return Err((field.into(), reason.into()));
         }
         if self.connections.is_some() && self.needs_http() {
-            let reason = "have neither `paths` nor a `header`; limit `requests` instead";
+            let reason = "cannot be combined with `paths` or `header`; limit `requests` instead";
             return Err((format!("{field}.connections"), reason.into()));
         }
         check_duration(&format!("{field}.per"), self.per, limits::RATE_TIME_MAX)?;
@@ -181,7 +181,7 @@ impl RateLimit {
         let bounds = [("cpuPercent", above.cpu_percent), ("memoryPercent", above.memory_percent)];
         let mut stated = bounds.into_iter().filter_map(|(name, bound)| Some((name, bound?)));
         if above == EndpointUsage::default() {
-            let reason = "is never exceeded; state `cpuPercent` or `memoryPercent`";
+            let reason = "is never exceeded; set `cpuPercent` or `memoryPercent`";
             return Err((format!("{field}.above"), reason.into()));
         }
         stated.try_for_each(|(name, bound)| {

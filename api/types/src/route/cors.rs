@@ -44,14 +44,14 @@ impl Cors {
             let field = format!("{field}.{name}");
             check_count(&field, list.len(), 0, limits::ROUTE_MATCHES_MAX)?;
             if list.len() > 1 && list.iter().any(|it| it == "*") {
-                return Err((field, "`*` stands alone, because it stands for all".into()));
+                return Err((field, "`*` must be the only entry".into()));
             }
             for (at, item) in list.iter().enumerate().filter(|(_, item)| *item != "*") {
                 check(item).map_err(|reason| (format!("{field}[{at}]"), reason))?;
             }
         }
         if self.max_age == 0 {
-            return Err((format!("{field}.maxAge"), "is at least 1, in seconds".into()));
+            return Err((format!("{field}.maxAge"), "must be at least 1 second".into()));
         }
         Ok(())
     }
@@ -68,7 +68,7 @@ fn check_origin(text: &str) -> Result<(), String> {
     if CorsOrigin::parse(text).is_some_and(|origin| is_host(origin.host)) {
         return Ok(());
     }
-    Err(format!("`{text}` is no origin: expected one as `https://*.example.com` or `*`"))
+    Err(format!("`{text}` is not an origin: expected one such as `https://*.example.com` or `*`"))
 }
 
 /// A parsed origin. The port defaults to the scheme's.

@@ -192,7 +192,7 @@ pub(super) fn check_changed_name(name: &str) -> Result<(), String> {
 pub(super) fn check_header_name(name: &str) -> Result<(), String> {
     let is_token = |byte: u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte);
     if name.is_empty() || !name.bytes().all(is_token) {
-        return Err(format!("`{name}` is no name of a header field"));
+        return Err(format!("`{name}` is not a valid header name"));
     }
     Ok(())
 }
@@ -206,12 +206,13 @@ impl PathModifier {
         let is_plain = |byte: u8| byte.is_ascii_graphic() && !b"\"#<>\\^`{|}".contains(&byte);
         let has_start = path.starts_with('/') || (is_prefix && path.is_empty());
         if !has_start || !path.bytes().all(is_plain) || !is_normal_path(path) {
-            let reason = format!("`{path}` must start with `/` and have one reading only");
+            let reason = format!("`{path}` must start with `/` and be a normalized path");
             return Err((field.into(), reason));
         }
         let mut paths = rule.matches.iter().filter_map(|it| it.path.as_ref());
         if is_prefix && paths.any(|path| path.kind != PathMatchKind::PathPrefix) {
-            let reason = "replaces a prefix, but a match of the rule has none".into();
+            let reason =
+                "replaces a prefix, but the rule has a match that is not `PathPrefix`".into();
             return Err((field.into(), reason));
         }
         Ok(())
@@ -224,7 +225,7 @@ fn check_hostname(field: &str, hostname: Option<&String>) -> Result<(), FieldErr
     };
     match hostname {
         Some(name) if name.len() > 253 || !name.split('.').all(is_label) => {
-            Err((format!("{field}.hostname"), format!("`{name}` is no host name")))
+            Err((format!("{field}.hostname"), format!("`{name}` is not a valid host name")))
         }
         Some(_) | None => Ok(()),
     }
@@ -242,7 +243,7 @@ impl HttpFilter {
         ];
         let wanted = self.kind as usize;
         if present.iter().enumerate().any(|(at, is_set)| *is_set != (at == wanted)) {
-            let reason = format!("`type` is {}: state its field, and no other", self.kind);
+            let reason = format!("`type` is {}: set its field, and no other", self.kind);
             return Err((field.into(), reason));
         }
         for headers in [&self.request_header_modifier, &self.response_header_modifier] {
@@ -252,7 +253,9 @@ impl HttpFilter {
             check_hostname(field, hostname.as_ref())?;
             path.iter().try_for_each(|path| path.check(field, rule))?;
             if !matches!(status_code, 301 | 302 | 303 | 307 | 308) {
-                let reason = format!("{status_code} is no status of a redirect: 301 to 308");
+                let reason = format!(
+                    "{status_code} is not a redirect status: expected 301, 302, 303, 307 or 308"
+                );
                 return Err((format!("{field}.requestRedirect.statusCode"), reason));
             }
             if !rule.backend_refs.is_empty() {
@@ -344,7 +347,8 @@ pub(super) fn check(field: &str, rule: &HttpRule) -> Result<(), FieldError> {
             is_twice || is_sent_back
         };
         if let Some(other) = rule.filters[..at].iter().find(|other| excludes(other)) {
-            let reason = format!("{} does not go with {} before it", filter.kind, other.kind);
+            let reason =
+                format!("{} cannot be combined with the earlier {}", filter.kind, other.kind);
             return Err((field, reason));
         }
     }

@@ -145,7 +145,7 @@ impl GrpcMethodMatch {
         let parts = [("service", &self.service), ("method", &self.method)];
         let parts = parts.map(|(name, value)| (name, value.as_deref()));
         if parts.iter().all(|(_, value)| value.is_none()) {
-            return Err((field.into(), "state `service`, `method` or both".into()));
+            return Err((field.into(), "set `service`, `method` or both".into()));
         }
         for (name, value) in parts {
             let Some(value) = value else { continue };
@@ -162,7 +162,7 @@ impl GrpcMethodMatch {
             let is_name =
                 if name == "service" { value.split('.').all(is_word) } else { is_word(value) };
             if !is_name {
-                return Err((field, format!("`{value}` is no name of a {name} of gRPC")));
+                return Err((field, format!("`{value}` is not a valid gRPC {name} name")));
             }
         }
         // Together they may be too large.

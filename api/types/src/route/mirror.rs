@@ -78,12 +78,13 @@ impl RequestMirror {
 
     pub(super) fn check(&self, field: &str) -> Result<(), FieldError> {
         if self.percent.is_some() && self.fraction.is_some() {
-            return Err((field.into(), "state `percent` or `fraction`, not both".into()));
+            return Err((field.into(), "set `percent` or `fraction`, not both".into()));
         }
         let Fraction { numerator, denominator } = self.share();
         if denominator == 0 || numerator > denominator {
             let name = if self.percent.is_some() { "percent" } else { "fraction" };
-            let reason = format!("{numerator} of {denominator} is no share of the requests");
+            let reason =
+                format!("{numerator} of {denominator} is not a valid fraction of the requests");
             return Err((format!("{field}.{name}"), reason));
         }
         Ok(())

@@ -98,7 +98,7 @@ pub(super) fn check(field: &str, text: &str) -> Result<(), FieldError> {
         let message = error.to_string();
         let cause = message.lines().last().unwrap_or_default();
         let cause = cause.strip_prefix("error: ").unwrap_or(cause);
-        format!("`{text}` is no regular expression: {cause}")
+        format!("`{text}` is not a valid regular expression: {cause}")
     };
     Err((field.into(), reason))
 }

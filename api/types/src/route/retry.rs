@@ -57,7 +57,7 @@ impl HttpRetry {
         check_count(&format!("{field}.codes"), self.codes.len(), 0, limits::ROUTE_MATCHES_MAX)?;
         for (at, code) in self.codes.iter().enumerate() {
             if !(400..=599).contains(code) {
-                let reason = format!("{code} is no status of an error: 400 to 599");
+                let reason = format!("{code} is not an error status: expected 400 to 599");
                 return Err((format!("{field}.codes[{at}]"), reason));
             }
         }

@@ -105,7 +105,7 @@ fn times_and_repeats_are_bounded() {
     }
     check_refused([
         (json!({ "timeouts": of_attempt("1s") }), "rules[0].timeouts.backendRequest: 2s is longer"),
-        (json!({ "retry": { "codes": [503, 200] } }), "rules[0].retry.codes[1]: 200 is no status"),
+        (json!({ "retry": { "codes": [503, 200] } }), "rules[0].retry.codes[1]: 200 is not an"),
         (json!({ "retry": { "attempts": 8 } }), "rules[0].retry.attempts: 8 is more than 7"),
         (
             json!({ "retry": { "backoff": "11s" } }),
@@ -149,7 +149,7 @@ fn sessions_are_taken_as_gateway_api_writes_them() {
     }));
     assert_eq!(route(fine).expect("read").format(), Format::FIFTH);
     check_refused([
-        (of(json!({ "sessionName": "a b" })), "sessionPersistence.sessionName: `a b` is no name"),
+        (of(json!({ "sessionName": "a b" })), "sessionPersistence.sessionName: `a b` is not a"),
         (
             of(json!({ "sessionName": "Host", "type": "Header" })),
             "sessionPersistence.sessionName: `Host` cannot be changed",
@@ -177,12 +177,12 @@ fn a_route_of_grpc_is_refused_by_its_own_fields() {
     assert_eq!(fault(method(named)), None);
     let redirect = json!({ "type": "RequestRedirect", "requestRedirect": {} });
     for (rule, expect) in [
-        (method(json!({})), "rules[0].matches[0].method: state `service`, `method` or both"),
-        (method(json!({ "service": "a/b" })), "method.service: `a/b` is no name of a service"),
-        (method(json!({ "method": "a.b" })), "method.method: `a.b` is no name of a method"),
+        (method(json!({})), "rules[0].matches[0].method: set `service`, `method` or both"),
+        (method(json!({ "service": "a/b" })), "method.service: `a/b` is not a valid gRPC service"),
+        (method(json!({ "method": "a.b" })), "method.method: `a.b` is not a valid gRPC method"),
         (
             method(json!({ "type": "RegularExpression", "method": "(" })),
-            "matches[0].method.method: `(` is no regular expression",
+            "matches[0].method.method: `(` is not a valid regular expression",
         ),
         (json!({ "filters": [redirect] }), "filters[0].type: a GRPCRoute has no filter Req"),
     ] {

@@ -34,7 +34,10 @@ pub enum Error {
     PlainHttpNotLoopback(String),
     #[error("connecting failed")]
     Connect(#[source] std::io::Error),
-    #[error("the TLS handshake failed; does `--ca-file` name a member's `identity/anchors.pem`?")]
+    #[error(
+        "the TLS handshake failed; does `--ca-file` name a control plane node's \
+         `identity/anchors.pem`?"
+    )]
     Tls(#[source] std::io::Error),
     #[error("it does not speak plain HTTP; use `https://` and `--ca-file`")]
     TlsRequired,

@@ -19,7 +19,7 @@ pub enum MessageError {
     Name { name: String, inner: String },
     #[error("the local table cannot be read")]
     Table(#[source] serde_json::Error),
-    #[error("the change is not one of the local table that is held, {held:?}")]
+    #[error("the change does not apply to the current local table, {held:?}")]
     Base { held: (u64, u64) },
 }
 

@@ -15,19 +15,21 @@ use super::{Fingerprint, file, pem, x509};
 /// Why a certificate cannot be a trust anchor.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("the issuer certificate is not valid X.509: {what}")]
+    #[error("the CA certificate is not valid X.509: {what}")]
     Malformed { what: &'static str },
-    #[error("the certificate may not issue others: an anchor is a CA with the usage keyCertSign")]
+    #[error(
+        "the certificate may not issue others: a trust anchor is a CA with the usage keyCertSign"
+    )]
     NotCa,
-    #[error("the issuer certificate must have exactly one URI name, `spiffe://TRUST-DOMAIN`")]
+    #[error("the CA certificate must have exactly one URI name, `spiffe://TRUST-DOMAIN`")]
     Name,
-    #[error("the issuer certificate is of `{found}`, not of `{expected}`")]
+    #[error("the CA certificate is for `{found}`, not for `{expected}`")]
     OtherDomain { expected: TrustDomain, found: TrustDomain },
-    #[error("`{domain}` has more than {} anchors", limits::ANCHORS_PER_DOMAIN_MAX)]
+    #[error("`{domain}` has more than {} trust anchors", limits::ANCHORS_PER_DOMAIN_MAX)]
     TooMany { domain: TrustDomain },
     #[error("the file of the trust bundle cannot be used")]
     File(#[source] file::Error),
-    #[error("`{path}` is not PEM with issuer certificates: remove it and join again")]
+    #[error("`{path}` is not PEM with CA certificates: remove it and join again")]
     Pem { path: std::path::PathBuf },
 }
 
@@ -74,7 +76,7 @@ impl TrustAnchor {
         let (not_before, not_after) = x509::validity(&certificate);
         let der = CertificateDer::from(der.to_vec());
         let mut root = RootCertStore::empty();
-        root.add(der.clone()).map_err(|_| malformed("it cannot be an anchor"))?;
+        root.add(der.clone()).map_err(|_| malformed("it cannot be a trust anchor"))?;
         Ok(Self { domain, der, not_before, not_after, root })
     }
 

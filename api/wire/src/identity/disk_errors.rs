@@ -21,7 +21,7 @@ impl DiskErrors {
         };
         let error = Chain(error);
         if self.causes().insert(what, error.to_string()).is_none() {
-            tracing::warn!(%error, what, "in service but not kept on disk; trying again");
+            tracing::warn!(%error, what, "in use but not persisted to disk; retrying");
         }
     }
 
@@ -33,11 +33,11 @@ impl DiskErrors {
     pub fn finding(&self) -> Option<Finding> {
         let text = self.causes().first_key_value().map(|(what, cause)| {
             format!(
-                "a part of this cluster cannot keep its {what} on disk, and starts with an older \
-                 one if it has to start again: {cause}"
+                "a component of this cluster cannot persist its {what} to disk, and would use an \
+                 older one after a restart: {cause}"
             )
         })?;
-        let fix = "make room on the disk with its `dataFolder`, and let it write there";
+        let fix = "free space on the disk with its `dataFolder`, and make that directory writable";
         Some(Finding::new("disk", FindingLevel::Failed, text).with_fix(fix))
     }
 

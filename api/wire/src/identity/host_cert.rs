@@ -27,7 +27,7 @@ pub struct CertificateFiles {
 pub enum Error {
     #[error("`{path}` cannot be read as PEM")]
     File { path: PathBuf, source: pem::Error },
-    #[error("the key in `{key}` and the certificate in `{certificate}` do not fit")]
+    #[error("the key in `{key}` and the certificate in `{certificate}` do not match")]
     Pair { key: PathBuf, certificate: PathBuf, source: rustls::Error },
 }
 
@@ -79,7 +79,8 @@ impl ResolvesServerCert for SniResolver {
         match self.files.read() {
             Ok(key) => Some(Arc::new(key)),
             Err(error) => {
-                tracing::warn!(error = %Chain(&error), "a client by TLS was not served");
+                tracing::warn!(error = %Chain(&error), "cannot load the certificate for a TLS \
+                     client");
                 None
             }
         }

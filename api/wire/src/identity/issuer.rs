@@ -31,15 +31,15 @@ pub enum Error {
     RequestKey,
     #[error("the certificate request is not signed by its own key")]
     RequestSignature,
-    #[error("`{id}` is not in trust domain `{domain}`, for which this issuer speaks")]
+    #[error("`{id}` is not in this CA's trust domain `{domain}`")]
     OtherDomain { id: SpiffeId, domain: TrustDomain },
-    #[error("the issuer of `{domain}` is not valid at {now}: rotate it")]
+    #[error("the CA of `{domain}` is not valid at {now}: rotate it")]
     IssuerExpired { domain: TrustDomain, now: Timestamp },
-    #[error("the issuer certificate cannot be used")]
+    #[error("the CA certificate cannot be used")]
     Certificate(#[source] bundle::Error),
-    #[error("the issuer's key cannot be read")]
+    #[error("the CA's key cannot be read")]
     Key(#[source] rcgen::Error),
-    #[error("the issuer's key does not belong to its certificate")]
+    #[error("the CA's key does not belong to its certificate")]
     KeyMismatch,
     #[error("cannot make the certificate of `{subject}`")]
     Sign { subject: String, source: rcgen::Error },

@@ -32,7 +32,7 @@ pub enum Error {
     UriNames { count: usize },
     #[error("the certificate's URI name is not a SPIFFE ID")]
     NotSpiffe { source: id::Error },
-    #[error("the certificate of `{id}` is an issuer's; issuers never prove an identity")]
+    #[error("the certificate of `{id}` is a CA certificate, which cannot prove an identity")]
     Issuer { id: SpiffeId },
     #[error("the certificate of `{id}` lacks key usage digitalSignature")]
     KeyUsage { id: SpiffeId },
@@ -42,17 +42,21 @@ pub enum Error {
     NotYetValid { id: SpiffeId, from: Timestamp, now: Timestamp },
     #[error("the certificate of `{id}` expired at {at}; it is {now}: the peer has to renew it")]
     Expired { id: SpiffeId, at: Timestamp, now: Timestamp },
-    #[error("no anchor of trust domain `{domain}` is known: has its cluster joined?")]
+    #[error("no trust anchor of trust domain `{domain}` is known: has its cluster joined?")]
     UnknownTrustDomain { domain: TrustDomain },
-    #[error("every anchor of trust domain `{domain}` has expired; it is {now}: rotate the issuer")]
+    #[error(
+        "every trust anchor of trust domain `{domain}` has expired; it is {now}: rotate the CA"
+    )]
     AnchorExpired { domain: TrustDomain, now: Timestamp },
     #[error("trust domain `{domain}` begins at {from}; it is {now}: compare the clocks")]
     AnchorNotYetValid { domain: TrustDomain, from: Timestamp, now: Timestamp },
-    #[error("the certificate that claims `{id}` is not signed by an anchor of its trust domain")]
+    #[error(
+        "the certificate that claims `{id}` is not signed by a trust anchor of its trust domain"
+    )]
     NotSigned { id: SpiffeId, source: rustls::Error },
     #[error(
-        "no certificate with the expected fingerprint was presented: the token is of another \
-         federation or from before a rotation, or someone answers in its place"
+        "no certificate with the expected fingerprint was presented: the token is from another \
+         federation or from before a rotation, or the server is an impostor"
     )]
     Fingerprint,
     #[error("the peer is `{id}`, expected was {expected}")]
@@ -209,7 +213,7 @@ pub fn verify_pinned(
     }
     let issuer = chain.iter().skip(1).find(|der| fingerprints.contains(&Fingerprint::of(der)));
     let anchor = TrustAnchor::parse(issuer.ok_or(Error::Fingerprint)?)
-        .map_err(|_| Error::Malformed { what: "the issuer with the fingerprint is no anchor" })?;
+        .map_err(|_| Error::Malformed { what: "the pinned certificate is not a valid CA" })?;
     let mut bundle = TrustBundle::default();
     bundle.insert_anchor(anchor).map_err(|_| Error::Fingerprint)?;
     verify(chain, &bundle, expected, now)

@@ -76,7 +76,7 @@ pub enum CollectorAddress {
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "`{0}` is no collector's address; write `http://HOST:4317`, `https` for TLS, or `unix:PATH`"
+    "`{0}` is not a collector address; write `http://HOST:4317`, `https` for TLS, or `unix:PATH`"
 )]
 pub struct InvalidCollectorAddress(String);
 

@@ -148,7 +148,7 @@ impl ExportTask {
             let failed = match timeout(limits::OTLP_REQUEST_TIMEOUT, sent).await {
                 Ok(Ok(response)) => return Ok(response),
                 Ok(Err(failed)) => failed,
-                Err(_) => ExportFailure::unreachable("no answer came in time".into()),
+                Err(_) => ExportFailure::unreachable("no response in time".into()),
             };
             let ExportRetry::After(retry_after) = failed.retry else { return Err(failed) };
             let pause = retry_after.max(backoff).min(limits::OTLP_RETRY_TIME_MAX);

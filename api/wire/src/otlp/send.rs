@@ -139,7 +139,7 @@ async fn post<R: Message + Default>(
         429 | 502..=504 => ExportRetry::After(Duration::from_secs(after.unwrap_or(0))),
         _ => ExportRetry::Never,
     };
-    Err(ExportFailure { error: format!("it answered {status}"), retry })
+    Err(ExportFailure { error: format!("it returned {status}"), retry })
 }
 
 /// As OTLP's specification says under "Failures" and "Throttling".

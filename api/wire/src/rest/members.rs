@@ -51,7 +51,7 @@ pub(super) async fn replace_token<C: ControlPlane>(
     body: JsonBody<TokenReplacement>,
 ) -> Result<Response, ApiError> {
     let AuthMethod::Token = caller.auth else {
-        let detail = "a session replaces no token; only a token does";
+        let detail = "a session cannot replace the token; use a token";
         return Err(ApiError(Problem::new(Code::CrossSite, detail)));
     };
     Ok(Json(control_plane.replace_token(json(body)?, query.context(caller)).await?).into_response())
@@ -64,7 +64,7 @@ pub(super) async fn backup<C: ControlPlane>(
     StrictQuery(NoQuery {}): StrictQuery<NoQuery>,
 ) -> Result<Response, ApiError> {
     let AuthMethod::Token = caller.auth else {
-        let detail = "a session takes no backup; only a token does";
+        let detail = "a session cannot take a backup; use a token";
         return Err(ApiError(Problem::new(Code::CrossSite, detail)));
     };
     Ok(Json(control_plane.backup(caller.actor).await?).into_response())

@@ -31,7 +31,7 @@ pub(super) async fn buffer_body(request: Request, next: Next) -> Response {
         }
         Err(_) => {
             let seconds = REST_BODY_TIMEOUT.as_secs();
-            Problem::new(Code::BodyTooSlow, format!("the body was not whole after {seconds} s"))
+            Problem::new(Code::BodyTooSlow, format!("the body was not complete after {seconds} s"))
         }
     };
     let mut response = ApiError(problem).into_response();

@@ -100,16 +100,21 @@ fn operation_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
     };
     routes
         .add(
-            describe(Method::Get, "/api/v1/check", "check", "What is wrong, and what to do.")
+            describe(Method::Get, "/api/v1/check", "check", "Lists problems and their fixes.")
                 .query::<NoQuery>()
                 .response::<CheckReport>(200),
             get(actions::check::<C>),
         )
         .add(
-            describe(Method::Post, "/api/v1/rotations", "rotateCa", "One step of a CA's rotation.")
-                .query::<WriteQuery>()
-                .body(BodySchema::of::<RotationRequest>())
-                .response::<RotationStatus>(200),
+            describe(
+                Method::Post,
+                "/api/v1/rotations",
+                "rotateCa",
+                "Advances a CA rotation by one step.",
+            )
+            .query::<WriteQuery>()
+            .body(BodySchema::of::<RotationRequest>())
+            .response::<RotationStatus>(200),
             post(trust::rotate::<C>),
         )
         .add(
@@ -182,7 +187,7 @@ fn kind_routes<C: ControlPlane>(mut routes: ApiRoutes<C>, kind: Kind) -> ApiRout
         let id = format!("listNamespaced{kind}");
         routes = routes.add(list(&collection, id), handlers::list_in(kind));
     }
-    let what = format!("One {kind}, unless `If-None-Match` names its ETag.");
+    let what = format!("Gets a {kind}, unless `If-None-Match` names its ETag.");
     let read = ApiOperation::new(Method::Get, &one, format!("get{kind}"), what)
         .query::<NoQuery>()
         .schema_response(200, object.clone())
@@ -190,13 +195,13 @@ fn kind_routes<C: ControlPlane>(mut routes: ApiRoutes<C>, kind: Kind) -> ApiRout
     routes = routes.add(read, handlers::get_one(kind));
     if kind.is_writable() {
         let what =
-            format!("Creates or replaces a {kind}; `If-Match` and `If-None-Match: *` guard.");
+            format!("Creates or replaces a {kind}; supports `If-Match` and `If-None-Match: *`.");
         let put = ApiOperation::new(Method::Put, &one, format!("put{kind}"), what)
             .query::<WriteQuery>()
             .body(BodySchema::Schema(object))
             .response::<WriteResponse>(200)
             .response::<WriteResponse>(201);
-        let what = format!("Deletes a {kind}; `If-Match` guards.");
+        let what = format!("Deletes a {kind}; supports `If-Match`.");
         let delete = ApiOperation::new(Method::Delete, &one, format!("delete{kind}"), what)
             .query::<WriteQuery>()
             .response::<WriteResponse>(200);
@@ -243,14 +248,14 @@ fn action_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
             post_to(
                 "/api/v1/revisions/{name}",
                 "revertRevision",
-                "`REVISION:revert` makes a new revision with every object as it was then; \
-                 `REVISION:undo` takes back what that revision changed, and nothing else.",
+                "`REVISION:revert` creates a revision with every object as it was then; \
+                 `REVISION:undo` reverts only the changes of that revision.",
             )
             .response::<RevertResult>(200),
             post(actions::revision_action::<C>),
         )
         .add(
-            get_from("/api/v1/history", "getHistory", "Who changed what, newest first.")
+            get_from("/api/v1/history", "getHistory", "Lists changes, newest first.")
                 .query::<HistoryQuery>()
                 .response::<History>(200),
             get(actions::history::<C>),
@@ -262,9 +267,13 @@ fn action_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
             get(actions::status::<C>),
         )
         .add(
-            get_from("/api/v1/convergence", "getConvergence", "Who serves a revision already.")
-                .query::<ConvergenceQuery>()
-                .response::<Convergence>(200),
+            get_from(
+                "/api/v1/convergence",
+                "getConvergence",
+                "Shows which components serve a revision.",
+            )
+            .query::<ConvergenceQuery>()
+            .response::<Convergence>(200),
             get(actions::convergence::<C>),
         )
         .add(
@@ -272,7 +281,7 @@ fn action_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
                 Method::Post,
                 "/api/v1/explain",
                 "explainRequest".into(),
-                "Why a made-up request would go where it goes.".into(),
+                "Explains how a hypothetical request would be routed.".into(),
             )
             .query::<NoQuery>()
             .body(BodySchema::of::<ExplainRequest>())
@@ -283,7 +292,7 @@ fn action_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
             get_from(
                 "/api/v1/traffic",
                 "getTraffic",
-                "What the gateways carry: rates, errors, latencies, and who did not tell.",
+                "Current traffic: rates, errors, latencies, and the gateways that did not report.",
             )
             .query::<traffic::TrafficQuery>()
             .response::<TrafficSummary>(200),
@@ -293,7 +302,7 @@ fn action_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
             get_from(
                 "/api/v1/traffic/past",
                 "getPastTraffic",
-                "What the gateways carried in the last hours or weeks, from a Prometheus.",
+                "Traffic of the last hours or weeks, from Prometheus.",
             )
             .query::<traffic::TrafficHistoryQuery>()
             .response::<TrafficHistory>(200),
@@ -312,7 +321,7 @@ fn rollout_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
                 Method::Get,
                 "/api/v1/rollouts",
                 "listRollouts",
-                "Traffic that moves step by step: where it stands, and why it waits or ended.",
+                "Lists rollouts with their progress, and why each is waiting or has ended.",
             )
             .query::<NoQuery>()
             .response::<Rollouts>(200),
@@ -323,7 +332,7 @@ fn rollout_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
                 Method::Put,
                 one,
                 "beginRollout",
-                "Begins to move a service's traffic to a backend, step by step.",
+                "Starts moving a service's traffic to a backend, step by step.",
             )
             .query::<WriteQuery>()
             .body(BodySchema::of::<RolloutRequest>())
@@ -336,8 +345,8 @@ fn rollout_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
                 Method::Post,
                 one,
                 "steerRollout",
-                "`NAME:pause`, `NAME:resume`, `NAME:stop` with the weights from before, and \
-                 `NAME:keep` with those of now.",
+                "`NAME:pause` and `NAME:resume` control a rollout; `NAME:stop` ends it with the \
+                 original weights, and `NAME:keep` with the current ones.",
             )
             .query::<WriteQuery>()
             .response::<WriteResponse>(200),
@@ -352,11 +361,15 @@ fn fault_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
     };
     routes
         .add(
-            describe(Method::Put, "startFault", "Has a share of a service's calls fail or wait.")
-                .body(BodySchema::of::<FaultRequest>()),
+            describe(
+                Method::Put,
+                "startFault",
+                "Injects errors or delays into a share of a service's calls.",
+            )
+            .body(BodySchema::of::<FaultRequest>()),
             put(faults::start::<C>).delete(faults::stop::<C>),
         )
-        .describe(describe(Method::Delete, "stopFaults", "Ends a service's faults on demand."))
+        .describe(describe(Method::Delete, "stopFaults", "Stops fault injection for a service."))
 }
 
 fn member_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
@@ -369,7 +382,7 @@ fn member_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
                 Method::Delete,
                 "/api/v1/members/{name}",
                 "removeMember",
-                "Takes a member of the control plane out for good; its name is free again.",
+                "Permanently removes a control plane node and frees its name.",
             )
             .query::<WriteQuery>()
             .response::<MemberRemoved>(200),
@@ -380,7 +393,7 @@ fn member_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
                 Method::Get,
                 "/api/v1/upgrade",
                 "getUpgrade",
-                "Whether the release before can still be started, and what each member reads.",
+                "Shows whether a downgrade is still possible, and the format that each node reads.",
             )
             .query::<NoQuery>()
             .response::<Upgrade>(200),
@@ -391,7 +404,7 @@ fn member_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
                 Method::Post,
                 "/api/v1/upgrade/finish",
                 "finishUpgrade",
-                "Lets the members store all that this release can; there is no way back.",
+                "Lets the nodes store this release's format, which makes a downgrade impossible.",
             )
             .query::<WriteQuery>()
             .response::<Upgrade>(200),
@@ -402,7 +415,7 @@ fn member_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
                 Method::Post,
                 "/api/v1/administrator/token",
                 "replaceToken",
-                "Another administrator's token; the one before and all sessions end.",
+                "Replaces the administrator's token, which ends the old one and all sessions.",
             )
             .query::<WriteQuery>()
             .body(BodySchema::of::<TokenReplacement>())
@@ -414,7 +427,7 @@ fn member_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
                 Method::Post,
                 "/api/v1/backup",
                 "takeBackup",
-                "Everything that the control plane holds, keys included; for callers with a token.",
+                "Returns the control plane's full state, including keys. Requires a token.",
             )
             .query::<NoQuery>()
             .response::<Backup>(200),
@@ -435,12 +448,12 @@ fn session_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
             post(session::sign_in::<C>),
         )
         .add(
-            describe(Method::Get, path, "getSession", "Who is signed in by the cookie.")
+            describe(Method::Get, path, "getSession", "Returns the cookie's session.")
                 .response::<BrowserSession>(200),
             get(session::get).delete(session::sign_out::<C>),
         )
         .describe(
-            describe(Method::Delete, path, "signOut", "Ends the session at every member.")
+            describe(Method::Delete, path, "signOut", "Ends the session on every node.")
                 .empty_response(204),
         )
         .add(
@@ -448,7 +461,7 @@ fn session_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
                 Method::Post,
                 "/api/v1/session/codes",
                 "createSignInCode",
-                "A one-use code to sign a browser in; for callers with a token.",
+                "Creates a one-use code to sign a browser in. Requires a token.",
             )
             .response::<SignInCode>(201),
             post(session::create_code::<C>),
@@ -462,9 +475,13 @@ fn view_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
     };
     routes
         .add(
-            view("overview", "viewOverview", "Is everything well, and what is not since when.")
-                .query::<overview::OverviewQuery>()
-                .response::<Overview>(200),
+            view(
+                "overview",
+                "viewOverview",
+                "Overall health, and current problems with their age.",
+            )
+            .query::<overview::OverviewQuery>()
+            .response::<Overview>(200),
             get(views::overview::<C>),
         )
         .add(
@@ -477,7 +494,7 @@ fn view_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
             view(
                 "namespaces/{namespace}/services/{name}",
                 "viewService",
-                "One service: where it lives, its traffic, who may call it.",
+                "One service: its clusters, its traffic and its allowed callers.",
             )
             .query::<service::ServicePageQuery>()
             .response::<ServicePage>(200),
@@ -490,15 +507,19 @@ fn view_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
             get(views::clusters::<C>),
         )
         .add(
-            view("clusters/{name}", "viewCluster", "One cluster, with all that concerns it.")
+            view("clusters/{name}", "viewCluster", "One cluster in detail.")
                 .query::<clusters::ClustersQuery>()
                 .response::<ClusterPage>(200),
             get(views::cluster::<C>),
         )
         .add(
-            view("topology", "viewTopology", "Clusters, what is in them, and who calls whom.")
-                .query::<topology::TopologyQuery>()
-                .response::<Topology>(200),
+            view(
+                "topology",
+                "viewTopology",
+                "Clusters, their contents, and the calls between them.",
+            )
+            .query::<topology::TopologyQuery>()
+            .response::<Topology>(200),
             get(views::topology::<C>),
         )
         .add(

@@ -150,7 +150,7 @@ pub(super) async fn create_code<C: ControlPlane>(
     StrictQuery(NoQuery {}): StrictQuery<NoQuery>,
 ) -> Result<Response, ApiError> {
     let AuthMethod::Token = caller.auth else {
-        let detail = "a session makes no sign-in codes; only a token does";
+        let detail = "a session cannot create sign-in codes; use a token";
         return Err(ApiError(Problem::new(Code::CrossSite, detail)));
     };
     let code = control_plane.create_code(caller.actor)?;

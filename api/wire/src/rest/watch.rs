@@ -18,12 +18,12 @@ use super::query::ListQuery;
 use super::response::{ApiError, Principal};
 
 /// The stream's OpenAPI description.
-pub(super) const EVENTS: &str = "\
-With `watch=true`. `put` has an object as it is, `delete` the key of one that is gone; several \
-changes of one object in quick succession come as one event with the last of them. `bookmark` has \
-a revision, which is also its `id`: everything up to it has come, so that a client resumes there, \
-by `Last-Event-ID` or `since`. `reset` says that the revision asked for is kept no longer, and \
-that the whole list follows. Without a position the whole list comes first.";
+pub(super) const EVENTS: &str = "With `watch=true`. `put` carries an object and `delete` the key \
+     of a deleted one; rapid changes to one object are coalesced into the last. `bookmark` \
+     carries a revision, which is also its `id`: everything up to it has been sent, so a client \
+     can resume there with `Last-Event-ID` or `since`. `reset` means that the requested revision \
+     is no longer available and that the whole list follows. Without a position, the whole list \
+     comes first.";
 
 pub(super) async fn serve<C: ControlPlane>(
     kind: Kind,

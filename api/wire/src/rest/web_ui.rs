@@ -25,8 +25,8 @@ const NONCE_PLACEHOLDER: &str = "__RIALTO_NONCE__";
 
 const INDEX: &str = "index.html";
 
-const NOT_BUILT: &str = "This binary has no page: run `make build`, which builds ui/ first, and \
-                         start the bridge again. The API is under /api/v1.\n";
+const NOT_BUILT: &str = "This binary has no web UI: run `make build`, which builds ui/ first, and \
+     restart the control plane. The API is under /api/v1.\n";
 
 /// The web UI's files.
 #[derive(Debug, Clone, Default)]
@@ -80,7 +80,7 @@ impl WebUi {
         let path = request.uri().path();
         let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
         if !is_read || path == "/api" || path.starts_with("/api/") {
-            return unknown(path, "the paths stand in /api/openapi.json");
+            return unknown(path, "the paths are listed in /api/openapi.json");
         }
         if self.files.is_empty() {
             return (StatusCode::NOT_FOUND, NOT_BUILT).into_response();
@@ -90,7 +90,7 @@ impl WebUi {
         match (self.files.get(name), self.files.get(INDEX)) {
             (Some(bytes), _) if name != INDEX => self.file(name, bytes, request.headers()),
             (_, Some(index)) if name == INDEX || !is_file => document(index),
-            _ => unknown(path, "the page has no such file; open `/`"),
+            _ => unknown(path, "the web UI has no such file; open `/`"),
         }
     }
 

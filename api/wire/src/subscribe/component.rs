@@ -69,7 +69,7 @@ impl JoinedComponent {
 
         let link = AgentLink::default();
         let moving = rediscover(link.clone(), self.snapshot.subscribe(), bridges.clone());
-        tasks.spawn(moving.map(|()| "the search for the control plane"));
+        tasks.spawn(moving.map(|()| "control plane discovery"));
         let rejoining = rejoin(link.clone(), self.bootstrap, identity.clone(), dir.clone());
         tasks.spawn(rejoining.map(|()| "the replacement of an untrusted certificate"));
         let snapshot =
@@ -91,7 +91,7 @@ impl JoinedComponent {
         tasks.spawn(async move {
             let issue = |csr| enroll::renew_at_agent(renewing.clone(), csr);
             enroll::keep_renewed(identity, dir, contacts, issue).await;
-            "the renewal of certificates"
+            "certificate renewal"
         });
         bridges
     }

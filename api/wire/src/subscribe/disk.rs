@@ -9,7 +9,7 @@ use crate::digest::sha256;
 /// Why a document could not be persisted.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("could not write `{path}`; is the disk full, or the folder not ours?")]
+    #[error("could not write `{path}`; is the disk full, or the directory not writable?")]
     Write { path: PathBuf, source: std::io::Error },
 }
 
@@ -58,7 +58,7 @@ impl DiskCache {
             if sha256(document)[..] == *checksum {
                 return Some(document.to_vec());
             }
-            tracing::warn!(path = %path.display(), "a kept document is damaged; passing it over");
+            tracing::warn!(path = %path.display(), "a persisted document is damaged; skipping it");
             None
         };
         [&self.current, &self.previous].into_iter().filter_map(read).collect()

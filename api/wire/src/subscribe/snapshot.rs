@@ -87,7 +87,7 @@ pub async fn watch_snapshot<R: ConfigHandler>(
             Err(problem) => problem.to_string(),
         };
         assembly.discard_pending();
-        tracing::info!(reason = %ended, "snapshot stream is down; serving what is held");
+        tracing::info!(reason = %ended, "snapshot stream is down; serving the last good snapshot");
         state.send_modify(|state| {
             state.connected = false;
             state.problem = Some(ended);
@@ -111,7 +111,7 @@ async fn restore<R: ConfigHandler>(
         let Some((assembly, assembled)) = replay(&stored) else { continue };
         let revision = assembly.revision();
         if receiver.apply(Arc::new(assembled.snapshot)).await.is_ok() {
-            tracing::info!(%revision, "serving the snapshot kept on disk");
+            tracing::info!(%revision, "serving the snapshot persisted on disk");
             state.send_modify(|state| {
                 state.revision = Some(revision);
                 state.from_disk = true;
@@ -177,7 +177,7 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
                 due = beat.next() => {
                     if due == HeartbeatTick::TimedOut {
                         let silence_s = limits::STREAM_IDLE_TIMEOUT.as_secs();
-                        return format!("the bridge was silent for {silence_s} s");
+                        return format!("the control plane sent nothing for {silence_s} s");
                     }
                     if send(&sender, ToBridge::Heartbeat(self.heartbeat())).await.is_err() {
                         return "the stream was closed".into();
@@ -188,7 +188,7 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
             beat.record_activity();
             let message = match message {
                 Ok(Some(message)) => message.message,
-                Ok(None) => return "the bridge ended the stream".into(),
+                Ok(None) => return "the control plane ended the stream".into(),
                 Err(status) => return crate::grpc::status_problem(&status).to_string(),
             };
             self.state.send_modify(|state| {

@@ -119,7 +119,8 @@ async fn subscribe<R: ConfigHandler>(
         connected.send_replace(false);
         let wait = backoff.next(rand::random());
         if config.link.set_down() || config.link.is_lost() {
-            tracing::info!(reason = %ended, "local table's stream is down; serving what is held");
+            tracing::info!(reason = %ended, "local table stream is down; serving the last good \
+                 table");
         }
         let wait_max = if config.link.is_lost() { wait } else { limits::AGENT_RECONNECT_MAX };
         tokio::time::sleep(wait.min(wait_max)).await;
@@ -143,7 +144,7 @@ pub async fn restore_table<R: ConfigHandler>(dir: &Path, receiver: &R) -> Option
         let Some(Ok(table)) = decoded.ok().map(|table| table.to_table()) else { continue };
         let table = Arc::new(table);
         receiver.apply_table(table.clone()).await;
-        tracing::info!("serving the local table kept on disk");
+        tracing::info!("serving the local table persisted on disk");
         return Some(table);
     }
     None
@@ -226,7 +227,7 @@ impl<R: ConfigHandler> TableSession<'_, R> {
                 due = beat.next() => {
                     if due == HeartbeatTick::TimedOut {
                         let silence_s = limits::STREAM_IDLE_TIMEOUT.as_secs();
-                        return format!("the agent was silent for {silence_s} s");
+                        return format!("the agent sent nothing for {silence_s} s");
                     }
                     let warnings = self.config.identity.findings(identity::now());
                     if reporter.heartbeat(&sender, warnings).await.is_err() {
@@ -244,7 +245,9 @@ impl<R: ConfigHandler> TableSession<'_, R> {
             let offered = match (message, &*current) {
                 (Some(FromAgent::Table(table)), _) => table.to_table(),
                 (Some(FromAgent::Change(change)), Some(current)) => change.apply(current),
-                (Some(FromAgent::Change(_)), None) => return "a change of no table came".into(),
+                (Some(FromAgent::Change(_)), None) => {
+                    return "received a delta without a base table".into();
+                }
                 (Some(FromAgent::Heartbeat(heartbeat)), _) => {
                     self.handle_heartbeat(heartbeat);
                     continue;

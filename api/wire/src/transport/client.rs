@@ -34,11 +34,11 @@ pub enum Error {
     Connect { address: String, source: io::Error },
     #[error("the TLS handshake with `{address}` failed")]
     Handshake { address: String, source: io::Error },
-    #[error("who answers at `{address}` is not believed")]
+    #[error("the server at `{address}` is not trusted")]
     Untrusted { address: String, source: peer::Error },
     #[error("`{address}` does not speak HTTP/2")]
     Protocol { address: String },
-    #[error("`{address}` did not answer in {within:?}")]
+    #[error("`{address}` did not respond in {within:?}")]
     Timeout { address: String, within: Duration },
 }
 

@@ -259,14 +259,14 @@ async fn serve_http<S, P, D>(
     tokio::select! {
         ended = connection.as_mut() => return log_end(ended),
         reason = distrusted => {
-            return debug!(reason, "a connection is cut: its peer lost our trust");
+            return debug!(reason, "closing a connection: its peer is no longer trusted");
         }
         () = shutdown.cancelled() => {}
     }
     connection.as_mut().graceful_shutdown();
     match tokio::time::timeout(limits::SHUTDOWN_GRACE, connection).await {
         Ok(ended) => log_end(ended),
-        Err(_) => debug!("a connection is cut: its calls did not end in time"),
+        Err(_) => debug!("closing a connection: its calls did not end in time"),
     }
 }
 

@@ -3,7 +3,8 @@
 //!
 //! ```text
 //! | magic 4 | flags 4 | length 4 | payload crc 4 | sequence 8 | header crc 4 | payload | end mark 4 | zeros |
-//! ^ multiple of SECTOR                                                                                ^ next
+//! ^ multiple of SECTOR
+//! ^ next
 //! ```
 //!
 //! Each frame starts on a new sector, so no write touches a sector with acknowledged bytes. The

@@ -78,7 +78,7 @@ impl Scan {
             return Err(damaged(0, "the segment header is wrong"));
         };
         if stated_number != number {
-            return Err(damaged(0, "the segment belongs under another name"));
+            return Err(damaged(0, "the segment number does not match the file name"));
         }
         if size != bytes.len() as u64 {
             let path = disk.path(&name);

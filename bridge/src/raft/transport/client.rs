@@ -49,9 +49,9 @@ enum SendSnapshotError {
     Read { path: PathBuf, source: std::io::Error },
     #[error("the snapshot file `{path}` has {size} bytes, more than {RAFT_SNAPSHOT_BYTES_MAX}")]
     TooLarge { path: PathBuf, size: usize },
-    #[error("the member did not take the snapshot")]
+    #[error("the member did not accept the snapshot")]
     Call(#[source] Box<tonic::Status>),
-    #[error("the member did not take the snapshot in {RAFT_SNAPSHOT_TIMEOUT:?}")]
+    #[error("the member did not accept the snapshot within {RAFT_SNAPSHOT_TIMEOUT:?}")]
     Timeout,
 }
 

@@ -125,7 +125,7 @@ impl LeaderForwarder {
             Ok(reply) => Ok(Some(reply.into_inner())),
             Err(status) if never_sent(&status) => Ok(None),
             Err(status) => {
-                tracing::debug!(%status, "the leader's answer to a forwarded change is lost");
+                tracing::debug!(%status, "the leader's response to a forwarded change was lost");
                 Err(Error::Timeout)
             }
         }
@@ -143,7 +143,7 @@ impl LeaderForwarder {
 
 impl fmt::Debug for LeaderForwarder {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("Forward").finish_non_exhaustive()
+        formatter.debug_struct("LeaderForwarder").finish_non_exhaustive()
     }
 }
 

@@ -42,14 +42,14 @@ impl RaftService {
 
     fn sender<T>(&self, request: &Request<T>) -> Result<MemberId, Status> {
         (self.identify)(request.extensions()).ok_or_else(|| {
-            Status::permission_denied("only members of the control plane may call this service")
+            Status::permission_denied("only control plane nodes may call this service")
         })
     }
 }
 
 impl fmt::Debug for RaftService {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("Service").finish_non_exhaustive()
+        formatter.debug_struct("RaftService").finish_non_exhaustive()
     }
 }
 
@@ -81,7 +81,7 @@ impl RaftRpc for RaftService {
     async fn forward(&self, request: Request<RaftRequest>) -> Result<Response<RaftReply>, Status> {
         self.sender(&request)?;
         let Some(wanted) = request.into_inner().request else {
-            return Err(Status::invalid_argument("the request asks for nothing"));
+            return Err(Status::invalid_argument("the request is empty"));
         };
         let change = match wanted {
             Wanted::Command(command) => {
@@ -132,7 +132,7 @@ impl InboundMessages {
                     self.raft.step(self.from, message);
                 }
                 () = self.raft.ended() => {
-                    return Err(Status::unavailable("this member is shutting down"));
+                    return Err(Status::unavailable("this node is shutting down"));
                 }
             }
         }

@@ -13,16 +13,16 @@ pub(super) fn protocol(port: &ServicePort) -> String {
     let name =
         port.name.as_ref().filter(|name| AppProtocol::from_port_name(name.as_str()) == protocol);
     let why = match (protocol, name) {
-        (AppProtocol::Detect, _) => "nothing says what it speaks".into(),
-        (_, Some(name)) => format!("as its name `{name}` says"),
-        (AppProtocol::Tcp, None) => "it states no protocol that gateways read".into(),
-        (_, None) => "as its protocol says".to_owned(),
+        (AppProtocol::Detect, _) => "no protocol is declared".into(),
+        (_, Some(name)) => format!("from the port name `{name}`"),
+        (AppProtocol::Tcp, None) => "no protocol that gateways parse is declared".into(),
+        (_, None) => "from its declared protocol".to_owned(),
     };
     let what = match protocol {
-        AppProtocol::Tcp => "connections pass as they are",
-        AppProtocol::Http => "each request goes its own way, to endpoints by HTTP/1.1",
-        AppProtocol::Http2 => "each request goes its own way, to endpoints by HTTP/2",
-        AppProtocol::Auto => "each request goes its own way, and all else passes as it is",
+        AppProtocol::Tcp => "proxied as opaque TCP",
+        AppProtocol::Http => "balanced per request, HTTP/1.1 to endpoints",
+        AppProtocol::Http2 => "balanced per request, HTTP/2 to endpoints",
+        AppProtocol::Auto => "HTTP is balanced per request, anything else is opaque TCP",
         AppProtocol::Detect => "HTTP is detected if a route or policy needs it",
         AppProtocol::Udp => "each client's datagrams stay with one endpoint",
     };
@@ -38,10 +38,10 @@ pub(super) fn defaults(related: &[Document], style: Style) -> String {
     let RetryBudget { percent, burst } = RetryBudget::default();
     let (failback, first) = (duration::format(failback), duration::format(first));
     let ejection = format!(
-        "after {errors} errors or {breaks} breaks in a row, for {first} at first, at most \
-         {max_percent} % of the endpoints"
+        "after {errors} consecutive errors or {breaks} connection failures, initially for \
+         {first}, at most {max_percent} % of the endpoints"
     );
-    let balancing = format!("{algorithm:?}; a cluster that comes back ramps up in {failback}");
+    let balancing = format!("{algorithm:?}; a recovered cluster ramps up over {failback}");
     let budget =
         format!("{percent} % of the requests, {burst} at once, shared with other services");
     let parts = [("balancing", balancing), ("ejection", ejection), ("retryBudget", budget)];

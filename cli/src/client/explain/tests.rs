@@ -81,5 +81,5 @@ fn a_call_that_is_refused_or_that_nobody_judged_is_no_success() {
     assert_eq!(verdict(&unknown), ExplainVerdict::Unknown);
     let text = render(&unknown, Style { colour: false });
     assert!(text.starts_with(" ? to `books/reviews`"), "{text}");
-    assert!(text.ends_with("next: `rialto status` says which gateways are heard\n"), "{text}");
+    assert!(text.ends_with("`rialto status` shows which gateways are connected\n"), "{text}");
 }

@@ -35,7 +35,7 @@ pub(super) async fn run(
         while let Some(event) = events.next().await {
             watch.event(event)?;
         }
-        print::note("the watch broke off; connecting again");
+        print::note("the watch was interrupted; reconnecting");
         watch.on_disconnect();
         events = reconnect(client, kind, namespace.as_ref(), &mut watch.bookmark).await?;
     }
@@ -90,7 +90,7 @@ impl WatchPrinter<'_> {
                 self.print_initial()
             }
             WatchEvent::Reset(_) => {
-                print::note("too much changed meanwhile: what follows is everything");
+                print::note("too many changes were missed; listing everything again");
                 self.bookmark = None;
                 Ok(())
             }

@@ -67,8 +67,8 @@ impl KubeOptions {
             None => Config::from_kubeconfig(&options).await,
         };
         let config = config.map_err(|error| {
-            CliError::failed(format!("no cluster is known: {}", Chain(&error)))
-                .with_hint("name `--kubeconfig` and `--context`, as for kubectl")
+            CliError::failed(format!("cannot load the kubeconfig: {}", Chain(&error)))
+                .with_hint("pass `--kubeconfig` and `--context`, as for kubectl")
         })?;
         let server = config.cluster_url.to_string();
         Ok(KubeCluster {
@@ -145,7 +145,9 @@ impl KubeCluster {
         let mut stderr = String::new();
         if let Some(mut errors) = running.stderr() {
             let read = errors.read_to_string(&mut stderr).await;
-            read.map_err(|error| CliError::failed(format!("the agent's pod was lost: {error}")))?;
+            read.map_err(|error| {
+                CliError::failed(format!("lost the connection to the agent's pod: {error}"))
+            })?;
         }
         match ended.await {
             Some(status) if status.status.as_deref() == Some("Success") => Ok(()),
@@ -168,10 +170,10 @@ impl KubeCluster {
         command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         command.kill_on_drop(true);
         let child = command.spawn().map_err(|error| {
-            CliError::failed(format!("`helm` cannot be run: {error}"))
+            CliError::failed(format!("cannot run `helm`: {error}"))
                 .with_hint("install Helm 3 or 4, and put it on the PATH")
         })?;
-        let failed = |error| CliError::failed(format!("`helm` was lost: {error}"));
+        let failed = |error| CliError::failed(format!("cannot wait for `helm`: {error}"));
         let output = child.wait_with_output().await.map_err(failed)?;
         if output.status.success() {
             return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
@@ -191,9 +193,9 @@ pub(crate) async fn get<K: Clone + DeserializeOwned + fmt::Debug>(
 
 pub(crate) fn kube_failure(error: kube::Error) -> CliError {
     let kube::Error::Api(status) = error else {
-        let text = format!("the API server cannot be asked: {}", Chain(&error));
+        let text = format!("cannot reach the API server: {}", Chain(&error));
         return CliError::new(Exit::Unreachable, text);
     };
     let exit = if matches!(status.code, 401 | 403) { Exit::Refused } else { Exit::Failed };
-    CliError::new(exit, format!("the API server refuses: {}", status.message))
+    CliError::new(exit, format!("the API server rejected the request: {}", status.message))
 }

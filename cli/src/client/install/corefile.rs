@@ -16,7 +16,7 @@ pub(crate) enum Error {
          remove it, or let it forward to Rialto"
     )]
     Taken(String),
-    #[error("our block has no end: `{END}` is missing; repair the ConfigMap by hand")]
+    #[error("Rialto's block has no end: `{END}` is missing; repair the ConfigMap by hand")]
     NoEnd,
 }
 

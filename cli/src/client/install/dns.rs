@@ -81,8 +81,8 @@ pub(crate) async fn uninstall(cluster: &KubeCluster, dry_run: bool) -> Result<()
     let after = corefile::without_block(before).map_err(|e| CliError::failed(e.to_string()))?;
     if *before == after {
         print::note(
-            "ConfigMap kube-system/coredns has no block of Rialto; what `install dns` told you to \
-             put elsewhere is yours to take out.",
+            "ConfigMap kube-system/coredns has no block of Rialto; if `install dns` told you to \
+             add one elsewhere, remove it yourself.",
         );
         return Ok(());
     }
@@ -120,7 +120,7 @@ async fn proxies(cluster: &KubeCluster) -> Result<IpAddr, CliError> {
     let address = service.and_then(|service| service.spec?.cluster_ip?.parse().ok());
     address.ok_or_else(|| {
         CliError::new(Exit::NotFound, format!("there is no Service `{namespace}/{name}`")).with_hint(
-            "let the cluster join first: `rialto join kubernetes NAME`; or name `--release` and \
+            "let the cluster join first: `rialto join kubernetes NAME`; or pass `--release` and \
              `--namespace`",
         )
     })
@@ -146,7 +146,7 @@ async fn until_answered(
     reloads: bool,
 ) -> Result<Exit, CliError> {
     let when = if reloads {
-        "CoreDNS takes a change up within a minute or two"
+        "CoreDNS reloads its configuration within a minute or two"
     } else {
         "CoreDNS has no `reload` in its configuration: `kubectl --namespace kube-system rollout \
          restart deployment coredns`"

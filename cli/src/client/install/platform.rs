@@ -124,7 +124,7 @@ fn managed(found: &DnsSetup, proxies: IpAddr) -> Option<ManualSteps> {
     if takes_custom {
         let restart = "kubectl --namespace kube-system rollout restart deployment coredns\n";
         let what = apply("coredns-custom", "rialto.server", &block) + restart;
-        let why = "the platform manages CoreDNS and takes what is ours from `coredns-custom`";
+        let why = "the platform manages CoreDNS and reads extra blocks from `coredns-custom`";
         return manual(why, what);
     }
     if found.corefile().is_none() {
@@ -138,7 +138,7 @@ fn managed(found: &DnsSetup, proxies: IpAddr) -> Option<ManualSteps> {
             "Put this block where the add-on manager takes its Corefile from, or write it anyway \
              with `--force` (it may be taken out again):\n\n{block}"
         );
-        return manual("an add-on manager writes the configuration anew", what);
+        return manual("an add-on manager overwrites the configuration", what);
     }
     if found.has_label("eks.amazonaws.com/component", "coredns") {
         let what = format!(
@@ -146,7 +146,7 @@ fn managed(found: &DnsSetup, proxies: IpAddr) -> Option<ManualSteps> {
              it a `corefile` with this block in front (`aws eks update-addon \
              --configuration-values`); if you run it yourself, `--force` writes it:\n\n{block}"
         );
-        return manual("EKS may write the configuration anew", what);
+        return manual("EKS may overwrite the configuration", what);
     }
     None
 }

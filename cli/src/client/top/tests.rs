@@ -68,7 +68,7 @@ fn each_flow_has_a_row_and_what_is_not_known_is_no_zero() {
 fn nothing_is_told_from_not_known() {
     let style = Style::default();
     let nothing = super::flows(&traffic(vec![], Some(Rates::default())), Columns::Default, style);
-    assert_eq!(nothing, "nothing was carried in the last 30s\n");
+    assert_eq!(nothing, "no traffic in the last 30s\n");
     let not_known = super::flows(&traffic(vec![], None), Columns::Default, style);
     assert_eq!(not_known, "not known: no gateway has reported in the last 6s\n");
 }

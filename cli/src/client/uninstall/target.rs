@@ -56,7 +56,7 @@ pub(crate) async fn check_agent_is_here(
         cluster.server
     );
     Err(CliError::new(Exit::Conflict, text)
-        .with_hint("name the right `--kubeconfig` or `--context`; nothing was changed"))
+        .with_hint("pass the right `--kubeconfig` or `--context`; nothing was changed"))
 }
 
 /// Without a Helm release, an agent that runs came from rendered manifests.

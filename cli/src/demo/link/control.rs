@@ -95,7 +95,7 @@ impl FromStr for LinkRate {
         });
         match bits {
             Some(bits) if bits >= 1.0 => Ok(Self { bits_per_second: Some(bits as u64) }),
-            Some(_) | None => Err(format!("`{text}` is no rate; write `100mbit` or `none`")),
+            Some(_) | None => Err(format!("`{text}` is not a rate; write `100mbit` or `none`")),
         }
     }
 }
@@ -112,7 +112,9 @@ impl FromStr for LossPpm {
             Some(percent) if (0.0..=100.0).contains(&percent) => {
                 Ok(Self((percent * 10_000.0).round() as u32))
             }
-            Some(_) | None => Err(format!("`{text}` is no loss; write `0.5%`, at most `100%`")),
+            Some(_) | None => {
+                Err(format!("`{text}` is not a loss rate; write `0.5%`, at most `100%`"))
+            }
         }
     }
 }
@@ -126,7 +128,7 @@ pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
     match seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()) {
         Some(duration) if duration <= limits::DURATION_MAX => Ok(duration),
         Some(_) | None => {
-            Err(format!("`{text}` is no time of up to an hour; write `50ms` or `2s`"))
+            Err(format!("`{text}` is not a duration of up to an hour; write `50ms` or `2s`"))
         }
     }
 }
@@ -189,8 +191,8 @@ fn exchange(reply_path: &Path, dir: &Path, request: &LinkRequest) -> anyhow::Res
                  there is none",
     )?;
     let mut buffer = vec![0; limits::COMMAND_BYTES_MAX];
-    let size = socket.recv(&mut buffer).context("the link did not answer")?;
-    serde_json::from_slice(&buffer[..size]).context("the link's answer could not be read")
+    let size = socket.recv(&mut buffer).context("the link did not respond")?;
+    serde_json::from_slice(&buffer[..size]).context("the link's response could not be read")
 }
 
 fn table(directions: &[Direction]) -> String {

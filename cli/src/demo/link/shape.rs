@@ -2,7 +2,8 @@
 //! socket.
 //!
 //! ```text
-//! handle_packet(packet, now) -> [loss] -> [rate, drop-tail queue] -> [delay line] -> poll_packet(now)
+//! handle_packet(packet, now) -> [loss] -> [rate, drop-tail queue] -> [delay line] ->
+//! poll_packet(now)
 //! ```
 //!
 //! Like a real link, it keeps packets in order even if its shape changes while they are in flight.

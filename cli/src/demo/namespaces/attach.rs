@@ -37,7 +37,7 @@ pub(crate) struct Arguments {
 pub(crate) fn run(dir: &Path, arguments: &Arguments) -> anyhow::Result<u8> {
     let running = RunningDemo::find(dir)?;
     let place = place(arguments)?;
-    let program = std::env::current_exe().context("could not find this program's own file")?;
+    let program = std::env::current_exe().context("could not find the path of this executable")?;
     let mut command = Command::new(program);
     command.args(["demo", "enter", "--folder"]).arg(dir);
     match running.network {
@@ -56,7 +56,7 @@ pub(crate) fn run(dir: &Path, arguments: &Arguments) -> anyhow::Result<u8> {
     let ends = SigSet::from_iter([Signal::SIGTERM, Signal::SIGHUP, Signal::SIGCHLD]);
     let interrupts = SigSet::from_iter([Signal::SIGINT, Signal::SIGQUIT]);
     let blocked = ends.thread_block().and_then(|()| interrupts.thread_block());
-    blocked.context("could not hold back signals")?;
+    blocked.context("could not block signals")?;
     let mut child = command.spawn().context("could not start the program")?;
     let status = wait_for_inner(&mut child, &ends)?;
     Ok(match (status.code(), status.signal()) {

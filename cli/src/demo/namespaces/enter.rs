@@ -72,7 +72,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<std::convert::Infalli
         use_resolver_of(&arguments.folder, site)?;
     }
     if let Some(HostUser { user, group }) = arguments.user {
-        unshare(CloneFlags::CLONE_NEWUSER).context("could not put off the namespace's root")?;
+        unshare(CloneFlags::CLONE_NEWUSER).context("could not drop the namespace's root")?;
         map_user(user, 0, group, 0)?;
     }
     let (program, rest) = arguments.command.split_first().expect("the parser wants a command");

@@ -34,10 +34,13 @@ pub(super) async fn joined(federation: &mut DemoFederation) -> anyhow::Result<St
         }
         // A heartbeat or an election may be pending, but not for long.
         let late = begun.elapsed() > limits::RESUME_TIME_MAX;
-        ensure!(!late, "no leader, or an agent last heard {age} ms ago: {status}");
+        ensure!(!late, "no leader, or an agent last seen {age} ms ago: {status}");
     };
     let code = reuse_token(federation).await?;
-    Ok(format!("{leader} leads; oldest news {age} ms; a used token is refused with {code}"))
+    Ok(format!(
+        "{leader} is the leader; agents last seen at most {age} ms ago; a used token is refused \
+         with {code}"
+    ))
 }
 
 /// Starts an agent with another agent's used token, and returns the error code.
@@ -81,7 +84,7 @@ async fn current_leader(federation: &mut DemoFederation) -> anyhow::Result<Strin
         if let Some(leader) = leader(&status) {
             return Ok(leader);
         }
-        ensure!(begun.elapsed() < limits::RESUME_TIME_MAX, "no member leads: {status}");
+        ensure!(begun.elapsed() < limits::RESUME_TIME_MAX, "there is no leader: {status}");
         sleep(limits::RETRY_DELAY).await;
     }
 }

@@ -12,7 +12,7 @@ pub(super) async fn lossy(federation: &mut DemoFederation) -> anyhow::Result<Str
     const DOWNLOAD_BYTES: u64 = 64 * 1024 * 1024;
     const LOSS_PPM: u32 = 5_000;
     if federation.plan.network == Network::Loopback {
-        return Ok("left out: there is no link to lose them on".to_owned());
+        return Ok("skipped: there is no link on loopback".to_owned());
     }
     let loss = |ppm| LinkChange { loss_ppm: Some(ppm), ..LinkChange::default() };
     federation.change_link((DemoSite::East, DemoSite::West), loss(LOSS_PPM))?;
@@ -23,7 +23,7 @@ pub(super) async fn lossy(federation: &mut DemoFederation) -> anyhow::Result<Str
     ensure_all_ok(&report, 1)?;
     ensure!(report.bytes == DOWNLOAD_BYTES, "{} bytes came", report.bytes);
     Ok(format!(
-        "{:.0} Mbit/s, with {} % lost each way and {} ms there and back",
+        "{:.0} Mbit/s, with {} % lost each way and a round trip of {} ms",
         DOWNLOAD_BYTES as f64 * 8.0 / 1e6 / report.seconds,
         f64::from(LOSS_PPM) / 10_000.0,
         2 * limits::LINK_DELAY.as_millis()

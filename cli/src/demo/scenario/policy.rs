@@ -54,7 +54,7 @@ pub(super) async fn access(federation: &mut DemoFederation) -> anyhow::Result<St
             && refused.failed == [("status-403".to_owned(), COUNT)].into()
             && refused.reasons.values().sum::<u64>() == COUNT
             && refused.reasons.keys().all(is_by_policy),
-        "a stranger got {} good, {:?}, {:?}",
+        "an unauthorized caller got {} good, {:?}, {:?}",
         refused.good,
         refused.failed,
         refused.reasons
@@ -63,7 +63,7 @@ pub(super) async fn access(federation: &mut DemoFederation) -> anyhow::Result<St
     ensure!(why_allowed.contains(&rule), "`explain` does not name the rule: {why_allowed}");
     ensure!(is_by_policy(&why_refused), "`explain` does not name the policy: {why_refused}");
     Ok(format!(
-        "{COUNT} good, {COUNT} refused with 403 and {REFUSED}; the answers and `explain` name \
+        "{COUNT} good, {COUNT} refused with 403 and {REFUSED}; the responses and `explain` name \
          {REVIEWS_POLICY}, and its rule 0 for the product page"
     ))
 }

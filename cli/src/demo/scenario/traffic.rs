@@ -80,8 +80,8 @@ pub(super) async fn last_endpoint(federation: &mut DemoFederation) -> anyhow::Re
     ensure_no_failure(&report)?;
     ensure!(there > 0, "no other cluster served: {:?}", report.clusters);
     Ok(format!(
-        "{} good, {there} of them by west, none failed, longest gap {:.0} ms; back home {:.1} s \
-         after it lived again",
+        "{} good, {there} of them by west, none failed, longest gap {:.0} ms; back in east {:.1} \
+         s after the endpoint restarted",
         report.good,
         report.longest_gap_ms,
         back.as_secs_f64()
@@ -100,12 +100,12 @@ pub(super) async fn gateway_killed(federation: &mut DemoFederation) -> anyhow::R
     ensure!(report.good > 0, "nothing was served: {:?}", report.failed);
     ensure!(
         failures <= limits::IN_FLIGHT_MAX,
-        "{failures} failed, but only {} can have been under way: {:?}",
+        "{failures} failed, but at most {} were in flight: {:?}",
         limits::IN_FLIGHT_MAX,
         report.failed
     );
     Ok(format!(
-        "{} good, {failures} of those under way failed, longest gap {:.0} ms",
+        "{} good, {failures} of those in flight failed, longest gap {:.0} ms",
         report.good, report.longest_gap_ms
     ))
 }

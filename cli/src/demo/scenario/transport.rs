@@ -15,7 +15,7 @@ use crate::demo::plan::{DemoSite, Network};
 
 pub(super) async fn udp_blocked(federation: &mut DemoFederation) -> anyhow::Result<String> {
     if federation.plan.network == Network::Loopback {
-        return Ok("left out: there is no link to block it on".to_owned());
+        return Ok("skipped: there is no link on loopback".to_owned());
     }
     let target = url("reviews-v2", "/about");
     federation.change_link((DemoSite::East, DemoSite::West), udp(Udp::Dropped))?;
@@ -29,7 +29,8 @@ pub(super) async fn udp_blocked(federation: &mut DemoFederation) -> anyhow::Resu
     let again = federation.load(DemoSite::East, "client", &target, &["--count", "100"]).await?;
     ensure_all_ok(&again, 100)?;
     Ok(format!(
-        "answered by TCP after {:.1} s, as `rialto status` says; by QUIC {:.1} s after it is open",
+        "served over TCP after {:.1} s, as `rialto status` shows; over QUIC {:.1} s after UDP is \
+         unblocked",
         fallback_time.as_secs_f64(),
         back.as_secs_f64()
     ))

@@ -36,7 +36,7 @@ async fn a_gateway_that_proves_nothing_is_refused_and_counted() {
             "one of another trust domain",
             shown(&stranger),
             Some("unknown_trust_domain"),
-            "no anchor of trust domain `north.rialto`",
+            "no trust anchor of trust domain `north.rialto`",
         ),
         ("two URI names", forged(&[GATEWAY, second], west), Some("uri_names"), "2 URI names"),
         ("the same URI twice", forged(&[GATEWAY, GATEWAY], west), Some("uri_names"), "2 URI names"),

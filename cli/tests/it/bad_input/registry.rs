@@ -10,7 +10,7 @@ use serde_json::json;
 use super::world::{Home, World, call, echo};
 use crate::process::Process;
 
-const LAST_GOOD: &str = "the registry is not good; the last good one stays";
+const LAST_GOOD: &str = "the registry is invalid; keeping the last valid one";
 
 #[test]
 fn a_bad_registry_file_is_told_by_line_and_field_and_the_last_good_one_is_served() {

@@ -40,7 +40,7 @@ async fn a_stream_header_of_every_wrong_kind_is_refused_and_counted() {
     else {
         panic!("accepted without a header");
     };
-    assert_eq!(refusal.reason, "no header came in time");
+    assert_eq!(refusal.reason, "timed out waiting for the stream header");
     *told.entry("bad_header").or_default() += 1;
 
     for (reason, count) in told {
@@ -143,7 +143,7 @@ async fn a_caller_stated_for_another_cluster_is_not_believed() {
     for (count, caller) in (1..).zip(callers) {
         let header = open(east.port, &[(CALLER, caller.as_bytes())]);
         assert_eq!(west.call(&header).await, "bad_caller", "{caller}");
-        let record = east.gateway.until_logged("caller stated by a peer is not believed");
+        let record = east.gateway.until_logged("caller identity claimed by a peer is not trusted");
         assert!(record["reason"].to_string().contains(caller), "{record}");
         let labels = ["side=\"Far\"", "reason=\"bad_caller\""];
         assert_eq!(east.gateway.counted(REFUSALS, &labels), count);

@@ -38,7 +38,7 @@ pub(super) fn check_applicable(
         };
         let balancing =
             spec.balancing.as_ref().and_then(|balancing| unused_setting(balancing, features));
-        let no_http = "no port that is carried as HTTP, and only there requests are counted";
+        let no_http = "no HTTP port, and capacity counts only HTTP requests";
         let capacity = spec.capacity.keys().filter_map(|cluster| {
             let (reason, hint) = match definition.clusters.contains_key(cluster) {
                 true if features.has_http => return None,
@@ -62,18 +62,18 @@ fn unused_setting(balancing: &LoadBalancing, features: ServiceFeatures) -> Optio
         Algorithm::ConsistentHash if !balancing.needs_http() || features.has_http => None,
         Algorithm::ConsistentHash => {
             let field = if balancing.header.is_some() { "header" } else { "cookie" };
-            let reason = "no port that is carried as HTTP, and only there requests are seen";
+            let reason = "no HTTP port, and this applies only to HTTP requests";
             Some((format!("spec.balancing.{field}"), reason.into(), HTTP_HINT))
         }
         Algorithm::RoundRobin | Algorithm::LeastRequest | Algorithm::PeakEwma => {
             if features.has_affinity {
-                let reason = "`sessionAffinity: ClientIP`, by which each caller stays with its \
-                            endpoint";
-                return Some((algorithm, reason.into(), "take one of the two out"));
+                let reason = "`sessionAffinity: ClientIP`, which pins each caller to one endpoint";
+                return Some((algorithm, reason.into(), "remove one of the two"));
             }
-            let reason = "ports of UDP only, whose flows are placed by chance or `ConsistentHash`";
+            let reason =
+                "only UDP ports, whose flows are balanced at random or by `ConsistentHash`";
             (!features.has_tcp)
-                .then(|| (algorithm, reason.into(), "state `ConsistentHash`, or nothing"))
+                .then(|| (algorithm, reason.into(), "set `ConsistentHash`, or remove the field"))
         }
     }
 }

@@ -85,11 +85,7 @@ impl State {
         self.check_new_rollout(parent, &plan)?;
         if deadline < plan.every {
             let reason = format!("`deadline`: expected at least {}", duration::format(plan.every));
-            return Err(shift_error(
-                parent,
-                reason,
-                "a step lasts at least as long as `every` says",
-            ));
+            return Err(shift_error(parent, reason, "a step lasts at least as long as `every`"));
         }
         let shift = self.plan_shift(parent, std::slice::from_ref(&to))?;
         let moved = shift.moved.into_iter().filter(|rule| has_others(&rule.backends, &to));

@@ -62,7 +62,7 @@ pub fn unshift(
         let key = after.key();
         if after.parents().iter().any(|parent| parent.name != service.name) {
             let problem = Problem::new(Code::Conflict, format!("{key} routes other services, too"));
-            return Err(problem.with_hint(format!("take {service} out of it")));
+            return Err(problem.with_hint(format!("remove {service} from it")));
         }
         unshift.routes.push((key, (!is_removed).then(|| after.clone())));
     }

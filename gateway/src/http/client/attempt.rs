@@ -211,7 +211,7 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
         if pool.supports(peer, Format::CURRENT) || pool.supports(peer, upstream().format()) {
             return Ok(());
         }
-        let text = format!("{peer} runs an earlier release; connect anew, or upgrade it");
+        let text = format!("{peer} runs an earlier release; reconnect, or upgrade it");
         Err(ExchangeError::Refused(StreamRefusal::new(RefusalCode::NotUnderstood, text)))
     }
 
@@ -284,27 +284,28 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
             }
             ExchangeError::AcceptTimedOut => outbound::peer_timed_out(),
             ExchangeError::NotAccepted => {
-                let text = "the connection to a gateway of the service's cluster broke before it \
-                            answered; the request may have been processed";
+                let text = "the connection to a gateway of the service's cluster failed before the \
+                     gateway responded; the request may have been processed";
                 upstream_error(retry::AttemptFailure::NotAccepted, "not_accepted", text)
             }
             ExchangeError::NoResponse => {
-                let text = "the connection broke before an answer came; the request may have been \
-                            processed";
+                let text = "the connection closed before a response arrived; the request may have \
+                     been processed";
                 upstream_error(retry::AttemptFailure::Reset, "unanswered", text)
             }
             ExchangeError::RetriableStatus(status) => {
-                let text = format!("the service answered {status}, and then nobody did");
+                let text =
+                    format!("the service responded with {status}, and the retry got no response");
                 upstream_error(retry::AttemptFailure::Status, "status", &text)
             }
             ExchangeError::TimedOut => {
-                let text = "the service did not answer in time; is it overloaded, or the route's \
-                            timeout too short?";
+                let text = "the service did not respond in time; check whether it is overloaded \
+                     or the route's timeout is too short";
                 let rejection = Rejection::new(Code::UpstreamTimeout, "timed_out", text);
                 AttemptError::with_rejection(retry::AttemptFailure::TimedOut, rejection)
             }
             ExchangeError::BadResponse(error) => {
-                let text = format!("the service's answer is not valid: {error}");
+                let text = format!("the service's response is not valid: {error}");
                 let reply = LocalResponse::new(Code::UpstreamFailed, error.label(), text);
                 return Ok(Err(RequestAbort::Local(reply)));
             }

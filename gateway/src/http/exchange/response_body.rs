@@ -81,7 +81,7 @@ impl BodyRelay<'_> {
             self.body.decode(&mut chunk, &mut self.out).map_err(|defect| {
                 if progress.started.get().is_some() {
                     // It is too late to send the client an error response.
-                    tracing::info!(%defect, "broke off a response that is not valid");
+                    tracing::info!(%defect, "aborted a response that is not valid");
                 }
                 progress.or_interrupted(ExchangeError::BadResponse(defect))
             })?;

@@ -116,7 +116,7 @@ async fn accept_streams(
             () = &mut ping_timeout => return tracing::info!(
                 service = %caller.service,
                 limit = "http.http2.pingTimeMax",
-                "closing the HTTP/2 connection of a client that does not answer a ping"
+                "closing the HTTP/2 connection of a client that does not acknowledge pings"
             ),
             () = &mut idle => {
                 if last_request.elapsed() >= idle_max {
@@ -187,7 +187,7 @@ impl FloodGuard {
             tracing::warn!(
                 service = %caller.service,
                 limit = "http.http2.streamsMax",
-                "a client has as many streams as its HTTP/2 connection allows; further calls wait"
+                "a client has reached the stream limit of its HTTP/2 connection; further calls wait"
             );
         }
     }
@@ -318,7 +318,7 @@ async fn serve_request(
     }
     let ending = client.serve_request(head, alarm).await;
     if !client.sink.body.as_ref().is_some_and(SendBody::has_ended) {
-        tracing::trace!(?ending, "a response is broken off");
+        tracing::trace!(?ending, "a response was aborted");
         let is_over = head.grpc_timeout().is_some_and(|time_max| began.elapsed() >= time_max);
         let status = if is_over { grpc::DEADLINE_EXCEEDED } else { grpc::UNAVAILABLE };
         client.sink.abort(head.is_grpc().then_some(status)).await;
@@ -404,7 +404,7 @@ impl ResponseSink<'_> {
         let Some(body) = &mut self.body else {
             return self.respond.send_reset(Reason::INTERNAL_ERROR);
         };
-        let message = "the response broke off on its way; see the gateway's access log";
+        let message = "the response was interrupted; see the gateway's access log";
         let trailers = grpc_status.map(|status| convert::grpc_trailers(status, message));
         if trailers.is_none_or(|trailers| body.stream.send_trailers(trailers).is_err()) {
             body.reset(Reason::INTERNAL_ERROR).await;

@@ -184,7 +184,7 @@ impl Http2Pool {
                 () = ping_timeout => tracing::info!(
                     %endpoint,
                     limit = "http.http2.pingTimeMax",
-                    "closing the HTTP/2 connection to an endpoint that does not answer a ping"
+                    "closing the HTTP/2 connection to an endpoint that does not acknowledge pings"
                 ),
             }
             shared.has_ended.set(true);

@@ -222,7 +222,7 @@ impl PeerState {
         let connections = self.connections.iter().map(|pooled| &pooled.connection);
         for connection in connections.filter(|connection| connection.transport() == transport) {
             if connection.idle_time() > idle_time / 2 {
-                connection.close("silent, as another to the same gateway was");
+                connection.close("idle, and another connection to the same gateway timed out");
             }
         }
     }

@@ -46,10 +46,7 @@ impl TunnelPool {
         let response = if is_accepted {
             OpenResponse::Accepted
         } else {
-            OpenResponse::Refused(StreamRefusal::new(
-                RefusalCode::BadHeader,
-                "no flow waits for it",
-            ))
+            OpenResponse::Refused(StreamRefusal::new(RefusalCode::BadHeader, "no flow to migrate"))
         };
         // The write fails only if the peer has stopped reading.
         if send.write_chunk(response.encode()).await.is_ok() {
@@ -100,7 +97,7 @@ async fn migrate(
                 let _ = send.finish();
             }
         }
-        Ok(OpenResponse::Refused(refusal)) => tracing::debug!(%refusal, "flow stays where it is"),
-        Err(error) => tracing::debug!(error = %Chain(&error), "flow stays where it is"),
+        Ok(OpenResponse::Refused(refusal)) => tracing::debug!(%refusal, "flow migration refused"),
+        Err(error) => tracing::debug!(error = %Chain(&error), "flow migration failed"),
     }
 }

@@ -59,7 +59,7 @@ pub(super) struct ConnectionTable {
 
 impl fmt::Debug for EndpointShared {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Shared").field("socket", &self.socket).finish_non_exhaustive()
+        f.debug_struct("EndpointShared").field("socket", &self.socket).finish_non_exhaustive()
     }
 }
 
@@ -167,7 +167,9 @@ impl Drop for QuicDriver {
     fn drop(&mut self) {
         let mut table = lock(&self.shared.table);
         for entry in table.connections() {
-            entry.lock().end(ConnectionLost::Transport("the tunnel's task has ended".into()));
+            entry
+                .lock()
+                .end(ConnectionLost::Transport("the tunnel's driver task has stopped".into()));
         }
         let ConnectionTable { incoming, endpoint, .. } = &mut *table;
         incoming.drain(..).for_each(|incoming| endpoint.ignore(incoming));

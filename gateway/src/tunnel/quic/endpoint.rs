@@ -40,7 +40,9 @@ pub enum BindError {
         #[source]
         source: io::Error,
     },
-    #[error("the TLS settings cannot be used for QUIC: TLS 1.3 with AES-128-GCM is needed")]
+    #[error(
+        "the TLS configuration cannot be used for QUIC, which requires TLS 1.3 with AES-128-GCM"
+    )]
     Tls,
 }
 

@@ -22,7 +22,7 @@ pub struct ResetSecret([u8; BYTES]);
 
 impl fmt::Debug for ResetSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Secret")
+        f.write_str("ResetSecret")
     }
 }
 
@@ -46,13 +46,14 @@ impl ResetSecret {
             Err(error) if error.is_not_found() => {}
             Err(error) => {
                 let error = Chain(&error);
-                tracing::warn!(%error, "the tunnel's key cannot be read; a new one is written");
+                tracing::warn!(%error, "cannot read the tunnel key; writing a new one");
             }
         }
         let new = Self::random();
         if let Err(error) = file::write_private(&path, &new.0) {
             let error = Chain(&error);
-            tracing::warn!(%error, "peers will notice a restart of this gateway a second later");
+            tracing::warn!(%error, "cannot write the tunnel key; peers will notice a restart of \
+                 this gateway a second later");
         }
         new
     }

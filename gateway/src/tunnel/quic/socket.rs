@@ -52,7 +52,7 @@ impl Default for ReceiveBuffers {
 
 impl fmt::Debug for QuicSocket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Socket").field("io", &self.io).finish_non_exhaustive()
+        f.debug_struct("QuicSocket").field("io", &self.io).finish_non_exhaustive()
     }
 }
 
@@ -194,7 +194,8 @@ pub(super) fn new_socket(address: SocketAddr) -> io::Result<socket2::Socket> {
                 wanted,
                 granted_receive,
                 granted_send,
-                "tunnel socket buffers are smaller than asked; raise net.core.rmem_max and wmem_max"
+                "tunnel socket buffers are smaller than requested; raise net.core.rmem_max and \
+                 wmem_max"
             );
         });
     }

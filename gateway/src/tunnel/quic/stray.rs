@@ -74,7 +74,7 @@ impl StrayDatagrams {
 
 impl Collector for StrayDatagrams {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let help = "datagrams at the tunnel's port that belong to no connection and open none";
+        let help = "datagrams on the tunnel port that belong to no connection and cannot open one";
         let mut metric =
             encoder.encode_descriptor("stray_datagrams", help, None, MetricType::Counter)?;
         for reason in StrayReason::ALL {

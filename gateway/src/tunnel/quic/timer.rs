@@ -34,7 +34,9 @@ impl AsRawFd for KernelTimer {
 
 impl fmt::Debug for PreciseTimer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Alarm").field("sleep_until", &self.sleep_until).finish_non_exhaustive()
+        f.debug_struct("PreciseTimer")
+            .field("sleep_until", &self.sleep_until)
+            .finish_non_exhaustive()
     }
 }
 

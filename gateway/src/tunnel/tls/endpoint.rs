@@ -93,7 +93,7 @@ impl TlsEndpoint {
                     return TlsIncoming { socket, address, common: self.common.clone() };
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "cannot accept a peer; are file descriptors left?");
+                    tracing::warn!(%error, "cannot accept a peer; check the file descriptor limit");
                     // Back off: an immediate retry would hit the same resource limit.
                     tokio::time::sleep(limits::ACCEPT_BACKOFF).await;
                 }

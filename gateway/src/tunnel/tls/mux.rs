@@ -35,7 +35,7 @@ pub(super) enum MuxError {
     Closed(String),
     #[error("peer sent more than it was granted")]
     Credit,
-    #[error("peer opened stream {0}, which is open or not its to open")]
+    #[error("peer opened stream {0}, which is already open or has an ID reserved for this side")]
     InvalidStream(u32),
     #[error("a frame cannot be read")]
     Frame(#[from] frame::Error),

@@ -89,10 +89,10 @@ fn what_could_not_be_looked_at_is_not_called_good() {
     check(
         &facts,
         &[
-            "Unknown permissions: could not be looked at: it is silent",
-            "Unknown ServiceExports: could not be looked at: it is silent",
-            "Unknown names: could not be looked at: 10.0.0.10:53 did not answer in time",
-            "Unknown source addresses: could not be looked at: no answer in time",
+            "Unknown permissions: could not be checked: it is silent",
+            "Unknown ServiceExports: could not be checked: it is silent",
+            "Unknown names: could not be checked: 10.0.0.10:53 did not answer in time",
+            "Unknown source addresses: could not be checked: no answer in time",
         ],
     );
 }
@@ -109,14 +109,14 @@ fn a_cluster_that_cannot_take_part_is_told_so() {
     check(
         &facts,
         &[
-            "Failed ServiceExports: the cluster has the kind in v1, which this release does not \
-             read",
+            "Failed ServiceExports: the cluster serves the CRD in v1, which this release does not \
+             support",
             "Failed gateway addresses: the platform gave no address to the Service of \
              rialto-gateway-1",
             "Failed names: the cluster's DNS does not forward clusterset.local: pods reach no \
              service of another cluster by name",
             "Failed source addresses: a gateway saw 10.0.0.1 instead of 10.0.0.7: callers are \
-             unknown, and no rule that allows by identity fits them",
+             unknown, and no rule that allows by identity matches them",
         ],
     );
 }
@@ -126,7 +126,7 @@ fn who_else_makes_imports_is_named() {
     let stopped = Some("`other-mcs` makes ServiceImports here, such as shop/web".to_owned());
     let imports = Some(ImportHealth { stopped, ..ImportHealth::default() });
     let told = "Failed ServiceImports: `other-mcs` makes ServiceImports here, such as shop/web, so \
-                that none is written";
+                the agent writes none";
     check(&ClusterFacts { imports, ..facts() }, &[told]);
 }
 
@@ -138,7 +138,7 @@ fn ports_that_are_not_carried_are_named_some_of_them() {
     let finding = bad.iter().find(|it| it.about == "ServiceImports").expect("one");
     assert_eq!(finding.level, FindingLevel::Warning);
     assert!(finding.text.starts_with("gateways carry TCP and UDP only: shop/web-0 sctp 53/SCTP, "));
-    assert!(finding.text.ends_with("and 2 more lead nowhere"), "{}", finding.text);
+    assert!(finding.text.ends_with("and 2 more are unreachable"), "{}", finding.text);
 }
 
 #[test]
@@ -150,7 +150,7 @@ fn headless_services_need_pod_networks_that_are_routed() {
     let reached = ClusterFacts { imports, ..facts() };
     check(&reached, &[]);
     assert_eq!(evaluate(&reached).len(), 7);
-    let told = "Warning headless services: pods of west (10.2.0.1:42) do not answer this cluster's: \
-                names of their headless services lead nowhere";
+    let told = "Warning headless services: pods of west (10.2.0.1:42) are unreachable from this \
+                cluster, and so are their headless services";
     check(&ClusterFacts { unreached: vec![(west, pod)], ..reached }, &[told]);
 }

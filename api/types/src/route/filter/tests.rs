@@ -51,28 +51,28 @@ fn what_cannot_work_is_refused_by_field() {
     for (rule, expect) in [
         (cors(json!({ "allowOrigins": ["a.example"] })), "cors.allowOrigins[0]: `a.example` is no"),
         (cors(json!({ "allowOrigins": ["https://a.*"] })), "cors.allowOrigins[0]: `https://a.*`"),
-        (cors(json!({ "allowMethods": ["*", "PUT"] })), "cors.allowMethods: `*` stands alone"),
-        (cors(json!({ "allowHeaders": ["a b"] })), "cors.allowHeaders[0]: `a b` is no name"),
-        (cors(json!({ "maxAge": 0 })), "cors.maxAge: is at least 1"),
+        (cors(json!({ "allowMethods": ["*", "PUT"] })), "cors.allowMethods: `*` must be the only"),
+        (cors(json!({ "allowHeaders": ["a b"] })), "cors.allowHeaders[0]: `a b` is not a valid"),
+        (cors(json!({ "maxAge": 0 })), "cors.maxAge: must be at least 1"),
         (
             json!({ "filters": [mirror(json!({ "percent": 101 }))] }),
-            "requestMirror.percent: 101 of 100 is no share",
+            "requestMirror.percent: 101 of 100 is not a valid fraction",
         ),
         (
             json!({ "filters": [mirror(json!({ "fraction": none }))] }),
-            "requestMirror.fraction: 1 of 0 is no share",
+            "requestMirror.fraction: 1 of 0 is not a valid fraction",
         ),
         (
             json!({ "filters": [mirror(json!({ "percent": 1, "fraction": { "numerator": 1 } }))] }),
-            "requestMirror: state `percent` or `fraction`",
+            "requestMirror: set `percent` or `fraction`",
         ),
-        (json!({ "filters": [redirect, mirror(json!({}))] }), "does not go with RequestRedirect"),
+        (json!({ "filters": [redirect, mirror(json!({}))] }), "the earlier RequestRedirect"),
         (json!({ "filters": [headers("Host", "a")] }), "`Host` cannot be changed by a route"),
-        (json!({ "filters": [headers("a b", "a")] }), "`a b` is no name of a header field"),
+        (json!({ "filters": [headers("a b", "a")] }), "`a b` is not a valid header name"),
         (json!({ "filters": [headers("a", "b\r\nc: d")] }), "the value of `a` must be printable"),
-        (json!({ "filters": [headers("a", "b"), headers("a", "b")] }), "does not go with"),
-        (json!({ "filters": [rewrite], "matches": exact }), "a match of the rule has none"),
-        (json!({ "filters": [other] }), "state its field, and no other"),
+        (json!({ "filters": [headers("a", "b"), headers("a", "b")] }), "cannot be combined"),
+        (json!({ "filters": [rewrite], "matches": exact }), "that is not `PathPrefix`"),
+        (json!({ "filters": [other] }), "set its field, and no other"),
     ] {
         let fault = fault(rule).expect("refused");
         assert!(fault.starts_with("spec.rules[0].filters[") && fault.contains(expect), "{fault}");

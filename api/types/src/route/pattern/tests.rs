@@ -25,10 +25,10 @@ fn a_regular_expression_fits_a_whole_value() {
 #[test]
 fn what_is_none_or_too_large_is_refused_with_the_reason() {
     for (pattern, expect) in [
-        ("/a(", "is no regular expression: unclosed group"),
-        ("a)(b", "is no regular expression: unopened group"),
-        (r"(a)\1", "is no regular expression: backreferences are not supported"),
-        ("(?x)a # b", "is no regular expression"),
+        ("/a(", "is not a valid regular expression: unclosed group"),
+        ("a)(b", "is not a valid regular expression: unopened group"),
+        (r"(a)\1", "is not a valid regular expression: backreferences are not supported"),
+        ("(?x)a # b", "is not a valid regular expression"),
         ("([a-z]{1,100}){1,100}", "is too large a regular expression"),
     ] {
         let (field, reason) = check("spec.path", pattern).expect_err(pattern);
