@@ -26,7 +26,8 @@ fn main() {
 
 fn list_charts(root: &Path) {
     println!("cargo::rerun-if-changed={}", root.display());
-    let (mut directories, mut entries) = (vec![root.to_owned()], Vec::new());
+    let mut directories = vec![root.to_owned()];
+    let mut entries = Vec::new();
     while let Some(directory) = directories.pop() {
         for entry in std::fs::read_dir(directory).expect("deploy/helm is part of the source") {
             let path = entry.expect("a readable directory").path();

@@ -84,7 +84,9 @@ impl Aggregator {
             revision: 0,
             report: Arc::new(ClusterReport::empty(cluster.clone())),
         };
-        let (services, callers, usage) = (BTreeMap::new(), Arc::default(), BTreeMap::new());
+        let services = BTreeMap::new();
+        let callers = Arc::default();
+        let usage = BTreeMap::new();
         let table = Arc::new(LocalTable { cluster, epoch, revision: 0, services, callers, usage });
         Self {
             epoch,
@@ -352,7 +354,8 @@ fn summaries(compiled: &BTreeMap<ServiceName, CompiledLocalService>) -> Vec<Heal
         let healthy = count(endpoints.iter().filter(is_healthy).count());
         let total = count(endpoints.len());
         for port in &source.ports {
-            let (service, port) = (name.clone(), port.number);
+            let service = name.clone();
+            let port = port.number;
             summaries.push(HealthSummary { service, port, healthy, total });
         }
     }

@@ -219,7 +219,8 @@ impl Checker {
                 check::HealthCheckEvent::Probe => {
                     entry.stop();
                     self.probe_number += 1;
-                    let (number, probe) = (self.probe_number, entry.spec.probe.clone());
+                    let number = self.probe_number;
+                    let probe = entry.spec.probe.clone();
                     let target = target.clone();
                     let handle = self.probes.spawn(async move {
                         let result = probe::run(&probe, target.address).await;

@@ -71,7 +71,9 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
     if let (Some(kube), Some(election)) = (&in_cluster, election) {
         kube.start(&mut tasks, election, &dir, &identity);
     }
-    let (contacts, dir, in_cluster) = (enrolled.contacts, dir.clone(), in_cluster.as_ref());
+    let contacts = enrolled.contacts;
+    let dir = dir.clone();
+    let in_cluster = in_cluster.as_ref();
     let joined = Joined { identity, contacts, dir, in_cluster };
     let agent = RunningAgent::start(&config, listeners, joined, tasks, &stop)?;
     starting.run(agent.control.clone());
@@ -106,7 +108,9 @@ impl RunningAgent {
     ) -> anyhow::Result<Self> {
         let Joined { identity, contacts, dir, in_cluster } = joined;
         let cluster = contacts.cluster.clone().context("the identity is of no cluster")?;
-        let (id, listen, admin) = (identity.id(), listeners.address, listeners.admin);
+        let id = identity.id();
+        let listen = listeners.address;
+        let admin = listeners.admin;
         tracing::info!(%cluster, %id, %listen, %admin, "agent is up");
         // Spread agents over the control plane nodes.
         let first = rand::random_range(0..limits::MEMBERS_MAX);
@@ -125,7 +129,8 @@ impl RunningAgent {
         let control =
             Arc::new(AgentAdmin::new(identity.clone(), metrics.clone(), published.clone()));
 
-        let (serving, streams) = (JoinSet::new(), TaskTracker::new());
+        let serving = JoinSet::new();
+        let streams = TaskTracker::new();
         let mut agent = Self { tasks, serving, streams, control: control.clone() };
         let tasks = &mut agent.tasks;
         start_loop(tasks, &config.registry, in_cluster, core);
@@ -145,7 +150,8 @@ impl RunningAgent {
         let sources = published.sources((identity.clone(), dir), run, findings, components);
         start_link(tasks, config, sources, (&bridges, contacts), &control.link);
 
-        let (link, known) = (control.link.subscribe(), bridges.clone());
+        let link = control.link.subscribe();
+        let known = bridges.clone();
         let control_plane = move || match link.borrow().connected {
             true => (known.addresses(), known.identity().trust()),
             false => Default::default(),
@@ -229,7 +235,8 @@ fn start_link(
     (bridges, contacts): (&ControlPlaneNodes, PeerAddresses),
     state: &watch::Sender<link::LinkStatus>,
 ) {
-    let (identity, dir) = (sources.identity.clone(), sources.dir.clone());
+    let identity = sources.identity.clone();
+    let dir = sources.dir.clone();
     spawn(tasks, "the control plane session", link::run(bridges.clone(), sources, state.clone()));
     let rejoin = Rejoin {
         token_file: config.token_file.clone(),

@@ -114,7 +114,8 @@ impl OutputReceivers {
         cluster: watch::Receiver<Vec<Finding>>,
         components: watch::Receiver<ComponentFindings>,
     ) -> link::LinkInputs {
-        let (report, summaries) = (self.report.clone(), self.summaries.clone());
+        let report = self.report.clone();
+        let summaries = self.summaries.clone();
         let findings =
             link::FindingSources { registry: self.findings.clone(), cluster, components };
         link::LinkInputs { identity, dir, epoch, pod, report, summaries, findings }

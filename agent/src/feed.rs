@@ -109,7 +109,8 @@ impl Feed {
         id: &InstanceId,
         certificate_request: bytes::Bytes,
     ) -> Result<Credentials, Status> {
-        let (role, id) = (role.to_string(), id.to_string());
+        let role = role.to_string();
+        let id = id.to_string();
         let request = IssueRequest { certificate_request, role, id };
         // Pass the control plane's status on unchanged, including its problem details.
         let issued = ControlClient::new((self.bridge)()).issue(request).await;
@@ -289,7 +290,8 @@ impl Drop for GatewayRegistration {
 
 impl TableSubscriber {
     async fn run(mut self) {
-        let (role, id) = (self.role, self.id.clone());
+        let role = self.role;
+        let id = self.id.clone();
         tracing::info!(%role, %id, "a local component connected");
         self.feed.metrics.subscribers.inc();
         let reason = self.serve().await;
@@ -398,7 +400,8 @@ impl TableSubscriber {
         if self.feed.events.send(event).await.is_err() {
             return Err("the agent is stopping");
         }
-        let (id, events) = (self.id.clone(), self.feed.events.clone());
+        let id = self.id.clone();
+        let events = self.feed.events.clone();
         let streams = self.feed.streams.clone();
         self.gateway = Some(GatewayRegistration { id, stated, events, streams });
         Ok(())

@@ -161,7 +161,8 @@ impl LinkSession<'_> {
             Ok(response) => response.into_inner(),
             Err(status) => return status_problem(&status).message_with_hint(),
         };
-        let (mut beat, mut sent_at) = (HeartbeatTimer::default(), None);
+        let mut beat = HeartbeatTimer::default();
+        let mut sent_at = None;
         loop {
             let event = tokio::select! {
                 reply = incoming.message() => match reply {
@@ -287,7 +288,8 @@ impl LinkSession<'_> {
         sender: &MessageSender,
         sources: &mut LinkInputs,
     ) -> Result<(), String> {
-        let (mut findings, at) = (sources.findings.all(), identity::now());
+        let mut findings = sources.findings.all();
+        let at = identity::now();
         findings.extend(sources.identity.findings(at));
         findings.extend(self.state.borrow().refusal.as_ref().map(|reason| {
             let text = format!("other clusters do not learn of this one's changes: {reason}");

@@ -38,7 +38,8 @@ async fn main() -> anyhow::Result<()> {
     if let [mode, address, token, objects, clients, seconds] = &arguments[..]
         && mode == "writes"
     {
-        let (objects, clients) = (objects.parse()?, clients.parse()?);
+        let objects = objects.parse()?;
+        let clients = clients.parse()?;
         let target = RestTarget { address, token };
         // Create every object before the measurement starts.
         target.write(0..objects, clients, Duration::MAX).await?;
@@ -61,7 +62,8 @@ async fn main() -> anyhow::Result<()> {
         let mut federation = BenchFederation::new(services)?;
         let command = federation.write_objects(services)?;
         let live = federation.change_policies().await?;
-        let (command, live) = (command.as_micros(), live.as_micros());
+        let command = command.as_micros();
+        let live = live.as_micros();
         println!("{services:>9} {command:>10} {live:>12} {:>11}", memory_mib()?);
     }
     Ok(())
@@ -212,7 +214,8 @@ impl RestTarget<'_> {
         clients: usize,
         duration: Duration,
     ) -> anyhow::Result<usize> {
-        let (began, numbers) = (Instant::now(), std::sync::Mutex::new(numbers));
+        let began = Instant::now();
+        let numbers = std::sync::Mutex::new(numbers);
         let next = || numbers.lock().ok().and_then(|mut numbers| numbers.next());
         let client = async || {
             let mut stream = BufReader::new(TcpStream::connect(self.address).await?);
@@ -247,7 +250,8 @@ impl RestTarget<'_> {
         }
         let mut took = Vec::new();
         for round in 1..=ROUNDS {
-            let (began, number) = (Instant::now(), round * OBJECTS);
+            let began = Instant::now();
+            let number = round * OBJECTS;
             self.put(&mut writer, number).await?;
             for stream in &mut streams {
                 read_until(stream, &format!("\"n{number}\"")).await?;
@@ -264,7 +268,8 @@ impl RestTarget<'_> {
             "apiVersion": Kind::Workspace.api_version(), "kind": "Workspace",
             "metadata": { "name": name }, "spec": { "namespaces": [format!("n{number}")] },
         });
-        let (body, Self { address, token }) = (body.to_string(), self);
+        let body = body.to_string();
+        let Self { address, token } = self;
         let request = format!(
             "PUT /api/v1/workspaces/{name} HTTP/1.1\r\nhost: {address}\r\n\
              authorization: Bearer {token}\r\ncontent-type: application/json\r\n\
@@ -272,7 +277,8 @@ impl RestTarget<'_> {
             body.len()
         );
         stream.write_all(request.as_bytes()).await?;
-        let (mut line, mut length) = (String::new(), 0);
+        let mut line = String::new();
+        let mut length = 0;
         stream.read_line(&mut line).await?;
         anyhow::ensure!(line.contains(" 200 ") || line.contains(" 201 "), "{line}");
         while line.trim() != "" {

@@ -12,7 +12,8 @@ pub(crate) fn pack(dir: &Path) -> io::Result<Vec<u8>> {
         find(dir, &mut paths)?;
     }
     paths.sort();
-    let (mut index, mut content) = (String::new(), Vec::new());
+    let mut index = String::new();
+    let mut content = Vec::new();
     for path in paths {
         let bytes = fs::read(&path)?;
         let below = path.strip_prefix(dir).map_err(io::Error::other)?;

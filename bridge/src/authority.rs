@@ -103,7 +103,8 @@ impl CertAuthority {
     ) -> Result<trust::SealedCa, Error> {
         let sealed = self.keys.get(seal).and_then(|sealing| sealing.seal(key, domain.as_str()));
         let sealed = sealed.map_err(|source| Error::Seal { domain: domain.clone(), source })?;
-        let (sealed_key, seal) = (STANDARD.encode(sealed), seal.map(str::to_owned));
+        let sealed_key = STANDARD.encode(sealed);
+        let seal = seal.map(str::to_owned);
         Ok(trust::SealedCa { sealed_key, certificate: String::new(), seal })
     }
 
@@ -125,7 +126,8 @@ impl CertAuthority {
         domain: &TrustDomain,
         issuer: &trust::SealedCa,
     ) -> Result<Issuer, Error> {
-        let (key, certificate) = (self.unseal_key(domain, issuer)?, trust_anchor(domain, issuer)?);
+        let key = self.unseal_key(domain, issuer)?;
+        let certificate = trust_anchor(domain, issuer)?;
         Issuer::from_parts(&certificate, &key)
             .map_err(|source| Error::Issuer { domain: domain.clone(), source })
     }

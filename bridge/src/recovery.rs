@@ -104,8 +104,8 @@ pub fn restore(
     );
     let raft_id = state.last_raft_id() + 1;
     let member = Member { raft_id, name: config.id.clone(), address: config.member_address() };
-    let (mut end, why) =
-        (LogEnd { index: state.applied_index(), term: 1 }, "restored from a backup");
+    let mut end = LogEnd { index: state.applied_index(), term: 1 };
+    let why = "restored from a backup";
     let result = start_new_epoch(&mut state, member, end, (epoch(after, now), now), why);
     if let Some(token) = token {
         if let Some(path) = &config.admin_token_file {
@@ -128,7 +128,8 @@ pub fn restore(
 /// committed are applied too: keeping a write with an unknown outcome is better than losing an
 /// acknowledged one.
 pub fn recover(config: &Config, after: Revision, now: Timestamp) -> anyhow::Result<RecoveryResult> {
-    let (dir, fresh) = (config.data.join("raft"), config.data.join("raft.new"));
+    let dir = config.data.join("raft");
+    let fresh = config.data.join("raft.new");
     ensure!(dir.exists(), "`{}` holds no node data; check `data`", config.data.display());
     // Hold the lock until the end, so that the node cannot start.
     let _lock = RaftDir::open(&dir)?;
@@ -154,7 +155,8 @@ pub fn recover(config: &Config, after: Revision, now: Timestamp) -> anyhow::Resu
     let old_log = config.data.join(format!("raft.before-{}", state.revision()));
     let moved = std::fs::rename(&dir, &old_log).and_then(|()| std::fs::rename(&fresh, &dir));
     moved.with_context(|| {
-        let (fresh, dir) = (fresh.display(), dir.display());
+        let fresh = fresh.display();
+        let dir = dir.display();
         format!("cannot replace `{dir}` with `{fresh}`; do it by hand")
     })?;
     Ok(RecoveryResult { old_log: Some(old_log), ..result })
@@ -173,7 +175,8 @@ fn start_new_epoch(
     (epoch, now): (u64, Timestamp),
     why: &str,
 ) -> RecoveryResult {
-    let (last_revision, agreed) = (state.revision(), state.agreed_format());
+    let last_revision = state.revision();
+    let agreed = state.agreed_format();
     let others = state.members().filter(|other| other.raft_id != member.raft_id);
     let lost = others.map(|other| other.name.clone()).collect();
     let refound = Restore { epoch, member: member.clone() };

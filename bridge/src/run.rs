@@ -158,9 +158,10 @@ async fn serve(
     let mut audit = AuditLog::start(config, &service.metrics.exported)?;
     // Run the servers as separate tasks, so that nothing delays accepting. They listen from the
     // start, so joining nodes and agents wait for a leader instead of a port.
-    let (mut grpc, mut rest_servers) = (JoinSet::new(), JoinSet::new());
-    let (identity, clients) =
-        (prepared.identity.clone(), ClientAuth::Optional(ExpectedPeer::Anyone));
+    let mut grpc = JoinSet::new();
+    let mut rest_servers = JoinSet::new();
+    let identity = prepared.identity.clone();
+    let clients = ClientAuth::Optional(ExpectedPeer::Anyone);
     let listener = listeners.grpc.open()?;
     grpc.spawn(transport::serve(
         listener,
@@ -237,7 +238,8 @@ fn start_service(
     let dial: crate::raft::transport::client::Dial = Arc::new(move |member| dialer.dial(member));
     let disk = RaftDir::open(&config.data.join("raft"))?;
     let options = RaftOptions::new(own, prepared.start);
-    let (peers_dial, stop) = (dial.clone(), shutdown.stop.clone());
+    let peers_dial = dial.clone();
+    let stop = shutdown.stop.clone();
     let raft = Raft::start(
         Box::new(disk),
         options,
@@ -321,7 +323,8 @@ async fn background(
     let settled = async {
         become_voter(config, prepared, &service).await?;
         let contacts = PeerAddresses { cluster: None, bridges: Vec::new(), agent: None };
-        let (identity, dir) = (prepared.identity.clone(), prepared.identity_dir.clone());
+        let identity = prepared.identity.clone();
+        let dir = prepared.identity_dir.clone();
         let issuing = service.clone();
         let renewed = keep_renewed(identity, dir, contacts, move |csr| {
             let service = issuing.clone();

@@ -194,7 +194,9 @@ impl NodeService {
     pub(crate) async fn divide_quotas(&self) {
         let mut rounds = tokio::time::interval(limits::QUOTA_STEP);
         rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let (mut leader, mut checked, mut is_used) = (quota::QuotaLeader::default(), None, false);
+        let mut leader = quota::QuotaLeader::default();
+        let mut checked = None;
+        let mut is_used = false;
         let mut gateways = 0;
         loop {
             rounds.tick().await;

@@ -71,7 +71,8 @@ impl NodeService {
 
     /// Ends the session on every node.
     pub(crate) async fn end_session(&self, session: &BrowserSession) -> Result<(), Problem> {
-        let (id, expires) = (session_id(&session.csrf), session.expires_at);
+        let id = session_id(&session.csrf);
+        let expires = session.expires_at;
         let action = Action::EndSession { id, expires };
         self.commit(session.actor.clone(), None, action).await.map(drop)
     }

@@ -56,7 +56,8 @@ pub struct StoreWriter {
 impl Store {
     pub fn new() -> (Store, StoreWriter) {
         let state = Arc::new(RwLock::new(State::default()));
-        let (revision, format) = (watch::Sender::default(), watch::Sender::default());
+        let revision = watch::Sender::default();
+        let format = watch::Sender::default();
         let store = Store {
             state: state.clone(),
             revision: revision.subscribe(),
@@ -99,7 +100,8 @@ impl StateMachine for StoreWriter {
                 let replaces_keys =
                     matches!(command.action, Action::Rotate { .. } | Action::Reseal(_));
                 let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
-                let (format, agreed) = (command.action.format(), state.agreed_format());
+                let format = command.action.format();
+                let agreed = state.agreed_format();
                 let outcome = apply(&mut state, index, command);
                 if !matches!(outcome, CommandOutcome::Refused(_)) {
                     self.record_format(format);

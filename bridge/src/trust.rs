@@ -30,8 +30,10 @@ pub(crate) fn expected(bundle: &TrustBundle, cluster: Option<&ClusterName>) -> S
 /// Applies each change of the state until dropped.
 pub(crate) async fn sync(service: &NodeService) {
     let identity = service.members.identity();
-    let (mut revision, mut changes) = (service.store.watch(), identity.watch());
-    let (mut trusted, mut bundle) = (Vec::new(), TrustBundle::default());
+    let mut revision = service.store.watch();
+    let mut changes = identity.watch();
+    let mut trusted = Vec::new();
+    let mut bundle = TrustBundle::default();
     loop {
         let state = service.store.copy();
         if let Err(error) = service.authority.keys().promote(state.seal()) {

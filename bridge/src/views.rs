@@ -78,7 +78,9 @@ impl NodeService {
         if let Some(rendered) = locked(&frame.rendered).get(query) {
             return Ok(rendered.clone());
         }
-        let (service, shared, request) = (self.clone(), frame.clone(), query.clone());
+        let service = self.clone();
+        let shared = frame.clone();
+        let request = query.clone();
         let rendered = run_blocking(move || -> ViewResult<RenderedView> {
             Ok(RenderedView::new(&service.build_view(&shared.picture, &request)?))
         });
@@ -144,7 +146,8 @@ impl NodeService {
         let service = self.clone();
         let made = run_blocking(move || {
             let picture = service.picture(gathered, window);
-            let (made, rendered) = (Instant::now(), Mutex::default());
+            let made = Instant::now();
+            let rendered = Mutex::default();
             let frame = Arc::new(ViewFrame { picture, created: made, rendered });
             // Cache the frame here, in case the requester has gone.
             *cached = Some(frame.clone());

@@ -333,7 +333,9 @@ fn inside(dir: &Path, arguments: &InsideArgs) -> anyhow::Result<ExitCode> {
         .spawn(move || exit_with_parent(&watched))
         .context("could not watch the outer process")?;
     let InsideArgs { program, seed, ref collector } = *arguments;
-    let (file, dir, collector) = (current_exe()?, dir.to_owned(), collector.clone());
+    let file = current_exe()?;
+    let dir = dir.to_owned();
+    let collector = collector.clone();
     let started = DemoContext { exe: file, dir, program, seed, collector, has_prometheus: false };
     runtime()?.block_on(show::run(started, plan, Some(namespaces), rest))
 }

@@ -251,7 +251,8 @@ async fn run_and_stop_in_order<const N: usize>(
 ) -> anyhow::Result<()> {
     let mut before = stop.clone();
     let running = components.map(|(name, run)| {
-        let (turn, ended) = (before.clone(), CancellationToken::new());
+        let turn = before.clone();
+        let ended = CancellationToken::new();
         before = ended.clone();
         let stop = &stop;
         async move {

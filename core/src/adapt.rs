@@ -88,7 +88,8 @@ fn acquire_one(
     let max = current_limit(limit, &bounds);
     let waiting = limit.acquire((max.saturating_mul(percent) / 100).max(1), now);
     let waiting = waiting.ok_or_else(|| {
-        let (service, policy) = (&entry.service, &adaptive.policy);
+        let service = &entry.service;
+        let policy = &adaptive.policy;
         let text = format!(
             "`{service}` is overloaded: this gateway has reached its adaptive limit of {max} \
              requests (TrafficPolicy `{}/{policy}`); try again later",
@@ -100,7 +101,8 @@ fn acquire_one(
 }
 
 fn current_limit(limit: &AdaptiveLimit, bounds: &AdaptiveConcurrency) -> u32 {
-    let (min, max) = (bounds.min_requests.get(), bounds.max_requests.get());
+    let min = bounds.min_requests.get();
+    let max = bounds.max_requests.get();
     limit.max().unwrap_or(max).clamp(min, max)
 }
 

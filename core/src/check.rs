@@ -75,7 +75,8 @@ impl StoredObjects {
 impl CheckInput {
     /// Starts with only the status. The caller fills in the other fields that it knows.
     pub fn new(status: FederationStatus) -> Self {
-        let (failing_services, internal) = (Vec::new(), InternalStatus::default());
+        let failing_services = Vec::new();
+        let internal = InternalStatus::default();
         Self { status, stored: None, upgrade: None, traffic: None, failing_services, internal }
     }
 

@@ -172,7 +172,8 @@ fn explain_headless(
     if let Some(port) = request.port.filter(|port| !is_udp(port)) {
         choose::find_service(snapshot, service, Transport::Tcp, port)?;
     }
-    let (table, reverse_index) = (view.map(|view| view.table), ReverseIndex::default());
+    let table = view.map(|view| view.table);
+    let reverse_index = ReverseIndex::default();
     let zone = ZoneData {
         snapshot,
         table,

@@ -91,7 +91,8 @@ fn action(entry: &TrafficEntry, fault: &FaultEntry) -> Option<FaultAction> {
     if fault.reset {
         return Some(FaultAction::Reset);
     }
-    let (service, until) = (&entry.service, fault.until);
+    let service = &entry.service;
+    let until = fault.until;
     let text = || {
         format!(
             "this call failed by fault injection, which is active for `{service}` until {until}; \

@@ -189,13 +189,15 @@ impl Health {
                 let changed = self.gateway_mut(peer).mark_lost();
                 self.peer_mut(peer.cluster).note_lost(now);
                 if changed {
-                    let (cluster, gateway) = (peer.cluster.clone(), peer.gateway.clone());
+                    let cluster = peer.cluster.clone();
+                    let gateway = peer.gateway.clone();
                     self.notify(HealthNotice::PeerDown { cluster, gateway });
                 }
             }
             HealthEvent::PeerDraining { peer } => {
                 if self.gateway_mut(peer).set_draining(true) {
-                    let (cluster, gateway) = (peer.cluster.clone(), peer.gateway.clone());
+                    let cluster = peer.cluster.clone();
+                    let gateway = peer.gateway.clone();
                     self.notify(HealthNotice::PeerDraining { cluster, gateway });
                 }
             }
@@ -508,7 +510,8 @@ impl Health {
             if self.peer_mut(peer.cluster).note_up(now) {
                 self.recovered_at = Some(now);
             }
-            let (cluster, gateway) = (peer.cluster.clone(), peer.gateway.clone());
+            let cluster = peer.cluster.clone();
+            let gateway = peer.gateway.clone();
             self.notify(HealthNotice::PeerUp { cluster, gateway });
         }
     }
@@ -542,7 +545,8 @@ impl Health {
 
 /// The traffic percentage at time `since` into a ramp: linear from 10 to 100.
 pub(crate) fn ramp_percent(since: Duration, ramp: Duration) -> u32 {
-    let (since_ms, ramp_ms) = (since.as_millis(), ramp.as_millis());
+    let since_ms = since.as_millis();
+    let ramp_ms = ramp.as_millis();
     let part = (90 * since_ms.min(ramp_ms)).checked_div(ramp_ms).unwrap_or(90);
     u32::try_from(10 + part).unwrap_or(100)
 }

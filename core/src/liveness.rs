@@ -502,7 +502,8 @@ pub fn convergence(
         let age_ms = subscriber.contact.age_ms.unwrap_or(u64::MAX);
         subscriber.contact.state == ContactState::Connected || age_ms <= lease_ms
     });
-    let (mut acked, mut missing) = (0, Vec::new());
+    let mut acked = 0;
+    let mut missing = Vec::new();
     for subscriber in counted {
         if subscriber.acked.is_some_and(|acked| acked >= revision) {
             acked += 1;

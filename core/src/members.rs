@@ -54,7 +54,8 @@ pub fn check_removal(members: &[MemberStatus], removed: &InstanceId) -> Result<(
         .filter(|member| member.state != ContactState::Connected)
         .map(|member| &member.id)
         .collect();
-    let (reachable, quorum) = (remaining.len() - unreachable.len(), remaining.len() / 2 + 1);
+    let reachable = remaining.len() - unreachable.len();
+    let quorum = remaining.len() / 2 + 1;
     match unreachable.first() {
         Some(lost) if reachable < quorum => refuse(
             Code::InUse,

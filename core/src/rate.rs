@@ -236,7 +236,9 @@ fn key(limit: &LimitEntry, Call { caller, headers, .. }: &Call<'_>) -> u64 {
 }
 
 fn refusal(entry: &TrafficEntry, limit: &LimitEntry) -> CallError {
-    let (service, amount, per) = (&entry.service, limit.amount, duration::format(limit.per));
+    let service = &entry.service;
+    let amount = limit.amount;
+    let per = duration::format(limit.per);
     let unit = limit.unit.as_str();
     let who = match &limit.each {
         None if !limit.scope.is_cluster() => "from all callers in all clusters together",

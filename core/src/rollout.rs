@@ -56,7 +56,8 @@ pub fn next(
         let Some(deadline) = rollout.deadline().filter(is_over) else {
             return NextAction::Wait(why);
         };
-        let (step, deadline) = (rollout.step, duration::format(deadline));
+        let step = rollout.step;
+        let deadline = duration::format(deadline);
         let why = format!("step {step} reached its deadline of {deadline} (`--deadline`): {why}");
         return NextAction::Propose(RolloutTransition::GoBack { why });
     }

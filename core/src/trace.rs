@@ -216,8 +216,10 @@ impl<'a> TraceHeaders<'a> {
 /// Parses `VERSION-TRACE-SPAN-FLAGS`; later versions may append more fields.
 fn read_traceparent(text: &str) -> Option<ParsedContext> {
     let mut parts = text.split('-');
-    let (version, trace, span, flags) =
-        (parts.next()?, parts.next()?, parts.next()?, parts.next()?);
+    let version = parts.next()?;
+    let trace = parts.next()?;
+    let span = parts.next()?;
+    let flags = parts.next()?;
     let is_hex = |text: &str| text.bytes().all(|it| matches!(it, b'0'..=b'9' | b'a'..=b'f'));
     let is_known =
         version.len() == 2 && version != "ff" && (version != "00" || parts.next().is_none());

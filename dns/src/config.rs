@@ -129,10 +129,8 @@ fn listen_default() -> Vec<SocketAddr> {
 }
 
 pub(crate) fn clients_default() -> Vec<IpNet> {
-    let (v4, v6) = (
-        ["127.0.0.0/8", "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10"],
-        ["::1/128", "fc00::/7"],
-    );
+    let v4 = ["127.0.0.0/8", "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10"];
+    let v6 = ["::1/128", "fc00::/7"];
     v4.iter().chain(&v6).map(|range| range.parse().expect("a range")).collect()
 }
 

@@ -69,7 +69,8 @@ async fn serve(
         .is_none()
         .then(|| ResolverDiscovery::new(&config.data_folder, own.clone()));
     let forwarder = Forwarder::new(upstreams(&config, discovery.as_ref(), &own), metrics.clone());
-    let (upstreams, admin_address) = (forwarder.upstreams(), admin.local_addr()?);
+    let upstreams = forwarder.upstreams();
+    let admin_address = admin.local_addr()?;
     tracing::info!(listen = ?own, ?upstreams, admin = %admin_address, "DNS proxy is up");
     let clients = config.clients.clone();
     let server = Arc::new(DnsServer::new(zone.clone(), forwarder, clients, metrics));
@@ -207,7 +208,8 @@ async fn run_subscriptions(
     config: &Config,
 ) -> anyhow::Result<()> {
     let dir = IdentityDir::new(config.data_folder.join("identity"));
-    let (id, introducer) = (config.id()?, config.introducer()?);
+    let id = config.id()?;
+    let introducer = config.introducer()?;
     let grace = config.certificate_grace;
     let enrolled = enroll::load_or_bootstrap(&dir, &introducer, Role::Dns, id, grace).await;
     let enrolled = enrolled.context("no identity for this DNS proxy")?;

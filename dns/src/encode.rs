@@ -61,7 +61,8 @@ impl EncodedAnswer {
         let middle = self.bytes.len();
         group.additional.iter().for_each(|record| put_record(&mut self.bytes, record, question));
         let count = |records: &[DnsRecord]| u16::try_from(records.len()).unwrap_or(u16::MAX);
-        let (answers, additional) = (count(&group.answers), count(&group.additional));
+        let answers = count(&group.answers);
+        let additional = count(&group.additional);
         self.groups.push(EncodedGroup {
             start,
             middle,

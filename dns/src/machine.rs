@@ -73,8 +73,8 @@ impl HostMonitor {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            let (discovery, snapshot) =
-                (self.discovery.clone(), self.zone.current().snapshot.clone());
+            let discovery = self.discovery.clone();
+            let snapshot = self.zone.current().snapshot.clone();
             let is_colocated = self.is_colocated;
             let forwarder = &self.server.forwarder;
             let unreachable = if forwarder.is_unreachable() {

@@ -131,7 +131,8 @@ pub(crate) fn only_edns(packet: &[u8], at: usize) -> Option<Edns> {
 
 /// A name in presentation format (RFC 1035, 5.1) with a trailing dot; empty for the root.
 pub(crate) fn text(name: &[u8]) -> String {
-    let (mut text, mut rest) = (String::with_capacity(name.len()), name);
+    let mut text = String::with_capacity(name.len());
+    let mut rest = name;
     while let [length, more @ ..] = rest
         && let Some((label, next)) = more.split_at_checked(usize::from(*length))
         && !label.is_empty()

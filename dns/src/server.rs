@@ -71,7 +71,8 @@ impl DnsServer {
         clients: Vec<IpNet>,
         metrics: Arc<Metrics>,
     ) -> Self {
-        let (refusal_log, answers) = (RefusalLog::default(), Mutex::default());
+        let refusal_log = RefusalLog::default();
+        let answers = Mutex::default();
         Self { zone, forwarder, clients, refusal_log, metrics, answers }
     }
 

@@ -55,7 +55,8 @@ impl ZoneState {
     /// The input for `core::answer`; `None` before the first snapshot.
     pub(crate) fn zone_data(&self) -> Option<ZoneData<'_>> {
         let snapshot = self.snapshot.as_deref()?;
-        let (table, reverse_index) = (self.table.as_deref(), &*self.reverse_index);
+        let table = self.table.as_deref();
+        let reverse_index = &*self.reverse_index;
         Some(ZoneData { snapshot, table, routed: self.routed, reverse_index })
     }
 }

@@ -87,7 +87,8 @@ impl Gateway {
     pub async fn start(config: Config) -> anyhow::Result<Self> {
         config.check()?;
         let identity_dir = IdentityDir::new(config.data_folder.join("identity"));
-        let (id, introducer) = (config.id()?.clone(), config.introducer()?);
+        let id = config.id()?.clone();
+        let introducer = config.introducer()?;
         let grace = config.certificate_grace;
         let enrolled =
             enroll::load_or_bootstrap(&identity_dir, &introducer, Role::Gateway, &id, grace)

@@ -349,7 +349,8 @@ impl FlowInfo {
         if self.is_abandoned && matches!(outcome, Outcome::Failed(_)) {
             self.failure = Some((Code::UpstreamTimeout, "client_gone"));
         }
-        let (side, metrics) = (self.side, shared.metrics());
+        let side = self.side;
+        let metrics = shared.metrics();
         let counted =
             (side == Side::Near).then(|| self.count(outcome, http.as_ref(), shared.traffic()));
         let common = shared.counters(side);

@@ -334,8 +334,10 @@ impl WorkerState {
 
     /// Whether any endpoint can serve this port (`core::choose::is_served`).
     pub(crate) fn is_served(&self, service: &ServiceName, port: u16) -> bool {
-        let (tables, health) = (self.inner.tables.borrow(), self.inner.health.borrow());
-        let (snapshot, local) = (&tables.snapshot, &tables.local);
+        let tables = self.inner.tables.borrow();
+        let health = self.inner.health.borrow();
+        let snapshot = &tables.snapshot;
+        let local = &tables.local;
         choose::is_served(snapshot, local, &health, (service, port), std::time::Instant::now())
     }
 

@@ -48,7 +48,8 @@ impl Tracer {
     /// Ends a request's trace. Returns the trace id if any span is exported.
     pub(crate) fn end(&self, trace: RequestTrace, record: &AccessRecord<'_>) -> Option<u128> {
         let mut spans = self.spans.borrow_mut();
-        let (id, before) = (trace.context.trace, spans.len());
+        let id = trace.context.trace;
+        let before = spans.len();
         trace.end(record, &mut spans);
         let is_exported = spans.len() > before;
         let is_full = spans.len() >= limits::SPAN_BATCH_MAX;
@@ -163,8 +164,11 @@ impl RequestTrace {
 
     /// `attributes` describe the attempt's target.
     pub(crate) fn begin_attempt(&mut self, attributes: Attributes) {
-        let (span, began) = (new_id(), Instant::now());
-        let (ended, status, failure) = (None, None, None);
+        let span = new_id();
+        let began = Instant::now();
+        let ended = None;
+        let status = None;
+        let failure = None;
         self.attempts.push(AttemptSpan { span, began, ended, attributes, status, failure });
     }
 
@@ -227,7 +231,8 @@ impl RequestTrace {
         record: &AccessRecord<'_>,
     ) -> OtlpSpan {
         let AttemptSpan { span, began, ended, mut attributes, status, failure } = attempt;
-        let (host, rpc) = (self.host.as_deref(), self.rpc_method.as_deref());
+        let host = self.host.as_deref();
+        let rpc = self.rpc_method.as_deref();
         attributes.extend(attributes::of_attempt(record, (host, rpc), status));
         if index > 0 {
             let count = u32::try_from(index).unwrap_or(u32::MAX);

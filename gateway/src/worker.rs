@@ -101,7 +101,8 @@ impl Worker {
     /// Must be called inside the `LocalSet` of the worker's runtime.
     fn new(parts: WorkerParts) -> Result<Self, BindError> {
         let WorkerParts { group, gateway, identity, tunnel, capture, tables, metrics, .. } = parts;
-        let (access_log, tracer) = (parts.access_log, parts.tracer);
+        let access_log = parts.access_log;
+        let tracer = parts.tracer;
         let tls =
             TunnelTls {
                 client: Arc::new(identity.client_config(ExpectedPeer::Role(GATEWAY), &[])),
@@ -116,7 +117,8 @@ impl Worker {
         let workers = group.others.len() + 1;
         let inner = Rc::new_cyclic(|inner: &Weak<WorkerInner>| {
             let pool = start_pool(inner, endpoint, gateway.clone());
-            let (for_notices, for_accepts) = (inner.clone(), inner.clone());
+            let for_notices = inner.clone();
+            let for_accepts = inner.clone();
             let notice = move |notice| {
                 if let Some(inner) = for_notices.upgrade() {
                     Worker { inner }.handle_notice(notice);
@@ -137,7 +139,8 @@ impl Worker {
                 };
                 tokio::task::spawn_local(task).abort_handle()
             };
-            let (index, notice) = (group.index, Box::new(notice));
+            let index = group.index;
+            let notice = Box::new(notice);
             let shared = WorkerState::new(shared::WorkerStateParts {
                 index,
                 tables,
@@ -249,11 +252,13 @@ impl Worker {
                 self.serve_inbound(InboundStream { peer, send, recv })
             }
             PoolEvent::Summary { peer, services } => {
-                let (cluster, summaries) = (&peer.cluster, &services[..]);
+                let cluster = &peer.cluster;
+                let summaries = &services[..];
                 shared.observe(health::HealthEvent::Summaries { cluster, summaries });
             }
             PoolEvent::DeadPorts { peer, ports } => {
-                let (cluster, ports) = (&peer.cluster, &ports[..]);
+                let cluster = &peer.cluster;
+                let ports = &ports[..];
                 shared.observe(health::HealthEvent::DeadPorts { cluster, ports });
             }
             PoolEvent::Draining { peer } => {
@@ -297,7 +302,8 @@ fn start_pool(
     endpoint: TunnelEndpoint,
     gateway: InstanceId,
 ) -> TunnelPool {
-    let (for_auth, for_events) = (inner.clone(), inner.clone());
+    let for_auth = inner.clone();
+    let for_events = inner.clone();
     TunnelPool::start(
         endpoint,
         gateway,

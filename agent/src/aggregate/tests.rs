@@ -32,7 +32,8 @@ fn transcripts() {
 /// `change`, `summaries`, `checks`.
 fn replay(text: &str) -> String {
     let cluster = "east".parse().expect("a cluster name");
-    let (mut fold, mut acked) = (Aggregator::new(cluster, 7), None);
+    let mut fold = Aggregator::new(cluster, 7);
+    let mut acked = None;
     let mut output = String::new();
     for block in text.split("\n\n") {
         let commands = block.split("\n----").next().unwrap_or_default().trim_end();
@@ -108,7 +109,8 @@ fn run(
         }
         ["summaries"] => lines(&fold.summaries()),
         ["checks"] => fold.checks().iter().fold(String::new(), |mut text, (target, check)| {
-            let (probe, port) = (&check.probe, check.port);
+            let probe = &check.probe;
+            let port = check.port;
             writeln!(text, "{} {} {probe:?} port {port}", target.service, target.address)
                 .expect("a string grows");
             text

@@ -125,7 +125,8 @@ async fn an_endpoint_comes_and_goes() {
 async fn one_that_never_answers_fails_in_time() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a listener");
     let address = listener.local_addr().expect("an address");
-    let (probe, short) = (ProbeKind::Http { path: "/".into() }, Duration::from_millis(20));
+    let probe = ProbeKind::Http { path: "/".into() };
+    let short = Duration::from_millis(20);
     let (_want, wanted) =
         watch::channel(Arc::new(BTreeMap::from([(target(address), spec(probe, short))])));
     let (send, mut results) = mpsc::channel(8);

@@ -197,7 +197,8 @@ pub(super) async fn acquire_identity(
     standby: impl Fn(),
 ) -> anyhow::Result<(Enrolled, Option<Election>)> {
     let Some(kube) = kube else { return Ok((join(config, dir).await?, None)) };
-    let (secret, mut election) = (&kube.identity_secret, kube.election());
+    let secret = &kube.identity_secret;
+    let mut election = kube.election();
     election.acquire(standby).await?;
     secret.restore(dir).await?;
     let enrolled = join(config, dir).await?;

@@ -101,7 +101,8 @@ impl Rejoin {
 
     /// Returns `false` if none of the token's addresses responded.
     async fn redeem(&self, token: &JoinToken) -> anyhow::Result<bool> {
-        let (id, trusted) = (self.identity.id(), self.identity.bundle());
+        let id = self.identity.id();
+        let trusted = self.identity.bundle();
         let is_ours = token.cluster.as_ref().map(trust_domain) == Some(id.trust_domain());
         let elsewhere = format!(
             "it is for another cluster or federation than `{id}`, or all CAs were replaced; empty \

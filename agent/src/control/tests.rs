@@ -264,7 +264,8 @@ async fn a_fleet_joins_reports_and_feeds_its_gateways() {
     let identity_folder = IdentityDir::new(folder.join("gateway"));
     let socket = folder.join("agent.sock");
     let introducer = enroll::BootstrapSource::Socket(socket);
-    let (role, grace) = (Role::Gateway, Duration::ZERO);
+    let role = Role::Gateway;
+    let grace = Duration::ZERO;
     let enrolled = enroll::load_or_bootstrap(&identity_folder, &introducer, role, &id, grace);
     let enrolled = enrolled.await.expect("a certificate");
     let agent_address = enrolled.contacts.agent.clone().expect("an address");

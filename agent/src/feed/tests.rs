@@ -32,7 +32,8 @@ fn feed() -> (Feed, mpsc::Receiver<FeedEvent>) {
 }
 
 async fn first(user: Option<u32>, role: &str, id: &str) -> Problem {
-    let (role, id) = (role.to_owned(), id.to_owned());
+    let role = role.to_owned();
+    let id = id.to_owned();
     let mut request = Request::new(FirstRequest { role, id, ..FirstRequest::default() });
     if let Some(uid) = user {
         request.extensions_mut().insert(PeerUser { uid });

@@ -10,7 +10,8 @@ fn address(port: u16) -> Advertised {
 
 #[test]
 fn a_restart_is_not_seen_and_an_end_is() {
-    let (mut gateways, now) = (GatewayTracker::default(), Instant::now());
+    let mut gateways = GatewayTracker::default();
+    let now = Instant::now();
     assert!(gateways.handle_connected(id(1), address(1)));
     assert_eq!(gateways.poll_timeout(), None);
     gateways.handle_disconnected(&id(1), address(1), now);
@@ -49,7 +50,8 @@ fn there_are_so_many() {
 
 #[test]
 fn gateways_that_the_registry_names_get_time_to_subscribe() {
-    let (mut gateways, now) = (GatewayTracker::default(), Instant::now());
+    let mut gateways = GatewayTracker::default();
+    let now = Instant::now();
     gateways.handle_connected(id(0), address(1));
     gateways.handle_discovered([id(0), id(1)].into_iter(), now);
     assert_eq!(gateways.advertised(), [(id(0), address(1)), (id(1), Advertised::default())].into());
@@ -73,7 +75,8 @@ fn what_is_kept_is_as_every_release_reads_it_unless_there_is_more_to_say() {
 
 #[test]
 fn a_second_gateway_with_the_same_id_is_named_and_the_first_returns_when_it_ends() {
-    let (mut gateways, now) = (GatewayTracker::default(), Instant::now());
+    let mut gateways = GatewayTracker::default();
+    let now = Instant::now();
     gateways.handle_connected(id(1), address(1));
     gateways.handle_connected(id(1), address(2));
     assert_eq!(gateways.duplicate_ids().collect::<Vec<_>>(), [&id(1)]);

@@ -336,7 +336,8 @@ fn address_of_pod() -> Option<String> {
 
 /// Retries requests that the server throttles, honouring `Retry-After`.
 fn retry_policy() -> RetryPolicy {
-    let (least, most) = (limits::KUBERNETES_RETRY_MIN, limits::KUBERNETES_RETRY_MAX);
+    let least = limits::KUBERNETES_RETRY_MIN;
+    let most = limits::KUBERNETES_RETRY_MAX;
     let policy = RetryPolicy::new(least, most, limits::KUBERNETES_RETRIES_MAX, true);
     policy.expect("the least is less than the most")
 }

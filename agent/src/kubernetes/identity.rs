@@ -84,7 +84,8 @@ impl IdentitySecret {
     }
 
     async fn store_if_different(&self, dir: &IdentityDir) -> anyhow::Result<()> {
-        let (stored, own) = (self.load().await?, dir.contents()?.unwrap_or_default());
+        let stored = self.load().await?;
+        let own = dir.contents()?.unwrap_or_default();
         if own.iter().all(|(name, bytes)| stored.get(name) == Some(bytes)) {
             return Ok(());
         }

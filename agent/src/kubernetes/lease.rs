@@ -95,7 +95,8 @@ impl Election {
     /// `holder` must be unique to the process, such as the pod's name.
     pub fn new(api: KubeClient, namespace: &str, name: &str, holder: String) -> Self {
         let all = format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases");
-        let (path, name) = (format!("{all}/{name}"), name.to_owned());
+        let path = format!("{all}/{name}");
+        let name = name.to_owned();
         Self { api, list_path: all, path, name, watch: LeaseObserver { holder, seen: None } }
     }
 

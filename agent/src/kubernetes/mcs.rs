@@ -89,7 +89,8 @@ impl McsController {
     pub async fn run(mut self) {
         let mut backoff = Backoff::default();
         let mut written: Option<(Desired, Instant)> = None;
-        let (mut reported, kind) = (None, DetectedCrd::default());
+        let mut reported = None;
+        let kind = DetectedCrd::default();
         loop {
             let Some((snapshot, virtual_ips)) = self.wait_for_inputs().await else { return };
             let exports = self.exports.borrow_and_update().clone();
@@ -141,7 +142,8 @@ impl McsController {
     }
 
     fn publish_health(&self, desired: &Desired, stopped: Option<String>) {
-        let (unsupported, pods) = (desired.unsupported.clone(), desired.pods.clone());
+        let unsupported = desired.unsupported.clone();
+        let pods = desired.pods.clone();
         let health = ImportHealth { stopped, refused: None, unsupported, pods };
         self.health.send_if_modified(|current| {
             let differs = *current != health;

@@ -49,7 +49,8 @@ impl OwnerRef {
         path: &str,
     ) -> Result<Self, Error> {
         let object: OwnerObject = api.get(path).await?;
-        let (api_version, name) = (version.to_owned(), name.to_owned());
+        let api_version = version.to_owned();
+        let name = name.to_owned();
         Ok(Self { api_version, kind, name, uid: object.metadata.uid })
     }
 

@@ -126,7 +126,8 @@ impl MetricsPoller {
     }
 
     async fn poll(&self, service: &ServiceName) -> Result<Option<EndpointUsage>, Error> {
-        let (namespace, name) = (&service.namespace, &service.name);
+        let namespace = &service.namespace;
+        let name = &service.name;
         let path =
             format!("/api/v1/namespaces/{namespace}/services?fieldSelector=metadata.name={name}");
         let found: ObjectList<SelectorService> = self.api.get(&path).await?;
@@ -170,7 +171,8 @@ fn usage(pods: &[PodResources], measured: &[PodMetrics]) -> Option<EndpointUsage
 /// neither.
 fn usage_of(pod: &PodResources, measured: &PodMetrics) -> EndpointUsage {
     let percent = |part: fn(&CpuAndMemory) -> Option<Quantity>| {
-        let (mut used, mut allowed) = (0.0, 0.0);
+        let mut used = 0.0;
+        let mut allowed = 0.0;
         for container in pod.spec.containers.iter().chain(&pod.spec.init_containers) {
             let Resources { limits, requests } = &container.resources;
             let may_use = part(limits).or_else(|| part(requests));

@@ -79,7 +79,8 @@ impl Provider for StaticFile {
                 sleep_until(at).await;
             }
             let polling = self.polling.get_or_insert_with(|| {
-                let (path, state) = (self.path.clone(), std::mem::take(&mut self.state));
+                let path = self.path.clone();
+                let state = std::mem::take(&mut self.state);
                 tokio::task::spawn_blocking(move || Self::poll(&path, state))
             });
             let polled = polling.await;

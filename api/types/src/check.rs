@@ -52,7 +52,8 @@ impl CheckReport {
 
 impl CheckOutcome {
     pub fn new(group: &str, level: CheckLevel, text: impl Into<String>) -> Self {
-        let (group, text) = (group.to_owned(), text.into());
+        let group = group.to_owned();
+        let text = text.into();
         Self { group, level, text, subject: None, code: None, fix: None }
     }
 

@@ -61,7 +61,8 @@ impl ClusterSpec {
             let reason = format!("`{}` must be between /48 and /112", self.vip_range6);
             return Err(("spec.vipRange6".into(), reason));
         }
-        let (v4, v6) = (IpNet::V4(self.vip_range), IpNet::V6(self.vip_range6));
+        let v4 = IpNet::V4(self.vip_range);
+        let v6 = IpNet::V6(self.vip_range6);
         for (at, range) in self.reserved_ranges.iter().enumerate() {
             let overlaps = |vip: &IpNet| vip.contains(range) || range.contains(vip);
             if overlaps(&v4) || overlaps(&v6) {

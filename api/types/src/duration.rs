@@ -29,7 +29,8 @@ const LONG_WINDOW: &str = "^(([3-9][0-9]{2}|[1-9][0-9]{3,5})s|([5-9]|[1-9][0-9]{
 /// Parses whole numbers, each with one of the units `ms`, `s`, `m`, `h`, such as `1m30s`.
 pub fn parse(text: &str) -> Result<Duration, String> {
     let invalid = || format!("`{text}` is not a duration: expected numbers with ms, s, m or h");
-    let (mut rest, mut whole_ms) = (text, 0_u64);
+    let mut rest = text;
+    let mut whole_ms = 0_u64;
     while let Some((part_ms, after)) = part(rest) {
         // A longer duration would not parse again after formatting.
         whole_ms = whole_ms.checked_add(part_ms).ok_or_else(invalid)?;

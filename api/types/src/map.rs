@@ -109,7 +109,8 @@ impl<K: Ord, V> Map<K, V> {
         if Arc::ptr_eq(&self.leaves, &before.leaves) {
             return found;
         }
-        let (mut new, mut old) = (MapCursor::new(&self.leaves), MapCursor::new(&before.leaves));
+        let mut new = MapCursor::new(&self.leaves);
+        let mut old = MapCursor::new(&before.leaves);
         loop {
             if new.is_at_leaf_of(&old) {
                 new.skip_leaf();
@@ -136,7 +137,8 @@ impl<K: Ord, V> Map<K, V> {
                 (None, _) | (_, None) => false,
             };
             if let (false, Some(item)) = (is_same, after.or(before)) {
-                let (before, after) = (before.map(|item| &item.1), after.map(|item| &item.1));
+                let before = before.map(|item| &item.1);
+                let after = after.map(|item| &item.1);
                 found.push(Difference { key: &item.0, before, after });
             }
         }
@@ -324,7 +326,8 @@ impl<K: PartialEq, V: PartialEq> PartialEq for Map<K, V> {
         if self.count != other.count {
             return false;
         }
-        let (mut one, mut two) = (MapCursor::new(&self.leaves), MapCursor::new(&other.leaves));
+        let mut one = MapCursor::new(&self.leaves);
+        let mut two = MapCursor::new(&other.leaves);
         loop {
             if one.is_at_leaf_of(&two) {
                 one.skip_leaf();

@@ -54,8 +54,10 @@ impl RolloutPlan {
         }
         let bounds = limits::ROLLOUT_STEP_MIN..=limits::ROLLOUT_STEP_MAX;
         if !bounds.contains(&self.every) {
-            let (min, max) = (bounds.start(), bounds.end());
-            let (min, max) = (duration::format(*min), duration::format(*max));
+            let min = bounds.start();
+            let max = bounds.end();
+            let min = duration::format(*min);
+            let max = duration::format(*max);
             return Some(("every", format!("expected {min} to {max}")));
         }
         if self.guards.len() > limits::ROLLOUT_GUARDS_MAX {
@@ -118,7 +120,8 @@ impl FromStr for Guard {
             )
         };
         let (metric, limit) = text.split_once('<').ok_or_else(invalid)?;
-        let (metric, limit) = (metric.trim(), limit.trim());
+        let metric = metric.trim();
+        let limit = limit.trim();
         if metric == "errors" {
             let below_ppm = limit.strip_suffix('%').and_then(ppm).ok_or_else(invalid)?;
             return Ok(Self::Errors { below_ppm });

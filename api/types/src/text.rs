@@ -24,7 +24,8 @@ fn decode_utf8(bytes: Vec<u8>) -> Result<String, String> {
     match String::from_utf8(bytes) {
         Ok(text) => Ok(text.strip_prefix('\u{feff}').map(str::to_owned).unwrap_or(text)),
         Err(error) => {
-            let (at, bytes) = (error.utf8_error().valid_up_to(), error.as_bytes());
+            let at = error.utf8_error().valid_up_to();
+            let bytes = error.as_bytes();
             let line = 1 + bytes[..at].iter().filter(|byte| **byte == b'\n').count();
             Err(format!("line {line} is not UTF-8 (byte 0x{:02X}); save it as UTF-8", bytes[at]))
         }

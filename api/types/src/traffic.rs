@@ -323,7 +323,8 @@ pub fn check_window(over: Duration) -> Result<Duration, Problem> {
         return Ok(over);
     }
     let text = format!("`over` is {}", duration::format(over));
-    let (min, max) = (duration::format(*bounds.start()), duration::format(*bounds.end()));
+    let min = duration::format(*bounds.start());
+    let max = duration::format(*bounds.end());
     Err(Problem::new(Code::BadQuery, text)
         .with_field("over")
         .with_expected(format!("{min} to {max}")))

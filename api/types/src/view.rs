@@ -108,12 +108,14 @@ pub struct Ref {
 impl Ref {
     pub fn service(service: &ServiceName) -> Self {
         let namespace = Some(service.namespace.clone());
-        let (kind, name) = (Kind::Service.to_string(), service.name.to_string());
+        let kind = Kind::Service.to_string();
+        let name = service.name.to_string();
         Self { kind, namespace, name, cluster: None }
     }
 
     pub fn cluster(cluster: &ClusterName) -> Self {
-        let (kind, name) = (Kind::Cluster.to_string(), cluster.to_string());
+        let kind = Kind::Cluster.to_string();
+        let name = cluster.to_string();
         Self { kind, namespace: None, name, cluster: None }
     }
 
@@ -125,7 +127,8 @@ impl Ref {
 
 impl From<&Key> for Ref {
     fn from(key: &Key) -> Self {
-        let (kind, name) = (key.kind.to_string(), key.name.to_string());
+        let kind = key.kind.to_string();
+        let name = key.name.to_string();
         Self { kind, namespace: key.namespace.clone(), name, cluster: None }
     }
 }

@@ -129,7 +129,8 @@ impl Collector for IdentityMetrics {
         let help =
             "Seconds until this component's certificate expires; negative during the grace period";
         let name = "certificate_seconds_left";
-        let (end, now) = (self.0.svid().not_after().unix_ms, identity::now().unix_ms);
+        let end = self.0.svid().not_after().unix_ms;
+        let now = identity::now().unix_ms;
         let left = (i128::from(end) - i128::from(now)) / 1_000;
         let left = ConstGauge::new(i64::try_from(left).unwrap_or(i64::MAX));
         left.encode(encoder.encode_descriptor(name, help, None, MetricType::Gauge)?)

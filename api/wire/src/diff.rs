@@ -21,7 +21,8 @@ pub fn unified(
             .map_err(|source| Error { name: name.to_string(), source }),
         None => Ok(String::new()),
     };
-    let (before, after) = (text(before)?, text(after)?);
+    let before = text(before)?;
+    let after = text(after)?;
     if before == after {
         return Ok(String::new());
     }

@@ -290,7 +290,8 @@ pub async fn redeem(
         format: Format::CURRENT.into(),
     };
     let mut credentials = retry(|| {
-        let (mut client, message) = (client.clone(), message.clone());
+        let mut client = client.clone();
+        let message = message.clone();
         async move { client.redeem(message).await }
     })
     .await?;

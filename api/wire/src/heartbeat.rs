@@ -66,7 +66,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn who_says_nothing_for_a_lease_and_a_second_is_silent() {
-        let (mut beat, start) = (HeartbeatTimer::default(), Instant::now());
+        let mut beat = HeartbeatTimer::default();
+        let start = Instant::now();
         assert_eq!(beats_until_silence(&mut beat).await, 4);
         let silence = limits::STREAM_IDLE_TIMEOUT;
         assert!((silence..silence + limits::HEARTBEAT_INTERVAL).contains(&start.elapsed()));

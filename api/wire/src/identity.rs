@@ -206,7 +206,8 @@ impl Identity {
     /// last new certificate was rejected.
     pub fn warning(&self, now: Timestamp) -> Option<Finding> {
         let svid = self.svid();
-        let (due, end) = (svid.renew_at(), svid.not_after());
+        let due = svid.renew_at();
+        let end = svid.not_after();
         if now < due.plus(due.age(end) / 3) {
             let rejected = self.shared.rejected.lock().unwrap_or_else(PoisonError::into_inner);
             let text = format!("`{}` keeps its certificate: {}", svid.id(), rejected.as_ref()?);

@@ -65,7 +65,9 @@ impl ApiOperation {
     pub(crate) fn new(method: Method, path: &str, id: String, summary: String) -> Self {
         let path = path.to_string();
         let responses = Vec::new();
-        let (query, body, events) = (None, None, None);
+        let query = None;
+        let body = None;
+        let events = None;
         Self { method, path, id, summary, query, body, responses, events, is_public: false }
     }
 

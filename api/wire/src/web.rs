@@ -216,7 +216,8 @@ impl ExternalServer {
         let address = format!("{}:{port}", authority.host());
         let stream = TcpStream::connect(address).await.map_err(FetchError::Unreachable)?;
         let response = if *is_secure {
-            let (host, ca_file) = (authority.host().to_owned(), self.ca_file.clone());
+            let host = authority.host().to_owned();
+            let ca_file = self.ca_file.clone();
             // Loading the system's roots reads some hundred files.
             let made =
                 spawn_blocking(move || tls_connector(&host, ca_file.as_deref(), b"http/1.1"));

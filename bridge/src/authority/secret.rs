@@ -31,7 +31,8 @@ impl TokenSecret {
         let file = path.display();
         let bytes = std::fs::read(path).with_context(|| format!("cannot read `{file}`"))?;
         let text = text::decode(bytes).map_err(|error| anyhow!("`{file}`: {error}"))?;
-        let (token, min) = (text.trim(), limits::ADMIN_TOKEN_CHARS_MIN);
+        let token = text.trim();
+        let min = limits::ADMIN_TOKEN_CHARS_MIN;
         ensure!(
             token.len() >= min && token.bytes().all(|byte| byte.is_ascii_graphic()),
             "the administrator's token in `{file}` must be one line of at least {min} random \

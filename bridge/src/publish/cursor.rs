@@ -100,7 +100,8 @@ impl DeltaBaseline {
                 (missing, gone)
             }
             Self::Sent(sent) => {
-                let (mut missing, mut gone) = (Vec::new(), Vec::new());
+                let mut missing = Vec::new();
+                let mut gone = Vec::new();
                 for difference in published.since(sent) {
                     let read = |forms: &'_ Arc<EncodedEntry>| forms.for_reader(reader).cloned();
                     match (difference.before.and_then(read), difference.after.and_then(read)) {

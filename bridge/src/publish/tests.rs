@@ -39,7 +39,8 @@ fn receive(assembly: &mut Assembler, parts: Vec<Delta>) -> Vec<String> {
 
 #[test]
 fn only_what_differs_is_sent() {
-    let (mut cursor, mut assembly) = (DeltaCursor::default(), Assembler::default());
+    let mut cursor = DeltaCursor::default();
+    let mut assembly = Assembler::default();
     let first = published(1, vec![cluster("east", "a"), cluster("west", "a")]);
     assert_eq!(receive(&mut assembly, cursor.advance(&first)), ["east", "west"]);
     let second = published(2, vec![cluster("east", "b"), cluster("vms", "a")]);
@@ -52,7 +53,8 @@ fn only_what_differs_is_sent() {
 
 #[test]
 fn an_unchanged_snapshot_advances_by_an_empty_delta_once() {
-    let (mut cursor, mut assembly) = (DeltaCursor::default(), Assembler::default());
+    let mut cursor = DeltaCursor::default();
+    let mut assembly = Assembler::default();
     receive(&mut assembly, cursor.advance(&published(1, vec![cluster("east", "a")])));
     let parts = cursor.advance(&published(2, vec![cluster("east", "a")]));
     assert!(parts[0].entries.is_empty() && parts[0].last);
@@ -85,7 +87,8 @@ fn after_a_refusal_everything_is_sent_again() {
 
 #[test]
 fn what_was_removed_by_a_refused_delta_is_removed_again() {
-    let (mut cursor, mut assembly) = (DeltaCursor::default(), Assembler::default());
+    let mut cursor = DeltaCursor::default();
+    let mut assembly = Assembler::default();
     let both = vec![cluster("east", "a"), cluster("west", "a")];
     receive(&mut assembly, cursor.advance(&published(1, both)));
     cursor.ack(Revision::new(1, 1));
@@ -99,7 +102,8 @@ fn what_was_removed_by_a_refused_delta_is_removed_again() {
 fn large_deltas_are_cut_into_parts_and_an_older_snapshot_is_not_sent() {
     let region = "x".repeat(limits::DELTA_PART_BYTES / 2);
     let large = published(5, (0..5).map(|n| cluster(&format!("c{n}"), &region)).collect());
-    let (mut cursor, mut assembly) = (DeltaCursor::default(), Assembler::default());
+    let mut cursor = DeltaCursor::default();
+    let mut assembly = Assembler::default();
     let parts = cursor.advance(&large);
     assert_eq!(parts.len(), 5);
     assert_eq!(receive(&mut assembly, parts).len(), 5);
@@ -111,7 +115,8 @@ fn an_older_subscriber_gets_what_it_reads_and_the_rest_is_encoded_once() {
     let snapshot::SnapshotEntry::Cluster(east) = cluster("east", "a") else {
         panic!("it is a cluster")
     };
-    let (id, address) = ("g1".parse().expect("valid"), ([192, 0, 2, 1], 9443).into());
+    let id = "g1".parse().expect("valid");
+    let address = ([192, 0, 2, 1], 9443).into();
     let tcp = Some(([192, 0, 2, 1], 443).into());
     let gateways = vec![GatewayAddress { id, address, tcp }];
     let east = snapshot::SnapshotEntry::Cluster(ClusterEntry { gateways, ..east });
@@ -120,7 +125,8 @@ fn an_older_subscriber_gets_what_it_reads_and_the_rest_is_encoded_once() {
         let mut cursor = DeltaCursor::new(reader, Revision::default(), Vec::new());
         cursor.advance(&published).remove(0).entries
     };
-    let (newest, older) = (sent(Format::CURRENT), sent(Format::FIRST));
+    let newest = sent(Format::CURRENT);
+    let older = sent(Format::FIRST);
     assert!(newest[0].to_entry().expect("valid").format() == Format::GATEWAY_TCP);
     assert!(older[0].to_entry().expect("valid").format() == Format::FIRST);
     older[0].verify().expect("a hash of its own");
@@ -133,7 +139,8 @@ fn an_older_subscriber_is_spared_what_changed_only_for_newer_ones() {
         let snapshot::SnapshotEntry::Cluster(east) = cluster("east", "a") else {
             panic!("a cluster")
         };
-        let (id, address) = ("g1".parse().expect("valid"), ([192, 0, 2, 1], 9443).into());
+        let id = "g1".parse().expect("valid");
+        let address = ([192, 0, 2, 1], 9443).into();
         let tcp = Some(([192, 0, 2, 1], port).into());
         let gateways = vec![GatewayAddress { id, address, tcp }];
         vec![snapshot::SnapshotEntry::Cluster(ClusterEntry { gateways, ..east })]

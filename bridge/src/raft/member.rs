@@ -297,7 +297,8 @@ impl Replica {
         let id = self.requests.next_id();
         let error = match self.node.propose_membership(id, change) {
             Ok(index) => {
-                let (term, reply) = (self.node.term(), ProposalReply::Membership(reply));
+                let term = self.node.term();
+                let reply = ProposalReply::Membership(reply);
                 return self.requests.proposed(index, term, id, reply);
             }
             Err(ProposeError::NotLeader) => self.not_leader().into(),

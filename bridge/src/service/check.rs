@@ -24,8 +24,10 @@ impl NodeService {
         let state = self.store.copy();
         let (gathered, window, failing) =
             tokio::join!(self.gather(), self.traffic(), self.failing_services());
-        let (status, now) = (self.status(&state, &gathered), now());
-        let (query, group_size) = (traffic::TrafficQuery::default(), self.group_size);
+        let status = self.status(&state, &gathered);
+        let now = now();
+        let query = traffic::TrafficQuery::default();
+        let group_size = self.group_size;
         let over = query.over()?;
         let items = run_blocking(move || {
             let seen = CheckInput {

@@ -248,7 +248,9 @@ impl AgentSession {
         self.sent_format = self.service.store.format();
         let stored = self.stored_position().unwrap_or_default();
         self.epoch = self.epoch.max(stored.epoch);
-        let (epoch, revision, format) = (stored.epoch, stored.index, self.sent_format.into());
+        let epoch = stored.epoch;
+        let revision = stored.index;
+        let format = self.sent_format.into();
         self.reply(ToAgent::Position(ReportPosition { epoch, revision, format })).await
     }
 
@@ -279,7 +281,8 @@ impl AgentSession {
             }
             FromAgent::Examination(document) => match serde_json::from_slice(&document) {
                 Ok(diagnosis) => {
-                    let (clock, now) = (identity::now(), Instant::now());
+                    let clock = identity::now();
+                    let now = Instant::now();
                     let mut liveness = self.service.liveness.lock();
                     liveness.agent_diagnostics(&self.cluster, stream, diagnosis, clock, now);
                     Ok(())
@@ -287,7 +290,8 @@ impl AgentSession {
                 Err(error) => self.refuse(&Problem::new(Code::Unparsable, error.to_string())).await,
             },
             FromAgent::Heartbeat(Heartbeat { trust, .. }) => {
-                let (cluster, id) = (self.cluster.clone(), self.id.clone());
+                let cluster = self.cluster.clone();
+                let id = self.id.clone();
                 let key = SubscriberKey { cluster, role: Role::Agent, id };
                 self.service.liveness.lock().heartbeat(key, &trust, false, Instant::now());
                 Ok(())
@@ -347,9 +351,12 @@ impl Subscription {
         let cursor = DeltaCursor::new(hello.format.into(), current, hello.have);
         let stream =
             self.service.liveness.lock().subscriber_opened(self.key.clone(), Instant::now());
-        let (version, format) = (hello.version, hello.format.into());
+        let version = hello.version;
+        let format = hello.format.into();
         self.service.liveness.lock().subscriber_version(&self.key, stream, version, format);
-        let (cluster, role, id) = (&self.key.cluster, self.key.role, &self.key.id);
+        let cluster = &self.key.cluster;
+        let role = self.key.role;
+        let id = &self.key.id;
         tracing::info!(%cluster, %role, %id, "subscriber connected");
         if let Some(reason) = self.epoch_conflict(current) {
             self.service.liveness.lock().subscriber_refused(&self.key, stream, reason);
@@ -380,10 +387,12 @@ impl Subscription {
         stream: StreamId,
         ready: impl Future<Output = ()>,
     ) -> Result<(), SubscriptionEnded> {
-        let (mut ready, mut is_ready) = (pin!(ready), false);
+        let mut ready = pin!(ready);
+        let mut is_ready = false;
         let mut published = self.service.publisher.subscribe(&self.key.cluster);
         published.mark_changed();
-        let (gateway, mut shares) = (self.gateway(), self.service.quotas.watch());
+        let gateway = self.gateway();
+        let mut shares = self.service.quotas.watch();
         let mut explains = self.service.subscribers.open(&self.key);
         let mut pending: BTreeMap<u64, oneshot::Sender<ExplainAnswer>> = BTreeMap::new();
         let mut explain_id = 0;
@@ -460,7 +469,9 @@ impl Subscription {
             }
             FromSubscriber::Refused(refused) => {
                 cursor.nack();
-                let (cluster, id, reason) = (&self.key.cluster, &self.key.id, refused.reason);
+                let cluster = &self.key.cluster;
+                let id = &self.key.id;
+                let reason = refused.reason;
                 tracing::warn!(%cluster, %id, %reason, "a subscriber refused a snapshot");
                 self.service.liveness.lock().subscriber_refused(&self.key, stream, reason);
             }
@@ -493,7 +504,8 @@ impl Subscription {
     /// Stores a gateway's traffic report. A rejected report leaves a gap but does not end the
     /// stream.
     fn record_traffic(&self, document: &[u8]) {
-        let (cluster, id) = (&self.key.cluster, &self.key.id);
+        let cluster = &self.key.cluster;
+        let id = &self.key.id;
         let Some(gateway) = self.gateway() else {
             tracing::debug!(%cluster, role = %self.key.role, %id, "ignored a traffic report from \
                  a component that is not a gateway");

@@ -113,7 +113,8 @@ impl NodeService {
             }
         }
         let text = format!("`{cluster}` has an agent that is connected");
-        let (actor, reason) = (format!("token:{}", redeem.name), format!("refused: {text}"));
+        let actor = format!("token:{}", redeem.name);
+        let reason = format!("refused: {text}");
         self.commit(actor, Some(reason), Action::RedeemToken(redeem.clone())).await?;
         let hint = "join under another name; or, to replace that agent, stop it first and make a \
                     new token: this one is used up";

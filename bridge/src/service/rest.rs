@@ -105,7 +105,8 @@ impl NodeService {
     /// Sends an `explain` request to a gateway of the cluster, at whichever node it is subscribed.
     async fn explain_at_gateway(&self, request: &ExplainRequest) -> Option<ExplainAnswer> {
         let bytes = bytes::Bytes::from(serde_json::to_vec(request).expect("text keys only"));
-        let (cluster, gateway) = (&request.from_cluster, request.gateway.as_ref());
+        let cluster = &request.from_cluster;
+        let gateway = request.gateway.as_ref();
         if let Some(response) = self.subscribers.explain(cluster, gateway, bytes.clone()).await {
             return Some(response);
         }
@@ -296,7 +297,8 @@ impl ControlPlane for RestService {
 
     async fn revert(&self, to: Revision, context: WriteContext) -> ApiResult<HistoryEntry> {
         let summary = format!("revert to {to}");
-        let (actor, reason) = (context.actor.clone(), context.reason.clone());
+        let actor = context.actor.clone();
+        let reason = context.reason.clone();
         let entry = |revision, changes| HistoryEntry {
             revision,
             time: now(),
@@ -309,7 +311,8 @@ impl ControlPlane for RestService {
         let action = Action::Revert { to };
         if context.dry_run {
             self.0.catch_up().await?;
-            let (actor, reason) = (context.actor, context.reason);
+            let actor = context.actor;
+            let reason = context.reason;
             let command = Command { now: now(), actor, reason, action };
             let (_, applied) = self.0.store.copy().preview(command);
             let changes = match applied.outcome.map_err(Problem::from)? {
@@ -331,7 +334,8 @@ impl ControlPlane for RestService {
         let summary = format!("undo {revision}");
         let reason = context.reason.clone().unwrap_or_else(|| summary.clone());
         let context = WriteContext { reason: Some(reason), ..context };
-        let (actor, reason) = (context.actor.clone(), context.reason.clone());
+        let actor = context.actor.clone();
+        let reason = context.reason.clone();
         let written = self.0.write(action, context).await?;
         let key = written.before.as_ref().or(written.after.as_ref()).and_then(Document::key);
         let WriteResponse { revision, before, after, .. } = written;
@@ -500,7 +504,8 @@ impl ControlPlane for RestService {
     async fn backup(&self, actor: String) -> ApiResult<Backup> {
         self.0.catch_up().await?;
         tracing::info!(actor, "a backup is taken; it holds the key that unseals all CAs");
-        let (state, service) = (self.0.store.copy(), self.0.clone());
+        let state = self.0.store.copy();
+        let service = self.0.clone();
         let backup =
             run_blocking(move || recovery::create_backup(&state, service.authority.keys(), now()))
                 .await;

@@ -42,7 +42,8 @@ impl NodeService {
         let Ok(addresses) = serde_json::from_slice(addresses) else { return true };
         // Clients already use the addresses that another subscriber of the cluster got after the
         // restore.
-        let (gathered, epoch) = (self.gather().await, self.store.read().revision().epoch);
+        let gathered = self.gather().await;
+        let epoch = self.store.read().revision().epoch;
         let mut acked =
             gathered.merged.subscribers_of(cluster).filter_map(|subscriber| subscriber.acked);
         if acked.any(|acked| acked.epoch == epoch) {

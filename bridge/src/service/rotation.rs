@@ -55,7 +55,8 @@ impl NodeService {
         status: &RotationStatus,
     ) -> ApiResult<Option<RotationAction>> {
         let cluster = request.cluster.as_ref();
-        let (domain, rotation) = (domain_of(cluster), authority(state, cluster)?.rotation);
+        let domain = domain_of(cluster);
+        let rotation = authority(state, cluster)?.rotation;
         let requested = rotation.filter(|rotation| rotation.phase == RotationPhase::Requested);
         let problem = |error| authority_problem(&error);
         Ok(match request.step {
@@ -106,7 +107,8 @@ impl NodeService {
         state: &State,
         cluster: Option<&ClusterName>,
     ) -> ApiResult<RotationStatus> {
-        let (domain, rotation) = (domain_of(cluster), authority(state, cluster)?.rotation);
+        let domain = domain_of(cluster);
+        let rotation = authority(state, cluster)?.rotation;
         let bundle = trusted::bundle(state);
         let unusable = || Problem::new(Code::Internal, "the CA in the state cannot be used");
         let signer = bundle.anchors(&domain).first().ok_or_else(unusable)?;
@@ -127,7 +129,8 @@ impl NodeService {
         }
         let gathered = self.gather().await;
         let expected = |cluster: Option<&ClusterName>| trusted::expected(&bundle, cluster);
-        let (liveness, reports) = (&gathered.merged, &gathered.members);
+        let liveness = &gathered.merged;
+        let reports = &gathered.members;
         let can_sign = signer.is_valid(now());
         let observed = RotationProgress {
             state,
@@ -148,8 +151,8 @@ impl NodeService {
         context: WriteContext,
     ) -> ApiResult<SealKeyReplaced> {
         self.catch_up().await?;
-        let (state, key) =
-            (self.store.copy(), random_bytes().map_err(|it| authority_problem(&it))?);
+        let state = self.store.copy();
+        let key = random_bytes().map_err(|it| authority_problem(&it))?;
         let key = SealKey::from_bytes(key);
         let members = state.members().map(|member| member.raft_id).collect();
         let reseal = Reseal { seal: key.id(), members, keys: self.resealed(&state, &key)? };
@@ -213,7 +216,8 @@ fn check_valid(certificate: &[u8]) -> ApiResult<()> {
     let Some(ca) = TrustAnchor::parse(certificate).ok().filter(|ca| !ca.is_valid(now())) else {
         return Ok(());
     };
-    let (from, to) = (ca.not_before(), ca.not_after());
+    let from = ca.not_before();
+    let to = ca.not_after();
     let text = format!("the new CA is valid from {from} to {to}, and it is {}", now());
     Err(Problem::new(Code::Invalid, text))
 }
@@ -230,7 +234,8 @@ fn signed_certificate(pem: &str, key: &[u8], domain: &TrustDomain) -> ApiResult<
         let mut anchors = TrustBundle::default();
         anchors.insert(domain, &der)?;
         let id = SpiffeId::component(domain, Role::Agent, &"trial".parse()?);
-        let (issuer, request) = (Issuer::from_parts(&der, key)?, KeyRequest::new()?);
+        let issuer = Issuer::from_parts(&der, key)?;
+        let request = KeyRequest::new()?;
         let chain =
             issuer.sign(request.csr(), &id, random_bytes()?, Duration::from_secs(60), now())?;
         let chain: Vec<CertificateDer<'_>> = chain.into_iter().map(Into::into).collect();

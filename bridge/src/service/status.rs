@@ -47,7 +47,8 @@ impl NodeService {
         let (identity, clock) = (self.members.identity(), identity::now());
         let mut findings = identity.findings(clock);
         findings.extend(self.token_finding.borrow().clone());
-        let (liveness, now) = (self.liveness.lock(), Instant::now());
+        let liveness = self.liveness.lock();
+        let now = Instant::now();
         findings.extend(liveness.duplicate_agent_findings(now));
         let own = NodeDiagnostics { trust: identity.trust(), clock: Some(clock), findings };
         let member = MemberReport {

@@ -8,7 +8,8 @@ fn address(last: u8) -> IpAddr {
 
 #[test]
 fn a_code_is_good_once_and_not_for_long() {
-    let (mut codes, start) = (SignInCodes::default(), Instant::now());
+    let mut codes = SignInCodes::default();
+    let start = Instant::now();
     codes.add("one", "token:admin".into(), start);
     codes.add("two", "token:admin".into(), start);
     assert_eq!(codes.redeem("three", start), None);
@@ -20,7 +21,8 @@ fn a_code_is_good_once_and_not_for_long() {
 
 #[test]
 fn the_oldest_code_gives_way() {
-    let (mut codes, start) = (SignInCodes::default(), Instant::now());
+    let mut codes = SignInCodes::default();
+    let start = Instant::now();
     for number in 0..=limits::SIGN_IN_CODES_MAX {
         codes.add(&number.to_string(), "token:admin".into(), start);
     }
@@ -30,7 +32,8 @@ fn the_oldest_code_gives_way() {
 
 #[test]
 fn who_fails_too_often_waits() {
-    let (mut attempts, start) = (SignInLimiter::default(), Instant::now());
+    let mut attempts = SignInLimiter::default();
+    let start = Instant::now();
     for _ in 0..limits::SIGN_IN_FAILURES_MAX {
         assert_eq!(attempts.check(address(1), start), Ok(()));
         attempts.failed(address(1), start);
@@ -42,7 +45,8 @@ fn who_fails_too_often_waits() {
 
 #[test]
 fn many_addresses_cost_no_more_memory() {
-    let (mut attempts, start) = (SignInLimiter::default(), Instant::now());
+    let mut attempts = SignInLimiter::default();
+    let start = Instant::now();
     for number in 0..u32::try_from(2 * limits::SIGN_IN_ADDRESSES_MAX).expect("small") {
         attempts.failed(Ipv4Addr::from_bits(0x0a00_0000 + number).into(), start);
     }

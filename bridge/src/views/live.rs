@@ -75,7 +75,8 @@ impl ViewStream {
                 };
                 if state.is_due(&digest, now) {
                     state.sent = Some(LastSent { digest, at: now });
-                    let (name, result) = (state.topic.name.clone(), result.map_err(Box::new));
+                    let name = state.topic.name.clone();
+                    let result = result.map_err(Box::new);
                     self.waiting.push_back(LiveEvent { name, result });
                 }
             }

@@ -66,7 +66,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let (client, printer) = arguments.api.open()?;
     let mut results = WriteBatch::default();
     for found in &found {
-        let (key, origin) = (found.resource.key(), &found.origin);
+        let key = found.resource.key();
+        let origin = &found.origin;
         match client.put_document(&key, &found.document(), &arguments.options.write_options()).await
         {
             Ok(written) => results.record(&printer, key, written, arguments.options.dry_run)?,
@@ -200,7 +201,8 @@ pub(crate) fn outcome(
     style: Style,
 ) -> Result<String, CliError> {
     if dry_run {
-        let (before, after) = (written.before.as_ref(), written.after.as_ref());
+        let before = written.before.as_ref();
+        let after = written.after.as_ref();
         let diff = diff::unified(&key.to_string(), before, after, style)?;
         return Ok(if diff.is_empty() { format!("{key} would not change\n") } else { diff });
     }

@@ -52,7 +52,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let bytes = serde_json::to_vec(&backup).expect("text keys only");
     let written = file::write_private(&path, &bytes);
     written.map_err(|error| CliError::failed(Chain(&error).to_string()))?;
-    let (file, revision) = (path.display(), backup.revision);
+    let file = path.display();
+    let revision = backup.revision;
     let summary = serde_json::json!({
         "file": path,
         "federation": backup.federation,

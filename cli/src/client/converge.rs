@@ -161,7 +161,8 @@ impl WaitResult {
                 ContactState::Connected => style.bad("✕"),
                 ContactState::Silent | ContactState::Unknown => style.warning("?"),
             };
-            let (name, why) = (name(subscriber), lag_reason(subscriber));
+            let name = name(subscriber);
+            let why = lag_reason(subscriber);
             text.push_str(&format!("  {mark} {name}  {why}\n"));
         }
         for warning in warnings {

@@ -257,7 +257,8 @@ async fn related(client: &RestClient, key: &Key) -> Result<Vec<Document>, CliErr
 
 fn routes_and_policies(related: &[Document], style: Style) -> String {
     let lines = related.iter().map(|item| {
-        let (name, problems) = (&item.metadata.name, problems(item, style));
+        let name = &item.metadata.name;
+        let problems = problems(item, style);
         format!("  {} {name}\n{}{problems}", item.kind, traffic_policy(item))
     });
     let mut text: String = lines.collect();
@@ -345,7 +346,8 @@ fn diagnostics(examined: &AgentDiagnostics, style: Style) -> String {
 
 fn subscribers(subscribers: &[SubscriberStatus]) -> String {
     let lines = subscribers.iter().map(|subscriber| {
-        let (name, state) = (converge::name(subscriber), contact(&subscriber.contact));
+        let name = converge::name(subscriber);
+        let state = contact(&subscriber.contact);
         format!("  {name}  {state}  {}\n", converge::lag_reason(subscriber))
     });
     lines.collect()

@@ -142,7 +142,8 @@ const NO_BREAK_SPACE: char = '\u{a0}';
 /// Replaces no-break spaces, as copied from web pages, where YAML needs spaces. Those within a
 /// value are kept.
 fn with_plain_spaces(text: &str) -> String {
-    let (mut before, mut letters) = ('\n', text.chars().peekable());
+    let mut before = '\n';
+    let mut letters = text.chars().peekable();
     let mut plain = String::with_capacity(text.len());
     while let Some(letter) = letters.next() {
         let after = letters.peek().copied().unwrap_or('\n');

@@ -151,7 +151,8 @@ pub(super) fn changes(entry: &HistoryEntry, style: Style) -> Result<String, CliE
         .changes
         .iter()
         .map(|change| {
-            let (before, after) = (change.before.as_ref(), change.after.as_ref());
+            let before = change.before.as_ref();
+            let after = change.after.as_ref();
             diff::unified(&change.key.to_string(), before, after, style)
         })
         .collect();

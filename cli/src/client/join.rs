@@ -113,7 +113,8 @@ fn explanation(request: &JoinTokenRequest, issued: &JoinTokenIssued, is_terminal
         Some(cluster) => format!("the {} of cluster {cluster}", request.role),
         None => "a control plane node".to_string(),
     };
-    let (ttl, at) = (duration::format(request.ttl), issued.expires_at);
+    let ttl = duration::format(request.ttl);
+    let at = issued.expires_at;
     let mut text = format!("Token for {who}: one use, expires in {ttl} ({at}), shown once.");
     if is_terminal && !issued.command.is_empty() {
         text.push_str(&format!("\nOn the machine that joins, as root:\n\n  {}\n", issued.command));

@@ -186,7 +186,8 @@ pub(super) async fn fetch(client: &RestClient, key: &Key) -> Option<Rollout> {
 
 pub(super) fn render(rollout: &Rollout, style: Style) -> String {
     let Rollout { to, step, percent, phase, why, .. } = rollout;
-    let (steps, since) = (rollout.plan.steps.len(), print::age(rollout.since.age(now())));
+    let steps = rollout.plan.steps.len();
+    let since = print::age(rollout.since.age(now()));
     let mark = match phase {
         RolloutPhase::Running | RolloutPhase::Paused | RolloutPhase::Stopped => "-".to_string(),
         RolloutPhase::Done => style.good("✓"),

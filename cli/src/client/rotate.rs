@@ -203,7 +203,8 @@ impl RotationDriver {
         &mut self,
         mut status: RotationStatus,
     ) -> Result<RotationStatus, CliError> {
-        let (phase, began) = (status.phase, Instant::now());
+        let phase = status.phase;
+        let began = Instant::now();
         while status.phase == phase {
             let is_late = began.elapsed() >= self.options.wait;
             if is_late && !status.waiting_for.is_empty() {

@@ -105,9 +105,11 @@ pub(super) async fn shift(arguments: ShiftArguments) -> Result<Exit, CliError> {
             return Err(CliError::usage(format!("`{name}` is given two weights; keep one")));
         }
     }
-    let (change, service) = (&arguments.options, &arguments.service);
+    let change = &arguments.options;
+    let service = &arguments.service;
     let (client, printer) = arguments.api.open()?;
-    let (reason, force) = (change.reason.clone(), arguments.force);
+    let reason = change.reason.clone();
+    let force = arguments.force;
     let header = arguments.header.clone().map(|(name, value)| HeaderMatch {
         kind: ValueMatchKind::Exact,
         name,
@@ -142,7 +144,8 @@ async fn start_rollout(arguments: &ShiftArguments, plan: RolloutPlan) -> Result<
         return Err(CliError::usage(text).with_hint(example));
     };
     let (client, printer) = arguments.api.open()?;
-    let (to, reason) = (to.clone(), change.reason.clone());
+    let to = to.clone();
+    let reason = change.reason.clone();
     let deadline = arguments.steps.deadline;
     let request = RolloutRequest { to, plan, deadline, reason, force: *force };
     let written = client.begin_rollout(service, &request, &change.write_options()).await?;

@@ -73,7 +73,8 @@ fn render(upgrade: &Upgrade) -> String {
         let reads = member.reads.map(|format| format!("format {}", format.number()));
         table.row(vec![member.id.to_string(), reads.unwrap_or_else(|| "unknown".into())]);
     }
-    let (stored, newest) = (upgrade.stored.number(), upgrade.newest.number());
+    let stored = upgrade.stored.number();
+    let newest = upgrade.newest.number();
     let facts = format!("stored: format {stored} of {newest}\n\n{}", table.render());
     match upgrade.finished {
         true => format!("{}\n{facts}", finished(upgrade)),

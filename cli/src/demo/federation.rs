@@ -333,8 +333,9 @@ fn app_spec(workload: &Workload, plan: AddressPlan) -> Option<ProcessSpec> {
     let place = NetworkLocation::workload(workload.site, workload.name);
     let address = plan.workload(workload.site, workload.host);
     let listen = SocketAddr::from((address, BOOKSTORE_PORT));
-    let (listen_text, source, resolver) =
-        (listen.to_string(), address.to_string(), plan.resolver(workload.site).to_string());
+    let listen_text = listen.to_string();
+    let source = address.to_string();
+    let resolver = plan.resolver(workload.site).to_string();
     let mut arguments = vec!["demo", "app", service, "--listen", &listen_text];
     arguments.extend(["--version", version, "--cluster", workload.site.name()]);
     arguments.extend(["--instance", workload.name]);

@@ -124,7 +124,9 @@ impl DemoConnection {
         url: &Url,
         headers: &[(&'static str, String)],
     ) -> Result<Response<Incoming>, RequestFailure> {
-        let (host, port, path) = (&url.host, url.port, &url.path);
+        let host = &url.host;
+        let port = url.port;
+        let path = &url.path;
         let response = match self {
             Self::Http1(sender) => {
                 let mut request = Request::get(path).header("host", format!("{host}:{port}"));

@@ -174,7 +174,8 @@ impl LinkSwitch {
 
     fn execute(&mut self, request: &LinkRequest) -> LinkReply {
         if let LinkRequest::Change { between: (one, other), change } = request {
-            let (one, other) = (usize::from(one.number()), usize::from(other.number()));
+            let one = usize::from(one.number());
+            let other = usize::from(other.number());
             for (from, to) in [(one, other), (other, one)] {
                 let line = &mut self.lines[from][to];
                 line.reshape(change.applied_to(line.shape()));

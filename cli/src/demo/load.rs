@@ -274,7 +274,9 @@ async fn read(response: Response<Incoming>) -> RequestOutcome {
     let is_json = header("content-type") == Some("application/json");
     let mut grpc_status = header("grpc-status").map(str::to_owned);
     let mut body = response.into_body();
-    let (mut checksum, mut size, mut prefix) = (Checksum::default(), 0, Vec::new());
+    let mut checksum = Checksum::default();
+    let mut size = 0;
+    let mut prefix = Vec::new();
     loop {
         let frame = match timeout(limits::REQUEST_TIMEOUT, body.frame()).await {
             Ok(Some(Ok(frame))) => frame,

@@ -37,7 +37,8 @@ pub(crate) mod enter;
 /// Must be called while the process has one thread, and starts no thread afterwards: Linux refuses
 /// both.
 pub(crate) fn leave_host() -> anyhow::Result<()> {
-    let (user, group) = (geteuid(), getegid());
+    let user = geteuid();
+    let group = getegid();
     if unshare(CloneFlags::CLONE_NEWPID).is_ok() {
         return Ok(());
     }
@@ -218,7 +219,8 @@ impl Namespaces {
             text += &format!("address add {}/24 dev wan0\n", plan.link(site, *host));
         }
         for other in DemoSite::ALL.into_iter().filter(|other| *other != site) {
-            let (network, hop) = (plan.link(other, 0), plan.link(other, 1));
+            let network = plan.link(other, 0);
+            let hop = plan.link(other, 1);
             let mac = link::mac(other);
             text += &format!("neighbour add {hop} lladdr {mac} dev wan0 nud permanent\n");
             text += &format!("route add {network}/24 via {hop} dev wan0 onlink\n");
@@ -226,7 +228,8 @@ impl Namespaces {
         let node = plan.node(site);
         text += &format!("address add {node}/32 dev lo\n");
         // A workload's packets must not leak to other sites, which have no route back.
-        let (workloads_here, links) = (plan.workload(site, 0), plan.link(DemoSite::Control, 0));
+        let workloads_here = plan.workload(site, 0);
+        let links = plan.link(DemoSite::Control, 0);
         text += &format!("rule add from {workloads_here}/24 to {links}/16 prohibit\n");
         text += &format!("route add local {} dev lo src {node}\n", plan.vip_range(site));
         for workload in workloads(site) {

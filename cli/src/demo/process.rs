@@ -255,7 +255,8 @@ impl Supervisor {
                 Ok(self.log_of(name)?.lines().any(|line| line.starts_with(beginning.as_str())))
             }
             ReadinessProbe::Http(address, path) => {
-                let (address, path) = (*address, path.clone());
+                let address = *address;
+                let path = path.clone();
                 Ok(self
                     .run_in(&spec.network, move || get(address, &path))
                     .await?

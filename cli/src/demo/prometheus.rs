@@ -21,7 +21,8 @@ pub(crate) fn ensure_installed() -> anyhow::Result<()> {
 
 /// Writes its configuration and returns its process spec.
 pub(crate) fn prepare(files: &Files, plan: AddressPlan) -> anyhow::Result<ProcessSpec> {
-    let (config, rules) = (files.config(PROGRAM), files.config("prometheus.rules"));
+    let config = files.config(PROGRAM);
+    let rules = files.config("prometheus.rules");
     let scrape = json!({ "job_name": "rialto", "static_configs": [{ "targets": targets(plan) }] });
     let global = json!({ "scrape_interval": "5s", "evaluation_interval": "5s" });
     let all = json!({ "global": global, "rule_files": [rules], "scrape_configs": [scrape] });

@@ -18,9 +18,12 @@ pub(crate) fn what_to_try(
     let policy = federation.files.write_resources("reviews-callers", &reviews_policy())?;
     let limits = federation.files.write_resources("details-bounds", &details_policy())?;
     let fallback = federation.files.write_resources("ratings-fallback", &ratings_policy())?;
-    let (policy, limits) = (policy.display(), limits.display());
-    let (token, dir) = (federation.files.admin_token(), dir.display());
-    let (token, file) = (token.display(), federation.cli.exe.display());
+    let policy = policy.display();
+    let limits = limits.display();
+    let token = federation.files.admin_token();
+    let dir = dir.display();
+    let token = token.display();
+    let file = federation.cli.exe.display();
     let calls = calls_to_try(plan, &federation.cli.exe);
     let link = if plan.network == Network::Namespaces { LINKS_TO_TRY } else { NO_LINKS };
     let telemetry = telemetry_to_try(plan, &federation.files, outside);
@@ -213,7 +216,8 @@ fn calls_to_try(plan: AddressPlan, file: &Path) -> String {
         ),
         Network::Loopback => {
             let resolver = plan.resolver(DemoSite::East);
-            let (address, port) = (resolver.ip(), resolver.port());
+            let address = resolver.ip();
+            let port = resolver.port();
             let reviews = host_name("reviews");
             format!(
                 "dig -p {port} @{address} +short {reviews}\n\

@@ -83,7 +83,8 @@ enum BenchProtocol {
 /// not run concurrently for one directory.
 pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let folder = &arguments.folder;
-    let (near, far) = (issuer(folder, BenchSide::Near)?, issuer(folder, BenchSide::Far)?);
+    let near = issuer(folder, BenchSide::Near)?;
+    let far = issuer(folder, BenchSide::Far)?;
     let mut bundle = TrustBundle::default();
     for issuer in [&near, &far] {
         bundle.insert(issuer.domain(), issuer.certificate())?;
@@ -112,7 +113,8 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
 /// One side's CA, created on the first call and persisted for later gateways.
 fn issuer(folder: &Path, side: BenchSide) -> anyhow::Result<Issuer> {
     let path = |ending: &str| folder.join(format!("{}.{ending}", side.name()));
-    let (certificate, key) = (path("issuer"), path("key"));
+    let certificate = path("issuer");
+    let key = path("key");
     if key.exists() {
         return Ok(Issuer::from_parts(&fs::read(certificate)?, &fs::read(key)?)?);
     }
@@ -152,7 +154,8 @@ fn entries(arguments: &Arguments, anchors: &TrustBundle) -> Vec<SnapshotEntry> {
         let domain = trust_domain(&name);
         let anchors =
             anchors.anchors(&domain).iter().map(|anchor| STANDARD.encode(anchor.der())).collect();
-        let (drained, region) = (false, None);
+        let drained = false;
+        let region = None;
         SnapshotEntry::Cluster(ClusterEntry {
             name,
             trust_domain: domain,

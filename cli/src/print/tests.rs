@@ -20,7 +20,8 @@ fn columns_are_as_wide_as_their_widest_cell_and_gaps_are_shown() {
 
 #[test]
 fn no_escape_code_without_colour() {
-    let (plain, painted) = (Style { colour: false }, Style { colour: true });
+    let plain = Style { colour: false };
+    let painted = Style { colour: true };
     assert_eq!(plain.bad("x") + &plain.good("x") + &plain.heading("x"), "xxx");
     assert_eq!(for_terminal(&painted.bad("x"), OutputFormat::Table), "\x1b[31mx\x1b[0m");
 }

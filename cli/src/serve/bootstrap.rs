@@ -38,7 +38,8 @@ pub(super) fn ensure_config(token_file: Option<&Path>) -> anyhow::Result<PathBuf
 
 fn instructions(addresses: &NodeAddresses) -> String {
     let NodeAddresses { address, dns_port, .. } = addresses;
-    let (registry, [v4, v6]) = (PATHS.registry, node_config::ROUTES);
+    let registry = PATHS.registry;
+    let [v4, v6] = node_config::ROUTES;
     format!(
         "Wrote {CONFIG_FILE}, and {registry} for this machine's services. Other clusters reach it \
          at {address}, port {PORT} over UDP and TCP.\nTo make calls from here, run as root after \

@@ -45,7 +45,8 @@ impl Agent {
             role: role.to_string(),
             id: id.into(),
         };
-        let (bridges, member) = (self.bridges.clone(), self.member.clone());
+        let bridges = self.bridges.clone();
+        let member = self.member.clone();
         let mut client = ControlClient::new(transport::connect(bridges, &self.identity, member));
         let issued = client.issue(request).await.expect("a certificate").into_inner();
         let chain = issued.chain.iter().map(|der| der.to_vec()).collect();
@@ -77,7 +78,8 @@ impl Agent {
         for message in [Some(hello), before, Some(report_message)].into_iter().flatten() {
             sender.send(message).await.expect("room");
         }
-        let (bridges, member) = (self.bridges.clone(), self.member.clone());
+        let bridges = self.bridges.clone();
+        let member = self.member.clone();
         let channel = transport::connect(bridges, &self.identity, member);
         let mut client = ControlClient::new(channel);
         let replies = client.agent(ReceiverStream::new(outgoing)).await;

@@ -151,7 +151,8 @@ impl ByHand {
 
     /// The same, asked of the member with this address.
     pub(crate) fn verb_at(&self, rest: &str, arguments: &[&str]) -> anyhow::Result<String> {
-        let (server, token) = (format!("http://{rest}"), self.path("admin.token"));
+        let server = format!("http://{rest}");
+        let token = self.path("admin.token");
         let connection = ["--server", &server, "--token-file", &token];
         let verb = [&["exec", "control", "--", PROGRAM], arguments, &connection[..]].concat();
         let output = demo_output(&self.folder, &verb)?;
@@ -309,7 +310,8 @@ impl ByHand {
             "listen": "127.0.0.1:0",
             "admin": "127.0.0.1:0",
         });
-        let (settings, token) = (self.write("thief.yaml", &settings)?, self.path("east.token"));
+        let settings = self.write("thief.yaml", &settings)?;
+        let token = self.path("east.token");
         let agent = [PROGRAM, "agent", "--config", &settings, "--token-file", &token];
         let exec = ["exec", "east", "--as", "node", "--"];
         let output = demo_output(&self.folder, &[&exec[..], &agent[..]].concat())?;

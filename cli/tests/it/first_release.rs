@@ -35,7 +35,8 @@ fn every_verb_and_option_is_there() {
 
 /// `rialto shift --to`, and `rialto join token` by its own help text.
 fn words(help: &str) -> BTreeSet<String> {
-    let (mut verb, mut words) = ("", BTreeSet::new());
+    let mut verb = "";
+    let mut words = BTreeSet::new();
     for line in help.lines() {
         if let Some(command) = line.strip_prefix("$ ") {
             verb = command.trim_end_matches(" --help");
@@ -59,7 +60,8 @@ fn every_path_parameter_and_field_of_rest_is_there() {
             told.insert(format!("{method} {path}"));
             let parameters = operation["parameters"].as_array().into_iter().flatten();
             told.extend(parameters.filter_map(|it| {
-                let (place, name) = (it["in"].as_str()?, it["name"].as_str()?);
+                let place = it["in"].as_str()?;
+                let name = it["name"].as_str()?;
                 Some(format!("{method} {path} {place} {name}"))
             }));
         }

@@ -42,8 +42,8 @@ fn backups_over_tls_need_only_the_token_and_the_newest_are_kept() {
     let directory = tempfile::tempdir().expect("a folder");
     std::fs::write(directory.path().join("rialto-other-20200101T000000.000Z.backup"), "")
         .expect("written");
-    let (server, admin) =
-        (format!("https://{}", bridge.remote), format!("http://{}", bridge.admin));
+    let server = format!("https://{}", bridge.remote);
+    let admin = format!("http://{}", bridge.admin);
     let place = directory.path().display().to_string();
     for _ in 0..3 {
         bridge.told(&["backup", &place, "--keep", "2", "--server", &server, "--ca-from", &admin]);

@@ -130,7 +130,8 @@ fn a_control_plane_begins_anew_from_a_backup() {
 fn a_backup_is_restored_without_the_token_of_its_time() {
     let first = Bridge::start();
     let folder = tempfile::tempdir().expect("a folder");
-    let (file, config) = (folder.path().join("backup"), folder.path().join("bridge.yaml"));
+    let file = folder.path().join("backup");
+    let config = folder.path().join("bridge.yaml");
     first.told(&["backup", text(&file)]);
     let settings = json!({ "data": folder.path().join("data"), "adminTokenFile": folder.path().join("token") });
     std::fs::write(&config, settings.to_string()).expect("the folder takes a file");

@@ -20,7 +20,8 @@ async fn an_unknown_message_does_not_end_a_stream() {
     let bridge = Bridge::start();
     let agent = Agent::join(&bridge).await;
     let dial = |identity: &Identity| {
-        let (bridges, member) = (agent.bridges.clone(), agent.member.clone());
+        let bridges = agent.bridges.clone();
+        let member = agent.member.clone();
         ControlClient::new(transport::connect(bridges, identity, member))
     };
 

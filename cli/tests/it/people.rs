@@ -23,9 +23,11 @@ pub(crate) struct People {
 impl People {
     pub(crate) fn start(options: &[&str]) -> anyhow::Result<Self> {
         need_namespaces()?;
-        let (_alone, home) = (alone(), tempfile::tempdir()?);
+        let _alone = alone();
+        let home = tempfile::tempdir()?;
         fs::set_permissions(home.path(), fs::Permissions::from_mode(0o755))?;
-        let (folder, printed) = (home.path().join("demo"), home.path().join("printed"));
+        let folder = home.path().join("demo");
+        let printed = home.path().join("printed");
         let mut command = demo(&folder, &[]);
         command.args(["--rest", "127.0.0.1:0"]).args(options).stderr(File::create(printed)?);
         let _demo = Ended(command.spawn()?);

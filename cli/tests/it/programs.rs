@@ -192,7 +192,8 @@ fn serve(folder: &Path, command: &[&str]) -> anyhow::Result<Ended> {
 }
 
 fn nginx_settings(parent: &Path, pages: &Path) -> anyhow::Result<String> {
-    let (shown, pages) = (parent.display(), pages.display());
+    let shown = parent.display();
+    let pages = pages.display();
     let user = if nix::unistd::geteuid().is_root() { "user root;" } else { "" };
     let text = format!(
         "daemon off; {user} pid {shown}/nginx.pid; error_log stderr;\n\

@@ -127,8 +127,8 @@ fn begin(
     rate: &str,
     seconds: u32,
 ) -> anyhow::Result<std::process::Child> {
-    let (url, time) =
-        (format!("http://{service}.books.svc.clusterset.local:9080/about"), format!("{seconds}s"));
+    let url = format!("http://{service}.books.svc.clusterset.local:9080/about");
+    let time = format!("{seconds}s");
     let load = ["exec", site, "--", PROGRAM, "demo", "load", &url, "--for", &time];
     let mut load = demo(folder, &load);
     load.args(["--rate", rate, "--parallel", "32"]).stdout(Stdio::piped());

@@ -47,7 +47,8 @@ fn the_first_look_works_when_it_is_pasted_whole() -> anyhow::Result<()> {
     write!(pasted, "ip link set lo up\n{block}")?;
     drop(pasted);
     let output = shell.wait_with_output()?;
-    let (told, errors) = (String::from_utf8(output.stdout)?, String::from_utf8(output.stderr)?);
+    let told = String::from_utf8(output.stdout)?;
+    let errors = String::from_utf8(output.stderr)?;
     ensure!(output.status.success(), "{told}{errors}");
     ensure!(told.contains("bridge-1") && told.contains("east"), "no status: {told}{errors}");
     let token = fs::read_to_string(folder.path().join("east.token"))?;

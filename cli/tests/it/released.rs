@@ -222,7 +222,9 @@ fn replace_member(
 /// The program does not start on the folder of this member, and says why.
 fn refuses(by_hand: &ByHand, program: &str, number: usize) -> anyhow::Result<()> {
     let data = if number == 1 { "bridge".into() } else { format!("member-{number}") };
-    let (id, data, any) = (format!("bridge-{number}"), by_hand.path(&data), "127.0.0.1:0");
+    let id = format!("bridge-{number}");
+    let data = by_hand.path(&data);
+    let any = "127.0.0.1:0";
     let settings = json!({ "id": id, "data": data, "listen": any, "rest": any, "admin": any });
     let settings = by_hand.write("refused.yaml", &settings)?;
     let start =

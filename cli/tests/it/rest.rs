@@ -109,7 +109,9 @@ impl Bridge {
             .spawn()
             .expect("the program starts");
         let stdout = BufReader::new(child.stdout.take().expect("it is piped"));
-        let (mut grpc, mut rest, mut admin) = (String::new(), String::new(), String::new());
+        let mut grpc = String::new();
+        let mut rest = String::new();
+        let mut admin = String::new();
         let mut remote = String::new();
         for line in stdout.lines() {
             let line = line.expect("text");

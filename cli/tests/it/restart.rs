@@ -15,7 +15,8 @@ fn a_node_that_is_its_machines_resolver_knows_other_names_after_a_restart() -> a
     drop(by_hand.start_node("east", 1)?);
     let mut node: Value = serde_saphyr::from_str(&fs::read_to_string(by_hand.path("east.yaml"))?)?;
     node["dns"].as_object_mut().context("as written")?.remove("upstreams");
-    let (node, resolvers) = (by_hand.write("east.yaml", &node)?, by_hand.path("resolv.conf"));
+    let node = by_hand.write("east.yaml", &node)?;
+    let resolvers = by_hand.path("resolv.conf");
     let dnsmasq = "/usr/sbin/dnsmasq -d --listen-address=10.89.1.9 --bind-interfaces --no-resolv \
                    --no-hosts --address=/test/192.0.2.7";
     let _company = by_hand.serve("east", &[], &dnsmasq.split(' ').collect::<Vec<_>>())?;

@@ -181,7 +181,8 @@ fn a_link_signs_in_once() -> anyhow::Result<()> {
     let link = String::from_utf8(printed.stdout)?;
     let page = format!("http://{}/#code=", bridge.rest);
     let code = link.trim().strip_prefix(&page).unwrap_or_else(|| panic!("{link}"));
-    let (address, jar) = (format!("http://{}", bridge.rest), bridge.file("jar", ""));
+    let address = format!("http://{}", bridge.rest);
+    let jar = bridge.file("jar", "");
     let curl = |path: &str, more: &[&str]| -> anyhow::Result<(String, Value)> {
         let mut curl = Command::new("curl");
         curl.args(["-sS", "-m", "10", "-w", "\n%{http_code}", "-b"]).arg(&jar).arg("-c").arg(&jar);

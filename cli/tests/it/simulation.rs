@@ -112,7 +112,8 @@ fn no_fault_breaks_an_invariant() {
     let seeds = number("SEED").map_or(0..number("SEEDS").unwrap_or(200), |seed| seed..seed + 1);
     for seed in seeds {
         let mut world = World::new(seed, Without::Nothing);
-        let (outcome, events) = (world.run(), world.events.join("\n"));
+        let outcome = world.run();
+        let events = world.events.join("\n");
         assert_eq!(outcome, Ok(()), "SEED={seed} at {} s\n{events}", world.time.seconds);
         if number("SEED").is_some() {
             println!("{events}");

@@ -26,13 +26,15 @@ fn every_write_is_answered_while_the_leader_stops() {
     members.insert(0, first);
     let addresses: Vec<_> = members.iter().map(|member| member.rest.clone()).collect();
     let authorization = members[0].authorization();
-    let (done, acknowledged) = (AtomicBool::new(false), AtomicUsize::new(0));
+    let done = AtomicBool::new(false);
+    let acknowledged = AtomicUsize::new(0);
 
     let written: BTreeMap<String, Writer> = std::thread::scope(|scope| {
         let writers: Vec<_> = (0..WRITERS)
             .map(|number| {
                 let writer = Writer::new(number, &addresses, &authorization);
-                let (done, acknowledged) = (&done, &acknowledged);
+                let done = &done;
+                let acknowledged = &acknowledged;
                 scope.spawn(move || writer.write_until(done, acknowledged))
             })
             .collect();
@@ -85,7 +87,8 @@ struct Writer<'a> {
 
 impl<'a> Writer<'a> {
     fn new(number: usize, members: &'a [String], authorization: &'a str) -> Self {
-        let (name, member) = (format!("writer-{number}"), number % members.len());
+        let name = format!("writer-{number}");
+        let member = number % members.len();
         Self { name, members, authorization, member, last: String::new(), pause: Duration::ZERO }
     }
 

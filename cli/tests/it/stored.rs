@@ -14,7 +14,8 @@ use crate::rest::Bridge;
 
 #[test]
 fn a_member_of_the_first_release_goes_on_with_all_that_it_had() {
-    let (stored, member) = (fixture(), upgraded());
+    let stored = fixture();
+    let member = upgraded();
     let said = |file: &str| {
         let text = std::fs::read_to_string(stored.join(file).with_extension("json"));
         serde_json::from_str::<Value>(&text.expect("a fixture")).expect("JSON")
@@ -27,7 +28,8 @@ fn a_member_of_the_first_release_goes_on_with_all_that_it_had() {
     let history = member.told(&["history", "-o", "json"]);
     let history: Value = serde_json::from_str(&history).expect("JSON");
     let changes = |history: &Value| history["items"].as_array().expect("changes").clone();
-    let (told, said) = (changes(&history), changes(&said("history")));
+    let told = changes(&history);
+    let said = changes(&said("history"));
     // That it is reached elsewhere now is a change of its own.
     assert_eq!(told[told.len() - said.len()..], said);
 

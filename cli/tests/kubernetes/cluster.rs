@@ -74,7 +74,8 @@ pub(crate) async fn fill(api: &KubeClient, arguments: &Arguments) -> anyhow::Res
     while let Some(ended) = writers.join_next().await {
         ended.context("a writer panicked")??;
     }
-    let (services, took) = (arguments.services, started.elapsed().as_secs_f64());
+    let services = arguments.services;
+    let took = started.elapsed().as_secs_f64();
     say(&format!("{services} Services, {pods} endpoints and Pods stand after {took:.0} s"))
 }
 
@@ -93,7 +94,8 @@ struct Written {
 }
 
 fn objects(arguments: &Arguments, number: u32) -> Vec<Written> {
-    let (namespace, name) = (namespace(number), service_name(number).name.to_string());
+    let namespace = namespace(number);
+    let name = service_name(number).name.to_string();
     let mut objects = Vec::new();
     for endpoint in 0..arguments.endpoints {
         let address = address(arguments, number, endpoint);
@@ -163,7 +165,8 @@ pub(crate) async fn change(
     number: u32,
     unready: Option<u32>,
 ) -> anyhow::Result<()> {
-    let (namespace, name) = (namespace(number), service_name(number).name);
+    let namespace = namespace(number);
+    let name = service_name(number).name;
     let path = format!("{DISCOVERY}/{namespace}/endpointslices/{name}");
     patch(api, &path, &json!({ "endpoints": endpoints(arguments, number, unready) })).await
 }

@@ -83,7 +83,8 @@ async fn settle(agent: &Process, name: &str) -> anyhow::Result<()> {
     let mut tick = interval(LOOK);
     tick.tick().await;
     let mut before = agent.cpu_s()?;
-    let (mut shares, mut took) = (Vec::new(), 0.0);
+    let mut shares = Vec::new();
+    let mut took = 0.0;
     while shares.len() < IDLE_LOOKS {
         ensure!(started.elapsed() < PATIENCE, "{name} does not come to rest");
         tick.tick().await;
@@ -149,7 +150,8 @@ async fn steadily(
     random: &mut StdRng,
 ) -> anyhow::Result<Vec<f64>> {
     let mut tick = interval(Duration::from_secs(1) / STEADY_RATE);
-    let (mut sent, mut times) = (BTreeMap::new(), Vec::new());
+    let mut sent = BTreeMap::new();
+    let mut times = Vec::new();
     let mut left = arguments.changes;
     while left > 0 || !sent.is_empty() {
         tokio::select! {

@@ -88,7 +88,8 @@ impl Federation {
         fs::write(&settings, text.to_string())?;
         let mut bridge = Process::start("bridge", &settings, Stdio::piped())?;
         let stdout = BufReader::new(bridge.0.stdout.take().context("it is piped")?);
-        let (mut rest, mut secret) = (String::new(), String::new());
+        let mut rest = String::new();
+        let mut secret = String::new();
         for line in stdout.lines() {
             let line = line?;
             match line.split_once(' ') {
@@ -140,7 +141,8 @@ impl Federation {
     pub(crate) async fn follow(
         &self,
     ) -> anyhow::Result<(watch::Receiver<Arc<LocalTable>>, impl Future<Output = ()> + use<>)> {
-        let (cluster, path) = (&self.cluster, |name: &str| self.folder.path().join(name));
+        let cluster = &self.cluster;
+        let path = |name: &str| self.folder.path().join(name);
         let socket = path("agent.sock");
         let introducer = BootstrapSource::Socket(socket);
         // Each agent listens at a port of its own, which comes with a first certificate.

@@ -48,7 +48,9 @@ impl Bridge {
             .stdout(Stdio::piped())
             .spawn()?;
         let stdout = BufReader::new(child.stdout.take().context("it is piped")?);
-        let (mut grpc, mut rest, mut token) = (String::new(), String::new(), String::new());
+        let mut grpc = String::new();
+        let mut rest = String::new();
+        let mut token = String::new();
         for line in stdout.lines() {
             let line = line?;
             match line.split_once(' ') {

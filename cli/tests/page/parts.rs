@@ -80,7 +80,8 @@ pub(crate) fn agent(
     cluster: &Cluster,
 ) -> (impl Future<Output = anyhow::Result<()>> + use<>, mpsc::Sender<Changed>) {
     let (sender, changes) = mpsc::channel(limits::SUBSCRIBER_QUEUE);
-    let (identity, bridges) = (joined.agent.clone(), joined.bridges.clone());
+    let identity = joined.agent.clone();
+    let bridges = joined.bridges.clone();
     (run_agent(identity, bridges, cluster.clone(), changes), sender)
 }
 

@@ -52,7 +52,8 @@ fn a_header_says_how_important_a_request_is() {
         ]},
     });
     let entry: TrafficEntry = serde_json::from_value(entry).expect("an entry");
-    let (service, identity) = (parse("b/reviews"), None);
+    let service = parse("b/reviews");
+    let identity = None;
     let caller = CallerInfo { identity, cluster: parse("east"), address: None };
     let http = HttpRequest::new("GET", "/", None, &[]);
     let operation = Operation { service: &service, backend: &service, http: Some(http) };
@@ -148,7 +149,9 @@ impl Queue {
 
     fn pass(&mut self, time: Duration) -> String {
         let (until, service): (_, ServiceName) = (self.now + time, parse("b/reviews"));
-        let (mut waits, mut served, mut refused) = (Vec::new(), [0; 3], [0; 3]);
+        let mut waits = Vec::new();
+        let mut served = [0; 3];
+        let mut refused = [0; 3];
         let place = |path| PATHS.iter().position(|known| *known == path).expect("one of them");
         self.due = self.due.max(self.now);
         loop {
@@ -163,7 +166,8 @@ impl Queue {
             if self.due >= until {
                 break;
             }
-            let (now, draw) = (self.due, self.draw());
+            let now = self.due;
+            let draw = self.draw();
             let path = PATHS[usize::try_from(draw % 3).expect("few")];
             let gateway = usize::try_from(draw / 3).expect("64 bits") % self.gateways.len();
             // Twice the mean at most, so that requests come in no order.
@@ -192,7 +196,8 @@ fn show(time: Duration, mut waits: Vec<Duration>, served: [u32; 3], refused: [u3
     waits.sort();
     let quantile = |percent: usize| waits[(waits.len() - 1) * percent / 100].as_millis();
     let all = f64::from(served.iter().sum::<u32>()) / time.as_secs_f64();
-    let (middle, late) = (quantile(50), quantile(99));
+    let middle = quantile(50);
+    let late = quantile(99);
     let mut text = format!("{all:.0}/s served, half within {middle} ms, 99 % within {late} ms\n");
     for (class, (served, refused)) in
         ["high", "usual", "low"].into_iter().zip(served.into_iter().zip(refused))

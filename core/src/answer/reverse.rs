@@ -68,7 +68,8 @@ pub(super) fn address(name: &str) -> Option<IpAddr> {
         return labels.next().is_none().then(|| Ipv4Addr::from(octets).into());
     }
     let digits = name.strip_suffix(".ip6.arpa")?;
-    let (mut bits, mut labels) = (0_u128, digits.split('.'));
+    let mut bits = 0_u128;
+    let mut labels = digits.split('.');
     for place in 0..32 {
         let label = labels.next().filter(|label| label.len() == 1)?;
         bits |= u128::from_str_radix(label, 16).ok()? << (4 * place);

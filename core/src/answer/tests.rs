@@ -16,7 +16,8 @@ fn transcripts() {
 }
 
 fn ask(world: &World, name: &str, kind: DnsQueryType) -> DnsAnswer {
-    let (snapshot, table) = (&world.snapshot, Some(&world.table));
+    let snapshot = &world.snapshot;
+    let table = Some(&world.table);
     let known = ZoneData {
         snapshot,
         table,

@@ -18,7 +18,9 @@ proptest! {
              capacity b/s west rate={rate}",
             list.join(",")
         ));
-        let (service, own, guest) = (parse("b/s"), parse("west"), parse("east"));
+        let service = parse("b/s");
+        let own = parse("west");
+        let guest = parse("east");
         let mut now = world.now;
         let mut taken = Vec::new();
         for (nth, gap) in gaps_us.into_iter().enumerate() {

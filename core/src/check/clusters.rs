@@ -104,9 +104,11 @@ pub(super) fn check_connectivity(
         let live = gateways.filter(|part| part.contact.state == ContactState::Connected);
         live.map(|part| part.id.clone()).collect::<BTreeSet<_>>()
     };
-    let (mut findings, mut connected_pairs) = (Vec::new(), 0);
+    let mut findings = Vec::new();
+    let mut connected_pairs = 0;
     for (left, right) in pairs(&clusters) {
-        let (left_live, right_live) = (live(left), live(right));
+        let left_live = live(left);
+        let right_live = live(right);
         if left_live.is_empty() || right_live.is_empty() {
             continue;
         }

@@ -80,7 +80,9 @@ impl InternalStatus {
             },
         );
         let check = |HeartbeatStatus { part, .. }: &HeartbeatStatus| {
-            let (cluster, role, id) = (&part.cluster, part.role, &part.id);
+            let cluster = &part.cluster;
+            let role = part.role;
+            let id = &part.id;
             let text = format!("{cluster} {role} {id}  cannot reach its agent");
             let check = CheckOutcome::new("gateways and DNS proxies", Level::Failed, text);
             check.with_subject(format!("{role} {cluster}/{id}")).fix(
@@ -104,7 +106,8 @@ fn clock_check(id: &InstanceId, clock: Timestamp, now: Timestamp) -> Option<Chec
 
 impl CaStatus {
     fn check(&self, now: Timestamp) -> Option<CheckOutcome> {
-        let (name, end) = (ca_name(self.cluster.as_ref()), self.not_after);
+        let name = ca_name(self.cluster.as_ref());
+        let end = self.not_after;
         let command = match &self.cluster {
             Some(cluster) => format!("rialto rotate cluster-ca {cluster}"),
             None => "rialto rotate control-plane-ca".into(),

@@ -123,7 +123,8 @@ fn check_cluster_splits(objects: &[Document]) -> Vec<CheckOutcome> {
         for target in &spec.target_refs {
             let service = ServiceName::new(namespace.clone(), target.name.clone());
             let Some(route) = splits.get(&service) else { continue };
-            let (policy, route) = (policy.subject(), route.subject());
+            let policy = policy.subject();
+            let route = route.subject();
             let text = format!(
                 "{policy}: {route} splits {service} between clusters, and its weights take \
                  precedence"

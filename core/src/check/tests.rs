@@ -252,7 +252,8 @@ fn a_service_whose_endpoints_are_healthy_and_whose_requests_fail_is_not_healthy(
         found.map(|finding| (finding.level, finding.text)).collect::<Vec<_>>()
     };
     let text = |share: &str| format!("books/reviews: {share}");
-    let (all, some) = ("100 % of requests fail", "10 % of requests fail");
+    let all = "100 % of requests fail";
+    let some = "10 % of requests fail";
     assert_eq!(found("failing", Some(all)), [(Level::Failed, text(all))]);
     assert_eq!(found("degraded", Some(some)), [(Level::Warning, text(some))]);
     assert_eq!(found("healthy", None)[0].0, Level::Good);

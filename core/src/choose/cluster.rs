@@ -347,7 +347,8 @@ impl<'a> PickContext<'a, '_> {
     }
 
     fn no_cluster_error(&self) -> CallError {
-        let (service, port) = (&self.service.name, self.port);
+        let service = &self.service.name;
+        let port = self.port;
         let names: Vec<&str> = self.service.clusters.keys().map(ClusterName::as_str).collect();
         let text = format!(
             "no cluster can serve `{service}` port {port} (exported by {}){SEE_EXPLAIN}",
@@ -465,7 +466,8 @@ fn trace_candidates<T: DecisionTrace>(
         let describe =
             |it: &Candidate<'_>| Some(format!("{} {}", it.cluster, says.get(it.cluster)?));
         let capacities: Vec<String> = candidates.iter().filter_map(describe).collect();
-        let (capacities, namespace) = (capacities.join(", "), &service.namespace);
+        let capacities = capacities.join(", ");
+        let namespace = &service.namespace;
         let text = format_args!("capacity by TrafficPolicy {namespace}/{policy}: {capacities}");
         trace.step(Stage::Cluster, text);
     }

@@ -102,7 +102,8 @@ fn origin_matches(allowed: &str, origin: &str) -> bool {
     else {
         return false;
     };
-    let (is_https, port) = (allowed.is_https, allowed.port);
+    let is_https = allowed.is_https;
+    let port = allowed.port;
     if (is_https, port) != (origin.is_https, origin.port) {
         return false;
     }

@@ -112,7 +112,9 @@ fn pick_by_affinity(
 }
 
 fn no_endpoint_error(ctx: &PickContext<'_, '_>) -> CallError {
-    let (service, port, cluster) = (&ctx.service.name, ctx.port, &ctx.table.cluster);
+    let service = &ctx.service.name;
+    let port = ctx.port;
+    let cluster = &ctx.table.cluster;
     let text = format!(
         "no endpoint of `{service}` port {port} in cluster `{cluster}` can serve; \
          see its health checks with `rialto describe service`"
@@ -161,7 +163,8 @@ struct Ejections<'a> {
 
 impl<'a> Ejections<'a> {
     fn of(ctx: &PickContext<'_, 'a>) -> Self {
-        let (outliers, now) = (ctx.health.endpoints(ctx.transport), ctx.now);
+        let outliers = ctx.health.endpoints(ctx.transport);
+        let now = ctx.now;
         if outliers.is_empty() {
             return Self { outliers, now, before: u64::MAX };
         }

@@ -49,7 +49,9 @@ impl<'a> PickContext<'a, '_> {
         if ramp.is_zero() {
             return 100;
         }
-        let (health, service, now) = (self.health, &self.service.name, self.now);
+        let health = self.health;
+        let service = &self.service.name;
+        let now = self.now;
         let share = |back: Option<Duration>| back.map_or(100, |ago| ramp_percent(ago, ramp));
         if *cluster == self.table.cluster {
             return share(health.since_local_recovery(service, now))

@@ -76,7 +76,8 @@ pub(super) fn choose<'a, T: DecisionTrace>(
     };
     if T::ENABLED {
         let total: u64 = rule.backends.iter().map(|b| u64::from(b.weight)).sum();
-        let (name, weight) = (&chosen.service, chosen.weight);
+        let name = &chosen.service;
+        let weight = chosen.weight;
         trace.step(Stage::Route, format_args!("backend {name}, weight {weight} of {total}"));
     }
     let port = chosen.port.unwrap_or(request.port);
@@ -200,7 +201,8 @@ pub(super) fn find_rule<'a, T: DecisionTrace>(
         let text = format!("no rule of the route of `{}` matches {hint}", parent.name);
         return Err(CallError::new(Code::RouteUnmatched, text));
     }
-    let (name, port) = (&parent.name, request.port);
+    let name = &parent.name;
+    let port = request.port;
     trace.step(
         Stage::Route,
         format_args!("no route for port {port} of {name}: the service is its own backend"),

@@ -61,7 +61,8 @@ pub fn of(state: &State, resource: &Resource) -> Vec<Problem> {
         | Spec::AccessPolicy(_) => {}
     }
     // Drop the problems of other objects that refer to the same services.
-    let (own, of_rule) = (resource.key().to_string(), format!("{} rule ", resource.key()));
+    let own = resource.key().to_string();
+    let of_rule = format!("{} rule ", resource.key());
     let is_own = |subject: &String| *subject == own || subject.starts_with(&of_rule);
     for problem in found {
         if problem.subject.as_ref().is_some_and(is_own) && !problems.contains(&problem) {

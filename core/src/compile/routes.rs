@@ -38,7 +38,8 @@ pub(super) fn compile(
     services: &Services,
     problems: &mut Vec<Problem>,
 ) -> Option<RouteEntry> {
-    let (mut rules, mut has_route) = (Vec::new(), false);
+    let mut rules = Vec::new();
+    let mut has_route = false;
     let mut of_http = oldest_first(state, service, Kind::HttpRoute);
     let of_grpc = oldest_first(state, service, Kind::GrpcRoute);
     if !of_grpc.is_empty() {
@@ -209,7 +210,8 @@ fn add_l4_rules(
     problems: &mut Vec<Problem>,
 ) -> bool {
     let Some(namespace) = &resource.metadata.namespace else { return false };
-    let (key, spec) = (resource.key(), &resource.spec);
+    let key = resource.key();
+    let spec = &resource.spec;
     let kind = key.kind;
     let parents = parents(spec.parents(), namespace, service);
     let is_parent = !parents.is_empty();

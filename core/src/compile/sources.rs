@@ -190,7 +190,8 @@ impl Compilation {
         before: &Self,
         cluster: &ClusterName,
     ) -> Option<Vec<(Arc<str>, Option<EntrySource>)>> {
-        let (own, was) = (self.state.cluster(cluster)?, before.state.cluster(cluster)?);
+        let own = self.state.cluster(cluster)?;
+        let was = before.state.cluster(cluster)?;
         if own.namespaces != was.namespaces {
             return None;
         }

@@ -58,7 +58,8 @@ fn what_one_service_needs_is_part_of_the_whole() {
     ] {
         session.run(line);
     }
-    let (state, west) = (&session.state, "west".parse().expect("a name"));
+    let state = &session.state;
+    let west = "west".parse().expect("a name");
     let service = "n/a".parse().expect("a service");
     let about = Compilation::new(state, &Compilation::default()).entries_for(&west, &service);
     let names: Vec<String> = about.iter().map(SnapshotEntry::name).collect();

@@ -125,7 +125,8 @@ impl SectionMerger<'_> {
     ) {
         let Some(value) = value else { return };
         if let Some(older) = slot {
-            let (service, policy) = (self.service, &older.policy);
+            let service = self.service;
+            let policy = &older.policy;
             let detail = format!(
                 "TrafficPolicy {}/{policy} is older and already sets `{field}` for {service}",
                 service.namespace

@@ -20,11 +20,13 @@ pub(super) fn faults(
     (protocol, time): (AppProtocol, Timestamp),
     steps: &mut Vec<ExplainStep>,
 ) -> Option<CallError> {
-    let (service, backend) = (operation.service, operation.backend);
+    let service = operation.service;
+    let backend = operation.backend;
     let matching = fault::matching(snapshot, service, backend, caller, time);
     // Datagrams can only be lost.
     for (_, entry, fault) in matching.filter(|(_, _, it)| it.loss || protocol != AppProtocol::Udp) {
-        let (service, until) = (&entry.service, fault.until);
+        let service = &entry.service;
+        let until = fault.until;
         let text = format!(
             "fault injection: {} % of such calls {} until {until}; `rialto fault {service} \
              --stop` ends it",
@@ -61,7 +63,8 @@ pub(super) fn explain_fallback(
     refusal: CallError,
     steps: &mut Vec<ExplainStep>,
 ) -> Result<(String, Option<CallError>), CallError> {
-    let (service, code) = (operation.service, refusal.code);
+    let service = operation.service;
+    let code = refusal.code;
     let configured = caller.filter(|_| operation.http.is_some());
     let configured =
         configured.and_then(|caller| fallback::find(snapshot, &caller, operation, code));

@@ -14,7 +14,8 @@ fn call(snapshot: &Snapshot, account: &str, now_s: u64, number: u64) -> Option<I
     let identity = Some(parse(&format!("spiffe://east.rialto/ns/books/sa/{account}")));
     let caller = CallerInfo { identity, cluster: parse("east"), address: None };
     let now = Timestamp::from_unix_ms(1_000 * now_s);
-    let (service, backend) = (parse("b/reviews"), parse("b/reviews-v1"));
+    let service = parse("b/reviews");
+    let backend = parse("b/reviews-v1");
     sample(snapshot, &service, &backend, &caller, now, mix(7, number))
 }
 
@@ -67,10 +68,12 @@ fn a_fault_meets_its_share_of_those_whom_it_is_about() {
 fn a_share_of_datagrams_is_lost_and_they_meet_no_other_fault() {
     let reset = json!({ "until": UNTIL, "percent": 100, "reset": true });
     let loss = json!({ "until": UNTIL, "percent": 30, "loss": true });
-    let (snapshot, service) = (snapshot("b/reviews", json!([reset, loss])), parse("b/reviews"));
+    let snapshot = snapshot("b/reviews", json!([reset, loss]));
+    let service = parse("b/reviews");
     let caller = CallerInfo { identity: None, cluster: parse("east"), address: None };
     let lost = |now_ms| {
-        let (names, now) = ((&service, &service), Timestamp::from_unix_ms(now_ms));
+        let names = (&service, &service);
+        let now = Timestamp::from_unix_ms(now_ms);
         (0..10_000)
             .filter(|number| drops_datagram(&snapshot, names, &caller, now, mix(7, *number)))
             .count()

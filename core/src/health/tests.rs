@@ -32,9 +32,11 @@ fn who_knows_no_endpoints_yet_does_not_say_that_there_are_none() {
 
 #[test]
 fn what_another_worker_ejected_is_out_here_too_and_counts_for_the_next_time() {
-    let (now, mut health) = (World::new().now, Health::default());
+    let now = World::new().now;
+    let mut health = Health::default();
     let address = parse("10.1.1.1:80");
-    let (transport, duration) = (Transport::Tcp, limits::EJECTION_DEFAULT);
+    let transport = Transport::Tcp;
+    let duration = limits::EJECTION_DEFAULT;
     health.observe(HealthEvent::EjectedElsewhere { transport, address, duration }, now);
     // It is told of once: the worker that saw it says so.
     assert_eq!(health.poll_notice(), None);
@@ -59,7 +61,8 @@ fn what_another_worker_ejected_is_out_here_too_and_counts_for_the_next_time() {
 
 #[test]
 fn what_nobody_listened_to_is_no_silence() {
-    let (mut now, mut health) = (World::new().now, Health::default());
+    let mut now = World::new().now;
+    let mut health = Health::default();
     let (cluster, gateway): (ClusterName, InstanceId) = (parse("west"), parse("west-1"));
     let peer = PeerRef { cluster: &cluster, gateway: &gateway };
     let rtt = Duration::from_millis(10);

@@ -19,7 +19,8 @@ fn after(start: Instant, seconds: u64) -> Instant {
 
 #[test]
 fn nobody_is_connected_beyond_the_lease() {
-    let (mut heard, start) = (LivenessTracker::default(), start());
+    let mut heard = LivenessTracker::default();
+    let start = start();
     heard.subscriber_opened(key("gw-1"), start);
     let state = |now| heard.report(None, now).subscribers[0].contact.state;
     assert_eq!(state(start), ContactState::Connected);
@@ -28,7 +29,8 @@ fn nobody_is_connected_beyond_the_lease() {
 
 #[test]
 fn who_is_silent_for_long_is_forgotten() {
-    let (mut heard, start) = (LivenessTracker::default(), start());
+    let mut heard = LivenessTracker::default();
+    let start = start();
     let stream = heard.subscriber_opened(key("gw-1"), start);
     heard.agent_opened(&east(), start);
     heard.subscriber_seen(&key("gw-1"), stream, after(start, 10));
@@ -44,7 +46,8 @@ fn who_is_silent_for_long_is_forgotten() {
 
 #[test]
 fn an_old_stream_does_not_speak_for_a_part_that_came_back() {
-    let (mut heard, start) = (LivenessTracker::default(), start());
+    let mut heard = LivenessTracker::default();
+    let start = start();
     let old = heard.subscriber_opened(key("gw-1"), start);
     let new = heard.subscriber_opened(key("gw-1"), start);
     heard.subscriber_acked(&key("gw-1"), new, Revision::new(1, 7));
@@ -57,8 +60,9 @@ fn an_old_stream_does_not_speak_for_a_part_that_came_back() {
 
 #[test]
 fn members_together_know_what_the_last_to_hear_knows() {
-    let (mut here, mut there, start) =
-        (LivenessTracker::default(), LivenessTracker::default(), start());
+    let mut here = LivenessTracker::default();
+    let mut there = LivenessTracker::default();
+    let start = start();
     let stream = here.subscriber_opened(key("gw-1"), start);
     here.subscriber_acked(&key("gw-1"), stream, Revision::new(1, 3));
     here.subscriber_closed(&key("gw-1"), stream);
@@ -76,8 +80,9 @@ fn members_together_know_what_the_last_to_hear_knows() {
 
 #[test]
 fn who_ends_in_order_is_forgotten_by_all_members_at_once_and_who_dies_is_told() {
-    let (mut here, mut there, start) =
-        (LivenessTracker::default(), LivenessTracker::default(), start());
+    let mut here = LivenessTracker::default();
+    let mut there = LivenessTracker::default();
+    let start = start();
     for id in ["gw-1", "gw-2"] {
         let stream = here.subscriber_opened(key(id), start);
         here.subscriber_closed(&key(id), stream);
@@ -109,7 +114,8 @@ fn who_ends_in_order_is_forgotten_by_all_members_at_once_and_who_dies_is_told() 
 
 #[test]
 fn one_dead_gateway_of_two_is_counted_when_its_agent_has_forgotten_it() {
-    let (mut heard, start) = (LivenessTracker::default(), start());
+    let mut heard = LivenessTracker::default();
+    let start = start();
     let lives = heard.subscriber_opened(key("gw-1"), start);
     heard.subscriber_opened(key("gw-2"), start);
     heard.subscriber_seen(&key("gw-1"), lives, after(start, 120));
@@ -121,7 +127,8 @@ fn one_dead_gateway_of_two_is_counted_when_its_agent_has_forgotten_it() {
 
 #[test]
 fn parts_of_a_cluster_that_was_taken_out_are_missed_by_nobody() {
-    let (mut heard, start) = (LivenessTracker::default(), start());
+    let mut heard = LivenessTracker::default();
+    let start = start();
     heard.subscriber_opened(key("gw-1"), start);
     heard.agent_opened(&east(), start);
     let report = merge(&[heard.report(None, after(start, 60))]);
@@ -136,7 +143,8 @@ fn an_older_member_tells_of_nobody_who_left() {
         serde_json::from_str::<LivenessReport>(told).expect("as before"),
         LivenessReport::default()
     );
-    let (mut heard, start) = (LivenessTracker::default(), start());
+    let mut heard = LivenessTracker::default();
+    let start = start();
     heard.subscriber_left(key("gw-1"), start);
     let report = heard.report(None, after(start, 1));
     let text = serde_json::to_string(&report).expect("text keys only");
@@ -145,7 +153,8 @@ fn an_older_member_tells_of_nobody_who_left() {
 
 #[test]
 fn convergence_counts_the_living_and_names_the_late() {
-    let (mut heard, start) = (LivenessTracker::default(), start());
+    let mut heard = LivenessTracker::default();
+    let start = start();
     let first = heard.subscriber_opened(key("gw-1"), start);
     let gone = heard.subscriber_opened(key("gw-2"), start);
     heard.subscriber_acked(&key("gw-1"), first, Revision::new(1, 5));
@@ -163,7 +172,8 @@ fn convergence_counts_the_living_and_names_the_late() {
 
 #[test]
 fn an_agent_that_was_never_heard_is_unknown_and_says_no_health() {
-    let (mut heard, start) = (LivenessTracker::default(), start());
+    let mut heard = LivenessTracker::default();
+    let start = start();
     assert_eq!(heard.report(None, start).agent(&east()).state, ContactState::Unknown);
     let stream = heard.agent_opened(&east(), start);
     let summary = HealthSummary {
@@ -271,7 +281,8 @@ fn a_member_that_started_again_cannot_count_everybody_for_a_lease() {
 fn what_an_agent_finds_is_told_with_its_age_and_how_far_its_clock_is_off() {
     use rialto_types::finding::FindingLevel;
 
-    let (mut heard, start) = (LivenessTracker::default(), start());
+    let mut heard = LivenessTracker::default();
+    let start = start();
     let told = |at: u64, count: usize| DiagnosticsReport {
         version: "0.0.0".into(),
         at: Timestamp::from_unix_ms(at),
@@ -298,7 +309,8 @@ fn what_an_agent_finds_is_told_with_its_age_and_how_far_its_clock_is_off() {
 
 #[test]
 fn a_connected_gateway_that_reads_less_than_is_written_is_named() {
-    let (mut heard, start) = (LivenessTracker::default(), start());
+    let mut heard = LivenessTracker::default();
+    let start = start();
     for (id, format) in [("old", Format::FIFTH), ("new", Format::SIXTH)] {
         let stream = heard.subscriber_opened(key(id), start);
         heard.subscriber_version(&key(id), stream, "0.0.0".into(), format);
@@ -312,7 +324,9 @@ fn a_connected_gateway_that_reads_less_than_is_written_is_named() {
 
 #[test]
 fn a_stream_that_was_displaced_is_opened_again_when_the_other_one_ends() {
-    let (mut heard, now, key) = (LivenessTracker::default(), start(), key("gw-1"));
+    let mut heard = LivenessTracker::default();
+    let now = start();
+    let key = key("gw-1");
     let first = heard.subscriber_opened(key.clone(), now);
     let second = heard.subscriber_opened(key.clone(), now);
     assert!(heard.subscriber_seen(&key, first, now), "the two must not take turns");

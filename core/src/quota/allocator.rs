@@ -110,7 +110,8 @@ impl QuotaAllocator {
     }
 
     fn shares_of(&self, quota: &Quota, now: Instant) -> Vec<(GatewayKey, u32)> {
-        let (mut live, mut stale) = (Vec::new(), Vec::new());
+        let mut live = Vec::new();
+        let mut stale = Vec::new();
         for (gateway, lease) in &self.gateways {
             let Some(demand) = lease.demand(quota) else { continue };
             let claim = QuotaClaim { demand: demand.asked, max_held: lease.max_held(demand) };
@@ -203,7 +204,8 @@ fn by_demand(free: u64, claims: &[QuotaClaim]) -> Vec<u64> {
 fn raise_lowest(parts: Vec<u64>, free: u64) -> Vec<u64> {
     let mut descending = parts.clone();
     descending.sort_unstable_by(|one, other| other.cmp(one));
-    let (mut left, mut count) = (free, descending.len() as u64);
+    let mut left = free;
+    let mut count = descending.len() as u64;
     for part in descending {
         if part * count <= left {
             break;

@@ -108,7 +108,8 @@ impl PooledLimit {
         let room = room.min(limits::QUOTA_KEYS_MAX);
         let truncated = keys.get(room).is_some_and(|(_, part)| *part > equal);
         keys.truncate(room);
-        let (scope, sharers) = (self.limit.scope, self.sharers);
+        let scope = self.limit.scope;
+        let sharers = self.sharers;
         PoolDemand { quota: quota.clone(), scope, sharers, keys, truncated }
     }
 

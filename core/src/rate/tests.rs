@@ -201,7 +201,8 @@ fn endpoints_that_are_all_down_are_not_asked_to_say_how_busy_they_are() {
 /// Says of a flow's datagram, at its millisecond, whether it passes 10,000 bytes a second.
 fn limited_flow() -> impl Fn(bytes::Towards, usize, u64) -> bool {
     let limit = json!([{"requests": 10_000, "unit": "bytes", "per": "1s", "burst": 1}]);
-    let (world, service) = (limited("g1@10.0.0.1:1", limit), parse("b/reviews"));
+    let world = limited("g1@10.0.0.1:1", limit);
+    let service = parse("b/reviews");
     let caller = CallerInfo { identity: None, cluster: parse("east"), address: None };
     let flow = bytes::DatagramLimiter::default();
     move |towards, bytes, ms| {
@@ -225,7 +226,8 @@ fn datagrams_that_pass_a_limit_of_bytes_get_their_answers() {
 
 #[test]
 fn a_stream_of_answers_beyond_the_limit_does_not_silence_its_caller() {
-    let (passes, mut heard) = (limited_flow(), 0);
+    let passes = limited_flow();
+    let mut heard = 0;
     for ms in 0..10_000 {
         if ms % 7 == 0 {
             passes(bytes::Towards::Caller, 100, ms);

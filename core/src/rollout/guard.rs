@@ -36,7 +36,8 @@ pub(super) fn undecided(plan: &RolloutPlan, metrics: &CanaryMetrics) -> Option<S
         baseline: &metrics.baseline,
         min_requests: plan.requests,
     };
-    let (count, min_requests) = (metrics.canary.requests, plan.requests);
+    let count = metrics.canary.requests;
+    let min_requests = plan.requests;
     let waiting = sample.pending(limits::TRAFFIC_STEP);
     if count < min_requests {
         let waiting =
@@ -156,7 +157,8 @@ impl Proportion {
         if self.total == 0 || baseline.total == 0 {
             return 0;
         }
-        let (own, others) = (self.total as f64, baseline.total as f64);
+        let own = self.total as f64;
+        let others = baseline.total as f64;
         let difference = self.count as f64 / own - baseline.count as f64 / others;
         let pooled = (self.count as f64 + baseline.count as f64) / (own + others);
         let variance = pooled * (1.0 - pooled) * (1.0 / own + 1.0 / others);

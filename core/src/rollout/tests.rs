@@ -38,7 +38,8 @@ impl Leader {
             }
             ["seen", requests, errors, p99] => {
                 let number = |word: &str| word.parse().expect("a number");
-                let (requests, errors) = (number(requests), number(errors));
+                let requests = number(requests);
+                let errors = number(errors);
                 let mut canary = TrafficCounts { requests, errors, ..TrafficCounts::default() };
                 if let Ok(ms) = p99.parse() {
                     (0..requests).for_each(|_| canary.latency.add(Duration::from_millis(ms)));

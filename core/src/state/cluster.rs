@@ -125,7 +125,8 @@ impl State {
             let definition = self.definition(service);
             definition.clusters.contains_key(cluster).then_some((service, definition))
         });
-        let (mut moved, mut kept) = (Vec::new(), Vec::new());
+        let mut moved = Vec::new();
+        let mut kept = Vec::new();
         for (service, definition) in exported {
             let takes_over = |other: &ClusterName| {
                 other != cluster && self.cluster_spec(other).is_some_and(|spec| !spec.drained)

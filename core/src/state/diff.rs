@@ -39,7 +39,8 @@ impl State {
             let services = |record: Option<&ClusterRecord>| {
                 record.map_or(none.clone(), |it| it.services.clone())
             };
-            let (before, after) = (services(before), services(after));
+            let before = services(before);
+            let after = services(after);
             diff.services.extend(after.since(&before).into_iter().map(|it| it.key.clone()));
         }
         for resource in self.changed(before, Kind::Cluster) {
@@ -82,7 +83,8 @@ impl State {
         let ranges = |state: &Self| {
             state.cluster_spec(cluster).map(|spec| (spec.vip_range, spec.vip_range6))
         };
-        let (now, then) = (self.reported_vips(cluster), before.reported_vips(cluster));
+        let now = self.reported_vips(cluster);
+        let then = before.reported_vips(cluster);
         if ranges(self) != ranges(before) || now.is_some() != then.is_some() {
             return None;
         }
@@ -90,7 +92,8 @@ impl State {
         if let (Some(now), Some(then)) = (now, then) {
             changed.extend(now.since(then).into_iter().map(|it| it.key.clone()));
         }
-        let (now, then) = (self.vips.get(cluster)?, before.vips.get(cluster)?);
+        let now = self.vips.get(cluster)?;
+        let then = before.vips.get(cluster)?;
         changed.extend(now.since(then).cloned());
         match (self.gateway_ports.get(cluster), before.gateway_ports.get(cluster)) {
             (Some(now), Some(then)) => {

@@ -20,7 +20,8 @@ impl State {
         request: &FaultRequest,
         now: Timestamp,
     ) -> Result<Vec<Action>, Problem> {
-        let (key, faults) = (fault_policy_key(service)?, vec![fault(request, now)?]);
+        let key = fault_policy_key(service)?;
+        let faults = vec![fault(request, now)?];
         let bare = TrafficPolicySpec::for_service(&service.name);
         let (metadata, rest) = match self.resource(&key) {
             Some(Resource { metadata, spec: Spec::TrafficPolicy(spec) }) => {
@@ -76,7 +77,8 @@ fn fault_policy_key(service: &ServiceName) -> Result<Key, Problem> {
 fn fault(request: &FaultRequest, now: Timestamp) -> Result<FaultInjection, Problem> {
     let FaultRequest { time, percent, from, delay, abort, reset, loss } = request.clone();
     if time.is_zero() || time > limits::FAULT_TIME_MAX {
-        let (time, most) = (duration::format(time), duration::format(limits::FAULT_TIME_MAX));
+        let time = duration::format(time);
+        let most = duration::format(limits::FAULT_TIME_MAX);
         let text = format!("a fault cannot last for {time}");
         let hint = format!("set a duration of at most {most}");
         return Err(Problem::new(Code::Invalid, text).with_field("for").with_hint(hint));

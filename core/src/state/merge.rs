@@ -266,7 +266,8 @@ fn describe(port: &ImportPort) -> String {
 }
 
 fn type_conflict(export: &ClusterExport<'_>, oldest: &ClusterExport<'_>) -> String {
-    let (cluster, first) = (export.cluster, oldest.cluster);
+    let cluster = export.cluster;
+    let first = oldest.cluster;
     if oldest.service.headless.is_some() {
         format!(
             "cluster {cluster}: not headless, but headless in {first}, whose export is older; \

@@ -30,7 +30,8 @@ impl State {
                 return Err(ApplyError::Field { key: key.clone(), field, reason });
             }
             if let Some(workspace) = owner(namespace) {
-                let (key, namespace) = (key.clone(), namespace.clone());
+                let key = key.clone();
+                let namespace = namespace.clone();
                 let workspace = workspace.clone();
                 return Err(ApplyError::NamespaceTaken { key, namespace, workspace, field });
             }

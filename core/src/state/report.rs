@@ -59,7 +59,8 @@ impl State {
         }
         let was_reported = record.virtual_ips.is_some();
         let current = std::mem::replace(&mut record.virtual_ips, resolved.virtual_ips);
-        let (before, after) = (current.unwrap_or_default(), record.virtual_ips.clone());
+        let before = current.unwrap_or_default();
+        let after = record.virtual_ips.clone();
         let after = after.unwrap_or_default();
         let moved = after.since(&before).into_iter().map(|moved| moved.key);
         let shown = moved.filter(|service| self.holders.contains_key(*service));
@@ -74,7 +75,8 @@ impl State {
             }
         }
         let record = self.clusters.get_mut(cluster).expect("checked by the caller");
-        let (mut upserted, mut removed) = (Vec::new(), Vec::new());
+        let mut upserted = Vec::new();
+        let mut removed = Vec::new();
         for (service, reported) in resolved.upserts {
             let current = record.services.get(&service);
             if current.is_some_and(|current| current.service == reported) {
@@ -160,7 +162,8 @@ fn resolve(record: &ClusterRecord, report: ReportChange) -> Result<ResolvedRepor
         }
         all
     });
-    let (gateways, upserts) = (report.gateways, report.services);
+    let gateways = report.gateways;
+    let upserts = report.services;
     Ok(ResolvedReport { namespaces, gateways, upserts, removals, virtual_ips })
 }
 
@@ -323,7 +326,8 @@ fn check_service(
 }
 
 fn invalid(cluster: &ClusterName, subject: &str, field: &str, reason: String) -> ApplyError {
-    let (subject, field) = (subject.into(), field.into());
+    let subject = subject.into();
+    let field = field.into();
     ApplyError::ReportInvalid { cluster: cluster.clone(), subject, field, reason }
 }
 
@@ -333,7 +337,8 @@ fn summary(cluster: &ClusterName, upserted: &[ServiceName], removed: &[ServiceNa
         (false, true) => format!("cluster {cluster} reported {}", abbreviate(upserted)),
         (true, false) => format!("cluster {cluster} gave up {}", abbreviate(removed)),
         (false, false) => {
-            let (upserted, removed) = (abbreviate(upserted), abbreviate(removed));
+            let upserted = abbreviate(upserted);
+            let removed = abbreviate(removed);
             format!("cluster {cluster} reported {upserted} and gave up {removed}")
         }
     }

@@ -57,7 +57,8 @@ impl State {
     ) -> Result<Effect, ApplyError> {
         let unknown = || ApplyError::ClusterUnknown { cluster: cluster.clone() };
         let spec = self.cluster_spec(cluster).ok_or_else(unknown)?;
-        let (network, capacity) = (spec.vip_range.network().to_bits(), vip::capacity(spec));
+        let network = spec.vip_range.network().to_bits();
+        let capacity = vip::capacity(spec);
         let mut adopted = Vec::new();
         for (service, in_use) in addresses {
             let mut is_changed = false;
@@ -68,7 +69,8 @@ impl State {
             for (port, target) in &in_use.ports {
                 let Some(table) = self.gateway_ports.get_mut(cluster) else { break };
                 let Some(offset) = target.checked_sub(limits::GATEWAY_PORT_FIRST) else { continue };
-                let (key, number) = (PortKey { service: service.clone(), port: *port }, offset + 1);
+                let key = PortKey { service: service.clone(), port: *port };
+                let number = offset + 1;
                 is_changed |=
                     table.adopt(&key, number.into(), limits::GATEWAY_PORTS_MAX.into(), at.now);
             }

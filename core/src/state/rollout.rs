@@ -113,8 +113,8 @@ fn normalize_weights(mut weights: Vec<u64>) -> Vec<u32> {
     let total = weights.iter().sum::<u64>() / divisor;
     let factor = if total > 0 && 100 % total == 0 { 100 / total } else { 1 };
     weights.iter_mut().for_each(|weight| *weight = *weight / divisor * factor);
-    let (most, max) =
-        (weights.iter().copied().max().unwrap_or(0), u64::from(limits::ROUTE_WEIGHT_MAX));
+    let most = weights.iter().copied().max().unwrap_or(0);
+    let max = u64::from(limits::ROUTE_WEIGHT_MAX);
     let bounded = |weight: u64| match weight {
         0 => 0,
         weight if most > max => (weight * max / most).max(1),
@@ -176,7 +176,8 @@ impl State {
         steer: RolloutControl,
     ) -> Result<Action, ApplyError> {
         let rollout = self.rollouts.get(service).ok_or_else(|| no_active_rollout(service))?;
-        let (parent, began) = (service.clone(), rollout.began);
+        let parent = service.clone();
+        let began = rollout.began;
         Ok(Action::SteerRollout { parent, began, order: RolloutTransition::Steer(steer) })
     }
 

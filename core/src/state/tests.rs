@@ -74,7 +74,8 @@ proptest! {
 
     #[test]
     fn members_agree_whatever_the_history(steps in steps()) {
-        let (mut one, mut other) = (StateFixture::default(), StateFixture::default());
+        let mut one = StateFixture::default();
+        let mut other = StateFixture::default();
         for (at, step) in steps.iter().enumerate() {
             random::run(&mut one, step);
             random::run(&mut other, step);

@@ -167,13 +167,16 @@ impl State {
         if let Some(current) = self.members.values().find(|current| current.name == *name)
             && current.raft_id != *raft_id
         {
-            let (name, stated, current) = (name.clone(), *raft_id, current.raft_id);
+            let name = name.clone();
+            let stated = *raft_id;
+            let current = current.raft_id;
             return Err(ApplyError::MemberTaken { name, stated, held: current });
         }
         match self.members.get(raft_id) {
             // Two nodes that join concurrently pick the same id. The second must not take it over.
             Some(current) if current.name != *name => {
-                let (name, current) = (name.clone(), current.name.clone());
+                let name = name.clone();
+                let current = current.name.clone();
                 Err(ApplyError::RaftIdTaken { name, raft_id: *raft_id, held: current })
             }
             Some(_) => Ok(()),
@@ -230,7 +233,8 @@ impl State {
     ) -> Result<Effect, ApplyError> {
         let key = token_key(&name);
         let field = |field: &str, reason: &str| {
-            let (field, reason) = (field.into(), reason.into());
+            let field = field.into();
+            let reason = reason.into();
             Err(ApplyError::Field { key: key.clone(), field, reason })
         };
         match (&spec.cluster, spec.role) {

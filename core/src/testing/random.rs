@@ -102,7 +102,8 @@ fn object() -> impl Strategy<Value = RandomOp> {
     let reference = |name: usize| json!({"group": "multicluster.x-k8s.io", "kind": "ServiceImport", "name": NAMES[name]});
     let picks = (0usize..8, 0usize..3, 0usize..3, 0usize..3, any::<bool>());
     picks.prop_map(move |(kind, name, x, y, flag)| {
-        let (x_ref, y_ref) = (reference(x), reference(y));
+        let x_ref = reference(x);
+        let y_ref = reference(y);
         let spec: (Kind, Value) = match kind {
             0 => (Kind::ServiceExport, json!({})),
             1 => (Kind::ServiceExport, json!({"clusters": [CLUSTERS[x]]})),

@@ -474,10 +474,12 @@ fn reported(cluster: &ClusterName, words: &[&str]) -> ReportedService {
             None => (None, *word),
         };
         let address = address.parse().expect("an address");
-        let (ports, udp_ports) = (BTreeMap::new(), BTreeMap::new());
+        let ports = BTreeMap::new();
+        let udp_ports = BTreeMap::new();
         HeadlessEndpoint { cluster: cluster.clone(), hostname, address, ports, udp_ports }
     };
-    let (exported, sticky) = (ports.contains(&"exported"), ports.contains(&"sticky"));
+    let exported = ports.contains(&"exported");
+    let sticky = ports.contains(&"sticky");
     let ports = ports.iter().filter(|word| !["exported", "sticky"].contains(word));
     let ports: Vec<ServicePort> = ports.map(|word| port(word)).collect();
     ReportedService {

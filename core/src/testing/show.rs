@@ -79,7 +79,9 @@ impl ViewFixture {
         let id = name.parse().expect("a name");
         self.liveness.members.retain(|member| member.id != id);
         let address = format!("{name}:7600");
-        let (term, applied, lag) = (None, None, None);
+        let term = None;
+        let applied = None;
+        let lag = None;
         self.liveness.members.push(MemberStatus { id, address, role, state, term, applied, lag });
     }
 
@@ -218,7 +220,9 @@ impl ViewFixture {
         for item in overview.attention {
             let since = item.since_ms.map(|ms| format!(", for {} s", ms / 1000));
             let since = since.unwrap_or_default();
-            let (level, title, detail) = (item.level.as_str(), item.title, item.detail);
+            let level = item.level.as_str();
+            let title = item.title;
+            let detail = item.detail;
             text += &format!("- {level} {title}: {detail}{since}\n");
             text += &item.why.iter().map(|why| format!("    why: {why}\n")).collect::<String>();
             text += &item.fix.map(|fix| format!("    fix: {fix}\n")).unwrap_or_default();
@@ -244,7 +248,8 @@ impl ViewFixture {
                 let changes: String = page.changes.iter().map(line).collect();
                 let examined = page.examined.into_iter().flat_map(|examined| examined.findings);
                 let found: String = examined.map(|found| finding(&found)).collect();
-                let (card, run) = (card(&page.card), page.drain_command);
+                let card = card(&page.card);
+                let run = page.drain_command;
                 format!("{card}{found}{rows}{links}{changes}run: {run}\n")
             }
             Err(problem) => problem.to_string(),
@@ -272,8 +277,8 @@ impl ViewFixture {
     }
 
     fn service(&self, name: &str, query: &str) -> String {
-        let (name, query) =
-            (name.parse().expect("a service"), parse::<service::ServicePageQuery>(query));
+        let name = name.parse().expect("a service");
+        let query = parse::<service::ServicePageQuery>(query);
         let page = match self.picture().service(&self.session.state, &self.since, &name, &query) {
             Ok(page) => page,
             Err(problem) => return problem.to_string(),
@@ -281,7 +286,8 @@ impl ViewFixture {
         let mut text = format!("{}{}\n", row(&page.row), page.dns_name);
         let long = |ms: Option<u64>| ms.map(|ms| format!(", for {} s", ms / 1000));
         for HealthReason { cluster, level, text: message, since_ms, why } in page.reasons {
-            let (level, since) = (level.as_str(), long(since_ms).unwrap_or_default());
+            let level = level.as_str();
+            let since = long(since_ms).unwrap_or_default();
             let why = why.unwrap_or_else(|| "nobody says why".into());
             text += &format!("{level} in {cluster}: {message}{since}: {why}\n");
         }
@@ -289,7 +295,8 @@ impl ViewFixture {
             let source = route.source.unwrap_or_else(|| "no route".into());
             text += &format!("{source}: {}\n", route.matches.join(", "));
             for backend in route.backends {
-                let (service, weight) = (backend.service, backend.weight);
+                let service = backend.service;
+                let weight = backend.weight;
                 let level = backend.level.as_str();
                 text += &format!("  {:.2} {service} weight {weight}, {level}\n", backend.share);
             }
@@ -305,7 +312,8 @@ impl ViewFixture {
         for from in page.failover.per_cluster {
             text += &format!("from {} {policy}\n", from.from);
             for step in from.order {
-                let (cluster, level) = (step.cluster, step.level.as_str());
+                let cluster = step.cluster;
+                let level = step.level.as_str();
                 text += &format!("  {:.2} {cluster} {level}: {}\n", step.share, step.why);
             }
         }
@@ -326,17 +334,21 @@ impl ViewFixture {
         };
         let mut text = format!("{}\n", map.sentence);
         for area in map.clusters {
-            let (level, services) = (area.level.as_str(), proportions(&area.services));
+            let level = area.level.as_str();
+            let services = proportions(&area.services);
             text += &format!("{} {level}: {services}\n", area.name);
             for node in area.nodes {
-                let (level, services) = (node.level.as_str(), proportions(&node.services));
+                let level = node.level.as_str();
+                let services = proportions(&node.services);
                 let rates = node.rates.map(|r| format!(", {:.1}/s", r.requests_per_second));
                 let rates = rates.unwrap_or_default();
                 text += &format!("  {} \"{}\" {level}: {services}{rates}\n", node.id, node.label);
             }
         }
         for edge in map.edges {
-            let (level, from, to) = (edge.level.as_str(), edge.from, edge.to);
+            let level = edge.level.as_str();
+            let from = edge.from;
+            let to = edge.to;
             text += &format!("{level} {from} to {to}: {}\n", edge.text);
         }
         text + &map.links.iter().map(link).collect::<String>()
@@ -416,8 +428,11 @@ fn row(row: &ServiceRow) -> String {
     let remote = row.remote_share.map(|share| format!(", {share:.2} remote")).unwrap_or_default();
     let failing =
         row.failing_requests.as_ref().map(|text| format!(" [{text}]")).unwrap_or_default();
-    let (level, text, ports) = (row.level.as_str(), &row.text, &row.ports);
-    let (namespace, name) = (&row.namespace, &row.name);
+    let level = row.level.as_str();
+    let text = &row.text;
+    let ports = &row.ports;
+    let namespace = &row.namespace;
+    let name = &row.name;
     format!(
         "{namespace}/{name}{workspace} {ports} {level}: {text} ({}){remote}{failing}\n",
         cells.join("; ")
@@ -440,13 +455,17 @@ fn finding(finding: &Finding) -> String {
 
 fn link(link: &topology::ClusterLink) -> String {
     let rates = link.rates.as_ref().map(|r| format!(", {:.1}/s", r.requests_per_second));
-    let (from, to, level) = (&link.from, &link.to, link.level.as_str());
+    let from = &link.from;
+    let to = &link.to;
+    let level = link.level.as_str();
     format!("{from} to {to} {level}: {}{}\n", link.text, rates.unwrap_or_default())
 }
 
 fn line(line: &ChangeLine) -> String {
     let refused = line.refused.as_ref().map(|r| format!(" refused: {r}")).unwrap_or_default();
-    let (revision, actor, summary) = (line.revision, &line.actor, &line.summary);
+    let revision = line.revision;
+    let actor = &line.actor;
+    let summary = &line.summary;
     format!("{revision} {} s ago {actor}: {summary}{refused}\n", line.age_ms / 1000)
 }
 

@@ -83,7 +83,8 @@ fn run_commands(commands: &str, mut run: impl FnMut(&str) -> String) -> String {
 }
 
 fn first_difference(found: &str, expected: &str) -> String {
-    let (mut old, mut new) = (found.lines(), expected.lines());
+    let mut old = found.lines();
+    let mut new = expected.lines();
     let mut number = 0;
     loop {
         number += 1;
@@ -91,7 +92,8 @@ fn first_difference(found: &str, expected: &str) -> String {
             (None, None) => return "  only the line ends differ".into(),
             (old, new) if old == new => {}
             (old, new) => {
-                let (old, new) = (old.unwrap_or("(end)"), new.unwrap_or("(end)"));
+                let old = old.unwrap_or("(end)");
+                let new = new.unwrap_or("(end)");
                 return format!("  line {number}\n  - {old}\n  + {new}");
             }
         }

@@ -55,7 +55,8 @@ impl World {
             usage: BTreeMap::new(),
         };
         let snapshot = Snapshot::from_entries(Revision::new(1, 7), []);
-        let (health, balance) = (Health::default(), balance::BalanceState::default());
+        let health = Health::default();
+        let balance = balance::BalanceState::default();
         let runtime = Runtime::default();
         Self { snapshot, table, health, runtime, check: None, balance, start, now: start }
     }
@@ -316,7 +317,8 @@ impl World {
     /// `summary CLUSTER NS/NAME PORT HEALTHY/TOTAL`
     fn summary(&mut self, words: &mut Words<'_>) {
         let cluster: ClusterName = parse(words.next());
-        let (service, port) = (parse(words.next()), parse(words.next()));
+        let service = parse(words.next());
+        let port = parse(words.next());
         let (healthy, total) = words.next().split_once('/').expect("HEALTHY/TOTAL");
         let summary = HealthSummary { service, port, healthy: parse(healthy), total: parse(total) };
         let event = HealthEvent::Summaries { cluster: &cluster, summaries: &[summary] };
@@ -335,7 +337,8 @@ impl World {
 
     /// `peer CLUSTER GATEWAY connected|heard|lost|draining [rtt=T] [pto=T]`
     fn peer(&mut self, words: &mut Words<'_>) {
-        let (cluster, gateway) = (parse(words.next()), parse(words.next()));
+        let cluster = parse(words.next());
+        let gateway = parse(words.next());
         let peer = PeerRef { cluster: &cluster, gateway: &gateway };
         let what = words.next();
         let rtt = words.option("rtt").map_or(Duration::from_millis(20), duration);

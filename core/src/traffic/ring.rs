@@ -139,7 +139,8 @@ impl MetricsStore {
             bytes += interval.bytes();
             page.position = position;
             let age = end.map(|end| now.saturating_duration_since(end)).unwrap_or_default();
-            let (gateway, report) = (gateway.clone(), interval.to_report());
+            let gateway = gateway.clone();
+            let report = interval.to_report();
             page.reports.push(ForwardedReport { gateway, age, report });
         }
         if !page.more {

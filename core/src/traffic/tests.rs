@@ -100,7 +100,8 @@ impl World {
 
     fn window(&self) -> MetricsWindow {
         let rings = [&self.rings];
-        let (expected, silent) = (self.expected.clone(), self.silent.clone());
+        let expected = self.expected.clone();
+        let silent = self.silent.clone();
         MetricsWindow::merge(
             &WindowSources { rings: &rings, expected, unreachable: silent },
             self.now(),

@@ -427,7 +427,8 @@ impl AgedInterval {
         let first = (newest.max(0.0) / step) as usize;
         let last = if oldest <= 0.0 { 0 } else { (oldest / step).ceil() as usize };
         (first..last.min(count)).filter_map(move |number| {
-            let (from, to) = (number as f64 * step, (number + 1) as f64 * step);
+            let from = number as f64 * step;
+            let to = (number + 1) as f64 * step;
             let seconds = oldest.min(to) - newest.max(from);
             (seconds > 0.0).then_some((number, seconds))
         })

@@ -114,7 +114,8 @@ impl FederationView {
             let address = |gateway: &GatewayAddress| gateway.address.to_string();
             gateways.into_iter().flatten().map(address).collect::<Vec<_>>().join(", ")
         };
-        let (at_left, at_right) = (gateways(left), gateways(right));
+        let at_left = gateways(left);
+        let at_right = gateways(right);
         let subject = Ref::component("Link", &format!("{left}/{right}"), None);
         let detail = "no gateway of one is connected to one of the other".into();
         Attention {
@@ -182,7 +183,8 @@ fn component_items(cluster: &ClusterName, card: &ClusterCard) -> Vec<Attention> 
         let is_silent = line.contact.state == ContactState::Silent;
         // Losing one gateway only reduces redundancy. The cluster's own item covers the rest.
         let level = if is_silent { Level::Degraded } else { line.level };
-        let (role, id) = (line.role, &line.id);
+        let role = line.role;
+        let id = &line.id;
         let fix = match is_silent {
             true => format!(
                 "is `rialto {role}` of {cluster} running, and can it reach the control plane?"

@@ -31,7 +31,8 @@ pub(super) fn card(input: CardInput<'_>) -> (ClusterCard, Assessment) {
     let unknown = ComponentContact { state: ContactState::Unknown, age_ms: None };
     let agent = input.agent.cloned().unwrap_or(unknown);
     let lines = |role| lines(&input, role);
-    let (gateways, dns) = (lines(Role::Gateway), lines(Role::Dns));
+    let gateways = lines(Role::Gateway);
+    let dns = lines(Role::Dns);
     let own = assess(&input, &agent, &gateways);
     let (level, text) = with_services(own.clone(), &input);
     let card = ClusterCard {

@@ -44,7 +44,8 @@ pub fn changes(
         items.push(ChangeLine { diff, ..line(state, entry, now) });
     }
     let more = entries.next().is_some();
-    let (oldest, revision) = (state.oldest_revision(), state.revision());
+    let oldest = state.oldest_revision();
+    let revision = state.revision();
     Ok(ChangesView { items, more, oldest, revision })
 }
 
@@ -124,7 +125,8 @@ pub(super) fn subjects(entry: &HistoryEntry) -> BTreeSet<Ref> {
 fn add_service_refs(document: &Document, kind: Kind, subjects: &mut BTreeSet<Ref>) {
     let Some(namespace) = &document.metadata.namespace else { return };
     let mut add = |name: &str| {
-        let (kind, namespace) = (Kind::Service.to_string(), Some(namespace.clone()));
+        let kind = Kind::Service.to_string();
+        let namespace = Some(namespace.clone());
         subjects.insert(Ref { kind, namespace, name: name.into(), cluster: None });
     };
     if kind == Kind::ServiceExport {

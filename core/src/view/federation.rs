@@ -60,7 +60,8 @@ impl FederationView {
         for cell in rows.values().flat_map(|row| &row.clusters).filter(|cell| cell.exported) {
             proportions.entry(&cell.name).or_default().add(cell.level);
         }
-        let (mut cards, mut component_health) = (BTreeMap::new(), BTreeMap::new());
+        let mut cards = BTreeMap::new();
+        let mut component_health = BTreeMap::new();
         for (name, cluster) in &catalog.clusters {
             let of_cluster = liveness.subscribers.iter().filter(|part| part.cluster == *name);
             let input = CardInput {
@@ -116,7 +117,8 @@ impl FederationView {
     pub fn clusters(&self, query: &ClustersQuery) -> Result<Clusters, Problem> {
         let view = self.over(query.over)?;
         let items = view.cards.values().cloned().collect();
-        let (over_ms, revision) = (view.stats.over_ms(), self.revision());
+        let over_ms = view.stats.over_ms();
+        let revision = self.revision();
         Ok(Clusters { items, over_ms, revision, gaps: self.gaps() })
     }
 

@@ -34,7 +34,8 @@ impl ClusterCell<'_> {
 
     /// The health level, ignoring whether the cluster is drained.
     fn health(&self) -> Level {
-        let (endpoints, calls) = (self.endpoints_level(), self.calls.problem());
+        let endpoints = self.endpoints_level();
+        let calls = self.calls.problem();
         calls.map_or(endpoints, |(calls, _)| worse(endpoints, calls))
     }
 

@@ -31,7 +31,8 @@ struct ServiceLevels {
 impl LevelHistory {
     /// Records the levels of a view.
     pub fn observe(&mut self, view: &FederationView) {
-        let (now, has_observed) = (view.now, self.has_observed);
+        let now = view.now;
+        let has_observed = self.has_observed;
         let update = |timed: Option<TimedLevel>, level: Level| match timed {
             Some(timed) if timed.level == level => timed,
             Some(_) => TimedLevel { level, since: Some(now) },

@@ -89,7 +89,8 @@ fn matches_level(row: &ServiceRow, query: &ServicesQuery) -> bool {
 
 /// Each facet ignores its own filter, so that it shows the counts for the other choices.
 fn facets(found: &[&ServiceRow], query: &ServicesQuery) -> Facets {
-    let (mut clusters, mut workspaces) = (BTreeMap::new(), BTreeMap::new());
+    let mut clusters = BTreeMap::new();
+    let mut workspaces = BTreeMap::new();
     let mut levels = LevelCounts::default();
     for row in found {
         let cluster = matches_cluster(row, query);

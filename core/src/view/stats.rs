@@ -108,7 +108,8 @@ impl ViewMetrics {
 
     /// A service's rates as a called service or as a route's backend, whichever has more requests.
     pub(super) fn of_service(&self, service: &ServiceName) -> Option<Rates> {
-        let (called, routed) = (self.called.get(service), self.routed.get(service));
+        let called = self.called.get(service);
+        let routed = self.routed.get(service);
         if called.is_none() && routed.is_none() {
             return self.idle_rates();
         }
@@ -204,7 +205,8 @@ struct NameInterner<'a> {
 
 impl<'a> NameInterner<'a> {
     fn of(catalog: &'a Catalog) -> Self {
-        let (services, clusters) = (catalog.services.keys(), catalog.clusters.keys());
+        let services = catalog.services.keys();
+        let clusters = catalog.clusters.keys();
         let callers = RefCell::default();
         Self { services: services.collect(), clusters: clusters.collect(), callers }
     }

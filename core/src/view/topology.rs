@@ -234,7 +234,8 @@ fn node_id(cluster: &ClusterName, row: &ServiceRow, zoom: Zoom) -> String {
 fn node(id: String, row: &ServiceRow, zoom: Zoom) -> TopologyNode {
     let (kind, label, namespace, name) = match zoom {
         Zoom::Services => {
-            let (namespace, name) = (row.namespace.clone(), row.name.clone());
+            let namespace = row.namespace.clone();
+            let name = row.name.clone();
             (NodeKind::Service, name.to_string(), Some(namespace), Some(name))
         }
         Zoom::Workspaces => {

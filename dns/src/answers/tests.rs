@@ -19,11 +19,10 @@ fn records(answers: &mut AnswerCache, names: &DnsZone, query: &DnsQuery) -> Opti
 
 #[test]
 fn what_changes_shows_at_once() {
-    let (names, mut answers) = (DnsZone::default(), AnswerCache::default());
-    let (address, headless) = (
-        asked("details.books.svc.clusterset.local", 28),
-        asked("names.books.svc.clusterset.local", 1),
-    );
+    let names = DnsZone::default();
+    let mut answers = AnswerCache::default();
+    let address = asked("details.books.svc.clusterset.local", 28);
+    let headless = asked("names.books.svc.clusterset.local", 1);
     assert!(matches!(answers.find(&names, &address), ZoneLookup::NotReady));
     assert!(matches!(answers.find(&names, &asked("example.com", 1)), ZoneLookup::OutOfZone));
     names.set_snapshot(Arc::new(snapshot()));
@@ -56,7 +55,8 @@ fn what_changes_shows_at_once() {
 
 #[test]
 fn what_is_kept_is_bounded() {
-    let (names, mut answers) = (DnsZone::default(), AnswerCache::default());
+    let names = DnsZone::default();
+    let mut answers = AnswerCache::default();
     names.set_snapshot(Arc::new(snapshot()));
     // Strangers' inventions are answered and forgotten.
     for number in 0..100 {

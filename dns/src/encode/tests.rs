@@ -107,7 +107,8 @@ fn what_does_not_fit_is_left_out() {
         };
         (1..=20).map(group).collect()
     };
-    let (with, without) = (DnsAnswer::Records(groups(true)), DnsAnswer::Records(groups(false)));
+    let with = DnsAnswer::Records(groups(true));
+    let without = DnsAnswer::Records(groups(false));
     for (answer, limit, draw, counts, is_truncated, first) in [
         (&with, 65_535, 0, [20, 20], false, "db-1."),
         (&with, 65_535, 19, [20, 20], false, "db-20."),

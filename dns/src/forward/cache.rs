@@ -65,7 +65,8 @@ impl Cache {
         if lifetime.is_zero() {
             return;
         }
-        let (answer, layout) = (Arc::clone(answer), Arc::new(layout));
+        let answer = Arc::clone(answer);
+        let layout = Arc::new(layout);
         self.put(key, CachedResponse { answer, layout, stored: now, expires: now + lifetime });
     }
 

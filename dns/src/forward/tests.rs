@@ -252,8 +252,8 @@ async fn a_resolver_is_asked_over_tls_by_its_name_and_again_when_it_was_away() {
     let tls = DotCertificate::Files(files).acceptor();
     let serve = async |address: &str| {
         let listener = TcpListener::bind(address).await.expect("a listener");
-        let (address, stop) =
-            (listener.local_addr().expect("an address"), CancellationToken::new());
+        let address = listener.local_addr().expect("an address");
+        let stop = CancellationToken::new();
         let serving = server(&[]).serve_tcp(listener, Some(tls.clone()), stop.clone());
         (address, stop, tokio::spawn(serving))
     };

@@ -91,9 +91,11 @@ impl DotClient {
         open.remove(upstream);
         let number = self.next_number.fetch_add(1, Ordering::Relaxed);
         let config = self.config.get_or_init(|| config(system_roots())).clone();
-        let (within, provider) = (limits::DNS_FORWARD_TIMEOUT, self.runtime.clone());
+        let within = limits::DNS_FORWARD_TIMEOUT;
+        let provider = self.runtime.clone();
         let waiting = Some(limits::DNS_FORWARDS_MAX);
-        let (address, name) = (upstream.address, name.clone());
+        let address = upstream.address;
+        let name = name.clone();
         let fresh = tls_exchange(address, name, config, within, waiting, provider).await;
         let fresh = DotConnection { number, exchange: fresh.map_err(connection_error)? };
         open.insert(upstream.clone(), fresh.clone());

@@ -97,7 +97,8 @@ impl DnsUdpSocket {
                 ControlMessage::Ipv6PacketInfo(&v6)
             }
         };
-        let (parts, client) = ([IoSlice::new(bytes)], SockaddrStorage::from(client));
+        let parts = [IoSlice::new(bytes)];
+        let client = SockaddrStorage::from(client);
         let flags = MsgFlags::empty();
         Ok(sendmsg(self.socket.as_raw_fd(), &parts, &[from], flags, Some(&client))?)
     }
@@ -137,7 +138,8 @@ impl ReceiveBatch {
         let parts = self.buffer.chunks_exact_mut(limits::DNS_QUERY_BYTES_MAX);
         let mut parts: Vec<[IoSliceMut<'_>; 1]> =
             parts.map(|part| [IoSliceMut::new(part)]).collect();
-        let (socket, flags) = (udp.socket.as_raw_fd(), MsgFlags::MSG_WAITFORONE);
+        let socket = udp.socket.as_raw_fd();
+        let flags = MsgFlags::MSG_WAITFORONE;
         for query in recvmmsg(socket, &mut self.headers, parts.iter_mut(), flags, None)? {
             let Some(client) = query.address.as_ref().and_then(address) else { continue };
             let local = match udp.is_wildcard {

@@ -33,7 +33,8 @@ fn an_answer_is_walked() {
 
 #[test]
 fn names_are_equal_in_any_case_and_types_are_not() {
-    let (upper, lower) = (query("EXAMPLE.com", 65), query("example.COM", 65));
+    let upper = query("EXAMPLE.com", 65);
+    let lower = query("example.COM", 65);
     let other = query("example.com", 97);
     let question = |bytes| super::question(bytes).expect("a question");
     assert!(question(&upper).is_same(&question(&lower)));

@@ -59,7 +59,9 @@ impl DnsServer {
                 self.metrics.count_refused("tcp-crowded");
                 continue;
             };
-            let (server, tls, stop) = (self.clone(), tls.clone(), stop.clone());
+            let server = self.clone();
+            let tls = tls.clone();
+            let stop = stop.clone();
             connections.spawn(async move {
                 let _permits = (permit, source_permit);
                 let served = tokio::select! {
@@ -115,7 +117,8 @@ impl DnsServer {
                     if waiting.len() >= limits::DNS_TCP_WAITING_MAX {
                         waiting.join_next().await;
                     }
-                    let (server, mut responses) = (self.clone(), responses.clone());
+                    let server = self.clone();
+                    let mut responses = responses.clone();
                     waiting.spawn(async move {
                         let answer = server.forward(&query, source, TCP_BYTES_MAX).await;
                         // Sending fails only if the connection is gone.

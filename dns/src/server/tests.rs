@@ -126,7 +126,8 @@ fn hostile_headers() {
 
 #[test]
 fn hostile_counts() {
-    let (answer, two) = (record(&name(OURS), A, 60, &[10, 0, 0, 1]), ours(AAAA));
+    let answer = record(&name(OURS), A, 60, &[10, 0, 0, 1]);
+    let two = ours(AAAA);
     let tsig = record(&[0], 250, 0, &[0; 16]);
     for (what, counts, parts, expected) in [
         ("no question", [0, 0, 0, 0], &[][..], "FORMERR 0 0 0"),
@@ -518,7 +519,8 @@ async fn a_burst_of_queries_is_answered_to_the_last() {
     }
     client.set_nonblocking(true).expect("a socket option");
     let client = UdpSocket::from_std(client).expect("a socket");
-    let (mut answered, mut buffer) = (std::collections::BTreeSet::new(), [0; 512]);
+    let mut answered = std::collections::BTreeSet::new();
+    let mut buffer = [0; 512];
     while answered.len() < usize::from(burst) {
         let received = timeout(Duration::from_secs(10), client.recv(&mut buffer)).await;
         let length = received.unwrap_or_else(|_| panic!("only {} of {burst}", answered.len()));
@@ -534,7 +536,8 @@ async fn a_burst_of_queries_is_answered_to_the_last() {
 async fn dig_understands_us() {
     Command::new("dig").arg("-v").output().expect("`dig` is installed (Debian: bind9-dnsutils)");
     let running = Running::start(&[]).await;
-    let (host, port) = (running.address.ip().to_string(), running.address.port().to_string());
+    let host = running.address.ip().to_string();
+    let port = running.address.port().to_string();
     let dig = move |arguments: &[&str]| {
         let common = [&format!("@{host}"), "-p", &port, "+tries=1", "+time=5"].map(str::to_owned);
         let output = Command::new("dig").args(common).args(arguments).output().expect("dig runs");

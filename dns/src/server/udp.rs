@@ -29,7 +29,8 @@ impl DnsServer {
         let tasks = TaskTracker::new();
         let forwards = ForwardTasks { runtime: Handle::current(), tasks: tasks.clone() };
         let (ending, mut ended) = oneshot::channel::<()>();
-        let (reading, stopping) = (socket.clone(), stop.clone());
+        let reading = socket.clone();
+        let stopping = stop.clone();
         std::thread::Builder::new().name("dns-udp".into()).spawn(move || {
             // Dropped when the thread ends, even by a panic.
             let _ending = ending;
@@ -58,7 +59,8 @@ impl DnsServer {
         forwards: &ForwardTasks,
         stop: &CancellationToken,
     ) {
-        let (mut batch, mut answers) = (ReceiveBatch::new(socket), AnswerCache::default());
+        let mut batch = ReceiveBatch::new(socket);
+        let mut answers = AnswerCache::default();
         while !stop.is_cancelled() {
             let received = batch.receive(socket, |bytes, path| {
                 let source = path.client.ip();
@@ -66,7 +68,8 @@ impl DnsServer {
                     QueryAction::Ignore => {}
                     QueryAction::Reply(bytes) => socket.send(&bytes, &path),
                     QueryAction::Forward(query) => {
-                        let (server, socket) = (self.clone(), socket.clone());
+                        let server = self.clone();
+                        let socket = socket.clone();
                         let task = async move {
                             let limit = query.udp_limit();
                             let bytes = server.forward(&query, source, limit).await;

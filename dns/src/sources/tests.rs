@@ -3,7 +3,8 @@ use super::*;
 #[test]
 fn places_are_by_source_and_come_back() {
     let sources = SourceLimiter::new(2);
-    let (one, two) = ([192, 0, 2, 1].into(), [192, 0, 2, 2].into());
+    let one = [192, 0, 2, 1].into();
+    let two = [192, 0, 2, 2].into();
     let first = sources.try_acquire(one);
     let second = sources.try_acquire(one);
     assert!(first.is_some() && second.is_some());

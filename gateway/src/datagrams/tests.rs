@@ -12,7 +12,8 @@ fn bound(address: &str) -> io::Result<UdpSocket> {
 #[tokio::test]
 async fn datagrams_keep_their_borders_and_empty_ones_pass() -> io::Result<()> {
     let batches = UdpBatcher::new()?;
-    let (one, other) = (bound("127.0.0.1:0")?, bound("127.0.0.1:0")?);
+    let one = bound("127.0.0.1:0")?;
+    let other = bound("127.0.0.1:0")?;
     let peer = UdpPeer { address: other.local_addr()?, local_ip: None };
     let sent: Vec<Bytes> = [1_200, 1_200, 1_200, 7, 9_000, 0, 3, 1_200]
         .into_iter()

@@ -9,7 +9,8 @@ const LONG: Duration = Duration::from_secs(600);
 
 #[tokio::test(start_paused = true)]
 async fn it_listens_until_no_slice_names_it_and_connections_have_stopped() {
-    let (routing, arrivals) = (watch::Sender::new(Routing::Moving), ArrivalFlag::default());
+    let routing = watch::Sender::new(Routing::Moving);
+    let arrivals = ArrivalFlag::default();
     let mut waiting = pin!(wait(routing.subscribe(), &arrivals));
     assert!(timeout(LONG, &mut waiting).await.is_err(), "slices still name it");
     routing.send_replace(Routing::Moved);
@@ -23,7 +24,8 @@ async fn it_listens_until_no_slice_names_it_and_connections_have_stopped() {
 #[tokio::test(start_paused = true)]
 async fn it_waits_for_no_successor_and_not_long_for_an_agent() {
     let waited = async |routing| {
-        let (routing, began) = (watch::Sender::new(routing), Instant::now());
+        let routing = watch::Sender::new(routing);
+        let began = Instant::now();
         wait(routing.subscribe(), &ArrivalFlag::default()).await;
         began.elapsed()
     };

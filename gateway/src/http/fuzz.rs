@@ -35,7 +35,8 @@ fn read(
     mut reader: HeadReader,
     begin: impl Fn(Bytes) -> Result<BodyDecoder, CodecError>,
 ) -> Result<Vec<u8>, CodecError> {
-    let (mut body, mut forwarded) = (None, Chunks::default());
+    let mut body = None;
+    let mut forwarded = Chunks::default();
     for piece in pieces {
         let mut rest = Bytes::copy_from_slice(piece);
         if body.is_none() {

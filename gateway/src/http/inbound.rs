@@ -81,7 +81,8 @@ pub(crate) async fn serve(
             Ok(Some(next)) => match stream.admit(peer, next) {
                 Ok(admitted) => guard = Some(admitted),
                 Err(refusal) => {
-                    let (send, recv) = (stream.sink.stream(), stream.source.stream());
+                    let send = stream.sink.stream();
+                    let recv = stream.source.stream();
                     return peer::refuse_stream(&http.shared, peer, send, recv, refusal).await;
                 }
             },

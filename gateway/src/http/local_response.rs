@@ -50,7 +50,8 @@ impl LocalResponse {
 
     /// Replaces the error with a fallback's static response.
     pub(crate) fn with_fallback(self, configured: &FixedResponse) -> Self {
-        let (status, fallback) = (configured.status, Some(configured.clone()));
+        let status = configured.status;
+        let fallback = Some(configured.clone());
         Self { status, reason: "fallback", retry_after_s: None, fallback, ..self }
     }
 
@@ -73,7 +74,8 @@ impl LocalResponse {
             Some(configured) => (&*configured.content_type, configured.body.clone()),
             None => ("text/plain; charset=utf-8", format!("{} {}\n", self.code, self.text)),
         };
-        let (closing, mut added) = (connection.header(), self.route_headers());
+        let closing = connection.header();
+        let mut added = self.route_headers();
         if let Some(seconds) = self.retry_after_s {
             added.push_str(&format!("retry-after: {seconds}\r\n"));
         }

@@ -34,7 +34,9 @@ pub(crate) async fn serve(http: Rc<HttpContext>, mut incoming: Downstream) {
     let action = {
         let (reader, writer) = incoming.stream.split();
         let source = TcpSource::new(reader, http.shared.scratch());
-        let (address, service, port) = (incoming.source.ip(), &incoming.service, incoming.port);
+        let address = incoming.source.ip();
+        let service = &incoming.service;
+        let port = incoming.port;
         let downstream = ClientInfo { address, service, port, is_http2: false };
         let sink = ClientSink::new(writer, http.limits.get().half_close);
         serve_requests(ClientHandler::new(&http, downstream, source, sink)).await
@@ -90,7 +92,8 @@ impl<D: FusedFuture<Output = ()>> IdleTimer<'_, D> {
 
 async fn serve_requests(mut client: TcpClient<'_>) -> ConnectionAction {
     let shared = client.shared();
-    let (timer, draining) = (pin!(LazyAlarm::timer()), pin!(shared.draining().fuse()));
+    let timer = pin!(LazyAlarm::timer());
+    let draining = pin!(shared.draining().fuse());
     let mut idle = IdleTimer { alarm: LazyAlarm::new(timer), shared, draining, is_watching: false };
     loop {
         client.sink.expect_response();

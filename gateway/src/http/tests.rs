@@ -430,7 +430,8 @@ async fn what_is_not_safe_to_repeat_is_delivered_once_however_its_gateway_ends()
             let vms = Server::start(|_| text("vms")).await;
             // West loses power when its endpoint is connected: it delivers, and nobody hears of it.
             let power = Rc::new(OnceCell::<Power>::new());
-            let (cut, endpoint) = (Rc::clone(&power), west.origin.address);
+            let cut = Rc::clone(&power);
+            let endpoint = west.origin.address;
             let before_west = Origin::start(move |mut near| {
                 cut.get().expect("set before the first request").cut();
                 async move {
@@ -696,10 +697,12 @@ impl Server {
     async fn start(answer: impl Fn(String) -> String + Clone + 'static) -> Self {
         let requests = Rc::<RefCell<Vec<String>>>::default();
         let connections = Rc::<RefCell<usize>>::default();
-        let (seen, counted) = (Rc::clone(&requests), Rc::clone(&connections));
+        let seen = Rc::clone(&requests);
+        let counted = Rc::clone(&connections);
         let origin = Origin::start(move |mut stream| {
             *counted.borrow_mut() += 1;
-            let (answer, seen) = (answer.clone(), Rc::clone(&seen));
+            let answer = answer.clone();
+            let seen = Rc::clone(&seen);
             async move {
                 tokio::task::spawn_local(async move {
                     while let Some(request) = read_request(&mut stream).await {

@@ -130,7 +130,8 @@ impl WorkerState {
         let TargetQuery { service, port, flow, caller, draw } = *query;
         let request = choose::RouteRequest { service, port, flow, caller: Some(caller), excluded };
         let Tables { snapshot, local, .. } = tables;
-        let (now, health) = (self.active_now(), self.inner.health.borrow());
+        let now = self.active_now();
+        let health = self.inner.health.borrow();
         choose::choose_traced(snapshot, local, &health, &request, now, draw, trace)
     }
 

@@ -131,7 +131,8 @@ pub(crate) async fn relay_tunnel(
     recv: &mut RecvStream,
     meter: &RelayMeter<'_>,
 ) -> Result<(), TcpRelayError> {
-    let (socket_ended, tunnel_ended) = (Cell::new(false), Cell::new(false));
+    let socket_ended = Cell::new(false);
+    let tunnel_ended = Cell::new(false);
     let end = &RelaySocket::new(owner, send.round_trip());
     let (mut read, mut write) = socket.split();
     let both = async {

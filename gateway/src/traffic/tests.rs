@@ -22,7 +22,8 @@ fn count(
     latency_ms: u64,
 ) -> Rc<TrafficCounter> {
     let caller = "spiffe://east.rialto/ns/books/sa/console".parse().expect("an identity");
-    let (service, cluster) = (service(name), west());
+    let service = service(name);
+    let cluster = west();
     let between = TrafficKeyRef {
         service: &service,
         backend: Some(&service),
@@ -127,7 +128,8 @@ fn links_have_the_packets_of_the_interval() {
     const LONG: TransportChoice =
         TransportChoice { by: TunnelTransport::Quic, because: TransportReason::LongPath };
     let traffic = TrafficCounters::new();
-    let (one, two) = (ConnectionId::next(), ConnectionId::next());
+    let one = ConnectionId::next();
+    let two = ConnectionId::next();
     let connection = |connection, round_trip_ms, packets_sent, packets_lost| ConnectionReport {
         peer: PeerId { cluster: west(), gateway: "far".parse().expect("valid") },
         connection,
@@ -211,7 +213,8 @@ fn totals_show_counters_and_a_histogram() {
 
 #[test]
 fn metrics_have_a_bounded_number_of_series() {
-    let (traffic, totals) = (TrafficCounters::new(), Totals::default());
+    let traffic = TrafficCounters::new();
+    let totals = Totals::default();
     for number in 0..limits::TRAFFIC_METRICS_MAX + 5 {
         count(&traffic, &format!("s{number}"), CallResult::Served, 3);
     }

@@ -258,7 +258,8 @@ impl Collector for Totals {
             if count == 0 {
                 continue;
             }
-            let (sum, buckets) = (latency_sum.as_secs_f64(), buckets(&counts.latency));
+            let sum = latency_sum.as_secs_f64();
+            let buckets = buckets(&counts.latency);
             durations
                 .encode_family(labels)?
                 .encode_histogram::<NoLabelSet>(sum, count, &buckets, None)?;

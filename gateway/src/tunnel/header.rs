@@ -179,11 +179,19 @@ impl OpenHeader {
     /// Decodes the fields of an open header, without the prefix.
     fn decode(mut fields: &[u8]) -> Result<Self, Error> {
         let mut seen = 0u128;
-        let (mut mode, mut service, mut port) = (None, None, None);
-        let (mut backend, mut caller, mut trace) = (None, None, None);
-        let (mut deadline_ms, mut affinity) = (None, None);
-        let (mut hops, mut flow, mut offset) = (0, 0, 0);
-        let (mut is_reusable, mut is_http2) = (false, false);
+        let mut mode = None;
+        let mut service = None;
+        let mut port = None;
+        let mut backend = None;
+        let mut caller = None;
+        let mut trace = None;
+        let mut deadline_ms = None;
+        let mut affinity = None;
+        let mut hops = 0;
+        let mut flow = 0;
+        let mut offset = 0;
+        let mut is_reusable = false;
+        let mut is_http2 = false;
         while let Some((field, value)) = next_field(&mut fields, &mut seen)? {
             match field {
                 FIELD_MODE => mode = Some(parse_mode(u8_value("mode", value)?)?),
@@ -260,7 +268,9 @@ impl OpenResponse {
 
     fn decode(kind: u8, mut fields: &[u8]) -> Result<Self, Error> {
         let mut seen = 0u128;
-        let (mut code, mut reason, mut is_reusable) = (None, String::new(), false);
+        let mut code = None;
+        let mut reason = String::new();
+        let mut is_reusable = false;
         let mut retry_after_ms = None;
         while let Some((field, value)) = next_field(&mut fields, &mut seen)? {
             match field {

@@ -396,7 +396,8 @@ impl TunnelPool {
 
     /// The latest such deadline among lost peers.
     pub fn reconnect_deadline(&self) -> Option<Instant> {
-        let (now, peers) = (Instant::now(), self.inner.peers.borrow());
+        let now = Instant::now();
+        let peers = self.inner.peers.borrow();
         peers.values().filter(|peer| peer.is_lost).filter_map(|peer| peer.wait_deadline(now)).max()
     }
 

@@ -68,7 +68,8 @@ impl QuicConnection {
             .and_then(|identity| identity.downcast::<Vec<CertificateDer<'static>>>().ok())
             .map(|certificates| *certificates)
             .unwrap_or_default();
-        let (id, load) = (ConnectionId::next(), Arc::default());
+        let id = ConnectionId::next();
+        let load = Arc::default();
         super::TunnelConnection::quic(Arc::new(Self { id, shared, peer_certificates, load }))
     }
 

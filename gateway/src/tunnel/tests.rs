@@ -132,7 +132,8 @@ async fn bulk_arrives_whole_and_in_order() {
             (hasher.finish(), recv)
         });
         let (_far_send, mut far_recv) = far.accept().await.expect("accepts");
-        let (mut hasher, mut total) = (DefaultHasher::new(), 0);
+        let mut hasher = DefaultHasher::new();
+        let mut total = 0;
         let mut chunks = vec![Bytes::new(); CHUNKS_PER_READ];
         while let Some(count) = far_recv.read_chunks(&mut chunks).await.expect("reads") {
             for chunk in &chunks[..count] {

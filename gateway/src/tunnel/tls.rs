@@ -86,7 +86,8 @@ impl TlsConnection {
             frozen: Arc::clone(frozen),
         });
         drivers.spawn(TlsDriver::new(socket, session, Arc::clone(&shared)).run());
-        let (id, load) = (ConnectionId::next(), Arc::default());
+        let id = ConnectionId::next();
+        let load = Arc::default();
         Arc::new(Self { id, peer_certificates: certificates, remote_address, load, shared })
     }
 

@@ -52,13 +52,15 @@ impl<'a> DatagramFilter<'a> {
     }
 
     fn inject_loss(&self, datagrams: &mut Vec<Bytes>) {
-        let (Throttle { shared, call }, count) = (&self.throttle, datagrams.len());
+        let Throttle { shared, call } = &self.throttle;
+        let count = datagrams.len();
         shared.with_tables(|tables| {
             let snapshot = &tables.snapshot;
             if snapshot.traffic.is_empty() {
                 return;
             }
-            let (names, now) = ((call.operation.service, call.operation.backend), identity::now());
+            let names = (call.operation.service, call.operation.backend);
+            let now = identity::now();
             datagrams.retain(|_| {
                 !fault::drops_datagram(snapshot, names, call.caller, now, rand::random())
             });

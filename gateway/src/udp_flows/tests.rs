@@ -19,7 +19,8 @@ fn evicted(slots: &[FlowSlot]) -> Vec<usize> {
 
 #[test]
 fn a_client_at_its_limit_loses_its_own_oldest_flow() {
-    let (flows, now) = (flows(), Instant::now());
+    let flows = flows();
+    let now = Instant::now();
     let mut slots = Vec::from([1, 2, 2, 2, 2].map(|client| add(&flows, client, now)));
     assert_eq!(evicted(&slots), [1]);
     slots.push(add(&flows, 3, now));
@@ -31,7 +32,8 @@ fn a_client_at_its_limit_loses_its_own_oldest_flow() {
 
 #[test]
 fn an_unanswered_flow_goes_before_a_conversation_unless_it_is_still_waiting() {
-    let (flows, start) = (flows(), Instant::now());
+    let flows = flows();
+    let start = Instant::now();
     let mut slots = Vec::from([0, 1, 9].map(|seconds| add(&flows, 1, start + seconds * SECOND)));
     slots[0].update(start, start + limits::UDP_IDLE, Waker::noop());
     slots.push(add(&flows, 1, start + 10 * SECOND));
@@ -42,14 +44,16 @@ fn an_unanswered_flow_goes_before_a_conversation_unless_it_is_still_waiting() {
 
 #[test]
 fn flows_that_cannot_close_are_limited_too() {
-    let (flows, now) = (flows(), Instant::now());
+    let flows = flows();
+    let now = Instant::now();
     let slots = (0..20).map_while(|_| flows.add_outbound([10, 0, 0, 1].into(), now));
     assert_eq!(slots.collect::<Vec<_>>().len(), 3 + 4);
 }
 
 #[test]
 fn only_idle_flows_of_other_gateways_are_evicted() {
-    let (flows, start) = (flows(), Instant::now());
+    let flows = flows();
+    let start = Instant::now();
     let mut slots = Vec::from([start; 3].map(|now| flows.add_inbound(now)));
     assert!(evicted(&slots).is_empty());
     slots.push(flows.add_inbound(start + limits::UDP_ACTIVE_TIME));

@@ -38,7 +38,8 @@ impl Worker {
             reset(&client.stream);
             return;
         };
-        let (http, capture) = (self.inner.http.clone(), self.inner.capture);
+        let http = self.inner.http.clone();
+        let capture = self.inner.capture;
         let detector = Rc::clone(&self.inner.detector);
         self.shared().spawn(async move {
             let _guard = guard;
@@ -65,7 +66,8 @@ impl Worker {
 
     /// Serves the datagrams for a service's port, each client's in a task of its own.
     pub(super) fn serve_udp(&self, port: UdpListener) -> impl Future<Output = ()> + use<> {
-        let (shared, capture) = (self.shared().clone(), self.inner.capture);
+        let shared = self.shared().clone();
+        let capture = self.inner.capture;
         udp::UdpDispatcher::new(shared.clone(), port).run(move |client| {
             let flow = shared.clone();
             shared.spawn(async move {

@@ -23,7 +23,8 @@ pub struct WorkerDump {
 
 impl Worker {
     pub(super) fn inspect(&self) -> WorkerDump {
-        let (shared, listeners) = (&self.inner.shared, self.inner.listeners.borrow());
+        let shared = &self.inner.shared;
+        let listeners = self.inner.listeners.borrow();
         let failed = listeners.failed().iter();
         WorkerDump {
             worker: self.inner.group.index,

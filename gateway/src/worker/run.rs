@@ -94,7 +94,8 @@ impl Worker {
             self.shared().metrics().traffic.set_callers(&local.cluster, snapshot);
         }
         if !std::sync::Arc::ptr_eq(&before.local, local) {
-            let (tables, now) = ((&*before.local, &**local), std::time::Instant::now());
+            let tables = (&*before.local, &**local);
+            let now = std::time::Instant::now();
             self.shared().health().borrow_mut().handle_table(snapshot, tables, now);
         }
         // Routes and policies concern neither peers nor listeners.
@@ -181,8 +182,8 @@ impl Worker {
     }
 
     fn report_traffic(&self) -> rialto_types::traffic::TrafficReport {
-        let (connections, totals) =
-            (self.shared().pool().connections(), &self.shared().metrics().traffic);
+        let connections = self.shared().pool().connections();
+        let totals = &self.shared().metrics().traffic;
         self.shared().traffic().report(&connections, totals, std::time::Instant::now())
     }
 

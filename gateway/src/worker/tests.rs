@@ -53,7 +53,8 @@ async fn a_flow_reaches_the_other_cluster_and_half_closes() {
 async fn the_own_cluster_comes_first_and_takes_over_nothing_it_does_not_have() {
     local(async {
         let mut world = World::new(&["east", "west"]);
-        let (near, far) = (Origin::saying("near").await, Origin::saying("far").await);
+        let near = Origin::saying("near").await;
+        let far = Origin::saying("far").await;
         world.serve("east", &near);
         world.serve("west", &far);
         world.start().await;
@@ -116,7 +117,8 @@ async fn a_caller_stays_with_its_endpoint_near_and_far_until_that_is_gone() {
 async fn a_dead_gateway_costs_a_flow_the_silence_bound_and_no_more() {
     local(async {
         let mut world = World::new(&["east", "west", "vms"]);
-        let (west, vms) = (Origin::saying("west").await, Origin::saying("vms").await);
+        let west = Origin::saying("west").await;
+        let vms = Origin::saying("vms").await;
         world.serve("west", &west);
         world.serve("vms", &vms);
         world.start().await;
@@ -135,7 +137,8 @@ async fn a_dead_gateway_costs_a_flow_the_silence_bound_and_no_more() {
 async fn a_gateway_that_was_silent_is_waited_for_when_nobody_else_can_serve() {
     local(async {
         let mut world = World::new(&["east", "west", "vms"]);
-        let (west, gone) = (Origin::saying("west").await, Origin::saying("gone").await);
+        let west = Origin::saying("west").await;
+        let gone = Origin::saying("gone").await;
         world.serve("west", &west);
         world.serve("vms", &gone);
         world.order = vec![name("west"), name("vms")];
@@ -161,7 +164,8 @@ async fn a_gateway_that_was_silent_is_waited_for_when_nobody_else_can_serve() {
 async fn a_flow_waits_for_a_peer_that_is_dialled_for_the_first_time() {
     local(async {
         let mut world = World::new(&["east", "west", "vms"]);
-        let (west, vms) = (Origin::saying("west").await, Origin::saying("vms").await);
+        let west = Origin::saying("west").await;
+        let vms = Origin::saying("vms").await;
         world.serve("west", &west);
         world.serve("vms", &vms);
         world.begin();
@@ -264,7 +268,8 @@ async fn a_flow_waits_for_its_caller_to_be_known_and_no_longer_than_the_bound() 
         let mut world = World::new(&["east"]);
         world.begin();
         let worker = &world.gateways["east"].worker;
-        let (known, stranger) = (Ipv4Addr::new(10, 1, 0, 2), Ipv4Addr::new(10, 1, 0, 3));
+        let known = Ipv4Addr::new(10, 1, 0, 2);
+        let stranger = Ipv4Addr::new(10, 1, 0, 3);
         tokio::time::pause();
         let told = async {
             let never = std::future::pending::<()>();

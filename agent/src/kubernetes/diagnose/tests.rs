@@ -11,7 +11,8 @@ use crate::kubernetes::api::ApiServerConfig;
 async fn an_agent_that_only_observes_goes_on_looking() {
     let folder = tempfile::tempdir().expect("a folder");
     let anchor = rcgen::generate_simple_self_signed(["localhost".to_owned()]).expect("one");
-    let (ca_file, token_file) = (folder.path().join("ca.crt"), folder.path().join("token"));
+    let ca_file = folder.path().join("ca.crt");
+    let token_file = folder.path().join("token");
     std::fs::write(&ca_file, anchor.cert.pem()).expect("written");
     std::fs::write(&token_file, "secret").expect("written");
     // An API server that never answers.

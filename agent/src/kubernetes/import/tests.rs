@@ -129,7 +129,8 @@ fn one_that_was_deleted_comes_back_with_its_address() {
     let [ServiceWrite::Apply { name, derived, addresses }] = &first[..] else {
         panic!("{first:?}")
     };
-    let (api_version, kind) = ("rbac.authorization.k8s.io/v1".into(), "ClusterRole");
+    let api_version = "rbac.authorization.k8s.io/v1".into();
+    let kind = "ClusterRole";
     let owner = OwnerRef { api_version, kind, name: "rialto-agent".into(), uid: "7".into() };
     let object = manifest(name, "rialto", derived, addresses, &owner);
     assert_eq!(object["spec"]["clusterIP"], "10.0.0.9");

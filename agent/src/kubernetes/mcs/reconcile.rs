@@ -139,7 +139,8 @@ impl<'a> Reconciler<'a> {
     ) -> Result<BTreeMap<ServiceName, LiveImport>, Error> {
         let mut known: BTreeMap<(String, String), LiveImport> =
             live.into_iter().map(|import| (import.metadata.key(), import)).collect();
-        let (api, desired) = (self.api, self.desired);
+        let api = self.api;
+        let desired = self.desired;
         let mut steps = Vec::new();
         for (name, import) in &desired.imports {
             let key = (name.namespace.to_string(), name.name.to_string());
@@ -149,7 +150,8 @@ impl<'a> Reconciler<'a> {
                 Some(live) if live.matches(&manifest) => ImportChange::None(live.into()),
                 before => ImportChange::Apply { manifest, is_ours: before.is_some() },
             };
-            let (clusters, ready) = (import.clusters.clone(), import.ready.clone());
+            let clusters = import.clusters.clone();
+            let ready = import.ready.clone();
             let status = ImportStatus { clusters, ready };
             steps.push(ImportStep { path, name: name.clone(), change, status });
         }
@@ -232,7 +234,9 @@ impl<'a> Reconciler<'a> {
     }
 
     async fn export_statuses(&mut self, version: &str) -> Result<(), Error> {
-        let (api, desired, exports) = (self.api, self.desired, self.exports);
+        let api = self.api;
+        let desired = self.desired;
+        let exports = self.exports;
         let mut outdated = Vec::new();
         for (service, claims) in &desired.exports {
             let Some(state) = exports.get(service) else { continue };
@@ -474,7 +478,8 @@ async fn update_export_status(
     service: ServiceName,
     conditions: Vec<Condition>,
 ) -> (String, Result<(), Error>) {
-    let (namespace, name) = (&service.namespace, &service.name);
+    let namespace = &service.namespace;
+    let name = &service.name;
     let status = json!({
         "apiVersion": version,
         "kind": "ServiceExport",

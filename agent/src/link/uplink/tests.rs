@@ -108,7 +108,8 @@ fn a_report_that_is_never_decided_ends_the_session() {
 
 /// With a gateway that members of the first format cannot be told all of.
 fn report_with_tcp(revision: u64) -> VersionedReport {
-    let (id, address) = ("g1".parse().expect("an id"), ([192, 0, 2, 1], 9443).into());
+    let id = "g1".parse().expect("an id");
+    let address = ([192, 0, 2, 1], 9443).into();
     let gateway = GatewayAddress { id, address, tcp: Some(([192, 0, 2, 1], 443).into()) };
     let report = (*report(revision).report).clone();
     VersionedReport {

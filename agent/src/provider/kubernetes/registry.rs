@@ -192,8 +192,8 @@ pub(super) fn exports(
             Some(service) if is_external(service) => ExportValidity::InvalidServiceType,
             Some(_) => ExportValidity::Valid,
         };
-        let (generation, conditions) =
-            (export.metadata.generation, export.status.conditions.clone());
+        let generation = export.metadata.generation;
+        let conditions = export.status.conditions.clone();
         Some((service_name(key)?, ExportState { validity, generation, conditions }))
     };
     exports.iter().filter_map(state).collect()
@@ -229,8 +229,8 @@ fn service(
         endpoints.truncate(limits::HEADLESS_ENDPOINTS_MAX);
     }
     let labels = object.metadata.labels.clone();
-    let (exported, export) =
-        (export.is_some(), export.map(|export| reported_export(object, export)));
+    let exported = export.is_some();
+    let export = export.map(|export| reported_export(object, export));
     Some(RegistryService {
         ports,
         labels,

@@ -177,7 +177,8 @@ impl ObjectCache {
     /// Returns the cluster's exports if they may have changed since the last call, once Services
     /// and exports are listed.
     pub(super) fn exports(&mut self) -> Option<Exports> {
-        let (services, exports) = (self.services.as_ref()?, self.exports.as_ref()?);
+        let services = self.services.as_ref()?;
+        let exports = self.exports.as_ref()?;
         let is_due = std::mem::take(&mut self.unpublished.exports);
         is_due.then(|| registry::exports(services, exports))
     }
@@ -211,7 +212,8 @@ impl ObjectCache {
         if presumed_ready != self.presumed_ready {
             (self.presumed_ready, self.dirty) = (presumed_ready, Dirty::All);
         }
-        let (hosts, presumed_ready) = (&self.hosts, &self.presumed_ready);
+        let hosts = &self.hosts;
+        let presumed_ready = &self.presumed_ready;
         let sources =
             RegistryInputs { home, namespaces, services, slices, exports, hosts, presumed_ready };
         self.converted.refresh(&sources, &self.dirty);

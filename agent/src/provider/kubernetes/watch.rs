@@ -43,7 +43,9 @@ pub(super) async fn run<T: Watched>(
     wrap: fn(Delta<T>) -> CacheUpdate,
 ) {
     let mut backoff = Backoff::default();
-    let (position, watching_since, unreadable) = (None, None, BTreeMap::new());
+    let position = None;
+    let watching_since = None;
+    let unreadable = BTreeMap::new();
     let mut reflector =
         Reflector { api, updates, wrap, position, served: 0, watching_since, unreadable };
     loop {
@@ -151,7 +153,9 @@ impl<T: Watched> Reflector<T> {
         // Add jitter, so that the watches of all clusters do not restart together.
         let jitter = Duration::from_secs(rand::random_range(0..60));
         let time_max = limits::KUBERNETES_WATCH_MAX - jitter;
-        let (path, filter, seconds) = (T::PATHS[self.served], T::FILTER, time_max.as_secs());
+        let path = T::PATHS[self.served];
+        let filter = T::FILTER;
+        let seconds = time_max.as_secs();
         let path = format!(
             "{path}?{filter}watch=1&allowWatchBookmarks=true&timeoutSeconds={seconds}\
              &resourceVersion={position}"
@@ -215,8 +219,10 @@ impl<T: Watched> Reflector<T> {
 
     /// Lists all objects page by page, and returns the resource version to watch from.
     async fn list(&mut self) -> Result<(HashMap<ObjectKey, T>, String), WatchEnd> {
-        let (mut objects, mut unreadable) = (HashMap::new(), BTreeMap::new());
-        let (mut next, mut limit) = (String::new(), limits::KUBERNETES_PAGE_OBJECTS);
+        let mut objects = HashMap::new();
+        let mut unreadable = BTreeMap::new();
+        let mut next = String::new();
+        let mut limit = limits::KUBERNETES_PAGE_OBJECTS;
         loop {
             let query = format!("{}?{}", T::PATHS[self.served], T::FILTER);
             let page: ObjectList<Box<RawValue>> =

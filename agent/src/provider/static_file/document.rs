@@ -306,7 +306,8 @@ impl RegistryValidator<'_> {
         let ports = self.ports(at, item.ports);
         let check = self.check(at, item.check, &ports);
         let mut endpoints: Vec<RegistryEndpoint> = Vec::with_capacity(item.endpoints.len());
-        let (mut hostnames, mut listeners) = (BTreeSet::new(), BTreeSet::new());
+        let mut hostnames = BTreeSet::new();
+        let mut listeners = BTreeSet::new();
         for (number, item) in item.endpoints.into_iter().enumerate() {
             let field = format!("services[{at}].endpoints[{number}]");
             if let Some(hostname) = &item.hostname
@@ -332,7 +333,9 @@ impl RegistryValidator<'_> {
             }
             endpoints.push(endpoint);
         }
-        let (labels, exported, headless) = (item.labels, item.export, item.headless);
+        let labels = item.labels;
+        let exported = item.export;
+        let headless = item.headless;
         if headless && endpoints.len() > limits::HEADLESS_ENDPOINTS_MAX {
             let limit = limits::HEADLESS_ENDPOINTS_MAX;
             let message = format!("a headless service has at most {limit} endpoints");
@@ -362,7 +365,8 @@ impl RegistryValidator<'_> {
             let message = format!("{count} ports: expected 1 to {limit}");
             self.error_at(items.referenced, field.clone(), message);
         }
-        let (mut numbers, mut names) = (BTreeSet::new(), BTreeSet::new());
+        let mut numbers = BTreeSet::new();
+        let mut names = BTreeSet::new();
         let mut ports = Vec::with_capacity(count);
         for (at, item) in items.value.into_iter().enumerate() {
             let number = item.port.value.get();
@@ -412,7 +416,8 @@ impl RegistryValidator<'_> {
             let of_transport = ports.iter().filter(|it| it.protocol.transport() == transport);
             of_transport.map(|port| (port.number, port.target)).collect()
         };
-        let (mut tcp, mut udp) = (targets(Transport::Tcp), targets(Transport::Udp));
+        let mut tcp = targets(Transport::Tcp);
+        let mut udp = targets(Transport::Udp);
         if let Some(overrides) = item.ports {
             for (number, target) in overrides.value {
                 let of_number = [&mut tcp, &mut udp].into_iter().filter_map(|targets| {
@@ -442,7 +447,8 @@ impl RegistryValidator<'_> {
         let first = checked.clone().next().map(|port| port.number);
         // UDP ports get no default health check, because a missing response proves nothing.
         let Some(item) = item else { return first.map(HealthCheckSpec::tcp) };
-        let (place, item) = (item.referenced, item.value);
+        let place = item.referenced;
+        let item = item.value;
         let mut reject = |name: &str, message: String| {
             self.error_at(place, format!("services[{service}].check.{name}"), message);
         };
@@ -472,9 +478,11 @@ impl RegistryValidator<'_> {
             reject("port", message);
             return None;
         };
-        let (least, most) = (limits::CHECK_INTERVAL_MIN, limits::CHECK_INTERVAL_MAX);
+        let least = limits::CHECK_INTERVAL_MIN;
+        let most = limits::CHECK_INTERVAL_MAX;
         if !(least..=most).contains(&item.interval) {
-            let (least, most) = (duration::format(least), duration::format(most));
+            let least = duration::format(least);
+            let most = duration::format(most);
             reject("interval", format!("expected {least} to {most}"));
         }
         let timeout = item.timeout.unwrap_or(limits::CHECK_TIMEOUT_DEFAULT.min(item.interval));
@@ -488,7 +496,8 @@ impl RegistryValidator<'_> {
                 reject(name, format!("{value}: expected 1 to {}", limits::CHECK_THRESHOLD_MAX));
             }
         }
-        let (unhealthy_after, healthy_after) = (item.unhealthy_after, item.healthy_after);
+        let unhealthy_after = item.unhealthy_after;
+        let healthy_after = item.healthy_after;
         Some(HealthCheckSpec {
             probe,
             port,

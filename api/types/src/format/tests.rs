@@ -137,7 +137,8 @@ fn an_older_gateway_gets_no_limit_for_busy_endpoints_and_no_importance_by_header
         SnapshotEntry::Traffic(serde_json::from_value(json).expect("an entry"))
     };
     let always = serde_json::json!({ "requests": 9, "per": "1s", "burst": 9 });
-    let (mut busy, mut each) = (always.clone(), always.clone());
+    let mut busy = always.clone();
+    let mut each = always.clone();
     busy["above"] = serde_json::json!({ "cpuPercent": 80 });
     each["each"] = "endpoint".into();
     let low = serde_json::json!({ "class": "Low" });

@@ -36,9 +36,11 @@ fn check(map: &Map<u16, u8>, model: &BTreeMap<u16, u8>) {
 proptest! {
     #[test]
     fn it_is_an_ordered_map_and_a_copy_stays_as_it_was(before in writes(), after in writes()) {
-        let (mut map, mut model) = (Map::default(), BTreeMap::new());
+        let mut map = Map::default();
+        let mut model = BTreeMap::new();
         write(&mut map, &mut model, &before);
-        let (copy, copied) = (map.clone(), model.clone());
+        let copy = map.clone();
+        let copied = model.clone();
         write(&mut map, &mut model, &after);
         check(&map, &model);
         check(&copy, &copied);

@@ -102,7 +102,8 @@ fn check_ramp(field: &str, value: Duration) -> Result<(), SpecError> {
     if value <= max {
         return Ok(());
     }
-    let (value, max) = (duration::format(value), duration::format(max));
+    let value = duration::format(value);
+    let max = duration::format(max);
     Err((field.into(), format!("{value} is longer than {max}")))
 }
 

@@ -56,7 +56,8 @@ impl Fallback {
             return Err((at(".answer.status"), reason));
         }
         if answer.body.len() > limits::FALLBACK_BYTES_MAX {
-            let (count, most) = (answer.body.len(), limits::FALLBACK_BYTES_MAX);
+            let count = answer.body.len();
+            let most = limits::FALLBACK_BYTES_MAX;
             return Err((at(".answer.body"), format!("has {count} bytes, at most {most}")));
         }
         let kind = &answer.content_type;

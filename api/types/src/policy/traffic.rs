@@ -51,7 +51,8 @@ pub struct TrafficPolicySpec {
 impl TrafficPolicySpec {
     /// An empty policy that targets one service.
     pub fn for_service(service: &ResourceName) -> Self {
-        let (group, kind) = (RefGroup::Multicluster, RefKind::ServiceImport);
+        let group = RefGroup::Multicluster;
+        let kind = RefKind::ServiceImport;
         let target = TargetRef { group, kind, name: service.clone() };
         Self {
             target_refs: vec![target],
@@ -134,7 +135,8 @@ pub(super) fn check_duration(field: &str, value: Duration, max: Duration) -> Res
     if !value.is_zero() && value <= max {
         return Ok(());
     }
-    let (value, max) = (duration::format(value), duration::format(max));
+    let value = duration::format(value);
+    let max = duration::format(max);
     Err((field.into(), format!("{value} is not between 1ms and {max}")))
 }
 

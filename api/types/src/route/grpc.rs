@@ -121,7 +121,8 @@ impl GrpcRule {
 impl GrpcMethodMatch {
     fn to_path(&self) -> PathMatch {
         const ANY: &str = "[^/]+";
-        let (service, method) = (self.service.as_deref(), self.method.as_deref());
+        let service = self.service.as_deref();
+        let method = self.method.as_deref();
         let (kind, value) = match (self.kind, service, method) {
             (ValueMatchKind::Exact, Some(service), Some(method)) => {
                 (PathMatchKind::Exact, format!("/{service}/{method}"))
@@ -134,7 +135,8 @@ impl GrpcMethodMatch {
                 (PathMatchKind::RegularExpression, format!("/{ANY}/{}", method.unwrap_or(ANY)))
             }
             (ValueMatchKind::RegularExpression, service, method) => {
-                let (service, method) = (service.unwrap_or(ANY), method.unwrap_or(ANY));
+                let service = service.unwrap_or(ANY);
+                let method = method.unwrap_or(ANY);
                 (PathMatchKind::RegularExpression, format!("/(?:{service})/(?:{method})"))
             }
         };

@@ -43,7 +43,8 @@ impl HttpTimeouts {
         let request = self.request.filter(|request| !request.is_zero());
         match (self.backend_request, request) {
             (Some(per_try), Some(total)) if per_try > total => {
-                let (per_try, total) = (duration::format(per_try), duration::format(total));
+                let per_try = duration::format(per_try);
+                let total = duration::format(total);
                 let reason = format!("{per_try} is longer than `request`, which is {total}");
                 Err((format!("{field}.backendRequest"), reason))
             }
@@ -69,8 +70,8 @@ impl HttpRetry {
         }
         match self.backoff {
             Some(backoff) if backoff > limits::ROUTE_BACKOFF_MAX => {
-                let (value, max) =
-                    (duration::format(backoff), duration::format(limits::ROUTE_BACKOFF_MAX));
+                let value = duration::format(backoff);
+                let max = duration::format(limits::ROUTE_BACKOFF_MAX);
                 Err((format!("{field}.backoff"), format!("{value} is longer than {max}")))
             }
             Some(_) | None => Ok(()),

@@ -34,7 +34,8 @@ impl TrafficHistoryQuery {
             return Ok(());
         }
         let text = format!("`over` is {}", duration::format(self.over));
-        let (min, max) = (duration::format(*bounds.start()), duration::format(*bounds.end()));
+        let min = duration::format(*bounds.start());
+        let max = duration::format(*bounds.end());
         Err(Problem::new(Code::BadQuery, text)
             .with_field("over")
             .with_expected(format!("{min} to {max}")))

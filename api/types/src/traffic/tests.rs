@@ -158,7 +158,8 @@ proptest! {
         two in 0f64..=1.0,
     ) {
         let histogram = histogram(&all);
-        let (low, high) = (one.min(two), one.max(two));
+        let low = one.min(two);
+        let high = one.max(two);
         prop_assert!(histogram.quantile_ms(low) <= histogram.quantile_ms(high));
     }
 

@@ -38,7 +38,8 @@ impl WatchEvents {
 }
 
 fn parse(block: &str) -> Option<WatchEvent> {
-    let (mut name, mut data) = ("", String::new());
+    let mut name = "";
+    let mut data = String::new();
     for line in block.lines() {
         if let Some(value) = line.strip_prefix("event:") {
             name = value.trim();

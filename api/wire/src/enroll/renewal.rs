@@ -24,13 +24,15 @@ pub async fn keep_renewed<I, F>(
     I: Fn(Vec<u8>) -> F,
     F: Future<Output = Result<Credentials, Problem>>,
 {
-    let (mut backoff, mut expected) = (Backoff::default(), identity.expected_trust());
+    let mut backoff = Backoff::default();
+    let mut expected = identity.expected_trust();
     loop {
         if identity.disk_errors().has(CERTIFICATE) {
             let stored = dir.store_keys(&identity.svid(), &identity.bundle());
             identity.disk_errors().record(CERTIFICATE, &stored);
         }
-        let (now, validity) = (identity::now(), identity.svid().validity());
+        let now = identity::now();
+        let validity = identity.svid().validity();
         let trust = expected.borrow_and_update().clone();
         if !validity.is_due(now) && (trust.is_empty() || trust == identity.trust()) {
             backoff.reset();
@@ -54,7 +56,8 @@ pub async fn keep_renewed<I, F>(
                 if matches!(error, Error::NotValidNow { .. }) {
                     identity.set_rejected(Some(error.to_string()));
                 }
-                let (error, not_after) = (Chain(&error).to_string(), validity.not_after);
+                let error = Chain(&error).to_string();
+                let not_after = validity.not_after;
                 tracing::warn!(error, %not_after, "certificate not renewed; trying again");
                 sleep(backoff.next(rand::random())).await;
             }
@@ -86,7 +89,8 @@ where
     if *enrolled.svid.id() != identity.id() {
         return Err(Error::WrongIdentity(enrolled.svid.id().to_string()));
     }
-    let (offered, now) = (enrolled.svid.validity(), identity::now());
+    let offered = enrolled.svid.validity();
+    let now = identity::now();
     if !identity.svid().validity().accepts_replacement(offered, now) {
         return Err(Error::NotValidNow { offered, now });
     }

@@ -65,7 +65,8 @@ fn what_is_kept_comes_back() {
 
 #[test]
 fn a_certificate_for_another_key_is_refused() {
-    let (issuer, mine) = (issuer(), KeyRequest::new().expect("a key"));
+    let issuer = issuer();
+    let mine = KeyRequest::new().expect("a key");
     let other = KeyRequest::new().expect("a key");
     let credentials = credentials(&issuer, other.csr(), ID, limits::CERTIFICATE_TTL);
     let contacts = PeerAddresses { cluster: None, bridges: Vec::new(), agent: None };
@@ -79,7 +80,8 @@ async fn half_a_life_is_the_time_to_renew() {
     let issuer = issuer();
     let short = enrolled_from(&issuer, Duration::from_secs(60), ago(Duration::from_secs(40)));
     folder.store(&short).expect("stored");
-    let (contacts, identity) = (short.contacts.clone(), Identity::new(short.svid, short.bundle));
+    let contacts = short.contacts.clone();
+    let identity = Identity::new(short.svid, short.bundle);
     let before = identity.svid().not_after();
     let mut changes = identity.watch();
     let mut calls = 0;
@@ -114,9 +116,11 @@ async fn a_clock_that_is_ahead_does_not_ask_without_a_pause() {
     let folder = tempfile::tempdir().expect("a folder");
     let folder = IdentityDir::new(folder.path());
     let issuer = issuer();
-    let (life, age) = (Duration::from_secs(60), Duration::from_secs(40));
+    let life = Duration::from_secs(60);
+    let age = Duration::from_secs(40);
     let old = enrolled_from(&issuer, life, ago(age));
-    let (contacts, identity) = (old.contacts.clone(), Identity::new(old.svid, old.bundle));
+    let contacts = old.contacts.clone();
+    let identity = Identity::new(old.svid, old.bundle);
     let calls = std::cell::Cell::new(0);
     let issue = |csr: Vec<u8>| {
         calls.set(calls.get() + 1);
@@ -160,12 +164,14 @@ fn who_is_refused_is_told_what_to_do() {
 async fn a_disk_that_takes_nothing_stops_no_renewal_and_is_told_until_it_does() {
     let parent = tempfile::tempdir().expect("a folder");
     let path = parent.path().join("data");
-    let (folder, issuer) = (IdentityDir::new(&path), issuer());
+    let folder = IdentityDir::new(&path);
+    let issuer = issuer();
     let old = enrolled_from(&issuer, Duration::from_secs(60), ago(Duration::from_secs(40)));
     folder.store(&old).expect("kept");
     let aside = path.join("identity.pem.new");
     std::fs::create_dir(&aside).expect("a folder where the next one is written");
-    let (before, identity) = (old.svid.not_after(), Identity::new(old.svid, old.bundle));
+    let before = old.svid.not_after();
+    let identity = Identity::new(old.svid, old.bundle);
     let issue = |csr: Vec<u8>| {
         std::future::ready(Ok(credentials(&issuer, &csr, ID, limits::CERTIFICATE_TTL)))
     };

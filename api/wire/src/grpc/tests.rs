@@ -16,7 +16,8 @@ use super::*;
 fn recorded<M: Message + Default>(file: &str) -> Vec<M> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/messages-1").join(file);
     let bytes = std::fs::read(path).expect("a fixture");
-    let (mut rest, mut messages) = (&bytes[..], Vec::new());
+    let mut rest = &bytes[..];
+    let mut messages = Vec::new();
     while !rest.is_empty() {
         let before = rest;
         let message = M::decode_length_delimited(&mut rest).expect("a message");

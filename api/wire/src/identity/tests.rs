@@ -64,7 +64,8 @@ fn a_certificate_is_believed_for_a_grace_after_its_end() {
 fn a_certificate_that_nothing_renews_is_told_before_its_end() {
     let world = World::new();
     let own = Identity::new(world.svid(EAST), world.bundle()).with_grace(DAY);
-    let (due, end) = (own.svid().renew_at(), own.svid().not_after());
+    let due = own.svid().renew_at();
+    let end = own.svid().not_after();
     let level = |at| own.warning(at).map(|told| told.level);
     assert_eq!(level(due), None);
     assert_eq!(level(end), Some(FindingLevel::Warning));
@@ -252,7 +253,8 @@ fn clusters_under_one_root_cannot_speak_for_each_other() {
     let key = || KeyPair::generate().expect("a key");
     let root = rcgen::Issuer::new(params("urn:root", true), key());
     let signed = |name: &str, is_ca, by: &rcgen::Issuer<'_, KeyPair>| {
-        let (params, key) = (params(name, is_ca), key());
+        let params = params(name, is_ca);
+        let key = key();
         let der = params.signed_by(&key, by).expect("signed").der().clone();
         (der, rcgen::Issuer::new(params, key))
     };
@@ -496,7 +498,8 @@ fn an_svid_needs_its_own_key_and_is_renewed_at_half_life() {
 
     let svid = world.svid(EAST);
     let issued = svid.not_before().plus(limits::CLOCK_SKEW_MAX);
-    let (first, half) = (issued.age(svid.renew_at()), svid.renew_at().age(svid.not_after()));
+    let first = issued.age(svid.renew_at());
+    let half = svid.renew_at().age(svid.not_after());
     assert!(first.abs_diff(half) <= Duration::from_secs(1));
     assert!(!svid.is_past_grace(svid.not_after(), Duration::ZERO));
     assert!(svid.is_past_grace(svid.not_after().plus(Duration::from_millis(1)), Duration::ZERO));

@@ -5,7 +5,8 @@ use super::*;
 #[test]
 fn a_file_that_is_moved_away_is_followed_by_a_new_one_and_no_line_is_lost() {
     let folder = tempfile::tempdir().expect("a folder");
-    let (path, moved) = (folder.path().join("access.log"), folder.path().join("access.log.1"));
+    let path = folder.path().join("access.log");
+    let moved = folder.path().join("access.log.1");
     fs::write(&path, "before\n").expect("written");
     let mut log = LogFile::open(path.clone()).expect("opened");
     log.write_all(b"one\n").expect("written");
@@ -23,7 +24,8 @@ fn a_file_that_is_moved_away_is_followed_by_a_new_one_and_no_line_is_lost() {
 #[test]
 fn without_its_folder_a_log_goes_on_in_the_old_file() {
     let folder = tempfile::tempdir().expect("a folder");
-    let (place, moved) = (folder.path().join("logs"), folder.path().join("moved"));
+    let place = folder.path().join("logs");
+    let moved = folder.path().join("moved");
     fs::create_dir(&place).expect("made");
     let mut log = LogFile::open(place.join("access.log")).expect("opened");
     fs::rename(&place, &moved).expect("moved");

@@ -30,7 +30,8 @@ pub(super) fn channel(collector: &OtlpCollector) -> Result<Channel, web::Error> 
     let endpoint = Endpoint::from_shared(format!("http://{address}")).expect("the same");
     let endpoint = endpoint.origin(origin).connect_timeout(limits::CONNECT_TIMEOUT);
     Ok(endpoint.connect_with_connector_lazy(service_fn(move |_| {
-        let (address, secure) = (address.clone(), secure.clone());
+        let address = address.clone();
+        let secure = secure.clone();
         async move {
             let stream = TcpStream::connect(address).await?;
             // gRPC servers close connections that ping often, so let the kernel detect a dead peer.

@@ -59,7 +59,8 @@ async fn spans_and_logs_arrive_with_their_source_and_the_headers_of_a_file() {
     exporter.finish().await;
 
     let told = receiver.records(2).await;
-    let (span, log) = (&told[0], &told[1]);
+    let span = &told[0];
+    let log = &told[1];
     assert_eq!(span.name, "GET");
     assert_eq!(span.kind, "SPAN_KIND_SERVER");
     assert_eq!(span.trace, format!("{:032x}", 0xabc));
@@ -155,7 +156,8 @@ async fn spans_arrive_over_http_compressed_and_below_a_prefix() {
     let exported = ExportMetrics::default();
     let exporter = Exporter::start(&collector, &source(), exported.clone()).expect("starts");
     exporter.sender().send(Records::Spans(vec![span(2)]));
-    let (body, mut plain) = (bodies.recv().await.expect("a request"), Vec::new());
+    let body = bodies.recv().await.expect("a request");
+    let mut plain = Vec::new();
     exporter.finish().await;
     flate2::read::GzDecoder::new(&body[..]).read_to_end(&mut plain).expect("gzip");
     assert!(String::from_utf8_lossy(&plain).contains("RIA2003 no_choice"));

@@ -84,7 +84,8 @@ pub(super) async fn service_action<C: ControlPlane>(
 }
 
 pub(super) fn diff_of(written: &WriteResponse) -> String {
-    let (before, after) = (written.before.as_ref(), written.after.as_ref());
+    let before = written.before.as_ref();
+    let after = written.after.as_ref();
     let subject = before.or(after).map(Document::subject).unwrap_or_default();
     diff::unified_or_error(&subject, before, after)
 }

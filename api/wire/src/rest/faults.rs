@@ -24,7 +24,8 @@ pub(super) async fn start<C: ControlPlane>(
     body: JsonBody<FaultRequest>,
 ) -> HandlerResult {
     let service: ServiceName = format!("{namespace}/{name}").parse().map_err(not_found)?;
-    let (request, context) = (json(body)?, query.context(caller));
+    let request = json(body)?;
+    let context = query.context(caller);
     let command = command::start_fault(&service, &request, context.reason.as_deref());
     Ok(changed(control_plane.set_fault(service, Some(request), context).await?, command))
 }

@@ -85,7 +85,8 @@ pub fn openapi() -> Value {
 }
 
 pub(super) fn routes<C: ControlPlane>() -> ApiRoutes<C> {
-    let (protected, public) = (Router::new(), Router::new());
+    let protected = Router::new();
+    let public = Router::new();
     let mut routes = ApiRoutes { protected, public, document: OpenApiBuilder::new() };
     for kind in Kind::ALL {
         routes = kind_routes(routes, kind);

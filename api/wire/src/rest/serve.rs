@@ -91,7 +91,8 @@ impl RestServer {
         }
         let acceptor = self.acceptor.clone();
         let peer = RestPeer { address: address.ip(), is_encrypted: acceptor.is_some() };
-        let (router, stop) = (self.router.clone(), self.stop.clone());
+        let router = self.router.clone();
+        let stop = self.stop.clone();
         let authenticated = Authenticated::default();
         let connection =
             RestConnection { router, peer, authenticated: authenticated.clone(), stop };

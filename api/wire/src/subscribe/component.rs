@@ -64,7 +64,8 @@ impl JoinedComponent {
             ControlPlaneNodes::new(identity.clone(), dir.clone(), contacts.clone(), first);
         // The channel connects lazily and moves to the next address after each failure.
         let local = transport::connect(contacts.agent.iter().cloned().collect(), &identity, agent);
-        let (renewing, channel) = (local.clone(), local);
+        let renewing = local.clone();
+        let channel = local;
         let dial: Dial = Arc::new(move || std::future::ready(Ok(channel.clone())).boxed());
 
         let link = AgentLink::default();
@@ -74,16 +75,19 @@ impl JoinedComponent {
         tasks.spawn(rejoining.map(|()| "the replacement of an untrusted certificate"));
         let snapshot =
             Config { bridges: bridges.clone(), dir: data_dir.clone(), agent: link.clone() };
-        let (served, state) = (receiver.clone(), self.snapshot);
+        let served = receiver.clone();
+        let state = self.snapshot;
         tasks.spawn(async move {
             watch_snapshot(snapshot, served, state).await;
             "the snapshot subscription"
         });
-        let (advertise, advertise_tcp) = (self.advertise, self.advertise_tcp);
+        let advertise = self.advertise;
+        let advertise_tcp = self.advertise_tcp;
         let own = identity.clone();
         let table =
             TableConfig { dial, identity: own, dir: data_dir, advertise, advertise_tcp, link };
-        let (served, connected) = (receiver.clone(), self.agent);
+        let served = receiver.clone();
+        let connected = self.agent;
         tasks.spawn(async move {
             watch_table(table, restored, served, connected).await;
             "the local table's subscription"

@@ -156,7 +156,8 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
             Err(reason) => return reason,
         };
         let mut beat = HeartbeatTimer::default();
-        let (mut takes_traffic, mut bridge_reads) = (false, Format::FIRST);
+        let mut takes_traffic = false;
+        let mut bridge_reads = Format::FIRST;
         loop {
             let message = tokio::select! {
                 message = incoming.message() => message,
@@ -221,7 +222,8 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
     }
 
     fn heartbeat(&self) -> Heartbeat {
-        let (trust, agent_lost) = (self.bridges.identity().trust(), self.agent.is_lost());
+        let trust = self.bridges.identity().trust();
+        let agent_lost = self.agent.is_lost();
         Heartbeat { trust, agent_lost, ..Heartbeat::default() }
     }
 
@@ -283,7 +285,8 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
     }
 
     async fn persist(&self, delta: Vec<u8>, assembly: &Assembler) {
-        let (journal, encoded) = (self.journal.clone(), assembly.encoded());
+        let journal = self.journal.clone();
+        let encoded = assembly.encoded();
         let store = move || lock(&journal).store(&delta, || Delta::from(encoded).encode_to_vec());
         if let Ok(stored) = tokio::task::spawn_blocking(store).await {
             self.bridges.identity().disk_errors().record(SNAPSHOT, &stored);
@@ -306,7 +309,8 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
         question: crate::grpc::ExplainQuestion,
         sender: &mpsc::Sender<SubscriberMessage>,
     ) {
-        let (receiver, sender) = (self.receiver.clone(), sender.clone());
+        let receiver = self.receiver.clone();
+        let sender = sender.clone();
         tokio::spawn(async move {
             let result = match serde_json::from_slice(&question.request) {
                 Ok(request) => receiver.explain(request).await,

@@ -213,7 +213,8 @@ impl<R: ConfigHandler> TableSession<'_, R> {
         if let Some(findings) = &mut findings {
             findings.mark_changed();
         }
-        let (mut beat, mut reporter) = (HeartbeatTimer::default(), FindingReporter::default());
+        let mut beat = HeartbeatTimer::default();
+        let mut reporter = FindingReporter::default();
         loop {
             let message = tokio::select! {
                 message = incoming.message() => message,
@@ -270,7 +271,8 @@ impl<R: ConfigHandler> TableSession<'_, R> {
         current: &mut CurrentTable,
         sender: &mpsc::Sender<LocalMessage>,
     ) -> Result<(), String> {
-        let (offered, position) = ((table.epoch, table.revision), position(current));
+        let offered = (table.epoch, table.revision);
+        let position = position(current);
         if offered < position {
             return Err(format!("local table {offered:?} is older than {position:?}; refused"));
         }

@@ -57,7 +57,8 @@ pub async fn serve_local(listener: UnixListener, routes: Routes, shutdown: Cance
     let routes = routes.prepare();
     let accept = || async { listener.accept().await.map(|(stream, _)| stream) };
     let handle = |stream: UnixStream, _| {
-        let (routes, shutdown) = (routes.clone(), shutdown.clone());
+        let routes = routes.clone();
+        let shutdown = shutdown.clone();
         async move {
             match stream.peer_cred() {
                 Ok(cred) => {

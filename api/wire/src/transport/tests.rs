@@ -171,7 +171,8 @@ impl Server {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("bound");
         let address = listener.local_addr().expect("bound").to_string();
         let identity = world.identity(MEMBER);
-        let (entered, release) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
+        let entered = Arc::new(Notify::new());
+        let release = Arc::new(Notify::new());
         let signals = (entered.clone(), release.clone());
         let who = async |Extension(peer): Extension<PeerIdentity>| {
             peer.0.map_or("nobody".to_owned(), |id| id.to_string())
@@ -211,7 +212,8 @@ async fn post_to(channel: &Channel, path: &str) -> Result<String, String> {
         if let Some(refused) = peer::Error::find(&error) {
             return refused.reason().to_owned();
         }
-        let (mut text, mut next) = (error.to_string(), error.source());
+        let mut text = error.to_string();
+        let mut next = error.source();
         while let Some(cause) = next {
             text = format!("{text}: {cause}");
             next = cause.source();

@@ -233,7 +233,10 @@ fn step() -> impl Strategy<Value = Step> {
 fn run(steps: &[Step], compacts: bool) -> MemoryDisk {
     let disk = MemoryDisk::default();
     let mut log = begun(&disk);
-    let (mut terms, mut base, mut commit, mut term) = (vec![0], 0, 0, 1);
+    let mut terms = vec![0];
+    let mut base = 0;
+    let mut commit = 0;
+    let mut term = 1;
     for step in steps {
         let last = terms.len() as u64 - 1;
         let appended = |first: u64, count: u64, term: u64, commit: u64| {

@@ -123,7 +123,8 @@ impl Run {
     }
 
     fn collect(&mut self) {
-        let (acknowledged, refused) = (&mut self.acknowledged, &mut self.refused);
+        let acknowledged = &mut self.acknowledged;
+        let refused = &mut self.refused;
         self.waiting.retain_mut(|(word, answer)| match answer.try_recv() {
             Ok(Ok(applied)) => {
                 acknowledged.push((word.clone(), applied.index));

@@ -172,7 +172,9 @@ impl Cluster {
                 || self.isolated.contains(&sent.to)
                 || !self.members.contains_key(&sent.to);
             let delivered = !cut;
-            let (from, to, is_snapshot) = (sent.from, sent.to, sent.file.is_some());
+            let from = sent.from;
+            let to = sent.to;
+            let is_snapshot = sent.file.is_some();
             if delivered {
                 self.event(to, arrival(sent));
                 self.settle(to);

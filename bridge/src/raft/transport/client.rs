@@ -80,7 +80,8 @@ impl Peers for GrpcPeers {
     }
 
     fn send_snapshot(&self, to: MemberId, message: Bytes, file: PathBuf) {
-        let (raft, dial) = (self.raft.clone(), self.dial.clone());
+        let raft = self.raft.clone();
+        let dial = self.dial.clone();
         let transfer = async move {
             let sent = tokio::time::timeout(
                 RAFT_SNAPSHOT_TIMEOUT,

@@ -15,7 +15,8 @@ fn put(state: &mut State, index: u64, name: &str) {
     let resource = document.into_resource().expect("a workspace");
     let put = Put { resource, precondition: Precondition::None, fresh_issuer: None };
     let action = Action::Put(Box::new(put));
-    let (now, actor) = (Timestamp::default(), "test".into());
+    let now = Timestamp::default();
+    let actor = "test".into();
     let applied = state.apply(index, Command { now, actor, reason: None, action });
     applied.outcome.expect("an accepted write");
 }

@@ -36,7 +36,8 @@ pub(super) fn defaults(related: &[Document], style: Style) -> String {
     let OutlierDetection { errors, breaks, duration: first, max_percent, .. } =
         OutlierDetection::DEFAULT;
     let RetryBudget { percent, burst } = RetryBudget::default();
-    let (failback, first) = (duration::format(failback), duration::format(first));
+    let failback = duration::format(failback);
+    let first = duration::format(first);
     let ejection = format!(
         "after {errors} consecutive errors or {breaks} connection failures, initially for \
          {first}, at most {max_percent} % of the endpoints"

@@ -81,7 +81,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
         "metadata": { "name": name, "namespace": namespace },
         "stringData": { "token": issued.token },
     });
-    let (yaml, cluster) = (print::yaml(&secret)?, &arguments.cluster);
+    let yaml = print::yaml(&secret)?;
+    let cluster = &arguments.cluster;
     print::note(&format!(
         "Render the chart with `--set cluster={cluster},joinTokenSecret={name}`."
     ));
@@ -113,14 +114,16 @@ async fn issue(client: &RestClient, arguments: &Arguments) -> Result<JoinTokenIs
     let request =
         JoinTokenRequest { role: JoinRole::Agent, cluster, ttl, platform: Platform::Kubernetes };
     let issued = client.create_token(&request, reason).await?;
-    let (ttl, at) = (duration::format(ttl), issued.expires_at);
+    let ttl = duration::format(ttl);
+    let at = issued.expires_at;
     print::note(&format!("Its token: one use, expires in {ttl} ({at}), shown once."));
     warn_of_loopback(&issued);
     Ok(issued)
 }
 
 async fn install(client: &RestClient, arguments: &Arguments) -> Result<(), CliError> {
-    let (name, cluster) = (&arguments.cluster, arguments.place.clone().open().await?);
+    let name = &arguments.cluster;
+    let cluster = arguments.place.clone().open().await?;
     let KubeOptions { namespace, release, .. } = &cluster.place;
     let exists = is_installed(&cluster, name).await?;
     check_agent_is_here(client, &cluster, name).await?;
@@ -128,8 +131,9 @@ async fn install(client: &RestClient, arguments: &Arguments) -> Result<(), CliEr
         .map_err(|error| CliError::failed(format!("cannot make a temporary directory: {error}")))?;
     charts::write(directory.path())?;
     let path = |name: &str| directory.path().join(name).display().to_string();
-    let (chart, values, cluster_value) =
-        (path("rialto"), path("values.json"), format!("cluster={name}"));
+    let chart = path("rialto");
+    let values = path("values.json");
+    let cluster_value = format!("cluster={name}");
     let mut helm = vec!["upgrade", "--install", release, &chart, "--namespace", namespace];
     helm.extend(["--create-namespace", "--skip-crds", "--set", "crds.ifMissing=true"]);
     helm.extend(exists.then_some("--reset-then-reuse-values"));

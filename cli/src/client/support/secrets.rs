@@ -36,7 +36,8 @@ fn redact_tokens(text: &str, begin: &str) -> String {
 
 /// Redacts PEM private keys. Certificates are public and stay.
 fn redact_keys(text: &str) -> String {
-    let (mut out, mut rest) = (String::with_capacity(text.len()), text);
+    let mut out = String::with_capacity(text.len());
+    let mut rest = text;
     while let Some(at) = rest.find(KEY_BEGINS) {
         let (before, block) = rest.split_at(at);
         out.push_str(before);

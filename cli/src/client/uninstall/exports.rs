@@ -27,7 +27,8 @@ pub(super) async fn clear(cluster: &KubeCluster) -> Result<Vec<String>, CliError
             serde_json::to_value(export).and_then(serde_json::from_value).map_err(unreadable)?;
         let Some(patch) = export.without_ours() else { continue };
         let ExportObjectMeta { namespace, name, .. } = &export.metadata;
-        let (objects, patch) = (cluster.dynamic(&kind, namespace), Patch::Merge(patch));
+        let objects = cluster.dynamic(&kind, namespace);
+        let patch = Patch::Merge(patch);
         match objects.patch_status(name, &PatchParams::default(), &patch).await {
             // Somebody changed or deleted it after it was read.
             Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => {}

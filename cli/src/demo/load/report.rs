@@ -42,7 +42,9 @@ impl Responder {
     pub(crate) fn from_body(body: &[u8], size: u64) -> Self {
         let json: Value = serde_json::from_slice(body).unwrap_or_default();
         let field = |name: &str| json[name].as_str().unwrap_or("?").to_owned();
-        let (service, version, cluster) = (field("service"), field("version"), field("cluster"));
+        let service = field("service");
+        let version = field("version");
+        let cluster = field("cluster");
         Self { service, version, cluster, instance: field("instance"), size }
     }
 }

@@ -38,7 +38,8 @@ pub(super) async fn shift(federation: &mut DemoFederation) -> anyhow::Result<Str
 pub(super) async fn access(federation: &mut DemoFederation) -> anyhow::Result<String> {
     const COUNT: u64 = 50;
     federation.apply(REVIEWS_POLICY, &reviews_policy(), &["--wait"]).await?;
-    let (reviews, count) = (url("reviews", "/about"), ["--count", "50"]);
+    let reviews = url("reviews", "/about");
+    let count = ["--count", "50"];
     let allowed = federation.load(DemoSite::East, "productpage-1", &reviews, &count).await?;
     let refused = federation.load(DemoSite::East, "console", &reviews, &count).await?;
     let verbs = &federation.cli;

@@ -32,7 +32,8 @@ pub(super) async fn names(federation: &mut DemoFederation) -> anyhow::Result<Str
 
 async fn dig(federation: &DemoFederation, question: &[&str]) -> anyhow::Result<String> {
     let resolver = federation.plan.resolver(DemoSite::East);
-    let (server, port) = (format!("@{}", resolver.ip()), resolver.port().to_string());
+    let server = format!("@{}", resolver.ip());
+    let port = resolver.port().to_string();
     let mut command = vec!["dig", "+tries=1", "+time=3"];
     if federation.plan.network == Network::Loopback {
         command.extend([server.as_str(), "-p", &port]);
@@ -165,7 +166,8 @@ pub(super) fn ensure_all_ok(report: &LoadReport, count: u64) -> anyhow::Result<(
 }
 
 pub(super) fn ensure_no_failure(report: &LoadReport) -> anyhow::Result<()> {
-    let (failures, good) = (report.failures(), report.good);
+    let failures = report.failures();
+    let good = report.good;
     ensure!(failures == 0, "{failures} failed beside {good} good: {:?}", report.failed);
     ensure!(good > 0, "nothing was answered");
     Ok(())

@@ -76,7 +76,8 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
         last: true,
     };
     DiskCache::new(&arguments.folder, "snapshot").store(&delta.encode_to_vec())?;
-    let (services, callers) = (BTreeMap::new(), Arc::default());
+    let services = BTreeMap::new();
+    let callers = Arc::default();
     let table =
         LocalTable { cluster, epoch: 1, revision: 1, services, callers, usage: BTreeMap::new() };
     DiskCache::new(&arguments.folder, "local").store(&Table::of(&table).encode_to_vec())?;

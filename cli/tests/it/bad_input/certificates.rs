@@ -20,7 +20,9 @@ const REFUSALS: &str = "rialto_gateway_peers_refused_total";
 async fn a_gateway_that_proves_nothing_is_refused_and_counted() {
     let east = East::start();
     let world = &east.world;
-    let (own, west, north) = (&world.east, &world.west, &world.north);
+    let own = &world.east;
+    let west = &world.west;
+    let north = &world.north;
     let hour = Duration::from_secs(3600);
     let long_ago = before(limits::CERTIFICATE_GRACE + 20 * hour);
     let expired = world.svid(west, Role::Gateway, "one", long_ago);

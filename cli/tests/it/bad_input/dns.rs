@@ -62,7 +62,9 @@ fn told(client: &UdpSocket, number: u16, packet: &[u8]) -> Told {
     let good_id = 0x8000 | number;
     client.send(packet).expect("sent");
     client.send(&query(good_id, OURS)).expect("sent");
-    let (mut told, mut is_well, mut buffer) = (Told::Silence, false, [0; 1_500]);
+    let mut told = Told::Silence;
+    let mut is_well = false;
+    let mut buffer = [0; 1_500];
     while !is_well {
         let length = client.recv(&mut buffer).expect("the good query is answered");
         let answer = &buffer[..length];
@@ -100,7 +102,8 @@ fn a_thousand_lookups_at_once_are_all_answered() {
     let reading = client.try_clone().expect("a second handle");
     let count = ids.len();
     let answers = std::thread::spawn(move || {
-        let (mut answered, mut buffer) = (BTreeSet::new(), [0; 1_500]);
+        let mut answered = BTreeSet::new();
+        let mut buffer = [0; 1_500];
         while answered.len() < count {
             // Whoever waits so long has lost an answer.
             let Ok(length) = reading.recv(&mut buffer) else { break };
@@ -140,7 +143,8 @@ fn start() -> (Process, SocketAddr) {
     let (proxy, up) = world.start(Role::Dns, &settings, "DNS proxy is up");
     let listens = up["listen"].as_str().expect("where it listens");
     let address = listens.trim_matches(['[', ']']).parse().expect("one address");
-    let (client, mut buffer) = (client(address), [0; 1_500]);
+    let client = client(address);
+    let mut buffer = [0; 1_500];
     // Its documents are read after it is up.
     loop {
         client.send(&query(0, OURS)).expect("sent");
@@ -188,7 +192,8 @@ fn wire_name(text: &str) -> Vec<u8> {
 /// A record with the root as its owner.
 fn record(kind: u16, class: u16, ttl: u32, data: &[u8]) -> Vec<u8> {
     let length = u16::try_from(data.len()).expect("short");
-    let (kind, class) = (kind.to_be_bytes(), class.to_be_bytes());
+    let kind = kind.to_be_bytes();
+    let class = class.to_be_bytes();
     [&[0][..], &kind, &class, &ttl.to_be_bytes(), &length.to_be_bytes(), data].concat()
 }
 

@@ -17,7 +17,8 @@ fn a_bad_registry_file_is_told_by_line_and_field_and_the_last_good_one_is_served
     let (echo, other) = (echo(), echo());
     let [mut home, mut later] = [("shop/echo", &echo), ("shop/later", &other)]
         .map(|(name, workload)| Home::of(name, AppProtocol::Tcp, workload));
-    let (address, later_address) = (home.address(), later.address());
+    let address = home.address();
+    let later_address = later.address();
     let good = registry(&[("echo", home.port)]);
     let both = registry(&[("echo", home.port), ("later", later.port)]);
     // Only the agent knows where the workloads are.

@@ -11,7 +11,8 @@ fn check(cases: &[(&str, Answer, u16, &str)]) {
     for (what, answer, status, code) in cases {
         let is_problem = answer.head.contains("content-type: application/problem+json");
         if answer.status != *status || !is_problem || answer.code() != *code {
-            let (found, body) = (answer.status, &answer.body);
+            let found = answer.status;
+            let body = &answer.body;
             wrong.push(format!("{what}: expected {status} {code}, found {found} {body}"));
         }
     }

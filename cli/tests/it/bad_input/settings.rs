@@ -61,8 +61,10 @@ fn a_bad_settings_file_is_told_by_line_and_column() {
 fn settings_and_their_registry_are_checked_without_a_start() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = |name: &str| folder.path().join(name);
-    let (settings, registry) = (path("agent.yaml"), path("fleet.yaml"));
-    let (data, listed) = (path("data"), registry.display().to_string());
+    let settings = path("agent.yaml");
+    let registry = path("fleet.yaml");
+    let data = path("data");
+    let listed = registry.display().to_string();
     let text =
         format!("dataFolder: {}\nsocket: /s\nregistry: {{static: {listed}}}\n", data.display());
     fs::write(&settings, text).expect("the folder takes a file");

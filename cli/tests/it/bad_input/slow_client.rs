@@ -47,7 +47,8 @@ fn web() -> TcpListener {
     std::thread::spawn(move || {
         for mut stream in accepting.incoming().map_while(Result::ok) {
             std::thread::spawn(move || {
-                let (mut head, mut buffer) = (Vec::new(), [0; 4096]);
+                let mut head = Vec::new();
+                let mut buffer = [0; 4096];
                 while let Ok(read @ 1..) = stream.read(&mut buffer) {
                     head.extend_from_slice(&buffer[..read]);
                     if head.ends_with(b"\r\n\r\n") {

@@ -187,7 +187,8 @@ async fn garbage_datagrams_harm_nobody_and_are_counted_not_multiplied() {
     let west = Peer::good(&east).await;
     let noise = UdpSocket::bind("127.0.0.1:0").expect("a socket");
     noise.connect(east.tunnel).expect("an address");
-    let (mut sent, mut strays) = (0, 0);
+    let mut sent = 0;
+    let mut strays = 0;
     for datagram in garbage() {
         sent += noise.send(&datagram).expect("sent");
         strays += u64::from(!may_open_a_connection(&datagram));
@@ -201,7 +202,8 @@ async fn garbage_datagrams_harm_nobody_and_are_counted_not_multiplied() {
     assert_eq!(west.call(&open(east.port, &[])).await, "well");
     east.check_goes_on().await;
     noise.set_read_timeout(Some(Duration::from_millis(200))).expect("a time limit");
-    let (mut answered, mut buffer) = (0, [0; 2_000]);
+    let mut answered = 0;
+    let mut buffer = [0; 2_000];
     while let Ok(length) = noise.recv(&mut buffer) {
         answered += length;
     }

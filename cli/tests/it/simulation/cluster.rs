@@ -117,7 +117,8 @@ impl Cluster {
         let mut fold = Aggregator::new(self.name.clone(), epoch);
         let stated = Advertised { address: Some(([192, 0, 2, 1], 9443).into()), tcp: None };
         fold.handle_gateways(BTreeMap::from([(self.gateway_key().id, stated)]));
-        let (uplink, joined_by) = (Uplink::new(epoch), self.joined_by.clone());
+        let uplink = Uplink::new(epoch);
+        let joined_by = self.joined_by.clone();
         self.agent = Some(Agent { fold, uplink, joined_by, stream: None, has_committed: false });
         self.read_registry();
     }
@@ -175,7 +176,8 @@ impl Cluster {
         if self.gateway.is_running {
             self.take_table(without);
             self.renew(control_plane, time, without);
-            let (key, node) = (self.gateway_key(), nodes.choose(random).copied());
+            let key = self.gateway_key();
+            let node = nodes.choose(random).copied();
             self.gateway.subscribe(&key, (control_plane, node), time, without);
             self.gateway.follow(&key, control_plane, time, without);
         }
@@ -196,7 +198,8 @@ impl Cluster {
 
     fn renew(&mut self, control_plane: &ControlPlane, time: Time, without: Without) {
         let Some(stream) = self.agent.as_ref().and_then(|agent| agent.stream) else { return };
-        let (held, now) = (self.gateway.certificate, time.wall(self.gateway.clock));
+        let held = self.gateway.certificate;
+        let now = time.wall(self.gateway.clock);
         let offered = issue(time.wall(control_plane.nodes[stream.node].clock));
         let replaces = match without {
             Without::CertificateValidity => now >= held.renew_at(),
@@ -257,7 +260,8 @@ impl Agent {
 
 impl Gateway {
     pub(super) fn trusts(&self, peer: &Self, time: Time, without: Without) -> bool {
-        let (certificate, now) = (peer.certificate, time.wall(self.clock));
+        let certificate = peer.certificate;
+        let now = time.wall(self.clock);
         let is_early = now < certificate.not_before && without == Without::CertificateValidity;
         !is_early && certificate.contains(certificate.verified_at(now, CERTIFICATE_GRACE))
     }

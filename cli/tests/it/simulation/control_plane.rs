@@ -155,7 +155,8 @@ impl ControlPlane {
     /// As `rialto restore --after`, followed by two joins.
     pub(super) fn restore(&mut self, backup: &[u8], after: Revision, time: Time, without: Without) {
         let mut state = codec::decode(backup).expect("a backup");
-        let (kept, clock) = (state.revision(), self.nodes[0].clock);
+        let kept = state.revision();
+        let clock = self.nodes[0].clock;
         let epoch = (time.wall(clock).unix_ms / 1_000).max(after.epoch + 1);
         let refound = Action::Refound(Restore { epoch, member: member(0) });
         state.apply(state.applied_index() + 1, command(refound, time, clock));
@@ -183,7 +184,8 @@ impl ControlPlane {
 
     /// What all running nodes hear, what they say of themselves, and why somebody may be missing.
     pub(super) fn gather(&self, time: Time) -> (LivenessReport, Vec<MemberReport>, Vec<String>) {
-        let (mut reports, mut members) = (Vec::new(), Vec::new());
+        let mut reports = Vec::new();
+        let mut members = Vec::new();
         for at in self.running() {
             let Node { state, heard, .. } = &self.nodes[at];
             let applied = state.as_ref().map_or(0, State::applied_index);
@@ -205,7 +207,8 @@ impl ControlPlane {
 
     /// As `rialto check`. Some node must run.
     pub(super) fn check(&mut self, time: Time) -> CheckReport {
-        let ((heard, members, unsettled), has_quorum) = (self.gather(time), self.has_quorum());
+        let (heard, members, unsettled) = self.gather(time);
+        let has_quorum = self.has_quorum();
         let members = liveness::member_statuses(&[0, 1, 2].map(member), &members);
         let state = self.newest();
         let stored = has_quorum.then(|| StoredObjects::from_state(state, &heard));

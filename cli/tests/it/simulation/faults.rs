@@ -19,7 +19,8 @@ const OFFSETS: [i64; 7] = [0, 0, 0, -200, -3_600, 3_600, 46_800];
 impl World {
     /// One event, in words; `None` if it was not possible now.
     pub(super) fn disturb(&mut self) -> Result<Option<String>, Violation> {
-        let (node, at) = (self.random.random_range(0..3), self.random.random_range(0..2));
+        let node = self.random.random_range(0..3);
+        let at = self.random.random_range(0..2);
         let event = match self.random.random_range(0..20) {
             0..5 => Some(self.deploy(at)),
             5..8 => self.write_policy(node, at),
@@ -44,7 +45,8 @@ impl World {
         let cluster = &mut self.clusters[at];
         // Not in the order of their names, which is the order in which a restore gives addresses.
         let name = format!("shop/{}-{}", cluster.name, self.random.random_range(0..4));
-        let (service, address) = (name.parse().expect("a name"), [10, 0, self.random.random(), 1]);
+        let service = name.parse().expect("a name");
+        let address = [10, 0, self.random.random(), 1];
         let event = if self.random.random_ratio(1, 5) && cluster.services.remove(&service).is_some()
         {
             format!("{name} is deleted")
@@ -108,7 +110,8 @@ impl World {
 
     /// It keeps what it had on disk, and may come back as another release.
     fn restart_gateway(&mut self, at: usize) -> String {
-        let (name, gateway) = (self.clusters[at].name.clone(), &mut self.clusters[at].gateway);
+        let name = self.clusters[at].name.clone();
+        let gateway = &mut self.clusters[at].gateway;
         gateway.subscription = None;
         gateway.is_running = !gateway.is_running || self.random.random();
         gateway.format = if self.random.random() { Format::CURRENT } else { Format::SEVENTH };
@@ -135,7 +138,8 @@ impl World {
     fn join_again(&mut self, node: usize, at: usize) -> Option<String> {
         let (heard, _, unsettled) = self.control_plane.gather(self.time);
         let cluster = &mut self.clusters[at];
-        let (name, waited) = (cluster.name.clone(), Duration::from_secs(2));
+        let name = cluster.name.clone();
+        let waited = Duration::from_secs(2);
         if join::vacancy(&heard.agent(&name), waited, !unsettled.is_empty()) != Vacancy::Vacant {
             return Some(format!("a second agent of {name} is refused"));
         }

@@ -48,8 +48,10 @@ pub(super) struct Observer {
 impl World {
     /// A call from the other cluster to a service of cluster `at`.
     fn call(&self, at: usize, service: &ServiceName) -> Result<(), &'static str> {
-        let (from, home) = (&self.clusters[1 - at], &self.clusters[at]);
-        let (near, far) = (&from.gateway, &home.gateway);
+        let from = &self.clusters[1 - at];
+        let home = &self.clusters[at];
+        let near = &from.gateway;
+        let far = &home.gateway;
         let require = |holds: bool, reason| if holds { Ok(()) } else { Err(reason) };
         require(near.is_running && far.is_running, "a gateway does not run")?;
         let entry = near.assembly.snapshot().services.get(service).ok_or("its name is unknown")?;
@@ -77,7 +79,8 @@ impl World {
 
     pub(super) fn observe(&mut self) -> Result<(), Violation> {
         self.check_addresses()?;
-        let (now, before) = (self.time.seconds, std::mem::take(&mut self.observer.failing_since));
+        let now = self.time.seconds;
+        let before = std::mem::take(&mut self.observer.failing_since);
         for (at, service, outcome) in self.calls() {
             match (self.denied_at(&service), outcome) {
                 (Some(revision), Ok(())) => self.check_named(at, &service, revision)?,

@@ -139,7 +139,8 @@ fn get_all(browsers: &mut [Browser], world: &World, path: &str) -> Vec<String> {
 
 #[test]
 fn a_session_stays_while_its_endpoint_serves_whatever_else_changes() {
-    let (mut world, mut browsers) = (shop(), Browser::many());
+    let mut world = shop();
+    let mut browsers = Browser::many();
     let first = get_all(&mut browsers, &world, "/");
     assert!(first.contains(&"10.1.1.1".into()) && first.contains(&"10.1.1.2".into()));
 
@@ -166,7 +167,8 @@ fn a_session_stays_while_its_endpoint_serves_whatever_else_changes() {
 #[test]
 fn a_session_leaves_a_backend_that_is_removed_or_cannot_serve() {
     for is_removed in [true, false] {
-        let (mut world, mut browsers) = (shop(), Browser::many());
+        let mut world = shop();
+        let mut browsers = Browser::many();
         get_all(&mut browsers, &world, "/");
         edit_rules(&mut world, |it| it[1].backends = vec![backend("shop/v2", 1)]);
         if !is_removed {
@@ -180,7 +182,8 @@ fn a_session_leaves_a_backend_that_is_removed_or_cannot_serve() {
 
 #[test]
 fn a_session_stays_in_the_cluster_to_which_it_failed_over() {
-    let (mut world, mut browsers) = (shop(), Browser::many());
+    let mut world = shop();
+    let mut browsers = Browser::many();
     world.run("service shop/v1 ports=80/http clusters=west");
     assert_eq!(browsers[0].get(&world, "/"), "west");
     world.run("service shop/v1 ports=80/http clusters=east,west");
@@ -190,14 +193,16 @@ fn a_session_stays_in_the_cluster_to_which_it_failed_over() {
 
 #[test]
 fn a_token_hides_its_endpoint_and_cannot_be_altered() {
-    let (world, mut browsers) = (shop(), Browser::many());
+    let world = shop();
+    let mut browsers = Browser::many();
     get_all(&mut browsers, &world, "/other");
     let text = |browser: &Browser| browser.cookie.replace("rialto-session=", "");
     let ends: std::collections::BTreeSet<_> =
         browsers.iter().map(|it| it.cookie[it.cookie.len() - 14..].to_owned()).collect();
     assert_eq!(ends.len(), browsers.len(), "sessions at one endpoint have nothing in common");
 
-    let (text, secret) = (text(&browsers[0]), Some(SessionSecret([7; 16])));
+    let text = text(&browsers[0]);
+    let secret = Some(SessionSecret([7; 16]));
     assert_eq!(SessionToken::decode(&text, secret).expect("authentic").pins().len(), 1);
     assert_eq!(SessionToken::decode(&text, Some(SessionSecret([8; 16]))), None);
     for at in 0..text.len() {
@@ -211,7 +216,8 @@ fn a_token_hides_its_endpoint_and_cannot_be_altered() {
 
 #[test]
 fn a_response_that_names_no_endpoint_keeps_the_pin() {
-    let (world, mut browsers) = (shop(), Browser::many());
+    let world = shop();
+    let mut browsers = Browser::many();
     browsers[0].get(&world, "/");
     let headers = [("cookie", browsers[0].cookie.as_bytes())];
     let http = HttpRequest::new("GET", "/", None, &headers);

@@ -60,7 +60,8 @@ impl Pin {
 }
 
 fn backend_hash(service: &ServiceName, port: u16) -> u64 {
-    let (namespace, name) = (service.namespace.as_str(), service.name.as_str());
+    let namespace = service.namespace.as_str();
+    let name = service.name.as_str();
     short_hash(&[namespace.as_bytes(), b"/", name.as_bytes(), &port.to_be_bytes()])
 }
 
@@ -118,7 +119,8 @@ impl SessionToken {
         let mut token = Self::new(key, parts.next().map_or(Some(0), number)?);
         token.used_s = parts.next().map_or(Some(0), number)?;
         let Some(tag) = parts.next() else { return Some(token) };
-        let (tag, secret) = (number(tag)?, secret?);
+        let tag = number(tag)?;
+        let secret = secret?;
         let sealed = parts.next().filter(|it| it.len() % 32 == 0)?;
         let mut words = (0..sealed.len())
             .step_by(16)

@@ -46,7 +46,8 @@ struct Place {
 
 fn near(world: &World, caller: IpAddr, excluded: &[Excluded<'_>], draw: u64) -> Place {
     let World { snapshot, table, health, now, .. } = world;
-    let (service, caller) = (&parse("b/s"), Some(caller));
+    let service = &parse("b/s");
+    let caller = Some(caller);
     let request = RouteRequest { service, port: 80, flow: FlowKind::TCP, caller, excluded };
     let choice = choose(snapshot, table, health, &request, *now, draw).expect("somebody serves");
     let (cluster, endpoint_or_gateway) = match choice.target {
@@ -60,8 +61,10 @@ fn far(world: &World, caller: IpAddr, draw: u64) -> SocketAddr {
     let World { snapshot, table, health, now, .. } = world;
     let service: ServiceName = parse("b/s");
     let affinity = Some(AffinityKey::of(caller, &service));
-    let (dialled, excluded) = (&service, &[]);
-    let (service, transport) = (&service, Transport::Tcp);
+    let dialled = &service;
+    let excluded = &[];
+    let service = &service;
+    let transport = Transport::Tcp;
     let request = EndpointRequest { dialled, service, transport, port: 80, affinity, excluded };
     choose_endpoint(snapshot, table, health, &request, *now, draw).expect("an endpoint")
 }
@@ -99,7 +102,8 @@ proptest! {
         caller: Ipv4Addr, endpoints in 2..9_usize, lost in 0..9_usize,
         how in prop::sample::select(vec!["removed", "unhealthy", "ejected", "tried"]),
     ) {
-        let (caller, lost) = (IpAddr::V4(caller), lost % endpoints);
+        let caller = IpAddr::V4(caller);
+        let lost = lost % endpoints;
         let west = "cluster west gateways=w@10.2.0.1:7000\npeer west w connected\n\
                     summary west b/s 80 4/4";
         let before = near(&east(endpoints, west), caller, &[], 1);
@@ -108,7 +112,8 @@ proptest! {
         match how {
             "removed" => {
                 let endpoints = world.table.services.values_mut().next().expect("b/s");
-                let (before, after) = (&endpoints[..lost], &endpoints[lost + 1..]);
+                let before = &endpoints[..lost];
+                let after = &endpoints[lost + 1..];
                 *endpoints = [before, after].concat().into();
             }
             "unhealthy" => {
@@ -201,7 +206,8 @@ fn backends_of_a_route_get_callers_by_weight_and_a_shift_moves_no_more_than_it_m
              route b/s tcp to=b/v1*{one},b/v2*{two}"
         ))
     };
-    let (few, many) = (world([90, 10]), world([60, 40]));
+    let few = world([90, 10]);
+    let many = world([60, 40]);
     let backend = |world: &World, caller| near(world, caller, &[], 0).backend;
     check_share(spread(|caller| backend(&few, caller))[&parse("b/v2")], 10);
     let moves = spread(|caller| (backend(&few, caller), backend(&many, caller)));

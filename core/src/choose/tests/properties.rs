@@ -73,7 +73,8 @@ fn build(plan: &Plan) -> World {
     };
     let exporting: Vec<&str> =
         CLUSTERS.iter().zip(&plan.clusters).filter(|(_, c)| c.exports).map(|(n, _)| *n).collect();
-    let (exporting, order) = (exporting.join(","), plan.order.join(","));
+    let exporting = exporting.join(",");
+    let order = plan.order.join(",");
     line(&mut lines, format_args!("service b/s ports=80/http clusters={exporting} order={order}"));
     for (at, (name, cluster)) in CLUSTERS.iter().zip(&plan.clusters).enumerate() {
         let gateways =
@@ -196,7 +197,8 @@ proptest! {
         let excluded: Vec<Excluded<'_>> =
             endpoints.chain(tried.iter().map(Excluded::Cluster)).collect();
         let http = HttpRequest::new("GET", "/", None, &[]);
-        let (service, flow) = (&service, FlowKind::Http(http));
+        let service = &service;
+        let flow = FlowKind::Http(http);
         let request = RouteRequest { service, port: 80, flow, caller: None, excluded: &excluded };
         let truth = Truth { plan: &plan, world: &world };
         let World { snapshot, table, health, now, .. } = &world;
@@ -240,7 +242,8 @@ proptest! {
         let world = World::of(&format!("{lines}{route}"));
         let service: ServiceName = parse("b/p");
         let http = HttpRequest::new("GET", "/", None, &[]);
-        let (service, flow) = (&service, FlowKind::Http(http));
+        let service = &service;
+        let flow = FlowKind::Http(http);
         let request = RouteRequest { service, port: 80, flow, caller: None, excluded: &[] };
         let total: u64 = weights.iter().map(|weight| u64::from(*weight)).sum();
         let mut counts = vec![0; weights.len()];

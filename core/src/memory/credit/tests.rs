@@ -4,7 +4,8 @@ const KIB: usize = 1024;
 
 /// Writes 64 KiB at a time until the stream has to wait. Returns the bytes sent and the loans.
 fn send_until_blocked(credit: &mut SendCredit, mut spare: usize) -> (usize, usize) {
-    let (mut sent, mut loans) = (0, 0);
+    let mut sent = 0;
+    let mut loans = 0;
     loop {
         let loan = credit.borrow(64 * KIB, spare);
         spare -= loan;

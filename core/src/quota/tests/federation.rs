@@ -193,7 +193,8 @@ impl Federation {
     }
 
     fn deliver(&mut self) {
-        let (steps, now) = (self.steps, self.world.now);
+        let steps = self.steps;
+        let now = self.world.now;
         while self.to_members.front().is_some_and(|(at, ..)| *at <= steps) {
             let (_, name, demands) = self.to_members.pop_front().expect("seen");
             if !self.gateways[&name].is_cut {
@@ -223,7 +224,8 @@ impl Federation {
     }
 
     fn call(&mut self) {
-        let (now, service) = (self.world.now, service());
+        let now = self.world.now;
+        let service = service();
         let step_ms = u32::try_from(STEP.as_millis()).expect("few");
         for (name, member) in &mut self.gateways {
             let mut callers = Vec::new();
@@ -266,9 +268,11 @@ impl Federation {
     pub(in crate::quota) fn show(&mut self, time: Duration) -> String {
         let rate = |count: &mut u32| f64::from(std::mem::take(count)) / time.as_secs_f64();
         let percent = |part: u32| 100.0 * f64::from(part) / f64::from(WHOLE);
-        let (mut text, mut all) = (String::new(), 0.0);
+        let mut text = String::new();
+        let mut all = 0.0;
         for (name, member) in &mut self.gateways {
-            let (served, refused) = (rate(&mut member.served), rate(&mut member.refused));
+            let served = rate(&mut member.served);
+            let refused = rate(&mut member.refused);
             all += served;
             let part = percent(member.part);
             let _ =

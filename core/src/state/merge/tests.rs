@@ -15,7 +15,8 @@ fn services() -> impl Strategy<Value = Vec<Stated>> {
         app_protocol: if http { AppProtocol::Http } else { AppProtocol::Tcp },
     });
     let ports = prop::collection::vec(port, 0..4).prop_map(|ports| {
-        let (mut names, mut numbers) = (BTreeSet::new(), BTreeSet::new());
+        let mut names = BTreeSet::new();
+        let mut numbers = BTreeSet::new();
         let unique = |p: &ServicePort| names.insert(p.name.clone()) && numbers.insert(p.port);
         ports.into_iter().filter(unique).collect::<Vec<_>>()
     });

@@ -48,7 +48,8 @@ pub(super) fn merge(
     }
     for other in younger {
         for (reason, what) in differences(oldest, other) {
-            let (cluster, first) = (other.cluster, oldest.cluster);
+            let cluster = other.cluster;
+            let first = oldest.cluster;
             let message = format!(
                 "cluster {cluster}: {what} is not as in {first}, whose export is older and counts"
             );
@@ -73,7 +74,8 @@ fn differences(
     oldest: &ExportTraits<'_>,
     other: &ExportTraits<'_>,
 ) -> Vec<(ConflictReason, &'static str)> {
-    let (ours, theirs) = (oldest.traits, other.traits);
+    let ours = oldest.traits;
+    let theirs = other.traits;
     let affinity = (ours.client_affinity_s, theirs.client_affinity_s);
     let all = [
         (

@@ -47,7 +47,8 @@ impl State {
         let backends = self.resolve_backends(parent, weights);
         let is_single = self.shifts_single_rule(parent, stored);
         let warnings = self.shift_warnings(parent, &backends, stored);
-        let (parent, weights) = (parent.clone(), weights.clone());
+        let parent = parent.clone();
+        let weights = weights.clone();
         let action = match (is_single, self.names_clusters(&parent, &weights)) {
             (false, _) => Action::ShiftService { parent, backends },
             (true, true) => Action::ShiftClusters { parent, weights },
@@ -166,7 +167,8 @@ impl State {
             });
             unrouted.retain(|port| {
                 let Some(backend) = lacks_port(port) else { return true };
-                let (port, own) = (port_list(&[(*port).clone()]), &parent.name);
+                let port = port_list(&[(*port).clone()]);
+                let own = &parent.name;
                 unmoved.push(format!("{port} stays with {own}, because {backend} lacks it"));
                 false
             });

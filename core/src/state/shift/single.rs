@@ -104,7 +104,8 @@ impl State {
     ) -> Result<Option<&Resource>, ApplyError> {
         let referrers = self.objects.referrers(&Reference::Service(parent.clone()));
         let mut routes = referrers.filter(|route| has_parent(route, parent));
-        let (first, second) = (routes.next(), routes.next());
+        let first = routes.next();
+        let second = routes.next();
         match (first, second) {
             (Some(first), Some(second)) => {
                 let reason = format!("both {} and {} route it", first.key(), second.key());

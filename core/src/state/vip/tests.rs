@@ -40,7 +40,8 @@ fn step(table: &mut Allocator<ServiceName>, now: &mut Timestamp, step: &Step) {
 proptest! {
     #[test]
     fn an_address_has_one_owner_is_stable_and_rests(steps in steps()) {
-        let (mut table, mut now) = (Allocator::default(), Timestamp::default());
+        let mut table = Allocator::default();
+        let mut now = Timestamp::default();
         // By number: its last owner, and when that gave it up.
         let mut owners: BTreeMap<u64, (ServiceName, Option<Timestamp>)> = BTreeMap::new();
         for at in &steps {
@@ -67,8 +68,10 @@ proptest! {
 
     #[test]
     fn the_same_steps_give_the_same_table(steps in steps()) {
-        let (mut first, mut second) = (Allocator::default(), Allocator::default());
-        let (mut now, mut later) = (Timestamp::default(), Timestamp::default());
+        let mut first = Allocator::default();
+        let mut second = Allocator::default();
+        let mut now = Timestamp::default();
+        let mut later = Timestamp::default();
         for at in &steps {
             step(&mut first, &mut now, at);
             step(&mut second, &mut later, at);
@@ -82,7 +85,8 @@ proptest! {
 fn the_first_and_last_address_of_a_range_are_never_given() {
     let spec =
         ClusterSpec { vip_range: "10.9.0.0/28".parse().expect("a range"), ..Default::default() };
-    let (mut table, now) = (Allocator::default(), Timestamp::default());
+    let mut table = Allocator::default();
+    let now = Timestamp::default();
     let capacity = capacity(&spec);
     assert_eq!(capacity, 14);
     for at in 0..20 {
@@ -108,7 +112,8 @@ fn the_smaller_range_counts() {
 
 #[test]
 fn gateway_ports_are_unique_outside_the_ephemeral_range_and_rest_before_reuse() {
-    let (mut table, mut now) = (Allocator::<PortKey>::default(), Timestamp::default());
+    let mut table = Allocator::<PortKey>::default();
+    let mut now = Timestamp::default();
     assert!(table.set(&service(1), &[80, 443].into(), now));
     assert!(table.set(&service(2), &[80].into(), now));
     assert!(!table.set(&service(2), &[80].into(), now), "it is there");

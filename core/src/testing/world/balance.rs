@@ -141,7 +141,8 @@ impl World {
         let operation = Operation { service: &service, backend: &service, http: None };
         let call = Call { caller: &caller, operation, headers: None };
         let view = self.view();
-        let (mut streams, mut refusal) = (Vec::new(), String::new());
+        let mut streams = Vec::new();
+        let mut refusal = String::new();
         for _ in 0..count {
             match rate::acquire(view, &call, self.now, || Ok(())) {
                 Ok(()) => streams.push((self.now, 0)),
@@ -179,7 +180,8 @@ impl World {
             (parse(words.next()), parse(words.next()));
         let count: u32 = parse(words.next());
         words.end();
-        let (mut taken, mut refusal) = (0, None);
+        let mut taken = 0;
+        let mut refusal = None;
         for nth in 0..count {
             let now = self.now + over * nth / count;
             match capacity::acquire(self.view(), (&service, &service), &from, now) {

@@ -73,7 +73,8 @@ impl World {
     fn choose(&self, words: &mut Words<'_>) -> String {
         let parsed = ParsedRequest::read(words);
         parsed.with(|request| {
-            let (table, health) = (&self.table, &self.health);
+            let table = &self.table;
+            let health = &self.health;
             let choice =
                 choose::choose(&self.snapshot, table, health, request, self.now, parsed.draw);
             show_choice(choice)
@@ -89,7 +90,8 @@ impl World {
         let mut counts: BTreeMap<String, u64> = BTreeMap::new();
         parsed.with(|request| {
             for draw in 0..callers.map_or(draws, u64::from) {
-                let (table, health) = (&self.table, &self.health);
+                let table = &self.table;
+                let health = &self.health;
                 let nth = u32::try_from(draw).unwrap_or(u32::MAX);
                 let caller = callers.map(|_| Ipv4Addr::from_bits(0x0a01_0000 + nth).into());
                 let request = RouteRequest { caller: caller.or(request.caller), ..*request };
@@ -110,7 +112,8 @@ impl World {
             let affinity = caller.map(|caller| AffinityKey::of(caller, service));
             let dialled = service;
             let request = EndpointRequest { dialled, service, transport, port, affinity, excluded };
-            let (table, health) = (&self.table, &self.health);
+            let table = &self.table;
+            let health = &self.health;
             match choose::choose_endpoint(
                 &self.snapshot,
                 table,
@@ -129,7 +132,8 @@ impl World {
     /// [sni=NAME]`
     fn explain(&self, words: &mut Words<'_>) -> String {
         let is_blind = words.flag("blind");
-        let (udp, server_name) = (words.flag("udp"), words.option("sni").map(Into::into));
+        let udp = words.flag("udp");
+        let server_name = words.option("sni").map(Into::into);
         let caller = words.option("caller").map(parse);
         let headers = words.list("header").filter_map(|text| text.split_once(':'));
         let headers = headers.map(|(name, value)| (name.into(), value.into())).collect();
@@ -220,7 +224,8 @@ impl World {
         words.end();
         let question = DnsQuestion { name, kind };
         let reverse_index = ReverseIndex::default();
-        let (snapshot, table) = (&self.snapshot, Some(&self.table));
+        let snapshot = &self.snapshot;
+        let table = Some(&self.table);
         let zone = ZoneData { snapshot, table, routed, reverse_index: &reverse_index };
         match answer::answer(&zone, &question) {
             DnsAnswer::OutOfZone => "NOT OURS".into(),
@@ -280,7 +285,8 @@ impl World {
     fn summaries(&self) -> String {
         let summaries = self.health.summaries(&self.snapshot, &self.table, self.now);
         let lines = summaries.iter().map(|summary| {
-            let (healthy, total) = (summary.healthy, summary.total);
+            let healthy = summary.healthy;
+            let total = summary.total;
             format!("{} {} {healthy}/{total}\n", summary.service, summary.port)
         });
         lines.collect()
@@ -316,7 +322,8 @@ impl World {
             };
             text.push_str(&format!("{word}, "));
         }
-        let (health, next) = (check.health(), check.poll_timeout());
+        let health = check.health();
+        let next = check.poll_timeout();
         format!("{text}{health:?} until {}", self.show_time(next))
     }
 
@@ -327,7 +334,8 @@ impl World {
 
 impl<'a> ParsedRequest<'a> {
     fn read(words: &mut Words<'a>) -> Self {
-        let (udp, server_name) = (words.flag("udp"), words.option("sni"));
+        let udp = words.flag("udp");
+        let server_name = words.option("sni");
         let service = parse(words.next());
         let port = parse(words.next());
         let request_line = words.next_if_any().map(|method| (method, words.next()));
@@ -368,7 +376,9 @@ impl<'a> ParsedRequest<'a> {
             OwnedExcluded::Cluster(cluster) => Excluded::Cluster(cluster),
         });
         let excluded: Vec<Excluded<'_>> = excluded.collect();
-        let (service, port, caller) = (&self.service, self.port, self.caller);
+        let service = &self.service;
+        let port = self.port;
+        let caller = self.caller;
         let flow = match (http, self.udp) {
             (Some(http), _) => FlowKind::Http(http),
             (None, true) => FlowKind::Udp,

@@ -95,7 +95,8 @@ fn another_time_has_other_rates_and_the_same_levels() {
         ..services::ServicesQuery::default()
     };
     let found = |over| picture.services(&asked(over)).expect("a list");
-    let (usual, short) = (found(None), found(Some(4)));
+    let usual = found(None);
+    let short = found(Some(4));
     assert_eq!((usual.over_ms, short.over_ms), (30_000, 4_000));
     let requests = |found: &services::ServicesView| -> Vec<u64> {
         found.items.iter().filter_map(|row| Some(row.rates.as_ref()?.requests)).collect()
@@ -176,7 +177,8 @@ fn flows_are_by_the_service_that_served() {
             let caller = flow.caller.as_ref().map_or("nobody", |caller| caller.path());
             let to = flow.to.as_ref().map_or("nowhere", ClusterName::as_str);
             let rates = flow.rates.as_ref().expect("its gateway reports");
-            let (requests, errors) = (rates.requests, rates.errors);
+            let requests = rates.requests;
+            let errors = rates.errors;
             format!("{} {caller} {} {to} {requests}/{errors}", flow.from, flow.service)
         })
         .collect();

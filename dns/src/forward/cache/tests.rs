@@ -55,7 +55,8 @@ fn answers_live_as_long_as_they_say() {
 
 #[test]
 fn times_to_live_run_down() {
-    let (mut cache, start) = (Cache::default(), Instant::now());
+    let mut cache = Cache::default();
+    let start = Instant::now();
     cache.insert(key(1), &answer(0, &[address(300), address(20)], None), start);
     let bytes = cache.get(&key(1), start + Duration::from_secs(7)).expect("still good");
     let layout = packet::layout(&bytes).expect("whole");
@@ -64,7 +65,8 @@ fn times_to_live_run_down() {
 
 #[test]
 fn the_cache_is_bounded_and_keeps_what_is_asked_for() {
-    let (mut cache, start) = (Cache::default(), Instant::now());
+    let mut cache = Cache::default();
+    let start = Instant::now();
     let answer = answer(0, &[address(300)], None);
     for number in 0..limits::DNS_CACHE_ENTRIES_MAX * 3 {
         cache.insert(key(number), &answer, start);

@@ -66,7 +66,8 @@ impl RouteResponse {
             204 => ("No Content", ""),
             _ => ("Redirect", "content-length: 0\r\n"),
         };
-        let (closing, headers) = (connection.header(), format_headers(&self.headers));
+        let closing = connection.header();
+        let headers = format_headers(&self.headers);
         format!("HTTP/1.1 {} {phrase}\r\n{closing}{headers}{length}\r\n", self.status).into()
     }
 }

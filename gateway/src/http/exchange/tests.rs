@@ -276,7 +276,8 @@ async fn another_attempt_sends_everything_again() {
     let timer = pin!(LazyAlarm::timer());
     let mut alarm = LazyAlarm::new(timer);
     for steps in [vec![Step::End], vec![Step::Bytes(OK)]] {
-        let (mut upstream, mut sink) = (Script::new(steps), Written::default());
+        let mut upstream = Script::new(steps);
+        let mut sink = Written::default();
         let mut client = Written::default();
         let upstream = (&mut upstream, &mut sink);
         let _ = run(&mut request, upstream, &mut client, &terms, &mut alarm).await;

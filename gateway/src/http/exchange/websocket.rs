@@ -53,8 +53,11 @@ pub(super) async fn relay(
     shutdown: impl Future<Output = ()>,
 ) -> Result<u64, ExchangeError> {
     let mut shutdown = pin!(shutdown);
-    let (mut frames, mut bytes) = (FrameTracker::default(), 0);
-    let (mut is_closing, mut close_sent, mut deadline) = (false, false, Instant::now());
+    let mut frames = FrameTracker::default();
+    let mut bytes = 0;
+    let mut is_closing = false;
+    let mut close_sent = false;
+    let mut deadline = Instant::now();
     loop {
         while let Some(chunk) = inbox.pop() {
             bytes += chunk.remaining() as u64;
@@ -134,7 +137,8 @@ impl FrameTracker {
     /// The payload length, once the frame header is complete.
     fn length(&self) -> Option<u64> {
         let [_, second, rest @ ..] = &self.head[..self.seen] else { return None };
-        let (short, mask) = (second & 0x7f, if second & 0x80 == 0 { 0 } else { 4 });
+        let short = second & 0x7f;
+        let mask = if second & 0x80 == 0 { 0 } else { 4 };
         let extended = match short {
             126 => 2,
             127 => 8,

@@ -24,7 +24,8 @@ const GRPC_TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
 /// Encodes a request head in the neutral form. A WebSocket request is encoded as HTTP/1.1, which is
 /// how every endpoint gets it.
 pub(super) fn request_head<T>(request: &Request<T>, has_body: bool) -> Bytes {
-    let (uri, headers) = (request.uri(), request.headers());
+    let uri = request.uri();
+    let headers = request.headers();
     let target = match (uri.path_and_query(), uri.authority()) {
         (Some(path), _) => path.as_str(),
         (None, Some(authority)) => authority.as_str(),

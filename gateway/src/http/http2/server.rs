@@ -65,7 +65,8 @@ async fn accept_streams(
     mut window: StreamWindow,
     socket: &Http2Socket,
 ) {
-    let (shared, idle_max) = (&http.shared, http.limits.get().client_idle);
+    let shared = &http.shared;
+    let idle_max = http.limits.get().client_idle;
     let upstream = shared.with_tables(|it| {
         detect::upstream_protocol(
             &it.snapshot,

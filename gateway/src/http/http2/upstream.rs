@@ -167,7 +167,8 @@ impl Http2Pool {
         let (requests, mut connection) =
             settings.handshake(socket.clone()).await.map_err(io_error)?;
         let state = Rc::new(Http2ConnectionState::new(&self.budget));
-        let (driven, shared) = (socket.clone(), Rc::clone(&state));
+        let driven = socket.clone();
+        let shared = Rc::clone(&state);
         // The task ends when the connection has no requests and no handles left.
         tokio::task::spawn_local(async move {
             let pings = connection.ping_pong();

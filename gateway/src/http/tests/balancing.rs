@@ -16,7 +16,8 @@ async fn arrived(servers: &[&Server], count: usize) {
 async fn least_request_leaves_a_slow_endpoint_alone() {
     local(async {
         for cluster in ["east", "west"] {
-            let ((slow, _shut), (quick, gate)) = (slow_server().await, slow_server().await);
+            let (slow, _shut) = slow_server().await;
+            let (quick, gate) = slow_server().await;
             let mut world = World::with(&[(cluster, &slow)]).await;
             world.serve_at(cluster, &[slow.origin.address, quick.origin.address]);
             world.traffic = json!({ "balancing": stated(json!({ "algorithm": "LeastRequest" })) });
@@ -46,8 +47,10 @@ async fn least_request_leaves_a_slow_endpoint_alone() {
 async fn a_new_endpoint_starts_slowly() {
     local(async {
         for cluster in ["east", "west"] {
-            let (old, new) = (Server::start(|_| text("old")).await, Server::start(|_| text("new")));
-            let (new, mut world) = (new.await, World::with(&[(cluster, &old)]).await);
+            let old = Server::start(|_| text("old")).await;
+            let new = Server::start(|_| text("new"));
+            let new = new.await;
+            let mut world = World::with(&[(cluster, &old)]).await;
             world.traffic = json!({ "balancing": stated(json!({ "slowStart": "15m" })) });
             world.apply();
             world.serve_at(cluster, &[old.origin.address, new.origin.address]);
@@ -68,8 +71,10 @@ async fn a_new_endpoint_starts_slowly() {
 #[tokio::test]
 async fn of_two_clusters_one_dies_and_the_other_gets_no_more_than_it_said() {
     local(async {
-        let (lost, left) = (Server::start(|_| text("served")), Server::start(|_| text("served")));
-        let (lost, left) = (lost.await, left.await);
+        let lost = Server::start(|_| text("served"));
+        let left = Server::start(|_| text("served"));
+        let lost = lost.await;
+        let left = left.await;
         let mut world = World::with(&[("west", &lost), ("vms", &left)]).await;
         world.order = vec!["west".parse().expect("a name")];
         let capacity = json!({ "vms": { "requestsPerSecond": 100 } });
@@ -84,7 +89,8 @@ async fn of_two_clusters_one_dies_and_the_other_gets_no_more_than_it_said() {
 
         world.gateways.get_mut("west").expect("there").halt();
         let began = Instant::now();
-        let (mut served, mut refused) = (0, 0);
+        let mut served = 0;
+        let mut refused = 0;
         while refused < 200 {
             client.send(GET).await;
             let head = client.head().await;
@@ -111,7 +117,8 @@ async fn of_two_clusters_one_dies_and_the_other_gets_no_more_than_it_said() {
 #[tokio::test]
 async fn what_the_own_cluster_has_no_room_for_goes_to_another_one() {
     local(async {
-        let (here, there) = (slow_server().await, Server::start(|_| text("there")).await);
+        let here = slow_server().await;
+        let there = Server::start(|_| text("there")).await;
         let (here, gate) = here;
         let mut world = World::with(&[("east", &here), ("west", &there)]).await;
         world.traffic = json!({ "capacity": stated(json!({ "east": { "requestsInFlight": 1 } })) });

@@ -38,7 +38,8 @@ impl Caller {
         let (response, mut stream) = self.begin(request).await;
         stream.send_data(content.into(), true).expect("open");
         let response = response.await.expect("a response");
-        let (status, fields) = (response.status(), response.headers().clone());
+        let status = response.status();
+        let fields = response.headers().clone();
         let mut body = response.into_body();
         let content = read_content(&mut body).await;
         let trailers = body.trailers().await.expect("an end in order");
@@ -452,7 +453,8 @@ async fn uploads_take_turns(cluster: &'static str, count: usize, bytes: usize) {
             serde_json::json!({ "maxRequests": 1, "maxPending": 99, "pendingTimeout": "1m" });
         world.traffic = serde_json::json!({ "breaker": traffic::stated(says) });
         world.apply();
-        let (caller, content) = (Caller::of(&world).await, &*"x".repeat(bytes).leak());
+        let caller = Caller::of(&world).await;
+        let content = &*"x".repeat(bytes).leak();
         let calls = (0..count).map(|_| caller.call(grpc("/upload"), content));
         for (_, echo, trailers) in futures::future::join_all(calls).await {
             assert!(echo.contains(content), "{} bytes", echo.len());

@@ -63,10 +63,8 @@ impl World {
 async fn a_mirror_gets_what_the_service_got_and_its_answer_reaches_nobody() {
     local(async {
         for cluster in ["east", "west"] {
-            let (server, shadow) = (
-                Server::start(|_| text("served")).await,
-                Server::start(|_| text("mirrored")).await,
-            );
+            let server = Server::start(|_| text("served")).await;
+            let shadow = Server::start(|_| text("mirrored")).await;
             let mut world = World::with(&[("west", &server)]).await;
             world.rules = vec![mirrored()];
             world.apply();

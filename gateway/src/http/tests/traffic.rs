@@ -19,10 +19,12 @@ pub(super) fn stated(says: Value) -> Value {
 /// Answers requests for `/slow` only when it is told to.
 pub(super) async fn slow_server() -> (Server, Rc<Notify>) {
     let requests = Rc::<RefCell<Vec<String>>>::default();
-    let (seen, gate) = (Rc::clone(&requests), Rc::<Notify>::default());
+    let seen = Rc::clone(&requests);
+    let gate = Rc::<Notify>::default();
     let opened = Rc::clone(&gate);
     let origin = Origin::start(move |mut stream| {
-        let (seen, opened) = (Rc::clone(&seen), Rc::clone(&opened));
+        let seen = Rc::clone(&seen);
+        let opened = Rc::clone(&opened);
         async move {
             tokio::task::spawn_local(async move {
                 while let Some(request) = read_request(&mut stream).await {
@@ -258,14 +260,15 @@ async fn a_request_waits_for_room_until_it_is_served_or_its_time_is_up() {
                 json!({ "breaker": stated(says) })
             };
             for (time, status) in [("300ms", 503), ("1m", 200)] {
-                let (world, before) =
-                    (world(cluster, &server, breaker(time)).await, server.request_count());
+                let world = world(cluster, &server, breaker(time)).await;
+                let before = server.request_count();
                 let mut slow = Client::of(&world).await;
                 slow.send(&GET.replace("/reviews/1", "/slow")).await;
                 while server.request_count() == before {
                     tokio::task::yield_now().await;
                 }
-                let (mut one, mut other) = (Client::of(&world).await, Client::of(&world).await);
+                let mut one = Client::of(&world).await;
+                let mut other = Client::of(&world).await;
                 one.send(POST).await;
                 other.send(POST).await;
                 let both =
@@ -330,10 +333,12 @@ async fn a_request_keeps_the_place_that_it_waited_for_when_another_cluster_is_pr
 
 async fn wait_while(change: impl FnOnce(&mut World), answer: &str) {
     local(async {
-        let ((own, gate), other) = (slow_server().await, Server::start(|_| text("west")).await);
+        let (own, gate) = slow_server().await;
+        let other = Server::start(|_| text("west")).await;
         let mut world = World::with(&[("east", &own), ("west", &other)]).await;
         let _slow = occupy(&mut world, &own, 1).await;
-        let (mut one, mut two) = (Client::of(&world).await, Client::of(&world).await);
+        let mut one = Client::of(&world).await;
+        let mut two = Client::of(&world).await;
         one.send(POST).await;
         two.send(POST).await;
         let both = futures::future::select(Box::pin(one.answer()), Box::pin(two.answer()));
@@ -354,7 +359,8 @@ async fn an_answer_comes_whole_and_no_faster_than_a_limit_of_bytes_allows() {
             let server = Server::start(|_| text(&"0123456789".repeat(3_000))).await;
             let limit = json!({ "requests": 100_000, "unit": "bytes", "per": "1s", "burst": 10 });
             let world = world(cluster, &server, json!({ "limits": stated(json!([limit])) })).await;
-            let (mut client, began) = (Client::of(&world).await, Instant::now());
+            let mut client = Client::of(&world).await;
+            let began = Instant::now();
             client.send(POST).await;
             assert_eq!(client.answer().await, (200, "0123456789".repeat(3_000)), "{cluster}");
             assert!(began.elapsed() >= Duration::from_millis(300), "{cluster}");

@@ -88,10 +88,12 @@ fn frame(payload: &[u8; 4]) -> Vec<u8> {
 async fn a_gateway_that_stops_says_goodbye_between_two_frames() {
     local(async move {
         for (cluster, stopping) in [("east", "east"), ("west", "east"), ("west", "west")] {
-            let (half, rest) = (Rc::new(Notify::new()), Rc::new(Notify::new()));
+            let half = Rc::new(Notify::new());
+            let rest = Rc::new(Notify::new());
             let told = (Rc::clone(&half), Rc::clone(&rest));
             let origin = Origin::start(move |mut stream| {
-                let (half, rest) = (Rc::clone(&told.0), Rc::clone(&told.1));
+                let half = Rc::clone(&told.0);
+                let rest = Rc::clone(&told.1);
                 tokio::task::spawn_local(async move {
                     read_head(&mut stream).await.expect("a request");
                     stream.write_all(ACCEPTED.as_bytes()).await.expect("writes");

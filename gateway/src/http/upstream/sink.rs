@@ -29,7 +29,8 @@ impl<'a> EndpointSink<'a> {
 
     /// The slow path, for a write that blocks.
     async fn write_blocked(&mut self, chunks: &mut Chunks) -> io::Result<()> {
-        let (mut is_timeout_lifted, mut silence) = (false, AckTimer::default());
+        let mut is_timeout_lifted = false;
+        let mut silence = AckTimer::default();
         let mut unacked_for = |stream: &TcpStream| match TcpStats::of(stream) {
             Some(info) => silence.observe(&info, Instant::now()),
             None => Duration::ZERO,

@@ -175,7 +175,8 @@ async fn what_cannot_be_repeated_gets_no_connection_that_may_be_about_to_close()
         idle.since -= limits::HTTP_UPSTREAM_IDLE_NO_RETRY;
     }
     for (request, is_reused) in [(POST, false), (GET, true)] {
-        let (protocol, request) = (AppProtocol::Http, parse(request));
+        let protocol = AppProtocol::Http;
+        let request = parse(request);
         let connection = origins.connect(endpoint, protocol, &request, connect_time_max).await;
         let connection = connection.expect("connected");
         assert_eq!(connection.is_reused, is_reused, "{}", request.method());
@@ -236,7 +237,8 @@ async fn ask(
     let connect_time_max = terms.limits.connect;
     let connection = origins.connect(endpoint, AppProtocol::Http, &head, connect_time_max).await;
     let connection = connection.expect("somebody listens");
-    let (client, scratch) = (&mut Nowhere, &ScratchBuffer::default());
+    let client = &mut Nowhere;
+    let scratch = &ScratchBuffer::default();
     let timer = std::pin::pin!(LazyAlarm::timer());
     let terms = (&terms, &mut LazyAlarm::new(timer));
     serve(origins, connection, (&head, &mut request), client, terms, scratch).await

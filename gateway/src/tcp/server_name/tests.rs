@@ -36,7 +36,8 @@ async fn a_greeting_may_come_in_pieces_and_stays_in_the_socket() -> io::Result<(
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let (client, accepted) =
         tokio::join!(TcpStream::connect(listener.local_addr()?), listener.accept());
-    let (mut client, (mut server, _)) = (client?, accepted?);
+    let mut client = client?;
+    let (mut server, _) = accepted?;
     client.set_nodelay(true)?;
     let greeting = greeting("db.example.com");
     let send = async {
@@ -59,7 +60,8 @@ async fn clients_of_postgresql_ask_for_tls_before_they_name_the_server() -> io::
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let (client, accepted) =
         tokio::join!(TcpStream::connect(listener.local_addr()?), listener.accept());
-    let (mut client, (mut server, _)) = (client?, accepted?);
+    let mut client = client?;
+    let (mut server, _) = accepted?;
     let ask = async {
         client.write_all(&POSTGRES_REQUEST).await?;
         let mut answer = [0];

@@ -26,7 +26,8 @@ impl MigrationHeader {
 
     pub(super) fn decode(mut fields: &[u8]) -> Result<Self, Error> {
         let mut seen = 0u128;
-        let (mut connection, mut stream) = (None, None);
+        let mut connection = None;
+        let mut stream = None;
         while let Some((field, value)) = next_field(&mut fields, &mut seen)? {
             match field {
                 FIELD_CONNECTION => {

@@ -71,7 +71,8 @@ fn round_trip() {
 fn a_stream_that_may_be_kept_is_one_of_http_to_who_does_not_know_that() {
     let kept = OpenHeader { mode: StreamMode::HttpReusable, ..open() };
     assert_eq!(decode_open(&kept.encode()), Ok(kept.clone()));
-    let (plain, kept) = (open().encode(), kept.encode());
+    let plain = open().encode();
+    let kept = kept.encode();
     let (known, added) = kept[PREFIX_BYTES..].split_at(plain.len() - PREFIX_BYTES);
     assert_eq!((known, added), (&plain[PREFIX_BYTES..], &[FIELD_KEEP, 0, 0][..]));
     assert_eq!(FIELD_KEEP & CRITICAL, 0);

@@ -515,7 +515,8 @@ async fn send_until_moved(send: &mut SendStream) -> u64 {
 
 /// Counts the numbers, which must come in order.
 async fn read_numbers(recv: &mut RecvStream) -> u64 {
-    let (mut bytes, mut count) = (bytes::BytesMut::new(), 0);
+    let mut bytes = bytes::BytesMut::new();
+    let mut count = 0;
     while let Some(chunk) = recv.read_chunk().await.expect("reads") {
         bytes.extend_from_slice(&chunk);
         while let Some((number, _)) = bytes.split_first_chunk::<8>() {

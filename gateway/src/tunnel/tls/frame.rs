@@ -198,7 +198,9 @@ impl TlsFrameDecoder {
 /// Fuzz target: the decoded frames must not depend on how the input is split.
 pub(in crate::tunnel) fn fuzz_decode(bytes: &[u8]) {
     let read = |pieces: [&[u8]; 2]| {
-        let (mut decoder, mut frames, mut data) = (TlsFrameDecoder::default(), Vec::new(), 0);
+        let mut decoder = TlsFrameDecoder::default();
+        let mut frames = Vec::new();
+        let mut data = 0;
         for mut piece in pieces {
             loop {
                 match decoder.next(&mut piece) {

@@ -73,7 +73,8 @@ impl RecordBuilder {
 
     /// Fills `slices` with the record's bytes in order, and returns the number of slices.
     pub(super) fn slices<'a>(&'a self, slices: &mut [IoSlice<'a>; SLICES]) -> usize {
-        let (mut count, mut from) = (0, 0);
+        let mut count = 0;
+        let mut from = 0;
         let mut put = |bytes: &'a [u8]| {
             if !bytes.is_empty() {
                 slices[count] = IoSlice::new(bytes);

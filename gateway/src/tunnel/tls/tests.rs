@@ -52,7 +52,8 @@ async fn the_kernel_tells_of_the_path() {
     let listener = tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("binds");
     let address = listener.local_addr().expect("bound");
     let (near, far) = tokio::join!(TcpStream::connect(address), listener.accept());
-    let (mut near, mut far) = (near.expect("connects"), far.expect("accepts").0);
+    let mut near = near.expect("connects");
+    let mut far = far.expect("accepts").0;
     near.write_all(b"x").await.expect("writes");
     far.read_exact(&mut [0]).await.expect("reads");
     let facts = TcpStats::of(&near).expect("known");

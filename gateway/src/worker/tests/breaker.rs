@@ -67,7 +67,8 @@ async fn connections_and_their_bytes_keep_to_limits() {
             ]);
             world.traffic = json!({ "limits": { "policy": "reviews", "says": says } });
             world.start().await;
-            let (began, sent) = (Instant::now(), b"0123456789".repeat(1_500));
+            let began = Instant::now();
+            let sent = b"0123456789".repeat(1_500);
             let mut first = world.connect("east").await;
             first.write_all(&sent).await.expect("writes");
             first.shutdown().await.expect("half-closes");

@@ -29,8 +29,8 @@ async fn a_silent_client_is_carried_as_tcp_only_once_either_end_shows_another_pr
             world.rules = vec![http_rule()];
             world.serve(cluster, &origin);
             world.start().await;
-            let (shared, detector) =
-                (world.gateways["east"].worker.shared(), ProtocolDetector::default());
+            let shared = world.gateways["east"].worker.shared();
+            let detector = ProtocolDetector::default();
             let (mut client, near) = silent_client().await;
             let DetectedProtocol::Undecided(detection) = detector.detect(shared, &near).await
             else {

@@ -26,7 +26,8 @@ async fn flood(sender: &mut TcpStream) -> usize {
 /// Whether the kernel's table shows the socket in the state FIN-WAIT-2.
 fn is_fin_acknowledged(socket: &TcpStream) -> bool {
     let port = |address: std::io::Result<SocketAddr>| address.expect("connected").port();
-    let (own, peer) = (port(socket.local_addr()), port(socket.peer_addr()));
+    let own = port(socket.local_addr());
+    let peer = port(socket.peer_addr());
     let table = std::fs::read_to_string("/proc/net/tcp").expect("on Linux");
     table.contains(&format!(":{own:04X} 0100007F:{peer:04X} 05 "))
 }

@@ -13,7 +13,8 @@ fn parse<T: std::str::FromStr<Err: std::fmt::Debug>>(text: &str) -> T {
 }
 
 fn port(name: &str, protocol: PortProtocol, number: u16) -> ImportPort {
-    let (name, port) = (name.parse().ok(), number.try_into().expect("a port"));
+    let name = name.parse().ok();
+    let port = number.try_into().expect("a port");
     ImportPort { name, protocol, port, app_protocol: None }
 }
 

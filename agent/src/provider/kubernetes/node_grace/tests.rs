@@ -35,12 +35,14 @@ fn there_is_doubt_while_pods_of_our_node_are_called_not_ready_and_for_a_while_af
     let own_node = pods(&[("agent", "one", true), ("dns", "one", false), ("web", "two", false)]);
     let ours_is_heard =
         pods(&[("agent", "one", true), ("dns", "one", true), ("web", "two", false)]);
-    let (mut doubt, start) = (NodeGrace::default(), Instant::now());
+    let mut doubt = NodeGrace::default();
+    let start = Instant::now();
     let mut count = |pods: &Pods, after: Duration| {
         pods.values().for_each(|pod| doubt.handle_pod(Some(pod)));
         (doubt.presumed_ready(pods, &own, start + after, false).len(), doubt.until())
     };
-    let (minute, enough) = (Duration::from_secs(60), limits::KUBERNETES_NODE_GRACE);
+    let minute = Duration::from_secs(60);
+    let enough = limits::KUBERNETES_NODE_GRACE;
     assert_eq!(count(&other_node, Duration::ZERO), (0, None), "ours is not among the lost");
     let end = Some(start + minute + enough);
     assert_eq!(count(&own_node, minute), (3, end), "we are called ready still");
@@ -55,7 +57,8 @@ fn there_is_doubt_while_pods_of_our_node_are_called_not_ready_and_for_a_while_af
 fn doubt_goes_on_as_long_as_its_reason() {
     let own: ObjectKey = ("rialto".into(), "agent".into());
     let lost = pods(&[("agent", "one", false)]);
-    let (mut doubt, mut now) = (NodeGrace::default(), Instant::now());
+    let mut doubt = NodeGrace::default();
+    let mut now = Instant::now();
     doubt.handle_pod(None);
     for _ in 0..3 {
         assert_eq!(doubt.presumed_ready(&lost, &own, now, false).len(), 1);

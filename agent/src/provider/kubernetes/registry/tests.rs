@@ -64,7 +64,8 @@ impl Held {
     }
 
     fn registry(&self) -> Result<Registry, Vec<RegistryError>> {
-        let (mut services, mut callers) = (ServiceCache::default(), CallerIndex::default());
+        let mut services = ServiceCache::default();
+        let mut callers = CallerIndex::default();
         let home = AgentContext {
             namespace: "rialto".into(),
             pod: "agent".into(),

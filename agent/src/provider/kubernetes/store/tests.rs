@@ -226,7 +226,8 @@ impl Lists {
 proptest! {
     #[test]
     fn changes_lead_to_the_registry_that_a_list_would_give(steps in vec(step(), 0..60)) {
-        let (mut store, mut lists) = (ObjectCache::default(), Lists::default());
+        let mut store = ObjectCache::default();
+        let mut lists = Lists::default();
         list_all(&mut store);
         for step in &steps {
             match lists.take(step) {

@@ -36,7 +36,8 @@ async fn stub(answers: Vec<Answer>) -> Stub {
     let key = rcgen::KeyPair::generate().expect("a key");
     let parameters = rcgen::CertificateParams::new(vec!["127.0.0.1".to_owned()]);
     let certificate = parameters.expect("an address").self_signed(&key).expect("a certificate");
-    let (ca_file, token_file) = (folder.path().join("ca.crt"), folder.path().join("token"));
+    let ca_file = folder.path().join("ca.crt");
+    let token_file = folder.path().join("token");
     std::fs::write(&ca_file, certificate.pem()).expect("written");
     std::fs::write(&token_file, "secret\n").expect("written");
     let mut config = rustls::ServerConfig::builder_with_provider(crypto::provider().clone())
@@ -54,12 +55,15 @@ async fn stub(answers: Vec<Answer>) -> Stub {
     let address = listener.local_addr().expect("an address").to_string();
     let asked = Arc::new(Mutex::new(Vec::new()));
     let answers = Arc::new(Mutex::new(VecDeque::from(answers)));
-    let (log, mut serving) = (asked.clone(), JoinSet::new());
+    let log = asked.clone();
+    let mut serving = JoinSet::new();
     serving.spawn(async move {
         let mut connections = JoinSet::new();
         loop {
             let (stream, _) = listener.accept().await.expect("a connection");
-            let (acceptor, log, answers) = (acceptor.clone(), log.clone(), answers.clone());
+            let acceptor = acceptor.clone();
+            let log = log.clone();
+            let answers = answers.clone();
             connections.spawn(async move {
                 let Ok(stream) = acceptor.accept(stream).await else { return };
                 let service = service_fn(move |request| answer(request, &log, &answers));
@@ -258,7 +262,8 @@ async fn an_older_version_is_used_and_a_kind_that_is_not_there_is_empty() {
 #[tokio::test]
 async fn a_kind_that_is_no_longer_served_is_empty_and_in_another_version_it_is_read_there() {
     let missing = || (404, &[][..], "404 page not found".to_owned());
-    let (listed, ended) = (page("5", "", &["a", "b"]), changes(&[]));
+    let listed = page("5", "", &["a", "b"]);
+    let ended = changes(&[]);
     let answers = vec![listed.clone(), ended.clone(), missing(), missing(), missing()];
     let (told_of, _) = told::<ServiceExport>(answers, 5, CacheUpdate::Exports).await;
     let watching = "watching ServiceExport";

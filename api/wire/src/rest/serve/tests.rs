@@ -6,8 +6,10 @@ use super::*;
 
 #[tokio::test]
 async fn a_call_under_way_gets_its_answer_after_the_stop() {
-    let (begun, go_on) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
-    let (told, waits) = (begun.clone(), go_on.clone());
+    let begun = Arc::new(Notify::new());
+    let go_on = Arc::new(Notify::new());
+    let told = begun.clone();
+    let waits = go_on.clone();
     let answer = async move || {
         told.notify_one();
         waits.notified().await;

@@ -50,7 +50,8 @@ fn what_a_crash_or_a_flipped_bit_leaves_is_a_beginning() {
 #[test]
 fn a_whole_document_comes_again_when_the_deltas_are_as_large() {
     let folder = tempfile::tempdir().expect("a folder");
-    let (mut journal, mut wholes) = (Journal::new(folder.path(), "snapshot"), 0);
+    let mut journal = Journal::new(folder.path(), "snapshot");
+    let mut wholes = 0;
     let delta = vec![7; SNAPSHOT_JOURNAL_BYTES_MIN / 4];
     for _ in 0..9 {
         let whole = || {

@@ -64,11 +64,12 @@ fn where_the_platform_writes_it_the_command_works_with_and_without_a_custom_conf
         END
         kubectl --namespace kube-system rollout restart deployment coredns
     "#]];
-    let (more, after) =
-        ("import /etc/coredns/custom/*.override", "import /etc/coredns/custom/*.server");
+    let more = "import /etc/coredns/custom/*.override";
+    let after = "import /etc/coredns/custom/*.server";
     let k3s = coredns("coredns", "objectset.rio.cattle.io/hash: bce283", more, after);
     check(&found(&k3s), &custom);
-    let (more, after) = ("import custom/*.override", "import custom/*.server");
+    let more = "import custom/*.override";
+    let after = "import custom/*.server";
     let aks = coredns("coredns", "addonmanager.kubernetes.io/mode: Reconcile", more, after);
     check(&found(&(aks + "- metadata: {name: coredns-custom}\n")), &custom);
     let linode = coredns("coredns-base", "", "import custom/*.include", after);

@@ -5,10 +5,13 @@ use crate::limits;
 async fn a_peer_that_stands_still_is_found_while_requests_wait_for_it() {
     let (near, far) = tokio::io::duplex(4_096);
     let (client, server) = tokio::join!(h2::client::handshake(near), h2::server::handshake(far));
-    let ((_requests, mut client), mut server) = (client.expect("begun"), server.expect("begun"));
-    let (busy, long) =
-        (Cell::new(1), 3 * limits::HTTP2_PING_INTERVAL + limits::HTTP2_PING_TIME_MAX);
-    let (config, is_reading, reads) = (Http2Config::default(), Cell::new(true), Cell::new(0));
+    let (_requests, mut client) = client.expect("begun");
+    let mut server = server.expect("begun");
+    let busy = Cell::new(1);
+    let long = 3 * limits::HTTP2_PING_INTERVAL + limits::HTTP2_PING_TIME_MAX;
+    let config = Http2Config::default();
+    let is_reading = Cell::new(true);
+    let reads = Cell::new(0);
     let signs_of_life = || reads.replace(reads.get() + u64::from(is_reading.get()));
     let mut unanswered = Box::pin(timed_out(client.ping_pong(), &config, &busy, signs_of_life));
     tokio::spawn(client);

@@ -49,7 +49,8 @@ async fn a_thousand_streams_of_one_client_share_a_few_connections_and_are_cancel
     local(async {
         let (origin, connections) = watching().await;
         let world = world(AppProtocol::Http2, "east", &[origin]).await;
-        let (caller, other) = (Caller::of(&world).await, Caller::of(&world).await);
+        let caller = Caller::of(&world).await;
+        let other = Caller::of(&world).await;
         let bystander = watch(&other, "/bystander").await;
         let watches = join_all((0..1_000).map(|_| watch(&caller, "/watch"))).await;
         assert!(connections.get() <= 20, "{}", connections.get());
@@ -81,7 +82,8 @@ async fn tiny_messages_that_nobody_reads_end_no_connection_and_all_arrive() {
     local(async {
         let (origin, connections) = watching().await;
         let world = world(AppProtocol::Http2, "east", &[origin]).await;
-        let (caller, other) = (Caller::of(&world).await, Caller::of(&world).await);
+        let caller = Caller::of(&world).await;
+        let other = Caller::of(&world).await;
         let stalled = watch(&caller, "/drip").await;
         for _ in 0..20 {
             assert_eq!(finish(watch(&other, "/other").await).await, "/other");

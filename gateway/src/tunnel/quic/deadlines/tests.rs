@@ -6,7 +6,8 @@ use super::*;
 fn the_earliest_note_counts_and_each_is_due_once() {
     let start = Instant::now();
     let at = |ms| start + Duration::from_millis(ms);
-    let (first, second) = (ConnectionHandle(0), ConnectionHandle(7));
+    let first = ConnectionHandle(0);
+    let second = ConnectionHandle(7);
     let mut deadlines = DeadlineQueue::default();
     assert_eq!(deadlines.next(), None);
     deadlines.schedule(first, at(20));

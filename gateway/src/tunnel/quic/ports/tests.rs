@@ -28,7 +28,8 @@ impl QuicEndpoint {
 #[tokio::test]
 async fn a_connection_stays_with_its_worker_when_the_clients_address_changes() {
     let authority = Authority::new();
-    let (near, far) = (authority.tls("near"), authority.tls("far"));
+    let near = authority.tls("near");
+    let far = authority.tls("far");
     let any = (Ipv4Addr::LOCALHOST, 0).into();
     let workers: Vec<QuicEndpoint> = bind_worker_sockets(any, 2)
         .expect("binds")
@@ -76,7 +77,8 @@ async fn two_workers_dial_both_workers_of_a_peer() {
             seats.map(|seat| QuicOptions { socket: Some(seat), ..QuicOptions::new(any) });
         settings.map(|settings| QuicEndpoint::bind(&settings, &tls).expect("binds")).collect()
     };
-    let (near, far) = (gateway("near"), gateway("far"));
+    let near = gateway("near");
+    let far = gateway("far");
     let address = far[0].local_address().expect("bound");
     let accept = async |worker: &QuicEndpoint| {
         let mut accepted = Vec::new();
@@ -88,8 +90,8 @@ async fn two_workers_dial_both_workers_of_a_peer() {
     };
     // Each dials twice: both connections come to one worker, those of the other to the other.
     let dial = async |worker: &QuicEndpoint| {
-        let (first, second) =
-            (worker.dial(address, "far").await, worker.dial(address, "far").await);
+        let first = worker.dial(address, "far").await;
+        let second = worker.dial(address, "far").await;
         [first.expect("connects"), second.expect("connects")]
     };
     tokio::join!(accept(&far[0]), accept(&far[1]), dial(&near[0]), dial(&near[1]));
@@ -129,8 +131,10 @@ impl Nat {
         let forget = Arc::new(Notify::new());
         let forgets = Arc::clone(&forget);
         let task = tokio::spawn(async move {
-            let (mut outside, mut client) = (bind().await, address);
-            let (mut up, mut down) = (vec![0; 65_536], vec![0; 65_536]);
+            let mut outside = bind().await;
+            let mut client = address;
+            let mut up = vec![0; 65_536];
+            let mut down = vec![0; 65_536];
             loop {
                 tokio::select! {
                     Ok((length, from)) = inside.recv_from(&mut up) => {

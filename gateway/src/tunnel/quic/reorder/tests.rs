@@ -20,7 +20,8 @@ proptest! {
         let mut order: Vec<usize> = (0..pieces.len()).collect();
         order.sort_by_key(|index| keys[*index]);
 
-        let (mut reorder, mut read) = (ReorderBuffer::default(), Vec::new());
+        let mut reorder = ReorderBuffer::default();
+        let mut read = Vec::new();
         for index in order {
             let (offset, piece) = pieces[index].clone();
             reorder.put(offset, piece);

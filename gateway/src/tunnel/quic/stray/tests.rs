@@ -17,7 +17,8 @@ fn only_what_nobody_will_take_is_stray() {
     let mut ids = ConnectionIdKey::new(7).generator();
     let own = ids.generate_cid();
     let foreign = ConnectionIdKey::new(8).generator().generate_cid();
-    let (initial, handshake) = (0, 2);
+    let initial = 0;
+    let handshake = 2;
     let cases = [
         ("a packet of a connection", short(&own), None),
         ("a handshake packet", long(handshake, 1, &own, 100), None),

@@ -41,8 +41,12 @@ proptest! {
     #[test]
     fn frames_survive_any_cut(cuts in proptest::collection::vec(1usize..400, 1..200)) {
         let (bytes, frames, payload) = sample();
-        let (mut decoder, mut rest) = (TlsFrameDecoder::default(), &bytes[..]);
-        let (mut found, mut data, mut firsts, mut lasts) = (Vec::new(), Vec::new(), 0, 0);
+        let mut decoder = TlsFrameDecoder::default();
+        let mut rest = &bytes[..];
+        let mut found = Vec::new();
+        let mut data = Vec::new();
+        let mut firsts = 0;
+        let mut lasts = 0;
         let mut cuts = cuts.into_iter().cycle();
         while !rest.is_empty() {
             let mut piece = take(&mut rest, cuts.next().expect("endless"));
@@ -64,7 +68,8 @@ proptest! {
 
     #[test]
     fn no_bytes_make_the_decoder_panic(bytes in proptest::collection::vec(any::<u8>(), 0..2_000)) {
-        let (mut decoder, mut rest) = (TlsFrameDecoder::default(), &bytes[..]);
+        let mut decoder = TlsFrameDecoder::default();
+        let mut rest = &bytes[..];
         while let Ok(Some(_)) = decoder.next(&mut rest) {}
     }
 }

@@ -113,7 +113,8 @@ fn a_small_flow_is_sent_within_two_records_of_bulk() {
 fn a_stalled_reader_is_sent_its_window_and_holds_up_nobody() {
     for (version, window) in [(TunnelVersion::V1, 1024 * 1024), (TunnelVersion::V2, 160 * 1024)] {
         let mut pair = Pair::of(version);
-        let (stalled, lively) = (pair.open(NEAR), pair.open(NEAR));
+        let stalled = pair.open(NEAR);
+        let lively = pair.open(NEAR);
         assert_eq!(pair.write_until_blocked(NEAR, stalled), window);
         assert_eq!(pair.flows[NEAR].queued, 0);
         for _ in 0..10 {
