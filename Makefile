@@ -67,7 +67,7 @@ test-throughput: setup-test ## large downloads, a lossy link and UDP at 20 Mbit/
 
 # EAST and WEST are kubeconfigs, BRIDGE is HOST:PORT; or KUBEBOX makes two clusters.
 test-kubernetes: $(BUILD_UNLESS_GIVEN) ## on real clusters: KUBEBOX=PATH, or EAST=, WEST= and BRIDGE=
-	RIALTO=$(RIALTO) deploy/test-kubernetes.sh $(CHECKS)
+	RIALTO=$(RIALTO) tests/kubernetes/run.sh $(CHECKS)
 
 test-clients: setup-test setup-python $(BUILD_UNLESS_GIVEN) ## real clients, directly and through two gateways; every policy on every path
 	@$(call install,redis-server)
@@ -83,19 +83,19 @@ test-api: setup-python $(BUILD_UNLESS_GIVEN) ## schemathesis against api/openapi
 	RIALTO=$(RIALTO) tests/api.sh $(ARGS)
 
 test-upgrade: setup-test ## from an earlier release and back, under load: FROM=COMMIT
-	deploy/test-upgrade.sh
+	tests/upgrade.sh
 
 test-programs: setup-test $(BUILD_UNLESS_GIVEN) ## grpc-go, WebSockets and h2load across clusters; needs Go
-	RIALTO=$(RIALTO) deploy/test-programs.sh
+	RIALTO=$(RIALTO) tests/interop/run.sh
 
 test-telemetry: setup-test build ## into Jaeger, a collector, rsyslog and Prometheus; needs Go
 	@$(call install,rsyslog prometheus)
-	RIALTO=$(RIALTO) deploy/test-metrics.sh
-	RIALTO=$(RIALTO) deploy/test-telemetry.sh
+	RIALTO=$(RIALTO) tests/telemetry/metrics.sh
+	RIALTO=$(RIALTO) tests/telemetry/run.sh
 
 test-overload: setup-test build ## what is served when more is asked than can be
 	@$(call install,python3-yaml)
-	RIALTO=$(RIALTO) deploy/test-overload.py
+	RIALTO=$(RIALTO) tests/overload.py
 
 test-page:
 	$(NPM) test
@@ -139,7 +139,7 @@ deb: build ## a Debian package, target/rialto.deb
 	deploy/deb.sh $(RIALTO) target/rialto.deb
 
 test-deb: deb ## the package on a machine that has nothing: a container, as root
-	deploy/test-deb.sh target/rialto.deb target/test-deb
+	tests/deb.sh target/rialto.deb target/test-deb
 
 image-root: build ## the image's content as a folder, target/image-root
 	deploy/image-root.sh $(RIALTO) target/image-root

@@ -6,13 +6,13 @@ cd "$(dirname "$0")/.."
 # These files are older than their language's linter. Do not add to the list.
 exempt=(
   deploy/bench/{dns,http2,kit,neighbours,ratios,udp}.py
-  deploy/test-metrics/expressions.py
-  deploy/test-overload.py
-  deploy/test-programs/{register,websocket}.py
-  deploy/test-telemetry/{collector.go,whole.py}
+  tests/telemetry/expressions.py
+  tests/overload.py
+  tests/interop/{register,websocket}.py
+  tests/telemetry/{collector.go,whole.py}
 )
 # The Kubernetes checks are parts of one script and share its variables.
-exempt+=('deploy/test-kubernetes*.sh')
+exempt+=('tests/kubernetes/*.sh')
 
 files() { git ls-files --cached --others --exclude-standard "$@" "${exempt[@]/#/:!}"; }
 

@@ -93,7 +93,8 @@ fn read(root: &Path, path: &Path) -> File {
 const TEST_MODULES: &[&str] = &["core/src/testing", "dns/src/testing"];
 
 fn is_for_tests(path: &str) -> bool {
-    path.contains("/tests/")
+    path.starts_with("tests/")
+        || path.contains("/tests/")
         || path.ends_with("/tests.rs")
         || TEST_MODULES.iter().any(|module| path.starts_with(module))
 }

@@ -9,7 +9,7 @@ use rialto_agent::provider::static_file::document;
 use serde_json::Value;
 
 fn stored(file: &str) -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/63a8161").join(file);
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/testdata/63a8161").join(file);
     fs::read_to_string(path).expect("a fixture")
 }
 
@@ -29,7 +29,7 @@ fn expect_all(before: BTreeSet<String>, now: &BTreeSet<String>) {
 
 #[test]
 fn every_verb_and_option_is_there() {
-    let now = fs::read_to_string(root().join("cli/tests/it/golden/help.txt")).expect("the golden");
+    let now = fs::read_to_string(root().join("tests/system/golden/help.txt")).expect("the golden");
     expect_all(words(&stored("help.txt")), &words(&now));
 }
 

@@ -4,7 +4,7 @@
 #
 #   RIALTO=BINARY test-metrics.sh
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 rialto=$(realpath "${RIALTO:-target/release/rialto}")
 for program in prometheus curl python3; do
   command -v "$program" >/dev/null || { echo "\`$program\` is missing" >&2; exit 1; }
@@ -13,7 +13,7 @@ done
 work=$(mktemp -d)
 export TEST_FOLDER=$work
 # shellcheck source=/dev/null
-. deploy/processes.sh
+. tests/telemetry/processes.sh
 
 export RIALTO_DEMO_FOLDER=$work/demo
 run demo "$rialto" demo --prometheus --rest 127.0.0.1:0
@@ -22,7 +22,7 @@ prometheus=$(grep -oP 'give Grafana \K\S+' "$work/demo.log")
 server=$(grep -oP 'RIALTO_SERVER=\K\S+' "$work/demo.log")
 
 until_true "every expression of the dashboards finds series" \
-  python3 deploy/test-metrics/expressions.py "$prometheus" deploy/prometheus/*.json
+  python3 tests/telemetry/expressions.py "$prometheus" deploy/prometheus/*.json
 
 past() {
   curl -sSf -H "Authorization: Bearer $(cat "$work/demo/admin.token")" \

@@ -3,7 +3,7 @@
 # shellcheck shell=bash
 
 if [ -n "${KUBEBOX:-}" ]; then
-  . deploy/test-kubernetes/production.sh
+  . tests/kubernetes/production.sh
   begin_production
   export_services
   openssl rand -hex 32 >"$token"

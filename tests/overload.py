@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """What is served when more is asked than a service bears, a limit allows or a cluster takes.
 
-    RIALTO=target/release/rialto deploy/test-overload.py
+    RIALTO=target/release/rialto tests/overload.py
 
 Runs the demo, with servers and callers in its three clusters, and prints the figures of
 docs/operating.md; fails where they are worse than it promises. Wants a release binary, Debian's

@@ -3,10 +3,10 @@
 # interop cases of grpc-go, WebSockets by HTTP/1.1 and HTTP/2, and h2load. Needs Go, Python with
 # venv, Debian's nghttp2-client, and what the demo needs for namespaces.
 #
-#   RIALTO=target/debug/rialto deploy/test-programs.sh [FOLDER]     FOLDER keeps the programs
+#   RIALTO=target/debug/rialto tests/interop/run.sh [FOLDER]     FOLDER keeps the programs
 set -euo pipefail
 rialto="$(realpath "${RIALTO:-target/release/rialto}")" programs="$(realpath -m "${1:-target/test-programs}")"
-cd "$(dirname "$0")/test-programs"
+cd "$(dirname "$0")"
 
 grpc=google.golang.org/grpc/interop
 [ -x "$programs/client" ] || GOBIN="$programs" go install "$grpc/client@v1.86.0" "$grpc/server@v1.86.0"

@@ -120,7 +120,7 @@ fn tests_neither_sleep_nor_are_ignored_without_a_reason() {
     let tests = files.iter().filter(|file| {
         file.kind == Kind::Test
             && !exceptions::WAITS.iter().any(|(path, _)| file.path == *path)
-            && !file.path.starts_with("cli/tests/it/tidy")
+            && !file.path.starts_with("tests/system/tidy")
     });
     let findings = search(tests, |line| WORDS.iter().copied().find(|word| line.contains(word)));
     report(&findings, "wait for the event or pause tokio's clock; say what an ignored test needs");
@@ -150,7 +150,9 @@ fn unfinished_work_has_an_issue() {
     const WORDS: &[&str] = &["TODO", "FIXME", "XXX"];
     let files = files();
     let mut findings = Vec::new();
-    for file in files.iter().filter(|file| file.is_rust() && !file.path.contains("/it/tidy")) {
+    for file in
+        files.iter().filter(|file| file.is_rust() && !file.path.contains("tests/system/tidy"))
+    {
         for (number, line) in file.text.lines().enumerate() {
             let word = WORDS.iter().find(|word| has_word(line, word));
             if word.is_some() && !line.contains("TODO(#") {
@@ -165,7 +167,9 @@ fn unfinished_work_has_an_issue() {
 fn lints_are_allowed_with_a_reason() {
     let files = files();
     let mut findings = Vec::new();
-    for file in files.iter().filter(|file| file.is_rust() && !file.path.contains("/it/tidy")) {
+    for file in
+        files.iter().filter(|file| file.is_rust() && !file.path.contains("tests/system/tidy"))
+    {
         let lines: Vec<&str> = file.text.lines().collect();
         for (index, line) in lines.iter().enumerate() {
             let starts = ["#[allow(", "#![allow(", "#[expect(", "#![expect("];
@@ -189,7 +193,7 @@ fn nothing_names_this_machine() {
     let words: Vec<String> = std::iter::once(checkout).chain(homes).collect();
     let files = files();
     let mut findings = Vec::new();
-    for file in files.iter().filter(|file| !file.path.contains("/it/tidy")) {
+    for file in files.iter().filter(|file| !file.path.contains("tests/system/tidy")) {
         for (number, line) in file.text.lines().enumerate() {
             if let Some(word) = words.iter().find(|word| line.contains(word.as_str())) {
                 findings.push(format!("{}:{}: {word}", file.path, number + 1));

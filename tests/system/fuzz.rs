@@ -1,16 +1,16 @@
-//! What fuzzing found to cover the parsers is replayed; `cli/fuzz/run.sh` finds more.
+//! What fuzzing found to cover the parsers is replayed; `tests/fuzz/run.sh` finds more.
 
 use std::path::Path;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
-#[path = "../../fuzz/targets.rs"]
+#[path = "../fuzz/targets.rs"]
 mod targets;
 
 #[test]
 fn parsers_bear_what_fuzzing_found() {
-    let corpora = Path::new(env!("CARGO_MANIFEST_DIR")).join("fuzz/corpora");
+    let corpora = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/fuzz/corpora");
     for (name, target) in targets::TARGETS {
         let corpus = std::fs::read_to_string(corpora.join(name).with_extension("txt"));
         let corpus = corpus.unwrap_or_else(|error| panic!("the inputs of {name}: {error}"));

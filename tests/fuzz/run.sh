@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Looks for inputs that break a parser: cli/fuzz/run.sh TARGET [SECONDS], with a name of targets.rs.
+# Looks for inputs that break a parser: tests/fuzz/run.sh TARGET [SECONDS], with a name of targets.rs.
 # What covers the code goes into corpora/TARGET.txt, one input a line in base64, which the tests
 # replay; an input that breaks something is left in the folder that is named at the end.
 set -euo pipefail

@@ -135,7 +135,7 @@ fn a_new_federation_has_no_upgrade_to_finish() {
 }
 
 fn fixture() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/63a8161")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/testdata/63a8161")
 }
 
 /// This release on the folder of the first one.

@@ -1,4 +1,4 @@
-//! One fuzzer for all targets; `RIALTO_FUZZ` names the one that it runs (`cli/fuzz/run.sh`).
+//! One fuzzer for all targets; `RIALTO_FUZZ` names the one that it runs (`tests/fuzz/run.sh`).
 
 #![no_main]
 

@@ -3,7 +3,7 @@
 # shellcheck shell=bash
 
 if [ -n "${KUBEBOX:-}" ]; then
-  . deploy/test-kubernetes/production.sh
+  . tests/kubernetes/production.sh
   IMPORTS=${MANY_IMPORTS:-2000} host=${BRIDGE%:*} fleet_dir=$work/many app_port=$((port + 20))
   h "$WEST" uninstall rialto --namespace rialto --wait --ignore-not-found
   k "$EAST" delete namespace many --ignore-not-found >/dev/null

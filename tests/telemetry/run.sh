@@ -4,7 +4,7 @@
 #
 #   RIALTO=BINARY test-telemetry.sh [FOLDER FOR WHAT IS BUILT]
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 rialto=$(realpath "${RIALTO:-target/release/rialto}")
 built=$(realpath -m "${1:-${CARGO_TARGET_DIR:-target}/telemetry}")
 collector=$built/collector/collector jaeger=$built/jaeger/jaeger
@@ -14,7 +14,7 @@ for program in go rsyslogd curl python3; do
 done
 if ! [ -x "$collector" ]; then
   mkdir -p "$built/collector"
-  cp deploy/test-telemetry/collector.go "$built/collector/main.go"
+  cp tests/telemetry/collector.go "$built/collector/main.go"
   core=go.opentelemetry.io/collector contrib=github.com/open-telemetry/opentelemetry-collector-contrib
   (cd "$built/collector" && rm -f go.mod && go mod init collector &&
     go get $core/otelcol@v0.165.0 $core/receiver/otlpreceiver@v0.165.0 \
@@ -31,7 +31,7 @@ fi
 work=$(mktemp -d)
 export TEST_FOLDER=$work
 # shellcheck source=/dev/null
-. deploy/processes.sh
+. tests/telemetry/processes.sh
 read -r otlp jaeger_otlp jaeger_http jaeger_grpc syslog < <(python3 -c '
 import socket
 held = [socket.create_server(("127.0.0.1", 0)) for _ in range(5)]
@@ -91,7 +91,7 @@ trace=0123456789abcdef0123456789abcdef
 call() { "$rialto" demo exec vms -- curl -sSf -m 5 -H "traceparent: 00-$trace-00000000000000aa-01" "http://$1.books.svc.clusterset.local:9080/"; }
 until_true "a page of the bookstore" call productpage
 is_whole() {
-  curl -sSf "http://127.0.0.1:$jaeger_http/api/traces/$trace" | python3 deploy/test-telemetry/whole.py
+  curl -sSf "http://127.0.0.1:$jaeger_http/api/traces/$trace" | python3 tests/telemetry/whole.py
 }
 until_true "Jaeger has the request's way through two gateways" is_whole
 cat "$work/last"

@@ -5,7 +5,7 @@
 if [ -z "${KUBEBOX:-}" ] || [ -z "${RIALTO_RELEASED:-}" ]; then
   step "skipped: the upgrade from 508d764 needs KUBEBOX and RIALTO_RELEASED"
 else
-  . deploy/test-kubernetes/production.sh
+  . tests/kubernetes/production.sh
   begin_production
   export_services
   mkdir "$work/released"

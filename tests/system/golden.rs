@@ -18,7 +18,7 @@ fn stdout(arguments: &[&str]) -> String {
 
 #[test]
 fn openapi() {
-    expect_file!["../../../api/openapi.json"].assert_eq(&stdout(&["generate", "openapi"]));
+    expect_file!["../../api/openapi.json"].assert_eq(&stdout(&["generate", "openapi"]));
 }
 
 #[test]
