@@ -107,7 +107,7 @@ bench-page: ui ## the page with 50 clusters and 2,000 services, made up
 	CARGO=$(CARGO) $(NPM) run bench
 
 bench-kubernetes: ## an agent in front of a large cluster: KUBEBOX=PATH
-	CARGO=$(CARGO) deploy/bench/kubernetes.sh $(ARGS)
+	CARGO=$(CARGO) bench/kubernetes.sh $(ARGS)
 
 screenshots: build ## the pictures in docs/, from a demo
 	RIALTO_BIN=$(CURDIR)/$(RIALTO) $(NPM) run screenshots
@@ -130,7 +130,7 @@ check-scripts: setup-python
 bench: build ## beside other proxies, DNS servers and etcd: BENCH names the benchmark kit's folder
 	CONTROL_BENCH="$$($(CARGO) bench $(WORKSPACE) --no-run --bench control --message-format json \
 	  | sed -n 's/.*"executable":"\([^"]*control-[^"]*\)".*/\1/p')" \
-	  RIALTO_BIN=$(CURDIR)/$(RIALTO) deploy/bench/run.sh $(ARGS)
+	  RIALTO_BIN=$(CURDIR)/$(RIALTO) bench/run.sh $(ARGS)
 
 build: page ## the release binary, target/release/rialto, with the web page if npm is there
 	$(CARGO) build $(WORKSPACE) --release

@@ -61,7 +61,7 @@ fn names_of_files_say_what_is_inside() {
     const EMPTY_NAMES: &[&str] = &["mod", "util", "utils", "common", "helpers", "misc", "manager"];
     const ROOT: &[&str] = &[
         "agent", "api", "bridge", "cli", "core", "deploy", "dns", "docs", "gateway", "ui", ".ci",
-        ".cargo", ".config", "tests",
+        ".cargo", ".config", "tests", "bench", "demo",
     ];
     let files = files();
     let mut findings = Vec::new();

@@ -94,6 +94,7 @@ const TEST_MODULES: &[&str] = &["core/src/testing", "dns/src/testing"];
 
 fn is_for_tests(path: &str) -> bool {
     path.starts_with("tests/")
+        || path.starts_with("bench/")
         || path.contains("/tests/")
         || path.ends_with("/tests.rs")
         || TEST_MODULES.iter().any(|module| path.starts_with(module))

@@ -59,7 +59,7 @@ def wait_until_ready():
         if result(load("closed", SERVICE, 1, 0.05, "GET", "/1k"), 1).get("done"):
             return
         time.sleep(0.2)
-    sys.exit("the gateways did not answer; run them by hand with deploy/bench/launch.sh")
+    sys.exit("the gateways did not answer; run them by hand with bench/launch.sh")
 
 
 def gateway(role, namespace, listen, upstream, work):

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """CPU per request of HTTP/2 at a pair of gateways and at pairs of peers, all with TLS in between.
 
-    RIALTO_BIN=target/release/rialto deploy/bench/http2.py [--requests N] [--rounds N]
+    RIALTO_BIN=target/release/rialto bench/http2.py [--requests N] [--rounds N]
 
 Needs Debian's `haproxy`, `nginx-light`, `nghttp2-client` and `openssl`. Each pair has a core, load
 and origin the other one. Prints CPU microseconds per request, medians of the rounds, and the ratio to

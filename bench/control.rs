@@ -2,7 +2,7 @@
 //! thousands.
 //!
 //! `cargo bench -p rialto-bridge --bench control` prints a table of medians. Two modes run against
-//! a live control plane instead (see `deploy/bench/control.sh`). `writes ADDRESS TOKEN OBJECTS
+//! a live control plane instead (see `bench/control.sh`). `writes ADDRESS TOKEN OBJECTS
 //! CLIENTS SECONDS` prints acknowledged writes per second. `watchers ADDRESS TOKEN COUNT` prints
 //! the microseconds until the last watcher sees a change.
 

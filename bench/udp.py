@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """CPU per datagram of a pair of gateways and of two nginx relays without encryption, in one run.
 
-    RIALTO_BIN=target/release/rialto deploy/bench/udp.py [--seconds N] [--rounds N] [--rate N]
+    RIALTO_BIN=target/release/rialto bench/udp.py [--seconds N] [--rounds N] [--rate N]
 
 Needs Debian's `nginx-light` and `libnginx-mod-stream`. Each pair has a core, sender and receiver the
 other ones. Prints datagrams that arrived per second of the pair's CPU, medians of the rounds, and

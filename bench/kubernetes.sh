@@ -6,7 +6,7 @@
 # KUBEBOX makes the cluster, which is removed again, as `large 3` unless KUBEBOX_LARGE says another.
 # Only its API server and etcd go on: the objects are made by hand, and nothing is to run for them.
 set -euo pipefail
-cd "$(dirname "$0")/../.."
+cd "$(dirname "$0")/.."
 : "${KUBEBOX:?names the program that makes Kubernetes clusters}"
 cluster=${KUBEBOX_LARGE:-large 3}
 name=${cluster% *} number=${cluster#* }

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """CPU per DNS query of Rialto's proxy, unbound and Knot, in one run: addresses and SRV records.
 
-    RIALTO_BIN=target/release/rialto deploy/bench/dns.py [--seconds N] [--rounds N]
+    RIALTO_BIN=target/release/rialto bench/dns.py [--seconds N] [--rounds N]
 
 Needs Debian's `dnsperf`, `unbound` and `knot`. Servers and load have a core each. Prints CPU
 microseconds per query, medians of the rounds, and the ratio to the best peer; adds the medians to

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """CPU per request of this build's gateways, as a ratio to those of another binary.
 
-    RIALTO_BIN=target/release/rialto RIALTO_RELEASED=PATH deploy/bench/compare.py [CASE...]
+    RIALTO_BIN=target/release/rialto RIALTO_RELEASED=PATH bench/compare.py [CASE...]
 
 Both pairs of gateways carry the same load on the same core at the same time, so a machine whose
 speed varies affects both alike. Needs Debian's `nginx-light` and `nghttp2-client`.

@@ -6,7 +6,7 @@ set -euo pipefail
 here="$(cd "$(dirname "$0")" && pwd)"
 BENCH="$(cd "${BENCH:?names the folder of the benchmark kit; see docs/performance.md}" && pwd)"
 export BENCH
-export RIALTO_BIN="${RIALTO_BIN:-$here/../../target/release/rialto}"
+export RIALTO_BIN="${RIALTO_BIN:-$here/../target/release/rialto}"
 results="${RESULTS:-$(mktemp -d)}"
 export FIGURES="$results/figures.tsv"
 cases=",${CASES:-twohop,wan-bbr,wan-cubic,failover,http2,udp,dns,control},"
