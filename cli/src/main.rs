@@ -39,7 +39,7 @@ enum RootCommand {
     Serve(serve::ServerCommand),
     #[command(flatten)]
     Anew(restore::RestoreCommand),
-    Demo(demo::Arguments),
+    Demo(rialto_demo::Arguments),
     #[command(flatten)]
     Tool(generate::Tool),
 }

@@ -17,17 +17,17 @@ const WORLD: &[&str] = &[
 /// What each package must never reach, by any path of normal dependencies: its folder, our own
 /// packages, and libraries. A name stands for all packages that begin with it and a hyphen.
 const FORBIDDEN: &[(&str, &[&str], &[&str])] = &[
-    ("api/types", &["core", "wire", "bridge", "agent", "gateway", "dns", "cli"], WORLD),
-    ("core", &["wire", "bridge", "agent", "gateway", "dns", "cli"], WORLD),
+    ("api/types", &["core", "wire", "bridge", "agent", "gateway", "dns", "demo", "cli"], WORLD),
+    ("core", &["wire", "bridge", "agent", "gateway", "dns", "demo", "cli"], WORLD),
     (
         "api/wire",
-        &["core", "bridge", "agent", "gateway", "dns", "cli"],
+        &["core", "bridge", "agent", "gateway", "dns", "demo", "cli"],
         &["raft", "quinn", "hickory", "kube"],
     ),
-    ("bridge", &["agent", "gateway", "dns", "cli"], &["kube", "quinn", "hickory"]),
-    ("agent", &["bridge", "gateway", "dns", "cli"], &["raft", "quinn", "hickory-net"]),
-    ("gateway", &["bridge", "agent", "dns", "cli"], &["raft", "kube", "hickory"]),
-    ("dns", &["bridge", "agent", "gateway", "cli"], &["raft", "quinn", "kube"]),
+    ("bridge", &["agent", "gateway", "dns", "demo", "cli"], &["kube", "quinn", "hickory"]),
+    ("agent", &["bridge", "gateway", "dns", "demo", "cli"], &["raft", "quinn", "hickory-net"]),
+    ("gateway", &["bridge", "agent", "dns", "demo", "cli"], &["raft", "kube", "hickory"]),
+    ("dns", &["bridge", "agent", "gateway", "demo", "cli"], &["raft", "quinn", "kube"]),
 ];
 
 #[test]
@@ -108,7 +108,7 @@ fn manifests_are_alike() {
         "doctest = false",
         "[lints]\nworkspace = true",
     ];
-    let folders = FORBIDDEN.iter().map(|(folder, ..)| *folder).chain(["cli"]);
+    let folders = FORBIDDEN.iter().map(|(folder, ..)| *folder).chain(["demo", "cli"]);
     let mut findings = Vec::new();
     for folder in folders {
         let path = root().join(folder).join("Cargo.toml");

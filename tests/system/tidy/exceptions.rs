@@ -13,7 +13,7 @@ pub(super) const WAITS: &[(&str, &str)] =
 
 /// Where a bound stands beside its use.
 pub(super) const BOUNDS: &[(&str, &str)] = &[
-    ("cli/src/demo/link.rs", "the size of an Ethernet frame"),
+    ("demo/src/link.rs", "the size of an Ethernet frame"),
     ("core/src/traffic/ring.rs", "computed from two bounds"),
     ("dns/src/server.rs", "the size of a message by TCP, which has two bytes for its length"),
     ("gateway/src/control.rs", "how long a page for people who debug waits"),
@@ -39,8 +39,14 @@ pub(super) const GRPC: &[&str] = &[
 ];
 
 /// Where YAML is read or written: what people write and read.
-pub(super) const YAML: &[&str] =
-    &["agent/src/provider/static_file", "agent/src/config", "api/wire/src/diff", "cli/src/"];
+pub(super) const YAML: &[&str] = &[
+    "agent/src/provider/static_file",
+    "agent/src/config",
+    "api/wire/src/diff",
+    "cli/src/",
+    "demo/src/",
+];
 
 /// Where system calls are made.
-pub(super) const SYSTEM: &[&str] = &["gateway/src/", "agent/src/", "dns/src/listen", "cli/src/"];
+pub(super) const SYSTEM: &[&str] =
+    &["gateway/src/", "agent/src/", "dns/src/listen", "cli/src/", "demo/src/"];

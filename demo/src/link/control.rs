@@ -10,8 +10,8 @@ use anyhow::{Context as _, bail};
 use serde::{Deserialize, Serialize};
 
 use super::shape::{Counters, Shape, Udp};
-use crate::demo::limits;
-use crate::demo::plan::DemoSite;
+use crate::limits;
+use crate::plan::DemoSite;
 
 /// `rialto demo link [SITE SITE [--delay TIME] [--loss PERCENT] [--rate RATE] [--udp WHAT]]`
 #[derive(Clone, Debug, clap::Args)]

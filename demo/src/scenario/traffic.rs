@@ -6,11 +6,11 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use tokio::time::{Instant, sleep};
 
-use crate::demo::config_files::{DATAGRAM_SERVICE, GRPC_SERVICE, PRIVATE_SERVICE};
-use crate::demo::federation::{DemoFederation, host_name, url};
-use crate::demo::limits;
-use crate::demo::load::report::LoadReport;
-use crate::demo::plan::{CONSOLE, DemoSite, Network, NetworkLocation};
+use crate::config_files::{DATAGRAM_SERVICE, GRPC_SERVICE, PRIVATE_SERVICE};
+use crate::federation::{DemoFederation, host_name, url};
+use crate::limits;
+use crate::load::report::LoadReport;
+use crate::plan::{CONSOLE, DemoSite, Network, NetworkLocation};
 
 pub(super) async fn names(federation: &mut DemoFederation) -> anyhow::Result<String> {
     let range = federation.plan.vip_range(DemoSite::East);

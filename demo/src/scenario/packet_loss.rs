@@ -3,10 +3,10 @@
 use anyhow::ensure;
 
 use super::traffic::ensure_all_ok;
-use crate::demo::federation::{DemoFederation, url};
-use crate::demo::limits;
-use crate::demo::link::control::LinkChange;
-use crate::demo::plan::{DemoSite, Network};
+use crate::federation::{DemoFederation, url};
+use crate::limits;
+use crate::link::control::LinkChange;
+use crate::plan::{DemoSite, Network};
 
 pub(super) async fn lossy(federation: &mut DemoFederation) -> anyhow::Result<String> {
     const DOWNLOAD_BYTES: u64 = 64 * 1024 * 1024;

@@ -1,7 +1,7 @@
 use std::os::unix::fs::PermissionsExt as _;
 
 use super::*;
-use crate::demo::FORKS;
+use crate::FORKS;
 
 /// Stands for this program: skips `demo enter ... -- PROGRAM` and runs the rest with the shell.
 const PROGRAM: &str =

@@ -4,9 +4,9 @@ use anyhow::{Context as _, ensure};
 use serde_json::Value;
 
 use super::traffic::{STEADY, ensure_all_ok, ensure_no_failure, wait_for_cluster};
-use crate::demo::config_files::NAMESPACE;
-use crate::demo::federation::{DemoFederation, REVIEWS_POLICY, reviews_policy, url};
-use crate::demo::plan::DemoSite;
+use crate::config_files::NAMESPACE;
+use crate::federation::{DemoFederation, REVIEWS_POLICY, reviews_policy, url};
+use crate::plan::DemoSite;
 
 pub(super) async fn shift(federation: &mut DemoFederation) -> anyhow::Result<String> {
     const COUNT: f64 = 10_000.0;

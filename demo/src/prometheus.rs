@@ -12,7 +12,7 @@ use super::plan::{AddressPlan, BRIDGE_HOSTS, DemoSite, NetworkLocation, link_hos
 use super::process::{ProcessSpec, ReadinessProbe};
 
 const PROGRAM: &str = "prometheus";
-const RULES: &str = include_str!("../../../deploy/prometheus/rules.yaml");
+const RULES: &str = include_str!("../../deploy/prometheus/rules.yaml");
 
 pub(crate) fn ensure_installed() -> anyhow::Result<()> {
     let ran = Command::new(PROGRAM).arg("--version").output();

@@ -7,11 +7,11 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use super::traffic::ensure_all_ok;
-use crate::demo::federation::{DemoFederation, url};
-use crate::demo::limits;
-use crate::demo::link::control::LinkChange;
-use crate::demo::link::shape::Udp;
-use crate::demo::plan::{DemoSite, Network};
+use crate::federation::{DemoFederation, url};
+use crate::limits;
+use crate::link::control::LinkChange;
+use crate::link::shape::Udp;
+use crate::plan::{DemoSite, Network};
 
 pub(super) async fn udp_blocked(federation: &mut DemoFederation) -> anyhow::Result<String> {
     if federation.plan.network == Network::Loopback {

@@ -12,7 +12,7 @@ use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::Signal;
 
 use super::{map_user, namespace_path, unshare_mounts};
-use crate::demo::plan::{AddressPlan, DemoSite};
+use crate::plan::{AddressPlan, DemoSite};
 
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Arguments {
@@ -59,8 +59,7 @@ impl std::fmt::Display for HostUser {
 /// Execs the command. Returns only on failure.
 pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<std::convert::Infallible> {
     set_pdeathsig(Signal::SIGKILL).context("could not tie the program to its parent")?;
-    crate::demo::unblock_signals()?;
-    crate::serve::open_files::raise_limit();
+    crate::unblock_signals()?;
     if let Some(network) = &arguments.network {
         let path = namespace_path(&arguments.folder, network);
         let namespace = fs::File::open(&path)

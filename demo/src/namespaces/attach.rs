@@ -12,9 +12,9 @@ use nix::sched::{CloneFlags, setns};
 use nix::sys::signal::{SigSet, Signal};
 
 use super::enter::HostUser;
-use crate::demo::plan::{CONSOLE, DemoSite, Network, NetworkLocation, workloads};
-use crate::demo::running::RunningDemo;
-use crate::demo::wait_for_inner;
+use crate::plan::{CONSOLE, DemoSite, Network, NetworkLocation, workloads};
+use crate::running::RunningDemo;
+use crate::wait_for_inner;
 
 /// Run a program as a workload of a cluster
 #[derive(Clone, Debug, clap::Args)]

@@ -2,7 +2,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 use super::*;
-use crate::demo::FORKS;
+use crate::FORKS;
 
 #[test]
 fn a_folder_has_one_demo_at_a_time_and_starts_empty() -> anyhow::Result<()> {

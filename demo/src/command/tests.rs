@@ -1,5 +1,5 @@
 use super::*;
-use crate::demo::FORKS;
+use crate::FORKS;
 
 #[tokio::test]
 async fn commands_are_answered_and_nonsense_is_refused() -> anyhow::Result<()> {

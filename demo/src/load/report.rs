@@ -6,8 +6,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::demo::http::RequestFailure;
-use crate::demo::limits;
+use crate::http::RequestFailure;
+use crate::limits;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Observation {

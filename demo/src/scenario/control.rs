@@ -7,11 +7,11 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use super::traffic::{STEADY, ensure_no_failure};
-use crate::demo::config_files::bridge_name;
-use crate::demo::federation::{DemoFederation, url};
-use crate::demo::limits;
-use crate::demo::plan::{BRIDGE_HOSTS, DemoSite};
-use crate::demo::process::ReadinessProbe;
+use crate::config_files::bridge_name;
+use crate::federation::{DemoFederation, url};
+use crate::limits;
+use crate::plan::{BRIDGE_HOSTS, DemoSite};
+use crate::process::ReadinessProbe;
 
 pub(super) async fn joined(federation: &mut DemoFederation) -> anyhow::Result<String> {
     let begun = Instant::now();

@@ -1,0 +1,365 @@
+//! `rialto demo`: runs a federation on one machine, in its own network namespaces.
+//!
+//! `plan` assigns the addresses, `namespaces` builds the networks, and `link` connects them.
+//! `process` runs the servers, and `running` lets other terminals find them. `bookstore` and `load`
+//! are the workloads.
+
+use std::fs::{self, File};
+use std::io::Write as _;
+use std::net::{SocketAddr, TcpListener};
+use std::os::fd::{AsFd as _, OwnedFd};
+use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
+use std::path::{Path, PathBuf};
+use std::process::{Child, ExitCode, ExitStatus, Stdio};
+
+use anyhow::Context as _;
+use nix::sys::signal::{SigSet, Signal, kill};
+use nix::unistd::{Pid, getpid};
+use tokio::runtime::Runtime;
+
+use self::namespaces::{Namespaces, attach, enter};
+use self::plan::{AddressPlan, Network};
+use self::running::RunningDemo;
+
+mod bookstore;
+mod cli_runner;
+mod collector;
+mod command;
+mod config_files;
+mod federation;
+mod forward;
+mod grpc;
+mod http;
+mod limits;
+mod link;
+mod load;
+mod messages;
+mod namespaces;
+mod plan;
+mod process;
+mod prometheus;
+mod resolve;
+mod running;
+mod scenario;
+mod show;
+mod tour;
+
+/// A child shares open files until it calls exec, so tests that spawn processes must not run at the
+/// same time as tests of file locks.
+#[cfg(test)]
+static FORKS: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+
+/// Run a whole federation on this machine, and run programs inside it
+#[derive(Debug, clap::Args)]
+#[command(args_conflicts_with_subcommands = true)]
+pub struct Arguments {
+    #[command(subcommand)]
+    command: Option<DemoCommand>,
+    #[command(flatten)]
+    options: DemoOptions,
+    /// Where the demo keeps its files while it runs
+    #[arg(long, global = true, env = "RIALTO_DEMO_FOLDER", hide_env_values = true)]
+    folder: Option<PathBuf>,
+}
+
+#[derive(Clone, Debug, clap::Args)]
+struct DemoOptions {
+    /// How the clusters are isolated; defaults to namespaces if they are available
+    #[arg(long, value_enum)]
+    network: Option<Network>,
+    /// The address of the REST API on this machine
+    #[arg(long, default_value = "127.0.0.1:7601")]
+    rest: SocketAddr,
+    /// The random seed for packet loss on the links
+    #[arg(long, default_value_t = 1)]
+    seed: u64,
+    /// Trace every request, and send the traces by OTLP to the collector at this address, for
+    /// example Jaeger at 127.0.0.1:4317
+    #[arg(long, value_name = "ADDRESS")]
+    traces: Option<SocketAddr>,
+    /// Also start the installed Prometheus, for alerts and for charts of more than five minutes;
+    /// this uses the `loopback` network, so that a browser and Grafana can reach it
+    #[arg(long, conflicts_with_all = ["network", "script"])]
+    prometheus: bool,
+    /// Run the demo scenario unattended, check each step, and exit
+    #[arg(long)]
+    script: bool,
+    /// Skip the steps of `--script` that measure throughput
+    #[arg(long, hide = true, requires = "script")]
+    without_throughput: bool,
+}
+
+/// What runs in the networks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Program {
+    /// The federation, until it is stopped.
+    Show,
+    /// The federation and the scripted scenario.
+    Script,
+    /// The same without the steps that measure throughput.
+    ShortScript,
+    /// Only the links, for network tests.
+    Nothing,
+}
+
+impl Program {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Show => "show",
+            Self::Script => "script",
+            Self::ShortScript => "short-script",
+            Self::Nothing => "nothing",
+        }
+    }
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum DemoCommand {
+    Exec(attach::Arguments),
+    #[command(flatten)]
+    Process(command::ProcessRequest),
+    #[command(hide = true)]
+    Networks(DemoOptions),
+    /// Show the links between the sites, or change one
+    Link(link::LinkArgs),
+    #[command(hide = true)]
+    App(bookstore::Arguments),
+    #[command(hide = true)]
+    Load(load::Arguments),
+    /// The inner process, which runs in the namespaces and starts everything else
+    #[command(hide = true)]
+    Inside(InsideArgs),
+    #[command(hide = true)]
+    Outside(collector::RelayArgs),
+    #[command(hide = true)]
+    Enter(enter::Arguments),
+    #[command(hide = true)]
+    Probe,
+    #[command(hide = true)]
+    Switch(SwitchArgs),
+}
+
+#[derive(Debug, clap::Args)]
+struct InsideArgs {
+    #[arg(long, value_enum)]
+    program: Program,
+    #[arg(long)]
+    seed: u64,
+    #[arg(long)]
+    collector: Option<String>,
+}
+
+#[derive(Debug, clap::Args)]
+struct SwitchArgs {
+    #[arg(long)]
+    seed: u64,
+}
+
+/// Must be called while the process has one thread.
+pub fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
+    let dir = arguments.folder.unwrap_or_else(running::default_dir);
+    match arguments.command {
+        None => {
+            let program = match arguments.options {
+                DemoOptions { without_throughput: true, .. } => Program::ShortScript,
+                DemoOptions { script: true, .. } => Program::Script,
+                DemoOptions { .. } => Program::Show,
+            };
+            start(&dir, &arguments.options, program)
+        }
+        Some(command) => run_command(&dir, command),
+    }
+}
+
+fn run_command(dir: &Path, command: DemoCommand) -> anyhow::Result<ExitCode> {
+    match command {
+        DemoCommand::Exec(arguments) => return Ok(ExitCode::from(attach::run(dir, &arguments)?)),
+        DemoCommand::Process(request) => {
+            let output = command::send(dir, &request)?;
+            write!(std::io::stdout(), "{output}").context("could not print")?;
+        }
+        DemoCommand::Networks(options) => return start(dir, &options, Program::Nothing),
+        DemoCommand::Link(command) => {
+            write!(std::io::stdout(), "{}", command.run(dir)?).context("could not print")?;
+        }
+        DemoCommand::App(arguments) => runtime()?.block_on(bookstore::run(arguments))?,
+        DemoCommand::Load(arguments) => load::runtime()?.block_on(load::run(arguments))?,
+        DemoCommand::Inside(arguments) => return inside(dir, &arguments),
+        DemoCommand::Outside(arguments) => collector::run_relay(dir, &arguments)?,
+        DemoCommand::Enter(arguments) => match enter::run(&arguments)? {},
+        DemoCommand::Probe => namespaces::run_probe()?,
+        DemoCommand::Switch(SwitchArgs { seed }) => link::run(&link::command_socket(dir), seed)?,
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn runtime() -> anyhow::Result<Runtime> {
+    Runtime::new().context("could not start the runtime")
+}
+
+/// Runs the outer process: locks the directory, opens the REST port, and waits for the inner
+/// process.
+fn start(dir: &Path, options: &DemoOptions, program: Program) -> anyhow::Result<ExitCode> {
+    if options.prometheus {
+        prometheus::ensure_installed()?;
+    }
+    let lock = running::lock_dir(dir)?;
+    let rest = TcpListener::bind(options.rest).with_context(|| {
+        format!("could not listen on {} for REST; choose another with `--rest`", options.rest)
+    })?;
+    let file = current_exe()?;
+    let network = choose_network(&file, options)?;
+    let endpoint = |address| collector::endpoint(address, network, dir);
+    let started = DemoContext {
+        dir: dir.to_owned(),
+        program,
+        seed: options.seed,
+        collector: options.traces.map(endpoint),
+        has_prometheus: options.prometheus,
+        exe: file,
+    };
+    let code = match (network, options.traces) {
+        (Network::Namespaces, Some(address)) => {
+            let mut relay = collector::spawn_relay(&started.exe, dir, address)?;
+            let code = start_inside(&started, rest);
+            // Closing its stdin stops the relay.
+            drop(relay.stdin.take());
+            let _ = relay.wait();
+            code
+        }
+        (Network::Namespaces, None) => start_inside(&started, rest),
+        (Network::Loopback, _) => on_loopback(started, rest),
+    };
+    remove(dir, lock);
+    code
+}
+
+/// The parameters shared by the outer and the inner process.
+#[derive(Clone, Debug)]
+pub(crate) struct DemoContext {
+    /// The path of this executable.
+    exe: PathBuf,
+    dir: PathBuf,
+    program: Program,
+    seed: u64,
+    /// Where gateways send traces.
+    collector: Option<String>,
+    has_prometheus: bool,
+}
+
+fn current_exe() -> anyhow::Result<PathBuf> {
+    std::env::current_exe().context("could not find the path of this executable")
+}
+
+fn choose_network(file: &Path, options: &DemoOptions) -> anyhow::Result<Network> {
+    match options.network {
+        Some(Network::Loopback) => Ok(Network::Loopback),
+        Some(Network::Namespaces) => namespaces::probe(file).map(|()| Network::Namespaces),
+        None if options.prometheus => Ok(Network::Loopback),
+        None => Ok(match namespaces::probe(file) {
+            Ok(()) => Network::Namespaces,
+            Err(reason) => {
+                show::print_note(&show::loopback_notice(&reason))?;
+                Network::Loopback
+            }
+        }),
+    }
+}
+
+fn start_inside(started: &DemoContext, rest: TcpListener) -> anyhow::Result<ExitCode> {
+    let user = attach::unprivileged_user();
+    namespaces::leave_host()?;
+    let mut signals = SigSet::empty();
+    for signal in [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP, Signal::SIGCHLD] {
+        signals.add(signal);
+    }
+    signals.thread_block().context("could not block signals")?;
+    let mut inner = std::process::Command::new(&started.exe)
+        .args(["demo", "inside", "--folder"])
+        .arg(&started.dir)
+        .args(["--seed", &started.seed.to_string()])
+        .args(["--program", started.program.name()])
+        .args(started.collector.iter().flat_map(|collector| ["--collector", collector]))
+        .stdin(Stdio::from(OwnedFd::from(rest)))
+        // Only this process gets Ctrl-C, so that the servers shut down in order.
+        .process_group(0)
+        .spawn()
+        .context("could not start the demo's inner process")?;
+    RunningDemo { process: inner.id(), network: Network::Namespaces, user }
+        .publish(&started.dir)?;
+    let status = wait_for_inner(&mut inner, &signals)?;
+    Ok(exit_code(status))
+}
+
+/// Forwards the first signal as SIGTERM, and any later one as SIGKILL.
+fn wait_for_inner(inner: &mut Child, signals: &SigSet) -> anyhow::Result<ExitStatus> {
+    let process = Pid::from_raw(inner.id().cast_signed());
+    let mut signalled = false;
+    loop {
+        let signal = signals.wait().context("could not wait for a signal")?;
+        if signal == Signal::SIGCHLD {
+            if let Some(status) = inner.try_wait().context("could not wait for the demo")? {
+                return Ok(status);
+            }
+        } else {
+            let passed_on = if signalled { Signal::SIGKILL } else { Signal::SIGTERM };
+            kill(process, passed_on).context("could not end the demo")?;
+            signalled = true;
+        }
+    }
+}
+
+fn exit_code(status: ExitStatus) -> ExitCode {
+    match (status.code(), status.signal()) {
+        (Some(code), _) => ExitCode::from(u8::try_from(code).unwrap_or(u8::MAX)),
+        (None, _) => ExitCode::FAILURE,
+    }
+}
+
+/// The first process of the PID namespace.
+fn inside(dir: &Path, arguments: &InsideArgs) -> anyhow::Result<ExitCode> {
+    unblock_signals()?;
+    let stdin = std::io::stdin().as_fd().try_clone_to_owned();
+    let rest = TcpListener::from(stdin.context("the REST listener was not inherited")?);
+    let plan = AddressPlan { network: Network::Namespaces };
+    let namespaces = Namespaces::build(dir, plan)?;
+    let watched = dir.to_owned();
+    std::thread::Builder::new()
+        .name("end-with-the-outer".to_owned())
+        .spawn(move || exit_with_parent(&watched))
+        .context("could not watch the outer process")?;
+    let InsideArgs { program, seed, ref collector } = *arguments;
+    let file = current_exe()?;
+    let dir = dir.to_owned();
+    let collector = collector.clone();
+    let started = DemoContext { exe: file, dir, program, seed, collector, has_prometheus: false };
+    runtime()?.block_on(show::run(started, plan, Some(namespaces), rest))
+}
+
+/// Unblocks the signals that the parent blocked. A signal mask survives fork and exec.
+fn unblock_signals() -> anyhow::Result<()> {
+    SigSet::all().thread_unblock().context("could not unblock signals")
+}
+
+/// Cleans up and exits if the outer process is killed.
+fn exit_with_parent(dir: &Path) {
+    let Ok(lock) = running::wait_for_end(dir) else { return };
+    assert_eq!(getpid(), Pid::from_raw(1), "only in a PID namespace of its own may it kill all");
+    let _ = kill(Pid::from_raw(-1), Signal::SIGKILL);
+    Namespaces::unmount(dir);
+    remove(dir, lock);
+    std::process::exit(1);
+}
+
+fn on_loopback(started: DemoContext, rest: TcpListener) -> anyhow::Result<ExitCode> {
+    let plan = AddressPlan { network: Network::Loopback };
+    RunningDemo { process: std::process::id(), network: Network::Loopback, user: None }
+        .publish(&started.dir)?;
+    runtime()?.block_on(show::run(started, plan, None, rest))
+}
+
+fn remove(dir: &Path, lock: File) {
+    // Ignore errors; the next demo cleans up again.
+    let _ = fs::remove_dir_all(dir);
+    drop(lock);
+}
