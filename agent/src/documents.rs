@@ -267,7 +267,7 @@ impl LoopState {
         let CheckResult { target, health, why, usage } = checked;
         match why {
             Some(why) => {
-                tracing::warn!(service = %target.service, why, "an endpoint fails its health check");
+                tracing::warn!(service = %target.service, why, "a health check fails");
                 self.failing.insert(target.clone(), why);
             }
             None => {

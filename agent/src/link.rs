@@ -262,7 +262,7 @@ impl LinkSession<'_> {
                             .into()
                     }
                 };
-                tracing::warn!(reason = %text, is_retryable, "the control plane refused the report");
+                tracing::warn!(reason = %text, is_retryable, "the report was rejected");
                 self.uplink.handle_refused(is_retryable, std::time::Instant::now());
                 // The node that sent the position was behind. The next one gives the epoch to
                 // exceed.

@@ -68,7 +68,8 @@ pub(crate) async fn prepare(config: &Config) -> anyhow::Result<PreparedNode> {
     let token = config.given_token_file.as_deref().map(TokenSecret::read).transpose()?;
     let backup = recovery::read_backup(file)?;
     let restored = recovery::restore(config, &backup, token.as_ref(), Revision::default(), now())?;
-    tracing::info!(file = %file.display(), revision = %restored.last_revision, "restored from a backup");
+    let revision = restored.last_revision;
+    tracing::info!(file = %file.display(), %revision, "restored from a backup");
     resume(config, &path)
 }
 

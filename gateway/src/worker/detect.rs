@@ -80,8 +80,9 @@ impl ProtocolDetector {
         shared: &WorkerState,
         client: &Downstream,
     ) -> DetectedProtocol {
+        let sniffing = timeout(limits::HTTP_CLIENT_IDLE, client_sends_http(&client.stream));
         let is_http = tokio::select! {
-            is_http = timeout(limits::HTTP_CLIENT_IDLE, client_sends_http(&client.stream)) => is_http,
+            is_http = sniffing => is_http,
             () = shared.draining() => return DetectedProtocol::Http,
         };
         match is_http {

@@ -38,7 +38,9 @@ impl Worker {
         let within = loop {
             let event = tokio::select! {
                 biased;
-                command = commands.recv() => command.map_or(WorkerEvent::Disconnected, WorkerEvent::Command),
+                command = commands.recv() => {
+                    command.map_or(WorkerEvent::Disconnected, WorkerEvent::Command)
+                }
                 () = self.inner.summary_due.notified() => WorkerEvent::SummaryDue,
                 _ = ticks.tick() => WorkerEvent::Tick,
             };

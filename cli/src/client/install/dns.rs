@@ -119,7 +119,8 @@ async fn proxies(cluster: &KubeCluster) -> Result<IpAddr, CliError> {
     let service: Option<Service> = get(cluster.namespaced(namespace), &name).await?;
     let address = service.and_then(|service| service.spec?.cluster_ip?.parse().ok());
     address.ok_or_else(|| {
-        CliError::new(Exit::NotFound, format!("there is no Service `{namespace}/{name}`")).with_hint(
+        let message = format!("there is no Service `{namespace}/{name}`");
+        CliError::new(Exit::NotFound, message).with_hint(
             "let the cluster join first: `rialto join kubernetes NAME`; or pass `--release` and \
              `--namespace`",
         )
