@@ -107,7 +107,7 @@ fn a_control_plane_begins_anew_from_a_backup() {
     let token = first.token.clone();
     drop(first);
 
-    assert!(told(&["restore", text(&file), "--check"]).contains("whole"));
+    assert!(told(&["restore", text(&file), "--check"]).contains("intact"));
     let config = folder.path().join("bridge.yaml");
     let settings = json!({ "id": "anew", "data": folder.path().join("data") });
     std::fs::write(&config, settings.to_string()).expect("the folder takes a file");

@@ -17,7 +17,7 @@ fn a_problem_shows_all_that_it_knows() {
           field     If-Match
           expected  1.42
           found     1.40
-          hint      read the object again, and repeat the change on what is there"#]]
+          hint      read the object again, and reapply the change"#]]
     .assert_eq(&failure.render());
 }
 
@@ -27,7 +27,7 @@ fn who_is_not_known_is_told_what_to_type() {
     let failure = CliError::from(problem.with_hint("send an `Authorization` header"));
     expect![[r#"
         RIA4003 the request has no valid token
-          hint      give the token's file: `--token-file` or RIALTO_TOKEN_FILE"#]]
+          hint      pass the token file: `--token-file` or RIALTO_TOKEN_FILE"#]]
     .assert_eq(&failure.render());
 }
 

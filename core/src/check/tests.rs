@@ -94,23 +94,23 @@ fn findings_are_grouped_with_code_and_fix() {
     let seen = CheckInput { stored: Some(stored), ..CheckInput::new(status()) };
     expect![[r#"
         control plane
-          ✓ bridge-1 leads
-          ✕ bridge-2 at 10.0.0.2:7600 is not heard  RIA5004
+          ✓ bridge-1 is the leader
+          ✕ bridge-2 at 10.0.0.2:7600 is unreachable  RIA5004
               fix: is `rialto bridge` running there? is 10.0.0.2:7600 open?
-          ! 2 members bear no more losses than 1
+          ! 2 nodes tolerate no more failures than 1
               fix: run three or five
         clusters
           ✓ east  agent Connected 2s  gateways 2/2
           ✕ vms  agent Silent 2m14s  gateways 0/1  RIA1006
-              fix: is `rialto agent` of vms running, and can it dial the bridge? traffic goes on
+              fix: is `rialto agent` of vms running, and can it reach the control plane? traffic is not interrupted
         gateways and DNS proxies
-          ✕ vms gateway gw-1  at 1.40, Silent, last heard 2m14s ago
-              fix: is `rialto gateway` of vms running, and can it dial the bridge?
+          ✕ vms gateway gw-1  at 1.40, Silent, last seen 2m14s ago
+              fix: is `rialto gateway` of vms running, and can it reach the control plane?
         services
           ✕ books/reviews: no healthy endpoint in any cluster  RIA2003
               fix: `rialto describe service books/reviews` says where it should run, and why not
           ! books/details: port 80 is tcp in east and http in west  RIA1010
-              fix: define its ports alike
+              fix: give its ports the same definition in every cluster
         routes and policies
           ✕ HTTPRoute books/reviews: no backend has a weight above 0  RIA2007
               fix: give a backend a weight
@@ -162,7 +162,7 @@ fn each_cluster_that_exports_a_service_is_judged() {
           `rialto describe service books/details` says where it should run, and why not
         Warning books/ratings: no healthy endpoint in east (0 of 2); whether others have one is unknown
           `rialto describe service books/ratings` says where it should run, and why not
-        Skipped west: whether its endpoints of 2 services are healthy is unknown
+        Skipped west: endpoint health of 2 services is unknown
     "#]]
     .assert_eq(&told(&services(&[
         two("details", Some(0), Some(2)),
@@ -189,14 +189,14 @@ fn a_route_that_leaves_requests_over_is_told() {
     let admin = json!([{ "matches": [{ "path": { "value": "/admin" } }], "backendRefs": [] }]);
     let some = route("some", "reviews", admin);
     expect![[r#"
-        Warning HTTPRoute books/some: requests to books/reviews that fit no rule get 404
-          if others shall be served, end it with a rule without `matches`
+        Warning HTTPRoute books/some: requests to books/reviews that match no rule get 404
+          to serve all other requests, add a last rule without `matches`
     "#]]
     .assert_eq(&told(&rules(std::slice::from_ref(&some), Timestamp::default())));
     for rest in [json!([{}]), json!([{ "matches": [{ "path": { "value": "/" } }] }])] {
         let rest = route("rest", "reviews", rest);
         expect![[r#"
-            Good 2 objects; each can do what it says
+            Good 2 objects; all take effect
         "#]]
         .assert_eq(&told(&rules(&[some.clone(), rest], Timestamp::default())));
     }
@@ -212,12 +212,12 @@ fn a_division_between_clusters_that_goes_before_a_failover_policy_is_told() {
         document(Kind::FailoverPolicy, "order", spec, Value::Null)
     };
     expect![[r#"
-        Warning FailoverPolicy books/order: HTTPRoute books/details divides books/details between clusters, and its shares go first
-          `rialto unshift books/details` ends the division
+        Warning FailoverPolicy books/order: HTTPRoute books/details splits books/details between clusters, and its weights take precedence
+          `rialto unshift books/details` ends the split
     "#]]
     .assert_eq(&told(&rules(&[shifted.clone(), policy("details")], Timestamp::default())));
     expect![[r#"
-        Good 2 objects; each can do what it says
+        Good 2 objects; all take effect
     "#]]
     .assert_eq(&told(&rules(&[shifted, policy("reviews")], Timestamp::default())));
 }
@@ -230,12 +230,12 @@ fn calls_that_fail_on_demand_are_told_of_until_that_ends() {
     let spec = json!({ "targetRefs": [target], "faults": [fault] });
     let policy = [document(Kind::TrafficPolicy, "fault-reviews", spec, Value::Null)];
     expect![[r#"
-        Warning TrafficPolicy books/fault-reviews: calls of books/reviews fail or wait on demand until 1970-01-01T00:05:00.000Z
+        Warning TrafficPolicy books/fault-reviews: fault injection fails or delays calls to books/reviews until 1970-01-01T00:05:00.000Z
           `rialto fault books/reviews --stop` ends it at once
     "#]].assert_eq(&told(&rules(&policy, Timestamp::default())));
     let end = Timestamp::from_unix_ms(300_000);
     expect![[r#"
-        Good 1 object; each can do what it says
+        Good 1 object; all take effect
     "#]]
     .assert_eq(&told(&rules(&policy, end)));
 }

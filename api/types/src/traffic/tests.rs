@@ -79,11 +79,11 @@ fn what_cannot_be_is_refused() {
             .expect_err("must be refused"),
     ];
     expect_test::expect![[r#"
-        a report of traffic spans 0 ms: expected 1 to 60000 ms
-        a report of traffic spans 18446744073709551615 ms: expected 1 to 60000 ms
-        a report of traffic has 1025 entries: expected at most 1024
-        a report of traffic has more errors and refusals than requests: books/reviews
-        a report of traffic has more errors and refusals than requests: the rest
+        the traffic report spans 0 ms: expected 1 to 60000 ms
+        the traffic report spans 18446744073709551615 ms: expected 1 to 60000 ms
+        the traffic report has 1025 entries: expected at most 1024
+        the traffic report has more errors and refusals than requests: books/reviews
+        the traffic report has more errors and refusals than requests: the rest
         bucket 41 of a histogram: expected 0 to 40 at line 1 column 60
     "#]]
     .assert_eq(&(texts.join("\n") + "\n"));

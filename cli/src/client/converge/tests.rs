@@ -64,7 +64,7 @@ fn one_that_is_heard_and_late_is_a_timeout() {
         revision 1.42 is live on 1 of 3 after 800ms
           ✓ west gateway gw-1
           ✕ west gateway gw-2  at 1.40
-          ? west gateway gw-3  has acknowledged nothing yet, Unknown, last heard 2m14s ago
+          ? west gateway gw-3  has acknowledged nothing yet, Unknown, last seen 2m14s ago
         next: `rialto check` says what is wrong with them
     "#]]
     .assert_eq(&text(&waited));

@@ -19,7 +19,7 @@ fn check_caller(text: &str, expect: Expect) {
 fn a_caller_is_a_workload_of_a_cluster_or_the_cluster() {
     check_caller("shop/web@east", expect!["east spiffe://east.rialto/ns/shop/sa/web"]);
     check_caller("east", expect!["east anyone"]);
-    check_caller("shop/web", expect!["`shop/web` says no cluster; append `@CLUSTER`"]);
+    check_caller("shop/web", expect!["`shop/web` has no cluster; append `@CLUSTER`"]);
     check_caller("web@east", expect!["`web` is not NAMESPACE/ACCOUNT, such as `shop/web`"]);
 }
 
@@ -57,7 +57,7 @@ fn the_steps_are_numbered_and_the_outcome_stands_out() {
          1 name    reviews is 246.0.0.1
          2 access  rule 2 denies it
          ✕ RIA2002: no policy allows this caller
-           revision 1.42, answered by the bridge, as no gateway did: health is unknown
+           revision 1.42, answered by the control plane, as no gateway responded: health is unknown
     "#]]
     .assert_eq(&format!("as printed:\n{}", render(&explanation, Style { colour: false })));
 }

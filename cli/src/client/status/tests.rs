@@ -42,7 +42,7 @@ fn one_screen_for_the_whole_federation() {
         vms      Silent 2m14s  0/1       1         1        1.40 ?    drained
 
         gateways and DNS proxies on revision 1.42: 1 of 2
-          ! vms gateway gw-1  at 1.40, Silent, last heard 2m14s ago
+          ! vms gateway gw-1  at 1.40, Silent, last seen 2m14s ago
     "#]]
     .assert_eq(&render(&status(), Style { colour: false }));
 }

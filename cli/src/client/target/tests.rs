@@ -57,7 +57,7 @@ fn a_namespace_stands_in_the_name_or_in_its_option() {
         "books/reviews",
         expect![[r#"
             `books/reviews` is not in namespace `shop`
-              hint      leave `--namespace` away"#]],
+              hint      omit `--namespace`"#]],
     );
     check_key(
         Kind::Cluster,

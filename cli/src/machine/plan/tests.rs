@@ -39,11 +39,11 @@ fn a_machine_with_the_package_needs_settings_a_start_and_names() {
         &joined(&machine(), 53),
         &expect![[r#"
             plan:
-              write   /etc/rialto/join.token  (good once)
+              write   /etc/rialto/join.token  (valid once)
               write   /etc/rialto/node.yaml  (other clusters reach it at 203.0.113.20, port 9443)
-              write   /etc/rialto/fleet.yaml  (what it has for others: nothing yet)
+              write   /etc/rialto/fleet.yaml  (this machine's services: none yet)
               run     systemctl enable --now rialto-node  (now and after each boot)
-              write   /etc/systemd/resolved.conf.d/rialto.conf  (names of other clusters are asked here, all others as before)
+              write   /etc/systemd/resolved.conf.d/rialto.conf  (resolves names of other clusters here, all others as before)
               run     systemctl restart systemd-resolved
         "#]],
     );
@@ -75,15 +75,15 @@ fn a_machine_with_the_binary_alone_gets_user_and_unit() {
         &plan,
         &expect![[r#"
             plan:
-              run     useradd --system --home-dir /var/lib/rialto --shell /usr/sbin/nologin rialto  (whose rights the parts have)
-              write   /etc/rialto/join.token  (good once)
+              run     useradd --system --home-dir /var/lib/rialto --shell /usr/sbin/nologin rialto  (the user that the components run as)
+              write   /etc/rialto/join.token  (valid once)
               write   /etc/rialto/node.yaml  (other clusters reach it at 203.0.113.20, port 9443)
-              write   /etc/rialto/fleet.yaml  (what it has for others: nothing yet)
+              write   /etc/rialto/fleet.yaml  (this machine's services: none yet)
               run     install -D -m 0755 /opt/rialto /usr/local/lib/rialto/rialto  (where the unit finds it)
               write   /etc/systemd/system/rialto-node.service  (agent, gateway and DNS proxy, and the routes to virtual IPs)
               run     systemctl daemon-reload
               run     systemctl enable --now rialto-node  (now and after each boot)
-              write   /etc/systemd/resolved.conf.d/rialto.conf  (names of other clusters are asked here, all others as before)
+              write   /etc/systemd/resolved.conf.d/rialto.conf  (resolves names of other clusters here, all others as before)
               run     systemctl restart systemd-resolved
         "#]],
     );
@@ -121,13 +121,13 @@ fn without_systemd_the_rest_is_done_and_the_resolvers_come_back() {
         &plan,
         &expect![[r#"
             plan:
-              write   /etc/rialto/join.token  (good once)
+              write   /etc/rialto/join.token  (valid once)
               write   /etc/rialto/node.yaml  (other clusters reach it at 203.0.113.20, port 9443)
-              write   /etc/rialto/fleet.yaml  (what it has for others: nothing yet)
+              write   /etc/rialto/fleet.yaml  (this machine's services: none yet)
               run     install -d -o rialto -g rialto -m 0700 /var/lib/rialto /run/rialto
-              run     ip route replace local 246.0.0.0/16 dev lo  (the way to other clusters' services)
-              run     ip -6 route replace local fd52:6961:6c74:6f00::/64 dev lo  (the way to other clusters' services)
-              write   /etc/resolv.conf  (names are asked here first; others are passed on)
+              run     ip route replace local 246.0.0.0/16 dev lo  (the route to other clusters' services)
+              run     ip -6 route replace local fd52:6961:6c74:6f00::/64 dev lo  (the route to other clusters' services)
+              write   /etc/resolv.conf  (queries come here first; other names are forwarded)
         "#]],
     );
     let text = |plan: &MachinePlan| written(plan, RESOLV_CONF);

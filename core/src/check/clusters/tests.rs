@@ -53,12 +53,12 @@ fn what_agents_found_is_told_with_what_to_do() {
               fix: `rialto install dns`
           - east  source addresses: no gateway answered
           ✓ east  permissions, ServiceExports: in order
-          ! east  clock: the agent's is 45 s ahead of the bridge's  RIA4001
-              fix: synchronise clocks: certificates are not renewed beyond 5 minutes
-          ✕ vms  clock: the agent's is 6 min behind the bridge's  RIA4001
-              fix: synchronise clocks: certificates are not renewed beyond 5 minutes
+          ! east  clock: the agent's is 45 s ahead of the control plane's  RIA4001
+              fix: synchronise the clocks: certificates are not renewed if they differ by more than 5 minutes
+          ✕ vms  clock: the agent's is 6 min behind the control plane's  RIA4001
+              fix: synchronise the clocks: certificates are not renewed if they differ by more than 5 minutes
           ! release 0.0.9: gateway of east, gateway of vms, gateway of west; this one is 0.0.0
-              fix: upgrade what is older: the members of the bridge first, one after another, and agents last
+              fix: upgrade the older components: control plane nodes first, one at a time, and agents last
 
         2 failed, 2 warnings, 1 skipped, 1 good
     "#]]
@@ -94,7 +94,7 @@ fn clusters_whose_gateways_do_not_connect_are_named_with_their_addresses() {
     expect![[r#"
         between the clusters
           ✕ no gateway of vms is connected to one of west
-              fix: let UDP or TCP pass, one way at least: vms is at 10.0.0.2:9443, west at 10.0.0.3:9443
+              fix: allow UDP or TCP in at least one direction: vms is at 10.0.0.2:9443, west at 10.0.0.3:9443
           ✓ 2 pairs of clusters are connected
 
         1 failed, 0 warnings, 0 skipped, 1 good
@@ -119,7 +119,7 @@ fn a_gateway_that_no_other_cluster_reaches_is_named_with_its_address() {
     expect![[r#"
         between the clusters
           ! gw-2 of east is connected to no gateway of west
-              fix: let UDP or TCP pass between it, at 10.0.0.4:9443, and west
+              fix: allow UDP or TCP between this gateway (10.0.0.4:9443) and west
           ✓ 1 pair of clusters is connected
 
         0 failed, 1 warning, 0 skipped, 1 good

@@ -49,7 +49,7 @@ fn a_corefile_that_nobody_else_writes_is_ours_to_write() {
 #[test]
 fn where_the_platform_writes_it_the_command_works_with_and_without_a_custom_config_map() {
     let custom = expect![[r#"
-        the platform manages CoreDNS and takes what is ours from `coredns-custom`
+        the platform manages CoreDNS and reads extra blocks from `coredns-custom`
 
         kubectl apply --server-side --force-conflicts --filename - <<'END'
         apiVersion: v1
@@ -131,29 +131,29 @@ fn elsewhere_a_person_is_told_what_does_the_same() {
     check(
         &found(&reconciled),
         &expect![[r#"
-        an add-on manager writes the configuration anew
+            an add-on manager overwrites the configuration
 
-        Put this block where the add-on manager takes its Corefile from, or write it anyway with `--force` (it may be taken out again):
+            Put this block where the add-on manager takes its Corefile from, or write it anyway with `--force` (it may be taken out again):
 
-        clusterset.local:53 {
-            errors
-            forward . 10.0.0.9
-        }
-    "#]],
+            clusterset.local:53 {
+                errors
+                forward . 10.0.0.9
+            }
+        "#]],
     );
     let eks = coredns("coredns", "eks.amazonaws.com/component: coredns", "", "");
     check(
         &found(&eks),
         &expect![[r#"
-        EKS may write the configuration anew
+            EKS may overwrite the configuration
 
-        If CoreDNS is an add-on of EKS (`aws eks describe-addon --addon-name coredns`), give it a `corefile` with this block in front (`aws eks update-addon --configuration-values`); if you run it yourself, `--force` writes it:
+            If CoreDNS is an add-on of EKS (`aws eks describe-addon --addon-name coredns`), give it a `corefile` with this block in front (`aws eks update-addon --configuration-values`); if you run it yourself, `--force` writes it:
 
-        clusterset.local:53 {
-            errors
-            forward . 10.0.0.9
-        }
-    "#]],
+            clusterset.local:53 {
+                errors
+                forward . 10.0.0.9
+            }
+        "#]],
     );
     check(
         &DnsSetup::default(),
