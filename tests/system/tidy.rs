@@ -1,6 +1,7 @@
 //! The rules of the house that a machine can keep: each test says what it found, and how to
 //! repair it.
 
+mod cycles;
 mod direction;
 mod documents;
 mod exceptions;
